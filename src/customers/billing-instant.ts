@@ -7,13 +7,18 @@ import { TimeZone } from '../core/rules/time-zone.ts';
 
 const INSTANT =
   /^(\S{10})[T ](\d\d?):(\d\d)(?::[\d.]+)?\s?([AP]M)? ?(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?):?(\d\d)?(?: UTC)?)$/i;
+const TIME = /^\S{10}[T ](\d+):(\d+)(?::(\d+))?[\d.]*\s?([AP]M)?/i;
 const MINUTE_MS = 60_000;
 
 /** Bounded, because there are only about 600 zone names. */
 const ZONES = new Map<string, TimeZone>();
 
-/** Returns any other text than an instant unchanged. Throws an OperationError if the local date is uncertain. */
+/** Returns any other text than an instant unchanged. Throws an OperationError if the time is invalid or the local date is uncertain. */
 export function toLocalDate(text: string, rules: readonly Rule[]): string {
+  if (hasInvalidTime(text))
+    throw createInvalidError(
+      `billing day '${text}' has an invalid time: correct it, or give only the date`,
+    );
   const [, date, hour, minute, half, sign, offsetHours = 0, offsetMinutes = 0] =
     INSTANT.exec(text) ?? [];
   if (date === undefined || parseStartDay(date) === 0) return text;
@@ -30,6 +35,13 @@ export function toLocalDate(text: string, rules: readonly Rule[]): string {
   throw createInvalidError(
     `billing day '${text}' falls on different dates in the time zones of the limits: give only the date`,
   );
+}
+
+/** ISO 8601 allows `24:00` for the end of a day, and a leap second. */
+function hasInvalidTime(text: string): boolean {
+  const [, hour = 0, minute = 0, second = 0, half] = TIME.exec(text) ?? [];
+  const hourMax = half !== undefined ? 12 : Number(minute) + Number(second) === 0 ? 24 : 23;
+  return Number(hour) > hourMax || Number(minute) > 59 || Number(second) > 60;
 }
 
 function getZone(name: string): TimeZone {

@@ -4,6 +4,7 @@
  * counts, the monitor sees which candidates the counter has just crossed, so it keeps no state per counter.
  */
 
+import type { CandidateCounts } from '../core/counting/candidate-counts.ts';
 import type { Check } from '../core/verdict/check.ts';
 import { Code } from '../core/verdict/response.ts';
 import type { Decision } from './decision.ts';
@@ -13,6 +14,7 @@ export interface ThresholdMonitor {
   readonly recordNearLimit: (domain: string, check: Check) => void;
   /** Called when a counter has moved from `check.before` to `check.after`. */
   counted(domain: string, check: Check): void;
+  listCandidateCounts(): CandidateCounts[];
 }
 
 export function reportThresholds(decision: Decision, monitor: ThresholdMonitor): void {

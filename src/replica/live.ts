@@ -4,6 +4,7 @@
  * rejected, `isTrial` means shadow mode, and `allows` is a formatted limit such as `1000/hour`.
  */
 import { type ClusterCalls, mergeClusterCalls } from '../core/cluster-calls.ts';
+import { type CandidateCounts, mergeCandidateCounts } from '../core/counting/candidate-counts.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
 
 export interface TailFilter {
@@ -15,8 +16,8 @@ export interface TailFilter {
   readonly perSecond: number;
 }
 
-/** Selects all decisions, rejections, requests with an unmatched descriptor, or degraded responses. */
-export const TAIL_SELECTORS = ['', 'over', 'unmatched', 'degraded'] as const;
+/** Selects all decisions, rejections, unmatched descriptors, degraded responses, or what only shadow mode allowed. */
+export const TAIL_SELECTORS = ['', 'over', 'unmatched', 'degraded', 'shadowed'] as const;
 
 export interface SampledEntry {
   readonly key: string;
@@ -80,6 +81,8 @@ export interface LiveSample {
   readonly refused: readonly RejectedKey[];
   /** Covers the last few minutes, regardless of polls. */
   readonly unmatched?: readonly UnmatchedKeys[] | undefined;
+  /** Totals since the process started. */
+  readonly candidates?: readonly CandidateCounts[] | undefined;
 }
 
 /** The traffic on one limit. */
@@ -125,6 +128,8 @@ export interface ReplicaReport {
   readonly clusterCalls?: ClusterCalls | undefined;
   /** Replicas before 0.5.0 omit this. */
   readonly unmatched?: readonly UnmatchedKeys[] | undefined;
+  /** Replicas before 0.5.0 omit this. */
+  readonly candidates?: readonly CandidateCounts[] | undefined;
   readonly limits: readonly LimitReport[];
   readonly limitsTotal: number;
   readonly refused: readonly (Omit<RejectedKey, 'requests'> & { readonly perSecond: number })[];
@@ -142,6 +147,7 @@ export function mergeSamples(
     leftOut: mapTails((id) => samples.reduce((sum, { leftOut }) => sum + (leftOut[id] ?? 0), 0)),
     refused: samples.flatMap(({ refused }) => refused),
     unmatched: samples.flatMap(({ unmatched = [] }) => unmatched),
+    candidates: mergeCandidateCounts(samples.flatMap(({ candidates = [] }) => candidates)),
     clusterCalls: mergeClusterCalls(samples.map(({ clusterCalls }) => clusterCalls)),
   };
 }

@@ -68,7 +68,11 @@ export async function createReplica(
     },
     live: (query) => {
       const calls = redis?.backends.map(({ cluster }) => cluster?.calls) ?? [];
-      return Promise.resolve({ ...sampler.poll(query), clusterCalls: mergeClusterCalls(calls) });
+      return Promise.resolve({
+        ...sampler.poll(query),
+        clusterCalls: mergeClusterCalls(calls),
+        candidates: deps.limiter.thresholds?.listCandidateCounts(),
+      });
     },
     profile: recordProfile,
     isHealthy: () => health.isHealthy,

@@ -44,7 +44,8 @@ export class PeriodSelector {
   /** Returns a time that is not after the start of any selected period of the rule. */
   findEarliestStart({ limit, startsOn }: Rule): WallMs {
     const { month, periodsAgo } = this.#query;
-    if (month !== '') return Date.parse(month) - DAY_MS;
+    // Callers compare the result with times for which 0 means never.
+    if (month !== '') return Math.max(0, Date.parse(month) - DAY_MS);
     const steps = Math.min(periodsAgo, PERIODS_AGO_MAX);
     if (startsOn === null) return stepBack(limit.window, this.#now, steps);
     // Some customer's current period may be about to end.

@@ -21,6 +21,8 @@ const SUGGESTIONS_MAX = 20;
 /** A listing of all limits omits shorter periods that are not kept, because they could end during the listing. */
 const PERIOD_MS_MIN: DurationMs = 3_600_000;
 
+type LimitNode = Pick<RuleNode, 'rule' | 'hasDynamicKey'>;
+
 export interface Owner {
   readonly rule: Rule;
   readonly isSelected: boolean;
@@ -120,11 +122,14 @@ export function listKeys(node: RuleNode): string[] {
 
 function listCustomerLimits(node: RuleNode, customerKey = ''): RuleNode[] {
   if (node.rule === null || !listKeys(node).includes(customerKey)) return [];
-  return [node, ...node.additionalNodes].filter((found) => {
-    const { limit, options } = found.rule as Rule;
-    const isShort = limit.window.lengthMs < PERIOD_MS_MIN && options.keptPeriods === undefined;
-    return !isShort && explainUnlistable(found, 0) === null;
-  });
+  return [node, ...node.additionalNodes].filter(hasLastingUsage);
+}
+
+/** Whether the limit can be listed, and its counters last long enough for a listing. */
+export function hasLastingUsage(node: LimitNode): boolean {
+  const { limit, options } = node.rule as Rule;
+  const isShort = limit.window.lengthMs < PERIOD_MS_MIN && options.keptPeriods === undefined;
+  return !isShort && explainUnlistable(node, 0) === null;
 }
 
 /** A descriptor's first limit is on the descriptor's own node, and each further limit is on a copy. */
@@ -171,7 +176,7 @@ function checkListable(
   return problem;
 }
 
-function explainUnlistable({ rule, hasDynamicKey }: RuleNode, periodsAgo: number): string | null {
+function explainUnlistable({ rule, hasDynamicKey }: LimitNode, periodsAgo: number): string | null {
   const { unlimited, limit, options } = rule as Rule;
   const { keptPeriods } = options;
   if (unlimited) return 'it is unlimited, so nothing is counted';

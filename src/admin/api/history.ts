@@ -13,7 +13,8 @@ import type {
 import type { OverrideAuthor } from '../../overrides/override-set.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 
-export type History = Pick<CustomerStore, 'appendHistory' | 'readHistory'>;
+export type History = Pick<CustomerStore, 'appendHistory' | 'readHistory'> &
+  Partial<Pick<CustomerStore, 'readUndo'>>;
 
 /** A request that changes more customers or overrides than this is recorded as one entry. */
 export const ENTRIES_PER_REQUEST_MAX = 10;

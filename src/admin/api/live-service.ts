@@ -4,6 +4,7 @@
  */
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { mergeCandidateCounts } from '../../core/counting/candidate-counts.ts';
 import {
   createInvalidError,
   createNotFoundError,
@@ -75,6 +76,7 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         limits: limits.map(toBusyLimitMessage),
         limitsTotal: callerRuleCounts?.reduce((sum, count) => sum + count, 0) ?? limitsTotal,
         notHeard: channelError ?? '',
+        ...(domain !== '' && { suggestions: toSuggestionsMessage(reports, domain) }),
         refused: rejectedKeys.map(({ perSecond, ...key }) => ({
           target: { ...key, entries: [...key.entries] },
           refusedPerSecond: perSecond,
@@ -106,9 +108,15 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
           'this replica has too many weir tail sessions: close one or retry later',
         );
       }
+      // Replicas before 0.5.0 ignore the filter `shadowed`.
+      const isSelected = ({ answer }: { answer: string }): boolean =>
+        filter.only !== 'shadowed' || answer === 'shadowed';
       return create(TailResponseSchema, {
         // Each replica sends its own batch, so the decisions arrive out of order.
-        decisions: page.decisions.toSorted((a, b) => a.atMs - b.atMs).map(toDecisionMessage),
+        decisions: page.decisions
+          .filter(isSelected)
+          .toSorted((a, b) => a.atMs - b.atMs)
+          .map(toDecisionMessage),
         leftOut: page.leftOut,
         gaps: [...page.gaps],
         isNewListener: page.isNewListener,
@@ -152,6 +160,22 @@ function toReplicaMessage({ startedMs, whyNotReady, redisMs, ...report }: Replic
     clusterCallsReason: report.clusterCalls?.reason ?? '',
     ...(redisMs !== null && { redisTime: toDuration(redisMs) }),
   });
+}
+
+function toSuggestionsMessage(reports: readonly ReplicaReport[], domain: string) {
+  const counting = reports.filter(({ candidates }) => candidates !== undefined);
+  const counts = mergeCandidateCounts(counting.flatMap(({ candidates = [] }) => candidates));
+  return {
+    replicas: counting.length,
+    limits: counts
+      .filter((count) => count.domain === domain)
+      .map(({ rule, limit, candidates, exceeded }) => ({
+        rule,
+        allows: limit,
+        candidates: [...candidates],
+        exceeded: [...exceeded],
+      })),
+  };
 }
 
 function toBusyLimitMessage({ domain, rule, ...limit }: LimitReport) {

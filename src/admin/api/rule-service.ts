@@ -13,6 +13,7 @@ import {
 } from '../../gen/weir/admin/v1/rule_pb.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
 import { nextTurn } from '../../runtime/pacer.ts';
+import { hasLastingUsage } from '../../usage/select-limits.ts';
 import type { AdminContext } from './context.ts';
 
 const PAGE_SIZE_DEFAULT = 50;
@@ -26,7 +27,7 @@ export function createRuleService({
   ruleSource,
 }: Pick<AdminContext, 'ruleSource'>): ServiceImpl<typeof RuleService> {
   return {
-    listRules: async ({ domain, search, pageSize, pageToken }) => {
+    listRules: async ({ domain, search, hasUsage, pageSize, pageToken }) => {
       const rules = findDomain(ruleSource, domain);
       if (rules === undefined)
         throw createNotFoundError(`no active limits file defines the domain '${domain}'`);
@@ -43,6 +44,7 @@ export function createRuleService({
         const isClientKey = node.parent === rules.root && node.spec.kind === NodeKind.DEFAULT;
         if (isClientKey && clientKeys.size < CLIENT_KEYS_MAX) clientKeys.add(node.spec.key);
         if (needle !== '' && !matchesSearch(node, rule, needle)) continue;
+        if (hasUsage && !hasLastingUsage({ rule, hasDynamicKey: node.hasDynamicKey })) continue;
         const index = response.rulesTotal++;
         if (index >= start && index < end) response.rules.push(toRuleMessage(node, rule));
       }
@@ -86,5 +88,8 @@ function toRuleMessage(node: RuleNode, rule: Rule) {
       ]),
     ),
     options: [...displayLines],
+    candidates: [...(rule.thresholds?.candidateLimits ?? [])],
+    keptPeriods: rule.options.keptPeriods ?? 0,
+    windowSeconds: rule.limit.window.lengthMs / 1000,
   });
 }

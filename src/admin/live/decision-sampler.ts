@@ -181,6 +181,7 @@ function matchesFilter(decision: Decision, { domain, entries, only }: TailFilter
   const { request, statuses, overallCode, isDegraded, failure } = decision;
   if (domain !== '' && request.domain !== domain) return false;
   if (only === 'over' && overallCode !== Code.OVER_LIMIT) return false;
+  if (only === 'shadowed' && !decision.isShadowed) return false;
   if (only === 'degraded' && !isDegraded && failure === null) return false;
   if (only === 'unmatched' && !statuses.some(({ rule }) => rule === null)) return false;
   if (entries.length === 0) return true;

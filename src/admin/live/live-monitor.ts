@@ -225,6 +225,7 @@ export class LiveMonitor {
   async #buildReport({
     refused: rejectedKeys,
     clusterCalls,
+    candidates,
     unmatched,
   }: LiveSample): Promise<ReplicaReport | null> {
     const { reporter, monotonicNow } = this.#deps;
@@ -241,7 +242,7 @@ export class LiveMonitor {
     const all = [...this.#rejectedKeys, ...rejectedKeys];
     this.#rejectedKeys = [];
     const report = await reporter.report(all);
-    return report && { ...report, clusterCalls, unmatched };
+    return report && { ...report, clusterCalls, candidates, unmatched };
   }
 
   #receive(message: LiveMessage): void {

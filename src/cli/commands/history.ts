@@ -17,7 +17,7 @@ export const historyCommand = defineCommand({
   name: 'history',
   summary: 'Show who changed customers, overrides and counters, newest first',
   details:
-    "A large import does not record which customers it changed, so it appears in every customer's history.",
+    "A large import appears in every customer's history only if it can no longer be undone, because its changes are then unknown.",
   arguments: {
     domain: { help: 'show only this domain', optional: true },
     descriptor: { help: "show only this descriptor, as 'key=value,key=value'", optional: true },

@@ -2,6 +2,10 @@
  * Records metrics and events for two options of a limit. `warn_near` reports counters that approach the limit.
  * `suggest` tries several candidate limits and reports how many counters would exceed each.
  */
+import {
+  type CandidateCounts,
+  mergeCandidateCounts,
+} from '../../core/counting/candidate-counts.ts';
 import type { AbuseMonitor } from '../../core/events/abuse-monitor.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import type { Rule } from '../../core/rules/rule.ts';
@@ -11,12 +15,7 @@ import type { Telemetry } from '../../telemetry/telemetry.ts';
 /** The maximum number of limits that get these metrics. Each limit adds about a dozen series. */
 const LIMITS_MAX = 200;
 
-interface ThresholdCounts {
-  readonly domain: string;
-  readonly rule: string;
-  readonly limit: string;
-  readonly candidates: readonly number[];
-  /** How many counters exceeded each candidate limit. */
+interface ThresholdCounts extends CandidateCounts {
   readonly exceeded: number[];
   near: number;
 }
@@ -37,7 +36,10 @@ export function createThresholdMonitor(
     const candidates = rule.thresholds?.candidateLimits ?? [];
     const exceeded = candidates.map(() => 0);
     const created = { domain, rule: rule.path, limit, candidates, exceeded, near: 0 };
-    const counts = byName.get(name) ?? (byName.size < LIMITS_MAX ? created : null);
+    let counts = byName.get(name) ?? (byName.size < LIMITS_MAX ? created : null);
+    // A reload can add `suggest`, or change the number from which a plan's candidates derive.
+    if (counts !== null && String(counts.candidates) !== String(candidates))
+      counts = { ...created, near: counts.near };
     if (counts !== null) byName.set(name, counts);
     byRule.set(rule, counts);
     return counts;
@@ -56,6 +58,8 @@ export function createThresholdMonitor(
     ),
   );
   return {
+    listCandidateCounts: () =>
+      mergeCandidateCounts([...byName.values()].filter(({ candidates }) => candidates.length > 0)),
     recordNearLimit: (domain, check) => {
       const counts = getOrCreateCounts(domain, check.rule as Rule);
       if (counts !== null) counts.near += 1;

@@ -2,7 +2,11 @@
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../../core/operation-error.ts';
-import type { HistoryEntry, HistoryQuery } from '../../../customers/store/customer-store.ts';
+import type {
+  HistoryEntry,
+  HistoryQuery,
+  ImportTarget,
+} from '../../../customers/store/customer-store.ts';
 import {
   HistoryEntrySchema,
   type HistoryEntry as HistoryMessage,
@@ -10,12 +14,20 @@ import {
 import { findDomain } from '../../../limiter/rule-source.ts';
 import type { AdminContext, CustomerMethods } from '../context.ts';
 import { mayUseDomain, selectDomains } from '../domain-access.ts';
-import { type History, parseHistoryText } from '../history.ts';
+import { type ChangeDetails, type History, parseHistoryText } from '../history.ts';
 import { resolveCustomer } from './customer-target.ts';
 import { summarizeChange } from './describe-change.ts';
 
 const PAGE_SIZE_DEFAULT = 50;
 const PAGE_SIZE_MAX = 200;
+/** Further reads replace the imports that did not change the customer. Only the latest 100 imports have undo data. */
+const READS_PER_PAGE_MAX = 100;
+const CACHED_CHANGES_MAX = 2000;
+
+type Changes = NonNullable<ChangeDetails['changes']>;
+
+/** By import and descriptor. The console polls a customer's history, and decoding an import takes up to 100 ms. */
+const CACHED_CHANGES = new Map<string, Changes>();
 
 export function createHistoryService({
   history,
@@ -43,34 +55,65 @@ export function createHistoryService({
 }
 
 /**
- * Returns one customer's history. A large import records only its totals, so it appears in the history of every
- * customer of the domain.
+ * Returns one customer's history. A large import records only its totals, so its undo data tells whether it changed the
+ * customer. Without undo data, the import appears in the history of every customer of the domain.
  */
 export async function readCustomerHistory(
   history: History,
   { domain, descriptor }: Pick<HistoryEntry, 'domain' | 'descriptor'>,
-  query: Omit<HistoryQuery, 'matches'>,
+  { countMax, pageToken }: Omit<HistoryQuery, 'matches'>,
 ): Promise<{ entries: HistoryMessage[]; nextPageToken: string }> {
-  const describe = (entry: HistoryEntry): HistoryMessage | null => {
+  const describe = (entry: HistoryEntry, undone?: Changes): HistoryMessage | null => {
     if (entry.domain !== domain) return null;
     if (entry.descriptor === descriptor) return toHistoryMessage(entry);
     const details = entry.descriptor === '' ? parseHistoryText(entry.text) : null;
     if (details?.action !== 'customers-imported') return null;
-    if (details.changes === undefined) return toHistoryMessage(entry);
+    const { action, by, reason, changes = undone } = details;
+    if (changes === undefined) return toHistoryMessage(entry);
     // One request can change a customer more than once.
-    const customerChanges = details.changes.filter(([changed]) => changed === descriptor);
+    const customerChanges = changes.filter(([changed]) => changed === descriptor);
     const [first, last] = [customerChanges.at(0), customerChanges.at(-1)];
     if (first === undefined || last === undefined) return null;
-    const { action, by, reason } = details;
     const change = summarizeChange({ descriptor, before: first[1], after: last[2] });
     const at = timestampFromMs(entry.atMs);
     return create(HistoryEntrySchema, { at, by, reason, action, domain, ...change });
   };
-  const { entries, next } = await history.readHistory({
-    ...query,
-    matches: (entry) => describe(entry) !== null,
-  });
-  return { entries: entries.flatMap((entry) => describe(entry) ?? []), nextPageToken: next };
+  const found: HistoryMessage[] = [];
+  let nextPageToken = pageToken;
+  for (let reads = 0; reads < READS_PER_PAGE_MAX; reads += 1) {
+    const wanted = countMax - found.length;
+    const { entries, next } = await history.readHistory({
+      countMax: wanted,
+      pageToken: nextPageToken,
+      matches: (entry) => describe(entry) !== null,
+    });
+    for (const entry of entries) {
+      const id = describe(entry)?.undoId ?? '';
+      const undone = id === '' ? undefined : await readUndone(history, { id, domain }, descriptor);
+      const message = describe(entry, undone);
+      if (message !== null) found.push(message);
+    }
+    nextPageToken = next;
+    if (next === '' || entries.length < wanted || found.length === countMax) break;
+  }
+  return { entries: found, nextPageToken };
+}
+
+/** Returns an import's changes to one customer, or undefined if its undo data is gone. */
+async function readUndone(
+  history: History,
+  target: ImportTarget,
+  descriptor: string,
+): Promise<Changes | undefined> {
+  const key = JSON.stringify([target, descriptor]);
+  const changes =
+    CACHED_CHANGES.get(key) ??
+    (await history.readUndo?.(target))
+      ?.filter((change) => change.descriptor === descriptor)
+      .map(({ before, after }) => [descriptor, before, after] as const);
+  if (CACHED_CHANGES.size >= CACHED_CHANGES_MAX) CACHED_CHANGES.clear();
+  if (changes !== undefined) CACHED_CHANGES.set(key, changes);
+  return changes;
 }
 
 function toHistoryMessage({ atMs, domain, descriptor, text }: HistoryEntry): HistoryMessage {

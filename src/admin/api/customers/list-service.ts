@@ -1,12 +1,22 @@
 /** The admin API methods that list, search and count customer records. */
 
 import { create } from '@bufbuild/protobuf';
-import { createPageTokenError } from '../../../core/operation-error.ts';
+import {
+  createInvalidError,
+  createPageTokenError,
+  ignoreNotFound,
+  rethrowAsUnavailable,
+} from '../../../core/operation-error.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
-import { findCustomerRules, findIneffectiveParts } from '../../../customers/customer-change.ts';
+import {
+  findCustomerRules,
+  findIneffectiveParts,
+  listPlans,
+} from '../../../customers/customer-change.ts';
 import type { CustomerRecord } from '../../../customers/customer-record.ts';
 import { CustomerLimits, type Entries } from '../../../customers/store/customer-limits.ts';
 import type { CustomerStore } from '../../../customers/store/customer-store.ts';
+import { type Counter, TargetSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import {
   type Customer,
   GetCustomerSummaryResponseSchema,
@@ -17,10 +27,11 @@ import { findDomain } from '../../../limiter/rule-source.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
 import { summarizeCustomers } from '../../live/customer-summary.ts';
 import type { AdminContext, CustomerMethods } from '../context.ts';
+import { toCounterMessage } from '../counter-service.ts';
 import { selectDomains } from '../domain-access.ts';
 import { readRecord, requireDomain, requireStore } from './customer-target.ts';
 import { toCustomerMessage } from './describe-change.ts';
-import { type CustomerFilter, searchCustomers } from './search-customers.ts';
+import { type CustomerFilter, listSortedCustomers, searchCustomers } from './search-customers.ts';
 
 const PAGE_SIZE_DEFAULT = 100;
 /** At this page size, the store's pages are returned whole, so a response can exceed the requested size. */
@@ -31,7 +42,10 @@ const RECORDS_PER_TURN = 200;
 const SUMMARY_GROUPS_PER_PAGE = 200;
 const PLANS_MAX = 1000;
 
-type ListContext = Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'overrides'>;
+type ListContext = Pick<
+  AdminContext,
+  'customerLimits' | 'ruleSource' | 'overrides' | 'replica' | 'wallNow'
+>;
 
 interface Page {
   readonly customers: Customer[];
@@ -50,33 +64,22 @@ export function createListService(
 
   return {
     listCustomers: async (request, call) => {
-      const { domain, search, pageToken } = request;
+      const { domain, sorted, withUsage } = request;
+      const pageSize = Math.min(request.pageSize || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX);
+      if ((sorted || withUsage) && domain === '')
+        throw createInvalidError('domain: is required with sorted or withUsage');
+      if (withUsage && pageSize > PAGE_SIZE_DEFAULT)
+        throw createInvalidError(`pageSize: the maximum with withUsage is ${PAGE_SIZE_DEFAULT}`);
       const requiredStore = requireStore(context);
       // This empty read refreshes the replica's copy of the records. It throws if the copy is incomplete.
       await requiredStore.read(domain, []);
       if (domain !== '') checkDomain(domain);
       const filter = buildFilter(request, selectDomains(call, domain), context);
-      const pageSize = Math.min(request.pageSize || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX);
-      if (search.trim() === '')
-        return create(
-          ListCustomersResponseSchema,
-          await readPage(requiredStore, request, filter, pageSize),
-        );
-      const offset = parseOffset(pageToken);
-      const end = offset + pageSize;
-      const found = await searchCustomers(overrides.active.customerLimits, search, filter, {
-        offset,
-        countMax: pageSize + 1,
-        signal: call.signal,
-      });
-      return create(ListCustomersResponseSchema, {
-        customers: found
-          .slice(0, pageSize)
-          .map((match) =>
-            toCustomerMessage(match.domain, formatDescriptor(match.entries), match.record),
-          ),
-        nextPageToken: found.length > pageSize ? String(end) : '',
-      });
+      const page = await (sorted || request.search.trim() !== ''
+        ? scanPage(context, { ...request, pageSize }, filter, call.signal)
+        : readPage(requiredStore, request, filter, pageSize));
+      const usage = withUsage ? await readUsage(context, page.customers) : {};
+      return create(ListCustomersResponseSchema, { ...page, usage });
     },
 
     getCustomerSummary: async ({ domain, pageToken }) => {
@@ -93,6 +96,7 @@ export function createListService(
       return create(GetCustomerSummaryResponseSchema, {
         ...counts,
         plans: plans.slice(0, PLANS_MAX),
+        definedPlans: listPlans(findDomain(ruleSource, domain)?.rules ?? []).slice(0, PLANS_MAX),
         groups: groups.slice(offset, end).map(({ entries, record, ...group }) => ({
           ...group,
           example: toCustomerMessage(domain, formatDescriptor(entries), record),
@@ -101,6 +105,56 @@ export function createListService(
       });
     },
   };
+}
+
+/** Scans this replica's records. A search's page token is an offset, and a sorted listing's is its last descriptor. */
+async function scanPage(
+  { overrides }: ListContext,
+  { domain, search, pageSize, pageToken }: ListCustomersRequest,
+  filter: CustomerFilter,
+  signal: AbortSignal,
+): Promise<Page> {
+  const domains = overrides.active.customerLimits;
+  const offset = search.trim() === '' ? null : parseOffset(pageToken);
+  const options = { countMax: pageSize + 1, signal };
+  const found = await (offset === null
+    ? listSortedCustomers([domain, domains.get(domain)], pageToken, filter, options)
+    : searchCustomers(domains, search, filter, { ...options, offset }));
+  const customers = found
+    .slice(0, pageSize)
+    .map((match) => toCustomerMessage(match.domain, formatDescriptor(match.entries), match.record));
+  const next = offset === null ? (customers.at(-1)?.descriptor ?? '') : String(offset + pageSize);
+  return { customers, nextPageToken: found.length > pageSize ? next : '' };
+}
+
+function getUtilization({ used = 0, capacity }: Counter): number {
+  return used / Math.max(1, capacity);
+}
+
+async function readUsage(
+  { replica, wallNow }: ListContext,
+  customers: readonly Customer[],
+): Promise<Record<string, Counter>> {
+  const readFullest = async ({ domain, descriptor }: Customer) => {
+    const entries = (parseDescriptor(descriptor)?.entries ?? []).map(({ key, value }) => ({
+      key,
+      value,
+    }));
+    const readings = await replica
+      .counters({ domain, entries, limit: '', credit: 0 })
+      .catch(ignoreNotFound)
+      .catch(rethrowAsUnavailable);
+    return readings
+      .map((reading) =>
+        toCounterMessage(create(TargetSchema, { domain, entries }), reading, wallNow()),
+      )
+      .toSorted(
+        (a, b) => Number(a.isTrial) - Number(b.isTrial) || getUtilization(b) - getUtilization(a),
+      )
+      .slice(0, 1)
+      .map((counter) => [descriptor, counter] as const);
+  };
+  return Object.fromEntries((await Promise.all(customers.map(readFullest))).flat());
 }
 
 function parseOffset(token: string): number {

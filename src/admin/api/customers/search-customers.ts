@@ -75,6 +75,39 @@ export async function searchCustomers(
   return found;
 }
 
+/** Returns the first `countMax` records whose descriptors sort after `after`. Digits sort as numbers: `c2` before `c10`. */
+export async function listSortedCustomers(
+  [domain, customers]: readonly [string, CustomerLimits | undefined],
+  after: string,
+  filter: CustomerFilter,
+  { countMax, signal }: Omit<SearchOptions, 'offset'>,
+): Promise<CustomerMatch[]> {
+  const collator = new Intl.Collator('en-US', { numeric: true });
+  // The collator ranks some distinct texts as equal, such as `c1` and `c01`. Paging needs a total order.
+  const compare = (a: string, b: string): number =>
+    collator.compare(a, b) || Number(a > b) - Number(a < b);
+  const found: (CustomerMatch & { readonly descriptor: string })[] = [];
+  let cost = 0;
+  for (const [entries, record] of customers?.all() ?? []) {
+    const descriptor = formatDescriptor(entries);
+    const last = found[countMax - 1];
+    const isInRange =
+      (last === undefined || compare(descriptor, last.descriptor) < 0) &&
+      compare(descriptor, after) > 0;
+    if (isInRange && filter.matchesRecord(domain, record, () => entries)) {
+      const index = found.findLastIndex((other) => compare(other.descriptor, descriptor) < 0) + 1;
+      found.splice(index, 0, { domain, entries, record, descriptor });
+      found.length = Math.min(found.length, countMax);
+    }
+    cost += isInRange ? MATCH_COST : 2;
+    if (cost < COST_PER_TURN) continue;
+    cost = 0;
+    await nextTurn();
+    if (signal.aborted) throw ConnectError.from(signal.reason, Code.Canceled);
+  }
+  return found;
+}
+
 function formatMatch({ domain, entries }: CustomerMatch): string {
   return `${domain} ${formatDescriptor(entries)}`;
 }

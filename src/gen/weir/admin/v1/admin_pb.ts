@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/admin.proto.
  */
 export const file_weir_admin_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("Chl3ZWlyL2FkbWluL3YxL2FkbWluLnByb3RvEg13ZWlyLmFkbWluLnYxIk0KBlRhcmdldBIOCgZkb21haW4YASABKAkSDAoEcnVsZRgCIAEoCRIlCgdlbnRyaWVzGAMgAygLMhQud2Vpci5hZG1pbi52MS5FbnRyeSIjCgVFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAkitAEKCE92ZXJyaWRlEiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0Eg8KBWxpbWl0GAIgASgJSAASDwoFc2NhbGUYAyABKAFIABIOCgRtb2RlGAQgASgJSAASKQoFdW50aWwYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgoKAmJ5GAYgASgJEg4KBnJlYXNvbhgHIAEoCUIICgZlZmZlY3QiTQoUTGlzdE92ZXJyaWRlc1JlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCnBhZ2VfdG9rZW4YAiABKAkSEQoJcGFnZV9zaXplGAMgASgNIrMBChVMaXN0T3ZlcnJpZGVzUmVzcG9uc2USKgoJb3ZlcnJpZGVzGAEgAygLMhcud2Vpci5hZG1pbi52MS5PdmVycmlkZRIVCghzdGFuZGluZxgCIAEoAUgAiAEBEhgKEHN0YW5kaW5nX3Vua25vd24YAyABKAkSFwoPbmV4dF9wYWdlX3Rva2VuGAQgASgJEhcKD292ZXJyaWRlc190b3RhbBgFIAEoAUILCglfc3RhbmRpbmcigAEKElNldE92ZXJyaWRlUmVxdWVzdBIpCghvdmVycmlkZRgBIAEoCzIXLndlaXIuYWRtaW4udjEuT3ZlcnJpZGUSKAoFbGFzdHMYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNdmFsaWRhdGVfb25seRgDIAEoCCJRChNTZXRPdmVycmlkZVJlc3BvbnNlEg8KB2VmZmVjdHMYASADKAkSKQoFdW50aWwYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpIBChVDbGVhck92ZXJyaWRlc1JlcXVlc3QSJQoGdGFyZ2V0GAEgASgLMhUud2Vpci5hZG1pbi52MS5UYXJnZXQSCgoCYnkYAiABKAkSDgoGcmVhc29uGAMgASgJEhUKDXZhbGlkYXRlX29ubHkYBCABKAgSCwoDYWxsGAUgASgIEhIKCm1heF9saXN0ZWQYBiABKA0iawoWQ2xlYXJPdmVycmlkZXNSZXNwb25zZRIoCgdjbGVhcmVkGAEgAygLMhcud2Vpci5hZG1pbi52MS5PdmVycmlkZRIVCg1jbGVhcmVkX3RvdGFsGAIgASgBEhAKCHdhcm5pbmdzGAMgAygJIuQCCgdDb3VudGVyEiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0EgwKBG5hbWUYAiABKAkSDgoGYWxsb3dzGAMgASgJEhAKCGNhcGFjaXR5GAQgASgBEhEKBHVzZWQYBSABKAFIAIgBARItCglyZXNldHNfYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGlzX3RyaWFsGAcgASgIEg8KB2lzX292ZXIYCCABKAgSDwoHdW5rbm93bhgJIAEoCRIUCgxmcm9tX3JlcXVlc3QYCiABKAgSEgoKaXNfYmxvY2tlZBgLIAEoCBITCgtiaWxsaW5nX2RheRgMIAEoCRIxCg1ibG9ja2VkX3VudGlsGA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglpc19sZWFzZWQYDiABKAhCBwoFX3VzZWQiOwoSR2V0Q291bnRlcnNSZXF1ZXN0EiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0ImsKE0dldENvdW50ZXJzUmVzcG9uc2USKAoIY291bnRlcnMYASADKAsyFi53ZWlyLmFkbWluLnYxLkNvdW50ZXISEwoLZXhwbGFuYXRpb24YAiADKAkSFQoNaXNfaW5jb21wbGV0ZRgDIAEoCCKuAQoVQ3JlZGl0Q291bnRlcnNSZXF1ZXN0EiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0Eg4KBGhpdHMYAiABKAFIABINCgNhbGwYAyABKAhIABIKCgJieRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFQoNdmFsaWRhdGVfb25seRgGIAEoCBISCgpxdW90YV9vbmx5GAcgASgIQggKBmFtb3VudCJTChZDcmVkaXRDb3VudGVyc1Jlc3BvbnNlEigKCGNvdW50ZXJzGAEgAygLMhYud2Vpci5hZG1pbi52MS5Db3VudGVyEg8KB2VmZmVjdHMYAiADKAkiEgoQR2V0U3RhdHVzUmVxdWVzdCKDAQoRR2V0U3RhdHVzUmVzcG9uc2USJgoHbm90aWNlcxgBIAMoCzIVLndlaXIuYWRtaW4udjEuTm90aWNlEigKCHJlcGxpY2FzGAIgAygLMhYud2Vpci5hZG1pbi52MS5SZXBsaWNhEg0KBWZsZWV0GAMgASgJEg0KBW5vdGVzGAQgAygJIicKBk5vdGljZRIMCgR0ZXh0GAEgASgJEg8KB3J1bmJvb2sYAiABKAkiugIKB1JlcGxpY2ESDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEi4KCnN0YXJ0ZWRfYXQYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCHJ1bGVfc2V0GAQgASgJEgwKBHJvbGUYBSABKAkSEQoJbm90X3JlYWR5GAYgASgJEhsKE3JlcXVlc3RzX3Blcl9zZWNvbmQYByABKAESGgoScmVmdXNlZF9wZXJfc2Vjb25kGAggASgBEhAKCGRlZ3JhZGVkGAkgASgBEi0KCnJlZGlzX3RpbWUYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNY2x1c3Rlcl9jYWxscxgLIAEoCRIcChRjbHVzdGVyX2NhbGxzX3JlYXNvbhgMIAEoCSIfCg1HZXRUb3BSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCSKPAQoOR2V0VG9wUmVzcG9uc2USKAoGbGltaXRzGAEgAygLMhgud2Vpci5hZG1pbi52MS5CdXN5TGltaXQSFAoMbGltaXRzX3RvdGFsGAIgASgBEioKB3JlZnVzZWQYAyADKAsyGS53ZWlyLmFkbWluLnYxLlJlZnVzZWRLZXkSEQoJbm90X2hlYXJkGAQgASgJIqUBCglCdXN5TGltaXQSJQoGdGFyZ2V0GAEgASgLMhUud2Vpci5hZG1pbi52MS5UYXJnZXQSDAoEbmFtZRgCIAEoCRIOCgZhbGxvd3MYAyABKAkSEAoIaXNfdHJpYWwYBCABKAgSDAoEZnVsbBgFIAEoARIXCg9oaXRzX3Blcl9zZWNvbmQYBiABKAESGgoScmVmdXNlZF9wZXJfc2Vjb25kGAcgASgBIk8KClJlZnVzZWRLZXkSJQoGdGFyZ2V0GAEgASgLMhUud2Vpci5hZG1pbi52MS5UYXJnZXQSGgoScmVmdXNlZF9wZXJfc2Vjb25kGAIgASgBImgKC1RhaWxSZXF1ZXN0EhAKCGxpc3RlbmVyGAEgASgJEiUKBnRhcmdldBgCIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0EgwKBG9ubHkYAyABKAkSEgoKcGVyX3NlY29uZBgEIAEoDSJzCgxUYWlsUmVzcG9uc2USKgoJZGVjaXNpb25zGAEgAygLMhcud2Vpci5hZG1pbi52MS5EZWNpc2lvbhIQCghsZWZ0X291dBgCIAEoARIMCgRnYXBzGAMgAygJEhcKD2lzX25ld19saXN0ZW5lchgEIAEoCCJ9CghEZWNpc2lvbhImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHcmVwbGljYRgCIAEoCRIOCgZhbnN3ZXIYAyABKAkSKAoIY291bnRlcnMYBCADKAsyFi53ZWlyLmFkbWluLnYxLkNvdW50ZXIiMgoNU3RhbmRpbmdMaW1pdBISCgpkZXNjcmlwdG9yGAEgASgJEg0KBWxpbWl0GAIgASgJIosBChhTZXRTdGFuZGluZ0xpbWl0c1JlcXVlc3QSDgoGZG9tYWluGAEgASgJEiwKBmxpbWl0cxgCIAMoCzIcLndlaXIuYWRtaW4udjEuU3RhbmRpbmdMaW1pdBIKCgJieRgDIAEoCRIOCgZyZWFzb24YBCABKAkSFQoNdmFsaWRhdGVfb25seRgFIAEoCCKeAQoZU2V0U3RhbmRpbmdMaW1pdHNSZXNwb25zZRINCgVhZGRlZBgBIAEoARIPCgdjaGFuZ2VkGAIgASgBEhEKCXVuY2hhbmdlZBgDIAEoARIPCgdyZW1vdmVkGAQgASgBEiwKBmZhdWx0cxgFIAMoCzIcLndlaXIuYWRtaW4udjEuU3RhbmRpbmdGYXVsdBIPCgdlZmZlY3RzGAYgAygJIiwKDVN0YW5kaW5nRmF1bHQSDQoFaW5kZXgYASABKA0SDAoEdGV4dBgCIAEoCSJTChlMaXN0U3RhbmRpbmdMaW1pdHNSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRISCgpkZXNjcmlwdG9yGAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkiYwoaTGlzdFN0YW5kaW5nTGltaXRzUmVzcG9uc2USLAoGbGltaXRzGAEgAygLMhwud2Vpci5hZG1pbi52MS5TdGFuZGluZ0xpbWl0EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSInChFMaXN0TGltaXRzUmVxdWVzdBISCgpwYWdlX3Rva2VuGAEgASgJIlcKEkxpc3RMaW1pdHNSZXNwb25zZRIoCgVmaWxlcxgBIAMoCzIZLndlaXIuYWRtaW4udjEuTGltaXRzRmlsZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiOAoKTGltaXRzRmlsZRIOCgZkb21haW4YASABKAkSDAoEbmFtZRgCIAEoCRIMCgR0ZXh0GAMgASgJIhIKEEdldENhbGxlclJlcXVlc3QiggEKEUdldENhbGxlclJlc3BvbnNlEgwKBG5hbWUYASABKAkSDAoEcm9sZRgCIAEoCRIVCg1pc19yZXN0cmljdGVkGAMgASgIEg8KB2RvbWFpbnMYBCADKAkSDQoFZmxlZXQYBSABKAkSGgoSaGFzX2N1c3RvbWVyX3N0b3JlGAYgASgIMqIICgxBZG1pblNlcnZpY2USWgoNTGlzdE92ZXJyaWRlcxIjLndlaXIuYWRtaW4udjEuTGlzdE92ZXJyaWRlc1JlcXVlc3QaJC53ZWlyLmFkbWluLnYxLkxpc3RPdmVycmlkZXNSZXNwb25zZRJUCgtTZXRPdmVycmlkZRIhLndlaXIuYWRtaW4udjEuU2V0T3ZlcnJpZGVSZXF1ZXN0GiIud2Vpci5hZG1pbi52MS5TZXRPdmVycmlkZVJlc3BvbnNlEl0KDkNsZWFyT3ZlcnJpZGVzEiQud2Vpci5hZG1pbi52MS5DbGVhck92ZXJyaWRlc1JlcXVlc3QaJS53ZWlyLmFkbWluLnYxLkNsZWFyT3ZlcnJpZGVzUmVzcG9uc2USZgoRU2V0U3RhbmRpbmdMaW1pdHMSJy53ZWlyLmFkbWluLnYxLlNldFN0YW5kaW5nTGltaXRzUmVxdWVzdBooLndlaXIuYWRtaW4udjEuU2V0U3RhbmRpbmdMaW1pdHNSZXNwb25zZRJpChJMaXN0U3RhbmRpbmdMaW1pdHMSKC53ZWlyLmFkbWluLnYxLkxpc3RTdGFuZGluZ0xpbWl0c1JlcXVlc3QaKS53ZWlyLmFkbWluLnYxLkxpc3RTdGFuZGluZ0xpbWl0c1Jlc3BvbnNlElEKCkxpc3RMaW1pdHMSIC53ZWlyLmFkbWluLnYxLkxpc3RMaW1pdHNSZXF1ZXN0GiEud2Vpci5hZG1pbi52MS5MaXN0TGltaXRzUmVzcG9uc2USVAoLR2V0Q291bnRlcnMSIS53ZWlyLmFkbWluLnYxLkdldENvdW50ZXJzUmVxdWVzdBoiLndlaXIuYWRtaW4udjEuR2V0Q291bnRlcnNSZXNwb25zZRJdCg5DcmVkaXRDb3VudGVycxIkLndlaXIuYWRtaW4udjEuQ3JlZGl0Q291bnRlcnNSZXF1ZXN0GiUud2Vpci5hZG1pbi52MS5DcmVkaXRDb3VudGVyc1Jlc3BvbnNlEk4KCUdldFN0YXR1cxIfLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVxdWVzdBogLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVzcG9uc2USRQoGR2V0VG9wEhwud2Vpci5hZG1pbi52MS5HZXRUb3BSZXF1ZXN0Gh0ud2Vpci5hZG1pbi52MS5HZXRUb3BSZXNwb25zZRI/CgRUYWlsEhoud2Vpci5hZG1pbi52MS5UYWlsUmVxdWVzdBobLndlaXIuYWRtaW4udjEuVGFpbFJlc3BvbnNlEk4KCUdldENhbGxlchIfLndlaXIuYWRtaW4udjEuR2V0Q2FsbGVyUmVxdWVzdBogLndlaXIuYWRtaW4udjEuR2V0Q2FsbGVyUmVzcG9uc2ViBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("Chl3ZWlyL2FkbWluL3YxL2FkbWluLnByb3RvEg13ZWlyLmFkbWluLnYxIk0KBlRhcmdldBIOCgZkb21haW4YASABKAkSDAoEcnVsZRgCIAEoCRIlCgdlbnRyaWVzGAMgAygLMhQud2Vpci5hZG1pbi52MS5FbnRyeSIjCgVFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAkitAEKCE92ZXJyaWRlEiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0Eg8KBWxpbWl0GAIgASgJSAASDwoFc2NhbGUYAyABKAFIABIOCgRtb2RlGAQgASgJSAASKQoFdW50aWwYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgoKAmJ5GAYgASgJEg4KBnJlYXNvbhgHIAEoCUIICgZlZmZlY3QiTQoUTGlzdE92ZXJyaWRlc1JlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCnBhZ2VfdG9rZW4YAiABKAkSEQoJcGFnZV9zaXplGAMgASgNIrMBChVMaXN0T3ZlcnJpZGVzUmVzcG9uc2USKgoJb3ZlcnJpZGVzGAEgAygLMhcud2Vpci5hZG1pbi52MS5PdmVycmlkZRIVCghzdGFuZGluZxgCIAEoAUgAiAEBEhgKEHN0YW5kaW5nX3Vua25vd24YAyABKAkSFwoPbmV4dF9wYWdlX3Rva2VuGAQgASgJEhcKD292ZXJyaWRlc190b3RhbBgFIAEoAUILCglfc3RhbmRpbmcigAEKElNldE92ZXJyaWRlUmVxdWVzdBIpCghvdmVycmlkZRgBIAEoCzIXLndlaXIuYWRtaW4udjEuT3ZlcnJpZGUSKAoFbGFzdHMYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNdmFsaWRhdGVfb25seRgDIAEoCCJRChNTZXRPdmVycmlkZVJlc3BvbnNlEg8KB2VmZmVjdHMYASADKAkSKQoFdW50aWwYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpIBChVDbGVhck92ZXJyaWRlc1JlcXVlc3QSJQoGdGFyZ2V0GAEgASgLMhUud2Vpci5hZG1pbi52MS5UYXJnZXQSCgoCYnkYAiABKAkSDgoGcmVhc29uGAMgASgJEhUKDXZhbGlkYXRlX29ubHkYBCABKAgSCwoDYWxsGAUgASgIEhIKCm1heF9saXN0ZWQYBiABKA0iawoWQ2xlYXJPdmVycmlkZXNSZXNwb25zZRIoCgdjbGVhcmVkGAEgAygLMhcud2Vpci5hZG1pbi52MS5PdmVycmlkZRIVCg1jbGVhcmVkX3RvdGFsGAIgASgBEhAKCHdhcm5pbmdzGAMgAygJIuQCCgdDb3VudGVyEiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0EgwKBG5hbWUYAiABKAkSDgoGYWxsb3dzGAMgASgJEhAKCGNhcGFjaXR5GAQgASgBEhEKBHVzZWQYBSABKAFIAIgBARItCglyZXNldHNfYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGlzX3RyaWFsGAcgASgIEg8KB2lzX292ZXIYCCABKAgSDwoHdW5rbm93bhgJIAEoCRIUCgxmcm9tX3JlcXVlc3QYCiABKAgSEgoKaXNfYmxvY2tlZBgLIAEoCBITCgtiaWxsaW5nX2RheRgMIAEoCRIxCg1ibG9ja2VkX3VudGlsGA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglpc19sZWFzZWQYDiABKAhCBwoFX3VzZWQiOwoSR2V0Q291bnRlcnNSZXF1ZXN0EiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0ImsKE0dldENvdW50ZXJzUmVzcG9uc2USKAoIY291bnRlcnMYASADKAsyFi53ZWlyLmFkbWluLnYxLkNvdW50ZXISEwoLZXhwbGFuYXRpb24YAiADKAkSFQoNaXNfaW5jb21wbGV0ZRgDIAEoCCKuAQoVQ3JlZGl0Q291bnRlcnNSZXF1ZXN0EiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0Eg4KBGhpdHMYAiABKAFIABINCgNhbGwYAyABKAhIABIKCgJieRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFQoNdmFsaWRhdGVfb25seRgGIAEoCBISCgpxdW90YV9vbmx5GAcgASgIQggKBmFtb3VudCJTChZDcmVkaXRDb3VudGVyc1Jlc3BvbnNlEigKCGNvdW50ZXJzGAEgAygLMhYud2Vpci5hZG1pbi52MS5Db3VudGVyEg8KB2VmZmVjdHMYAiADKAkiEgoQR2V0U3RhdHVzUmVxdWVzdCKDAQoRR2V0U3RhdHVzUmVzcG9uc2USJgoHbm90aWNlcxgBIAMoCzIVLndlaXIuYWRtaW4udjEuTm90aWNlEigKCHJlcGxpY2FzGAIgAygLMhYud2Vpci5hZG1pbi52MS5SZXBsaWNhEg0KBWZsZWV0GAMgASgJEg0KBW5vdGVzGAQgAygJIicKBk5vdGljZRIMCgR0ZXh0GAEgASgJEg8KB3J1bmJvb2sYAiABKAkiugIKB1JlcGxpY2ESDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEi4KCnN0YXJ0ZWRfYXQYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCHJ1bGVfc2V0GAQgASgJEgwKBHJvbGUYBSABKAkSEQoJbm90X3JlYWR5GAYgASgJEhsKE3JlcXVlc3RzX3Blcl9zZWNvbmQYByABKAESGgoScmVmdXNlZF9wZXJfc2Vjb25kGAggASgBEhAKCGRlZ3JhZGVkGAkgASgBEi0KCnJlZGlzX3RpbWUYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNY2x1c3Rlcl9jYWxscxgLIAEoCRIcChRjbHVzdGVyX2NhbGxzX3JlYXNvbhgMIAEoCSIfCg1HZXRUb3BSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCSLAAQoOR2V0VG9wUmVzcG9uc2USKAoGbGltaXRzGAEgAygLMhgud2Vpci5hZG1pbi52MS5CdXN5TGltaXQSFAoMbGltaXRzX3RvdGFsGAIgASgBEioKB3JlZnVzZWQYAyADKAsyGS53ZWlyLmFkbWluLnYxLlJlZnVzZWRLZXkSEQoJbm90X2hlYXJkGAQgASgJEi8KC3N1Z2dlc3Rpb25zGAUgASgLMhoud2Vpci5hZG1pbi52MS5TdWdnZXN0aW9ucyJPCgtTdWdnZXN0aW9ucxIuCgZsaW1pdHMYASADKAsyHi53ZWlyLmFkbWluLnYxLkNhbmRpZGF0ZUNvdW50cxIQCghyZXBsaWNhcxgCIAEoDSJVCg9DYW5kaWRhdGVDb3VudHMSDAoEcnVsZRgBIAEoCRIOCgZhbGxvd3MYAiABKAkSEgoKY2FuZGlkYXRlcxgDIAMoARIQCghleGNlZWRlZBgEIAMoASKlAQoJQnVzeUxpbWl0EiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0EgwKBG5hbWUYAiABKAkSDgoGYWxsb3dzGAMgASgJEhAKCGlzX3RyaWFsGAQgASgIEgwKBGZ1bGwYBSABKAESFwoPaGl0c19wZXJfc2Vjb25kGAYgASgBEhoKEnJlZnVzZWRfcGVyX3NlY29uZBgHIAEoASJPCgpSZWZ1c2VkS2V5EiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0EhoKEnJlZnVzZWRfcGVyX3NlY29uZBgCIAEoASJoCgtUYWlsUmVxdWVzdBIQCghsaXN0ZW5lchgBIAEoCRIlCgZ0YXJnZXQYAiABKAsyFS53ZWlyLmFkbWluLnYxLlRhcmdldBIMCgRvbmx5GAMgASgJEhIKCnBlcl9zZWNvbmQYBCABKA0icwoMVGFpbFJlc3BvbnNlEioKCWRlY2lzaW9ucxgBIAMoCzIXLndlaXIuYWRtaW4udjEuRGVjaXNpb24SEAoIbGVmdF9vdXQYAiABKAESDAoEZ2FwcxgDIAMoCRIXCg9pc19uZXdfbGlzdGVuZXIYBCABKAgifQoIRGVjaXNpb24SJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3JlcGxpY2EYAiABKAkSDgoGYW5zd2VyGAMgASgJEigKCGNvdW50ZXJzGAQgAygLMhYud2Vpci5hZG1pbi52MS5Db3VudGVyIjIKDVN0YW5kaW5nTGltaXQSEgoKZGVzY3JpcHRvchgBIAEoCRINCgVsaW1pdBgCIAEoCSKLAQoYU2V0U3RhbmRpbmdMaW1pdHNSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRIsCgZsaW1pdHMYAiADKAsyHC53ZWlyLmFkbWluLnYxLlN0YW5kaW5nTGltaXQSCgoCYnkYAyABKAkSDgoGcmVhc29uGAQgASgJEhUKDXZhbGlkYXRlX29ubHkYBSABKAgingEKGVNldFN0YW5kaW5nTGltaXRzUmVzcG9uc2USDQoFYWRkZWQYASABKAESDwoHY2hhbmdlZBgCIAEoARIRCgl1bmNoYW5nZWQYAyABKAESDwoHcmVtb3ZlZBgEIAEoARIsCgZmYXVsdHMYBSADKAsyHC53ZWlyLmFkbWluLnYxLlN0YW5kaW5nRmF1bHQSDwoHZWZmZWN0cxgGIAMoCSIsCg1TdGFuZGluZ0ZhdWx0Eg0KBWluZGV4GAEgASgNEgwKBHRleHQYAiABKAkiUwoZTGlzdFN0YW5kaW5nTGltaXRzUmVxdWVzdBIOCgZkb21haW4YASABKAkSEgoKZGVzY3JpcHRvchgCIAEoCRISCgpwYWdlX3Rva2VuGAMgASgJImMKGkxpc3RTdGFuZGluZ0xpbWl0c1Jlc3BvbnNlEiwKBmxpbWl0cxgBIAMoCzIcLndlaXIuYWRtaW4udjEuU3RhbmRpbmdMaW1pdBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiJwoRTGlzdExpbWl0c1JlcXVlc3QSEgoKcGFnZV90b2tlbhgBIAEoCSJXChJMaXN0TGltaXRzUmVzcG9uc2USKAoFZmlsZXMYASADKAsyGS53ZWlyLmFkbWluLnYxLkxpbWl0c0ZpbGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIjgKCkxpbWl0c0ZpbGUSDgoGZG9tYWluGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEdGV4dBgDIAEoCSISChBHZXRDYWxsZXJSZXF1ZXN0IoIBChFHZXRDYWxsZXJSZXNwb25zZRIMCgRuYW1lGAEgASgJEgwKBHJvbGUYAiABKAkSFQoNaXNfcmVzdHJpY3RlZBgDIAEoCBIPCgdkb21haW5zGAQgAygJEg0KBWZsZWV0GAUgASgJEhoKEmhhc19jdXN0b21lcl9zdG9yZRgGIAEoCDKiCAoMQWRtaW5TZXJ2aWNlEloKDUxpc3RPdmVycmlkZXMSIy53ZWlyLmFkbWluLnYxLkxpc3RPdmVycmlkZXNSZXF1ZXN0GiQud2Vpci5hZG1pbi52MS5MaXN0T3ZlcnJpZGVzUmVzcG9uc2USVAoLU2V0T3ZlcnJpZGUSIS53ZWlyLmFkbWluLnYxLlNldE92ZXJyaWRlUmVxdWVzdBoiLndlaXIuYWRtaW4udjEuU2V0T3ZlcnJpZGVSZXNwb25zZRJdCg5DbGVhck92ZXJyaWRlcxIkLndlaXIuYWRtaW4udjEuQ2xlYXJPdmVycmlkZXNSZXF1ZXN0GiUud2Vpci5hZG1pbi52MS5DbGVhck92ZXJyaWRlc1Jlc3BvbnNlEmYKEVNldFN0YW5kaW5nTGltaXRzEicud2Vpci5hZG1pbi52MS5TZXRTdGFuZGluZ0xpbWl0c1JlcXVlc3QaKC53ZWlyLmFkbWluLnYxLlNldFN0YW5kaW5nTGltaXRzUmVzcG9uc2USaQoSTGlzdFN0YW5kaW5nTGltaXRzEigud2Vpci5hZG1pbi52MS5MaXN0U3RhbmRpbmdMaW1pdHNSZXF1ZXN0Gikud2Vpci5hZG1pbi52MS5MaXN0U3RhbmRpbmdMaW1pdHNSZXNwb25zZRJRCgpMaXN0TGltaXRzEiAud2Vpci5hZG1pbi52MS5MaXN0TGltaXRzUmVxdWVzdBohLndlaXIuYWRtaW4udjEuTGlzdExpbWl0c1Jlc3BvbnNlElQKC0dldENvdW50ZXJzEiEud2Vpci5hZG1pbi52MS5HZXRDb3VudGVyc1JlcXVlc3QaIi53ZWlyLmFkbWluLnYxLkdldENvdW50ZXJzUmVzcG9uc2USXQoOQ3JlZGl0Q291bnRlcnMSJC53ZWlyLmFkbWluLnYxLkNyZWRpdENvdW50ZXJzUmVxdWVzdBolLndlaXIuYWRtaW4udjEuQ3JlZGl0Q291bnRlcnNSZXNwb25zZRJOCglHZXRTdGF0dXMSHy53ZWlyLmFkbWluLnYxLkdldFN0YXR1c1JlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkdldFN0YXR1c1Jlc3BvbnNlEkUKBkdldFRvcBIcLndlaXIuYWRtaW4udjEuR2V0VG9wUmVxdWVzdBodLndlaXIuYWRtaW4udjEuR2V0VG9wUmVzcG9uc2USPwoEVGFpbBIaLndlaXIuYWRtaW4udjEuVGFpbFJlcXVlc3QaGy53ZWlyLmFkbWluLnYxLlRhaWxSZXNwb25zZRJOCglHZXRDYWxsZXISHy53ZWlyLmFkbWluLnYxLkdldENhbGxlclJlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkdldENhbGxlclJlc3BvbnNlYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * Selects a domain, a rule in it, or the limits of one descriptor.
@@ -842,6 +842,13 @@ export type GetTopResponse = Message<"weir.admin.v1.GetTopResponse"> & {
    * @generated from field: string not_heard = 4;
    */
   notHeard: string;
+
+  /**
+   * Present if the request names a domain.
+   *
+   * @generated from field: weir.admin.v1.Suggestions suggestions = 5;
+   */
+  suggestions?: Suggestions | undefined;
 };
 
 /**
@@ -850,6 +857,72 @@ export type GetTopResponse = Message<"weir.admin.v1.GetTopResponse"> & {
  */
 export const GetTopResponseSchema: GenMessage<GetTopResponse> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_admin, 19);
+
+/**
+ * What `suggest` has counted: the sum over the running replicas, since each of them started.
+ *
+ * @generated from message weir.admin.v1.Suggestions
+ */
+export type Suggestions = Message<"weir.admin.v1.Suggestions"> & {
+  /**
+   * @generated from field: repeated weir.admin.v1.CandidateCounts limits = 1;
+   */
+  limits: CandidateCounts[];
+
+  /**
+   * The number of replicas in the sum. Replicas before 0.5.0 do not report these counts.
+   *
+   * @generated from field: uint32 replicas = 2;
+   */
+  replicas: number;
+};
+
+/**
+ * Describes the message weir.admin.v1.Suggestions.
+ * Use `create(SuggestionsSchema)` to create a new message.
+ */
+export const SuggestionsSchema: GenMessage<Suggestions> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_admin, 20);
+
+/**
+ * @generated from message weir.admin.v1.CandidateCounts
+ */
+export type CandidateCounts = Message<"weir.admin.v1.CandidateCounts"> & {
+  /**
+   * The path of the rule.
+   *
+   * @generated from field: string rule = 1;
+   */
+  rule: string;
+
+  /**
+   * The limit that the counted clients had. Each plan or override has its own counts.
+   *
+   * @generated from field: string allows = 2;
+   */
+  allows: string;
+
+  /**
+   * Alternative limits, ascending from 0.
+   *
+   * @generated from field: repeated double candidates = 3;
+   */
+  candidates: number[];
+
+  /**
+   * How many clients exceeded each candidate. A client counts once per window, so the first number covers all clients.
+   *
+   * @generated from field: repeated double exceeded = 4;
+   */
+  exceeded: number[];
+};
+
+/**
+ * Describes the message weir.admin.v1.CandidateCounts.
+ * Use `create(CandidateCountsSchema)` to create a new message.
+ */
+export const CandidateCountsSchema: GenMessage<CandidateCounts> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_admin, 21);
 
 /**
  * @generated from message weir.admin.v1.BusyLimit
@@ -904,7 +977,7 @@ export type BusyLimit = Message<"weir.admin.v1.BusyLimit"> & {
  * Use `create(BusyLimitSchema)` to create a new message.
  */
 export const BusyLimitSchema: GenMessage<BusyLimit> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 20);
+  messageDesc(file_weir_admin_v1_admin, 22);
 
 /**
  * @generated from message weir.admin.v1.RefusedKey
@@ -926,7 +999,7 @@ export type RefusedKey = Message<"weir.admin.v1.RefusedKey"> & {
  * Use `create(RefusedKeySchema)` to create a new message.
  */
 export const RefusedKeySchema: GenMessage<RefusedKey> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 21);
+  messageDesc(file_weir_admin_v1_admin, 23);
 
 /**
  * @generated from message weir.admin.v1.TailRequest
@@ -948,8 +1021,8 @@ export type TailRequest = Message<"weir.admin.v1.TailRequest"> & {
   target?: Target | undefined;
 
   /**
-   * Filters by outcome: `over` (rejected), `unmatched` (a descriptor matches no rule) or `degraded` (decided without the
-   * shared counters). Empty selects all outcomes.
+   * Filters by outcome: `over` (rejected), `unmatched` (a descriptor matches no rule), `degraded` (decided without the
+   * shared counters) or `shadowed` (allowed only because of shadow mode). Empty selects all outcomes.
    *
    * @generated from field: string only = 3;
    */
@@ -968,7 +1041,7 @@ export type TailRequest = Message<"weir.admin.v1.TailRequest"> & {
  * Use `create(TailRequestSchema)` to create a new message.
  */
 export const TailRequestSchema: GenMessage<TailRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 22);
+  messageDesc(file_weir_admin_v1_admin, 24);
 
 /**
  * @generated from message weir.admin.v1.TailResponse
@@ -1007,7 +1080,7 @@ export type TailResponse = Message<"weir.admin.v1.TailResponse"> & {
  * Use `create(TailResponseSchema)` to create a new message.
  */
 export const TailResponseSchema: GenMessage<TailResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 23);
+  messageDesc(file_weir_admin_v1_admin, 25);
 
 /**
  * The decision for one request.
@@ -1045,7 +1118,7 @@ export type Decision = Message<"weir.admin.v1.Decision"> & {
  * Use `create(DecisionSchema)` to create a new message.
  */
 export const DecisionSchema: GenMessage<Decision> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 24);
+  messageDesc(file_weir_admin_v1_admin, 26);
 
 /**
  * A permanent limit for one customer.
@@ -1077,7 +1150,7 @@ export type StandingLimit = Message<"weir.admin.v1.StandingLimit"> & {
  * Use `create(StandingLimitSchema)` to create a new message.
  */
 export const StandingLimitSchema: GenMessage<StandingLimit> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 25);
+  messageDesc(file_weir_admin_v1_admin, 27);
 
 /**
  * @generated from message weir.admin.v1.SetStandingLimitsRequest
@@ -1122,7 +1195,7 @@ export type SetStandingLimitsRequest = Message<"weir.admin.v1.SetStandingLimitsR
  * Use `create(SetStandingLimitsRequestSchema)` to create a new message.
  */
 export const SetStandingLimitsRequestSchema: GenMessage<SetStandingLimitsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 26);
+  messageDesc(file_weir_admin_v1_admin, 28);
 
 /**
  * @generated from message weir.admin.v1.SetStandingLimitsResponse
@@ -1168,7 +1241,7 @@ export type SetStandingLimitsResponse = Message<"weir.admin.v1.SetStandingLimits
  * Use `create(SetStandingLimitsResponseSchema)` to create a new message.
  */
 export const SetStandingLimitsResponseSchema: GenMessage<SetStandingLimitsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 27);
+  messageDesc(file_weir_admin_v1_admin, 29);
 
 /**
  * @generated from message weir.admin.v1.StandingFault
@@ -1192,7 +1265,7 @@ export type StandingFault = Message<"weir.admin.v1.StandingFault"> & {
  * Use `create(StandingFaultSchema)` to create a new message.
  */
 export const StandingFaultSchema: GenMessage<StandingFault> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 28);
+  messageDesc(file_weir_admin_v1_admin, 30);
 
 /**
  * @generated from message weir.admin.v1.ListStandingLimitsRequest
@@ -1223,7 +1296,7 @@ export type ListStandingLimitsRequest = Message<"weir.admin.v1.ListStandingLimit
  * Use `create(ListStandingLimitsRequestSchema)` to create a new message.
  */
 export const ListStandingLimitsRequestSchema: GenMessage<ListStandingLimitsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 29);
+  messageDesc(file_weir_admin_v1_admin, 31);
 
 /**
  * @generated from message weir.admin.v1.ListStandingLimitsResponse
@@ -1249,7 +1322,7 @@ export type ListStandingLimitsResponse = Message<"weir.admin.v1.ListStandingLimi
  * Use `create(ListStandingLimitsResponseSchema)` to create a new message.
  */
 export const ListStandingLimitsResponseSchema: GenMessage<ListStandingLimitsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 30);
+  messageDesc(file_weir_admin_v1_admin, 32);
 
 /**
  * @generated from message weir.admin.v1.ListLimitsRequest
@@ -1268,7 +1341,7 @@ export type ListLimitsRequest = Message<"weir.admin.v1.ListLimitsRequest"> & {
  * Use `create(ListLimitsRequestSchema)` to create a new message.
  */
 export const ListLimitsRequestSchema: GenMessage<ListLimitsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 31);
+  messageDesc(file_weir_admin_v1_admin, 33);
 
 /**
  * @generated from message weir.admin.v1.ListLimitsResponse
@@ -1294,7 +1367,7 @@ export type ListLimitsResponse = Message<"weir.admin.v1.ListLimitsResponse"> & {
  * Use `create(ListLimitsResponseSchema)` to create a new message.
  */
 export const ListLimitsResponseSchema: GenMessage<ListLimitsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 32);
+  messageDesc(file_weir_admin_v1_admin, 34);
 
 /**
  * A limits file or a part of one. A long file continues as the first item of the next page.
@@ -1323,7 +1396,7 @@ export type LimitsFile = Message<"weir.admin.v1.LimitsFile"> & {
  * Use `create(LimitsFileSchema)` to create a new message.
  */
 export const LimitsFileSchema: GenMessage<LimitsFile> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 33);
+  messageDesc(file_weir_admin_v1_admin, 35);
 
 /**
  * @generated from message weir.admin.v1.GetCallerRequest
@@ -1336,7 +1409,7 @@ export type GetCallerRequest = Message<"weir.admin.v1.GetCallerRequest"> & {
  * Use `create(GetCallerRequestSchema)` to create a new message.
  */
 export const GetCallerRequestSchema: GenMessage<GetCallerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 34);
+  messageDesc(file_weir_admin_v1_admin, 36);
 
 /**
  * @generated from message weir.admin.v1.GetCallerResponse
@@ -1390,7 +1463,7 @@ export type GetCallerResponse = Message<"weir.admin.v1.GetCallerResponse"> & {
  * Use `create(GetCallerResponseSchema)` to create a new message.
  */
 export const GetCallerResponseSchema: GenMessage<GetCallerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_admin, 35);
+  messageDesc(file_weir_admin_v1_admin, 37);
 
 /**
  * @generated from service weir.admin.v1.AdminService

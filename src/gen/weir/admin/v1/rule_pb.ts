@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/rule.proto.
  */
 export const file_weir_admin_v1_rule: GenFile = /*@__PURE__*/
-  fileDesc("Chh3ZWlyL2FkbWluL3YxL3J1bGUucHJvdG8SDXdlaXIuYWRtaW4udjEiWQoQTGlzdFJ1bGVzUmVxdWVzdBIOCgZkb21haW4YASABKAkSDgoGc2VhcmNoGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoDRISCgpwYWdlX3Rva2VuGAQgASgJIokBChFMaXN0UnVsZXNSZXNwb25zZRIiCgVydWxlcxgBIAMoCzITLndlaXIuYWRtaW4udjEuUnVsZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLcnVsZXNfdG90YWwYAyABKAESDQoFZmlsZXMYBCADKAkSEwoLY2xpZW50X2tleXMYBSADKAki1AEKBFJ1bGUSEgoKZGVzY3JpcHRvchgBIAEoCRIMCgRwYXRoGAIgASgJEgwKBG5hbWUYAyABKAkSDgoGYWxsb3dzGAQgASgJEhAKCGlzX3RyaWFsGAUgASgIEgwKBGZ1bGwYBiABKAESLQoFcGxhbnMYByADKAsyHi53ZWlyLmFkbWluLnYxLlJ1bGUuUGxhbnNFbnRyeRIPCgdvcHRpb25zGAggAygJGiwKClBsYW5zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ATJdCgtSdWxlU2VydmljZRJOCglMaXN0UnVsZXMSHy53ZWlyLmFkbWluLnYxLkxpc3RSdWxlc1JlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkxpc3RSdWxlc1Jlc3BvbnNlYgZwcm90bzM");
+  fileDesc("Chh3ZWlyL2FkbWluL3YxL3J1bGUucHJvdG8SDXdlaXIuYWRtaW4udjEibAoQTGlzdFJ1bGVzUmVxdWVzdBIOCgZkb21haW4YASABKAkSDgoGc2VhcmNoGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoDRISCgpwYWdlX3Rva2VuGAQgASgJEhEKCWhhc191c2FnZRgFIAEoCCKJAQoRTGlzdFJ1bGVzUmVzcG9uc2USIgoFcnVsZXMYASADKAsyEy53ZWlyLmFkbWluLnYxLlJ1bGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3J1bGVzX3RvdGFsGAMgASgBEg0KBWZpbGVzGAQgAygJEhMKC2NsaWVudF9rZXlzGAUgAygJIpYCCgRSdWxlEhIKCmRlc2NyaXB0b3IYASABKAkSDAoEcGF0aBgCIAEoCRIMCgRuYW1lGAMgASgJEg4KBmFsbG93cxgEIAEoCRIQCghpc190cmlhbBgFIAEoCBIMCgRmdWxsGAYgASgBEi0KBXBsYW5zGAcgAygLMh4ud2Vpci5hZG1pbi52MS5SdWxlLlBsYW5zRW50cnkSDwoHb3B0aW9ucxgIIAMoCRISCgpjYW5kaWRhdGVzGAkgAygBEhQKDGtlcHRfcGVyaW9kcxgKIAEoDRIWCg53aW5kb3dfc2Vjb25kcxgLIAEoARosCgpQbGFuc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEyXQoLUnVsZVNlcnZpY2USTgoJTGlzdFJ1bGVzEh8ud2Vpci5hZG1pbi52MS5MaXN0UnVsZXNSZXF1ZXN0GiAud2Vpci5hZG1pbi52MS5MaXN0UnVsZXNSZXNwb25zZWIGcHJvdG8z");
 
 /**
  * @generated from message weir.admin.v1.ListRulesRequest
@@ -43,6 +43,13 @@ export type ListRulesRequest = Message<"weir.admin.v1.ListRulesRequest"> & {
    * @generated from field: string page_token = 4;
    */
   pageToken: string;
+
+  /**
+   * Selects only the limits for ListUsage: fixed windows that have `keep_periods` or a period of at least an hour.
+   *
+   * @generated from field: bool has_usage = 5;
+   */
+  hasUsage: boolean;
 };
 
 /**
@@ -156,6 +163,27 @@ export type Rule = Message<"weir.admin.v1.Rule"> & {
    * @generated from field: repeated string options = 8;
    */
   options: string[];
+
+  /**
+   * The alternative limits that `suggest` evaluates. Empty without `suggest`.
+   *
+   * @generated from field: repeated double candidates = 9;
+   */
+  candidates: number[];
+
+  /**
+   * The value of `keep_periods`, or 0.
+   *
+   * @generated from field: uint32 kept_periods = 10;
+   */
+  keptPeriods: number;
+
+  /**
+   * The nominal length of the limit's window.
+   *
+   * @generated from field: double window_seconds = 11;
+   */
+  windowSeconds: number;
 };
 
 /**
