@@ -196,6 +196,8 @@ async function composeLimiter(
     brokenDomains,
     decisionObserver: sampler,
     unmatched: sampler.unmatched,
+    // Only an admin port reads the rejections, either this replica's or, through Redis, another's.
+    ...((settings.server.admin ?? settings.redis) !== null && { rejectionLog: sampler.rejections }),
     pressure: overload,
     usageRecorder: usage.recorder,
     blockCode,

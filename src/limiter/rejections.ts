@@ -34,7 +34,15 @@ export type RejectionListener = (
   requests: number,
 ) => void;
 
+/** Remembers which limits rejected which descriptors. It must not throw. */
+export interface RejectionLog {
+  beginRequest(): void;
+  /** `index` selects one of `decision.checks`. */
+  record(decision: Decision, index: number, times: number): void;
+}
+
 export interface RejectionOptions extends GlobalModes {
+  readonly rejectionLog?: RejectionLog;
   /** Null when neither events nor per-key metrics are enabled. */
   readonly overLimitMonitor: OverLimitMonitor | null;
   /** `onRejected` is null while no operator is watching live decisions. */
@@ -74,16 +82,20 @@ function isEndOfStream({ checks, descriptors }: Decision): boolean {
 }
 
 /** A request counts once for every limit that rejects it, however many of its descriptors match that limit. */
-function countPerLimit(decision: Decision, modes: GlobalModes, times: number): void {
+function countPerLimit(decision: Decision, options: RejectionOptions, times: number): void {
   const { checks } = decision;
+  const { rejectionLog, isGlobalShadowMode } = options;
+  rejectionLog?.beginRequest();
   const counted = checks.length > 1 ? new Set<RuleTally>() : null;
-  for (const check of checks) {
-    const { rule } = check;
-    if (rule === null || rule.tally === null || counted?.has(rule.tally)) continue;
-    const { tally, shadowMode } = rule;
-    if (!(shadowMode ? exceedsLimit(check) : isRejecting(check, decision, modes))) continue;
+  for (let index = 0; index < checks.length; index++) {
+    const check = checks[index] as Check;
+    const shadowMode = check.rule?.shadowMode === true;
+    const isCause = shadowMode ? exceedsLimit(check) : isRejecting(check, decision, options);
+    if (isCause || decision.isRejectedForMissingKey) rejectionLog?.record(decision, index, times);
+    const tally = check.rule?.tally ?? null;
+    if (!isCause || tally === null || counted?.has(tally)) continue;
     counted?.add(tally);
-    if (shadowMode || modes.isGlobalShadowMode) tally.shadowRejections += times;
+    if (shadowMode || isGlobalShadowMode) tally.shadowRejections += times;
     else tally.rejections += times;
   }
 }

@@ -6,6 +6,7 @@
 import type { DurationMs } from '../core/time.ts';
 import type { CreditedCounter } from '../overrides/override-set.ts';
 import type { LiveQuery, LiveSample } from './live.ts';
+import type { RejectionQuery, RejectionReport } from './rejections.ts';
 
 /** `cpu` produces a .cpuprofile. `heap` produces a .heapprofile of allocations that are still live. */
 export type ProfileKind = 'cpu' | 'heap';
@@ -84,6 +85,8 @@ export interface ReplicaQueries {
   counters(query: CounterQuery): Promise<readonly CounterReading[]>;
   /** Returns the decisions that were sampled for `weir top` and `weir tail` since the previous call. */
   live(query: LiveQuery): Promise<LiveSample>;
+  /** Returns this replica's recent rejections of a client. Never rejects. */
+  rejections(query: RejectionQuery): Promise<RejectionReport>;
   /** Returns JSON for DevTools. `signal` ends the recording early, but is not forwarded to workers. */
   profile(kind: ProfileKind, seconds: number, signal?: AbortSignal): Promise<string>;
 }

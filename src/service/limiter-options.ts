@@ -55,6 +55,7 @@ type LimiterDependencies = Pick<
   | 'brokenDomains'
   | 'decisionObserver'
   | 'unmatched'
+  | 'rejectionLog'
   | 'pressure'
   | 'usageRecorder'
   | 'blockCode'

@@ -5,6 +5,11 @@ import { OperationError } from '../core/operation-error.ts';
 import { diffOverrides } from '../overrides/override-delta.ts';
 import { NO_OVERRIDES, type OverrideSet } from '../overrides/override-set.ts';
 import { type LiveQuery, type LiveSample, mergeSamples } from '../replica/live.ts';
+import {
+  mergeRejectionReports,
+  type RejectionQuery,
+  type RejectionReport,
+} from '../replica/rejections.ts';
 import type { HttpResult, Replica } from '../replica/replica.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import { CountsReceiver } from '../telemetry/counts-exchange.ts';
@@ -16,6 +21,9 @@ import type { WorkerChild, WorkerExit, WorkerState } from './worker-child.ts';
 
 /** How long a scrape waits for the workers' latest metric counts before it uses the previous ones. */
 const COUNTS_WAIT_MS_MAX = 2000;
+
+/** How long a query for rejections waits for a worker that hangs. */
+const REJECTIONS_WAIT_MS_MAX = 1000;
 
 const NO_WORKER_REASON = 'no worker is available';
 const NO_WORKER_RESULT = {
@@ -139,6 +147,7 @@ export class WorkerPool {
           throw new OperationError('unavailable', NO_WORKER_REASON, { cause });
         }),
       live: (query) => this.#collectLiveSamples(query),
+      rejections: (query) => this.#collectRejections(query),
       profile: async (kind, seconds) => await this.#findBusiest().query('profile', kind, seconds),
       role: () => null,
       isStoreUnresponsive: () => this.#listServing().some((worker) => worker.isStoreUnresponsive),
@@ -201,6 +210,16 @@ export class WorkerPool {
   async #collectLiveSamples(query: LiveQuery): Promise<LiveSample> {
     const samples = (await this.queryAll('live', query)).filter((sample) => sample !== null);
     return mergeSamples(Object.keys(query.tails), samples);
+  }
+
+  async #collectRejections(query: RejectionQuery): Promise<RejectionReport> {
+    const reports = [...this.#workers.keys()]
+      .filter(({ state }) => state !== 'starting')
+      .map(async (worker) => {
+        const report = worker.query('rejections', query).catch(() => null);
+        return (await awaitWithin(report, REJECTIONS_WAIT_MS_MAX)) ?? null;
+      });
+    return mergeRejectionReports(await Promise.all(reports));
   }
 
   async #handleJsonRequest(body: string): Promise<HttpResult> {

@@ -77,6 +77,7 @@ function startWorker(deps: Partial<WorkerDependencies> = {}) {
       json: (body) => Promise.resolve({ ...OK, body }),
       explain: (...args) => Promise.resolve({ status: 200, lines: args }),
       counters: () => Promise.reject(createNotFoundError('no limit')),
+      rejections: () => Promise.reject(new Error('not expected')),
       live: () => Promise.resolve({ decisions: {}, leftOut: {}, refused: [] }),
       profile: recordProfile,
       isStoreUnresponsive: () => false,

@@ -1,7 +1,7 @@
 /**
  * Samples this process's decisions for `weir tail`, `weir top` and the decision log. A tail is one subscriber with its
- * filter. Except for the keys of unmatched descriptors, nothing is collected or formatted unless a client is polling or
- * the log is enabled.
+ * filter. Except for rejections and the keys of unmatched descriptors, nothing is collected or formatted unless a client
+ * is polling or the log is enabled.
  */
 
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
@@ -24,7 +24,8 @@ import type {
   SampledDecision,
   TailFilter,
 } from '../../replica/live.ts';
-import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
+import { monotonicNow, TurnClock, wallNow } from '../../runtime/clocks.ts';
+import { RejectionTable } from './rejection-table.ts';
 import { UnmatchedLog } from './unmatched-log.ts';
 
 /** Sampling stops after this long without a poll. */
@@ -50,6 +51,7 @@ export class DecisionSampler implements DecisionObserver {
   onDecision: DecisionObserver['onDecision'] = null;
   onRejected: DecisionObserver['onRejected'] = null;
   readonly unmatched = new UnmatchedLog(monotonicNow);
+  readonly rejections: RejectionTable;
   readonly #logTail: Tail | null;
   readonly #log: DecisionLog | null;
   readonly #hashValue: ValueHasher | null;
@@ -66,6 +68,7 @@ export class DecisionSampler implements DecisionObserver {
   constructor(log: DecisionLog | null, perSecond: number, hashValue: ValueHasher | null = null) {
     this.#log = log;
     this.#hashValue = hashValue;
+    this.rejections = new RejectionTable(new TurnClock(wallNow).now, hashValue);
     this.#logTail = log && new Tail({ domain: '', entries: [], only: '', perSecond }, perSecond);
     if (this.#logTail === null) return;
     this.onDecision = this.#sample;

@@ -69,17 +69,22 @@ function computeChangedLimit(change: LimitChange, requests: number, max: number)
  */
 export function applyCustomerLimit(rule: Rule, requests: number, nearLimitRatio: number): Rule {
   const change = { kind: 'limit', rule: rule.path, requests } as const;
-  if (requests !== UNLIMITED) return applyLimitChange(rule, change, nearLimitRatio);
+  if (requests !== UNLIMITED) return applyLimitChange(rule, change, nearLimitRatio, 'customer');
   // Without a burst of its own, a token bucket gets the largest capacity too.
   const withoutBurst = { ...rule, requestsPerUnit: rule.limit.capacity };
   return Object.freeze({
-    ...applyLimitChange(withoutBurst, change, nearLimitRatio),
+    ...applyLimitChange(withoutBurst, change, nearLimitRatio, 'customer'),
     options: { ...rule.options, isHidden: true } as const,
     whenLimited: rule,
   });
 }
 
-export function applyLimitChange(rule: Rule, change: LimitChange, nearLimitRatio: number): Rule {
+export function applyLimitChange(
+  rule: Rule,
+  change: LimitChange,
+  nearLimitRatio: number,
+  changedBy: NonNullable<Rule['changedBy']> = 'override',
+): Rule {
   if (rule.whenLimited !== undefined) {
     const staysUnlimited = change.kind === 'scale' && change.factor > 0;
     return staysUnlimited ? rule : applyLimitChange(rule.whenLimited, change, nearLimitRatio);
@@ -100,6 +105,7 @@ export function applyLimitChange(rule: Rule, change: LimitChange, nearLimitRatio
     requestsPerUnit,
     limit: Object.freeze({ ...rule.limit, capacity, window }),
     nearThreshold: computeNearThreshold(capacity, nearLimitRatio),
+    changedBy,
     isKeyOverride: change.descriptor !== undefined,
   });
 }

@@ -68,6 +68,8 @@ export interface Rule {
    * matches no rule, and in tools such as `weir check`.
    */
   readonly tally: RuleTally | null;
+  /** Set if the number of requests is not that of the limits file or the request. */
+  readonly changedBy?: 'customer' | 'override';
   /** True when an operator's override for a single descriptor changed the limit. */
   readonly isKeyOverride?: boolean;
   /** Set only while an operator has blocked the customer. It holds the rule that applies without the block. */

@@ -1,0 +1,276 @@
+/**
+ * Counts this process's rejected requests per descriptor, limit and cause, so that an operator can find out why a client
+ * got a 429 after the window has reset.
+ *
+ * Clients choose the values, and may send millions. The table is therefore a set-associative cache in typed arrays: it
+ * takes 5 MB at most, allocates nothing per rejection, and keeps no value of a request alive. A seeded 64-bit hash
+ * identifies a row.
+ */
+import { crc32 } from 'node:zlib';
+import type { ValueHasher } from '../../core/rules/key-format.ts';
+import { type Descriptor, type Entry, getPrintableValue } from '../../core/rules/request.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import type { Decision } from '../../limiter/decision.ts';
+import type { RejectionLog } from '../../limiter/rejections.ts';
+import {
+  mergeRejectionReports,
+  REJECTION_CAUSES,
+  REJECTION_ROWS_MAX,
+  type RejectionCause,
+  type RejectionQuery,
+  type RejectionReport,
+  type RejectionRow,
+} from '../../replica/rejections.ts';
+import { NAMES_LENGTH_MAX, type Source, SourceIndex } from './rejection-sources.ts';
+
+const SLOTS = 16_384;
+/** The hash selects a set of this many slots. A new row replaces the row with the lowest rank in its set. */
+const WAYS = 8;
+/** A row expires this long after its last rejection. */
+const RETENTION_MS: DurationMs = 86_400_000;
+/**
+ * A row's rank is the time of its last rejection, plus this much for each doubling of its count. A flood of clients
+ * that are rejected once thus leaves a row with 64 rejections alone for 6 hours.
+ */
+const RANK_STEP_MS: DurationMs = 3_600_000;
+/** The rank steps that a customer with a record gets in addition. */
+const CUSTOMER_STEPS = 12;
+
+/** The UTF-16 code units of a slot, which the values share equally. Each value starts with its length. */
+const TEXT_UNITS = 128;
+const ENTRIES_MAX = 16;
+/** Fits a SHA-256 in hex. A longer value is stored as its start and its checksum, with SHORTENED in its length. */
+const VALUE_UNITS_MAX = 64;
+const START_UNITS_MAX = 24;
+const SHORTENED = 0x8000;
+
+/** A slot's numbers. KIND is twice the index of the cause, plus 1 in shadow mode. */
+const Field = { REQUESTS: 0, FIRST: 1, LAST: 2, AMOUNT: 3, KIND: 4, SERIAL: 5 } as const;
+const FIELDS = 6;
+
+const CAUSE = Object.fromEntries(REJECTION_CAUSES.map((name, index) => [name, index])) as Record<
+  RejectionCause,
+  number
+>;
+
+export function buildRejectionQuery(domain: string, entries: readonly Entry[]): RejectionQuery {
+  return {
+    domain,
+    // What exceeds a maximum by one matches no row either, and keeps the query small.
+    entries: entries.slice(0, ENTRIES_MAX + 1).map(({ key, value }) => ({
+      key: key.slice(0, NAMES_LENGTH_MAX + 1),
+      value: value.slice(0, VALUE_UNITS_MAX + 1),
+      checksum: crc32(value),
+    })),
+  };
+}
+
+export class RejectionTable implements RejectionLog {
+  readonly #now: () => WallMs;
+  readonly #hashValue: ValueHasher | null;
+  readonly #startedMs: WallMs;
+  readonly #index = new SourceIndex();
+  // The system backs these arrays with memory only as they are written.
+  readonly #hashes = new Int32Array(2 * SLOTS);
+  readonly #ranks = new Float64Array(SLOTS);
+  readonly #numbers = new Float64Array(FIELDS * SLOTS);
+  readonly #text = new Uint16Array(TEXT_UNITS * SLOTS);
+  readonly #sources = new Array<Source | undefined>(SLOTS).fill(undefined);
+  /** The encoded values of the rejection that is being recorded. */
+  readonly #scratch = new Uint16Array(TEXT_UNITS);
+  /** Numbers the requests, so that one that repeats a descriptor counts once. */
+  #serial = 0;
+  #droppedMs: WallMs = 0;
+
+  /** `hashValue` is null if descriptor values are not hashed. */
+  constructor(now: () => WallMs, hashValue: ValueHasher | null) {
+    this.#now = now;
+    this.#hashValue = hashValue;
+    this.#startedMs = now();
+  }
+
+  beginRequest(): void {
+    this.#serial += 1;
+  }
+
+  record(decision: Decision, index: number, times: number): void {
+    const { entries } = decision.descriptors[index] as Descriptor;
+    const check = decision.checks[index] as Check;
+    const missingKey = decision.isRejectedForMissingKey ? decision.missingKey : null;
+    const rule = missingKey === null ? check.rule : null;
+    const name = missingKey?.key ?? rule?.name ?? '';
+    const now = this.#now();
+    const source =
+      entries.length > ENTRIES_MAX
+        ? null
+        : this.#index.resolve(decision.request.domain, rule, name, entries);
+    if (source === null) {
+      this.#droppedMs = now;
+      return;
+    }
+    const cause =
+      missingKey === null ? findCause(check, decision.isForcedLocal) : CAUSE.missing_key;
+    const kind = 2 * cause + (decision.isShadowed || rule?.shadowMode === true ? 1 : 0);
+    const amount = rule?.requestsPerUnit ?? 0;
+    const slot = this.#findSlot(source, entries, (amount << 5) | kind);
+    const numbers = this.#numbers;
+    const at = FIELDS * slot;
+    if (numbers[at + Field.SERIAL] === this.#serial) return;
+    const isCurrent = now - (numbers[at + Field.LAST] as number) < RETENTION_MS;
+    const requests = times + (isCurrent ? (numbers[at + Field.REQUESTS] as number) : 0);
+    if (!isCurrent) numbers[at + Field.FIRST] = now;
+    numbers[at + Field.REQUESTS] = requests;
+    numbers[at + Field.LAST] = now;
+    numbers[at + Field.AMOUNT] = amount;
+    numbers[at + Field.KIND] = kind;
+    numbers[at + Field.SERIAL] = this.#serial;
+    const steps = 31 - Math.clz32(requests) + (hasCustomerRecord(check) ? CUSTOMER_STEPS : 0);
+    this.#ranks[slot] = now + steps * RANK_STEP_MS;
+  }
+
+  /** Scans the table, which takes about a millisecond. */
+  find({ domain, entries }: RejectionQuery): RejectionReport {
+    const expiredMs = this.#now() - RETENTION_MS;
+    const slots: number[] = [];
+    for (let slot = 0; slot < SLOTS; slot += 1) {
+      if (this.#sources[slot]?.domain !== domain) continue;
+      if (this.#read(slot, Field.LAST) <= expiredMs) continue;
+      if (entries.every((entry) => this.#contains(slot, entry))) slots.push(slot);
+    }
+    slots.sort(
+      (a, b) =>
+        (this.#read(a, Field.KIND) % 2) - (this.#read(b, Field.KIND) % 2) ||
+        this.#read(b, Field.LAST) - this.#read(a, Field.LAST),
+    );
+    return mergeRejectionReports([
+      {
+        rows: slots.slice(0, REJECTION_ROWS_MAX).map((slot) => this.#toRow(slot)),
+        sinceMs: Math.max(this.#startedMs, expiredMs),
+        droppedMs: this.#droppedMs > expiredMs ? this.#droppedMs : 0,
+        isTruncated: slots.length > REJECTION_ROWS_MAX,
+        lacksWorker: false,
+      },
+    ]);
+  }
+
+  /** Returns the row's slot. A new row gets a slot that looks expired. `variant` tells rows of one source apart. */
+  #findSlot(source: Source, entries: readonly Entry[], variant: number): number {
+    const length = this.#encodeValues(entries);
+    const scratch = this.#scratch;
+    let low = source.seed;
+    let high = Math.imul(low, 0x2c1b3c6d) ^ variant;
+    for (let i = 0; i < length; i += 1) {
+      low = Math.imul(low ^ (scratch[i] as number), 0x01000193);
+      high = Math.imul(high ^ (high >>> 15) ^ low, 0x297a2d39);
+    }
+    const hashes = this.#hashes;
+    const ranks = this.#ranks;
+    const first = (high >>> 16) & (SLOTS - WAYS);
+    let victim = first;
+    for (let slot = first; slot < first + WAYS; slot += 1) {
+      if (hashes[2 * slot] === low && hashes[2 * slot + 1] === high) return slot;
+      if ((ranks[slot] as number) < (ranks[victim] as number)) victim = slot;
+    }
+    const victimMs = this.#read(victim, Field.LAST);
+    if (victimMs > this.#droppedMs) this.#droppedMs = victimMs;
+    this.#numbers[FIELDS * victim + Field.LAST] = -RETENTION_MS;
+    this.#numbers[FIELDS * victim + Field.SERIAL] = 0;
+    hashes[2 * victim] = low;
+    hashes[2 * victim + 1] = high;
+    this.#sources[victim] = source;
+    const text = this.#text;
+    for (let i = 0; i < length; i += 1) text[TEXT_UNITS * victim + i] = scratch[i] as number;
+    return victim;
+  }
+
+  /** Writes the values to `#scratch`, and returns the number of code units. */
+  #encodeValues(entries: readonly Entry[]): number {
+    const scratch = this.#scratch;
+    const unitsMax = Math.min(VALUE_UNITS_MAX, ((TEXT_UNITS / entries.length) | 0) - 1);
+    let end = 0;
+    for (let index = 0; index < entries.length; index += 1) {
+      const plain = getPrintableValue(entries[index] as Entry);
+      const value = this.#hashValue === null ? plain : this.#hashValue(plain);
+      const isShortened = value.length > unitsMax;
+      const length = isShortened ? Math.min(START_UNITS_MAX, unitsMax - 2) : value.length;
+      scratch[end++] = isShortened ? length | SHORTENED : length;
+      for (let i = 0; i < length; i += 1)
+        scratch[end++] = String.prototype.charCodeAt.call(value, i);
+      if (!isShortened) continue;
+      const checksum = crc32(value);
+      scratch[end++] = checksum >>> 16;
+      scratch[end++] = checksum;
+    }
+    return end;
+  }
+
+  /** Compares in place, because decoding every row would block requests for much longer. */
+  #contains(slot: number, { key, value, checksum }: RejectionQuery['entries'][number]): boolean {
+    const text = this.#text;
+    let at = TEXT_UNITS * slot;
+    for (const storedKey of (this.#sources[slot] as Source).keys) {
+      const header = text[at++] as number;
+      const length = header & ~SHORTENED;
+      let isEqual =
+        storedKey === key &&
+        (header === length
+          ? value.length === length
+          : checksum === readChecksum(text, at + length));
+      for (let i = 0; isEqual && i < length; i += 1) isEqual = text[at + i] === value.charCodeAt(i);
+      if (isEqual) return true;
+      at += header === length ? length : length + 2;
+    }
+    return false;
+  }
+
+  #toRow(slot: number): RejectionRow {
+    const { keys, path, name, unitText } = this.#sources[slot] as Source;
+    const text = this.#text;
+    let at = TEXT_UNITS * slot;
+    const entries = keys.map((key) => {
+      const header = text[at++] as number;
+      const length = header & ~SHORTENED;
+      const value = String.fromCharCode(...text.subarray(at, at + length)).toWellFormed();
+      at += header === length ? length : length + 2;
+      return header === length
+        ? { key, value }
+        : { key, value, checksum: readChecksum(text, at - 2) };
+    });
+    const kind = this.#read(slot, Field.KIND);
+    return {
+      entries,
+      rule: path,
+      name,
+      allows: unitText && `${this.#read(slot, Field.AMOUNT)}${unitText}`,
+      cause: REJECTION_CAUSES[kind >> 1] as RejectionCause,
+      isShadow: kind % 2 === 1,
+      requests: this.#read(slot, Field.REQUESTS),
+      firstMs: this.#read(slot, Field.FIRST),
+      lastMs: this.#read(slot, Field.LAST),
+    };
+  }
+
+  #read(slot: number, field: number): number {
+    return this.#numbers[FIELDS * slot + field] as number;
+  }
+}
+
+function hasCustomerRecord({ plan, rule }: Check): boolean {
+  return plan !== '' || rule?.changedBy === 'customer' || rule?.whenUnblocked !== undefined;
+}
+
+function readChecksum(text: Uint16Array, at: number): number {
+  return (text[at] as number) * 0x1_0000 + (text[at + 1] as number);
+}
+
+function findCause({ rule, degraded, isBlocked }: Check, isForcedLocal: boolean): number {
+  if (rule === null) return CAUSE.failure_mode;
+  if (degraded === 'override' && !isForcedLocal) return CAUSE.closed;
+  if (rule.whenUnblocked !== undefined) return CAUSE.block;
+  if (isBlocked) return CAUSE.lockout;
+  if (degraded !== null) return CAUSE.failure_mode;
+  if (rule.changedBy === 'override') return CAUSE.override;
+  if (rule.changedBy === 'customer') return CAUSE.customer_limit;
+  return rule.isFromRequest ? CAUSE.request_limit : CAUSE.limit;
+}
