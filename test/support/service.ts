@@ -195,6 +195,8 @@ export async function startService(options: ServiceOptions = {}): Promise<Servic
   const service = await spawnService(options);
   try {
     await service.child.ready(async () => {
+      // A refused fetch costs several times as much as a refused connection.
+      if (!(await isListening(service.ports.http))) return false;
       const health = await fetch(`http://127.0.0.1:${service.ports.http}/healthcheck`);
       await health.arrayBuffer();
       return health.ok && (await isListening(service.ports.grpc));

@@ -9,6 +9,8 @@ import { freeServicePorts, isListening, type ServicePorts } from '../support/ser
 import { parseTestSettings } from '../support/settings.ts';
 
 const SCRIPT = new URL('peer-process.ts', import.meta.url);
+/** The cache spares each worker from loading the TypeScript stripper. */
+const { PATH, NODE_COMPILE_CACHE } = process.env;
 const LIMITS =
   'domain: shop\ndescriptors:\n  - { key: user, rate_limit: { unit: hour, requests_per_unit: 5 } }\n';
 
@@ -54,7 +56,7 @@ async function run(
   const { supervisor } = await composeSupervisor(settings, {
     workers: 2,
     entry: SCRIPT,
-    env: { PATH: process.env['PATH'], PEER: behavior, ...workerEnv },
+    env: { PATH, NODE_COMPILE_CACHE, PEER: behavior, ...workerEnv },
   });
   const code = supervisor.run();
   onTestFinished(async () => {
