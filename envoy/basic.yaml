@@ -24,7 +24,7 @@ static_resources:
                 stat_prefix: http
                 # These four settings stop a client from bypassing a limit by forging x-forwarded-for or by spelling a
                 # path differently, such as //login or /%6Cogin.
-                use_remote_address: true # If Envoy is behind a proxy, see docs/guides/recipes.md.
+                use_remote_address: true # If Envoy is behind a proxy, see docs/guides/ip-addresses.md.
                 normalize_path: true
                 merge_slashes: true
                 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT

@@ -42,7 +42,7 @@ test('the command and the tests in docs/guides/testing-limits.md pass', () => {
   expect(checked(readFileSync('config/limits/example.yaml', 'utf8'), tests)).toEqual(PASSES);
 });
 
-/** Of pages with single limits files: one each. Below those of docs/reference/limits.md stands what comes of them. */
+/** One test for each limits file on the pages that show no results. */
 const TESTS: Readonly<Record<string, readonly Readonly<Record<string, string>>[]>> = {
   'docs/getting-started/concepts.md': [{ 'path=/login': '3 pass, then refused' }],
   'docs/getting-started/envoy.md': [{ 'user=ann': '3 pass, then refused' }],
@@ -52,7 +52,9 @@ const TESTS: Readonly<Record<string, readonly Readonly<Record<string, string>>[]
 };
 const TESTED_ELSEWHERE = [
   'docs/reference/limits.md',
+  'docs/reference/responses.md',
   'docs/reference/costs.md',
+  'docs/guides/ip-addresses.md',
   'docs/guides/recipes.md',
   'docs/guides/llm-tokens.md',
 ];

@@ -75,7 +75,7 @@ export const COUNTING_ROWS = [
       doc: 'First month of the year when `USE_CALENDAR_YEAR_RATE_LIMIT` is enabled.',
     }),
     bool('LIMIT_RESPONSE_HEADERS_ENABLED', 'false', {
-      doc: 'Adds [headers](limits.md#rate-limit-headers) with the limit, remaining quota and reset time to client responses.',
+      doc: 'Adds [headers](responses.md#rate-limit-headers) with the limit, remaining quota and reset time to client responses.',
     }),
     headerName('LIMIT_LIMIT_HEADER', 'RateLimit-Limit', {
       doc: 'Name of the response header for the limit.',

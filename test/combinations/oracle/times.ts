@@ -1,5 +1,5 @@
 /**
- * "Retry delay and reset times" in docs/reference/limits.md. Where the documentation promises only an upper bound, the range starts
+ * "Retry delay and reset times" in docs/reference/responses.md. Where the documentation promises only an upper bound, the range starts
  * at the exact time: a client that waits as long as a header says must be allowed.
  */
 import type { Range } from '../transcript.ts';

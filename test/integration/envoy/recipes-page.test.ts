@@ -1,11 +1,10 @@
-/** Runs the Envoy configuration and the limits of each recipe in docs/guides/recipes.md and llm-tokens.md. */
+/** Runs the Envoy configuration and the limits of each recipe in docs/guides/recipes.md, ip-addresses.md and llm-tokens.md. */
 import { once } from 'node:events';
 import { Agent, type IncomingMessage, request as send } from 'node:http';
-import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { Child, until } from '../../support/child.ts';
+import { until } from '../../support/child.ts';
 import { type Example, listRecipes, runRecipe } from '../../support/docs/limits-page.ts';
-import { freePort } from '../../support/free-ports.ts';
+import { startApplication } from '../../support/servers/application.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import {
@@ -17,7 +16,6 @@ import {
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
 
-const APPLICATION = fileURLToPath(new URL('../../../envoy/application.mjs', import.meta.url));
 /** Longer than one recipe's requests take. */
 const ROOM_SECONDS = 20;
 /** Longer than a test runs. */
@@ -47,14 +45,6 @@ function createListener(template: Listener, { domain, envoy }: Recipe): Listener
 function adapt({ static_resources }: Bootstrap): void {
   const template = static_resources.listeners[0] as Listener;
   static_resources.listeners = RECIPES.map((recipe) => createListener(template, recipe));
-}
-
-async function startApplication(): Promise<{ port: number; child: Child }> {
-  const port = await freePort();
-  const env = { PATH: process.env['PATH'], PORT: String(port) };
-  const child = new Child({ command: [process.execPath, APPLICATION], env });
-  await child.ready(async () => (await fetch(`http://127.0.0.1:${port}`)).ok);
-  return { port, child };
 }
 
 /** Sends a request written as on the page: `/login from 192.0.2.7, x-answer: 401`. */
@@ -159,6 +149,5 @@ describeWithEnvoy('recipes of the page', (envoyPath) => {
     const readShadowRejections = () =>
       fixture.service.metric(`ratelimit_service_rate_limit_shadow_mode${labels}`);
     expect(await until(readShadowRejections, (count) => count > 0)).toBe(80);
-    await application.child.stop('SIGKILL');
   });
 });

@@ -9,13 +9,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
-import { Child, until } from '../../support/child.ts';
-import { freePort } from '../../support/free-ports.ts';
+import { until } from '../../support/child.ts';
+import { startApplication } from '../../support/servers/application.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { lengthenTimeouts } from '../../support/servers/envoy-bootstrap.ts';
 import { findGuideBlock, type Gateway, type Resource } from './scenarios.ts';
 
-const APPLICATION = fileURLToPath(new URL('../../../envoy/application.mjs', import.meta.url));
 const PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 /** Matches the names that the gateways give Weir's cluster. */
 const WEIR_CLUSTER = /^(?:weir|ratelimit_cluster|outbound\|8081\|\|weir\.weir\..*)$/;
@@ -62,17 +61,6 @@ function toStaticCluster(cluster: Resource, port: number): Resource {
   return { ...rest, type: 'STATIC', load_assignment: { cluster_name: cluster.name, endpoints } };
 }
 
-async function startApplication(): Promise<number> {
-  const port = await freePort();
-  const child = new Child({
-    command: [process.execPath, APPLICATION],
-    env: { PORT: String(port) },
-  });
-  onTestFinished(async () => void (await child.stop('SIGKILL')));
-  await child.ready(async () => (await fetch(`http://127.0.0.1:${port}`)).ok);
-  return port;
-}
-
 export class ReplayedGateway {
   readonly #envoy: Envoy;
 
@@ -82,7 +70,7 @@ export class ReplayedGateway {
 
   /** The gateway stops when the test finishes. */
   static async start(envoyPath: string, recording: Resource, weirPort: number) {
-    const applicationPort = await startApplication();
+    const { port: applicationPort } = await startApplication();
     const { Listener, RouteConfiguration, Cluster } = structuredClone(recording);
     const listeners = Listener.filter(({ address }: Resource) =>
       Object.values(PORTS).includes(address.socket_address.port_value),

@@ -8,8 +8,11 @@ import { ensureTimeInWindow } from '../window.ts';
 
 const read = (path: string): string =>
   readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
-export const LIMITS_PAGE = read('docs/reference/limits.md') + read('docs/reference/costs.md');
+export const LIMITS_PAGE = ['limits', 'responses', 'costs']
+  .map((name) => read(`docs/reference/${name}.md`))
+  .join('');
 export const RECIPES_PAGE = read('docs/guides/recipes.md');
+const IP_PAGE = read('docs/guides/ip-addresses.md');
 const LLM_PAGE = read('docs/guides/llm-tokens.md');
 
 /** One line of an example: a request, at least two spaces, and the result. */
@@ -52,7 +55,7 @@ function parseExamples(page: string): Example[] {
 
 export const listLimitsExamples = (): Example[] => parseExamples(LIMITS_PAGE);
 export const listLlmRecipes = (): Example[] => parseExamples(LLM_PAGE);
-export const listRecipes = (): Example[] => [...parseExamples(RECIPES_PAGE), ...listLlmRecipes()];
+export const listRecipes = (): Example[] => [RECIPES_PAGE, IP_PAGE, LLM_PAGE].flatMap(parseExamples);
 
 /** Returns the limits files on a page, ignoring its text blocks. */
 export const readLimitsFiles = (path: string): Pick<Example, 'title' | 'limits'>[] =>
