@@ -153,8 +153,9 @@ test('lists, filters, searches and counts customers across pages', async () => {
   await shop.update('customer=Firm1,path=/a+b', { limits: [{ amount: '5' }] });
 
   expect(await shop.get('customer=Firm7')).toMatchObject({
-    history: [{ action: 'customers-imported', descriptor: '', counts: { added: 1500 } }],
+    history: [{ action: 'customers-imported', before: '', after: 'plan pro, billing day 8' }],
   });
+  expect(await shop.get('customer=other')).toMatchObject({ history: [] });
   const limits = names
     .slice(0, 11)
     .map((name) => ({ descriptor: `customer=${name}`, limit: 'starts_on 31' }));
