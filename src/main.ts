@@ -1,4 +1,5 @@
 /** The server's entry point: reads the settings, starts the service and handles signals. */
+import { freeCompilerJobsPromptly } from './runtime/garbage.ts';
 import { readSettings } from './settings/read-settings.ts';
 import type { Logger } from './telemetry/logger.ts';
 import { resolveWorkerCount, WORKER_ROLE } from './workers/protocol.ts';
@@ -17,6 +18,8 @@ process.on('SIGUSR1', () => {});
  * container would ignore the signal.
  */
 let onSignal = (_signal: string): void => process.exit(0);
+
+freeCompilerJobsPromptly();
 
 const result = readSettings(process.env);
 const { notes, warnings } = result;

@@ -15,6 +15,16 @@ export function disablePretenuring(): void {
 }
 
 /**
+ * Makes V8 free each job of its Maglev compiler when the job ends. Otherwise finished jobs wait for the only background
+ * thread, which is busy compiling. The warm-up would pile up 25 MB of them, and malloc never returns that memory.
+ */
+export function freeCompilerJobsPromptly(): void {
+  const hasMaglev = Number.parseInt(process.versions.node, 10) >= 24;
+  if (hasMaglev && !process.execArgv.some((option) => /maglev.destroy.on.background/.test(option)))
+    setFlagsFromString('--no-maglev-destroy-on-background');
+}
+
+/**
  * Runs one full collection (20 to 30 ms) before requests arrive. Until its first full collection, V8 keeps lowering the
  * heap size that triggers one. Without this call, that collection came after about 17 s of load and stalled up to 100
  * requests for 20 ms. After this call, the heap must grow severalfold before the next full collection, which is minutes

@@ -13,7 +13,7 @@ const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
 const START_MS_MAX = 90_000;
 
 test(
-  'serves in the original process with the V8 option, and exits with 0 on SIGTERM',
+  'serves in the original process with the V8 options, and exits with 0 on SIGTERM',
   async () => {
     const port = await freePort();
     const env = { ...process.env, PORT: String(port), GRPC_PORT: '0', DEBUG_PORT: '0' };
@@ -23,7 +23,7 @@ test(
     const args = execFileSync('ps', ['-o', 'args=', '-p', String(child.pid)], {
       encoding: 'utf8',
     });
-    expect(args).toContain('--v8-pool-size=1');
+    expect(args).toContain('--v8-pool-size=1 --max-semi-space-size=8');
     expect(await child.stop()).toEqual({ code: 0, signal: null });
   },
   START_MS_MAX + 30_000,

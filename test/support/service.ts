@@ -10,7 +10,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import packageJson from '../../package.json' with { type: 'json' };
+import { listMissingV8Options } from '../../src/cli/commands/serve.ts';
 import { Child, type Exit } from './child.ts';
 import { freePort } from './free-ports.ts';
 
@@ -22,9 +22,7 @@ const compileCache = fileURLToPath(new URL('../../.cache/compiled', import.meta.
  * cuts a third from later starts of a service that runs from source.
  */
 const SAVE_COMPILE_CACHE = `--import=${new URL('./runner/save-compile-cache.mjs', import.meta.url)}`;
-const nodeOptions = packageJson.scripts.start
-  .split(' ')
-  .filter((argument) => argument.startsWith('--'));
+const nodeOptions = listMissingV8Options('');
 const buildNodeCommand = (entryPoint: string): string[] => [
   process.execPath,
   ...nodeOptions,

@@ -1,11 +1,17 @@
 /**
- * `weir serve`. It restarts Node with a V8 option, so it imports only types: any other import would be loaded twice.
+ * `weir serve`. It restarts Node with V8 options, so it imports only types: any other import would be loaded twice.
  */
 import type { CommandSpec } from '../command.ts';
 import type { ExitCode } from '../errors.ts';
 
-/** Limits V8 to one worker thread (docs/internals/process.md). Node accepts the option only at startup. */
-const V8_OPTION = '--v8-pool-size';
+/**
+ * Node accepts these options only at startup (docs/internals/process.md). scripts/image/ratelimit repeats them.
+ *
+ * Node would derive the semi-space from the available memory: 1 MiB in a 512 MiB container, which doubles the CPU time
+ * per request, and 64 MiB on a large host, which doubles the memory.
+ */
+const ONE_BACKGROUND_THREAD = '--v8-pool-size=1';
+const SEMI_SPACE = '--max-semi-space-size=8';
 
 export const serveCommand: CommandSpec = {
   name: 'serve',
@@ -19,17 +25,26 @@ export const serveCommand: CommandSpec = {
 
 /** Resolves once the service is running. */
 export async function serve(): Promise<void> {
-  const nodeOptions = [...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' ');
-  // A process that has an IPC channel to its parent is not re-executed, because execve would break the channel.
-  if (!nodeOptions.includes(V8_OPTION) && process.send === undefined) reexecWithV8Option();
+  const { execPath, execArgv, argv, env } = process;
+  const missing = listMissingV8Options([...execArgv, env['NODE_OPTIONS'] ?? ''].join(' '));
+  // execve would break an IPC channel to the parent. It throws on Windows, and is undefined before Node 22.15.
+  if (missing.length > 0 && process.send === undefined && process.platform !== 'win32') {
+    const { execve } = process as Partial<ProcessWithExecve>;
+    execve?.(execPath, [execPath, ...missing, ...execArgv, ...argv.slice(1)], env);
+  }
   await import('../../main.ts');
 }
 
-/** Does nothing before Node 22.15, which introduced process.execve. */
-function reexecWithV8Option(): void {
-  const { execPath, execArgv, argv, env } = process;
-  const { execve } = process as Partial<ProcessWithExecve>;
-  execve?.(execPath, [execPath, `${V8_OPTION}=1`, ...execArgv, ...argv.slice(1)], env);
+/** Returns the service's V8 options, without those that the user's `options` already decide. */
+export function listMissingV8Options(options: string): string[] {
+  const has = (name: string): boolean => options.replaceAll('_', '-').includes(name);
+  // The heap and its old generation determine the semi-space, and V8 crashes if all three sizes are set.
+  const hasSemiSpace =
+    has('--max-semi-space-size') || (has('--max-heap-size') && has('--max-old-space-size'));
+  return [
+    ...(has('--v8-pool-size') ? [] : [ONE_BACKGROUND_THREAD]),
+    ...(hasSemiSpace ? [] : [SEMI_SPACE]),
+  ];
 }
 
 interface ProcessWithExecve {
