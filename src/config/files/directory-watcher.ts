@@ -27,6 +27,8 @@ const DEBOUNCE_MS_MAX = 400;
 const PAUSE_FACTOR = 4;
 /** Limits the poll rate for a directory that is written continuously. */
 const PAUSE_MS_MIN = 20;
+/** A poll that hung, as on a network file system or in a paused VM, must not suspend reloads for 4× as long. */
+const PAUSE_MS_MAX = 5000;
 
 export interface WatchOptions {
   readonly directory: LimitsDirectory;
@@ -82,7 +84,8 @@ export class DirectoryWatcher {
     const startedAt = performance.now();
     const signature = await computeSignature(this.#options.directory);
     const now = performance.now();
-    this.#earliestPollAt = now + Math.max(PAUSE_MS_MIN, (now - startedAt) * PAUSE_FACTOR);
+    const pauseMs = Math.max(PAUSE_MS_MIN, (now - startedAt) * PAUSE_FACTOR);
+    this.#earliestPollAt = now + Math.min(pauseMs, PAUSE_MS_MAX);
     if (signature !== this.#signature) {
       this.#signature = await this.#debounce(signature);
       this.#renewWatches();

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { setImmediate } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DirectoryWatcher } from '../../../src/config/files/directory-watcher.ts';
 import { createLimitsDirectory } from '../support.ts';
 
@@ -20,6 +21,28 @@ describe('DirectoryWatcher', () => {
     onTestFinished(() => clearInterval(writer));
     await report;
     expect(writes).toBeGreaterThan(0);
+  });
+
+  test('reports a change soon after a poll that took an hour', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const path = createLimitsDirectory({ a: '' });
+    const onChange = vi.fn();
+    const directory = { path, ignoreDotFiles: false };
+    const watcher = new DirectoryWatcher({ directory, watchRoot: null, onChange });
+    onTestFinished(() => watcher.close());
+    await watcher.start();
+    // The first poll starts, and cannot end while the clock advances synchronously.
+    vi.advanceTimersByTime(3_600_000);
+    while (vi.getTimerCount() === 0) await setImmediate();
+
+    writeFileSync(join(path, 'a'), 'changed');
+    const changedAt = performance.now();
+    while (onChange.mock.calls.length === 0) {
+      vi.advanceTimersToNextTimer();
+      await setImmediate();
+    }
+    expect(performance.now() - changedAt).toBeLessThan(6000);
   });
 
   test('reports nothing if it is closed while starting', async () => {
