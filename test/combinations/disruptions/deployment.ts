@@ -21,6 +21,7 @@ export interface Setup {
 
 /** Enough keys to reach every Redis server through every worker. */
 const PROBES = 8;
+const FAILURE_SERIES = /^weir_(degraded_charges|redis_errors|breaker_openings)_total.*/gm;
 
 export class Deployment {
   readonly setup: Setup;
@@ -32,6 +33,8 @@ export class Deployment {
   /** One connection to each Redis server, which outlives outages. */
   readonly #controls: Redis[] = [];
   #version = 0;
+  /** The failure metrics when the replicas last settled. */
+  #settledFailures = new Set<string>();
 
   constructor(setup: Setup, now: number) {
     this.setup = setup;
@@ -119,10 +122,25 @@ export class Deployment {
         (unsettled) => unsettled === null,
       );
     }
+    this.#settledFailures = await this.#readFailures();
+  }
+
+  /** Lists the failure metrics that changed since `settle`. Outside an outage, they explain a broken invariant. */
+  async listNewFailures(): Promise<string[]> {
+    return [...(await this.#readFailures()).difference(this.#settledFailures)];
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.#resources.disposeAsync();
+  }
+
+  async #readFailures(): Promise<Set<string>> {
+    const pages = await Promise.all(this.replicas.map((replica) => replica.readMetrics()));
+    return new Set(
+      pages.flatMap((page, index) =>
+        (page.match(FAILURE_SERIES) ?? []).map((series) => `replica ${index}: ${series}`),
+      ),
+    );
   }
 
   async #startRedis(faketime: string): Promise<Record<string, string>> {

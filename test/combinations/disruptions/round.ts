@@ -54,8 +54,9 @@ export async function runRound(options: RoundOptions): Promise<RoundCounts> {
   await using deployment = new Deployment(options.setup, START_TIME);
   const round = new Round(deployment, options);
   await deployment.start(options.faketime, round.rules);
-  await round.run(options.cycles).catch((error: Error) => {
-    error.message = `${error.message}\nSetup: ${options.setup.name}. Seed of the round: ${options.seed}.`;
+  await round.run(options.cycles).catch(async (error: Error) => {
+    const origin = `Setup: ${options.setup.name}. Seed of the round: ${options.seed}.`;
+    error.message = [error.message, ...(await deployment.listNewFailures()), origin].join('\n');
     throw error;
   });
   return round.counts;
