@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
-import { readShellBlocks } from '../support/docs/page-shell.ts';
+import { expectDocumentedOutput, readCommands } from '../support/docs/commands.ts';
 import { weirAsync } from './run-weir.ts';
 
 const PATH = 'docs/guides/customer-limits.md';
@@ -23,16 +23,15 @@ test('every documented command succeeds, and the backup holds the table', async 
   const { url } = await startAdminReplica({ files: { 'shop.yaml': readBlock('yaml') }, redisPort });
   const directory = createLimitsDirectory({ 'customers.csv': readBlock('text') });
   let output: readonly string[] = [];
-  const blocks = [PATH, 'docs/guides/multi-region.md'].flatMap((path) => readShellBlocks(path));
-  for (const line of blocks.join('').trim().split('\n')) {
-    const [command = '', target] = line.split(' > ');
-    const args = Array.from(command.matchAll(/'([^']*)'|(\S+)/g), ([, quoted, bare = '']) =>
-      bare.endsWith('.csv') ? join(directory, bare) : (quoted ?? bare),
-    );
-    const { code, printed, errors } = await weirAsync(args.slice(1), {
+  for (const command of [PATH, 'docs/guides/multi-region.md'].flatMap(readCommands)) {
+    const { line, target } = command;
+    const args = command.args.map((arg) => (arg.endsWith('.csv') ? join(directory, arg) : arg));
+    const { code, printed, errors } = await weirAsync(args, {
       env: { WEIR_SERVER: new URL(url).host },
     });
     expect(code, `${line}\n${errors.join('\n')}`).toBe(0);
+    const shown = [...errors, ...printed].map((text) => text.replace(`${directory}/`, ''));
+    expectDocumentedOutput(command, shown);
     if (target !== undefined) writeFileSync(join(directory, target), printed.join('\n'));
     output = printed;
   }

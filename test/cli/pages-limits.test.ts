@@ -1,6 +1,11 @@
 /** Every limits file in the docs has tests, which `weir check` runs. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import {
+  type DocumentedCommand,
+  expectDocumentedOutput,
+  readCommands,
+} from '../support/docs/commands.ts';
 import { listRecipes, readLimitsFiles, toAnchors } from '../support/docs/limits-page.ts';
 import { weir } from './run-weir.ts';
 
@@ -36,8 +41,10 @@ test.each(NAMES.map((name, index) => ({ name, limits: RECIPES[index]?.limits ?? 
 
 test('the command and the tests in docs/guides/testing-limits.md pass', () => {
   const page = readFileSync('docs/guides/testing-limits.md', 'utf8');
-  const [, command = ''] = /^```sh\nweir (.*)\n```$/m.exec(page) ?? [];
-  expect(weir(command.split(' '))).toMatchObject(PASSES);
+  const [command] = readCommands('docs/guides/testing-limits.md') as [DocumentedCommand];
+  const result = weir([...command.args]);
+  expect(result).toMatchObject(PASSES);
+  expectDocumentedOutput(command, result.printed);
   const [, tests = ''] = /^```yaml\n([^]*?)^```$/m.exec(page) ?? [];
   expect(checked(readFileSync('config/limits/example.yaml', 'utf8'), tests)).toEqual(PASSES);
 });

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { readShellBlocks } from '../support/docs/page-shell.ts';
+import { expectDocumentedOutput, readCommands } from '../support/docs/commands.ts';
 import { describeWithMovedClock } from '../support/parts.ts';
 import { until } from '../support/waiting.ts';
 import { START, startClock, startUsageReplica } from './rig.ts';
@@ -300,7 +300,7 @@ test('the export has a column for each descriptor key, without escapes', async (
   ]);
 });
 
-test(`the commands of ${GUIDE} succeed`, async () => {
+test(`the commands of ${GUIDE} print what the page shows`, async () => {
   const { directory, spend, weir, explain } = await setUp(undefined, '  - { key: other }');
   const limits = /```yaml\n(.*?)```/s.exec(readFileSync(GUIDE, 'utf8'))?.[1] ?? '';
   writeFileSync(join(directory, 'shop.yaml'), limits);
@@ -308,9 +308,12 @@ test(`the commands of ${GUIDE} succeed`, async () => {
     () => explain('customer=acme'),
     (text) => text.includes('keep_periods'),
   );
-  await spend('customer=acme', 1);
-  for (const line of readShellBlocks(GUIDE).join('').trim().split('\n')) {
-    const args = line.replace(/ > .*/, '').replace('2026-11', '2028-01').split(' ').slice(1);
-    expect((await weir(...args))[0], line).toBe(0);
+  await spend('customer=acme', 940, 100);
+  for (const command of readCommands(GUIDE)) {
+    const [code, ...output] = await weir(
+      ...command.args.map((arg) => arg.replace('2026-11', '2028-01')),
+    );
+    expect(code, command.line).toBe(0);
+    expectDocumentedOutput(command, output);
   }
 });

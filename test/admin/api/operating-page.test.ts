@@ -1,45 +1,41 @@
 /** Runs the commands in docs/guides/operating.md and docs/runbooks.md against live replicas. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { expectDocumentedOutput, parseCommand, readCommands } from '../../support/docs/commands.ts';
 import { readShellBlocks, runShell } from '../../support/docs/page-shell.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
 import { until } from '../../support/waiting.ts';
 
-const PAGE = readFileSync(new URL('../../../docs/guides/operating.md', import.meta.url), 'utf8');
 const RUNBOOKS = readFileSync(new URL('../../../docs/runbooks.md', import.meta.url), 'utf8');
-const FILES = {
-  'shop.yaml': `domain: shop
+const LIMITS = `domain: shop
 descriptors:
-  - { key: user, rate_limit: { unit: hour, requests_per_unit: 1000 } }
-`,
-};
+  - { key: user, rate_limit: { unit: day, requests_per_unit: 1000 } }
+  - { key: login, rate_limit: { unit: day, requests_per_unit: 5, block_for: 15m } }
+`;
+const FILES = { 'shop.yaml': LIMITS };
 
-/** Splits a line into arguments as a shell would. */
-function splitArgs(line: string): string[] {
-  return Array.from(line.matchAll(/'([^']*)'|(\S+)/g), ([, quoted, bare]) => quoted ?? bare ?? '');
-}
-
-test('every documented command succeeds', async () => {
+test('every documented command succeeds, and prints what the page shows', async () => {
   const { port: redisPort } = await startOwnRedis();
   const start = () => startAdminReplica({ files: FILES, redisPort });
   const [replica] = await Promise.all([start(), start()]);
+  const newLimits = createLimitsDirectory({ 'shop.yaml': LIMITS.replace('1000', '2000') });
+  for (const hits of [1000, 1, 1]) await replica.check('user', 'ann', hits);
+  for (const hits of [5, 1]) await replica.check('login', 'eve', hits);
 
-  const blocks = Array.from(PAGE.matchAll(/```sh\n(.*?)```/gs), ([, text]) => text as string);
-  const cells = Array.from(
-    RUNBOOKS.matchAll(/\| `(weir override [^`]+)` \|/g),
-    ([, text]) => text as string,
-  );
-  const lines = [...blocks.join('').split('\n'), ...cells].filter((line) =>
-    line.startsWith('weir '),
-  );
-  expect(lines.length).toBeGreaterThan(12);
+  const cells = RUNBOOKS.matchAll(/\| `(weir override [^`]+)` \|/g);
+  const commands = [
+    ...readCommands('docs/guides/operating.md'),
+    ...Array.from(cells, ([, line = '']) => parseCommand(line)),
+  ];
+  expect(commands.length).toBeGreaterThan(12);
   // The last command clears the overrides that the earlier ones set.
-  for (const line of lines) {
-    const args = splitArgs(line)
-      .slice(1)
+  for (const command of commands) {
+    const { line } = command;
+    const args = command.args
       .map((arg) => arg.replace('localhost:6071', new URL(replica.url).host))
-      .map((arg) => (arg === 'new-limits' ? replica.directory : arg));
+      .map((arg) => (arg === 'new-limits' ? newLimits : arg));
     if (args[0] === 'tail') {
       const abort = new AbortController();
       setTimeout(() => abort.abort(), 600);
@@ -54,6 +50,7 @@ test('every documented command succeeds', async () => {
     const isLive = args[0] === 'status' || args[0] === 'top';
     const [code, ...output] = await (isLive ? until(run, ([exitCode]) => exitCode === 0) : run());
     expect([code, output.length > 0], `${line}\n${output.join('\n')}`).toEqual([0, true]);
+    expectDocumentedOutput(command, output);
   }
   expect(await replica.weir('override', 'list')).toEqual([
     0,
