@@ -130,7 +130,9 @@ export class HeaderBlockReader {
     this.#blockBytes += end - start - this.#partialField.length;
     const resumeOffset = this.#decoder.read(bytes, start, end, this.#sink);
     if (resumeOffset < 0) this.#fail();
-    else this.#partialField = resumeOffset === end ? NO_BYTES : bytes.slice(resumeOffset, end);
+    else if (resumeOffset === end) this.#partialField = NO_BYTES;
+    // `bytes` may be a Buffer, whose `slice` would not copy.
+    else this.#partialField = new Uint8Array(bytes.subarray(resumeOffset, end));
   }
 
   #fail(): void {

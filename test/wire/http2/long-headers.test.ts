@@ -89,6 +89,16 @@ describe('a call with a long field', () => {
     expect(peer.readFrames().at(-1)).toContain('COMPRESSION_ERROR invalid header block');
   });
 
+  it('survives the reuse of the read buffer in the middle of a field', () => {
+    const peer = Http2Peer.connected();
+    const frames = split(1, BASE, BASE.length - 2);
+    const firstRead = Buffer.from(frames.subarray(0, BASE.length + 7));
+    peer.connection.receive(firstRead, peer.nowMs);
+    firstRead.fill(0xff);
+    peer.send(frames.subarray(firstRead.length), bodyFrame(1, message('x')));
+    expect(peer.readFrames()[0]).toContain(OK_HEAD);
+  });
+
   it('is decoded the same however its block is split', () => {
     const lengths = fc.array(fc.integer({ min: 0, max: 20_000 }), { maxLength: 4 });
     fc.assert(
