@@ -2,9 +2,10 @@
  * Recognizes a reported cost in an encoded request, without decoding it. Envoy reports a cost only once, so such a call
  * must not be shed. A false match only spares a call.
  */
+import { COST_KEY } from '../../core/rules/cost-entry.ts';
 
 /** The key of a `weir_cost` entry, and the tag of its value. */
-const KEY_BYTES = Buffer.from('weir_cost\u0012');
+export const KEY_BYTES = Buffer.from(`${COST_KEY}\u0012`);
 /** The value's length and the value. */
 const REPORTED_BYTES = Buffer.from('\u0008reported');
 const ESTIMATED_BYTES = Buffer.from('\u0009estimated');

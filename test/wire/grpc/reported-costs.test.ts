@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest';
-import { hasReportedEntry } from '../../../src/wire/grpc/reported-costs.ts';
+import { hasReportedEntry, KEY_BYTES } from '../../../src/wire/grpc/reported-costs.ts';
+
+test('no byte occurs twice in the key, because the search infers its position from one byte', () => {
+  expect(new Set(KEY_BYTES).size).toBe(KEY_BYTES.length);
+});
 
 test.each([
   ['weir_cost\x12\x08reported', true],
