@@ -10,7 +10,14 @@ import { formatImportDetails } from './customers/format.ts';
 import type { ImportOptions } from './customers/import-table.ts';
 import { CommandError, ExitCode } from './errors.ts';
 import type { ADMIN_OPTIONS, CHANGE_OPTIONS } from './options.ts';
-import { NOTHING_CHANGED, pluralize, printJson, printLines, printPage } from './output.ts';
+import {
+  NOTHING_CHANGED,
+  pluralize,
+  printJson,
+  printLines,
+  printPage,
+  printWarnings,
+} from './output.ts';
 
 type ChangeOptions = OptionValues<typeof CHANGE_OPTIONS>;
 
@@ -37,6 +44,7 @@ export async function setCustomerLimit(
   if (options.json) printJson(getReceivedJson(response), context.output);
   else if (validateOnly) printLines([...response.effects, NOTHING_CHANGED], context.output);
   else printLines([`${descriptor}: ${effect}`, ...response.effects], context.output);
+  printWarnings(response.warnings, context.output);
   return ExitCode.OK;
 }
 

@@ -44,3 +44,7 @@ export function pluralize(count: number, noun: string): string {
 export function formatRate(rate: number): string {
   return rate < 10 ? String(Math.round(10 * rate) / 10) : rate.toFixed(0);
 }
+
+export function printWarnings(warnings: readonly string[], output: Output): void {
+  for (const warning of warnings) output.printError(`warning: ${warning}`);
+}

@@ -5,11 +5,13 @@ import type { ConnectionLimiter } from '../http/connection-limiter.ts';
 import { DEFAULT_HTTP_LIMITS, HttpListener, type Routes } from '../http/http-listener.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { AdminSettings, Settings } from '../settings/settings.ts';
+import type { CounterSource } from '../usage/counter-source.ts';
 import type { LockoutScanner } from '../usage/lockout-scanner.ts';
 import type { UsageLister } from '../usage/usage-lister.ts';
 import { createErrorLog } from './monitoring/error-log.ts';
 import type { ReplicaContext, ReplicaSync } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
+import { findUsageObstacle } from './usage-recording.ts';
 
 /**
  * The timeout is long because a connection is idle while Weir commits an import of customer limits. That can take
@@ -27,6 +29,7 @@ export class AdminServer implements SideListener {
   #sync: ReplicaSync | null = null;
   #usage: UsageLister | null = null;
   #lockouts: LockoutScanner | null = null;
+  #sampledKeys: CounterSource | null = null;
 
   constructor(settings: Settings, admin: AdminSettings, context: ReplicaContext) {
     this.#settings = settings;
@@ -56,6 +59,7 @@ export class AdminServer implements SideListener {
     await this.#listener?.close(graceMs);
     this.#usage?.close();
     this.#lockouts?.close();
+    this.#sampledKeys?.close();
     await this.#sync?.stop();
   }
 
@@ -102,6 +106,16 @@ export class AdminServer implements SideListener {
         this.#lockouts ??= createLockoutScanner(this.#settings, this.#context);
         return this.#lockouts.scan(domain, pageToken);
       },
+      sampleKeys: async (infix) => {
+        if (findUsageObstacle(this.#settings) !== null) return [];
+        const { createKeySource } = await import('./usage-listing.ts');
+        this.#sampledKeys ??= createKeySource(this.#settings, this.#context);
+        const filter = { infix, accepts: (key: string) => key.includes(infix) };
+        const { keys } = await this.#sampledKeys.scan([counters.keyPrefix], '', filter);
+        return keys.map(({ key }) => key);
+      },
+      hashesValues: counters.valueHashKeyPath !== '',
+      isShadowMode: this.#settings.modes.shadow,
       fleet: metrics.tags.map(([, value]) => value).join(' '),
       hasOverLimitCache: counters.overLimitCacheBytes > 0,
       wallNow,

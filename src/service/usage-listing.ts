@@ -6,6 +6,7 @@ import { OperationError } from '../core/operation-error.ts';
 import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
+import type { CounterSource } from '../usage/counter-source.ts';
 import { LockoutScanner } from '../usage/lockout-scanner.ts';
 import { MemorySource } from '../usage/memory-source.ts';
 import { RedisSource } from '../usage/redis-source.ts';
@@ -15,32 +16,23 @@ import type { ReplicaContext } from './replica-sync.ts';
 import { findUsageObstacle } from './usage-recording.ts';
 
 /** Throws an OperationError if the settings make a listing impossible. */
-export function createUsageLister(
-  settings: Settings,
-  { rules, overrides, memory }: ReplicaContext,
-): UsageLister {
+export function createUsageLister(settings: Settings, context: ReplicaContext): UsageLister {
+  const { rules, overrides } = context;
   const obstacle = findUsageObstacle(settings);
   if (obstacle !== null) throw new OperationError('unsupported', `cannot list usage: ${obstacle}`);
-  const { redis, redisPerSecond } = settings;
+  const { redisPerSecond } = settings;
   const { keyPrefix } = settings.counters;
   return new UsageLister({
     rules,
     overrides: overrides.active,
     keyPrefix,
-    // Without Redis there are no worker processes, so the counters are in the memory of this process.
-    main:
-      redis === null
-        ? new MemorySource(memory as MemoryCounterStore, wallNow)
-        : new RedisSource(redis, keyPrefix),
+    main: createKeySource(settings, context),
     perSecond: redisPerSecond && new RedisSource(redisPerSecond, keyPrefix),
   });
 }
 
 /** Throws an OperationError if the settings make a scan impossible. */
-export function createLockoutScanner(
-  settings: Settings,
-  { memory }: ReplicaContext,
-): LockoutScanner {
+export function createLockoutScanner(settings: Settings, context: ReplicaContext): LockoutScanner {
   const obstacle = findUsageObstacle(settings);
   if (obstacle !== null) {
     throw new OperationError(
@@ -48,11 +40,16 @@ export function createLockoutScanner(
       `cannot find all lockouts: ${obstacle}. Name one descriptor, or lower block_for to end all lockouts of a limit`,
     );
   }
-  const { redis } = settings;
-  const { keyPrefix } = settings.counters;
-  const source =
-    redis === null
-      ? new MemorySource(memory as MemoryCounterStore, wallNow)
-      : new RedisSource(redis, keyPrefix);
-  return new LockoutScanner(source, keyPrefix, getSharedKeyPrefix(settings));
+  const source = createKeySource(settings, context);
+  return new LockoutScanner(source, settings.counters.keyPrefix, getSharedKeyPrefix(settings));
+}
+
+export function createKeySource(
+  { redis, counters }: Settings,
+  { memory }: ReplicaContext,
+): CounterSource {
+  // Without Redis there are no worker processes, so the counters are in the memory of this process.
+  return redis === null
+    ? new MemorySource(memory as MemoryCounterStore, wallNow)
+    : new RedisSource(redis, counters.keyPrefix);
 }

@@ -33,6 +33,12 @@ export interface AdminContext {
   readonly live: Pick<LiveMonitor, 'collectReports' | 'tail'>;
   readonly listUsage: UsageLister['list'];
   readonly scanLockouts: LockoutScanner['scan'];
+  /** Returns some stored keys that contain `infix`, or none if the settings make a scan impossible. */
+  readonly sampleKeys: (infix: string) => Promise<readonly string[]>;
+  /** Whether VALUE_HASH_KEY_FILE is set. */
+  readonly hashesValues: boolean;
+  /** SHADOW_MODE. */
+  readonly isShadowMode: boolean;
   /** The display name of this deployment: the values of EXTRA_TAGS. It may be empty. */
   readonly fleet: string;
   readonly hasOverLimitCache: boolean;

@@ -68,4 +68,5 @@ export const METHOD_POLICIES: Readonly<Record<MethodName, MethodPolicy>> = {
   listLockouts: READ,
   liftLockouts: CHANGE,
   listRules: READ,
+  findDescriptors: READ,
 };

@@ -2,22 +2,25 @@
 import { create } from '@bufbuild/protobuf';
 import { durationMs, timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { getErrorMessage } from '../../core/error-text.ts';
-import { createInvalidError } from '../../core/operation-error.ts';
+import { createInvalidError, createNotFoundError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import {
   applyLimitChange,
+  findTargetedLimits,
   formatLimitPath,
   type LimitChange,
   type LimitTarget,
   type TargetedLimit,
 } from '../../core/rules/overridden-limits.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { formatUnit } from '../../core/rules/unit.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { CustomerLimits } from '../../customers/store/customer-limits.ts';
 import {
+  type ClearOverridesRequest,
   ClearOverridesResponseSchema,
   ListOverridesResponseSchema,
   type Override as OverrideMessage,
@@ -36,9 +39,18 @@ import { nextTurn } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import { describeReplicaCoverage } from '../live/replica-notices.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
+import { describeMissingLimit } from './customers/customer-target.ts';
+import { addSuggestions } from './descriptor-search.ts';
 import { getCallerDomains, selectDomains } from './domain-access.ts';
 import { recordChanges } from './history.ts';
 import { describeLockouts } from './lockout-notes.ts';
+import {
+  checkMatch,
+  type MatchContext,
+  type MatchReport,
+  NO_PROBLEM,
+  warnAboutModes,
+} from './match-warnings.ts';
 import {
   describeClearedOverrides,
   describeSetOverride,
@@ -68,7 +80,9 @@ type OverrideContext = Pick<
   | 'wallNow'
   | 'history'
   | 'logger'
-> & { readonly replica: Pick<AdminContext['replica'], 'counters'> };
+  | 'isShadowMode'
+> &
+  MatchContext;
 
 export function createOverrideService(
   context: OverrideContext,
@@ -103,7 +117,10 @@ export function createOverrideService(
       const effect = parseEffect(override, rules);
       const by = resolveAuthor(call, override.by);
       // Look up request-supplied limits before setting the override, because a `--limit` override hides them.
-      const descriptorTexts = await describeDescriptor(domain, effect, context);
+      const [descriptorTexts, match] = await Promise.all([
+        describeDescriptor(domain, effect, context),
+        checkEffect(context, rules, effect),
+      ]);
       const untilMs = wallNow() + Math.round(durationMs(lasts));
       const added: Override = { domain, what: effect, untilMs, by, reason: override.reason };
       const target = formatOverrideTarget(added);
@@ -122,36 +139,68 @@ export function createOverrideService(
       const summary = [
         ...impactTexts,
         ...descriptorTexts,
+        ...match.notes,
         ...historyWarnings,
         validateOnly ? 'nothing was changed' : await describePropagation(context),
       ];
       return create(SetOverrideResponseSchema, {
         effects: summary,
+        warnings: match.warnings,
         until: timestampFromMs(untilMs),
       });
     },
 
-    clearOverrides: async (
-      { target = create(TargetSchema), reason, validateOnly, all, maxListed, ...request },
-      call,
-    ) => {
-      const { domain } = target;
-      const by = resolveAuthor(call, request.by);
-      const rules = findDomain(ruleSource, domain);
-      const limitTarget = resolveTarget(target, rules);
-      const change = { kind: 'clear', domain, target: limitTarget, all, by, reason } as const;
-      const cleared = await applyOrPreview(context, change, validateOnly);
-      const warnings = await recordChanges(
-        context,
-        validateOnly ? [] : describeClearedOverrides(cleared, { by, reason }, rules),
-      );
-      return create(ClearOverridesResponseSchema, {
-        cleared: await buildMessages(cleared.slice(0, resolvePageSize(maxListed)), context),
-        clearedTotal: cleared.length,
-        warnings,
-      });
-    },
+    clearOverrides: (request, call) =>
+      clearOverrides(context, request, resolveAuthor(call, request.by)),
   };
+}
+
+async function clearOverrides(
+  context: OverrideContext,
+  { target = create(TargetSchema), reason, validateOnly, all, maxListed }: ClearOverridesRequest,
+  by: string,
+) {
+  const { domain } = target;
+  const rules = findDomain(context.ruleSource, domain);
+  const limitTarget = resolveTarget(target, rules);
+  const change = { kind: 'clear', domain, target: limitTarget, all, by, reason } as const;
+  const cleared = await applyOrPreview(context, change, validateOnly);
+  const warnings = await recordChanges(
+    context,
+    validateOnly ? [] : describeClearedOverrides(cleared, { by, reason }, rules),
+  );
+  return create(ClearOverridesResponseSchema, {
+    cleared: await buildMessages(cleared.slice(0, resolvePageSize(maxListed)), context),
+    clearedTotal: cleared.length,
+    warnings,
+  });
+}
+
+/** Throws if the override's descriptor matches no rule. */
+async function checkEffect(
+  context: OverrideContext,
+  rules: DomainRules | undefined,
+  effect: Override['what'],
+): Promise<MatchReport> {
+  if (rules === undefined || effect.kind === 'force') return NO_PROBLEM;
+  const { descriptor = [] } = effect;
+  if (descriptor.length > 0 && findTargetedLimits(rules, { rule: '', descriptor }).length === 0) {
+    const text = describeMissingLimit(formatDescriptor(descriptor), rules.domain);
+    throw await addSuggestions(
+      context,
+      rules,
+      descriptor,
+      createNotFoundError(`descriptor: ${text}`),
+    );
+  }
+  const report = await checkMatch(context, rules, descriptor, 'override');
+  if (effect.kind !== 'limit' || effect.requests > 0) return report;
+  const warnings = [...report.warnings, ...warnAboutModes(context, rules.domain)];
+  if (findFiniteLimits(rules, effect).every(({ rule }) => rule.shadowMode))
+    warnings.push(
+      'no request is rejected, because the limit is in shadow mode: use weir customer block, or remove shadow_mode',
+    );
+  return { ...report, warnings };
 }
 
 /** Returns the overrides that the change clears. A dry run changes nothing. */

@@ -17,7 +17,7 @@ import {
   DOMAIN,
   requireDescriptor,
 } from '../options.ts';
-import { NOTHING_CHANGED, printJson, printLines } from '../output.ts';
+import { NOTHING_CHANGED, printJson, printLines, printWarnings } from '../output.ts';
 import { formatTable } from '../table.ts';
 import { hasUnreadCounter } from '../unread-counts.ts';
 import { formatCounterTable } from './counter.ts';
@@ -138,6 +138,7 @@ async function updateCustomer(
       formatChange(formatRecord(before), formatRecord(after), effects, values),
       context.output,
     );
+  printWarnings(response.warnings, context.output);
   return ExitCode.OK;
 }
 
@@ -216,7 +217,7 @@ function formatCustomer(response: GetCustomerResponse, descriptor: string): stri
   const sections = [
     [
       `${customer?.descriptor ?? descriptor}: ${formatRecord(customer)}`,
-      ...warnings.map((warning) => `! ${warning}`),
+      ...[...response.matchWarnings, ...warnings].map((warning) => `! ${warning}`),
       ...notes,
     ],
     counters.length + coveredCounters.length === 0 ? [describeNoLimit(descriptor)] : [],

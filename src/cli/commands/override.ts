@@ -17,7 +17,7 @@ import {
   rejectOptions,
   requireDescriptor,
 } from '../options.ts';
-import { type Output, pluralize, printJson, printLines } from '../output.ts';
+import { type Output, pluralize, printJson, printLines, printWarnings } from '../output.ts';
 
 /** Overrides per response. A 0.3.0 server ignores the page size and returns all overrides. */
 const PAGE_SIZE = 200;
@@ -92,6 +92,7 @@ const setCommand = defineCommand({
     const response = await (await connectAdmin(options, context)).setOverride(request);
     if (options.json) printJson(getReceivedJson(response), context.output);
     else printLines([...response.effects, `until ${formatTime(response.until)}`], context.output);
+    printWarnings(response.warnings, context.output);
     return ExitCode.OK;
   },
 });

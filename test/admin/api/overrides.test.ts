@@ -190,7 +190,7 @@ test('rejects an invalid override with its cause and changes nothing', async () 
   expect(failures).toEqual(
     [
       "domain: no active limits file defines 'shopp'",
-      "descriptor: 'usr=ann' has no limit in the domain 'shop'",
+      "descriptor: 'usr=ann' has no limit in the domain 'shop': use all keys of a rule in order, such as 'user=ann' or 'job=ann'",
       'limit: the unit does not match the rule, use 5/day; to change the unit, edit the limits file',
       "limit: invalid value 'many'; expected 5000 or 5000/hour",
       'limit: must be a whole number from 0 to 1000000000000000, not 2000000000000000',

@@ -13,6 +13,9 @@ function importLimits(domain: string, limits: { descriptor: string; limit: strin
       call: () => Promise.reject(new Error('no Redis')),
     }),
     ruleSource: { current: null },
+    replica: { counters: async () => [] },
+    sampleKeys: async () => [],
+    hashesValues: false,
     logger: { announce: () => {} },
     audit: () => {},
   });

@@ -98,9 +98,12 @@ export function resolveChangedCustomer(
       `'${text}' is counted as '${descriptor}': use that descriptor, and set the day with --billing-day 15 or starts_on 15`,
     );
   }
-  if (rules.length === 0)
-    throw createInvalidError(`'${text}' has no limit in the domain '${domain.name}'`);
+  if (rules.length === 0) throw createInvalidError(describeMissingLimit(text, domain.name));
   return target;
+}
+
+export function describeMissingLimit(descriptor: string, domain: string): string {
+  return `'${descriptor}' has no limit in the domain '${domain}'`;
 }
 
 export function setsAnyValue({ plan, limits = [], billingDay, blocked }: CustomerChange): boolean {

@@ -19,7 +19,6 @@ import {
   inheritRecord,
   resolveRecordRequests,
 } from '../../../customers/customer-record.ts';
-import type { Entries } from '../../../customers/store/customer-limits.ts';
 import type {
   ChangeCounts,
   HistoryNote,
@@ -88,7 +87,7 @@ export function readRecordPair(
 
 /** Returns one sentence per effect, or none if the record is unchanged. */
 export function describeEffects(
-  { rules, entries }: CustomerTarget,
+  { rules }: CustomerTarget,
   change: RecordChange,
   { before, after } = readRecordPair(change),
 ): string[] {
@@ -105,7 +104,6 @@ export function describeEffects(
       `the customer is blocked: requests with this ${subject} are rejected and use no quota`,
     );
   else if (before.isBlocked) effects.push('the customer is no longer blocked');
-  if (change.after !== '') effects.push(...warnAboutWildcards(entries));
   return [...effects, ...findIneffectiveParts(readRecord(change.after), rules)];
 }
 
@@ -170,16 +168,6 @@ function describeNewCounter(rule: Rule, before: CustomerRecord, after: CustomerR
   const key = rule.startsOn?.key ?? '';
   if (key === '' || (from > 0 && to > 0)) return text;
   return `${text}, unless requests send ${formatStartDay(from || to)} as their ${key}`;
-}
-
-/** A `*` is a wildcard in limits files, but literal in a record. Real values can contain one, so this only warns. */
-export function warnAboutWildcards(entries: Entries): string[] {
-  return entries
-    .filter(({ value }) => value.includes('*'))
-    .map(
-      ({ value }) =>
-        `'${value}' is not a pattern: it matches only this exact value; for a pattern, add a rule to the limits file`,
-    );
 }
 
 export function countChanges(changes: readonly RecordChange[]): ChangeCounts {

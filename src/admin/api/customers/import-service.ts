@@ -16,9 +16,10 @@ import {
 import { checkAuthor } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
 import { checkDomainAccess, getCallerDomains } from '../domain-access.ts';
+import { warnAboutValues } from '../match-warnings.ts';
 import { commitImport } from './commit-import.ts';
 import { requireDomain, requireStore } from './customer-target.ts';
-import { type ChangeOrigin, startsNewCounter, warnAboutWildcards } from './describe-change.ts';
+import { type ChangeOrigin, startsNewCounter } from './describe-change.ts';
 import { type MergedRow, mergeRows, stageRows } from './import-rows.ts';
 
 const ROWS_PER_REQUEST_MAX = 1000;
@@ -58,7 +59,7 @@ function listWarnings(staged: readonly MergedRow[]): { row: number; text: string
   return staged.flatMap(({ row, target, change, warnings }) =>
     change.after === ''
       ? []
-      : [...warnings, ...warnAboutWildcards(target.entries)].map((text) => ({ row, text })),
+      : [...warnings, ...warnAboutValues(target.entries)].map((text) => ({ row, text })),
   );
 }
 

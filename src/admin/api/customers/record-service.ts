@@ -29,11 +29,14 @@ import { findDomain } from '../../../limiter/rule-source.ts';
 import { checkAuthor, type Override } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
 import { toCounterMessage } from '../counter-service.ts';
+import { addSuggestions } from '../descriptor-search.ts';
 import { describeCustomerLockouts } from '../lockout-notes.ts';
+import { checkMatch, warnAboutModes } from '../match-warnings.ts';
 import { toOverrideMessage } from '../override-messages.ts';
 import { applyChanges } from './apply-changes.ts';
 import {
   type CustomerTarget,
+  describeMissingLimit,
   readRecord,
   requireDomain,
   requireStore,
@@ -48,7 +51,6 @@ import {
   startsNewCounter,
   toBeforeAndAfter,
   toCustomerMessage,
-  warnAboutWildcards,
   warnAboutZeroLimits,
 } from './describe-change.ts';
 import { readCustomerHistory } from './history-service.ts';
@@ -91,7 +93,13 @@ export function createRecordService(
       ...(eventAtMs !== undefined && { eventAtMs }),
     };
     checkAuthor(origin);
+    const requested = resolveCustomer(rules, descriptor);
+    if (rules !== undefined && requested.rules.length === 0 && setsAnyValue(change)) {
+      const error = createInvalidError(describeMissingLimit(descriptor, domain));
+      throw await addSuggestions(context, rules, requested.entries, error);
+    }
     const target = resolveChangedCustomer({ name: domain, rules }, descriptor, change);
+    const match = await checkMatch(context, rules, setsAnyValue(change) ? target.entries : []);
     const inherited = await readInheritance(context, rules, target);
     const [result] = (await applyChanges(context, origin, [{ target, change }], validateOnly)) as [
       AppliedChange,
@@ -104,11 +112,13 @@ export function createRecordService(
         ...(result.isSkipped ? [describeSkip(result)] : []),
         ...describeEffects(target, result, records),
         ...(await describeRemainingQuotas(context, rules, target, records)),
+        ...match.notes,
         ...inherited.notes,
         ...describeCoverage(context, rules, target, change),
         ...(change.blocked === false ? warnAboutZeroLimits(target, result) : []),
         ...(change.blocked === true ? [] : await describeCustomerLockouts(context, domain, target)),
       ],
+      warnings: [...match.warnings, ...(change.blocked ? warnAboutModes(context, domain) : [])],
       startsNewCounter: startsNewCounter(target.rules, result, inherited.record),
     };
   };
@@ -138,7 +148,8 @@ async function readCustomer(
   // Read the record first. The read refreshes this replica's records, so the counters report current limits.
   const [text = ''] = (await customerLimits?.read(domain, [descriptor])) ?? [];
   const entries = target.requestedEntries.map(({ key, value }) => ({ key, value }));
-  const [inherited, covered, readings, changes] = await Promise.all([
+  const [match, inherited, covered, readings, changes] = await Promise.all([
+    checkMatch(context, rules, target.rules.length === 0 ? [] : target.entries),
     readInheritance(context, rules, target),
     readCoveredCounters(context, rules, target),
     replica
@@ -161,7 +172,8 @@ async function readCustomer(
     hasRecord: text !== '',
     counters: readings.map((reading) => toCounterMessage(counterTarget, reading, wallNow())),
     coveredCounters: covered.counters,
-    notes: [...inherited.notes, ...covered.notes],
+    matchWarnings: match.warnings,
+    notes: [...match.notes, ...inherited.notes, ...covered.notes],
     overrides: overrides.set.overrides
       .filter(
         (override) =>
@@ -170,10 +182,7 @@ async function readCustomer(
       .map((override) => toOverrideMessage(override, rules)),
     history: changes.entries,
     plans: listPlans(target.rules),
-    warnings: [
-      ...findIneffectiveParts(record, target.rules),
-      ...(text === '' ? [] : warnAboutWildcards(target.entries)),
-    ],
+    warnings: findIneffectiveParts(record, target.rules),
   });
 }
 

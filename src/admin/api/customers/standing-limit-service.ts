@@ -13,6 +13,7 @@ import { checkAuthor } from '../../../overrides/override-set.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
 import { type AdminContext, type Methods, resolveAuthor } from '../context.ts';
 import { mayUseDomain } from '../domain-access.ts';
+import { checkMatch, type MatchContext } from '../match-warnings.ts';
 import { applyChanges, CUSTOMERS_PER_TURN, type TargetedChange } from './apply-changes.ts';
 import {
   changeRecordText,
@@ -28,7 +29,7 @@ import { countChanges, describeEffects } from './describe-change.ts';
 const LIMITS_PER_REQUEST_MAX = 1000;
 
 export function createStandingLimitService(
-  context: Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'logger' | 'audit'>,
+  context: Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'logger' | 'audit'> & MatchContext,
 ): Methods<'setStandingLimits' | 'listStandingLimits'> {
   const { ruleSource } = context;
   return {
@@ -51,7 +52,13 @@ export function createStandingLimitService(
       const [[first], [result]] = [changes, results];
       const effects =
         first && result && results.length === 1 ? describeEffects(first.target, result) : [];
-      return create(SetStandingLimitsResponseSchema, { ...countChanges(results), effects });
+      const entries = first && results.length === 1 && result?.after ? first.target.entries : [];
+      const { warnings, notes } = await checkMatch(context, rules, entries);
+      return create(SetStandingLimitsResponseSchema, {
+        ...countChanges(results),
+        effects: [...effects, ...notes],
+        warnings,
+      });
     },
 
     listStandingLimits: async ({ domain, descriptor: text, pageToken }, call) => {

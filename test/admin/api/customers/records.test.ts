@@ -26,6 +26,7 @@ test('an update changes only the fields that it names, through either method', a
       `monthly: ${NEW_COUNTER}`,
     ],
     startsNewCounter: true,
+    warnings: [],
     skipped: false,
   });
   expect(await second.get(ACME)).toMatchObject({ hasRecord: false, history: [], plans: ['pro'] });
@@ -157,7 +158,7 @@ test('finds the billing day that requests supply, and explains invalid changes',
   expect((await shop.update('member=m', { billingDay: '15' })).effects).toEqual([
     `member: ${NEW_COUNTER}, unless requests send 15 as their since`,
   ]);
-  expect((await shop.update('customer=*@corp.example', { plan: 'pro' })).effects.at(-1)).toMatch(
+  expect((await shop.update('customer=*@corp.example', { plan: 'pro' })).warnings.join()).toMatch(
     /is not a pattern/,
   );
   const cases: [descriptor: string, change: object, message: string][] = [

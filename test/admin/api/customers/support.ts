@@ -20,6 +20,7 @@ export const AUTHOR = { by: 'ann', reason: 'signed' };
 
 /** The fields that tests read. Others are compared with `toMatchObject`. */
 export interface Reply {
+  readonly warnings: readonly string[];
   readonly code?: string;
   readonly message: string;
   readonly importId: string;

@@ -6,13 +6,15 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { Counter } from "./admin_pb.ts";
+import { file_weir_admin_v1_admin } from "./admin_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file weir/admin/v1/rule.proto.
  */
 export const file_weir_admin_v1_rule: GenFile = /*@__PURE__*/
-  fileDesc("Chh3ZWlyL2FkbWluL3YxL3J1bGUucHJvdG8SDXdlaXIuYWRtaW4udjEibAoQTGlzdFJ1bGVzUmVxdWVzdBIOCgZkb21haW4YASABKAkSDgoGc2VhcmNoGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoDRISCgpwYWdlX3Rva2VuGAQgASgJEhEKCWhhc191c2FnZRgFIAEoCCKJAQoRTGlzdFJ1bGVzUmVzcG9uc2USIgoFcnVsZXMYASADKAsyEy53ZWlyLmFkbWluLnYxLlJ1bGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3J1bGVzX3RvdGFsGAMgASgBEg0KBWZpbGVzGAQgAygJEhMKC2NsaWVudF9rZXlzGAUgAygJIpYCCgRSdWxlEhIKCmRlc2NyaXB0b3IYASABKAkSDAoEcGF0aBgCIAEoCRIMCgRuYW1lGAMgASgJEg4KBmFsbG93cxgEIAEoCRIQCghpc190cmlhbBgFIAEoCBIMCgRmdWxsGAYgASgBEi0KBXBsYW5zGAcgAygLMh4ud2Vpci5hZG1pbi52MS5SdWxlLlBsYW5zRW50cnkSDwoHb3B0aW9ucxgIIAMoCRISCgpjYW5kaWRhdGVzGAkgAygBEhQKDGtlcHRfcGVyaW9kcxgKIAEoDRIWCg53aW5kb3dfc2Vjb25kcxgLIAEoARosCgpQbGFuc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEyXQoLUnVsZVNlcnZpY2USTgoJTGlzdFJ1bGVzEh8ud2Vpci5hZG1pbi52MS5MaXN0UnVsZXNSZXF1ZXN0GiAud2Vpci5hZG1pbi52MS5MaXN0UnVsZXNSZXNwb25zZWIGcHJvdG8z");
+  fileDesc("Chh3ZWlyL2FkbWluL3YxL3J1bGUucHJvdG8SDXdlaXIuYWRtaW4udjEibAoQTGlzdFJ1bGVzUmVxdWVzdBIOCgZkb21haW4YASABKAkSDgoGc2VhcmNoGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoDRISCgpwYWdlX3Rva2VuGAQgASgJEhEKCWhhc191c2FnZRgFIAEoCCKJAQoRTGlzdFJ1bGVzUmVzcG9uc2USIgoFcnVsZXMYASADKAsyEy53ZWlyLmFkbWluLnYxLlJ1bGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3J1bGVzX3RvdGFsGAMgASgBEg0KBWZpbGVzGAQgAygJEhMKC2NsaWVudF9rZXlzGAUgAygJIpYCCgRSdWxlEhIKCmRlc2NyaXB0b3IYASABKAkSDAoEcGF0aBgCIAEoCRIMCgRuYW1lGAMgASgJEg4KBmFsbG93cxgEIAEoCRIQCghpc190cmlhbBgFIAEoCBIMCgRmdWxsGAYgASgBEi0KBXBsYW5zGAcgAygLMh4ud2Vpci5hZG1pbi52MS5SdWxlLlBsYW5zRW50cnkSDwoHb3B0aW9ucxgIIAMoCRISCgpjYW5kaWRhdGVzGAkgAygBEhQKDGtlcHRfcGVyaW9kcxgKIAEoDRIWCg53aW5kb3dfc2Vjb25kcxgLIAEoARosCgpQbGFuc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiOAoWRmluZERlc2NyaXB0b3JzUmVxdWVzdBIOCgZkb21haW4YASABKAkSDgoGc2VhcmNoGAIgASgJImQKF0ZpbmREZXNjcmlwdG9yc1Jlc3BvbnNlEjMKC2Rlc2NyaXB0b3JzGAEgAygLMh4ud2Vpci5hZG1pbi52MS5Gb3VuZERlc2NyaXB0b3ISFAoMaXNfdHJ1bmNhdGVkGAIgASgIIqEBCg9Gb3VuZERlc2NyaXB0b3ISEgoKZGVzY3JpcHRvchgBIAEoCRIoCghjb3VudGVycxgCIAMoCzIWLndlaXIuYWRtaW4udjEuQ291bnRlchISCgppc19wYXJ0aWFsGAMgASgIEiIKFWFzc3VtZWRfcHJlZml4X2xlbmd0aBgEIAEoDUgAiAEBQhgKFl9hc3N1bWVkX3ByZWZpeF9sZW5ndGgyvwEKC1J1bGVTZXJ2aWNlEk4KCUxpc3RSdWxlcxIfLndlaXIuYWRtaW4udjEuTGlzdFJ1bGVzUmVxdWVzdBogLndlaXIuYWRtaW4udjEuTGlzdFJ1bGVzUmVzcG9uc2USYAoPRmluZERlc2NyaXB0b3JzEiUud2Vpci5hZG1pbi52MS5GaW5kRGVzY3JpcHRvcnNSZXF1ZXN0GiYud2Vpci5hZG1pbi52MS5GaW5kRGVzY3JpcHRvcnNSZXNwb25zZWIGcHJvdG8z", [file_weir_admin_v1_admin]);
 
 /**
  * @generated from message weir.admin.v1.ListRulesRequest
@@ -194,6 +196,94 @@ export const RuleSchema: GenMessage<Rule> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_rule, 2);
 
 /**
+ * @generated from message weir.admin.v1.FindDescriptorsRequest
+ */
+export type FindDescriptorsRequest = Message<"weir.admin.v1.FindDescriptorsRequest"> & {
+  /**
+   * @generated from field: string domain = 1;
+   */
+  domain: string;
+
+  /**
+   * A value such as `acme` or `203.0.113.77`, or a descriptor, which may lack keys or have them in another order.
+   *
+   * @generated from field: string search = 2;
+   */
+  search: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.FindDescriptorsRequest.
+ * Use `create(FindDescriptorsRequestSchema)` to create a new message.
+ */
+export const FindDescriptorsRequestSchema: GenMessage<FindDescriptorsRequest> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_rule, 3);
+
+/**
+ * @generated from message weir.admin.v1.FindDescriptorsResponse
+ */
+export type FindDescriptorsResponse = Message<"weir.admin.v1.FindDescriptorsResponse"> & {
+  /**
+   * @generated from field: repeated weir.admin.v1.FoundDescriptor descriptors = 1;
+   */
+  descriptors: FoundDescriptor[];
+
+  /**
+   * The search stopped at 50 rules.
+   *
+   * @generated from field: bool is_truncated = 2;
+   */
+  isTruncated: boolean;
+};
+
+/**
+ * Describes the message weir.admin.v1.FindDescriptorsResponse.
+ * Use `create(FindDescriptorsResponseSchema)` to create a new message.
+ */
+export const FindDescriptorsResponseSchema: GenMessage<FindDescriptorsResponse> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_rule, 4);
+
+/**
+ * @generated from message weir.admin.v1.FoundDescriptor
+ */
+export type FoundDescriptor = Message<"weir.admin.v1.FoundDescriptor"> & {
+  /**
+   * For example `route=login,masked_remote_address=203.0.113.0/24`.
+   *
+   * @generated from field: string descriptor = 1;
+   */
+  descriptor: string;
+
+  /**
+   * Empty if the rule is unlimited, or if the descriptor is partial or only has longer descriptors with limits.
+   *
+   * @generated from field: repeated weir.admin.v1.Counter counters = 2;
+   */
+  counters: Counter[];
+
+  /**
+   * The rule needs further values. Their keys appear without a value, as in `user=ann,path`.
+   *
+   * @generated from field: bool is_partial = 3;
+   */
+  isPartial: boolean;
+
+  /**
+   * The prefix length of `masked_remote_address`, if it is an assumption because no traffic shows it.
+   *
+   * @generated from field: optional uint32 assumed_prefix_length = 4;
+   */
+  assumedPrefixLength?: number | undefined;
+};
+
+/**
+ * Describes the message weir.admin.v1.FoundDescriptor.
+ * Use `create(FoundDescriptorSchema)` to create a new message.
+ */
+export const FoundDescriptorSchema: GenMessage<FoundDescriptor> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_rule, 5);
+
+/**
  * @generated from service weir.admin.v1.RuleService
  */
 export const RuleService: GenService<{
@@ -206,6 +296,16 @@ export const RuleService: GenService<{
     methodKind: "unary";
     input: typeof ListRulesRequestSchema;
     output: typeof ListRulesResponseSchema;
+  },
+  /**
+   * Finds the descriptors under which an ID or an IP address is counted, in the form that Envoy sends.
+   *
+   * @generated from rpc weir.admin.v1.RuleService.FindDescriptors
+   */
+  findDescriptors: {
+    methodKind: "unary";
+    input: typeof FindDescriptorsRequestSchema;
+    output: typeof FindDescriptorsResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_weir_admin_v1_rule, 0);

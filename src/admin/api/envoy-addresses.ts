@@ -1,0 +1,38 @@
+/** The forms in which Envoy's `remote_address` and `masked_remote_address` actions send a client's address. */
+import { formatNetwork, type Network, parseNetwork } from '../../core/rules/networks.ts';
+
+export const ADDRESS_KEY = 'remote_address';
+export const MASKED_KEY = 'masked_remote_address';
+/** `Network.bits` counts an IPv4 prefix as part of an IPv4-mapped IPv6 address. */
+const IPV4_OFFSET_BITS = 96;
+
+export function isAddressKey(key: string): boolean {
+  return key === ADDRESS_KEY || key === MASKED_KEY;
+}
+
+export function isIPv4(network: Network): boolean {
+  return !formatNetwork(network).includes(':');
+}
+
+/** Returns the value of `masked_remote_address`. `length` defaults to the network's own prefix length. */
+export function formatMasked(network: Network, length?: number): string {
+  const bits =
+    length === undefined ? network.bits : length + (isIPv4(network) ? IPV4_OFFSET_BITS : 0);
+  const [address = '', prefixLength] = formatNetwork({ ...network, bits }).split('/');
+  // Like Envoy, URL shortens the longest run of zeros (RFC 5952). `formatNetwork` shortens the first run.
+  const canonical = address.includes(':')
+    ? new URL(`http://[${address}]`).hostname.slice(1, -1)
+    : address;
+  return `${canonical}/${prefixLength}`;
+}
+
+/** Returns the value of `remote_address`. */
+export function formatAddress({ address }: Network): string {
+  return formatMasked({ address, bits: 128 }).replace(/\/.*/, '');
+}
+
+/** Whether `value` is a network in Envoy's form that contains the address. */
+export function isMaskOf(value: string, address: Network): boolean {
+  const network = parseNetwork(value);
+  return network !== null && formatMasked({ ...address, bits: network.bits }) === value;
+}

@@ -1,0 +1,128 @@
+/** Keeps a block, an override or a customer record that no request matches from looking like a success. */
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { parseNetwork } from '../../core/rules/networks.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
+import type { Entries } from '../../customers/store/customer-limits.ts';
+import type { AdminContext } from './context.ts';
+import { applyMasks, hasTraffic, type SearchContext } from './descriptor-search.ts';
+import {
+  ADDRESS_KEY,
+  formatAddress,
+  formatMasked,
+  isAddressKey,
+  MASKED_KEY,
+} from './envoy-addresses.ts';
+
+/** The form of a hashed value (value-hasher.ts). */
+const HASH_PATTERN = /^[\w-]{22}$/;
+
+export type MatchContext = SearchContext & Pick<AdminContext, 'hashesValues'>;
+
+export interface MatchReport {
+  /** Each sentence says why requests do not match the descriptor, and how to correct it. */
+  readonly warnings: string[];
+  /** What Weir could not verify. */
+  readonly notes: string[];
+}
+
+export const NO_PROBLEM: MatchReport = { warnings: [], notes: [] };
+
+/** A descriptor that has traffic gets no warning, because other actions can send any value under any key. */
+export async function checkMatch(
+  context: MatchContext,
+  rules: DomainRules | undefined,
+  entries: Entries,
+  kind: 'record' | 'override' = 'record',
+): Promise<MatchReport> {
+  // An override applies to a counter, which `share_threshold` gives to many values. A record applies to one value.
+  const isShared = rules !== undefined && sharesCounter(rules, entries);
+  if (rules === undefined || (isShared && kind === 'override')) return NO_PROBLEM;
+  const warnings = entries.flatMap(({ key, value }) =>
+    context.hashesValues && HASH_PATTERN.test(value)
+      ? `'${value}' looks like a hash from live traffic, which no request matches: use the value that the client sends`
+      : (describeValue(key, value) ?? []),
+  );
+  const hasMask = entries.some(({ key }) => key === MASKED_KEY);
+  if (warnings.length === 0 && !hasMask) return NO_PROBLEM;
+  if (!isShared && (await hasTraffic(context, rules, entries))) return NO_PROBLEM;
+  return await checkMask(context, rules, entries, warnings);
+}
+
+/** Compares the prefix length with that of other requests. `warnings` are those that the values' forms caused. */
+async function checkMask(
+  context: SearchContext,
+  rules: DomainRules,
+  entries: Entries,
+  warnings: string[],
+): Promise<MatchReport> {
+  const index = entries.findIndex(({ key }) => key === MASKED_KEY);
+  const value = entries[index]?.value ?? '';
+  const network = value.startsWith('::ffff:') ? null : parseNetwork(value);
+  if (network === null) return { warnings, notes: [] };
+  const bare = entries.with(index, { key: MASKED_KEY, value: formatAddress(network) });
+  const found = await applyMasks(context, rules, bare);
+  const assumedLength = found[0]?.assumedLength;
+  const hasLength = value.includes('/');
+  if (assumedLength !== undefined && hasLength) {
+    const note = `no traffic confirms the prefix length: '${value}' matches only if Envoy's ${MASKED_KEY} action has the same length`;
+    return { warnings, notes: [note] };
+  }
+  const sent = found.map((item) => item.entries[index]?.value);
+  if (sent.includes(value)) return { warnings, notes: [] };
+  const cause = hasLength
+    ? `recent requests have the form '${sent[0]}'`
+    : `Envoy sends ${MASKED_KEY} with a prefix length`;
+  const fix = `use '${found.map((item) => formatDescriptor(item.entries)).join("' or '")}'`;
+  const assumption =
+    assumedLength === undefined ? '' : ` (assuming /${assumedLength}, because no traffic shows it)`;
+  const warning = `no request matches '${value}', because ${cause}: ${fix}${assumption}`;
+  return { warnings: [warning, ...warnAboutValues(entries.toSpliced(index, 1))], notes: [] };
+}
+
+function sharesCounter({ root }: DomainRules, entries: Entries): boolean {
+  let node: RuleNode | null = root;
+  return entries.some((entry) => {
+    node = node?.step(entry) ?? null;
+    return node?.spec.shareThreshold === true;
+  });
+}
+
+/** Returns the warnings that need no evidence from traffic. Real values can have any form, so none is an error. */
+export function warnAboutValues(entries: Entries): string[] {
+  return entries.flatMap(({ key, value }) => describeValue(key, value) ?? []);
+}
+
+function describeValue(key: string, value: string): string | null {
+  if (value.includes('*'))
+    return `'${value}' is not a pattern: it matches only this exact value; for a pattern, add a rule to the limits file`;
+  if (value === '')
+    return `'${key}' has no value, so it matches only requests whose value is empty: use ${key}=VALUE`;
+  const trimmed = value.trim().replace(/^(["'])(.+)\1$/s, '$2');
+  if (trimmed !== value)
+    return `'${value}' matches only requests whose value has the same spaces or quotes: use '${trimmed}'`;
+  const network = parseNetwork(value);
+  const isMasked = key.includes('masked');
+  if (network !== null && !isMasked && network.bits < 128)
+    return `'${value}' is matched as a literal string, not as a network: add a rule with cidr: [${formatMasked(network)}] to the limits file`;
+  // Envoy keeps the zone of a link-local address, and an IPv4-mapped address from x-forwarded-for.
+  if (!isAddressKey(key) || /^::ffff:\d+\.|%/.test(value)) return null;
+  const prefix = `no request matches '${value}', because Envoy sends ${key}`;
+  if (network === null)
+    return `${prefix} as an IP address: remove any port, brackets or leading zeros`;
+  if (key === MASKED_KEY && !value.includes('/'))
+    return `${prefix} with a prefix length: add the length that Envoy uses, as in '${formatMasked(network)}'`;
+  const sent = key === ADDRESS_KEY ? formatAddress(network) : formatMasked(network);
+  return sent === value ? null : `${prefix} in its canonical form: use '${sent}'`;
+}
+
+/** Returns a warning if nothing in the domain is rejected at present. */
+export function warnAboutModes(
+  { overrides, isShadowMode }: Pick<AdminContext, 'overrides' | 'isShadowMode'>,
+  domain: string,
+): string[] {
+  if (isShadowMode) return ['no request is rejected while SHADOW_MODE is on'];
+  return overrides.active.find(domain)?.forced === 'open'
+    ? [`no request is rejected while the domain is open: run weir override clear ${domain}`]
+    : [];
+}
