@@ -3,10 +3,14 @@
  * dropped. CSV and JSON are streamed.
  */
 import type { JsonValue } from '@bufbuild/protobuf';
-import type { Timestamp } from '@bufbuild/protobuf/wkt';
-import { UNLIMITED } from '../core/rules/limit.ts';
-import { USAGE_NOTES, type UsageNote } from '../core/usage-notes.ts';
-import type { CsvRow } from '../customers/csv/csv-row.ts';
+import { explainUsageNote } from '../core/usage-notes.ts';
+import {
+  compareUsage,
+  createUsageCsv,
+  listUsageCells,
+  USAGE_COLUMNS,
+  UsageSummary,
+} from '../customers/csv/usage-table.ts';
 import { type Usage, UsageService } from '../gen/weir/admin/v1/usage_pb.ts';
 import { type Connection, connectService, getReceivedJson } from './admin-client.ts';
 import type { Context } from './command.ts';
@@ -19,21 +23,6 @@ import { formatTable } from './table.ts';
 
 /** A table is built in memory, so it shows only this many rows: those with the most usage. */
 const TABLE_ROWS_MAX = 10_000;
-const COLUMNS = [
-  'customer',
-  'period_start',
-  'period_end',
-  'used',
-  'allowed',
-  'rejected',
-  'limit',
-  'plan',
-  'refunded',
-  'notes',
-  // CSV has this column only in a listing of several limits.
-  'limit_name',
-];
-
 interface UsageQuery {
   readonly domain: string;
   readonly limit: string;
@@ -63,28 +52,6 @@ interface PrintOptions extends Connection {
   readonly strict: boolean | undefined;
 }
 
-/** What the pages have shown so far. */
-class Summary {
-  readonly #seenRows = new DigestSet();
-  readonly #seenPeriods = new DigestSet();
-  /** The number of rows that have each note. */
-  readonly rowNotes = new Map<string, number>();
-  readonly notes = new Set<string>();
-  total = 0;
-  skipped = 0;
-
-  /** Returns false if the row is a duplicate. */
-  add({ periodStart, periodEnd, descriptor, counter, limitName, notes }: Usage): boolean {
-    const period = `${periodStart?.seconds} ${periodEnd?.seconds} ${descriptor} ${limitName}`;
-    if (!this.#seenRows.add(JSON.stringify([counter, period]))) return false;
-    // A billing system may keep only one of two rows for the same customer and period.
-    if (!this.#seenPeriods.add(period)) this.notes.add('limit_changed' satisfies UsageNote);
-    for (const note of notes) this.rowNotes.set(note, (this.rowNotes.get(note) ?? 0) + 1);
-    this.total += 1;
-    return true;
-  }
-}
-
 /** Resolves to true if any usage may be wrong or missing. */
 export async function printUsage(
   query: UsageQuery,
@@ -93,7 +60,7 @@ export async function printUsage(
 ): Promise<boolean> {
   const client = await connectService(UsageService, connection, context);
   const printer = PRINTERS[format](context, query);
-  const summary = new Summary();
+  const summary = new UsageSummary(() => new DigestSet());
   await withProgress(context.terminal, async (report) => {
     let pageToken = '';
     do {
@@ -104,20 +71,15 @@ export async function printUsage(
         throw new CommandError(
           '--strict, --customer and --period YYYY-MM need Weir 0.5.0 or later: upgrade the server',
         );
-      const isFirst = summary.total === 0;
-      const rows = page.usages
-        .map((usage, index) => ({ usage, json: (usages as JsonValue[])[index] as JsonValue }))
-        .filter(({ usage }) => summary.add(usage));
-      for (const note of page.notes) summary.notes.add(note);
-      summary.skipped += page.skipped;
       pageToken = page.nextPageToken;
-      if (summary.total === 0 && pageToken !== '') continue;
-      const keys = [
-        ...page.descriptorKeys,
-        ...rows.flatMap(({ usage }) => Object.keys(usage.entries)),
-      ];
+      const added = summary.addPage(page);
+      if (added === null) continue;
+      const rows = added.indexes.map((index) => ({
+        usage: page.usages[index] as Usage,
+        json: (usages as JsonValue[])[index] as JsonValue,
+      }));
       report('');
-      await printer.addPage(rows, isFirst ? [...new Set(keys)] : null);
+      await printer.addPage(rows, added.keys);
       report(`listed ${pluralize(summary.total, 'row')}`);
     } while (pageToken !== '');
   });
@@ -126,11 +88,13 @@ export async function printUsage(
   return summary.skipped + summary.notes.size + summary.rowNotes.size > 0;
 }
 
-function listWarnings({ notes, rowNotes, total, skipped }: Summary, query: UsageQuery): string[] {
+function listWarnings(
+  { notes, rowNotes, total, skipped }: UsageSummary,
+  query: UsageQuery,
+): string[] {
   const lines = [...new Set([...notes, ...rowNotes.keys()])].map((note) => {
     const extent = notes.has(note) ? 'this period' : pluralize(rowNotes.get(note) ?? 0, 'row');
-    const explanation = (USAGE_NOTES as Record<string, string>)[note] ?? 'see the usage guide';
-    return `note ${note} (${extent}): ${explanation}`;
+    return `note ${note} (${extent}): ${explainUsageNote(note)}`;
   });
   if (skipped > 0)
     lines.push(
@@ -143,23 +107,17 @@ function listWarnings({ notes, rowNotes, total, skipped }: Summary, query: Usage
   return lines;
 }
 
-/** The key columns have a prefix, because a descriptor key can be named like another column. */
 function createCsvPrinter({ output }: Context, { limit }: UsageQuery): Printer {
-  const columns = limit === '' ? COLUMNS : COLUMNS.slice(0, -1);
-  let columnKeys: readonly string[] = [];
+  const toCsvRows = createUsageCsv(limit);
   return {
-    addPage: (rows, keys) => {
-      columnKeys = keys ?? columnKeys;
-      const header = keys === null ? [] : [[...columns, ...keys.map((key) => `key_${key}`)]];
-      const cells = rows.map(({ usage }) => {
-        const values = new Map(Object.entries(usage.entries));
-        return [
-          ...listCells(usage).slice(0, columns.length),
-          ...columnKeys.map((key) => values.get(key) ?? ''),
-        ];
-      });
-      return printCsv([...header, ...cells], output);
-    },
+    addPage: (rows, keys) =>
+      printCsv(
+        toCsvRows(
+          rows.map(({ usage }) => usage),
+          keys,
+        ),
+        output,
+      ),
     finish: () => {},
   };
 }
@@ -193,8 +151,8 @@ function createTablePrinter({ output, terminal }: Context): Printer {
     finish: (total) => {
       if (total === 0) return;
       keepLargest();
-      const rows = largest.map(listCells);
-      const shown = [...COLUMNS.entries()].filter(([column]) =>
+      const rows = largest.map(listUsageCells);
+      const shown = [...USAGE_COLUMNS.entries()].filter(([column]) =>
         rows.some((row) => row[column] !== ''),
       );
       const headers = shown.map(([column, name]) => {
@@ -209,43 +167,4 @@ function createTablePrinter({ output, terminal }: Context): Printer {
         );
     },
   };
-}
-
-function compareUsage(a: Usage, b: Usage): number {
-  const difference = (b.used ?? b.allowed ?? 0) - (a.used ?? a.allowed ?? 0);
-  return difference || (a.descriptor < b.descriptor ? -1 : 1);
-}
-
-/** In the order of COLUMNS. A count that does not apply is empty. */
-function listCells(usage: Usage): CsvRow {
-  const {
-    descriptor,
-    periodStart,
-    periodEnd,
-    used = '',
-    allowed = '',
-    rejected = '',
-    limit,
-    plan,
-    refunded = '',
-    notes,
-    limitName = '',
-  } = usage;
-  return [
-    descriptor,
-    formatTime(periodStart),
-    formatTime(periodEnd),
-    used,
-    allowed,
-    rejected,
-    limit === UNLIMITED ? 'unlimited' : limit,
-    plan,
-    refunded,
-    notes.join(' '),
-    limitName,
-  ];
-}
-
-function formatTime(time: Timestamp | undefined): string {
-  return new Date(Number(time?.seconds) * 1000).toISOString().replace('.000', '');
 }

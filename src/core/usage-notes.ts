@@ -1,4 +1,4 @@
-/** The reasons why Weir doubts recorded usage. The admin API returns the codes, and the CLI adds the explanations. */
+/** The reasons why Weir doubts recorded usage. The admin API returns the codes, and its clients add the explanations. */
 export const USAGE_NOTES = {
   data_loss: 'the store lost recorded hits, so usage may be too low',
   not_durable:
@@ -21,3 +21,8 @@ export const USAGE_NOTES = {
 } as const;
 
 export type UsageNote = keyof typeof USAGE_NOTES;
+
+/** A newer server can send a code that this release does not know. */
+export function explainUsageNote(note: string): string {
+  return (USAGE_NOTES as Record<string, string>)[note] ?? 'see the usage guide';
+}

@@ -7,7 +7,8 @@ import { TimeZone } from '../core/rules/time-zone.ts';
 
 const INSTANT =
   /^(\S{10})[T ](\d\d?):(\d\d)(?::[\d.]+)?\s?([AP]M)? ?(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?):?(\d\d)?(?: UTC)?)$/i;
-const TIME = /^\S{10}[T ](\d+):(\d+)(?::(\d+))?[\d.]*\s?([AP]M)?/i;
+const TIME =
+  /^\S{10}[T ](\d+):(\d+)(?::(\d+))?[\d.]*\s?([AP]M)?(?:[ A-Z]*[+-](\d\d(?=:|\d\d|$)))?/i;
 const MINUTE_MS = 60_000;
 
 /** Bounded, because there are only about 600 zone names. */
@@ -39,9 +40,11 @@ export function toLocalDate(text: string, rules: readonly Rule[]): string {
 
 /** ISO 8601 allows `24:00` for the end of a day, and a leap second. */
 function hasInvalidTime(text: string): boolean {
-  const [, hour = 0, minute = 0, second = 0, half] = TIME.exec(text) ?? [];
+  const [, hour = 0, minute = 0, second = 0, half, offsetHours = 0] = TIME.exec(text) ?? [];
   const hourMax = half !== undefined ? 12 : Number(minute) + Number(second) === 0 ? 24 : 23;
-  return Number(hour) > hourMax || Number(minute) > 59 || Number(second) > 60;
+  return (
+    Number(hour) > hourMax || Number(minute) > 59 || Number(second) > 60 || Number(offsetHours) > 23
+  );
 }
 
 function getZone(name: string): TimeZone {

@@ -13,11 +13,25 @@ test.each([
   ['2026-03-15 16:00:00 -0800', 'UTC', '2026-03-16'],
   ['2026-03-15T3:00 PM UTC', 'Asia/Tokyo', '2026-03-16'],
   ['2026-03-15T12:00 AM GMT+1', 'UTC', '2026-03-14'],
+  ['2026-03-15T24:00:00Z', 'UTC', '2026-03-16'],
+  ['2026-03-15T23:59:60Z', 'UTC', '2026-03-15'],
   ['2026-03-15 02:30:00', 'America/Los_Angeles', '2026-03-15 02:30:00'],
   ['2026-02-30T00:00:00Z', 'UTC', '2026-02-30T00:00:00Z'],
 ])('the billing day %s in %s is %s', (text, zone, date) => {
   expect(toLocalDate(text, inZones(zone))).toBe(date);
 });
+
+test.each([
+  '25:00:00Z',
+  '24:00:01Z',
+  '10:60Z',
+  '10:00:61Z',
+  '13:00 PM UTC',
+  '25:00',
+  '10:00+25:00',
+])('the time %s is invalid', (time) =>
+  expect(() => toLocalDate(`2026-03-15T${time}`, [])).toThrow('has an invalid time'),
+);
 
 test('an instant must fall on the same date for all limits', () => {
   const rules = inZones('UTC', 'Asia/Tokyo');

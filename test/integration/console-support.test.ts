@@ -1,12 +1,14 @@
 /**
  * Does a support engineer's jobs in the console, in Chromium. The tests share one browser tab, a Redis, two replicas and
- * an Envoy. The first replica serves the console, and all traffic goes to the second.
+ * an Envoy. The first replica serves the console, and traffic goes to the second.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Redis } from 'ioredis';
 import type { Browser, Locator, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { runCli } from '../../src/cli/program.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
@@ -22,6 +24,7 @@ import {
 } from '../support/servers/envoy-listeners.ts';
 import { Upstream } from '../support/servers/upstream.ts';
 import { type Service, startService } from '../support/service.ts';
+import { NO_TERMINAL } from '../support/terminal.ts';
 
 /** Would change the title as HTML, or reverse the following text. */
 const EVIL = `<img src=x onerror=document.title='evil'>\u202egnp`;
@@ -30,6 +33,17 @@ const [CHANGE_TOKEN, READ_TOKEN] = ['change-token-0123456789', 'read-token-01234
 const ENV = {};
 /** Envoy uses the domain `basic`. Tests reach other domains with `check`. */
 const FILES = {
+  'plans.yaml': `domain: plans
+descriptors:
+  - key: customer
+    on_limit: { body: Upgrade your plan }
+    rate_limits:
+      - { name: yearly, unit: year, requests_per_unit: 2, keep_periods: 2, plans: { pro: 9 } }
+  - key: team
+    rate_limits:
+      - { name: enforced, unit: year, requests_per_unit: 1000 }
+      - { name: trial, unit: year, requests_per_unit: 2, shadow_mode: true, suggest: true }
+`,
   'basic.yaml': `domain: basic
 descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: 2, block_for: 1h } }
@@ -134,9 +148,13 @@ describeWithChromium('support in the console', (chromiumPath) =>
     }
 
     /** Sends one descriptor, such as `{ user: 'ann' }`, to the second replica, and returns the status. */
-    async function check(domain: string, descriptor: Record<string, string>): Promise<number> {
+    async function check(
+      domain: string,
+      descriptor: Record<string, string>,
+      replica = second,
+    ): Promise<number> {
       const entries = Object.entries(descriptor).map(([key, value]) => ({ key, value }));
-      const response = await fetch(`http://127.0.0.1:${second.ports.http}/json`, {
+      const response = await fetch(`http://127.0.0.1:${replica.ports.http}/json`, {
         method: 'POST',
         body: JSON.stringify({ domain, descriptors: [{ entries }] }),
       });
@@ -166,6 +184,86 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await click('Unblock');
       await see('blocked', dialog());
       await page.keyboard.press('Escape');
+    });
+
+    test("exports last period's usage exactly as the CLI does, and never a part of it", async () => {
+      for (const customer of ['acme', 'acme', 'acme', EVIL, '=1+1'])
+        await check('plans', { customer });
+      const client = new Redis(redis.port);
+      onTestFinished(() => client.disconnect());
+      const keys = await until(
+        () => client.keys('usage,[ar][le][lj]*plans*'),
+        (found) => found.length === 4,
+      );
+      // Moves the usage back by a year, and adds enough customers for several pages.
+      const moveBack = (key: string) =>
+        key.replace(/\d+/, (start) => String(Number(start) - 365 * 86_400));
+      for (const key of keys) await client.rename(key, moveBack(key));
+      const template = moveBack(keys.find((key) => /allowed.*acme/.test(key)) as string);
+      const others = Array.from({ length: 2000 }, (_, index) => `c${1000 + index}`);
+      await client.mset(others.flatMap((name) => [template.replace('acme', name), '1']));
+
+      await page.goto(`http://${server}/#/limits?domain=plans`);
+      await see('yearly · keeps 2 periods · custom response');
+      await page.getByRole('link', { name: 'Show usage' }).click();
+      await page.getByLabel('Period').selectOption('previous');
+      await see('2,003 rows');
+      await see('plan_unknown (2,003 rows)');
+      expect(await row('acme').getByRole('cell').allTextContents()).toEqual(
+        expect.arrayContaining(['2', '1']),
+      );
+      await page.getByLabel('Filter customers').fill('IMG');
+      await see(EVIL_SHOWN);
+      await audit();
+      const [download] = await Promise.all([page.waitForEvent('download'), click('Export CSV')]);
+      const command = (await page.locator('pre').textContent())?.split(' ').slice(1) ?? [];
+      let expected = '';
+      const write = (text: string) => Promise.resolve(void (expected += text));
+      await runCli(command, {
+        env: { WEIR_SERVER: server, WEIR_TOKEN_FILE: join(folder, 'token') },
+        user: 'ann',
+        terminal: NO_TERMINAL,
+        output: { write, print: () => {}, printError: () => {} },
+      });
+      expect(expected).toMatch(/,'=1\+1\n/);
+      expect(readFileSync(await download.path(), 'utf8')).toBe(expected);
+
+      let pages = 0;
+      await page.route('**/ListUsage', (route) => (++pages > 1 ? route.abort() : route.continue()));
+      await click('Refresh');
+      await see('Cannot load this data');
+      expect(await page.getByRole('button', { name: 'Export CSV' }).isDisabled()).toBe(true);
+      await visit('Overview');
+      await see('2 of 2');
+      await page.unrouteAll();
+      expect(problems.splice(0).filter((text) => !text.includes('net::ERR_FAILED'))).toEqual([]);
+    });
+
+    test('shows what other values of a shadow limit would reject, on all replicas', async () => {
+      for (const [index, team] of ['a', 'b', 'b', 'c', 'c', 'c', 'c', 'd'].entries())
+        await check('plans', { team }, index % 2 === 0 ? first : second);
+      await page.goto(`http://${server}/#/limits?domain=plans`);
+      await see('4 clients');
+      await see('2 of 2 replicas');
+      const rows = page.locator('.evidence tbody tr');
+      expect((await rows.allTextContents()).slice(0, 4)).toEqual([
+        '1/year250%',
+        '2/yearCurrent125%',
+        '3/year125%',
+        '4/year00%',
+      ]);
+      await audit();
+      await page.getByRole('link', { name: 'Watch what shadow mode allows' }).click();
+      await page.mouse.move(0, 0);
+      await until(
+        async () => {
+          await check('plans', { customer: 'acme' });
+          await check('plans', { team: 'c' });
+          return row('team=c').count();
+        },
+        (count) => count > 1,
+      );
+      expect(await row('acme').count()).toBe(0);
     });
   }),
 );

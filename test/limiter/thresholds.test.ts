@@ -1,8 +1,11 @@
 /** `suggest` and `warn_near` report a counter once per window when it crosses a threshold. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { AbuseMonitor } from '../../src/core/events/abuse-monitor.ts';
 import type { NewEvent } from '../../src/core/events/event.ts';
 import { startAdminReplica } from '../support/admin-replica.ts';
+import { until } from '../support/waiting.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
@@ -27,6 +30,39 @@ test('counts the keys that each candidate limit would have rejected', async () =
     return Number(page.split(`weir_limit_beyond_total{${labels}} `)[1]?.split('\n')[0]);
   };
   expect([0, 1, 2, 3, 5, 10, 15, 100].map(countBeyond)).toEqual([3, 2, 2, 1, 1, 1, 0, 0]);
+});
+
+test.each(['', 'charge: all_or_nothing'])(
+  'beside an enforced limit, the rule label names the shadow limit (%s)',
+  async (charge) => {
+    const text = `domain: shop
+${charge}
+descriptors:
+  - key: user
+    rate_limits:
+      - { name: enforced, unit: day, requests_per_unit: 100 }
+      - { name: trial, unit: day, requests_per_unit: 2, shadow_mode: true, suggest: true }
+`;
+    const { check, metrics } = await startAdminReplica({ files: { 'shop.yaml': text } });
+    for (let i = 0; i < 11; i += 1) await check('user', 'ann');
+    expect(await metrics()).toContain(
+      'weir_limit_beyond_total{domain="shop",rule="user.trial",limit="2/day",number="10"} 1',
+    );
+  },
+);
+
+test('a reload can add suggest to a limit that has warned', async () => {
+  const { check, metrics, explain, directory } = await startAdminReplica({ files: FILES });
+  await check('customer', 'acme', 4);
+  await until(metrics, (page) => page.includes('limit="5/day"} 1'));
+  const text = FILES['shop.yaml'].replace('warn_near: true', '$&, suggest: true');
+  writeFileSync(join(directory, 'shop.yaml'), text);
+  await until(
+    () => explain('customer=acme'),
+    (lines) => lines.includes('suggest'),
+  );
+  await check('customer', 'globex');
+  expect(await metrics()).toContain('rule="customer",limit="5/day",number="0"} 1');
 });
 
 test('warns a client once when it has used most of a limit', async () => {

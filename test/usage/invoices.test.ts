@@ -264,6 +264,7 @@ test('a month selects the periods that start in it, and notes those that are ope
     expect(await listRows(month)).toEqual(['listing: period_open']);
   await moveTo('2028-04-02T00:00:00Z');
   expect(await listRows('2028-02')).toEqual([bob, 'listing: period_expired']);
+  expect(await listRows('0000-01')).not.toContain('listing: data_loss');
 });
 
 test('a month selects the yearly periods that start in it, until they expire', async () => {

@@ -1,3 +1,4 @@
+import { parsePeriod } from '../../customers/csv/usage-table.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, DOMAIN } from '../options.ts';
@@ -47,18 +48,14 @@ export const usageCommand = defineCommand({
     if (json && format !== 'json')
       throw new UsageError(`--json cannot be used with --format ${format}`);
     if (limit === '' && customer === '') throw new UsageError('--limit or --customer is required');
-    const query = { domain, limit, customer, ...parsePeriod(period) };
+    const selection = parsePeriod(period);
+    if (selection === null)
+      throw new UsageError(
+        `invalid --period '${period}': expected current, previous, a number of periods ago, such as 2, or a month, such as 2026-11`,
+      );
+    const query = { domain, limit, customer, ...selection };
     const { printUsage } = await import('../usage-report.ts');
     const isDoubtful = await printUsage(query, { ...connection, format, strict }, context);
     return strict && isDoubtful ? ExitCode.FAILED : ExitCode.OK;
   },
 });
-
-function parsePeriod(text: string): { periodsAgo: number; month: string } {
-  if (/^\d{4}-(?:0[1-9]|1[0-2])$/.test(text)) return { periodsAgo: 0, month: text };
-  const periodsAgo = /^\d{1,3}$/.test(text) ? Number(text) : ['current', 'previous'].indexOf(text);
-  if (periodsAgo >= 0) return { periodsAgo, month: '' };
-  throw new UsageError(
-    `invalid --period '${text}': expected current, previous, a number of periods ago, such as 2, or a month, such as 2026-11`,
-  );
-}

@@ -4,6 +4,10 @@ import { protectCell } from './formula-guard.ts';
 /** A number is written as it is. Only strings are protected from being read as formulas. */
 export type CsvRow = readonly (string | number)[];
 
+export function formatCsv(rows: readonly CsvRow[]): string {
+  return rows.map((row) => `${formatCsvRow(row)}\n`).join('');
+}
+
 export function formatCsvRow(cells: CsvRow): string {
   return cells
     .map((cell) => (typeof cell === 'number' ? cell : quote(protectCell(cell))))

@@ -51,6 +51,7 @@ test('lists, searches and pages the rules of a domain', async () => {
     nextPageToken: '',
   });
   expect(await list({ search: 'PATH=/f' })).toMatchObject({ rulesTotal: 1, clientKeys: ['user'] });
+  expect(await list({ hasUsage: true })).toMatchObject({ rulesTotal: 1102 });
   expect((await list({ pageSize: 1000 })).rules).toHaveLength(200);
   expect(await list({ pageToken: '-1' })).toMatchObject({ code: 'invalid_argument' });
   expect(await list({ domain: 'other' })).toMatchObject({ code: 'not_found' });

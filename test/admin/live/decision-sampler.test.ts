@@ -61,9 +61,11 @@ descriptors:
 `),
     { decisionObserver: sampler },
   );
-  sampler.poll({ tails: { x: ALL } });
+  const tails = { x: ALL, y: { ...ALL, only: 'shadowed' } } as const;
+  sampler.poll({ tails });
   for (const text of ['user=a', 'user=a']) world.ask(text);
-  const sampled = sampler.poll({ tails: { x: ALL } }).decisions['x'];
+  const { x: sampled, y: shadowed } = sampler.poll({ tails }).decisions;
+  expect(shadowed).toMatchObject([{ answer: 'shadowed' }]);
   expect(sampled).toMatchObject([
     { answer: 'ok', counters: [{ name: 'now', isOver: false }] },
     { answer: 'shadowed', counters: [{ name: 'trial', used: 2, capacity: 1, isOver: true }] },

@@ -4,6 +4,7 @@ import { createConnectTransport } from '@connectrpc/connect-web';
 import { AdminService } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import { CustomerService } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import { RuleService } from '../../../gen/weir/admin/v1/rule_pb.ts';
+import { UsageService } from '../../../gen/weir/admin/v1/usage_pb.ts';
 
 /** Relative to the page, so that the console also works behind a proxy that adds a path prefix. */
 const BASE_URL = new URL('.', location.href);
@@ -53,6 +54,7 @@ const transport = createConnectTransport({
 export const adminApi = createClient(AdminService, transport);
 export const customerApi = createClient(CustomerService, transport);
 export const ruleApi = createClient(RuleService, transport);
+export const usageApi = createClient(UsageService, transport);
 
 /** True if no response came from Weir, so a change may or may not have been applied. */
 export function isMissingResponse({ code, cause, rawMessage }: ConnectError): boolean {

@@ -6,12 +6,15 @@ export type ViewName =
   | 'limits'
   | 'customers'
   | 'customer'
+  | 'usage'
   | 'live'
   | 'overrides'
   | 'history'
   | 'runbooks';
 export type Params = Readonly<
-  Partial<Record<'domain' | 'descriptor' | 'search' | 'only' | 'section', string>>
+  Partial<
+    Record<'domain' | 'descriptor' | 'search' | 'only' | 'section' | 'limit' | 'period', string>
+  >
 >;
 
 export interface Route {

@@ -19,6 +19,7 @@ import { LiveView } from './views/live.ts';
 import { OverridesView } from './views/overrides.ts';
 import { OverviewView } from './views/overview.ts';
 import { loadRunbooks, RunbooksView } from './views/runbooks.ts';
+import { UsageView } from './views/usage.ts';
 
 const VIEWS: Readonly<
   Record<ViewName, readonly [title: string, component: FunctionComponent<ViewProps>]>
@@ -27,6 +28,7 @@ const VIEWS: Readonly<
   limits: ['Limits', LimitsView],
   customers: ['Customers', CustomersView],
   customer: ['Customer', CustomerView],
+  usage: ['Usage', UsageView],
   live: ['Live traffic', LiveView],
   overrides: ['Overrides', OverridesView],
   history: ['History', HistoryView],
@@ -36,6 +38,7 @@ const NAVIGATION = [
   'overview',
   'limits',
   'customers',
+  'usage',
   'live',
   'overrides',
   'history',

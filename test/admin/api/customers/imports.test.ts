@@ -1,5 +1,6 @@
 /** Staged imports, and listing what they stored. */
-import { expect, test } from 'vitest';
+import { Redis } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
 import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { AUTHOR, type Shop, startShop } from './support.ts';
 
@@ -167,6 +168,17 @@ test('lists, filters, searches and counts customers across pages', async () => {
   const all = names.map((name) => `customer=${name}`).sort();
   for (const pageSize of [400, 1000])
     expect((await listAll(shop, { domain: 'shop', plan: 'pro', pageSize })).sort()).toEqual(all);
+  const sorted = await listAll(shop, { domain: 'shop', plan: 'pro', sorted: true, pageSize: 400 });
+  expect(sorted).toEqual(names.map((name) => `customer=${name}`));
+  await shop.send(5, 'customer=Firm0');
+  const withUsage = { domain: 'shop', sorted: true, withUsage: true };
+  expect(await shop.call('ListCustomers', withUsage)).toMatchObject({
+    usage: { 'customer=Firm0': { name: 'monthly', used: 5, capacity: 20 } },
+  });
+  for (const invalid of [{ domain: '' }, { pageSize: 101 }])
+    expect((await shop.call('ListCustomers', { ...withUsage, ...invalid })).code).toBe(
+      'invalid_argument',
+    );
   expect(await listAll(shop, { blocked: true })).toEqual(['customer=firm1']);
   expect(await listAll(shop, { plan: '', blocked: false })).toEqual(['customer=Firm1,path=/a+b']);
   const found = await listAll(shop, { search: ' Firm1 ', pageSize: 300 });
@@ -179,6 +191,7 @@ test('lists, filters, searches and counts customers across pages', async () => {
     customers: 1502,
     blocked: 1,
     orphaned: 0,
+    definedPlans: ['pro'],
     plans: [{ plan: 'pro', customers: 1500 }],
     groups: [{ customers: 1500, example: { plan: 'pro' } }, { customers: 1 }, { customers: 1 }],
   });
@@ -187,4 +200,26 @@ test('lists, filters, searches and counts customers across pages', async () => {
       'pageToken: invalid token',
     );
   expect(await shop.call('ListCustomers', { domain: 'shpo' })).toMatchObject({ code: 'not_found' });
+});
+
+test("large imports of other customers do not push a change out of a customer's history", async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const shop = await startShop({ redisPort });
+  await shop.update('customer=a', { plan: 'pro' });
+  for (let day = 2; day <= 13; day += 1) {
+    const importId = await begin(shop);
+    const changes = Array.from({ length: 101 }, (_, index) => [
+      `other${index}`,
+      { billingDay: String(day) },
+    ]);
+    await shop.call('AddImportRows', { importId, rows: toRows(Object.fromEntries(changes)) });
+    await shop.call('CommitImport', { importId });
+  }
+  expect(await shop.get('customer=a')).toMatchObject({ history: [{ action: 'customer-set' }] });
+  // Without the undo data, any import may have changed a customer.
+  const redis = new Redis(redisPort);
+  onTestFinished(() => redis.disconnect());
+  await redis.del(await redis.keys('*undo*'));
+  const { entries } = await shop.call('ListHistory', { domain: 'shop', descriptor: 'customer=b' });
+  expect(entries.map(({ descriptor }) => descriptor)).toEqual(Array(12).fill(''));
 });

@@ -1,7 +1,7 @@
 /** Uploads and downloads customer tables in pieces, so that a million rows do not freeze the tab. */
 import { parse } from 'csv-parse/browser/esm';
 import { TableError } from '../../../../customers/csv/cell-values.ts';
-import { formatCsvRow } from '../../../../customers/csv/csv-row.ts';
+import { formatCsv } from '../../../../customers/csv/csv-row.ts';
 import { EXPORT_TITLES, toExportRow } from '../../../../customers/csv/export-row.ts';
 import type { TableOptions } from '../../../../customers/csv/layout.ts';
 import { openTable } from '../../../../customers/csv/table-source.ts';
@@ -50,7 +50,7 @@ export async function downloadCustomers(
   domain: string,
   { signal, report }: Progress,
 ): Promise<number> {
-  const parts = [new Blob([`${formatCsvRow(EXPORT_TITLES)}\n`])];
+  const parts = [new Blob([formatCsv([EXPORT_TITLES])])];
   // A concurrent change can make the listing repeat a customer. Skip repeats, because an import rejects them.
   const seen = new Set<string>();
   let pageToken = '';
@@ -62,14 +62,18 @@ export async function downloadCustomers(
     const unseen = page.customers.filter(
       ({ descriptor }) => !seen.has(descriptor) && seen.add(descriptor),
     );
-    parts.push(new Blob(unseen.map((customer) => `${formatCsvRow(toExportRow(customer))}\n`)));
+    parts.push(new Blob([formatCsv(unseen.map(toExportRow))]));
     report(seen.size);
     pageToken = page.nextPageToken;
   } while (pageToken !== '');
+  saveCsv(`${domain}-customers.csv`, parts);
+  return seen.size;
+}
+
+export function saveCsv(name: string, parts: BlobPart[]): void {
   const link = document.createElement('a');
   link.href = URL.createObjectURL(new Blob(parts, { type: 'text/csv' }));
-  link.download = `${domain}-customers.csv`;
+  link.download = name;
   link.click();
   URL.revokeObjectURL(link.href);
-  return seen.size;
 }

@@ -205,10 +205,12 @@ function renderStage(stage: Stage): Content {
       columns: [
         {
           title: 'Examples',
-          render: ({ before, after }) => el('span.name', (after ?? before)?.descriptor),
+          // One column leaves the whole width to the ID, so that it stays on one line.
+          render: ({ before, after }) => [
+            el('span.name', (after ?? before)?.descriptor),
+            el('small', `${describeRecord(before)} → ${describeRecord(after)}`),
+          ],
         },
-        { title: 'Before', render: ({ before }) => describeRecord(before) },
-        { title: 'After', render: ({ after }) => describeRecord(after) },
       ],
     }),
     // The browser does not submit the form until a required checkbox is checked.

@@ -1,6 +1,7 @@
 import { h, type JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { formatCount } from '../../../../core/format-count.ts';
+import type { Counter } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import type {
   Customer,
   GetCustomerSummaryResponse,
@@ -16,6 +17,7 @@ import {
   renderEmpty,
   renderFilter,
   renderHeading,
+  renderMeter,
   renderNoDomains,
   renderNote,
   renderPager,
@@ -26,7 +28,7 @@ import {
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatNumber, groupDigits } from '../format.ts';
+import { formatNumber, getLimitName, groupDigits } from '../format.ts';
 import { useDebounced, usePages, usePoll } from '../polling.ts';
 import { type Params, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
@@ -51,7 +53,7 @@ export function CustomersView({ params }: ViewProps): JSX.Element {
   );
 }
 
-/** The list does not poll, because a search reads up to a million records. */
+/** The list does not poll, because each page reads up to a million records. */
 function CustomerList({ domain, params }: { domain: string; params: Params }): JSX.Element {
   const { caller, canChange, showDialog } = useSession();
   const { only = '' } = params;
@@ -64,10 +66,16 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
   const pages = usePages(
     async (pageToken, signal) => {
       const request = { domain, search, pageToken, pageSize: PAGE_SIZE, ...toFilter(only) };
-      const { customers, nextPageToken } = await customerApi.listCustomers(request, { signal });
-      // The API sorts search results by relevance, but returns other listings unsorted.
-      if (search === '') customers.sort((a, b) => a.descriptor.localeCompare(b.descriptor));
-      return { items: customers, nextPageToken };
+      const { customers, ...page } = await customerApi.listCustomers(
+        { ...request, sorted: true, withUsage: true },
+        { signal },
+      );
+      const usage = new Map(Object.entries(page.usage));
+      const items = customers.map((customer) => ({
+        ...customer,
+        usage: usage.get(customer.descriptor),
+      }));
+      return { items, nextPageToken: page.nextPageToken };
     },
     [domain, search, only],
     null,
@@ -161,14 +169,16 @@ function listFilters(summary: GetCustomerSummaryResponse | undefined): Choices {
 }
 
 function renderSummary(summary: GetCustomerSummaryResponse | undefined): JSX.Element {
-  const plans = summary?.plans.filter(({ plan }) => plan !== '');
+  const used = summary?.plans.filter(({ plan }) => summary.definedPlans.includes(plan));
   return el(
     'div.stats',
     renderStat('Customers', formatKnownCount(summary?.customers), 'With a record in this domain'),
     renderStat(
-      'Plans in use',
-      formatKnownCount(plans?.length),
-      plans?.[0] === undefined ? 'Defined in the limits file' : `Largest: ${plans[0].plan}`,
+      'Plans',
+      formatKnownCount(summary?.definedPlans.length),
+      used?.[0] === undefined
+        ? 'Defined in the limits file'
+        : `${used.length} in use. Largest: ${used[0].plan}`,
     ),
     renderStat('Blocked', formatKnownCount(summary?.blocked), 'Every request is rejected'),
     renderStat(
@@ -183,20 +193,41 @@ export function formatOwnLimits({ limits }: Customer): string {
   return limits.map(({ name, amount }) => `${name} ${groupDigits(amount)}`.trim()).join(' · ');
 }
 
-function renderCustomers(customers: readonly Customer[], empty: Content): JSX.Element {
+function renderUsage(counter: Counter | undefined): Content {
+  if (counter === undefined || counter.isBlocked) return '–';
+  const { used, capacity, allows } = counter;
+  if (used === undefined) return renderBadge('Unknown', 'warning');
+  const isUnlimited = allows === 'unlimited';
+  const amount = isUnlimited
+    ? `${formatNumber(used)} used`
+    : `${formatNumber(used)} of ${groupDigits(allows)}`;
+  return [
+    isUnlimited ? 'Unlimited' : renderMeter(capacity === 0 ? 1 : used / capacity),
+    el('small.secondary', `${getLimitName(counter)}: ${amount}`),
+  ];
+}
+
+function renderCustomers(
+  customers: readonly (Customer & { readonly usage: Counter | undefined })[],
+  empty: Content,
+): JSX.Element {
   return renderTable({
     rows: customers,
     empty,
     columns: [
       {
         title: 'Customer',
-        render: ({ domain, descriptor }) => renderClientLink(domain, descriptor),
+        render: ({ domain, descriptor, blocked }) => [
+          renderClientLink(domain, descriptor),
+          blocked && el('div.phone', renderBadge('Blocked', 'bad')),
+        ],
       },
       {
         title: 'Plan',
         kind: 'short',
         render: ({ plan }) => (plan === '' ? '–' : renderBadge(plan, 'accent')),
       },
+      { title: 'Usage', render: ({ usage }) => renderUsage(usage) },
       {
         title: 'Own limits',
         kind: 'secondary',
@@ -209,7 +240,7 @@ function renderCustomers(customers: readonly Customer[], empty: Content): JSX.El
       },
       {
         title: 'Status',
-        kind: 'short',
+        kind: 'short secondary',
         render: ({ blocked }) =>
           blocked ? renderBadge('Blocked', 'bad') : el('span.muted', 'Active'),
       },

@@ -84,6 +84,9 @@ export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boo
     el('strong', describeAction(entry)),
     showsTarget && el('div.phone', renderTarget(entry)),
     el('small', localizeTimes(describeDifference(entry))),
+    !showsTarget &&
+      entry.counts !== undefined &&
+      el('small', 'This import may not have included this customer.'),
     entry.undoId !== '' && renderChangeButton('Undo import', () => buildUndo(entry), 'small'),
   ];
   return renderTable({

@@ -1,4 +1,4 @@
-import type { JSX } from 'preact';
+import { h, type JSX } from 'preact';
 import { formatCount } from '../../../../core/format-count.ts';
 import type { BusyLimit, Override } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import type { Rule } from '../../../../gen/weir/admin/v1/rule_pb.ts';
@@ -7,6 +7,7 @@ import { renderChangeButton } from '../changes/change-dialog.ts';
 import { buildLimitOverride, buildModeOverride } from '../changes/override-changes.ts';
 import {
   renderBadge,
+  renderCard,
   renderDomainSelect,
   renderEmpty,
   renderFilter,
@@ -19,12 +20,33 @@ import {
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatEffect, formatRate, groupDigits } from '../format.ts';
+import { capitalize, formatEffect, formatNumber, formatRate, groupDigits } from '../format.ts';
 import { REFRESH_MS, SLOW_REFRESH_MS, useDebounced, usePages, usePoll } from '../polling.ts';
-import { replaceRoute } from '../route.ts';
+import { formatLink, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
 import { OVERRIDES_PER_PAGE } from './overrides.ts';
 import { renderRejectionRate } from './overview.ts';
+import { SuggestionTable } from './suggestions.ts';
+
+const OPTION_TEXTS: Readonly<Record<string, (value: string) => string>> = {
+  plans: () => '',
+  unit_multiplier: () => '',
+  suggest: () => '',
+  algorithm: (value) => value.replace('_', ' '),
+  burst: (value) => `bursts of ${formatNumber(Number(value))}`,
+  calendar: () => 'calendar periods',
+  starts_on: (value) =>
+    /^\d/.test(value) ? `default billing day ${value}` : `billing day from ${value}`,
+  timezone: (value) => value,
+  week_starts: (value) => `weeks start on ${capitalize(value)}`,
+  keep_periods: (value) => `keeps ${formatCount(Number(value), 'period')}`,
+  block_for: (value) => `${value} lockout`,
+  warn_near: () => 'warns near the limit',
+  hidden: () => 'hidden from clients',
+  on_limit: () => 'custom response',
+  quota: (value) => `${value} quota`,
+  concurrent: (value) => `slots expire after ${/expires: (\w+)/.exec(value)?.[1]}`,
+};
 
 interface Row {
   readonly rule: Rule;
@@ -33,7 +55,7 @@ interface Row {
   readonly override: Override | undefined;
 }
 
-export function LimitsView({ params }: ViewProps): JSX.Element {
+export function LimitsView({ params, fleet }: ViewProps): JSX.Element {
   const { caller, canChange } = useSession();
   const domain = params.domain || (caller.domains[0] ?? '');
   const search = useDebounced(params.search ?? '');
@@ -90,6 +112,21 @@ export function LimitsView({ params }: ViewProps): JSX.Element {
       ),
       renderPager(pages),
     ),
+    pages.data?.items
+      .filter(({ candidates }) => candidates.length > 0)
+      .map((rule) =>
+        renderCard(
+          `Choose a value for ${rule.name || rule.path}`,
+          rule.name !== '' && el('span.name', rule.descriptor),
+          h(SuggestionTable, {
+            key: `${domain} ${rule.path}`,
+            domain,
+            rule,
+            suggestions: top.data?.suggestions,
+            replicaCount: fleet.snapshot?.status.replicas.length ?? 0,
+          }),
+        ),
+      ),
   );
 }
 
@@ -124,7 +161,7 @@ function renderRules(
     columns: [
       {
         title: 'Rule',
-        render: ({ rule }) => [el('span.name', rule.descriptor), el('small', describeRule(rule))],
+        render: ({ rule }) => renderRule(rule, domain),
       },
       { title: 'Limit', render: renderLimit },
       {
@@ -153,10 +190,27 @@ function renderRules(
   });
 }
 
-function describeRule({ name, options }: Rule): string {
-  return [name, ...options.filter((option) => !option.startsWith('plans:'))]
-    .filter(Boolean)
-    .join(' · ');
+function renderRule(
+  { descriptor, name, path, options, keptPeriods }: Rule,
+  domain: string,
+): Content {
+  const texts = [name, ...options.map(describeOption)].filter(Boolean);
+  const usageLink = el(
+    'a',
+    { href: formatLink('usage', { domain, limit: name || path }) },
+    'Show usage',
+  );
+  return [
+    el('span.name', descriptor),
+    el('small', texts.join(' · '), keptPeriods > 0 && [' · ', usageLink]),
+  ];
+}
+
+/** Describes an option, which the API sends as `key: value`. Returns '' if the view shows the option elsewhere. */
+function describeOption(option: string): string {
+  const [, key = '', value = ''] = /^(\w+): (.*)$/s.exec(option) ?? [];
+  if (value === 'false') return '';
+  return OPTION_TEXTS[key]?.(value) ?? option;
 }
 
 function renderUsage({ rule, busy }: Row): Content {

@@ -47,6 +47,7 @@ const FILTER_PAUSE_MS = 700;
 const RESULT_FILTERS = [
   ['', 'All results'],
   ['over', 'Rejected'],
+  ['shadowed', 'Allowed by shadow mode'],
   ['unmatched', 'Without a limit'],
   ['degraded', 'Degraded'],
 ] as const;

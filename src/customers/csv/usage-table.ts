@@ -1,0 +1,148 @@
+/** Turns the pages of ListUsage into a table. `weir usage` and the console share this code, so their CSV is identical. */
+import { UNLIMITED } from '../../core/rules/limit.ts';
+import type { UsageNote } from '../../core/usage-notes.ts';
+import type { CsvRow } from './csv-row.ts';
+
+export const USAGE_COLUMNS = [
+  'customer',
+  'period_start',
+  'period_end',
+  'used',
+  'allowed',
+  'rejected',
+  'limit',
+  'plan',
+  'refunded',
+  'notes',
+  // CSV has this column only in a listing of several limits.
+  'limit_name',
+];
+
+type Time = { readonly seconds: bigint } | undefined;
+
+/** usage.proto documents the fields of these two types. */
+interface Usage
+  extends Readonly<
+    Partial<Record<'used' | 'allowed' | 'rejected' | 'refunded', number | undefined>>
+  > {
+  readonly descriptor: string;
+  readonly entries: Readonly<Record<string, string>>;
+  readonly counter: string;
+  readonly limitName?: string | undefined;
+  readonly periodStart?: Time;
+  readonly periodEnd?: Time;
+  readonly limit: number;
+  readonly plan: string;
+  readonly notes: readonly string[];
+}
+
+interface UsagePage {
+  readonly usages: readonly Usage[];
+  readonly nextPageToken: string;
+  readonly skipped: number;
+  readonly notes: readonly string[];
+  readonly descriptorKeys: readonly string[];
+}
+
+interface TextSet {
+  /** Returns false if the text was already present. */
+  add(text: string): boolean;
+}
+
+/** What the pages have shown so far. */
+export class UsageSummary {
+  readonly #seenRows: TextSet;
+  readonly #seenPeriods: TextSet;
+  /** The number of rows that have each note. */
+  readonly rowNotes = new Map<string, number>();
+  readonly notes = new Set<string>();
+  total = 0;
+  skipped = 0;
+
+  constructor(createSet: () => TextSet) {
+    this.#seenRows = createSet();
+    this.#seenPeriods = createSet();
+  }
+
+  /**
+   * Returns the indexes of the rows that are not duplicates. The first result also has the descriptor keys. The result is
+   * null until there is a row or the listing ends.
+   */
+  addPage(page: UsagePage): { indexes: number[]; keys: string[] | null } | null {
+    const isFirst = this.total === 0;
+    const indexes = page.usages.flatMap((usage, index) => (this.#addRow(usage) ? index : []));
+    for (const note of page.notes) this.notes.add(note);
+    this.skipped += page.skipped;
+    if (this.total === 0 && page.nextPageToken !== '') return null;
+    if (!isFirst) return { indexes, keys: null };
+    const rowKeys = page.usages.flatMap(({ entries }) => Object.keys(entries));
+    return { indexes, keys: [...new Set([...page.descriptorKeys, ...rowKeys])] };
+  }
+
+  #addRow({ periodStart, periodEnd, descriptor, counter, limitName, notes }: Usage): boolean {
+    const period = `${periodStart?.seconds} ${periodEnd?.seconds} ${descriptor} ${limitName}`;
+    if (!this.#seenRows.add(JSON.stringify([counter, period]))) return false;
+    // A billing system may keep only one of two rows for the same customer and period.
+    if (!this.#seenPeriods.add(period)) this.notes.add('limit_changed' satisfies UsageNote);
+    for (const note of notes) this.rowNotes.set(note, (this.rowNotes.get(note) ?? 0) + 1);
+    this.total += 1;
+    return true;
+  }
+}
+
+/** Parses `current`, `previous`, a number of periods ago, or a month such as `2026-11`. Returns null if it is invalid. */
+export function parsePeriod(text: string): { periodsAgo: number; month: string } | null {
+  if (/^\d{4}-(?:0[1-9]|1[0-2])$/.test(text)) return { periodsAgo: 0, month: text };
+  const periodsAgo = /^\d{1,3}$/.test(text) ? Number(text) : ['current', 'previous'].indexOf(text);
+  return periodsAgo >= 0 ? { periodsAgo, month: '' } : null;
+}
+
+/**
+ * Returns a function that converts each page, and adds the header if `keys` is present. The key columns have a prefix,
+ * because a descriptor key can be named like another column.
+ */
+export function createUsageCsv(
+  limit: string,
+): (usages: readonly Usage[], keys: readonly string[] | null) => CsvRow[] {
+  const columns = limit === '' ? USAGE_COLUMNS : USAGE_COLUMNS.slice(0, -1);
+  let columnKeys: readonly string[] = [];
+  return (usages, keys) => {
+    columnKeys = keys ?? columnKeys;
+    const header = keys === null ? [] : [[...columns, ...keys.map((key) => `key_${key}`)]];
+    const cells = usages.map((usage) => {
+      const values = new Map(Object.entries(usage.entries));
+      return [
+        ...listUsageCells(usage).slice(0, columns.length),
+        ...columnKeys.map((key) => values.get(key) ?? ''),
+      ];
+    });
+    return [...header, ...cells];
+  };
+}
+
+/** Sorts the most usage first. */
+export function compareUsage(a: Usage, b: Usage): number {
+  const difference = (b.used ?? b.allowed ?? 0) - (a.used ?? a.allowed ?? 0);
+  return difference || (a.descriptor < b.descriptor ? -1 : 1);
+}
+
+/** In the order of USAGE_COLUMNS. A count that does not apply is empty. */
+export function listUsageCells(usage: Usage): CsvRow {
+  return [
+    usage.descriptor,
+    formatPeriodTime(usage.periodStart),
+    formatPeriodTime(usage.periodEnd),
+    usage.used ?? '',
+    usage.allowed ?? '',
+    usage.rejected ?? '',
+    usage.limit === UNLIMITED ? 'unlimited' : usage.limit,
+    usage.plan,
+    usage.refunded ?? '',
+    usage.notes.join(' '),
+    usage.limitName ?? '',
+  ];
+}
+
+export function formatPeriodTime(time: Time): string {
+  return new Date(Number(time?.seconds) * 1000).toISOString().replace('.000', '');
+}
