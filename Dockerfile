@@ -30,6 +30,9 @@ RUN node scripts/build.mjs --with-packages \
   && mkdir -p /image/app /image/bin /image/state/snapshot \
   && cp -R package.json LICENSE config dist node_modules proto /image/app/ \
   && cp scripts/image/ratelimit scripts/image/weir /image/bin/ \
+  # Only this architecture and Node version can use the bytecode. Others start without it, more slowly.
+  && ln -s /image/app /app \
+  && node scripts/image/save-bytecode.mjs sh /image/bin/ratelimit \
   && chmod -R u=rwX,go=rX /image \
   && chmod 755 /image/bin/*
 

@@ -29,10 +29,11 @@ const ASSET_EXTENSIONS = ['.lua', '.html', '.css', '.svg'];
 const CONSOLE_FOLDER = 'admin/console/page';
 
 /**
- * Each chunk contains the module that `test` matches, and that module's imports. The service loads all three chunks.
+ * Each chunk contains the module that `test` matches, and that module's imports. The service loads all of the chunks.
  * The parser thread loads `settings` and `limits`. A health check loads only `settings`.
  */
 const CHUNK_GROUPS = [
+  { name: 'v8', test: /runtime\/(bytecode|compiler|garbage)\.ts$/, priority: 4 },
   { name: 'settings', test: /settings\/read-settings\.ts$/, priority: 3 },
   { name: 'limits', test: /reload\/limits-parser\.ts$/, priority: 2 },
   { name: 'service', test: /src\/compose\.ts$/, priority: 1 },
@@ -95,19 +96,25 @@ async function writeBundle(dist, withPackages, plugins) {
     input: Object.fromEntries(ENTRIES.map((entry) => [entry, join(SOURCE, `${entry}.ts`)])),
     platform: 'node',
     external: withPackages ? [] : /^[^./]/,
-    transform: { target: 'node20.15' },
+    // Only a clone, which runs the source, calls `import.meta.resolve`.
+    transform: { target: 'node20.15', define: { 'import.meta.resolve': 'undefined' } },
     plugins: [moduleUrlPlugin, ...plugins],
     checks: { ineffectiveDynamicImport: false },
     onLog: failOnWarning,
   });
   const { output } = await bundle.write({
     dir: dist,
+    // Only the bytecode of CommonJS can be saved after it has run (src/runtime/bytecode.ts).
+    format: 'cjs',
+    strict: true,
+    dynamicImportInCjs: false,
     // A chunk is as deep in dist/ as a module in src/<folder>/, so relative paths to config/ and package.json work.
     chunkFileNames: 'chunks/[name].js',
     codeSplitting: { groups: CHUNK_GROUPS },
     // The output is not minified, so stack traces need no source maps. The maps would be larger than the code.
     comments: false,
   });
+  writeFileSync(join(dist, 'package.json'), '{ "type": "commonjs" }\n');
   const bundled = listBundledFiles([...output, ...(await writeConsole(dist))]);
   writeFileSync(join(dist, 'THIRD_PARTY_NOTICES.txt'), formatNotices(bundled));
   for (const path of readdirSync(SOURCE, { recursive: true })) {

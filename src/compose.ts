@@ -14,7 +14,6 @@ import {
 import { HealthState, type InitialHealth } from './rpc/health-state.ts';
 import type { RateLimitHandlerOptions } from './rpc/should-rate-limit.ts';
 import { monotonicNow, wallNow } from './runtime/clocks.ts';
-import { disablePretenuring } from './runtime/garbage.ts';
 import { version } from './runtime/version.ts';
 import {
   createReplicaFollower,
@@ -66,7 +65,6 @@ export async function compose(
   settings: Settings,
   worker: WorkerContext | null = null,
 ): Promise<Composed> {
-  disablePretenuring();
   const isWorker = worker !== null;
 
   // Logs, metrics and events, which everything else reports to.

@@ -1,5 +1,8 @@
 /** The server's entry point: reads the settings, starts the service and handles signals. */
-import { freeCompilerJobsPromptly } from './runtime/garbage.ts';
+import { fileURLToPath } from 'node:url';
+import { useBytecode } from './runtime/bytecode.ts';
+import { tuneCompilers } from './runtime/compiler.ts';
+import { disablePretenuring, freeCompilerJobsPromptly } from './runtime/garbage.ts';
 import { readSettings } from './settings/read-settings.ts';
 import type { Logger } from './telemetry/logger.ts';
 import { resolveWorkerCount, WORKER_ROLE } from './workers/protocol.ts';
@@ -19,8 +22,6 @@ process.on('SIGUSR1', () => {});
  */
 let onSignal = (_signal: string): void => process.exit(0);
 
-freeCompilerJobsPromptly();
-
 const result = readSettings(process.env);
 const { notes, warnings } = result;
 if ('problems' in result) {
@@ -33,24 +34,36 @@ const { settings } = result;
 const { drainDelayMs, drainTimeoutMs } = settings.server;
 const stopMsMax = drainDelayMs + drainTimeoutMs + FORCE_EXIT_AFTER_MS;
 const workers = resolveWorkerCount(settings);
-const [role, workerNumber] = process.argv.slice(2);
-if (role === WORKER_ROLE && process.send !== undefined) {
-  const { runWorker } = await import('./workers/run-worker.ts');
-  const { compose } = await import('./compose.ts');
-  const worker = { number: Number(workerNumber), stopMsMax };
-  await runWorker({ ...worker, compose: (context) => compose(settings, context) });
-} else {
+void run().catch((error: unknown) => {
+  process.stderr.write(`weir: ${error instanceof Error ? error.message : String(error)}\n`);
+  process.exit(EXIT_FAILURE);
+});
+
+async function run(): Promise<void> {
+  const [role, workerNumber] = process.argv.slice(2);
+  if (role === WORKER_ROLE && process.send !== undefined) return work(Number(workerNumber));
   for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP']) process.on(signal, () => onSignal(signal));
-  try {
-    await (workers > 1 ? supervise() : serve());
-  } catch (error) {
-    process.stderr.write(`weir: ${error instanceof Error ? error.message : String(error)}\n`);
-    process.exit(EXIT_FAILURE);
-  }
+  return workers > 1 ? supervise() : serve();
+}
+
+/** Sets the V8 flags first, because they affect only code that is compiled later. */
+async function importService() {
+  disablePretenuring();
+  freeCompilerJobsPromptly();
+  tuneCompilers();
+  // The source consists of ES modules, whose bytecode cannot be saved after they have run.
+  if (!import.meta.url.endsWith('.ts')) useBytecode(fileURLToPath(new URL('.', import.meta.url)));
+  return await import('./compose.ts');
+}
+
+async function work(number: number): Promise<void> {
+  const { compose } = await importService();
+  const { runWorker } = await import('./workers/run-worker.ts');
+  await runWorker({ number, stopMsMax, compose: (context) => compose(settings, context) });
 }
 
 async function serve(): Promise<void> {
-  const { compose } = await import('./compose.ts');
+  const { compose } = await importService();
   const { service, logger } = await compose(settings);
   setUpProcess(logger, {
     stop: () => {

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { beforeAll, expect, test } from 'vitest';
 import { build } from '../scripts/build.mjs';
 
-const CODE_KIB = 790;
+const CODE_KIB = 840;
 const TOLERANCE = 1.1;
 
 /** The files loaded before the first response, with the memory store. */
@@ -18,7 +18,7 @@ test('a start loads no more code and packages than it needs', () => {
     if (files.has(url.href)) return;
     const code = readFileSync(url, 'utf8');
     files.set(url.href, code);
-    for (const [, name = ''] of code.matchAll(/^(?:import|export)\b[^"'\n]*["']([^"']+)["'];$/gm)) {
+    for (const [, name = ''] of code.matchAll(/^(?:(?:const|let) \S+ = )?require\("([^"]+)"\);$/gm)) {
       if (name.startsWith('.')) load(new URL(name, url));
       else if (!name.startsWith('node:'))
         packages.add(name.replace(/^((?:@[^/]+\/)?[^/]+).*/, '$1'));

@@ -75,7 +75,7 @@ function createContext(colors: Partial<Context['output']> = {}): Context {
   };
 }
 
-const args = process.argv.slice(2);
+async function run(args: string[]): Promise<number> {
 const {
   npm_lifecycle_event: script,
   npm_package_name: packageName,
@@ -96,14 +96,20 @@ if (command === 'serve' && (rest.length === 0 || isNpmStart)) {
     console.error(`weir: ignoring '${rest.join(' ')}': configure Weir with environment variables`);
   }
   await serve();
-} else if (command === 'health' && rest.length === 0) {
+  return ExitCode.OK;
+}
+if (command === 'health' && rest.length === 0) {
   const { execute } = await import('./command.ts');
   const { healthCommand } = await import('./commands/health.ts');
-  process.exitCode = await execute(healthCommand, {}, createContext());
-} else {
+  return execute(healthCommand, {}, createContext());
+}
   if (['customer', 'override', 'usage'].includes(command ?? ''))
     (await import('../runtime/garbage.ts')).preferSmallHeap();
   const { runCli } = await import('./program.ts');
   const { createColorOutput } = await import('./color.ts');
-  process.exitCode = await runCli(args, createContext(createColorOutput(process, args)));
+  return runCli(args, createContext(createColorOutput(process, args)));
 }
+
+// Otherwise a command that waits for something that can no longer happen would exit with 0.
+process.exitCode = ExitCode.FAILED;
+void run(process.argv.slice(2)).then((code) => (process.exitCode = code));

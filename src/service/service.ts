@@ -13,6 +13,7 @@ import type { DurationMs } from '../core/time.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
 import type { HealthState } from '../rpc/health-state.ts';
+import { saveBytecode } from '../runtime/bytecode.ts';
 import { collectStartupGarbage } from '../runtime/garbage.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import type { Logger } from '../telemetry/logger.ts';
@@ -138,6 +139,7 @@ export class Service {
     await this.#deps.traces?.start();
     await this.#warmUp();
     if (this.#stopped !== null) return;
+    saveBytecode();
     collectStartupGarbage();
     await quota?.start();
     for (const listener of sideListeners) {

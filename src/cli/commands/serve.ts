@@ -20,10 +20,10 @@ export const serveCommand: CommandSpec = {
     'Serves gRPC on port 8081 and HTTP on port 8080 until SIGTERM or SIGINT. Environment variables configure the ' +
     'service: set LIMITS_DIRECTORY to your limits files and REDIS_URL to your Redis server.',
   exitCodes: { 0: 'stopped by a signal', 1: 'a port could not be opened' },
-  run: () => serve().then(() => (process.exitCode ?? 0) as ExitCode),
+  run: () => serve().then(() => 0 as ExitCode),
 };
 
-/** Resolves once the service is running. */
+/** Resolves once the service has begun to start. The service ends the process itself. */
 export async function serve(): Promise<void> {
   const { execPath, execArgv, argv, env } = process;
   const missing = listMissingV8Options([...execArgv, env['NODE_OPTIONS'] ?? ''].join(' '));
