@@ -18,7 +18,9 @@ test('a start loads no more code and packages than it needs', () => {
     if (files.has(url.href)) return;
     const code = readFileSync(url, 'utf8');
     files.set(url.href, code);
-    for (const [, name = ''] of code.matchAll(/^(?:(?:const|let) \S+ = )?require\("([^"]+)"\);$/gm)) {
+    for (const [, name = ''] of code.matchAll(
+      /^(?:(?:const|let) \S+ = )?require\("([^"]+)"\);$/gm,
+    )) {
       if (name.startsWith('.')) load(new URL(name, url));
       else if (!name.startsWith('node:'))
         packages.add(name.replace(/^((?:@[^/]+\/)?[^/]+).*/, '$1'));

@@ -76,33 +76,38 @@ function createContext(colors: Partial<Context['output']> = {}): Context {
 }
 
 async function run(args: string[]): Promise<number> {
-const {
-  npm_lifecycle_event: script,
-  npm_package_name: packageName,
-  INIT_CWD: callerCwd,
-} = process.env;
-// `npm run weir` changes to the repository, but the user's paths are usually relative to the original directory.
-if (script === 'weir' && packageName === 'weir' && callerCwd !== undefined) {
-  const { arePathsRelativeToCwd } = await import('./path-arguments.ts');
-  if (!arePathsRelativeToCwd(args, callerCwd)) process.chdir(callerCwd);
-}
-
-// `serve` and `health` (which runs often) skip the parser, to avoid loading commander and the other commands.
-const [command, ...rest] = args;
-const isNpmStart =
-  script === 'start' && packageName === 'weir' && !rest.includes('--help') && !rest.includes('-h');
-if (command === 'serve' && (rest.length === 0 || isNpmStart)) {
-  if (rest.length > 0) {
-    console.error(`weir: ignoring '${rest.join(' ')}': configure Weir with environment variables`);
+  const {
+    npm_lifecycle_event: script,
+    npm_package_name: packageName,
+    INIT_CWD: callerCwd,
+  } = process.env;
+  // `npm run weir` changes to the repository, but the user's paths are usually relative to the original directory.
+  if (script === 'weir' && packageName === 'weir' && callerCwd !== undefined) {
+    const { arePathsRelativeToCwd } = await import('./path-arguments.ts');
+    if (!arePathsRelativeToCwd(args, callerCwd)) process.chdir(callerCwd);
   }
-  await serve();
-  return ExitCode.OK;
-}
-if (command === 'health' && rest.length === 0) {
-  const { execute } = await import('./command.ts');
-  const { healthCommand } = await import('./commands/health.ts');
-  return execute(healthCommand, {}, createContext());
-}
+
+  // `serve` and `health` (which runs often) skip the parser, to avoid loading commander and the other commands.
+  const [command, ...rest] = args;
+  const isNpmStart =
+    script === 'start' &&
+    packageName === 'weir' &&
+    !rest.includes('--help') &&
+    !rest.includes('-h');
+  if (command === 'serve' && (rest.length === 0 || isNpmStart)) {
+    if (rest.length > 0) {
+      console.error(
+        `weir: ignoring '${rest.join(' ')}': configure Weir with environment variables`,
+      );
+    }
+    await serve();
+    return ExitCode.OK;
+  }
+  if (command === 'health' && rest.length === 0) {
+    const { execute } = await import('./command.ts');
+    const { healthCommand } = await import('./commands/health.ts');
+    return execute(healthCommand, {}, createContext());
+  }
   if (['customer', 'override', 'usage'].includes(command ?? ''))
     (await import('../runtime/garbage.ts')).preferSmallHeap();
   const { runCli } = await import('./program.ts');

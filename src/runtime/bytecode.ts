@@ -91,7 +91,8 @@ function computeDigest(source: Buffer, bytecode: Uint8Array): string {
 function readEntries(folder: string): Entries {
   try {
     const entries = new Map(deserialize(readFileSync(join(folder, FILE_NAME))) as Entries);
-    if ([...entries.values()].every(({ bytecode }) => bytecode instanceof Uint8Array)) return entries;
+    if ([...entries.values()].every(({ bytecode }) => bytecode instanceof Uint8Array))
+      return entries;
   } catch {
     // The file is missing, damaged or from a newer Node.
   }

@@ -29,8 +29,11 @@ import { buildListenerOptions } from './listener-options.ts';
 import { createErrorLog } from './monitoring/error-log.ts';
 import { createTelemetry } from './monitoring/metrics.ts';
 
-/** The warm-up cuts the CPU time of the first 20 real calls from 23 ms to 6 ms. A 6× longer one is no better. */
-const CALLS = 500;
+/**
+ * Enough for V8 to compile the request path and collect type feedback. More calls would make it optimize the code, but
+ * the full collection after the warm-up discards optimized code that refers to the warm-up's objects.
+ */
+const CALLS = 200;
 /** The deadline of the whole warm-up, and also the timeout of each call. */
 const WARM_UP_MS_MAX = 1000;
 const CONNECTIONS = 4;

@@ -1,6 +1,15 @@
 /** Saved bytecode, in child processes that load a small CommonJS program. */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -57,7 +66,10 @@ test('a failure to save leaves nothing behind', () => {
 
 test('leaves ES modules and dynamic imports to Node', () => {
   write('module.js', "export const name = 'module';");
-  write('app.js', "exports.run = async () => require('./module.js').name + (await import('node:path')).sep;");
+  write(
+    'app.js',
+    "exports.run = async () => require('./module.js').name + (await import('node:path')).sep;",
+  );
   expect(start()).toBe('module/');
 });
 

@@ -33,7 +33,7 @@ test('reads hundreds of counters if there is enough time', async () => {
   const clocks = { wallNow: Date.now, monotonicNow: () => performance.now() };
   const overrides = new ActiveOverrides({ nearLimitRatio: 1, ...clocks });
   await warmUp(settings, { overrides, hybridClock: new HybridClock() }, EVENT_MS_MAX);
-  expect((await readRedisUsage(redis.port)).read).toBeGreaterThan(200);
+  expect((await readRedisUsage(redis.port)).read).toBeGreaterThan(150);
 });
 
 // Uncompiled code cannot meet these timeouts.

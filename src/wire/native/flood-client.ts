@@ -1,5 +1,5 @@
 /**
- * A warm-up client that floods this process at startup. V8 then optimizes the overload code (../grpc/overload.ts)
+ * A warm-up client that floods this process at startup. V8 then compiles the overload code (../grpc/overload.ts)
  * before real traffic needs it.
  */
 import { connect } from 'node:net';
@@ -8,7 +8,7 @@ import { CLIENT_PREFACE, Flag, FrameType } from '../http2/protocol.ts';
 import { EMPTY_SETTINGS, encodeFrame, STREAM_ID_OFFSET } from './client-frames.ts';
 
 const CALLS_PER_BATCH = 400;
-const BATCHES = 20;
+const BATCHES = 2;
 const FINAL_PING_PAYLOAD = Buffer.from('weir-end');
 
 /** Resolves when the server has read all calls or the connection has closed. Never rejects. */

@@ -1,6 +1,6 @@
 /**
  * Builds the service for the system tests, which start it hundreds of times, with a short warm-up. The full warm-up takes
- * half of the CPU time of a start. Every step still runs, so tests still see its side effects. The fault, footprint and
+ * a quarter of the CPU time of a start. Every step still runs, so tests still see its side effects. The fault, footprint and
  * shipped tests use the full warm-up.
  */
 import type { Plugin } from 'rolldown';
@@ -9,10 +9,10 @@ import { plantBug, type SourceBug } from '../planted-bug.ts';
 import { buildApp } from './global-setup.ts';
 
 const EDITS: readonly SourceBug[] = [
-  { file: 'src/service/warm-up.ts', right: 'const CALLS = 500;', wrong: 'const CALLS = 20;' },
+  { file: 'src/service/warm-up.ts', right: 'const CALLS = 200;', wrong: 'const CALLS = 20;' },
   {
     file: 'src/wire/native/flood-client.ts',
-    right: 'const BATCHES = 20;',
+    right: 'const BATCHES = 2;',
     wrong: 'const BATCHES = 1;',
   },
 ];
