@@ -106,7 +106,7 @@ function createTransport(
           response.status === 404 && !response.headers.get('content-type')?.includes('json');
         if (isUnknownPath && service.name !== 'AdminService') {
           await response.body?.cancel();
-          const isNew = service.name === 'LockoutService' || method.name === 'UndoImport';
+          const isNew = /^(?:Lockout|Rejection)/.test(service.name) || method.name === 'UndoImport';
           throw new UnsupportedMethodError(
             `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir ${isNew ? '0.5.0' : '0.4.0'} or later`,
           );

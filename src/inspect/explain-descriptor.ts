@@ -79,16 +79,14 @@ export async function explainDescriptor(
     return { status: 200, lines: JSON.stringify(object, null, 2).split('\n').map(escapeInvisible) };
   }
   const lines = [
-    ...describeEffectiveLimits(found, explanation, override?.forced ?? null),
-    ...formatExplanation(explanation, rules, formatFailureMode),
+    ...describeEffectiveLimits(found, override?.forced ?? null),
+    ...formatExplanation(withEffectiveRules(explanation, found), rules, formatFailureMode),
   ];
   for (const { check, failure, blockedSeconds } of counts.filter((count) => count !== null)) {
     const label = counts.length === 1 ? '' : ` of ${check.rule?.path}`;
     lines.push(`count${label}: ${formatUsage(check, failure)}`);
     lines.push(...describeBlock(label, check, blockedSeconds));
-    const changed = describeOverride(check, explanation);
-    const source = formatChangeSource(found.plans.get(check));
-    if (changed !== null) lines.push(`${source}${label}: ${changed}`);
+    lines.push(...describeChange(label, check, found, explanation));
   }
   lines.push(...describeRequestLimits(found, requestLimitCounts, counts));
   lines.push(...inferred.map(describeDayInUse));
@@ -115,8 +113,32 @@ async function addInferredCosts(
   return { ...explanation, costs: { ...costs, treatedAs: 'reported', until } };
 }
 
-function formatChangeSource(plan: string | undefined): string {
-  return plan === undefined ? 'override' : `customer's plan '${plan}'`;
+function withEffectiveRules(explanation: Explanation, { fromFile }: DescriptorChecks): Explanation {
+  const limits = explanation.limits.map((limit, index) => ({
+    ...limit,
+    rule: fromFile[index]?.rule ?? limit.rule,
+  }));
+  return { ...explanation, limits };
+}
+
+function describeChange(
+  label: string,
+  check: Check,
+  found: DescriptorChecks,
+  { limits }: Explanation,
+): string[] {
+  const configured = limits[found.fromFile.indexOf(check)]?.rule;
+  if (configured === undefined || check.rule?.changedBy === undefined) return [];
+  const change = `${formatRuleLimit(check.rule)}, instead of ${formatRuleLimit(configured)} in the limits file`;
+  return [`${formatChangeSource(check, found)}${label}: ${change}`];
+}
+
+/** Names what changed the check's limit, or returns '' if it is that of the limits file. */
+function formatChangeSource(check: Check, { plans }: DescriptorChecks): string {
+  if (plans.has(check)) return `customer's plan '${plans.get(check)}'`;
+  return check.rule?.changedBy === 'customer'
+    ? "customer's own limit"
+    : (check.rule?.changedBy ?? '');
 }
 
 /**
@@ -148,17 +170,19 @@ function describeDayInUse({ key, days }: DayInUse): string {
 }
 
 function describeRequestLimits(
-  { fromRequests, areRequestLimitsIgnored, plans, failure }: DescriptorChecks,
+  found: DescriptorChecks,
   requestLimitCounts: readonly (CounterState | null)[],
   fileCounts: readonly (CounterState | null)[],
 ): string[] {
+  const { fromFile, fromRequests, areRequestLimitsIgnored, failure } = found;
   if (failure !== null) {
     const isReported = fileCounts.some(isUnread);
     return isReported
       ? []
       : [`count of request-supplied limits: ${UNKNOWN_COUNT_PREFIX}${failure}`];
   }
-  const enforced = plans.size > 0 ? "customer's plan" : 'override';
+  const enforced =
+    fromFile.map((check) => formatChangeSource(check, found)).find(Boolean) ?? "customer's record";
   return fromRequests.flatMap((check, index) => {
     const limit = `request-supplied limit: ${formatRuleLimit(check.rule as Rule)}`;
     if (areRequestLimitsIgnored) return [`${limit}, ignored: the ${enforced} is enforced instead`];
@@ -173,26 +197,23 @@ function describeRequestLimits(
 
 function describeBlock(label: string, { rule }: Check, seconds = 0): string[] {
   if (seconds === 0) return [];
-  const effect =
-    rule?.shadowMode === true ? ', but in shadow mode' : '; weir counter reset lifts it';
-  return [`block${label}: ends in ${formatRoughDuration(seconds)}${effect}`];
+  const effect = rule?.shadowMode === true ? ', but in shadow mode' : '; weir lockout lift ends it';
+  return [`lockout${label}: ends in ${formatRoughDuration(seconds)}${effect}`];
 }
 
 /** Returns a summary line if overrides or the customer's record change the configured limits, and otherwise nothing. */
-function describeEffectiveLimits(
-  { fromFile, isCustomerBlocked }: DescriptorChecks,
-  explanation: Explanation,
-  forced: string | null,
-): string[] {
-  const rules = fromFile.flatMap(({ rule }) => (rule === null || rule.unlimited ? [] : [rule]));
-  if (rules.length === 0) return [];
+function describeEffectiveLimits(found: DescriptorChecks, forced: string | null): string[] {
+  const checks = found.fromFile.filter(({ rule }) => rule?.unlimited === false);
+  if (checks.length === 0) return [];
   if (forced === 'open' || forced === 'closed') return [`effective limit: the domain is ${forced}`];
-  if (isCustomerBlocked) return ['effective limit: the customer is blocked'];
-  if (fromFile.every((check) => describeOverride(check, explanation) === null)) return [];
-  const limits = rules.map(
-    (rule) => `${formatRuleLimit(rule)}${rules.length > 1 ? ` (${rule.name || rule.path})` : ''}`,
-  );
-  return [`effective limit: ${limits.join(', ')}, after overrides and the customer's record`];
+  if (found.isCustomerBlocked) return ['effective limit: the customer is blocked'];
+  if (checks.every(({ rule }) => rule?.changedBy === undefined)) return [];
+  const limits = checks.map((check) => {
+    const rule = check.rule as Rule;
+    const notes = [checks.length > 1 && (rule.name || rule.path), formatChangeSource(check, found)];
+    return `${formatRuleLimit(rule)} (${notes.filter(Boolean).join(', ')})`;
+  });
+  return [`effective limit: ${limits.join(', ')}`];
 }
 
 /** Describes the limit as an operator has changed it. Returns null if it is unchanged. */
@@ -263,7 +284,7 @@ function toCountJson(count: CounterState | null, explanation: Explanation): obje
   if (count === null) return null;
   const { check, failure, blockedSeconds = 0 } = count;
   const override = describeOverride(check, explanation);
-  const overridden = override === null ? {} : { override };
+  const overridden = override === null ? {} : { override, changedBy: check.rule?.changedBy };
   if (failure !== null) return { count: null, countFailure: failure, ...overridden };
   const { after, resetSeconds } = check;
   const blocked = blockedSeconds === 0 ? {} : { remaining: 0, blockedSeconds };

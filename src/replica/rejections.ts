@@ -2,7 +2,7 @@
 import type { WallMs } from '../core/time.ts';
 import type { SampledEntry } from './live.ts';
 
-/** `Rejection.cause` in admin.proto documents each cause. */
+/** `Rejection.cause` in rejection.proto documents each cause. */
 export const REJECTION_CAUSES = [
   'limit',
   'customer_limit',

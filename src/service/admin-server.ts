@@ -12,6 +12,7 @@ import { createErrorLog } from './monitoring/error-log.ts';
 import type { ReplicaContext, ReplicaSync } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
 import { findUsageObstacle } from './usage-recording.ts';
+import { getValueHasher } from './value-hasher.ts';
 
 /**
  * The timeout is long because a connection is idle while Weir commits an import of customer limits. That can take
@@ -96,6 +97,7 @@ export class AdminServer implements SideListener {
         }),
       registry,
       live,
+      hashValue: getValueHasher(this.#settings),
       listUsage: async (query) => {
         const { createUsageLister } = await import('./usage-listing.ts');
         this.#usage ??= createUsageLister(this.#settings, this.#context);

@@ -34,7 +34,7 @@ test('a block is shown everywhere, survives a credit, and is lifted by a reset',
     })
     .toMatch(/ blocked domain=shop rule=user key=.*ann.* limit=2 ms=2592000000 shadow=false/);
   expect(await b.explain('user=ann')).toMatch(
-    /block: ends in \d+ days; weir counter reset lifts it/,
+    /lockout: ends in \d+ days; weir lockout lift ends it/,
   );
   expect(await counter('get', 'shop', 'user=ann')).toMatch(/BLOCKED FOR\n.* \d+ days$/);
 
@@ -51,7 +51,7 @@ test('a block is shown everywhere, survives a credit, and is lifted by a reset',
   expect(await a.allowed('user=ann', 3)).toBe(2);
 
   expect(await a.allowed('trial=ann', 3)).toBe(3);
-  expect(await b.explain('trial=ann')).toMatch(/block: ends in \d+ days, but in shadow mode/);
+  expect(await b.explain('trial=ann')).toMatch(/lockout: ends in \d+ days, but in shadow mode/);
 });
 
 test('a reset fails if it cannot read or lift the block', async () => {

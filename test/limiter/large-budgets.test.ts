@@ -61,7 +61,7 @@ test.each(['memory', 'Redis'])('%s: allows exactly ten billion hits', async (sto
   );
   await until(
     () => explain('customer=c'),
-    (text) => text.includes('override: 15000000000/month'),
+    (text) => text.includes('own limit: 15000000000/month'),
   );
   expect([await check('customer', 'c', 3 * HUGE), await check('customer', 'c')]).toEqual([
     200, 429,

@@ -6,6 +6,7 @@ import { codeToHttpStatus, errorToJsonBytes } from '@connectrpc/connect/protocol
 import { AdminService } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { LockoutService } from '../../gen/weir/admin/v1/lockout_pb.ts';
+import { RejectionService } from '../../gen/weir/admin/v1/rejection_pb.ts';
 import { RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
 import { UsageService } from '../../gen/weir/admin/v1/usage_pb.ts';
 import { BodyMemory, drain } from '../../http/body-memory.ts';
@@ -36,6 +37,7 @@ import { createLiveService } from './live-service.ts';
 import { createLockoutService } from './lockout-service.ts';
 import { BULK_BODY_BYTES_MAX, METHOD_POLICIES, type MethodName } from './method-policies.ts';
 import { createOverrideService } from './override-service.ts';
+import { createRejectionService } from './rejection-service.ts';
 import { createRuleService } from './rule-service.ts';
 import { createUsageService } from './usage-service.ts';
 
@@ -84,6 +86,7 @@ export function createConnectRoutes(
   });
   router.service(UsageService, createUsageService(context));
   router.service(LockoutService, createLockoutService(context));
+  router.service(RejectionService, createRejectionService(context));
   router.service(RuleService, createRuleService(context));
   const bodies = new BodyMemory({
     bodyBytesMax: BULK_BODY_BYTES_MAX,

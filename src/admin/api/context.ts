@@ -1,6 +1,7 @@
 /** The dependencies of the admin API methods. */
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import type { Audit } from '../../core/events/event.ts';
+import type { ValueHasher } from '../../core/rules/key-format.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { CustomerStore } from '../../customers/store/customer-store.ts';
 import type { AdminService } from '../../gen/weir/admin/v1/admin_pb.ts';
@@ -19,7 +20,7 @@ import type { History } from './history.ts';
 
 export interface AdminContext {
   readonly ruleSource: Pick<RuleSource, 'current' | 'texts'>;
-  readonly replica: Pick<Replica, 'counters' | 'explain'>;
+  readonly replica: Pick<Replica, 'counters' | 'explain' | 'rejections'>;
   /** For reading. Changes go through `overrideWriter`, so that they reach the other replicas. */
   readonly overrides: Pick<OverrideController, 'set' | 'active' | 'preview'>;
   readonly overrideWriter: OverrideWriter;
@@ -30,7 +31,9 @@ export interface AdminContext {
   readonly registry: Pick<ReplicaRegistry, 'list'> | null;
   /** Null if Redis is not configured or is behind a proxy. */
   readonly redisInspector: Pick<RedisInspector, 'inspect'> | null;
-  readonly live: Pick<LiveMonitor, 'collectReports' | 'tail'>;
+  readonly live: Pick<LiveMonitor, 'collectReports' | 'tail' | 'askForRejections'>;
+  /** Null if descriptor values are not hashed. */
+  readonly hashValue: ValueHasher | null;
   readonly listUsage: UsageLister['list'];
   readonly scanLockouts: LockoutScanner['scan'];
   /** Returns some stored keys that contain `infix`, or none if the settings make a scan impossible. */

@@ -2,6 +2,7 @@
 import { AdminService } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { LockoutService } from '../../gen/weir/admin/v1/lockout_pb.ts';
+import { RejectionService } from '../../gen/weir/admin/v1/rejection_pb.ts';
 import { RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
 import { UsageService } from '../../gen/weir/admin/v1/usage_pb.ts';
 import type { AdminCaller } from './admin-tokens.ts';
@@ -35,6 +36,7 @@ export const ADMIN_SERVICES = [
   UsageService,
   LockoutService,
   RuleService,
+  RejectionService,
 ] as const;
 
 type MethodNames<Service> = Service extends { method: infer Methods } ? keyof Methods : never;
@@ -69,4 +71,5 @@ export const METHOD_POLICIES: Readonly<Record<MethodName, MethodPolicy>> = {
   liftLockouts: CHANGE,
   listRules: READ,
   findDescriptors: READ,
+  listRejections: READ,
 };

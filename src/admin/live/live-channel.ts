@@ -1,14 +1,16 @@
 /**
  * Exchanges the data for `weir status`, `top` and `tail` between replicas through Redis. A replica that serves such a
- * command writes a subscription, which lists its tails (one filter per `weir tail` client). A string key holds the
- * subscriptions, and a stream carries each replica's messages. Both keys expire soon after the last client leaves.
+ * command writes a subscription, which lists its tails (one filter per `weir tail` client) and its open queries for
+ * rejections. A string key holds the subscriptions, and a stream carries each replica's messages. Both keys expire soon after the last client leaves.
  * Replicas of other releases read the JSON, so its field names are fixed.
  */
 
 import { formatHashTag } from '../../core/hash-tag.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { LiveSample, ReplicaReport, TailFilter } from '../../replica/live.ts';
+import type { RejectionQuery, RejectionReport } from '../../replica/rejections.ts';
 
+type Queries = Readonly<Record<string, RejectionQuery>>;
 type Tails = Readonly<Record<string, TailFilter>>;
 
 /** What one replica sampled since its previous message. */
@@ -23,6 +25,8 @@ export interface LiveMessage {
    * lost messages. A total is null if the sender has too many tails to serve this one. Release 0.3.0 omits this field.
    */
   readonly matched?: Readonly<Record<string, number | null>>;
+  /** The answers to open queries, by query ID. Absent before 0.5.0. */
+  readonly rejections?: Readonly<Record<string, RejectionReport>>;
 }
 
 export interface LiveChannel {
@@ -30,7 +34,9 @@ export interface LiveChannel {
    * Renews this replica's subscription, unless `ownTails` is null. Returns the other replicas' tails, or null if no
    * other replica subscribes. Throws while Redis is unavailable.
    */
-  syncSubscriptions(ownTails: Tails | null): Promise<Tails | null>;
+  syncSubscriptions(ownTails: Tails | null, ownQueries?: Queries): Promise<Tails | null>;
+  /** Returns the other replicas' open queries as of the last sync. */
+  listQueries(): (readonly [id: string, query: RejectionQuery])[];
   publish(message: LiveMessage): Promise<void>;
   /** Returns the other replicas' messages since the previous call. */
   receive(): Promise<readonly LiveMessage[]>;
@@ -49,6 +55,8 @@ interface Subscription {
   /** Increases with each renewal. */
   readonly beat: number;
   readonly tails: Tails;
+  /** Absent before 0.5.0. */
+  readonly queries?: Queries;
 }
 
 /** A subscription expires unless it is renewed within this time. */
@@ -64,12 +72,8 @@ const PAGES_MAX = 50;
 
 type StreamEntry = [id: string, fields: string[]];
 
-export function createLiveChannel({
-  id,
-  key,
-  redis,
-  monotonicNow,
-}: LiveChannelOptions): LiveChannel {
+export function createLiveChannel(options: LiveChannelOptions): LiveChannel {
+  const { id, key, redis, monotonicNow } = options;
   const tag = formatHashTag(key);
   const subscriptionsKey = `${key}:asked${tag}`;
   const streamKey = `${key}:said${tag}`;
@@ -91,8 +95,11 @@ export function createLiveChannel({
     return true;
   };
 
+  const listActive = (now: MonotonicMs): Subscription[] =>
+    [...subscriptions.values()].filter(({ renewedAt }) => now - renewedAt < SUBSCRIPTION_TTL_MS);
+
   return {
-    syncSubscriptions: async (ownTails) => {
+    syncSubscriptions: async (ownTails, queries = {}) => {
       const text = (await redis.call('GET', [subscriptionsKey])) as string | null;
       if (text === null) subscriptions.clear();
       if (text === null && ownTails === null) return null;
@@ -104,15 +111,13 @@ export function createLiveChannel({
       if (ownTails !== null) {
         beat += 1;
         // If this overwrites a concurrent write, the other replica's next renewal restores it.
-        const renewed = Object.fromEntries([...others, [id, { beat, tails: ownTails }]]);
+        const renewed = Object.fromEntries([...others, [id, { beat, tails: ownTails, queries }]]);
         const value = JSON.stringify(renewed);
         await redis.call('SET', [subscriptionsKey, value, 'PX', SUBSCRIPTION_TTL_MS]);
       } else lastReadId = '';
       // A concurrent write can erase a subscription from Redis, and its tails would then lose decisions. Therefore,
       // subscriptions from earlier reads stay active until they expire.
-      const active = [...subscriptions.values()].filter(
-        ({ renewedAt }) => now - renewedAt < SUBSCRIPTION_TTL_MS,
-      );
+      const active = listActive(now);
       for (const [name, { renewedAt }] of subscriptions) {
         if (now - renewedAt >= SUBSCRIPTION_TTL_MS && !all.some(([listed]) => listed === name))
           subscriptions.delete(name);
@@ -120,6 +125,9 @@ export function createLiveChannel({
       if (active.length === 0) return null;
       return Object.assign({}, ...active.map(({ tails }) => tails)) as Tails;
     },
+
+    listQueries: () =>
+      listActive(monotonicNow()).flatMap(({ queries = {} }) => Object.entries(queries)),
 
     publish: async (message) => {
       const text = encodeMessage(id, message);
@@ -141,10 +149,7 @@ export function createLiveChannel({
         const args = [streamKey, `(${lastReadId}`, '+', 'COUNT', PAGE_SIZE];
         const entries = (await redis.call('XRANGE', args)) as StreamEntry[];
         lastReadId = entries.at(-1)?.[0] ?? lastReadId;
-        for (const [, [, text = '{}']] of entries) {
-          const message = JSON.parse(text) as LiveMessage & { readonly id: string };
-          if (message.id !== id) all.push(message);
-        }
+        all.push(...entries.map(decodeMessage).filter((message) => message.id !== id));
         if (entries.length < PAGE_SIZE) break;
       }
       return all;
@@ -152,8 +157,12 @@ export function createLiveChannel({
   };
 }
 
+function decodeMessage([, [, text = '{}']]: StreamEntry): LiveMessage {
+  return JSON.parse(text) as LiveMessage;
+}
+
 /**
- * Drops some decisions and rejected keys if the message is too long. They contain descriptor values from requests,
+ * Drops some decisions and rejections if the message is too long. They contain descriptor values from requests,
  * which can be long.
  */
 function encodeMessage(id: string, message: LiveMessage): string {
@@ -169,5 +178,8 @@ function encodeMessage(id: string, message: LiveMessage): string {
     leftOut[name] = (message.answer.leftOut[name] ?? 0) + sampled.length - retained.length;
   }
   const report = message.report && { ...message.report, refused: shorten(message.report.refused) };
-  return JSON.stringify({ id, ...message, report, answer: { decisions, leftOut } });
+  const rejections: Record<string, RejectionReport> = {};
+  for (const [name, { rows, ...rest }] of Object.entries(message.rejections ?? {}))
+    rejections[name] = { ...rest, rows: shorten(rows), isTruncated: rows.length > 0 };
+  return JSON.stringify({ id, ...message, report, answer: { decisions, leftOut }, rejections });
 }

@@ -9,7 +9,9 @@
 import { createInvalidError } from '../../core/operation-error.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { LiveSample, RejectedKey, ReplicaReport, TailFilter } from '../../replica/live.ts';
+import type { RejectionQuery, RejectionReport } from '../../replica/rejections.ts';
 import type { Replica } from '../../replica/replica.ts';
+import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import type { LiveChannel, LiveMessage } from './live-channel.ts';
 import { TailBuffer, type TailPage } from './tail-buffer.ts';
@@ -23,9 +25,13 @@ const REPORT_INTERVAL_MS: DurationMs = 950;
 const FIRST_REPORT_WAIT_MS: DurationMs = 2200;
 const REPORT_TTL_MS: DurationMs = 4000;
 const TAILS_MAX = 16;
+/** Another replica needs one poll to see a query for rejections, and this replica up to two to send it and to read. */
+const ANSWERS_WAIT_MS: DurationMs = 3000;
+/** The most open queries of one replica, and the most that it answers in one poll. */
+const QUERIES_MAX = 16;
 
 export interface LiveMonitorDependencies {
-  readonly replica: Pick<Replica, 'live'>;
+  readonly replica: Pick<Replica, 'live' | 'rejections'>;
   readonly reporter: {
     readonly id: string;
     readonly name: string;
@@ -51,6 +57,11 @@ interface Listener {
   readonly buffer: TailBuffer;
 }
 
+interface OpenQuery {
+  readonly query: RejectionQuery;
+  readonly onAnswer: (replicaId: string, report: RejectionReport) => void;
+}
+
 export class LiveMonitor {
   readonly #deps: LiveMonitorDependencies;
   readonly #listeners = new Map<string, Listener>();
@@ -59,6 +70,8 @@ export class LiveMonitor {
     string,
     { readonly report: ReplicaReport; readonly receivedAt: MonotonicMs }
   >();
+  readonly #queries = new Map<string, OpenQuery>();
+  #queryCount = 0;
   #reportsRequestedAt: MonotonicMs = -Infinity;
   /** When the first of the current clients arrived. Infinity while this replica has no client. */
   #watchedSince: MonotonicMs = Infinity;
@@ -129,6 +142,40 @@ export class LiveMonitor {
     return existing.buffer.take();
   }
 
+  /** Returns the other replicas' answers by replica ID, as soon as all of `ids` have answered. */
+  async askForRejections(
+    query: RejectionQuery,
+    ids: readonly string[],
+  ): Promise<{ answers: ReadonlyMap<string, RejectionReport>; error: string | null }> {
+    const answers = new Map<string, RejectionReport>();
+    if (ids.length === 0) return { answers, error: null };
+    if (this.#deps.channel === null) return { answers, error: 'Redis is behind a proxy' };
+    if (this.#queries.size >= QUERIES_MAX) return { answers, error: 'too many queries at once' };
+    const queryId = `${this.#deps.reporter.id}/${this.#queryCount++}`;
+    const answered = new Promise<void>((resolve) => {
+      const onAnswer: OpenQuery['onAnswer'] = (replicaId, report) => {
+        answers.set(replicaId, report);
+        if (ids.every((id) => answers.has(id))) resolve();
+      };
+      this.#queries.set(queryId, { query, onAnswer });
+    });
+    this.#reportsRequestedAt = this.#deps.monotonicNow();
+    this.#startWatching();
+    await awaitWithin(answered, ANSWERS_WAIT_MS);
+    this.#queries.delete(queryId);
+    return { answers, error: this.#channelError };
+  }
+
+  /** An open query is answered at every poll, because its sender may miss a message. */
+  async #answerQueries(channel: LiveChannel): Promise<Record<string, RejectionReport>> {
+    const answers: Record<string, RejectionReport> = {};
+    for (const [id, query] of channel.listQueries().slice(0, QUERIES_MAX)) {
+      answers[id] = await this.#deps.replica.rejections(query);
+      await yieldToEventLoop();
+    }
+    return answers;
+  }
+
   #startWatching(): void {
     if (this.#watchedSince !== Infinity) return;
     this.#watchedSince = this.#deps.monotonicNow();
@@ -165,7 +212,10 @@ export class LiveMonitor {
     const { name } = reporter;
     if (ownTails !== null) this.#receive({ name, report, answer: sample });
     if (channel === null || this.#channelError !== null) return true;
-    if (remoteTails !== null) await channel.publish({ name, report, answer: sample, matched });
+    if (remoteTails !== null) {
+      const rejections = await this.#answerQueries(channel);
+      await channel.publish({ name, report, answer: sample, matched, rejections });
+    }
     if (ownTails !== null) for (const message of await channel.receive()) this.#receive(message);
     return true;
   }
@@ -203,8 +253,9 @@ export class LiveMonitor {
   ): Promise<Readonly<Record<string, TailFilter>> | null> {
     const { channel, monotonicNow } = this.#deps;
     if (channel === null) return null;
+    const queries = Object.fromEntries([...this.#queries].map(([id, { query }]) => [id, query]));
     // An unresponsive Redis must not block this replica's own report.
-    this.#pendingSync ??= channel.syncSubscriptions(ownTails).finally(() => {
+    this.#pendingSync ??= channel.syncSubscriptions(ownTails, queries).finally(() => {
       this.#pendingSync = null;
     });
     try {
@@ -249,6 +300,8 @@ export class LiveMonitor {
     const receivedAt = this.#deps.monotonicNow();
     const { report } = message;
     if (report !== null) this.#reports.set(report.id, { report, receivedAt });
+    for (const [id, answer] of Object.entries(message.rejections ?? {}))
+      this.#queries.get(id)?.onAnswer(message.id ?? '', answer);
     for (const [name, { buffer }] of this.#listeners)
       buffer.receive(message, this.#formatTailId(name), receivedAt);
   }

@@ -68,7 +68,7 @@ export function describeReplicaCoverage(listing: RegistryListing): string {
     : `the override is stored, but may not reach ${formatNames(unconfirmed)}: see weir status`;
 }
 
-function formatNames(replicas: readonly { readonly name: string }[]): string {
+export function formatNames(replicas: readonly { readonly name: string }[]): string {
   const names = replicas.slice(0, NAMES_SHOWN_MAX).map(({ name }) => name);
   const more = replicas.length - names.length;
   return `${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;

@@ -11,7 +11,7 @@ import { awaitWithin } from '../../runtime/waits.ts';
 
 const HEARTBEAT_INTERVAL_MS: DurationMs = 1000;
 /** A replica counts as running for this long after a heartbeat. */
-const RUNNING_MS: DurationMs = 5 * HEARTBEAT_INTERVAL_MS;
+export const RUNNING_MS: DurationMs = 5 * HEARTBEAT_INTERVAL_MS;
 /** A stale entry is reported for this long, or until a replica with the same name starts. */
 export const STALE_ENTRY_RETENTION_MS: DurationMs = 600_000;
 /** How long startup, shutdown and a listing wait for Redis. */
@@ -36,7 +36,7 @@ interface ReplicaState {
   readonly name: string;
   /** Why the replica cannot read the shared overrides, or null. */
   readonly overridesError: string | null;
-  /** The replica counts itself for LOCAL_LIMITER_REPLICAS=auto. Release 0.4.0 omits this. */
+  /** The replica counts itself for LOCAL_LIMITER_REPLICAS=auto, and keeps recent rejections. Release 0.4.0 omits this. */
   readonly isCounted?: true;
 }
 

@@ -18,6 +18,7 @@ import {
   requireDescriptor,
 } from '../options.ts';
 import { NOTHING_CHANGED, printJson, printLines, printWarnings } from '../output.ts';
+import { fetchRecentRejections } from '../recent-rejections.ts';
 import { formatTable } from '../table.ts';
 import { hasUnreadCounter } from '../unread-counts.ts';
 import { formatCounterTable } from './counter.ts';
@@ -50,7 +51,7 @@ const FIELD_OPTIONS = {
 
 const getCommand = defineCommand({
   name: 'customer get',
-  summary: "Show a customer's record, usage, overrides and latest changes",
+  summary: "Show a customer's recent rejections, record, usage, overrides and latest changes",
   arguments: ARGUMENTS,
   options: ADMIN_OPTIONS,
   exitCodes: { 0: 'success', 1: 'the request failed, or a count is unknown' },
@@ -58,8 +59,10 @@ const getCommand = defineCommand({
     requireDescriptor(descriptor);
     const client = await connectCustomers(options, context);
     const response = await client.getCustomer({ domain, descriptor });
-    if (options.json) printJson(getReceivedJson(response), context.output);
-    else printLines(formatCustomer(response, descriptor), context.output);
+    const rejections = await fetchRecentRejections({ domain, descriptor, ...options }, context);
+    if (options.json)
+      printJson({ ...getReceivedJson(response), ...rejections.json }, context.output);
+    else printLines([...rejections.lines, ...formatCustomer(response, descriptor)], context.output);
     return hasUnreadCounter({ counters: [...response.counters, ...response.coveredCounters] })
       ? ExitCode.FAILED
       : ExitCode.OK;

@@ -27,6 +27,7 @@ import {
   requireDescriptor,
 } from '../options.ts';
 import { type Output, printJson, printLines } from '../output.ts';
+import { fetchRecentRejections } from '../recent-rejections.ts';
 import { RuleOrigins } from '../rule-origins.ts';
 import { hasUnreadCounter, hasUnreadLimit, type JsonExplanation } from '../unread-counts.ts';
 
@@ -57,10 +58,10 @@ type Query = OptionValues<typeof OPTIONS> & {
 
 export const explainCommand = defineCommand({
   name: 'explain',
-  summary: 'Show which rule, limit and counter a descriptor matches',
+  summary: "Show a descriptor's recent rejections, and the rule, limit and counter that it matches",
   details:
     'With --config, the command reads limits files. Otherwise it uses the active rules of a running replica, and also ' +
-    'shows the current count. Nothing is charged.',
+    'shows the current count. Only the admin port reports recent rejections. Nothing is charged.',
   arguments: { domain: DOMAIN, descriptor: DESCRIPTOR },
   options: OPTIONS,
   exitCodes: {
@@ -121,8 +122,9 @@ async function explainViaAdminPort(query: Query, context: Context): Promise<Exit
     entries: [...requireDescriptor(query.descriptor).entries],
   };
   const response = await (await connectAdmin(query, context)).getCounters({ target });
-  if (query.json) printJson(getReceivedJson(response), context.output);
-  else printLines(response.explanation, context.output);
+  const rejections = await fetchRecentRejections(query, context);
+  if (query.json) printJson({ ...getReceivedJson(response), ...rejections.json }, context.output);
+  else printLines([...rejections.lines, ...response.explanation], context.output);
   return hasUnreadCounter(response) || response.isIncomplete ? ExitCode.FAILED : ExitCode.OK;
 }
 

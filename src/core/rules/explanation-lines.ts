@@ -94,7 +94,7 @@ export function formatKnownDomains(domains: ReadonlySet<string>): string {
 }
 
 function describeLimit(rule: Rule, counterKey: string): string {
-  if (rule.unlimited) return 'unlimited';
+  if (rule.unlimited || rule.whenLimited !== undefined) return 'unlimited';
   const { window, isLeased } = rule.limit;
   const period = isConcurrencyWindow(window)
     ? 'in flight at once'

@@ -145,7 +145,12 @@ test('explain --server takes a token and reports the errors of the admin port', 
     runAdminCli({}, ['explain', '--server', new URL(url).host, ...args]);
   const token = ['--token-file', writeTempFile(READER)];
   expect(await explain('shop', 'user=ann')).toEqual([1, MISSING_TOKEN]);
-  expect((await explain('shop', 'user=ann', ...token)).slice(0, 2)).toEqual([0, '1. user=ann']);
+  expect((await explain('shop', 'user=ann', ...token)).slice(0, 4)).toEqual([
+    0,
+    expect.stringMatching(/^no rejections recorded/),
+    '',
+    '1. user=ann',
+  ]);
   expect(await explain('shpo', 'user=ann', ...token)).toEqual([
     1,
     expect.stringContaining("'shpo'"),

@@ -10,7 +10,10 @@ test('reports the local replica regardless of when a hanging Redis call fails', 
     let reports = 0;
     const live = new LiveMonitor({
       monotonicNow: () => Date.now(),
-      replica: { live: async () => ({ refused: [], decisions: {}, leftOut: {} }) },
+      replica: {
+        rejections: () => Promise.reject(new Error('not expected')),
+        live: async () => ({ refused: [], decisions: {}, leftOut: {} }),
+      },
       reporter: {
         id: 'a',
         name: 'a',
@@ -19,6 +22,7 @@ test('reports the local replica regardless of when a hanging Redis call fails', 
         report: async () => ((reports += 1) === 1 ? null : ({ id: 'a' } as ReplicaReport)),
       },
       channel: {
+        listQueries: () => [],
         syncSubscriptions: (own) =>
           own === null
             ? Promise.resolve(null)

@@ -26,6 +26,7 @@ function openLive(id: string, channel: LiveChannel | null) {
     reporter: { id, name: id, resetBaseline: () => {}, report: async () => null },
     channel,
     replica: {
+      rejections: () => Promise.reject(new Error('not expected')),
       live: async ({ tails }) => {
         const ids = Object.keys(tails);
         matched.count += ids.length;
@@ -43,6 +44,7 @@ test('decisions in messages that Redis did not take are counted as dropped', asy
   const buffer = new TailBuffer();
   let failing: 'sync' | 'publish' | null = null;
   const { matched } = openLive('b', {
+    listQueries: () => [],
     syncSubscriptions: async () =>
       failing === 'sync' ? Promise.reject(new Error('down')) : { t: FILTER },
     publish: async (message) => {
@@ -68,6 +70,7 @@ test('decisions in messages that Redis did not take are counted as dropped', asy
 test('a listener learns of an outage, of its own expiry, and of a replica with too many tails', async () => {
   useFakeTimers();
   const down = {
+    listQueries: () => [],
     syncSubscriptions: () => Promise.reject(new Error('down')),
     publish: async () => {},
     receive: async () => [],
@@ -86,6 +89,7 @@ test('a listener learns of an outage, of its own expiry, and of a replica with t
   const tails = Object.fromEntries(Array.from({ length: 17 }, (_, n) => [`t${n}`, FILTER]));
   openLive('b', {
     ...down,
+    listQueries: () => [],
     syncSubscriptions: async () => tails,
     publish: async (message) => buffer.receive(message, 't16', 0),
   });

@@ -216,7 +216,7 @@ test('the ACL in docs/guides/redis.md is sufficient', async () => {
   expect(set).toEqual([0, 'user=ann: 5, until it is cleared', 'user: 5/day instead of 2/day']);
   await until(
     () => second.explain('user=ann'),
-    (text) => text.includes('override: 5/day'),
+    (text) => text.includes('own limit: 5/day'),
   );
   // The second replica may register after it has read the customer limit.
   const [code, summary, ...lines] = await readFullStatus(first, 2);

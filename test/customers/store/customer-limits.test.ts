@@ -64,7 +64,7 @@ test('applies an import at all replicas, including later ones and during a Redis
   expect(await load()).toEqual([0, '4 limits: 4 new, 0 changed, 0 unchanged, 0 removed']);
   await until(
     () => second.explain('customer=globex'),
-    (text) => text.includes('override: 5/day'),
+    (text) => text.includes("customer's own limit: 5/day"),
   );
   expect(await countAllowed(second, 'customer', 'acme')).toBe(3);
   expect(await countAllowed(second, 'customer', 'globex')).toBe(5);
@@ -169,7 +169,7 @@ test('keeps customer limits under a rule override, and reports a removed plan', 
   await setCustomerLimit('customer=globex', 'business');
   await until(
     () => explain('customer=acme'),
-    (text) => text.includes('override: 3/day'),
+    (text) => text.includes("customer's own limit: 3/day"),
   );
   const set = (target: string, ...args: string[]) =>
     weir('override', 'set', 'shop', target, ...args, ...REASON);
@@ -178,7 +178,7 @@ test('keeps customer limits under a rule override, and reports a removed plan', 
     'customer: 2/day instead of 1/day',
     'customer limits are not affected: use --scale to change them too',
   ]);
-  expect(await explain('customer=acme')).toContain('override: 3/day');
+  expect(await explain('customer=acme')).toContain("customer's own limit: 3/day");
   expect(await explain('customer=else')).toContain('override: 2/day');
   expect((await set('customer=acme', '--scale', '2', '--dry-run'))[1]).toBe(
     'customer: 6/day instead of 3/day',

@@ -1,0 +1,148 @@
+/** The admin API method that collects a client's recent rejections from all replicas. */
+import { create } from '@bufbuild/protobuf';
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import type { ServiceImpl } from '@connectrpc/connect';
+import { createInvalidError } from '../../core/operation-error.ts';
+import { formatInstant } from '../../core/rules/civil-month.ts';
+import { extractCostEntry } from '../../core/rules/cost-entry.ts';
+import {
+  describeInvalidDescriptor,
+  formatDescriptor,
+  parseDescriptor,
+} from '../../core/rules/parse-descriptor.ts';
+import type { Entry } from '../../core/rules/request.ts';
+import { escapeInvisible } from '../../core/visible-text.ts';
+import { findCustomerEntry } from '../../customers/customer-record.ts';
+import {
+  ListRejectionsResponseSchema,
+  type RejectionService,
+} from '../../gen/weir/admin/v1/rejection_pb.ts';
+import { findDomain } from '../../limiter/rule-source.ts';
+import {
+  mergeRejectionReports,
+  REJECTION_ROWS_MAX,
+  type RejectionCause,
+  type RejectionQuery,
+  type RejectionReport,
+  type RejectionRow,
+} from '../../replica/rejections.ts';
+import { buildRejectionQuery } from '../live/rejection-table.ts';
+import { formatNames } from '../live/replica-notices.ts';
+import { RUNNING_MS } from '../live/replica-registry.ts';
+import type { AdminContext } from './context.ts';
+
+export function createRejectionService(
+  context: AdminContext,
+): ServiceImpl<typeof RejectionService> {
+  const { ruleSource, replica, hashValue } = context;
+  return {
+    listRejections: async ({ domain, descriptor: text }) => {
+      const parsed = parseDescriptor(text);
+      if (parsed === null)
+        throw createInvalidError(describeInvalidDescriptor(escapeInvisible(text)));
+      const rules = findDomain(ruleSource, domain);
+      const descriptor = extractCostEntry(parsed);
+      const { entries } = rules?.extractStartDays(descriptor, null) ?? descriptor;
+      const customer = findCustomerEntry(entries, rules?.customerKey ?? '');
+      const wanted = customer === null ? entries : [customer];
+      const query = buildRejectionQuery(
+        domain,
+        wanted.map(({ key, value }) => ({ key, value: hashValue?.(value) ?? value })),
+      );
+      const [own, { reports, gaps }] = await Promise.all([
+        replica.rejections(query),
+        askOtherReplicas(context, query),
+      ]);
+      const report = mergeRejectionReports([own, ...reports]);
+      return create(ListRejectionsResponseSchema, {
+        rejections: report.rows.map((row) => ({
+          ...describeDescriptor(row, query, wanted, hashValue !== null),
+          rule: row.rule,
+          name: row.name,
+          allows: row.allows,
+          cause: row.cause,
+          summary: summarize(row),
+          isShadow: row.isShadow,
+          requests: row.requests,
+          firstAt: timestampFromMs(row.firstMs),
+          lastAt: timestampFromMs(row.lastMs),
+        })),
+        since: timestampFromMs(report.sinceMs),
+        replicas: 1 + reports.length,
+        gaps: [...gaps, ...describeLosses(report)],
+      });
+    },
+  };
+}
+
+async function askOtherReplicas(
+  { registry, live }: AdminContext,
+  query: RejectionQuery,
+): Promise<{ reports: RejectionReport[]; gaps: string[] }> {
+  const listing = (await registry?.list()) ?? { kind: 'listed', replicas: [] };
+  if (listing.kind === 'unavailable')
+    return { reports: [], gaps: [`other replicas are unreachable: ${listing.error}`] };
+  const older = listing.replicas.filter(({ isCounted }) => !isCounted);
+  const current = listing.replicas.filter(({ isCounted }) => isCounted);
+  const running = current.filter(({ silentMs }) => silentMs < RUNNING_MS).map(({ id }) => id);
+  const { answers, error } = await live.askForRejections(query, running);
+  const silent = current.filter(({ id }) => !answers.has(id));
+  const gaps = [];
+  if (older.length > 0)
+    gaps.push(`release 0.4.0 keeps no rejections: upgrade ${formatNames(older)}`);
+  if (silent.length > 0)
+    gaps.push(`no response from ${formatNames(silent)}: ${error ?? 'see weir status'}`);
+  return { reports: [...answers.values()], gaps };
+}
+
+function describeLosses({ droppedMs, isTruncated, lacksWorker }: RejectionReport): string[] {
+  return [
+    lacksWorker && 'a worker did not respond',
+    droppedMs > 0 &&
+      `too many clients were rejected to keep them all, so counts up to ${formatInstant(droppedMs)} may be too low or missing`,
+    isTruncated &&
+      `more than ${REJECTION_ROWS_MAX} descriptors and limits match, so rows are missing and counts may be too low`,
+  ].filter((gap) => gap !== false);
+}
+
+/** Shows the values that the caller supplied in full, even if the replicas know only their hash or their start. */
+function describeDescriptor(
+  { entries }: RejectionRow,
+  query: RejectionQuery,
+  wanted: readonly Entry[],
+  areValuesHashed: boolean,
+): { descriptor: string; isPartial: boolean } {
+  let isPartial = false;
+  const shown = entries.map(({ key, value, checksum }) => {
+    const index = query.entries.findIndex(
+      (entry) =>
+        entry.key === key &&
+        (checksum === undefined ? entry.value === value : entry.checksum === checksum),
+    );
+    isPartial ||= index < 0 && (areValuesHashed || checksum !== undefined);
+    return (
+      wanted[index] ?? {
+        key,
+        value: checksum === undefined ? value : `${value}…${checksum.toString(16)}`,
+      }
+    );
+  });
+  return { descriptor: formatDescriptor(shown), isPartial };
+}
+
+function summarize({ rule, name, allows, cause }: RejectionRow): string {
+  const limit = name || rule;
+  const summaries: Record<RejectionCause, string> = {
+    limit: `the limit ${limit} (${allows})`,
+    customer_limit: `the customer's limit ${limit} (${allows})`,
+    request_limit: `the request-supplied limit ${limit} (${allows})`,
+    override: `an override of ${limit} (${allows})`,
+    block: `a block of the customer (at ${limit})`,
+    lockout: `a lockout after exceeding ${limit} (${allows})`,
+    closed: `an override that closed the domain (at ${limit})`,
+    failure_mode: limit === '' ? 'LIMITS_FAILURE_MODE' : `the failure mode of ${limit} (${allows})`,
+    missing_key: `required_keys, because ${name} was missing`,
+  };
+  // A newer replica may report another cause.
+  return summaries[cause] ?? `${limit} (${cause})`;
+}
