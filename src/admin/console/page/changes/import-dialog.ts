@@ -207,7 +207,12 @@ function renderStage(stage: Stage): Content {
           title: 'Examples',
           // One column leaves the whole width to the ID, so that it stays on one line.
           render: ({ before, after }) => [
-            el('span.name', (after ?? before)?.descriptor),
+            el(
+              'span.name',
+              (after ?? before)?.descriptor
+                .split(/(?<=[=,])/)
+                .map((part) => el('span.whole', part)),
+            ),
             el('small', `${describeRecord(before)} → ${describeRecord(after)}`),
           ],
         },

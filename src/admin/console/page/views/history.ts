@@ -86,7 +86,7 @@ export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boo
     el('small', localizeTimes(describeDifference(entry))),
     !showsTarget &&
       entry.counts !== undefined &&
-      el('small', 'This import may not have included this customer.'),
+      el('small', 'It is unknown whether this import changed this customer.'),
     entry.undoId !== '' && renderChangeButton('Undo import', () => buildUndo(entry), 'small'),
   ];
   return renderTable({

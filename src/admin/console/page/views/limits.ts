@@ -190,19 +190,14 @@ function renderRules(
   });
 }
 
-function renderRule(
-  { descriptor, name, path, options, keptPeriods }: Rule,
-  domain: string,
-): Content {
-  const texts = [name, ...options.map(describeOption)].filter(Boolean);
-  const usageLink = el(
-    'a',
-    { href: formatLink('usage', { domain, limit: name || path }) },
-    'Show usage',
-  );
+function renderRule(rule: Rule, domain: string): Content {
+  const { descriptor, name, path, options, keptPeriods } = rule;
+  const usageLink = formatLink('usage', { domain, limit: name || path });
   return [
     el('span.name', descriptor),
-    el('small', texts.join(' · '), keptPeriods > 0 && [' · ', usageLink]),
+    el('small.phone', name),
+    el('small.secondary', [name, ...options.map(describeOption)].filter(Boolean).join(' · ')),
+    keptPeriods > 0 && el('small', el('a', { href: usageLink }, 'Show usage')),
   ];
 }
 

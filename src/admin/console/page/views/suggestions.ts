@@ -44,15 +44,15 @@ export function SuggestionTable({ domain, rule, suggestions, replicaCount }: Pro
       el(
         'p',
         el('strong', formatCount(counts.exceeded[0] ?? 0, 'client')),
-        ', counted once in each window.',
+        ', each counted once per window.',
       ),
       el(
         'p.muted',
-        `These are the totals of ${replicas} of ${formatCount(Math.max(replicas, replicaCount), 'replica')} since each one started. For longer periods, query weir_limit_beyond_total.`,
+        `Counted by ${replicas} of ${formatCount(Math.max(replicas, replicaCount), 'replica')} since each one started. For longer periods, query weir_limit_beyond_total.`,
       ),
       el(
         'p.muted',
-        'Rejected requests may be missing from the counts, so demand above an enforced limit can be higher.',
+        'Real demand can be higher, because an enforced limit or the over-limit cache can keep requests from being counted.',
       ),
       rule.isTrial &&
         el(
@@ -88,7 +88,7 @@ function renderCandidates({ allows, candidates, exceeded }: CandidateCounts): JS
     empty: null,
     columns: [
       {
-        title: 'With a limit of',
+        title: 'Limit',
         render: ({ limit }) =>
           el(
             'div.actions',
@@ -96,8 +96,8 @@ function renderCandidates({ allows, candidates, exceeded }: CandidateCounts): JS
             limit === allows && renderBadge('Current', 'accent'),
           ),
       },
-      { title: 'Clients rejected', kind: 'number', render: ({ count }) => formatNumber(count) },
-      { title: 'Share', kind: 'short', render: renderShare },
+      { title: 'Would reject', kind: 'number', render: ({ count }) => formatNumber(count) },
+      { title: 'Of all clients', kind: 'short', render: renderShare },
     ],
   });
 }

@@ -80,7 +80,6 @@ export function UsageView({ params }: ViewProps): JSX.Element {
         'Export CSV',
       ),
     ),
-    complete !== undefined && renderNotes(complete.summary),
     el(
       'div.card',
       el(
@@ -95,6 +94,7 @@ export function UsageView({ params }: ViewProps): JSX.Element {
             `${formatCount(complete.rows.length, 'row')} at ${formatClock(complete.atMs)}`,
           ),
       ),
+      complete !== undefined && renderNotes(complete.summary),
       limit === ''
         ? renderPolled(limits, () =>
             renderEmpty('No limit records usage', 'Add keep_periods to a fixed-window limit.'),
@@ -218,12 +218,12 @@ function UsageTable({
         {
           title: 'Customer',
           render: (row) => [
-            renderClientLink(domain, row.descriptor),
-            el('small.phone', formatPeriod(row)),
             el(
               'div.actions',
+              renderClientLink(domain, row.descriptor),
               row.notes.map((note) => renderBadge(note, 'warning')),
             ),
+            el('small.phone', formatPeriod(row)),
           ],
         },
         {
