@@ -1,6 +1,7 @@
 /**
  * `node scripts/fetch-parts.mjs [GROUP...]`: finds or fetches the programs ("parts") that a command needs, and records their
- * paths in .cache/parts.json for test/support/parts.ts. Without a group, it fetches every part.
+ * paths in .cache/parts.json for test/support/parts.ts. Without a group, it fetches every part
+ * that `.ci/run` uses.
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  *
  * The script tries each part's sources in order. A part that is already recorded needs no subprocess or network call.
@@ -197,16 +198,19 @@ const PARTS = {
 
 /** The parts for `npm test`. That command omits tests that need other parts (test/support/runner/test-files.ts). */
 const QUICK_PARTS = ['redis', 'redis6', 'redis8', 'valkey', 'faketime'];
+const OLDER_RELEASES = ['weir01', 'weir02', 'weir03'];
+const DEFAULT_PARTS = Object.keys(PARTS).filter((part) => !OLDER_RELEASES.includes(part));
 /** The parts that each command in package.json uses. */
 const GROUPS = {
   test: QUICK_PARTS,
   seeds: [...QUICK_PARTS, 'envoy', 'nutcracker'],
-  system: Object.keys(PARTS).filter((part) => part !== 'flood'),
+  releases: ['redis', ...OLDER_RELEASES, 'weir04'],
+  system: DEFAULT_PARTS.filter((part) => part !== 'flood'),
   faults: ['redis', 'redis6', 'redis8', 'valkey', 'toxiproxy', 'flood'],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'h2load'],
+  bench: ['redis', 'h2load', 'weir03'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.
@@ -244,7 +248,7 @@ function selectParts(groups) {
     console.error(`weir: unknown group '${unknown}': use ${Object.keys(GROUPS).join(', ')}`);
     process.exit(2);
   }
-  if (groups.length === 0) return Object.keys(PARTS);
+  if (groups.length === 0) return DEFAULT_PARTS;
   return [...new Set(groups.flatMap((group) => GROUPS[group]))];
 }
 

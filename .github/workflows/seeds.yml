@@ -1,5 +1,5 @@
-# Runs the property and seeded tests with a random seed, and prints the command that reproduces the run. Then measures
-# startup CPU and idle memory, which needs an idle machine.
+# Runs the property and seeded tests with a random seed, and prints the command that reproduces the run. Then runs every
+# release beside this version, and measures startup CPU and idle memory, which needs an idle machine.
 name: seeds
 
 on:
@@ -13,7 +13,7 @@ permissions:
 jobs:
   seeds:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     # The tests install Debian packages as root.
     container:
       image: golang:1.26-bookworm
@@ -33,6 +33,13 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           npm run test:seeds
+      - name: Test with every release
+        if: ${{ !cancelled() }}
+        env:
+          RELEASES: all
+        run: |
+          node scripts/fetch-parts.mjs releases
+          npx vitest run test/integration/released
       - name: Measure startup CPU and idle memory
         if: ${{ !cancelled() }}
         run: npm run test:footprint

@@ -162,7 +162,7 @@ test('concurrent changes at two replicas all apply, and the list has every page'
   );
 });
 
-describeWithReleased('0.3.0', 'a full set of overrides beside an earlier release', (main) => {
+describeWithReleased('0.4.0', 'a full set of overrides beside an earlier release', (main) => {
   test('neither release loses an override that the other wrote', async () => {
     const { port: redisPort, redis } = await startRedisWith(blocks(OVERRIDE_DESCRIPTORS_MAX - 1));
     const env = { ADMIN_PORT: String(await freePort()) };

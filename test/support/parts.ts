@@ -104,14 +104,17 @@ export const describeWithH2spec = createDescribe('h2spec');
 
 export const describeWithChromium = createDescribe('chromium');
 
-/** The releases from which a rolling upgrade is supported. */
-export const RELEASES = {
+const RELEASES = {
   '0.1.0': 'weir01',
   '0.2.0': 'weir02',
   '0.3.0': 'weir03',
   '0.4.0': 'weir04',
 } as const;
 export type Release = keyof typeof RELEASES;
+
+/** The releases that run beside this version: the previous one, or all of them with RELEASES=all, as in the weekly CI run. */
+const TESTED_RELEASES: readonly Release[] =
+  process.env['RELEASES'] === 'all' ? (Object.keys(RELEASES) as Release[]) : ['0.4.0'];
 
 /** `body` receives the path of the release's `main.ts`, for `startService`. */
 export function describeWithReleased(
@@ -122,19 +125,14 @@ export function describeWithReleased(
   describeWith(readParts()[RELEASES[release]], `${name} (${release})`, body);
 }
 
-/** `body` receives the path of each release's `main.ts`. */
-export function describeWithAllReleases(
+/** Declares the tests once for each of `TESTED_RELEASES`. */
+export function describeWithEachRelease(
   name: string,
-  body: (mains: Readonly<Record<Release, string>>) => void,
+  body: (main: string, release: Release) => void,
 ): void {
-  const parts = readParts();
-  const mains: Partial<Record<Release, string>> = {};
-  for (const release of Object.keys(RELEASES) as Release[]) {
-    const part = parts[RELEASES[release]];
-    if (part.kind === 'absent') return describeAbsent(name, part.reason, true);
-    mains[release] = part.path;
+  for (const release of TESTED_RELEASES) {
+    describeWithReleased(release, name, (main) => body(main, release));
   }
-  describe(name, () => body(mains as Record<Release, string>));
 }
 
 export const describeWithControlPlane = createDescribe('controlPlane');

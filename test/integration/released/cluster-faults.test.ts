@@ -1,5 +1,5 @@
 /**
- * A 0.3.0 replica and a current one charge the same counters in a Redis Cluster, through slot migrations, lost replies
+ * A 0.4.0 replica and a current one charge the same counters in a Redis Cluster, through slot migrations, lost replies
  * and failovers. No hit may count twice, and every missing hit must appear in a loss metric.
  *
  * `EXACT_HITS=1000000` runs the long form on the servers in `EXACT_SERVERS`, by default `redis,redis8,valkey`.
@@ -301,7 +301,7 @@ async function runPhases(main: string, program: string): Promise<void> {
   }
 }
 
-describeWithReleased('0.3.0', 'a cluster with replicas of two versions', (main) => {
+describeWithReleased('0.4.0', 'a cluster with replicas of two versions', (main) => {
   for (const server of ['redis', 'redis8', 'valkey'] as const) {
     if (!SERVERS.split(',').includes(server)) continue;
     describeWithRedis(server, 'under faults', (program) => {

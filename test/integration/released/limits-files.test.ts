@@ -1,11 +1,11 @@
-/** Checks that `weir check --for 0.1.0` reports exactly the files that 0.1.0 rejects. */
+/** Checks that `weir check --for VERSION` reports exactly the files that the version rejects. */
 import { expect, test } from 'vitest';
 import { FIELD_TABLE } from '../../../src/config/schema/field-table.ts';
 import type { Field } from '../../../src/config/schema/field-types.ts';
 import { weir } from '../../cli/run-weir.ts';
 import { until } from '../../support/child.ts';
 import { listLimitsExamples, listRecipes } from '../../support/docs/limits-page.ts';
-import { describeWithReleased } from '../../support/parts.ts';
+import { describeWithEachRelease, type Release } from '../../support/parts.ts';
 import { startService } from '../../support/service.ts';
 
 /** Returns a valid value for the key. */
@@ -22,38 +22,43 @@ function buildFile(field: Field, domain: string): string {
   return JSON.stringify({ [field.name]: createValue(field), ...own });
 }
 
-const FILES: Readonly<Record<string, string>> = Object.fromEntries([
-  ...FIELD_TABLE.map((field) => [`${field.name}.yaml`, buildFile(field, field.name)]),
-  ...[...listLimitsExamples(), ...listRecipes()].map(({ limits }, index) => [
-    `example-${index}.yaml`,
-    limits.replace('domain: shop', `domain: example-${index}`),
-  ]),
-]);
-const DOMAINS = Object.keys(FILES).map((name) => name.replace('.yaml', ''));
+/** Returns the examples and a file per key. Weir's own keys that the release knows are left out, because they would be misplaced. */
+function buildFiles(release: Release): Readonly<Record<string, string>> {
+  const fields = FIELD_TABLE.filter(({ since }) => since === undefined || since > release);
+  return Object.fromEntries([
+    ...fields.map((field) => [`${field.name}.yaml`, buildFile(field, field.name)]),
+    ...[...listLimitsExamples(), ...listRecipes()].map(({ limits }, index) => [
+      `example-${index}.yaml`,
+      limits.replace('domain: shop', `domain: example-${index}`),
+    ]),
+  ]);
+}
 
-describeWithReleased('0.1.0', 'limits files and an earlier version', (main) => {
-  test('0.1.0 rejects exactly the files that `weir check --for 0.1.0` reports', async () => {
-    const { printed } = weir(['check', '--for', '0.1.0', 'DIR'], FILES);
-    const named = printed.flatMap(
-      (line) => /^DIR\/(.+)\.yaml:.* 0\.1\.0 does not support '/.exec(line)?.[1] ?? [],
-    );
-    await using old = await startService({ main, files: FILES });
+describeWithEachRelease('limits files and an earlier version', (main, release) => {
+  test('rejects exactly the files that `weir check --for` reports', async () => {
+    const files = buildFiles(release);
+    const domains = Object.keys(files).map((name) => name.replace('.yaml', ''));
+    const { printed } = weir(['check', '--for', release, 'DIR'], files);
+    const named = printed
+      .filter((line) => line.includes(` ${release} does not support '`))
+      .flatMap((line) => /^DIR\/(.+)\.yaml:/.exec(line)?.[1] ?? []);
+    await using old = await startService({ main, files });
     const rules = await old.get('debug', '/rlconfig');
     const active = new Set(rules.split('\n').map((line) => line.split('.')[0] as string));
-    expect(new Set(named)).toEqual(new Set(DOMAINS.filter((domain) => !active.has(domain))));
-    const recent = FIELD_TABLE.filter(({ since }) => since !== undefined).map(({ name }) => name);
+    expect(new Set(named)).toEqual(new Set(domains.filter((domain) => !active.has(domain))));
+    const recent = FIELD_TABLE.filter(({ since = release }) => since > release).map(({ name }) => name);
     expect(named).toEqual(expect.arrayContaining(recent));
   });
 
-  test('0.1.0 keeps its rules when a reloaded file is rejected', async () => {
-    const file = (own: string): string =>
-      `domain: shop\ndescriptors:\n- {key: a, rate_limit: {unit: day, requests_per_unit: 1${own}}}\n`;
-    await using old = await startService({ main, files: { 'shop.yaml': file('') } });
+  test('keeps its rules when a reloaded file is rejected', async () => {
+    const file = (requests: number): string =>
+      `domain: shop\ndescriptors:\n- {key: a, rate_limit: {unit: day, requests_per_unit: ${requests}}}\n`;
+    await using old = await startService({ main, files: { 'shop.yaml': file(1) } });
     const before = await old.get('debug', '/rlconfig');
-    old.write('shop.yaml', file('0, algorithm: token_bucket'));
+    old.write('shop.yaml', `costs: reported\n${file(10)}`);
     await until(
       () => old.child.output,
-      (log) => log.includes('algorithm'),
+      (log) => log.includes('costs'),
     );
     expect(before).toContain('shop.a');
     expect(await old.get('debug', '/rlconfig')).toBe(before);

@@ -1,6 +1,6 @@
 /**
- * Upgrades and rolls back a quota group one replica at a time, keeping the data directories. Each release leads this
- * version and follows it. With FAULTS=long, the whole group is upgraded from and rolled back to every release.
+ * Upgrades and rolls back a quota group one replica at a time, keeping the data directories. The release leads this
+ * version and follows it. With FAULTS=long, the group also has a lessee.
  */
 import { expect, test } from 'vitest';
 import { isLong } from '../../faults/profile.ts';
@@ -9,11 +9,11 @@ import { expectSound } from '../../faults/quota/group-guarantees.ts';
 import { LibraryCaller } from '../../faults/quota/library-caller.ts';
 import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
-import { describeWithAllReleases } from '../../support/parts.ts';
+import { describeWithEachRelease } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 
 const READY_MS_MAX = 60_000;
-/** The long form starts 24 replicas in sequence, which is slow on a busy machine. */
+/** The test starts its replicas in sequence, which is slow on a busy machine. */
 const TEST_MS_MAX = 600_000;
 const SPENT_MS_MAX = 120_000;
 /** Shares move about once per second, so faster polling is unnecessary. */
@@ -75,21 +75,21 @@ async function replace(fleet: Fleet, replica: Replica, main: Main): Promise<numb
 }
 
 /**
- * Moves the other replicas to `main`, then the leader to `leaderMain`. The old leader thus leads `main`, which then
- * leads `leaderMain`. Returns the number of allowed hits of the count limit.
+ * Moves every replica to `main`, the leader last. The other version thus leads `main`, which then takes over. Returns
+ * the number of allowed hits of the count limit.
  */
-async function handOver(fleet: Fleet, main: Main, leaderMain: Main): Promise<number> {
+async function moveGroup(fleet: Fleet, main: Main): Promise<number> {
   let admitted = 0;
   for (;;) {
     const leader = await fleet.leader();
-    const next = fleet.replicas.find((replica) => replica !== leader && replica.main !== main);
-    admitted += await replace(fleet, next ?? leader, next === undefined ? leaderMain : main);
+    const remaining = fleet.replicas.filter((replica) => replica.main !== main);
+    const next = remaining.find((replica) => replica !== leader) ?? remaining[0];
     if (next === undefined) return admitted;
+    admitted += await replace(fleet, next, main);
   }
 }
 
-describeWithAllReleases('one group with replicas of two versions', (mains) => {
-  const main = mains['0.1.0'];
+describeWithEachRelease('one group with replicas of two versions', (main) => {
   test(
     'shares its limits during rolling upgrades and rollbacks',
     async () => {
@@ -106,12 +106,8 @@ describeWithAllReleases('one group with replicas of two versions', (mains) => {
       await kept.start(READY_MS_MAX);
 
       let admitted = await checkAllReplicas(fleet);
-      for (const release of [mains['0.2.0'], mains['0.3.0'], main]) {
-        admitted += await handOver(fleet, undefined, isLong ? undefined : release);
-        // The short form ends here, because the first release already led at the start.
-        if (!isLong && release === main) break;
-        admitted += await handOver(fleet, release, isLong ? release : undefined);
-      }
+      admitted += await moveGroup(fleet, undefined);
+      admitted += await moveGroup(fleet, main);
       const { OK: calls = 0, ...failed } = await kept.stop();
       expect(failed).toEqual({});
       using resources = new DisposableStack();

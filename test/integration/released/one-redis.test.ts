@@ -5,7 +5,7 @@ import type { JsonObject } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
-import { describeWithAllReleases, type Release } from '../../support/parts.ts';
+import { describeWithEachRelease, type Release } from '../../support/parts.ts';
 import { startClusterRig } from '../../support/redis/cluster-rig.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { SERVICE_MAIN, startService } from '../../support/service.ts';
@@ -64,18 +64,6 @@ const REQUESTS_WITH_KINDS: Requests = [
   ...REQUESTS,
   ...Object.keys(KINDS).map((key) => ['kinds', `${key}=VALUE`] as const),
 ];
-const FILES_SINCE: Readonly<Record<Release, Readonly<Record<string, string>>>> = {
-  '0.1.0': FILES,
-  '0.2.0': FILES_WITH_KINDS,
-  '0.3.0': FILES_WITH_KINDS,
-  '0.4.0': FILES_WITH_KINDS,
-};
-const REQUESTS_SINCE: Readonly<Record<Release, Requests>> = {
-  '0.1.0': REQUESTS,
-  '0.2.0': REQUESTS_WITH_KINDS,
-  '0.3.0': REQUESTS_WITH_KINDS,
-  '0.4.0': REQUESTS_WITH_KINDS,
-};
 
 /** Two replicas alternate until the limit of 4 is exhausted. */
 const EXPECTED = ['OK 3', 'OK 2', 'OK 1', 'OK 0', 'OVER_LIMIT 0', 'OVER_LIMIT 0'];
@@ -120,19 +108,19 @@ interface RedisEndpoint extends AsyncDisposable {
 }
 
 async function startCluster(): Promise<RedisEndpoint> {
-  const rig = await startClusterRig();
+  const rig = await startClusterRig({ hasReplicas: false });
   const port = rig.nodes()[0]?.port as number;
   return { port, [Symbol.asyncDispose]: () => rig[Symbol.asyncDispose]() };
 }
 
-/** Alternates between the two replicas, in both orders. `release` makes the counters unique. */
-async function expectOneCount(release: Release, old: RlsClient, current: RlsClient): Promise<void> {
+/** Alternates between the two replicas, in both orders. */
+async function expectOneCount(requests: Requests, old: RlsClient, current: RlsClient): Promise<void> {
   const orders = [
-    [`${release}-first`, old, current],
-    [`present-before-${release}`, current, old],
+    ['old-first', old, current],
+    ['current-first', current, old],
   ] as const;
   for (const [value, first, second] of orders) {
-    for (const [domain, text] of REQUESTS_SINCE[release]) {
+    for (const [domain, text] of requests) {
       const request = buildRequest(domain, text.replaceAll('VALUE', value));
       const answers: string[] = [];
       await ensureTimeInWindow(text.startsWith('minute=') ? 60 : 3600, ROOM_SECONDS);
@@ -151,8 +139,6 @@ async function expectOneCount(release: Release, old: RlsClient, current: RlsClie
   expect(await check(current, file('a4'))).toBe('OK 3');
   await check(current, file('a5', -1));
   expect(await check(old, file('a6'))).toBe('OK 3');
-  // Resets the counter for the next release.
-  await check(old, file('a7', -1));
 
   // A retry on the other replica is not counted again.
   for (const [id, first, second] of orders) {
@@ -170,9 +156,9 @@ async function expectOneCount(release: Release, old: RlsClient, current: RlsClie
   }
 }
 
-/** All releases share one Redis and one replica of this version. */
-function expectOneRedis(mains: Readonly<Record<Release, string>>): void {
-  const releases = Object.keys(mains) as Release[];
+function expectOneRedis(releasedMain: string, release: Release): void {
+  const [files, requests] =
+    release === '0.1.0' ? [FILES, REQUESTS] : [FILES_WITH_KINDS, REQUESTS_WITH_KINDS];
   test.each<[string, () => Promise<RedisEndpoint>, Record<string, string>]>([
     ['a single server', startRedis, {}],
     ['keys of envoyproxy/ratelimit', startRedis, { KEY_FORMAT: 'reference' }],
@@ -184,27 +170,21 @@ function expectOneRedis(mains: Readonly<Record<Release, string>>): void {
     // A cluster URL must list two nodes, although one suffices for discovery.
     const isCluster = settings['REDIS_TYPE'] === 'CLUSTER';
     const env = { ...settings, REDIS_URL: isCluster ? `${address},${address}` : address };
-    const startClient = async (release: Release, main?: string): Promise<RlsClient> => {
-      const files = FILES_SINCE[release];
+    const startClient = async (main?: string): Promise<RlsClient> => {
       const options = { files, redisPort: redis.port, env: { ...env, ...STREAM }, main };
       const service = resources.use(await startService(options));
       return resources.use(new RlsClient(service.ports.grpc));
     };
-    const [current, ...old] = await Promise.all([
-      startClient('0.3.0'),
-      ...releases.map((release) => startClient(release, mains[release])),
-    ]);
-    for (const [index, release] of releases.entries()) {
-      await expectOneCount(release, old[index] as RlsClient, current);
-    }
+    const [current, old] = await Promise.all([startClient(), startClient(releasedMain)]);
+    await expectOneCount(requests, old, current);
 
-    // Every version reads the events of all versions.
+    // Each version reads the events of both.
     const events = await until(
       () => readAuditEvents(SERVICE_MAIN, env),
-      (text) => text.match(/ rules-loaded /g)?.length === 1 + releases.length,
+      (text) => text.match(/ rules-loaded /g)?.length === 2,
     );
-    for (const release of releases) expect(await readAuditEvents(mains[release], env)).toBe(events);
+    expect(await readAuditEvents(releasedMain, env)).toBe(events);
   });
 }
 
-describeWithAllReleases('one Redis with replicas of all versions', expectOneRedis);
+describeWithEachRelease('one Redis with replicas of two versions', expectOneRedis);
