@@ -46,7 +46,9 @@ describeWithEachRelease('limits files and an earlier version', (main, release) =
     const rules = await old.get('debug', '/rlconfig');
     const active = new Set(rules.split('\n').map((line) => line.split('.')[0] as string));
     expect(new Set(named)).toEqual(new Set(domains.filter((domain) => !active.has(domain))));
-    const recent = FIELD_TABLE.filter(({ since = release }) => since > release).map(({ name }) => name);
+    const recent = FIELD_TABLE.filter(({ since = release }) => since > release).map(
+      ({ name }) => name,
+    );
     expect(named).toEqual(expect.arrayContaining(recent));
   });
 

@@ -114,7 +114,11 @@ async function startCluster(): Promise<RedisEndpoint> {
 }
 
 /** Alternates between the two replicas, in both orders. */
-async function expectOneCount(requests: Requests, old: RlsClient, current: RlsClient): Promise<void> {
+async function expectOneCount(
+  requests: Requests,
+  old: RlsClient,
+  current: RlsClient,
+): Promise<void> {
   const orders = [
     ['old-first', old, current],
     ['current-first', current, old],
