@@ -4,6 +4,7 @@ import type { Envoy } from '../../support/servers/envoy.ts';
 import { PROMPT_TOKENS } from './stand-in-model.ts';
 
 const COMPLETED_CALLS = 'cluster.weir.upstream_rq_completed';
+const CALLS_IN_FLIGHT = 'cluster.weir.upstream_rq_active';
 
 /** Runs `action`, and waits until Envoy has completed `count` calls to Weir. Envoy reports a cost after the response. */
 export async function withWeirCalls<T>(
@@ -11,10 +12,12 @@ export async function withWeirCalls<T>(
   count: number,
   action: () => Promise<T>,
 ): Promise<T> {
+  // An earlier call that is still in flight would otherwise count as one of `count`.
+  await envoy.waitForStat(CALLS_IN_FLIGHT, (calls) => calls === 0);
   const before = await envoy.stat(COMPLETED_CALLS);
   const result = await action();
   await envoy.waitForStat(COMPLETED_CALLS, (calls) => calls >= before + count);
-  await envoy.waitForStat('cluster.weir.upstream_rq_active', (calls) => calls === 0);
+  await envoy.waitForStat(CALLS_IN_FLIGHT, (calls) => calls === 0);
   return result;
 }
 
