@@ -8,14 +8,14 @@ import { TIMING_RETRY } from './test/support/runner/timing-error.ts';
 const ROOT = fileURLToPath(new URL('.', import.meta.url));
 /** Tests spend most of their time waiting, so it takes eight workers to keep two cores busy. */
 const WORKERS_MAX = 8;
-/** System tests need more CPU. */
-const SYSTEM_WORKERS_MAX = 5;
+/** System tests need more CPU, but many also wait for leases, elections and restart delays. */
+const SYSTEM_WORKERS_MAX = 7;
 /** This only ends hung tests. A busy machine may be 10× slower than an idle one. */
 const TEST_MS_MAX = 180_000;
 /** The default timeout of `expect.poll`. */
 const EVENT_MS_MAX = 60_000;
 /** Fault tests check response times. The long form takes measurements, so it must run alone. */
-const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 3;
+const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 5;
 const FAULTS = 'test/faults/*.test.ts';
 /** These tests saturate a core and check response times, so each runs alone. */
 const FLOODS = ['test/faults/flood.test.ts', 'test/interop/hostile.test.ts'];

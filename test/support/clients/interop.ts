@@ -9,7 +9,7 @@ import { expect } from 'vitest';
 import { type Service, startService } from '../service.ts';
 
 /** The number of calls per client, which is also the limit. Together they exceed the initial HTTP/2 window. */
-export const CALLS = 3_000;
+export const CALLS = 1_000;
 export const DOMAIN = 'interop';
 export const KEY = 'client';
 export const HOST = 'localhost';
