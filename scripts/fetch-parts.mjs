@@ -211,7 +211,6 @@ const GROUPS = {
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],
   bench: ['redis', 'h2load', 'weir03'],
-  console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.
   early: ['envoy', 'h2spec', 'toxiproxy', 'alertmanager', 'goClient', 'controlPlane', 'chromium'],

@@ -84,7 +84,7 @@ podDisruptionBudget:
   enabled: true            # Applies only with two or more replicas.
 
 resources:
-  # 250m fits small clusters and covers about 1,500 requests/s per replica. In production, request a whole core (cpu: "1"), so
+  # 250m suits small clusters and light traffic. In production, request a whole core (cpu: "1"), so
   # that other pods on the node can't delay responses. See docs/guides/sizing.md.
   requests: { cpu: 250m, memory: 256Mi }
   # Don't set a CPU limit: a throttled replica responds late, and Envoy then fails open.

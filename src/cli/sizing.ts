@@ -1,41 +1,13 @@
 /**
- * The cost model behind `weir plan` (docs/guides/sizing.md). `npm run bench -- --sizing` compares the model with
- * measurements. `npm run bench -- --cost --rows plan` does the same for Redis Cluster.
+ * The cost model behind `weir plan` (docs/guides/sizing.md). `npm run bench` compares the model with measurements.
  *
- * The model ignores peaks, uneven arrivals, TLS, and algorithms other than the fixed window.
+ * The model ignores peaks, uneven arrivals, TLS, and algorithms other than the fixed window. It assumes that a leased
+ * limit costs a replica as much as any other.
  */
-import { computeHoldMs, FULL_CALL_CHARGES, PACED_REQUESTS_MIN } from '../core/call-pacing.ts';
+import { computeHoldMs, PACED_REQUESTS_MIN } from '../core/call-pacing.ts';
 import { SESSIONS_MAX, SHARES_MAX, SHARES_PER_SESSION_MAX } from '../core/quota/bounds.ts';
 import { QUOTA_DEFAULTS } from '../core/quota/options.ts';
-
-/** CPU costs are in µs of one core. */
-const MEASURED_COSTS = {
-  /** Per request, excluding its descriptors and the Redis call. */
-  requestUs: 6,
-  descriptorUs: 5,
-  /** The cost of waking the event loop for a request. */
-  wakeUs: 80,
-  /** Added to `wakeUs` if the request uses Redis, because the reply wakes the event loop again. */
-  redisWakeUs: 70,
-  /** The cost of each extra call when a batch goes to several cluster nodes. */
-  nodeCallUs: 12,
-  /** Above this many requests/s per replica, one wake-up handles several requests. */
-  wakesPerSecondMax: 1500,
-  /** Redis CPU per call, measured under load. An idle Redis uses more, because each call wakes it up. */
-  redisCallUs: 12,
-  redisCounterUs: 2,
-
-  replicaBytes: 140e6,
-  connectionBytes: 10_240,
-  redisBytes: 13e6,
-  counterBytes: 146,
-
-  /** Network bytes count both directions, excluding TCP and TLS overhead. */
-  requestNetBytes: 110,
-  descriptorNetBytes: 50,
-  callNetBytes: 200,
-  counterNetBytes: 45,
-} as const;
+import { MEASURED_COSTS, type UnitCosts } from './measured-costs.ts';
 
 /** Above this fraction of a core, requests queue and there is no headroom for peaks. */
 export const UTILIZATION_MAX = 0.6;
@@ -76,13 +48,14 @@ export const CLUSTER_MAX = 256;
 /** The default REDIS_TIMEOUT. */
 const REDIS_TIMEOUT_MS = 10;
 
-type Traffic = Pick<FleetLoad, 'requestsPerSecond' | 'descriptors' | 'leased' | 'replicas'>;
-
 export function estimate(fleet: FleetLoad): Estimate {
-  const servers = countServers(fleet);
+  return estimateOnServers(fleet, countServers(fleet), MEASURED_COSTS);
+}
+
+export function estimateOnServers(fleet: FleetLoad, servers: number, costs: UnitCosts): Estimate {
   return {
-    replica: estimateReplica(fleet, servers),
-    redis: estimateRedis(fleet, servers),
+    replica: estimateReplica(fleet, servers, costs),
+    redis: estimateRedis(fleet, servers, costs),
     leaderCallsPerSecond: estimateLeaderCalls(fleet),
   };
 }
@@ -108,95 +81,72 @@ export function computeLeasedCountersMax(replicas: number): number {
   return Math.min(SHARES_PER_SESSION_MAX, Math.floor(SHARES_MAX / replicas));
 }
 
-function estimateReplica(fleet: FleetLoad, servers: number): Usage {
-  const { requestsPerSecond, replicas, descriptors, connections } = fleet;
-  const requests = requestsPerSecond / replicas;
-  const wakes = computeWakeUpRate(fleet);
-  const { batches, calls } = computeCallRates(fleet, servers);
-  const {
-    requestUs,
-    descriptorUs,
-    wakeUs,
-    redisWakeUs,
-    nodeCallUs,
-    requestNetBytes,
-    descriptorNetBytes,
-  } = MEASURED_COSTS;
-  const redisUs = calls === 0 ? 0 : wakes * redisWakeUs + (calls - batches) * nodeCallUs;
-  const us = requests * (requestUs + descriptors * descriptorUs) + wakes * wakeUs + redisUs;
+function estimateReplica(fleet: FleetLoad, servers: number, costs: UnitCosts): Usage {
+  const { descriptors, connections } = fleet;
+  const { requests, charges, batches, calls } = computeReplicaRates(fleet, servers);
+  const reads = batches * countDistinct(connections, requests / batches);
+  const furtherSockets = reads - batches + Math.max(0, calls - batches);
+  const workUs =
+    requests * (costs.requestUs + descriptors * costs.descriptorUs) +
+    furtherSockets * costs.socketUs +
+    (servers > 1 ? charges * costs.clusterDescriptorUs : 0);
   return {
-    cores: us / SECOND_US,
-    bytes: MEASURED_COSTS.replicaBytes + connections * MEASURED_COSTS.connectionBytes,
+    cores: computeCores(workUs, batches * costs.wakeUs, costs.wakeCoresMax),
+    bytes: costs.replicaBytes + connections * costs.connectionBytes,
     netBytesPerSecond:
-      requests * (requestNetBytes + descriptors * descriptorNetBytes) +
-      computeRedisNetBytes(calls, computeRedisChargeRate(fleet) / replicas),
+      requests * (costs.requestNetBytes + descriptors * costs.descriptorNetBytes) +
+      computeRedisNetBytes(calls, charges, costs),
   };
 }
 
-function estimateRedis(fleet: FleetLoad, servers: number): Estimate['redis'] {
-  const chargesPerSecond = computeRedisChargeRate(fleet);
-  if (chargesPerSecond === 0) return null;
-  const { callsPerSecond, cores } = estimateRedisLoad(fleet, servers);
+function estimateRedis(fleet: FleetLoad, servers: number, costs: UnitCosts): Estimate['redis'] {
+  const { charges, calls } = computeReplicaRates(fleet, servers);
+  if (charges === 0) return null;
+  const replicasPerServer = fleet.replicas / servers;
+  const workUs = replicasPerServer * (calls * costs.redisCallUs + charges * costs.redisCounterUs);
+  const wakeUs = replicasPerServer * calls * costs.redisWakeUs;
   return {
     servers,
-    cores,
-    bytes: servers * MEASURED_COSTS.redisBytes + fleet.keys * MEASURED_COSTS.counterBytes,
-    netBytesPerSecond: computeRedisNetBytes(callsPerSecond, chargesPerSecond),
+    cores: servers * computeCores(workUs, wakeUs, costs.redisWakeCoresMax),
+    bytes: servers * costs.redisBytes + fleet.keys * costs.counterBytes,
+    netBytesPerSecond: fleet.replicas * computeRedisNetBytes(calls, charges, costs),
   };
+}
+
+/** Takes one process's µs per second. A process wakes up only while it is idle, so a saturated one never does. */
+function computeCores(workUs: number, wakeUs: number, wakeCoresMax: number): number {
+  const busy = workUs / SECOND_US;
+  return busy + Math.min(wakeUs / SECOND_US, wakeCoresMax) * Math.max(0, 1 - busy);
 }
 
 /** Returns the fewest servers that stay within UTILIZATION_MAX, or CLUSTER_MAX if no number does. */
-function countServers(fleet: Traffic): number {
+function countServers(fleet: FleetLoad): number {
+  const isOverloaded = (servers: number): boolean =>
+    (estimateRedis(fleet, servers, MEASURED_COSTS)?.cores ?? 0) > servers * UTILIZATION_MAX;
   let servers = 1;
-  while (
-    servers < CLUSTER_MAX &&
-    estimateRedisLoad(fleet, servers).cores > servers * UTILIZATION_MAX
-  ) {
+  while (servers < CLUSTER_MAX && isOverloaded(servers))
     servers = Math.max(servers + 1, CLUSTER_SERVERS_MIN);
-  }
   return servers;
 }
 
-/** Returns the total load on this many servers. */
-export function estimateRedisLoad(
-  fleet: Traffic,
-  servers: number,
-): { readonly callsPerSecond: number; readonly cores: number } {
-  const { redisCallUs, redisCounterUs } = MEASURED_COSTS;
-  const callsPerSecond = computeCallRates(fleet, servers).calls * fleet.replicas;
-  const us = callsPerSecond * redisCallUs + computeRedisChargeRate(fleet) * redisCounterUs;
-  return { callsPerSecond, cores: us / SECOND_US };
-}
-
-/** Returns one replica's batches and calls per second. A batch makes one call to each server that has a counter in it. */
-function computeCallRates(fleet: Traffic, servers: number): { batches: number; calls: number } {
-  const charges = computeRedisChargeRate(fleet) / fleet.replicas;
-  if (charges === 0) return { batches: 0, calls: 0 };
+/** Returns one replica's rates per second. A batch makes one call to each server that has a counter in it. */
+function computeReplicaRates(fleet: FleetLoad, servers: number) {
   const requests = fleet.requestsPerSecond / fleet.replicas;
+  const charges = requests * (fleet.descriptors - fleet.leased);
   const holdSeconds = computeHoldMs(servers, REDIS_TIMEOUT_MS) / 1000;
-  const wakes = computeWakeUpRate(fleet);
   // A busy replica delays requests by up to `holdSeconds` to batch them. The first request of a batch starts the delay.
-  // The delay ends early once each call has FULL_CALL_CHARGES charges.
-  const pacedBatches = Math.max(
-    1 / (holdSeconds + 1 / requests),
-    charges / servers / FULL_CALL_CHARGES,
-  );
-  const batches =
-    requests * holdSeconds >= PACED_REQUESTS_MIN ? Math.min(pacedBatches, wakes) : wakes;
-  const serversCalled = servers * (1 - (1 - 1 / servers) ** (charges / batches));
-  return { batches, calls: batches * serversCalled };
+  const isPaced = requests * holdSeconds >= PACED_REQUESTS_MIN;
+  const batches = isPaced ? 1 / (holdSeconds + 1 / requests) : requests;
+  return { requests, charges, batches, calls: batches * countDistinct(servers, charges / batches) };
 }
 
-function computeRedisNetBytes(calls: number, counters: number): number {
-  return calls * MEASURED_COSTS.callNetBytes + counters * MEASURED_COSTS.counterNetBytes;
+/** Returns how many of `choices` are expected to come up in `draws` random draws. */
+function countDistinct(choices: number, draws: number): number {
+  return choices * (1 - (1 - 1 / choices) ** draws);
 }
 
-function computeRedisChargeRate({ requestsPerSecond, descriptors, leased }: Traffic): number {
-  return requestsPerSecond * (descriptors - leased);
-}
-
-function computeWakeUpRate({ requestsPerSecond, replicas }: Traffic): number {
-  return Math.min(requestsPerSecond / replicas, MEASURED_COSTS.wakesPerSecondMax);
+function computeRedisNetBytes(calls: number, charges: number, costs: UnitCosts): number {
+  return calls * costs.callNetBytes + charges * costs.counterNetBytes;
 }
 
 function estimateLeaderCalls({ replicas, leased }: FleetLoad): number {

@@ -1,6 +1,6 @@
 /**
- * A closed-loop load generator that keeps a fixed number of calls in flight. It measures the cost of a call, not its
- * latency.
+ * A closed-loop load generator that keeps a fixed number of calls in flight. Its latencies are those of a queue of that
+ * length.
  */
 import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
 import { H2cConnection } from '../support/clients/h2c-connection.ts';
@@ -17,11 +17,15 @@ export interface ClosedLoadOptions {
   readonly inFlight: number;
   /** A connection that is silent for this long fails the load, even between runs. */
   readonly idleTimeoutMs?: number;
+  /** Called for each call that ends. With this option, an error status does not fail the run. */
+  readonly onEnd?: (latencyMs: number) => void;
 }
 
 class Channel {
   readonly connection: H2cConnection;
   inFlight = 0;
+  /** When each call was sent, by stream ID. It is filled only for `onEnd`. */
+  readonly sentMs = new Map<number, number>();
 
   constructor(open: (channel: Channel) => H2cConnection) {
     this.connection = open(this);
@@ -81,15 +85,17 @@ export class ClosedLoad {
   }
 
   #open(channel: Channel): H2cConnection {
-    const { responseBytesMin, ...options } = this.#options;
+    const { responseBytesMin, onEnd, ...options } = this.#options;
     return new H2cConnection(
       { ...options, path: SHOULD_RATE_LIMIT },
       {
         onMessage: (_stream, { length }) => {
           if (length < responseBytesMin) this.#fail(`the response is too short: ${length} bytes`);
         },
-        onEnd: (_stream, status) => {
-          if (status !== 0) this.#fail(`status ${status}`);
+        onEnd: (stream, status) => {
+          if (onEnd === undefined && status !== 0) this.#fail(`status ${status}`);
+          onEnd?.(performance.now() - (channel.sentMs.get(stream) as number));
+          channel.sentMs.delete(stream);
           channel.inFlight -= 1;
           this.#inFlight -= 1;
           this.completed += 1;
@@ -106,9 +112,11 @@ export class ClosedLoad {
   /** Tops up the calls in flight with one write. */
   #fill(channel: Channel): void {
     const { connection } = channel;
-    const { messages } = this.#options;
+    const { messages, onEnd } = this.#options;
+    const nowMs = performance.now();
     while (this.#isSending && channel.inFlight < this.#perChannel && connection.hasCapacity) {
-      connection.call(this.#started % messages.length);
+      const stream = connection.call(this.#started % messages.length);
+      if (onEnd !== undefined) channel.sentMs.set(stream, nowMs);
       this.#started += 1;
       this.#inFlight += 1;
       channel.inFlight += 1;

@@ -9,17 +9,14 @@ import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';
 import { median } from './median.ts';
 import { readCpuMs, readPrivateBytes, readWakeUps } from './process-usage.ts';
-import { DEFAULT_TRAFFIC } from './scenario.ts';
-import { ratio } from './tables.ts';
-import { buildLimitsFile } from './traffic.ts';
+import { LIMITS } from './traffic.ts';
 
 export const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const BARE = `require('node:http').createServer((_, response) => response.end()).listen(process.argv[1])`;
-const FILES = { 'limits.yaml': buildLimitsFile(DEFAULT_TRAFFIC) };
+const FILES = { 'limits.yaml': LIMITS };
 /** Simulates a first start, without a compile cache. */
 const NO_CACHE = { NODE_COMPILE_CACHE: '' };
 
-/** In table order. */
 export const LEAN_NAMES = ['bare Node server', 'Weir, memory', 'Weir, Redis'] as const;
 export type LeanName = (typeof LEAN_NAMES)[number];
 
@@ -36,32 +33,6 @@ export interface Footprint {
   readonly idleMs: number;
   /** Wake-ups of all threads per idle second. */
   readonly wakeUps: number;
-}
-
-export const LEAN_TITLES = [
-  '',
-  'start: CPU, ms',
-  'vs. bare server',
-  'private memory, MiB',
-  'vs. bare server',
-  'idle: CPU, ms/s',
-  'wake-ups/s',
-];
-
-export function leanRows(all: Readonly<Record<LeanName, Footprint>>): string[][] {
-  const bare = all['bare Node server'];
-  return LEAN_NAMES.map((name) => {
-    const { startMs, ownBytes, idleMs, wakeUps } = all[name];
-    return [
-      name,
-      startMs.toFixed(0),
-      ratio(startMs, bare.startMs),
-      (ownBytes / 2 ** 20).toFixed(0),
-      ratio(ownBytes, bare.ownBytes),
-      idleMs.toFixed(1),
-      wakeUps.toFixed(0),
-    ];
-  });
 }
 
 export interface FootprintEffort {

@@ -1,108 +1,96 @@
 /**
- * `npm run bench` measures Weir against a baseline in the same run. It prints its tables and saves them in
- * .cache/bench-results.md, the source of the figures in docs/reference/performance.md. These options only print:
+ * `npm run bench` measures the figures in docs/reference/performance.md and the unit costs of `weir plan`. It needs
+ * Linux and an idle machine. After each row, it saves the report in .cache/bench-results.md.
  *
- * - `--quick` measures the most important rows in less than a minute.
- * - `--peer ADDRESS,PID` compares Weir with another RateLimitService (see peer.ts).
- * - `--customers` measures import, export, usage listing and start with up to a million customers (see customers.ts).
- *   It then compares the cost of a request with and without `customer_key`. `--rows customer_key` runs only that part.
- * - `--cost` measures the total cost of the service and Redis (see cost/total-cost.ts).
- * - `--leased [--control MAIN]` measures leased rates and many leased keys, beside another build's `main.js`.
- * - `--sizing` compares measurements with the estimates of `weir plan`.
+ * - `--peer-command PATH` starts envoyproxy/ratelimit. Without it, the peer's columns stay empty.
+ * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `customers` runs only if named.
+ * - `--report` measures nothing, and formats the saved results again.
+ * - `--rounds`, `--round-ms`, `--values` and `--customers` change the size of the run.
  */
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpus } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { build } from '../../scripts/build.mjs';
-import { describeMachine, FULL, QUICK, runBench } from './bench.ts';
-import { runTotalCost } from './cost/total-cost.ts';
-import { compareCustomerKey } from './customer-key.ts';
-import {
-  CUSTOMERS_FULL,
-  CUSTOMERS_QUICK,
-  type CustomerEffort,
-  runCustomerBench,
-} from './customers.ts';
-import { MAIN } from './lean.ts';
-import { runLeasedRates } from './leased-rates.ts';
-import { pinGenerator } from './one-core.ts';
-import { parsePeer, runPeerComparison } from './peer.ts';
-import { runSizing } from './sizing.ts';
-import type { Peer } from './target.ts';
+import { parseInteger } from '../../src/cli/options.ts';
+import { findRedisProgram } from '../support/parts.ts';
+import { measureCustomers } from './customers.ts';
+import { measureIdle } from './idle.ts';
+import { measureLoads, type Session } from './measure.ts';
+import { describePinning, pinGenerator } from './one-core.ts';
+import { measureBackgroundLoad } from './process-usage.ts';
+import { buildPrograms } from './programs.ts';
+import { formatProgress, formatReport } from './report.ts';
+import { LOAD_ROWS, type Results } from './rows.ts';
 
-const RESULTS = fileURLToPath(new URL('../../.cache/bench-results.md', import.meta.url));
+const SAVED = fileURLToPath(new URL('../../.cache/bench-results', import.meta.url));
+const DEFAULT_ROWS = ['idle', ...LOAD_ROWS.map(({ id }) => id)];
+const ALL_ROWS = [...DEFAULT_ROWS, 'customers'];
+/** The benchmark warns if other processes use more cores than this. */
+const BUSY_CORES_MAX = 0.3;
 
-const { values } = parseArgs({
+const { values: options } = parseArgs({
   options: {
-    quick: { type: 'boolean', default: false },
-    sizing: { type: 'boolean', default: false },
-    customers: { type: 'boolean', default: false },
-    leased: { type: 'boolean', default: false },
-    control: { type: 'string' },
-    peer: { type: 'string' },
-    cost: { type: 'boolean', default: false },
     'peer-command': { type: 'string' },
     rows: { type: 'string' },
-    rounds: { type: 'string' },
+    report: { type: 'boolean', default: false },
+    rounds: { type: 'string', default: '5' },
+    'round-ms': { type: 'string', default: '1500' },
+    values: { type: 'string', default: '10000' },
+    customers: { type: 'string', default: '1000000' },
   },
 });
-// These variables predate `--peer`.
-const { BENCH_OTHER, BENCH_OTHER_PID } = process.env;
-const peerFromEnv = BENCH_OTHER ? [BENCH_OTHER, BENCH_OTHER_PID].filter(Boolean).join() : undefined;
-const peer = values.peer ?? peerFromEnv;
-const effort = values.quick ? QUICK : FULL;
-const print = (text: string): void => console.log(text);
-if (values.sizing) await runSizing(effort, print);
-else if (values.cost) await measureTotalCost();
-else if (values.customers) await measureCustomers();
-else if (values.leased) await measureLeases(values.control);
-else if (peer !== undefined) await compareWithPeer(parsePeer(peer));
-else await measureAll();
+const rows = options.rows?.split(',') ?? DEFAULT_ROWS;
+const unknown = rows.find((row) => !ALL_ROWS.includes(row));
+if (unknown !== undefined)
+  throw new Error(`invalid --rows '${unknown}': expected any of ${ALL_ROWS.join(', ')}`);
+const keepsSaved = (options.report || options.rows !== undefined) && existsSync(`${SAVED}.json`);
+const results: Results = keepsSaved ? JSON.parse(readFileSync(`${SAVED}.json`, 'utf8')) : {};
 
-async function measureCustomers(): Promise<void> {
-  await build();
-  print(await describeMachine());
-  const sizes = values.quick ? CUSTOMERS_QUICK : CUSTOMERS_FULL;
-  if (values.rows !== 'customer_key') await runCustomerBench(sizes, print);
-  await compareCustomerKey(sizes.at(-1) as CustomerEffort[number], print);
-}
+if (!options.report) await measure();
+console.log(`\n${save()}`);
 
-/** With `--quick`, the run has fewer distinct values and no column for 0.3.0. */
-async function measureTotalCost(): Promise<void> {
-  const rounds = Number(values.rounds ?? effort.rounds);
-  if (!Number.isInteger(rounds) || rounds < 1)
-    throw new Error(`invalid --rounds '${values.rounds}': expected a positive integer`);
-  print(await describeMachine());
-  await build();
+async function measure(): Promise<void> {
+  const customers = parseInteger('--customers', options.customers, 1, 1e6);
+  const session: Session = {
+    rounds: parseInteger('--rounds', options.rounds, 1, 99),
+    roundMs: parseInteger('--round-ms', options['round-ms'], 10, 60_000),
+    values: parseInteger('--values', options.values, 1, 1e6),
+    programs: buildPrograms(options['peer-command']?.split(' ')),
+    onResults: (finished) => {
+      Object.assign(results, finished);
+      save();
+      console.log(`\nAfter ${Math.round(process.uptime())} s:\n${formatProgress(finished)}`);
+    },
+    onFailure: (message) => {
+      console.error(`FAILED: ${message}`);
+      process.exitCode = 1;
+    },
+  };
+  console.log(await describeMachine());
   pinGenerator();
-  await runTotalCost({
-    main: MAIN,
-    peerCommand: values['peer-command']?.split(' ') ?? null,
-    rows: values.rows?.split(',') ?? [],
-    hasBaselineColumn: !values.quick,
-    rounds,
-    roundMs: FULL.roundMs,
-    values: values.quick ? 10_000 : 100_000,
-    print,
-  });
+  // A row that fails must not show the results of an earlier run.
+  for (const row of rows) results[row] = {};
+  const fail = (row: string) => (error: unknown) => session.onFailure(`row ${row}: ${error}`);
+  if (rows.includes('idle')) await measureIdle(session).catch(fail('idle'));
+  const loadRows = LOAD_ROWS.filter(({ id }) => rows.includes(id));
+  await measureLoads(loadRows, session);
+  if (rows.includes('customers'))
+    await measureCustomers(customers, session).catch(fail('customers'));
 }
 
-async function compareWithPeer(target: Peer): Promise<void> {
-  await build();
-  await runPeerComparison(target, { effort, print, main: MAIN });
+function save(): string {
+  writeFileSync(`${SAVED}.json`, JSON.stringify(results));
+  const report = formatReport(results);
+  writeFileSync(`${SAVED}.md`, `${report}\n`);
+  return report;
 }
 
-async function measureLeases(control: string | undefined): Promise<void> {
-  await build();
-  const mains = { Weir: MAIN, ...(control === undefined ? {} : { control }) };
-  await runLeasedRates(mains, values.quick ? 1 : 5, print);
-}
-
-async function measureAll(): Promise<void> {
-  const measured = await runBench({ effort, isQuick: values.quick, print });
-  if (values.quick) return;
-  mkdirSync(dirname(RESULTS), { recursive: true });
-  writeFileSync(RESULTS, `# Benchmark results\n\n${measured}\n`);
-  print(`Saved the results in ${RESULTS}`);
+async function describeMachine(): Promise<string> {
+  const { stdout } = spawnSync(findRedisProgram(), ['--version'], { encoding: 'utf8' });
+  const versions = `Node.js ${process.versions.node}, Redis ${/v=([\d.]+)/.exec(stdout)?.[1]}`;
+  const machine = `${cpus().length} cores (${cpus()[0]?.model}), ${versions}; ${describePinning()}.`;
+  const busyCores = await measureBackgroundLoad(1000);
+  if (busyCores <= BUSY_CORES_MAX) return machine;
+  return `${machine}\nThe machine is busy: other processes use ${busyCores.toFixed(1)} cores.`;
 }

@@ -37,6 +37,12 @@ export function readPrivateBytes(pid: number | null): number {
   return pid === null ? Number.NaN : readStatusField(`${pid}`, 'RssAnon') * 1024;
 }
 
+/** Returns the bytes read and written. For a server under load, nearly all of them are network traffic. */
+export function readIoBytes(pid: number): number {
+  const text = readFileSync(`/proc/${pid}/io`, 'utf8');
+  return Number(/^rchar: (\d+)/m.exec(text)?.[1]) + Number(/^wchar: (\d+)/m.exec(text)?.[1]);
+}
+
 /** Counts the voluntary context switches of all live threads. */
 export function readWakeUps(pid: number): number {
   return readdirSync(`/proc/${pid}/task`).reduce(

@@ -12,9 +12,9 @@ function withOptions(...args: readonly string[]): string[] {
 }
 
 test('recommends a number of replicas if none is given', () => {
-  const { code, printed, errors } = weir(LOAD);
+  const { code, printed, errors } = weir(withOptions('--requests', '3000/s'));
   expect(code).toBe(0);
-  expect(printed).toContain('each of 2 replicas, 7,500 requests/s');
+  expect(printed).toContain('each of 2 replicas, 1,500 requests/s');
   expect(printed).toContain('The number of replicas includes one spare.');
   expect(errors).toEqual([]);
 });
@@ -33,9 +33,9 @@ test('estimates for too few replicas, with a warning', () => {
   expect(errors[0]).toMatch(/^weir: 1 replica is too few: use at least \d+$/);
 });
 
-test('needs at most 30 Redis servers for a million requests/s', () => {
-  const { printed, errors } = weir(withOptions('--requests', '1000000/s', '--descriptors', '3'));
-  expect(Number(/cluster of (\d+)/.exec(printed.join('\n'))?.[1])).toBeLessThanOrEqual(30);
+test('recommends a cluster if one Redis is not enough', () => {
+  const { printed, errors } = weir(withOptions('--requests', '300000/s', '--descriptors', '3'));
+  expect(printed.join('\n')).toMatch(/servers +cluster of \d+/);
   expect(errors).toEqual([]);
 });
 

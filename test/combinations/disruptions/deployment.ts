@@ -127,7 +127,7 @@ export class Deployment {
 
   /** Lists the failure metrics that changed since `settle`. Outside an outage, they explain a broken invariant. */
   async listNewFailures(): Promise<string[]> {
-    return [...(await this.#readFailures()).difference(this.#settledFailures)];
+    return [...(await this.#readFailures())].filter((text) => !this.#settledFailures.has(text));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -94,7 +94,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           resources:
-            # 250m covers about 1,500 requests/s. In production, request a whole core (docs/guides/sizing.md).
+            # 250m suits light traffic. In production, request a whole core (docs/guides/sizing.md).
             requests: { cpu: 250m, memory: 256Mi }
             # Don't set a CPU limit: a throttled replica responds late, and Envoy then fails open.
             limits: { memory: 512Mi }

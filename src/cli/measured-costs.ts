@@ -1,0 +1,55 @@
+/** The unit costs of `weir plan`. CPU costs are in µs of one core of the host in docs/reference/performance.md. */
+export interface UnitCosts {
+  /** Per request, excluding its descriptors. */
+  readonly requestUs: number;
+  readonly descriptorUs: number;
+  /** Added to `descriptorUs` if the counter is in a Redis Cluster. */
+  readonly clusterDescriptorUs: number;
+  /** A read and a write for each further Envoy connection or Redis server that a batch involves. */
+  readonly socketUs: number;
+  /** The extra cost of a batch that finds the replica idle, with cold caches. */
+  readonly wakeUs: number;
+  /** Wake-ups get cheaper as they get more frequent, so that together they use at most this share of the idle time. */
+  readonly wakeCoresMax: number;
+
+  readonly redisCallUs: number;
+  readonly redisCounterUs: number;
+  /** Like `wakeUs` and `wakeCoresMax`, for the calls to one Redis server. */
+  readonly redisWakeUs: number;
+  readonly redisWakeCoresMax: number;
+
+  /** Resident memory under load, which includes the Node.js executable. */
+  readonly replicaBytes: number;
+  readonly connectionBytes: number;
+  /** The resident memory of an empty Redis server. */
+  readonly redisBytes: number;
+  readonly counterBytes: number;
+
+  /** Network bytes count both directions, excluding TCP and TLS overhead. */
+  readonly requestNetBytes: number;
+  readonly descriptorNetBytes: number;
+  readonly callNetBytes: number;
+  readonly counterNetBytes: number;
+}
+
+/** `npm run bench` prints this table. Each comment names the benchmark row that determines the cost. */
+export const MEASURED_COSTS: UnitCosts = {
+  requestUs: 4.11, // one-descriptor
+  descriptorUs: 2.38, // saturation
+  clusterDescriptorUs: 2.62, // cluster-saturation
+  socketUs: 42.6, // connections
+  wakeUs: 603, // 200
+  wakeCoresMax: 0.247, // 2000
+  redisCallUs: 20, // sequential
+  redisCounterUs: 2.82, // saturation
+  redisWakeUs: 100, // 200
+  redisWakeCoresMax: 0.0596, // 2000
+  replicaBytes: 140_000_000, // saturation
+  connectionBytes: 10_200, // idle
+  redisBytes: 13_000_000, // saturation
+  counterBytes: 146, // saturation
+  requestNetBytes: 110, // one-descriptor
+  descriptorNetBytes: 50, // saturation
+  callNetBytes: 200, // sequential
+  counterNetBytes: 45, // saturation
+};

@@ -1,0 +1,140 @@
+/** Formats the results as Markdown. docs/reference/performance.md has the same tables. */
+import packageJson from '../../package.json' with { type: 'json' };
+import { MEASURED_COSTS, type UnitCosts } from '../../src/cli/measured-costs.ts';
+import { deriveCosts, PLAN_MARGIN, PLANNED, predict, SOURCES } from './plan-model.ts';
+import { PREVIOUS } from './programs.ts';
+import { COLUMNS, type Column, type Figure, LOAD_ROWS, type Results, readMedian } from './rows.ts';
+
+const TITLES: Readonly<Record<Column, string>> = {
+  weir: `Weir ${packageJson.version}`,
+  previous: `Weir ${PREVIOUS.version}`,
+  bare: 'Bare Node.js',
+  peer: 'ratelimit',
+  pipelined: 'ratelimit, pipelined',
+};
+const MIB = 2 ** 20;
+/** The checks list every figure that exceeds the previous release's by more than this factor. */
+const REGRESSION_MAX = 1.05;
+
+type Line = readonly [title: string, row: string, figure: Figure, unit: number];
+
+const listLoads = (figure: Figure): Line[] =>
+  LOAD_ROWS.filter(({ isForPlan }) => !isForPlan).map(({ id, title }) => [title, id, figure, 1]);
+
+const TABLES: Readonly<Record<string, readonly Line[]>> = {
+  'Service CPU (µs/request)': listLoads('serviceUs'),
+  'Redis CPU (µs/request)': listLoads('redisUs'),
+  'p99 latency (ms)': listLoads('p99Ms'),
+  Footprint: [
+    ['Idle (MiB)', 'idle', 'privateBytes', MIB],
+    ['2,000 requests/s (MiB)', '2000', 'privateBytes', MIB],
+    ['Saturation (MiB)', 'saturation', 'privateBytes', MIB],
+    ['Startup CPU (ms)', 'idle', 'startMs', 1],
+  ],
+};
+
+export function formatReport(results: Results): string {
+  const tables = Object.entries(TABLES).map(([heading, lines]) =>
+    formatTable(
+      [heading, ...COLUMNS.map((column) => TITLES[column])],
+      lines.map(([title, row, figure, unit]) => [
+        title,
+        ...COLUMNS.map((column) => formatNumber(readMedian(results, row, column, figure) / unit)),
+      ]),
+    ),
+  );
+  return [
+    ...tables,
+    formatCustomers(results),
+    'Measured / estimated by `weir plan`, with its current unit costs:',
+    formatPlanTable(results),
+    `Unit costs that fit these rows, for src/cli/measured-costs.ts:`,
+    formatCosts(deriveCosts(results)),
+    'Checks:',
+    listFindings(results).join('\n') || '- Nothing to report.',
+  ].join('\n\n');
+}
+
+/** Returns one line per column, with every round of the main figure, so that noise is visible. */
+export function formatProgress(results: Results): string {
+  const lines = Object.entries(results).flatMap(([row, columns]) =>
+    Object.entries(columns).map(([column, rounds]) => {
+      const values = rounds.map(
+        ({ serviceUs, startMs, seconds }) => serviceUs ?? startMs ?? seconds,
+      );
+      return `${row}, ${column}: ${values.map(formatNumber).join(' ')}`;
+    }),
+  );
+  return lines.join('\n');
+}
+
+function formatCustomers(results: Results): string {
+  const rows = Object.keys(results['customers'] ?? {}).map((step) => [
+    step,
+    formatNumber(readMedian(results, 'customers', step, 'seconds')),
+    formatNumber(readMedian(results, 'customers', step, 'peakBytes') / MIB),
+  ]);
+  return formatTable(['Customers', 'Time (s)', 'Peak resident memory (MiB)'], rows);
+}
+
+/** Returns the ratios in the order of PLANNED. A figure that is not measured or not estimated is NaN. */
+function compareWithPlan(results: Results): (readonly [row: string, ratios: number[]])[] {
+  return LOAD_ROWS.filter(({ id }) => results[id]?.['weir']?.length).map((row) => {
+    const planned = predict(row, results, MEASURED_COSTS);
+    const compare = (figure: Figure): number =>
+      readMedian(results, row.id, 'weir', figure) / (planned[figure] ?? Number.NaN);
+    return [row.id, PLANNED.map(compare)];
+  });
+}
+
+function formatPlanTable(results: Results): string {
+  const rows = compareWithPlan(results).map(([row, ratios]) => [
+    row,
+    formatNumber(readMedian(results, row, 'weir', 'countedPerSecond')),
+    ...ratios.map((ratio) => (Number.isNaN(ratio) ? '' : ratio.toFixed(2))),
+  ]);
+  return formatTable(['Row', 'Requests/s', ...PLANNED], rows);
+}
+
+function formatCosts(costs: UnitCosts): string {
+  const lines = Object.entries(SOURCES).map(([name, [row]]) => {
+    const value = costs[name as keyof UnitCosts];
+    const literal = value < 10_000 ? value : value.toLocaleString('en-US').replaceAll(',', '_');
+    return `  ${name}: ${literal}, // ${row}`;
+  });
+  return ['```ts', 'export const MEASURED_COSTS: UnitCosts = {', ...lines, '};', '```'].join('\n');
+}
+
+function listFindings(results: Results): string[] {
+  const misses = compareWithPlan(results)
+    .filter(([, ratios]) => ratios.some((ratio) => Math.max(ratio, 1 / ratio) > PLAN_MARGIN))
+    .map(([row]) => `- \`weir plan\` misses row ${row} by more than ${PLAN_MARGIN}×.`);
+  const regressions = Object.entries(TABLES).flatMap(([heading, lines]) =>
+    lines.flatMap(([title, row, figure]) => {
+      const read = (column: Column): number => readMedian(results, row, column, figure);
+      const ratio = read('weir') / read('previous');
+      const finding = `- ${heading}, ${title}: ${ratio.toFixed(2)}× that of ${PREVIOUS.version}.`;
+      return ratio > REGRESSION_MAX ? [finding] : [];
+    }),
+  );
+  const uncounted = Object.entries(results).flatMap(([row, columns]) =>
+    Object.entries(columns).flatMap(([column, rounds]) => {
+      const counts = rounds.map((round) => round.uncounted ?? 0);
+      const finding = `- Uncounted requests by round in row ${row}, column ${column}: ${counts.join(', ')}.`;
+      return counts.some((count) => count > 0) ? [finding] : [];
+    }),
+  );
+  return [...misses, ...regressions, ...uncounted];
+}
+
+function formatTable(titles: readonly string[], rows: readonly (readonly string[])[]): string {
+  const formatRow = (cells: readonly string[]): string =>
+    `|${cells.map((cell) => (cell === '' ? ' ' : ` ${cell} `)).join('|')}|`;
+  const rule = `|---|${'--:|'.repeat(titles.length - 1)}`;
+  return [formatRow(titles), rule, ...rows.map(formatRow)].join('\n');
+}
+
+function formatNumber(value = Number.NaN): string {
+  if (Number.isNaN(value)) return '';
+  return value < 19.95 ? value.toFixed(1) : Math.round(value).toLocaleString('en-US');
+}

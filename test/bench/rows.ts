@@ -1,0 +1,98 @@
+/** What the benchmark measures: the rows and columns of the tables in docs/reference/performance.md. */
+import { median } from './median.ts';
+
+/** `bare` is the control. `peer` is envoyproxy/ratelimit, and `pipelined` is the peer with REDIS_PIPELINE_WINDOW. */
+export const COLUMNS = ['weir', 'previous', 'bare', 'peer', 'pipelined'] as const;
+export type Column = (typeof COLUMNS)[number];
+
+export type Load =
+  | { readonly kind: 'rate'; readonly connections: number; readonly perSecond: number }
+  | { readonly kind: 'closed'; readonly connections: number; readonly inFlight: number };
+
+export interface LoadRow {
+  /** The name for `--rows`. */
+  readonly id: string;
+  readonly title: string;
+  readonly columns: readonly Column[];
+  readonly load: Load;
+  readonly descriptors: number;
+  /** Several Redis servers form a cluster. */
+  readonly servers: number;
+  /** Gives Node.js the heap of a 512 MiB container. */
+  readonly hasSmallHeap?: boolean;
+  /** The row that this one takes turns with, because the ratio of the two is the result. */
+  readonly turnsWith?: string;
+  /** The row only calibrates or checks `weir plan`, and the tables omit it. */
+  readonly isForPlan?: boolean;
+}
+
+/** Resembles an Envoy with four worker threads. */
+const CONNECTIONS = 4;
+const SATURATION: Load = { kind: 'closed', connections: CONNECTIONS, inFlight: 400 };
+const atRate = (perSecond: number): Load => ({ kind: 'rate', connections: CONNECTIONS, perSecond });
+const FOR_PLAN = { columns: ['weir'], isForPlan: true } as const;
+const ON_CLUSTER = { columns: ['weir', 'previous', 'peer', 'pipelined'], servers: 3 } as const;
+
+function defineRow(id: string, title: string, load: Load, rest: Partial<LoadRow> = {}): LoadRow {
+  return { id, title, load, columns: COLUMNS, descriptors: 3, servers: 1, ...rest };
+}
+
+/** Rows that can share their processes are adjacent. */
+export const LOAD_ROWS: readonly LoadRow[] = [
+  defineRow('200', '200 requests/s', atRate(200)),
+  defineRow('2000', '2,000 requests/s', atRate(2000)),
+  defineRow('1000', '1,000 requests/s', atRate(1000), FOR_PLAN),
+  defineRow('10000', '10,000 requests/s', atRate(10_000), FOR_PLAN),
+  defineRow('saturation', 'Saturation', SATURATION),
+  defineRow('small-heap', 'Saturation, 512 MiB', SATURATION, {
+    columns: ['weir', 'previous'],
+    hasSmallHeap: true,
+    turnsWith: 'saturation',
+  }),
+  defineRow('one-descriptor', 'Saturation, 1 descriptor', SATURATION, {
+    ...FOR_PLAN,
+    descriptors: 1,
+    turnsWith: 'saturation',
+  }),
+  defineRow('connections', '200 connections', { kind: 'closed', connections: 200, inFlight: 200 }),
+  defineRow(
+    'sequential',
+    'One call at a time',
+    { kind: 'closed', connections: 1, inFlight: 1 },
+    FOR_PLAN,
+  ),
+  defineRow('cluster-2000', 'Cluster, 2,000 requests/s', atRate(2000), ON_CLUSTER),
+  defineRow('cluster-saturation', 'Cluster, saturation', SATURATION, ON_CLUSTER),
+];
+
+/** The results of one round. CPU time and network bytes are per request that Redis counted. */
+export interface Figures {
+  readonly serviceUs?: number;
+  readonly redisUs?: number;
+  readonly serviceNetBytes?: number;
+  readonly redisNetBytes?: number;
+  readonly p99Ms?: number;
+  readonly countedPerSecond?: number;
+  /** Requests that failed, were shed, or were decided without Redis. */
+  readonly uncounted?: number;
+  readonly privateBytes?: number;
+  readonly residentBytes?: number;
+  /** The resident memory of an empty Redis server, and its growth per counter. */
+  readonly redisBytes?: number;
+  readonly counterBytes?: number;
+  /** CPU time until the first successful health check. */
+  readonly startMs?: number;
+  readonly connectionBytes?: number;
+  readonly seconds?: number;
+  readonly peakBytes?: number;
+}
+export type Figure = keyof Figures;
+
+/** The rounds by row ID, and then by column. The `customers` row has steps instead of columns. */
+export type Results = Record<string, Record<string, Figures[]>>;
+
+/** Returns the median of the rounds, or NaN if the figure was not measured. */
+export function readMedian(results: Results, row: string, column: string, figure: Figure): number {
+  const values = (results[row]?.[column] ?? []).flatMap((round) => round[figure] ?? []);
+  return values.length === 0 ? Number.NaN : median(values);
+}
