@@ -210,7 +210,7 @@ const GROUPS = {
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'h2load', 'weir03'],
+  bench: ['redis', 'weir04'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.
   early: ['envoy', 'h2spec', 'toxiproxy', 'alertmanager', 'goClient', 'controlPlane', 'chromium'],
