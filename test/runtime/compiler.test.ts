@@ -1,0 +1,32 @@
+/** Checks the V8 compiler tuning in child processes, which compile synchronously so that only call counts matter. */
+import { spawnSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+
+const COMPILER = new URL('../../src/runtime/compiler.ts', import.meta.url);
+const TUNE = `(await import('${COMPILER.href}')).tuneCompilers();`;
+const PROGRAM = `
+const add = (a, b) => (a + b) % 7;
+function countCalls() {
+  let calls = 0;
+  for (; calls < 100_000 && !%ActiveTierIsTurbofan(add); calls += 1) add(calls, 1);
+  return calls;
+}
+%NeverOptimizeFunction(countCalls);
+console.log(countCalls());
+`;
+
+function countCallsUntilOptimized(setup: string, ...options: string[]): number {
+  const flags = ['--allow-natives-syntax', '--no-concurrent-recompilation', ...options];
+  const args = [...flags, '--no-warnings', '--input-type=module', '--eval', setup + PROGRAM];
+  const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
+  // V8 only prints an error for a flag that it no longer has.
+  expect(stderr).toBe('');
+  return Number(stdout);
+}
+
+test('a function is fully optimized after far fewer calls, unless the user sets the threshold', () => {
+  expect(countCallsUntilOptimized(TUNE)).toBeLessThan(countCallsUntilOptimized('') / 2);
+  expect(countCallsUntilOptimized(TUNE, '--invocation_count_for_turbofan=9000')).toBeGreaterThan(
+    5000,
+  );
+});
