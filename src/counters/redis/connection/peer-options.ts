@@ -12,6 +12,8 @@ import { type RedisTls, readRedisTls } from './redis-tls.ts';
 
 /** How long to wait for the peer to close its side before destroying the socket. */
 const DISCONNECT_TIMEOUT_MS = 20;
+/** Reads are synchronous, so all sockets can share one buffer. */
+const readBuffer = new Uint8Array(64 * 1024);
 
 export interface PeerOptions extends RedisLogin {
   readonly address: NodeAddress;
@@ -95,11 +97,16 @@ class PeerConnector extends AbstractConnector {
 
   override connect(): Promise<Socket> {
     const { host, port, path, tls } = this.#options;
-    const address = path === undefined ? { host, port } : { path };
-    const socket =
+    const address = (path === undefined ? { host, port } : { path }) as TcpSocketConnectOpts;
+    // `onread` bypasses Node's stream buffering. The bytes are copied, because ioredis's replies refer to them.
+    const callback = (length: number): boolean => {
+      socket.emit('data', Buffer.from(readBuffer.subarray(0, length)));
+      return true;
+    };
+    const socket: Socket =
       tls === undefined
-        ? connect(address as TcpSocketConnectOpts)
-        : connectTls({ ...(address as TcpSocketConnectOpts), ...tls });
+        ? connect({ ...address, onread: { buffer: readBuffer, callback } })
+        : connectTls({ ...address, ...tls });
     // ioredis reads `firstError` if the socket is already destroyed.
     socket.on('error', (error) => {
       this.firstError ??= error;

@@ -52,6 +52,19 @@ test('rejects start after startMaxMs, and connects once Redis is up', async () =
   expect(server.port).toBe(port);
 });
 
+test('receives a reply that spans many socket reads intact', async () => {
+  await using server = await startRedis();
+  const store = new RedisCounterStore({
+    ...EXACT,
+    address: { host: '127.0.0.1', port: server.port },
+  });
+  await store.start();
+  const text = Array.from({ length: 50_000 }, (_, index) => index).join();
+  const reply = await store.evaluate('return ARGV[1]', 'k', [text]);
+  await store.close();
+  expect(reply === text).toBe(true);
+});
+
 test('closes immediately between connection attempts', async () => {
   const address = { host: '127.0.0.1', port: await freePort() };
   const events: string[] = [];
