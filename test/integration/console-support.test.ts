@@ -162,28 +162,83 @@ describeWithChromium('support in the console', (chromiumPath) =>
       return response.status;
     }
 
-    test('finds a hostile descriptor value, which stays text', async () => {
-      expect(await check('basic', { user: EVIL })).toBe(200);
-      await search(`user=${EVIL}`);
-      await option(`user=${EVIL_SHOWN}`).first().click();
-      await see('1 of 2', row('2/year'));
+    const awaitStatus = (path: string, address: string, expected: number) =>
+      until(
+        () => request(path, address),
+        (status) => status === expected,
+      );
+
+    async function confirm(button: string, effect: string): Promise<void> {
+      await dialog().getByLabel('Reason').fill('ticket 1');
+      await see(effect, dialog());
+      await click(button, dialog());
+      await dialog().waitFor({ state: 'detached' });
+    }
+
+    test('blocks an IP address from search, with the mask that Envoy sends', async () => {
+      await search('2001:DB8:0:0:1::7');
+      await see('Assumes /64', option('masked_remote_address=2001:db8::/64'));
+      expect(await request('/', '198.51.100.1')).toBe(200);
+      await search('203.0.113.77');
+      await option('route=login,remote_address=203.0.113.77').waitFor();
       await audit();
-      expect(await page.locator('main img').count()).toBe(0);
+      await option('masked_remote_address=203.0.113.0/24').click();
+      await click('Block');
+      await confirm('Block', '→ blocked');
+      await see('Customer blocked');
+      await awaitStatus('/', '203.0.113.77', 429);
+      expect(await request('/', '198.51.100.1')).toBe(200);
     });
 
-    test('blocks an IP address', async () => {
-      expect(await request('/', '203.0.113.77')).toBe(200);
-      const target = ['basic', 'masked_remote_address=203.0.113.0/24'];
-      await weir('customer', 'block', ...target, '--reason', 'abuse');
-      await until(
-        () => request('/', '203.0.113.77'),
-        (status) => status === 429,
-      );
-      await visit('Customers');
-      await row('203.0.113.0/24').getByRole('link').first().click();
-      await click('Unblock');
-      await see('blocked', dialog());
-      await page.keyboard.press('Escape');
+    test("finds IPv6 addresses in Envoy's form", async () => {
+      for (const address of ['2001:DB8:0:0:1:0:0:0', '2001:0:0:1FF:0:0:1:1']) {
+        expect([await request('/', address), await request('/login', address)]).toEqual([200, 200]);
+        await search(address);
+        await see('Has usage', option('route=login'));
+        await see('Has usage', option('/56'));
+      }
+    });
+
+    test('warns before a block that no request matches', async () => {
+      await search('masked_remote_address=192.0.2.9');
+      await option('basic · As typed').click();
+      await click('Block');
+      await see("use 'masked_remote_address=192.0.2.0/24'", dialog());
+      await audit();
+      await confirm('Block anyway', '→ blocked');
+      await see('Saved with a warning');
+      await see('Check this descriptor');
+      await click('Dismiss');
+      expect(await request('/', '192.0.2.9')).toBe(200);
+    });
+
+    test('finds and lifts lockouts, unless the token is read-only', async () => {
+      for (const status of [200, 200, 429]) {
+        expect(await request('/login', '192.0.2.7')).toBe(status);
+        expect(await check('basic', { user: EVIL })).toBe(status);
+      }
+      await click('Sign out');
+      await signIn(READ_TOKEN);
+      await visit('Lockouts');
+      await row(EVIL_SHOWN).waitFor();
+      expect(await page.locator('main img, tbody button').count()).toBe(0);
+      await click('Sign out');
+      await signIn(CHANGE_TOKEN);
+      await row(EVIL_SHOWN).waitFor();
+      await audit();
+      await click('Lift', row(EVIL_SHOWN));
+      await confirm('Lift lockout', 'the lockout ends');
+      await row(EVIL_SHOWN).waitFor({ state: 'detached' });
+      expect(await check('basic', { user: EVIL })).toBe(200);
+      await click('Dismiss');
+      await search('192.0.2.7');
+      await option('Locked out').click();
+      await see('is locked out until');
+      await click('Lift lockout');
+      await confirm('Lift lockout', 'is reset');
+      expect(await request('/login', '192.0.2.7')).toBe(200);
+      expect(await weir('lockout', 'list', 'basic')).toEqual([0, 'no lockouts']);
+      await click('Dismiss');
     });
 
     test("exports last period's usage exactly as the CLI does, and never a part of it", async () => {

@@ -70,6 +70,7 @@ export function App(): JSX.Element | null {
 interface Toast {
   readonly title: string;
   readonly effects: readonly string[];
+  readonly icon: 'check' | 'alert';
 }
 
 function SignedIn({
@@ -93,8 +94,8 @@ function SignedIn({
     isPollingPaused,
     revision,
     showDialog,
-    showChangeResult: (title, effects) => {
-      setToast({ title, effects });
+    showChangeResult: (title, effects, icon) => {
+      setToast({ title, effects, icon: icon ?? 'check' });
       setRevision((current) => current + 1);
     },
   };
@@ -107,10 +108,10 @@ function SignedIn({
   );
 }
 
-function renderToast({ title, effects }: Toast, dismiss: () => void): JSX.Element {
+function renderToast({ title, effects, icon }: Toast, dismiss: () => void): JSX.Element {
   return el(
-    'div.toast',
-    renderIcon('check'),
+    `div.toast.${icon}`,
+    renderIcon(icon),
     el(
       'div',
       el('strong', title),

@@ -49,7 +49,7 @@ export function capitalize(text: string): string {
 
 /** Capitalizes an API message and adds a period. A leading name, such as `weir-0:`, keeps its letter case. */
 export function toSentence(text: string): string {
-  return (/^(?:the|other|cannot|replicas|with) /.test(text) ? capitalize(text) : text).replace(
+  return (/^(?:the|no|other|cannot|replicas|with) /.test(text) ? capitalize(text) : text).replace(
     /(?<![.?])$/,
     '.',
   );

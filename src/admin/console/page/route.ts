@@ -9,6 +9,7 @@ export type ViewName =
   | 'usage'
   | 'live'
   | 'overrides'
+  | 'lockouts'
   | 'history'
   | 'runbooks';
 export type Params = Readonly<

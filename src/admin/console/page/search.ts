@@ -1,18 +1,19 @@
-/** Suggests console pages for a search query, such as `acme`, `api acme` or `customer=acme`. */
+/** Suggests console pages for a search query, such as `acme`, `api acme`, `192.0.2.7` or `customer=acme`. */
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { GetCallerResponse, RefusedKey } from '../../../gen/weir/admin/v1/admin_pb.ts';
-import { adminApi, customerApi, describeError, ruleApi } from './api.ts';
+import type { FoundDescriptor } from '../../../gen/weir/admin/v1/rule_pb.ts';
+import { customerApi, describeError, ruleApi } from './api.ts';
 import { formatRecord, groupDigits } from './format.ts';
 import { formatLink } from './route.ts';
 
-/** These limit the API calls of one search. A guess is a descriptor built from the query, such as `user=acme`. */
+/** These limit the API calls of one search. */
 const DOMAINS_SEARCHED_MAX = 8;
-const GUESSES_MAX = 8;
 const MATCHES_PER_SOURCE = 5;
 const SUGGESTIONS_MAX = 10;
+const ADDRESS_ENTRY = /(?:^|,)(?:masked_)?remote_address=/;
 
-/** Suggestions are sorted in this order. */
-const Rank = { EXACT: 0, KNOWN: 1, RULE: 2, GUESS: 3 } as const;
+/** Suggestions are sorted in this order. A guess is a descriptor without usage or a record. */
+const Rank = { TYPED: 0, LOCKED_OUT: 1, EXACT: 2, KNOWN: 3, RULE: 4, GUESS: 5, OTHER: 6 } as const;
 
 export interface Suggestion {
   readonly href: string;
@@ -48,7 +49,7 @@ export async function findSuggestions(
   const [customers, ...listings] = await Promise.all([
     hasCustomerStore ? findCustomers(hasDomain ? first : '', text, signal).catch(noteFailure) : [],
     ...searchedDomains.map((domain) =>
-      findInRules(domain, text, searchedDomains.length, signal).catch(noteFailure),
+      findInRules(domain, text, domains.length === 1, signal).catch(noteFailure),
     ),
   ]);
   if (domains.length > searchedDomains.length)
@@ -76,6 +77,8 @@ export async function findSuggestions(
   const distinct = all.filter(
     ({ href }, index) => all.findIndex((other) => other.href === href) === index,
   );
+  if (distinct.length > SUGGESTIONS_MAX)
+    problem ??= 'There are more matches. Type more to narrow the search.';
   return { suggestions: distinct.slice(0, SUGGESTIONS_MAX), problem };
 }
 
@@ -105,46 +108,36 @@ async function findCustomers(
   ];
 }
 
-/** Finds matching rules. Also guesses descriptors: the text itself, and `KEY=text` for each top-level key. */
+/** Finds matching rules, and the descriptors under which the text could be counted. */
 async function findInRules(
   domain: string,
   text: string,
-  domainCount: number,
+  isOnlyDomain: boolean,
   signal: AbortSignal,
 ): Promise<Suggestion[]> {
-  const { rules, clientKeys } = await ruleApi.listRules(
-    { domain, search: text, pageSize: MATCHES_PER_SOURCE },
-    { signal },
-  );
-  const typedEntries = text.includes('=') ? parseDescriptor(text)?.entries : undefined;
-  const guesses = [
-    ...(typedEntries ? [typedEntries] : []),
-    ...clientKeys
-      .map((key) => [{ key, value: text }])
-      .filter(([entry]) => entry?.key !== typedEntries?.[0]?.key),
-  ];
-  const probes = guesses
-    .slice(0, Math.ceil(GUESSES_MAX / domainCount))
-    .map(async (entries): Promise<Suggestion[]> => {
-      const { counters } = await adminApi.getCounters(
-        { target: { domain, entries: [...entries] } },
-        { signal },
-      );
-      const descriptor = formatDescriptor(entries);
-      if (counters.some(({ isOver, isTrial }) => isOver && !isTrial))
-        return [suggestClient(domain, descriptor, 'Over the limit', text)];
-      if (counters.some(({ used = 0 }) => used > 0))
-        return [suggestClient(domain, descriptor, 'Has usage', text)];
-      const detail = counters.length === 0 ? 'No limit applies' : 'Look up';
-      const isTypedDescriptor = entries === typedEntries && counters.length > 0;
-      // Text with `=` is probably a whole descriptor, so a `KEY=text` guess without usage is dropped.
-      if (typedEntries !== undefined && entries !== typedEntries) return [];
-      return [
-        {
-          ...suggestClient(domain, descriptor, detail, text),
-          rank: isTypedDescriptor ? Rank.EXACT : Rank.GUESS,
-        },
-      ];
+  const [{ rules }, { descriptors, isTruncated }] = await Promise.all([
+    ruleApi.listRules({ domain, search: text, pageSize: MATCHES_PER_SOURCE }, { signal }),
+    ruleApi.findDescriptors({ domain, search: text }, { signal }),
+  ]);
+  // Without usage, a descriptor such as `user=192.0.2.7` or `user=path=/a` is probably not what the operator means.
+  const hasAddress = descriptors.some(({ descriptor }) => ADDRESS_ENTRY.test(descriptor));
+  const isPlausible = ({ descriptor }: FoundDescriptor): boolean =>
+    hasAddress
+      ? ADDRESS_ENTRY.test(descriptor)
+      : !(text.includes('=') && descriptor.includes(`=${text}`));
+  const clients = descriptors
+    .filter((found) => isPlausible(found) || describeUsage(found) !== null)
+    .map((found) => suggestDescriptor(domain, found, text));
+  // The descriptor's page explains why it has no limit or matches no request.
+  if (text.includes('=') && parseDescriptor(text) !== null && (isOnlyDomain || clients.length > 0))
+    clients.push({ ...suggestClient(domain, text, 'As typed', text), rank: Rank.OTHER });
+  if (isTruncated)
+    clients.push({
+      href: formatLink('limits', { domain }),
+      domain,
+      title: 'Some rules were not searched',
+      detail: 'Type more of the descriptor, as in route=login,user=ann',
+      rank: Rank.RULE,
     });
   const ruleMatches = rules.map(({ descriptor, name, path, allows }) => ({
     href: formatLink('limits', { domain, search: name || path }),
@@ -153,7 +146,39 @@ async function findInRules(
     detail: `Rule, ${groupDigits(allows) || 'unlimited'}`,
     rank: Rank.RULE,
   }));
-  return [...(await Promise.all(probes)).flat(), ...ruleMatches];
+  return [...clients, ...ruleMatches];
+}
+
+function suggestDescriptor(domain: string, found: FoundDescriptor, text: string): Suggestion {
+  const { descriptor, isPartial, assumedPrefixLength } = found;
+  if (isPartial) {
+    const entries = parseDescriptor(descriptor)?.entries ?? [];
+    return {
+      href: formatLink('live', { domain, descriptor }),
+      domain,
+      title: formatDescriptor(entries.map(({ key, value }) => ({ key, value: value || '…' }))),
+      detail: 'Watch live',
+      rank: Rank.OTHER,
+    };
+  }
+  const usage = describeUsage(found);
+  const assumption =
+    assumedPrefixLength !== undefined &&
+    `Assumes /${assumedPrefixLength}: no traffic shows the mask`;
+  const detail = [usage?.detail, assumption].filter(Boolean).join(' · ') || 'Look up';
+  const rank = descriptor === text ? Rank.TYPED : (usage?.rank ?? Rank.GUESS);
+  return { ...suggestClient(domain, descriptor, detail, text), rank };
+}
+
+function describeUsage({ counters }: FoundDescriptor): Pick<Suggestion, 'detail' | 'rank'> | null {
+  const enforced = counters.filter(({ isTrial }) => !isTrial);
+  if (enforced.some(({ isBlocked }) => isBlocked)) return { detail: 'Blocked', rank: Rank.EXACT };
+  if (enforced.some(({ blockedUntil }) => blockedUntil !== undefined))
+    return { detail: 'Locked out', rank: Rank.LOCKED_OUT };
+  if (enforced.some(({ isOver }) => isOver)) return { detail: 'Over the limit', rank: Rank.EXACT };
+  return counters.some(({ used = 0 }) => used > 0)
+    ? { detail: 'Has usage', rank: Rank.EXACT }
+    : null;
 }
 
 function suggestClient(

@@ -12,7 +12,7 @@ export interface Session {
   /** Null closes the dialog. */
   readonly showDialog: (dialog: JSX.Element | null) => void;
   /** Shows the result of a completed change, and reloads every view. */
-  readonly showChangeResult: (title: string, effects: readonly string[]) => void;
+  readonly showChangeResult: (title: string, effects: readonly string[], icon?: 'alert') => void;
 }
 
 export const SessionContext = createContext<Session | null>(null);

@@ -16,6 +16,7 @@ import { CustomersView } from './views/customers.ts';
 import { HistoryView } from './views/history.ts';
 import { LimitsView } from './views/limits.ts';
 import { LiveView } from './views/live.ts';
+import { LockoutsView } from './views/lockouts.ts';
 import { OverridesView } from './views/overrides.ts';
 import { OverviewView } from './views/overview.ts';
 import { loadRunbooks, RunbooksView } from './views/runbooks.ts';
@@ -31,6 +32,7 @@ const VIEWS: Readonly<
   usage: ['Usage', UsageView],
   live: ['Live traffic', LiveView],
   overrides: ['Overrides', OverridesView],
+  lockouts: ['Lockouts', LockoutsView],
   history: ['History', HistoryView],
   runbooks: ['Runbooks', RunbooksView],
 };
@@ -41,6 +43,7 @@ const NAVIGATION = [
   'usage',
   'live',
   'overrides',
+  'lockouts',
   'history',
   'runbooks',
 ] as const;

@@ -6,8 +6,15 @@ import { renderNote } from '../components/layout.ts';
 import { type Content, el } from '../element.ts';
 import { groupDigits } from '../format.ts';
 import { type Polled, REFRESH_MS, useDebounced, usePoll } from '../polling.ts';
-import { useSession } from '../session.ts';
-import { type Change, type Field, formatCommand, type Values } from './change.ts';
+import { type Session, useSession } from '../session.ts';
+import {
+  type Change,
+  type Effect,
+  type Field,
+  formatCommand,
+  listWarnings,
+  type Values,
+} from './change.ts';
 import { Modal, renderField, useAuthorship } from './modal.ts';
 
 /** The API requires an author and a reason. The preview runs before they are entered, so it sends placeholders. */
@@ -71,10 +78,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
     try {
       const effects = await change.send(entered, { by, reason, validateOnly: false });
       showDialog(null);
-      // The result stays visible if the operator opens another page, so its title names what was changed.
-      const title = `${change.successTitle}: ${entered['domain'] ?? change.subject}`;
-      if (effects.length > 0) showChangeResult(title, effects);
-      else showChangeResult('Nothing changed', ['The preview was out of date. Check the history.']);
+      showChangeResult(...describeResult(change, entered, effects));
     } catch (error) {
       isSent.current = false;
       setApplying(false);
@@ -100,12 +104,29 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
       ),
     ],
     command: formatCommand(change.toCommand(entered), reason),
-    submitLabel: change.title,
+    submitLabel: listWarnings(preview.data).length > 0 ? `${change.title} anyway` : change.title,
     isDangerous: change.isDangerous === true,
     canSubmit: preview.error === undefined && preview.data !== undefined && preview.data.length > 0,
     isApplying,
     submit: () => void apply(),
   });
+}
+
+/** The result stays visible if the operator opens another page, so its title names what was changed. */
+function describeResult(
+  change: Change,
+  values: Values,
+  effects: readonly Effect[],
+): Parameters<Session['showChangeResult']> {
+  const subject = values['domain'] ?? change.subject;
+  const warnings = listWarnings(effects);
+  if (warnings.length > 0) return [`Saved with a warning: ${subject}`, warnings, 'alert'];
+  if (effects.length === 0)
+    return ['Nothing changed', ['The preview was out of date. Check the history.']];
+  return [
+    `${change.successTitle}: ${subject}`,
+    effects.filter((effect) => typeof effect === 'string'),
+  ];
 }
 
 /** Drop-down values are not trimmed, because two rule names can differ only by a trailing space. */
@@ -119,7 +140,7 @@ function trimTypedValues(fields: readonly Field[], values: Values): Values {
 }
 
 function renderPreview(
-  { data, error }: Polled<readonly string[] | undefined>,
+  { data, error }: Polled<readonly Effect[] | undefined>,
   isComplete: boolean,
 ): Content {
   if (error !== undefined) return renderNote('bad', describeError(error));
@@ -128,12 +149,18 @@ function renderPreview(
       'neutral',
       isComplete ? 'Checking…' : 'Fill in the fields to see the effect.',
     );
-  const effects = data.filter((text) => text !== DRY_RUN_EFFECT);
-  if (effects.length === 0) return renderNote('neutral', 'Nothing would change.');
-  return renderNote(
-    'accent',
-    effects.map((text) => el('p', groupDigits(text))),
-  );
+  const effects = data
+    .filter((effect) => typeof effect === 'string')
+    .filter((text) => text !== DRY_RUN_EFFECT);
+  return [
+    listWarnings(data).map((text) => renderNote('warning', text)),
+    effects.length === 0
+      ? renderNote('neutral', 'Nothing would change.')
+      : renderNote(
+          'accent',
+          effects.map((text) => el('p', groupDigits(text))),
+        ),
+  ];
 }
 
 function renderChangeField(

@@ -1,6 +1,7 @@
 /** The description of a change, from which the dialog builds its form, preview and equivalent command. */
 import { quoteForShell } from '../../../../core/visible-text.ts';
 import type { Choices } from '../components/layout.ts';
+import { toSentence } from '../format.ts';
 
 /** The form's values by field name. */
 export type Values = Readonly<Record<string, string>>;
@@ -25,6 +26,9 @@ export interface ChangeMetadata {
   readonly validateOnly: boolean;
 }
 
+/** One sentence about a change. A warning says why the change may not affect any request. */
+export type Effect = string | { readonly warning: string };
+
 export interface Change {
   /** Also the label of the submit button. */
   readonly title: string;
@@ -36,8 +40,17 @@ export interface Change {
   readonly fields: readonly Field[];
   /** Returns the arguments of `weir`, without `--reason`. */
   readonly toCommand: (values: Values) => readonly string[];
-  /** Resolves with one sentence for each effect. */
-  readonly send: (values: Values, metadata: ChangeMetadata) => Promise<readonly string[]>;
+  readonly send: (values: Values, metadata: ChangeMetadata) => Promise<readonly Effect[]>;
+}
+
+export function addWarnings(effects: readonly string[], warnings: readonly string[]): Effect[] {
+  return [...effects, ...warnings.map((warning) => ({ warning }))];
+}
+
+export function listWarnings(effects: readonly Effect[] = []): string[] {
+  return effects.flatMap((effect) =>
+    typeof effect === 'string' ? [] : toSentence(effect.warning),
+  );
 }
 
 export function formatCommand(args: readonly string[], reason: string): string {

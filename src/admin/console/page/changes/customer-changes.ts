@@ -9,7 +9,14 @@ import type {
 } from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import { adminApi, customerApi } from '../api.ts';
 import { formatImportCounts, formatRecord, getLimitName, groupDigits } from '../format.ts';
-import type { Change, ChangeMetadata, Field, Values } from './change.ts';
+import {
+  addWarnings,
+  type Change,
+  type ChangeMetadata,
+  type Effect,
+  type Field,
+  type Values,
+} from './change.ts';
 import { removeSeparators } from './override-changes.ts';
 
 /** Long, because the replica compares up to a million rows with the active records. */
@@ -229,14 +236,14 @@ async function updateCustomer(
   { domain, descriptor }: DomainDescriptor,
   change: RecordChange,
   metadata: ChangeMetadata,
-): Promise<string[]> {
-  const { before, after, effects } = await customerApi.updateCustomer({
+): Promise<Effect[]> {
+  const { before, after, effects, warnings } = await customerApi.updateCustomer({
     domain,
     descriptor,
     change,
     ...metadata,
   });
-  return describeUpdate(before, after, effects);
+  return addWarnings(describeUpdate(before, after, effects), warnings);
 }
 
 export function describeRecord(customer: Customer | undefined): string {

@@ -12,7 +12,13 @@ import {
   groupDigits,
   isBlockingOverride,
 } from '../format.ts';
-import type { Change, ChangeMetadata, Field } from './change.ts';
+import {
+  addWarnings,
+  type Change,
+  type ChangeMetadata,
+  type Effect,
+  type Field,
+} from './change.ts';
 
 export interface ChangeTarget {
   readonly domain: string;
@@ -202,19 +208,20 @@ async function setOverride(
   effect: Override['effect'],
   duration: string,
   { by, reason, validateOnly }: ChangeMetadata,
-): Promise<string[]> {
+): Promise<Effect[]> {
   const durationMs = parseGoDuration(duration);
   if (durationMs === null || durationMs <= 0)
     throw createInvalidError(
       `Invalid duration '${duration}': expected a duration such as 30m or 2h, up to 24h.`,
     );
   const lasts = durationFromMs(Math.round(durationMs));
-  const { effects, until } = await adminApi.setOverride({
+  const { effects, until, warnings } = await adminApi.setOverride({
     override: { target, effect, by, reason },
     lasts,
     validateOnly,
   });
-  return until === undefined ? effects : [...effects, `expires on ${formatDateTime(until)}`];
+  const expiry = until === undefined ? [] : [`expires on ${formatDateTime(until)}`];
+  return addWarnings([...effects, ...expiry], warnings);
 }
 
 async function clearOverrides(

@@ -52,7 +52,8 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
   const status =
     result === undefined
       ? 'Searching…'
-      : (result.problem ?? (!hasList && 'No matches. Try a customer ID, a rule or key=value.'));
+      : (result.problem ??
+        (!hasList && 'No matches. Try an ID, an IP address, a rule or key=value.'));
   return el(
     'div.search',
     renderIcon('search'),
@@ -61,7 +62,7 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
       type: 'text',
       role: 'combobox',
       value: text,
-      placeholder: 'Search customers and rules',
+      placeholder: 'Search IDs, addresses and rules',
       autocomplete: 'off',
       spellcheck: false,
       'aria-label': 'Search',

@@ -16,6 +16,7 @@ import {
   buildRecordChange,
   type DomainDescriptor,
 } from '../changes/customer-changes.ts';
+import { buildLift } from '../changes/lockout-changes.ts';
 import {
   buildClear,
   buildLimitOverride,
@@ -83,7 +84,10 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
   return el(
     'div.stack',
     heading,
-    usage.data !== undefined && renderVerdict(usage.data, record),
+    // The record's warnings can overturn the verdict.
+    usage.data !== undefined &&
+      (record ?? polledRecord.error) !== undefined &&
+      renderVerdict(usage.data, record),
     el(
       `div.${hasCustomerStore ? 'columns.wide-first' : 'stack'}`,
       renderCard(
@@ -162,12 +166,16 @@ function renderActions(
       'caution',
     );
   };
+  const isLockedOut = counters.some(({ blockedUntil }) => blockedUntil !== undefined);
+  const { domain, descriptor } = shownDescriptor;
   return [
+    isLockedOut &&
+      renderChangeButton('Lift lockout', () => buildLift(domain, descriptor), 'primary'),
     limits.length > 0 &&
       renderChangeButton(
         'Override limit',
         () => buildLimitOverride(shownDescriptor, limits),
-        isBlocked ? '' : 'primary',
+        isBlocked || isLockedOut ? '' : 'primary',
       ),
     hasLimits &&
       record !== undefined &&
@@ -273,7 +281,7 @@ function renderUsage({ used, capacity, unknown, allows }: Counter): Content {
 function renderReset({ resetsAt, blockedUntil }: Counter): Content {
   const time = blockedUntil ?? resetsAt;
   return [
-    renderTime(time, blockedUntil === undefined ? 'in %' : 'blocked for %'),
+    renderTime(time, blockedUntil === undefined ? 'in %' : 'locked out for %'),
     time !== undefined && el('small.secondary', formatDateTime(time)),
   ];
 }

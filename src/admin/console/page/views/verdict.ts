@@ -26,6 +26,16 @@ export interface Verdict {
 }
 
 export function describeVerdict(
+  usage: GetCountersResponse,
+  record: GetCustomerResponse | undefined,
+): Verdict {
+  const warnings = record?.matchWarnings ?? [];
+  return warnings.length === 0
+    ? describeCounters(usage, record)
+    : { tone: 'warning', title: 'Check this descriptor', text: warnings.map(toSentence).join(' ') };
+}
+
+function describeCounters(
   { counters, explanation }: GetCountersResponse,
   record: GetCustomerResponse | undefined,
 ): Verdict {
@@ -51,7 +61,8 @@ export function describeVerdict(
     };
   if (enforced.some(({ isBlocked }) => isBlocked))
     return { tone: 'bad', title: 'Blocked', text: describeBlock(record?.history ?? []) };
-  const over = enforced.find(({ isOver }) => isOver);
+  const over =
+    enforced.find(({ blockedUntil }) => blockedUntil) ?? enforced.find(({ isOver }) => isOver);
   if (over !== undefined) return describeRejection(over, record?.overrides ?? []);
   const unknownCounter = counters.find(({ unknown }) => unknown !== '');
   if (unknownCounter !== undefined)
@@ -107,8 +118,8 @@ function describeRejection(counter: Counter, overrides: readonly Override[]): Ve
   if (blockedUntil !== undefined)
     return {
       tone: 'bad',
-      title: 'Blocked',
-      text: `The client exceeded ${name}, and is blocked until ${formatDateTime(blockedUntil)}. Resetting the usage lifts the block.`,
+      title: 'Locked out',
+      text: `The client exceeded ${name}, and is locked out until ${formatDateTime(blockedUntil)}.`,
     };
   if (capacity === 0)
     return { tone: 'bad', title: 'Rejected', text: `${name} allows no requests.` };
