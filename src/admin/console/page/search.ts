@@ -166,7 +166,8 @@ function suggestDescriptor(domain: string, found: FoundDescriptor, text: string)
     assumedPrefixLength !== undefined &&
     `Assumes /${assumedPrefixLength}: no traffic shows the mask`;
   const detail = [usage?.detail, assumption].filter(Boolean).join(' · ') || 'Look up';
-  const rank = descriptor === text ? Rank.TYPED : (usage?.rank ?? Rank.GUESS);
+  const rankIfUnused = ADDRESS_ENTRY.test(descriptor) ? Rank.KNOWN : Rank.GUESS;
+  const rank = descriptor === text ? Rank.TYPED : (usage?.rank ?? rankIfUnused);
   return { ...suggestClient(domain, descriptor, detail, text), rank };
 }
 

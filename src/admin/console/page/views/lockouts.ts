@@ -21,9 +21,12 @@ import {
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { formatDateTime, formatNumber } from '../format.ts';
-import { SLOW_REFRESH_MS, usePages } from '../polling.ts';
+import { usePages } from '../polling.ts';
 import { replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
+
+/** Each listing scans all keys in Redis. */
+const SCAN_INTERVAL_MS = 60_000;
 
 export function LockoutsView({ params }: ViewProps): JSX.Element {
   const { caller, canChange } = useSession();
@@ -38,7 +41,7 @@ export function LockoutsView({ params }: ViewProps): JSX.Element {
       return { items: [...lockouts, ...Array<null>(skipped).fill(null)], nextPageToken };
     },
     [domain],
-    SLOW_REFRESH_MS,
+    SCAN_INTERVAL_MS,
   );
   if (domain === '') return renderNoDomains('Lockouts');
   const isOnlyPage = pages.showPrevious === null && pages.showNext === null;
@@ -78,7 +81,7 @@ function renderLockouts(
     renderTable({
       rows: rows.toSorted((a, b) => getKey(a).localeCompare(getKey(b), 'en', { numeric: true })),
       empty: isOnlyPage
-        ? renderEmpty('No lockouts', 'To see the clients that an operator blocked, open Customers.')
+        ? renderEmpty(`No lockouts in ${domain}`, 'To see the clients that an operator blocked, open Customers.')
         : renderEmpty('No lockouts on this page', 'Other pages may have some.'),
       columns: [
         {
