@@ -1,12 +1,11 @@
 /** Runs the commands in docs/guides/operating.md and docs/runbooks.md against live replicas. */
 import { readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { expectDocumentedOutput, parseCommand, readCommands } from '../../support/docs/commands.ts';
 import { readShellBlocks, runShell } from '../../support/docs/page-shell.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
-import { until } from '../../support/waiting.ts';
 
 const RUNBOOKS = readFileSync(new URL('../../../docs/runbooks.md', import.meta.url), 'utf8');
 const LIMITS = `domain: shop
@@ -15,6 +14,7 @@ descriptors:
   - { key: login, rate_limit: { unit: day, requests_per_unit: 5, block_for: 15m } }
 `;
 const FILES = { 'shop.yaml': LIMITS };
+const REPORT_WAIT = { timeout: 20_000, interval: 200 };
 
 test('every documented command succeeds, and prints what the page shows', async () => {
   const { port: redisPort } = await startOwnRedis();
@@ -45,12 +45,14 @@ test('every documented command succeeds, and prints what the page shows', async 
       ).toBe(0);
       continue;
     }
-    const run = () => replica.weir(...args);
-    // These commands only read, and exit with 1 while a stall delays a replica's report.
-    const isLive = args[0] === 'status' || args[0] === 'top';
-    const [code, ...output] = await (isLive ? until(run, ([exitCode]) => exitCode === 0) : run());
-    expect([code, output.length > 0], `${line}\n${output.join('\n')}`).toEqual([0, true]);
-    expectDocumentedOutput(command, output);
+    const run = async (): Promise<void> => {
+      const [code, ...output] = await replica.weir(...args);
+      expect([code, output.length > 0], `${line}\n${output.join('\n')}`).toEqual([0, true]);
+      expectDocumentedOutput(command, output);
+    };
+    // These commands only read, and lack a replica while a stall delays its report.
+    const isLive = ['status', 'top', 'explain'].includes(args[0] ?? '');
+    await (isLive ? vi.waitFor(run, REPORT_WAIT) : run());
   }
   expect(await replica.weir('override', 'list')).toEqual([
     0,
