@@ -95,6 +95,8 @@ async function writeBundle(dist, withPackages, plugins) {
     cwd: ROOT,
     input: Object.fromEntries(ENTRIES.map((entry) => [entry, join(SOURCE, `${entry}.ts`)])),
     platform: 'node',
+    // Otherwise a chunk may import shared code from an entry point, and thereby run it.
+    preserveEntrySignatures: 'strict',
     external: withPackages ? [] : /^[^./]/,
     // Only a clone, which runs the source, calls `import.meta.resolve`.
     transform: { target: 'node20.15', define: { 'import.meta.resolve': 'undefined' } },

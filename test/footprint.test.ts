@@ -13,14 +13,14 @@ import { expectTiming } from './support/timing.ts';
  * after an improvement.
  */
 const RECORDED = {
-  'Weir, memory': { ownMemory: 5, wakeUps: 47 },
-  'Weir, Redis': { ownMemory: 6.7, wakeUps: 47 },
+  'Weir, memory': { ownMemory: 4, wakeUps: 47 },
+  'Weir, Redis': { ownMemory: 4.5, wakeUps: 47 },
 } as const;
 const TOLERANCE = 1.1;
 /** Below TOLERANCE, because an idle process still grows slightly while its wake-ups are counted. */
 const SETTLED = 1.07;
-/** In baseline iterations, for release 0.3.0 on an AMD EPYC (33 on a Xeon). It varies by 6% while other tests run. */
-const START_COST = 35;
+/** In baseline iterations. Release 0.3.0 took 33 to 35. It varies by 6% while other tests run. */
+const START_COST = 30;
 
 beforeAll(() => build());
 

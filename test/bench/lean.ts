@@ -14,7 +14,7 @@ import { LIMITS } from './traffic.ts';
 export const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const BARE = `require('node:http').createServer((_, response) => response.end()).listen(process.argv[1])`;
 const FILES = { 'limits.yaml': LIMITS };
-/** Simulates a first start, without a compile cache. */
+/** A shipped start has only its own bytecode, not the tests' compile cache. */
 const NO_CACHE = { NODE_COMPILE_CACHE: '' };
 
 export const LEAN_NAMES = ['bare Node server', 'Weir, memory', 'Weir, Redis'] as const;

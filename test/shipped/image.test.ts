@@ -166,6 +166,15 @@ describe.skipIf(found === null)('the image', () => {
     expect(text).toMatch(/^preact \d[^]*^uplot \d/m);
   });
 
+  test('starts with its own bytecode', async () => {
+    // The service would replace bytecode that V8 rejects, because root can write to the folder.
+    const script = `before=$(ls -i dist/bytecode.cache) && mkfifo /tmp/log || exit
+      BACKEND_TYPE=memory USE_STATSD=false ratelimit > /tmp/log 2>&1 &
+      grep -q 'weir serves' /tmp/log && test "$before" = "$(ls -i dist/bytecode.cache)" && echo unchanged`;
+    const run = ['run', '--rm', '--network=none', '--user=0', IMAGE];
+    expect(await podman.run(...run, 'sh', '-c', script)).toBe('unchanged');
+  });
+
   test('can load every optional chunk, although its packages are bundled', async () => {
     const load = `
       const folder = '/app/dist/chunks/';
