@@ -33,6 +33,13 @@ const [CHANGE_TOKEN, READ_TOKEN] = ['change-token-0123456789', 'read-token-01234
 const ENV = {};
 /** Envoy uses the domain `basic`. Tests reach other domains with `check`. */
 const FILES = {
+  'bursts.yaml': `domain: bursts
+descriptors:
+  - key: account
+    rate_limit: { name: burst, unit: second, requests_per_unit: 1 }
+    descriptors:
+      - { key: path, rate_limit: { unit: second, requests_per_unit: 0 }, shadow_mode: true }
+`,
   'plans.yaml': `domain: plans
 descriptors:
   - key: customer
@@ -319,6 +326,21 @@ describeWithChromium('support in the console', (chromiumPath) =>
         (count) => count > 1,
       );
       expect(await row('acme').count()).toBe(0);
+    });
+
+    test('finds the cause of a 429 after the window has reset', async () => {
+      await check('bursts', { account: 'globex', path: EVIL });
+      let rejected = 0;
+      while (rejected < 60)
+        if ((await check('bursts', { account: 'globex' })) === 429) rejected += 1;
+      await search('globex');
+      await option('account=globex').first().click();
+      await see('Allowed now, but rejected recently');
+      await see('60 requests were rejected by the limit burst (1/second)');
+      await see('On 2 running replicas');
+      await see(EVIL_SHOWN, row('Shadow mode only'));
+      expect(await page.locator('main img').count()).toBe(0);
+      await audit();
     });
   }),
 );

@@ -4,6 +4,7 @@ import { createConnectTransport } from '@connectrpc/connect-web';
 import { AdminService } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import { CustomerService } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import { LockoutService } from '../../../gen/weir/admin/v1/lockout_pb.ts';
+import { RejectionService } from '../../../gen/weir/admin/v1/rejection_pb.ts';
 import { RuleService } from '../../../gen/weir/admin/v1/rule_pb.ts';
 import { UsageService } from '../../../gen/weir/admin/v1/usage_pb.ts';
 
@@ -55,6 +56,7 @@ const transport = createConnectTransport({
 export const adminApi = createClient(AdminService, transport);
 export const customerApi = createClient(CustomerService, transport);
 export const lockoutApi = createClient(LockoutService, transport);
+export const rejectionApi = createClient(RejectionService, transport);
 export const ruleApi = createClient(RuleService, transport);
 export const usageApi = createClient(UsageService, transport);
 

@@ -7,7 +7,8 @@ import {
 } from '../../../../core/rules/parse-descriptor.ts';
 import type { Counter, GetCountersResponse } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import type { GetCustomerResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
-import { adminApi, customerApi } from '../api.ts';
+import type { ListRejectionsResponse } from '../../../../gen/weir/admin/v1/rejection_pb.ts';
+import { adminApi, customerApi, rejectionApi } from '../api.ts';
 import { renderChangeButton } from '../changes/change-dialog.ts';
 import {
   buildBlock,
@@ -43,12 +44,13 @@ import {
   groupDigits,
   isBlockingOverride,
 } from '../format.ts';
-import { SLOW_REFRESH_MS, usePoll } from '../polling.ts';
+import { type Polled, SLOW_REFRESH_MS, usePoll } from '../polling.ts';
 import { formatLink } from '../route.ts';
 import { useSession } from '../session.ts';
 import { formatOwnLimits } from './customers.ts';
 import { renderHistory } from './history.ts';
 import { renderOverrides } from './overrides.ts';
+import { addLatestRejection, renderRejections } from './rejections.ts';
 import { describeVerdict } from './verdict.ts';
 
 export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewProps): JSX.Element {
@@ -64,6 +66,11 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
   );
   const polledRecord = usePoll(
     (signal) => customerApi.getCustomer({ domain, descriptor }, { signal }),
+    [domain, descriptor],
+    SLOW_REFRESH_MS,
+  );
+  const rejections = usePoll(
+    (signal) => rejectionApi.listRejections({ domain, descriptor }, { signal }),
     [domain, descriptor],
     SLOW_REFRESH_MS,
   );
@@ -84,10 +91,8 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
   return el(
     'div.stack',
     heading,
-    // The record's warnings can overturn the verdict.
-    usage.data !== undefined &&
-      (record ?? polledRecord.error) !== undefined &&
-      renderVerdict(usage.data, record),
+    renderVerdict(usage, polledRecord, rejections),
+    renderRejections(domain, rejections),
     el(
       `div.${hasCustomerStore ? 'columns.wide-first' : 'stack'}`,
       renderCard(
@@ -124,11 +129,16 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
   );
 }
 
+/** Waits for the record and the rejections, because either can overturn the verdict. */
 function renderVerdict(
-  usage: GetCountersResponse,
-  record: GetCustomerResponse | undefined,
-): JSX.Element {
-  const { tone, title, text } = describeVerdict(usage, record);
+  { data: usage }: Polled<GetCountersResponse>,
+  record: Polled<GetCustomerResponse>,
+  rejections: Polled<ListRejectionsResponse>,
+): Content {
+  if (usage === undefined || (record.data ?? record.error) === undefined) return null;
+  const current = describeVerdict(usage, record.data);
+  if (current.tone === 'good' && (rejections.data ?? rejections.error) === undefined) return null;
+  const { tone, title, text } = addLatestRejection(current, rejections.data);
   return el(`div.note.verdict.${tone}`, el('strong', title), el('p', text));
 }
 

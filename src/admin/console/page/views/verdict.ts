@@ -77,7 +77,7 @@ function describeCounters(
   return {
     tone: 'good',
     title: 'Allowed',
-    text: 'Every limit has quota left. If a request still gets a 429, another descriptor in that request is over its limit.',
+    text: 'Every limit has quota left.',
   };
 }
 
