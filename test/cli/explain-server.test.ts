@@ -55,7 +55,7 @@ test.each(['1', '2'])(
     expect(await explain(...from, 'user=ann')).toEqual({
       code: 0,
       printed: lines(0),
-      errors: [],
+      errors: [expect.stringContaining('For recent rejections, pass the ADMIN_PORT')],
     });
     const entries = [{ key: 'user', value: 'ann' }];
     const body = JSON.stringify({ domain: 'shop', descriptors: [{ entries }] });

@@ -141,7 +141,7 @@ function summarize({ rule, name, allows, cause }: RejectionRow): string {
     lockout: `a lockout after exceeding ${limit} (${allows})`,
     closed: `an override that closed the domain (at ${limit})`,
     failure_mode: limit === '' ? 'LIMITS_FAILURE_MODE' : `the failure mode of ${limit} (${allows})`,
-    missing_key: `required_keys, because ${name} was missing`,
+    missing_key: `the lack of the required key ${name}`,
   };
   // A newer replica may report another cause.
   return summaries[cause] ?? `${limit} (${cause})`;

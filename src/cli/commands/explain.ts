@@ -147,6 +147,10 @@ async function explainViaEitherPort(
   if (status === 400 || status === 503) throw new CommandError(...lines);
   if (status !== 200) throw wrongPortError;
   printLines(lines, context.output);
+  if (!query.json)
+    context.output.printError(
+      'For recent rejections, pass the ADMIN_PORT of a replica to --server.',
+    );
   const json = query.json
     ? lines
     : (await fetchExplanation(server, { ...query, json: true })).lines;

@@ -77,6 +77,11 @@ export function renderRejection(rule: Rule, context: RejectionContext): Rejectio
   };
 }
 
+/** Whether an operator's block rejects the check, and the client may be told so. */
+export function disclosesBlock({ rule, degraded }: Check): boolean {
+  return rule?.whenUnblocked !== undefined && degraded === null && rule.options.isHidden !== true;
+}
+
 function disclosesHiddenLimit(text: string, { options }: Rule): boolean {
   return options.isHidden === true && /\{(?:limit|name)\}/.test(text);
 }
@@ -125,7 +130,8 @@ function buildProblem(
     code === Code.OVER_LIMIT && rule !== null && (degraded === null || isBlocked) ? [rule] : [],
   );
   if (exceededRules.some(({ limit }) => limit.capacity === 0)) {
-    return createNonRetryableProblem(customDetail || 'Retrying does not help.');
+    const cause = checks.some(disclosesBlock) ? 'This client is blocked. ' : '';
+    return createNonRetryableProblem(customDetail || `${cause}Retrying does not help.`);
   }
   const retrySentence = `Retry in ${seconds} ${seconds === 1 ? 'second' : 'seconds'}.`;
   const name = reportedRule.name && getPublicName(reportedRule);

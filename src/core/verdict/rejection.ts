@@ -3,7 +3,7 @@ import type { Rule } from '../rules/rule.ts';
 import type { WallMs } from '../time.ts';
 import type { Check } from './check.ts';
 import { isInQuotaMode } from './quota-groups.ts';
-import { RETRY_AFTER, renderRejection } from './rejection-text.ts';
+import { disclosesBlock, RETRY_AFTER, renderRejection } from './rejection-text.ts';
 import { Code, type Rejection } from './response.ts';
 import { computeRetryDelayMs, type EvaluatedRequest, findDecidingLimits } from './retry-delay.ts';
 
@@ -13,8 +13,19 @@ export interface RejectionOptions {
   readonly wallNow: () => WallMs;
 }
 
+const BLOCKED_HEADER = { key: 'x-ratelimit-blocked', value: 'true' };
+
 /** Builds the headers and body of a rejection. Returns null if there are none. */
 export function buildRejection(
+  evaluated: EvaluatedRequest,
+  options: RejectionOptions,
+): Rejection | null {
+  const rejection = buildLimitRejection(evaluated, options);
+  if (!evaluated.checks.some(disclosesBlock)) return rejection;
+  return { headers: [...(rejection?.headers ?? []), BLOCKED_HEADER], body: rejection?.body ?? '' };
+}
+
+function buildLimitRejection(
   evaluated: EvaluatedRequest,
   options: RejectionOptions,
 ): Rejection | null {

@@ -15,6 +15,7 @@ import { buildReport, longest, type Report } from './times.ts';
 
 const UINT32_MAX = 4_294_967_295;
 const NEAR_LIMIT_RATIO = 0.8;
+const BLOCKED: Header = ['x-ratelimit-blocked', 'true'];
 const PROBLEM_TYPE: Header = ['content-type', 'application/problem+json'];
 const PLACEHOLDER = /\{(?:seconds|limit|name)\}/;
 
@@ -66,6 +67,10 @@ export function buildResponse(
   const rejection = isRejected
     ? buildRejection(context, reports, deciding)
     : { headers: [], body: '' };
+  const isBlockShown =
+    isRejected &&
+    operator.mode === null &&
+    reports.some(({ limit }) => limit.isCustomerBlocked && !limit.isHidden);
   return {
     code,
     statuses: reported.map((report, index) => ({
@@ -75,7 +80,7 @@ export function buildResponse(
         (item) => item.index === index && item.isOver && item.limit.isShadow,
       ),
     })),
-    headers: [...headers, ...near, ...rejection.headers],
+    headers: [...headers, ...near, ...rejection.headers, ...(isBlockShown ? [BLOCKED] : [])],
     requestHeaders: settings.LIMIT_REQUEST_HEADERS_ENABLED ? limitHeaders : [],
     body: rejection.body,
     slots: isRejected ? 0 : slots.length,

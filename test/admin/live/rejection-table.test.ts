@@ -1,0 +1,154 @@
+/** The table of recent rejections, behind a real limiter with a simulated clock. */
+import { expect, test } from 'vitest';
+import { buildRejectionQuery, RejectionTable } from '../../../src/admin/live/rejection-table.ts';
+import { formatDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
+import { Unit } from '../../../src/core/rules/unit.ts';
+import type { RateLimitResponse } from '../../../src/core/verdict/response.ts';
+import { BrokenDomains } from '../../../src/limiter/broken-domains.ts';
+import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
+import { mergeRejectionReports } from '../../../src/replica/rejections.ts';
+import { createWorld } from '../../limiter/world.ts';
+import { parseTestDescriptors } from '../../support/limits-text.ts';
+import { testDescriptor } from '../../support/rules.ts';
+
+const RULES = parseTestDescriptors(`domain: d
+descriptors:
+  - { key: ip, rate_limit: { unit: hour, requests_per_unit: 0 } }
+  - { key: next, rate_limit: { unit: hour, requests_per_unit: 0 }, shadow_mode: true }
+  - { key: login, rate_limit: { unit: hour, requests_per_unit: 1, block_for: 1h } }
+  - { key: slots, concurrent: { requests: 1, expires: 5m } }
+`);
+RULES.push({ key: 'user', limit: '1/hour', children: [{ key: 'path', limit: '0/hour' }] });
+const HOUR_MS = 3_600_000;
+const AUTHOR = { untilMs: 10_000_000, by: 'ann', reason: 'test' };
+
+function setUp(options: Partial<LimiterOptions> = {}) {
+  let readClock = () => 0;
+  const table = new RejectionTable(() => readClock(), null);
+  const world = createWorld(RULES, { rejectionLog: table, ...options });
+  readClock = () => world.clock;
+  const send = (text: string, times = 1) => {
+    for (let sent = 0; sent < times; sent += 1) world.ask(text);
+  };
+  const find = (text: string, domain = 'd') =>
+    table.find(buildRejectionQuery(domain, testDescriptor(text).entries));
+  const list = (text: string, domain = 'd') =>
+    find(text, domain).rows.map(({ requests, entries, cause, allows, isShadow }) =>
+      [requests, formatDescriptor(entries), cause, allows, isShadow && 'shadow']
+        .filter(Boolean)
+        .join(' '),
+    );
+  return { world, send, find, list };
+}
+
+test('keeps the count and times after the window resets, for 24 hours', () => {
+  const { world, send, find, list } = setUp();
+  const firstMs = world.clock;
+  send('user=ann', 3);
+  world.clock += 1000;
+  send('user=ann;user=ann');
+  world.clock += HOUR_MS;
+  send('user=ann');
+  expect(find('user=ann')).toMatchObject({
+    rows: [{ rule: 'user', allows: '1/hour', requests: 3, firstMs, lastMs: firstMs + 1000 }],
+    droppedMs: 0,
+  });
+  world.clock += 23 * HOUR_MS - 1;
+  expect(list('user=ann')).toHaveLength(1);
+  world.clock += 1;
+  expect(find('user=ann')).toMatchObject({ rows: [], sinceMs: firstMs + 1000 });
+  send('user=ann', 2);
+  expect(find('user=ann').rows).toMatchObject([{ requests: 1, firstMs: world.clock }]);
+});
+
+test('finds longer descriptors, and no other client, key or domain', () => {
+  const { send, list } = setUp();
+  for (const text of [
+    'user=ann,path=/a',
+    'user=anna,path=/a',
+    'user=bob,path=ann',
+    'user=ann;ip=1',
+  ])
+    send(text);
+  expect(list('user=ann')).toEqual(['1 user=ann,path=/a limit 0/hour']);
+  expect(list('path=/a,user=anna')).toEqual(['1 user=anna,path=/a limit 0/hour']);
+  expect([list('user=an'), list('user=ann', 'other')]).toEqual([[], []]);
+});
+
+test('tells the causes apart', () => {
+  const { world, send, list } = setUp({ brokenDomains: new BrokenDomains('closed') });
+  const listAfter = (text: string, times: number) => {
+    world.clock += 1;
+    send(text, times);
+    return list(text)[0];
+  };
+  expect(listAfter('next=a', 2)).toBe('2 next=a limit 0/hour shadow');
+  expect(listAfter('login=a', 4)).toBe('3 login=a lockout 1/hour');
+  expect(listAfter('slots=a', 2)).toBe('1 slots=a limit 1 at once');
+  world.overrides.scale('d', 'user', 2, AUTHOR);
+  expect(listAfter('user=a', 3)).toBe('1 user=a override 2/hour');
+  world.overrides.force('d', 'closed', AUTHOR);
+  expect(listAfter('user=a', 2)).toBe('2 user=a closed 2/hour');
+  world.overrides.clear('d', AUTHOR);
+  const descriptors = [testDescriptor('own=a', { limit: { requestsPerUnit: 0, unit: Unit.DAY } })];
+  for (const domain of ['d', 'd', 'broken']) world.ask('', { domain, descriptors });
+  expect(list('own=a')).toEqual(['2 own=a request_limit 0/day']);
+  expect(list('own=a', 'broken')).toEqual(['1 own=a failure_mode']);
+});
+
+test('marks SHADOW_MODE, and ignores reported costs', () => {
+  const shadowed = setUp({ isGlobalShadowMode: true });
+  shadowed.send('ip=1');
+  expect(shadowed.list('ip=1')).toEqual(['1 ip=1 limit 0/hour shadow']);
+  const { world, list } = setUp();
+  world.ask('ip=1,weir_cost=reported', { hitsAddend: 5 });
+  expect(list('ip=1')).toEqual([]);
+});
+
+test('counts the rejections that an overloaded listener replays', () => {
+  const { world, list } = setUp({ pressure: { isActive: true } });
+  const { repeatPolicy } = world.ask('ip=1') as RateLimitResponse;
+  if (typeof repeatPolicy === 'object') repeatPolicy.onReused(40);
+  expect(list('ip=1')).toEqual(['41 ip=1 limit 0/hour']);
+});
+
+test.each([64, 65, 60_000])(
+  'tells apart values of %i characters that differ in the middle',
+  (length) => {
+    const { send, find } = setUp();
+    const [a, b, c] = ['a', 'b', 'c'].map(
+      (middle) => `ip=${`${'x'.repeat(40)}${middle}`.padEnd(length, 'x')}`,
+    ) as [string, string, string];
+    send(a, 2);
+    send(b, 3);
+    expect([a, b, c].map((text) => find(text).rows.map(({ requests }) => requests))).toEqual([
+      [2],
+      [3],
+      [],
+    ]);
+  },
+);
+
+test('keeps a repeatedly rejected client during a flood, and admits the loss', () => {
+  const { world, send, find, list } = setUp();
+  send('user=ann', 3);
+  send('user=bob', 2);
+  world.clock += 60_000;
+  for (let client = 0; client < 100_000; client += 1) send(`ip=${client}`);
+  send('user=ann');
+  expect(list('user=ann')).toEqual(['3 user=ann limit 1/hour']);
+  expect(find('user=bob')).toMatchObject({ rows: [], droppedMs: world.clock });
+  expect(list('ip=99999')).toEqual(['1 ip=99999 limit 0/hour']);
+});
+
+test('reports the latest 20 rows, and adds up the reports of workers', () => {
+  const { world, send, find } = setUp();
+  for (let path = 0; path <= 20; path += 1) {
+    world.clock += 1;
+    send(`user=ann,path=${path}`);
+  }
+  const merged = mergeRejectionReports([find('user=ann'), find('user=ann'), null]);
+  expect(merged).toMatchObject({ isTruncated: true, lacksWorker: true });
+  expect(merged.rows).toHaveLength(20);
+  expect(merged.rows[0]).toMatchObject({ requests: 2, lastMs: world.clock });
+});

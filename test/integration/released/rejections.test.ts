@@ -1,0 +1,44 @@
+import { expect, test } from 'vitest';
+import { runAdminCli } from '../../support/admin-replica.ts';
+import { until } from '../../support/child.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { describeWithReleased } from '../../support/parts.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { formatRequest, startReplica } from '../../support/replica-pair.ts';
+import { startService } from '../../support/service.ts';
+
+const LIMITS = `domain: shop
+descriptors:
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 0 } }
+`;
+
+describeWithReleased('0.4.0', 'recent rejections', (main) => {
+  test('cover all workers, and name the replica that keeps none', async () => {
+    await using redis = await startRedis();
+    const options = { files: { 'shop.yaml': LIMITS }, redisPort: redis.port };
+    const env = { ADMIN_PORT: String(await freePort()) };
+    await using old = await startService({ ...options, main, env });
+    await using workers = await startService({ ...options, env: { WORKERS: '2' } });
+    const replica = await startReplica(LIMITS, { redisPort: redis.port });
+    // The supervisor picks a random worker for each request.
+    const request = { method: 'POST', body: formatRequest('shop', 'user=ann') };
+    for (const { ports } of [old, ...Array.from({ length: 20 }, () => workers)])
+      expect((await fetch(`http://127.0.0.1:${ports.http}/json`, request)).status).toBe(429);
+
+    const explain = ['explain', 'shop', 'user=ann'];
+    const [, , , row, gap] = await until(
+      () => replica.weir(...explain),
+      (lines) => !/respon|timed out/.test(lines.join()),
+    );
+    expect(row).toMatch(/^ +20 {2}the limit user \(0\/year\) /);
+    expect(gap).toMatch(
+      new RegExp(`^! release 0.4.0 keeps no rejections: upgrade .*:${old.ports.grpc}$`),
+    );
+    expect((await runAdminCli(env, explain)).slice(0, 4)).toEqual([
+      0,
+      expect.stringMatching(/^recent rejections are unknown: .* Weir 0\.5\.0 or later$/),
+      '',
+      '1. user=ann',
+    ]);
+  });
+});
