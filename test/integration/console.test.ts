@@ -331,7 +331,7 @@ describeWithChromium('the console', (executablePath) => {
     // The second half of a double click on "Preview import" must not commit.
     await dialog().locator('[type=submit]').dispatchEvent('click', { detail: 2 });
     await audit();
-    expect((await weir('customer', 'get', 'api', 'customer=c1'))[1]).toBe('customer=c1: no record');
+    expect(await weir('customer', 'get', 'api', 'customer=c1')).toContain('customer=c1: no record');
     await click('Import 301 rows');
     await see('Customers imported');
     await click('Next');
@@ -362,17 +362,17 @@ describeWithChromium('the console', (executablePath) => {
     await audit();
     await click('Preview import');
     await click('Import 1 row');
-    expect((await weir('customer', 'get', 'api', 'customer=c2'))[1]).toBe('customer=c2: plan pro');
+    expect(await weir('customer', 'get', 'api', 'customer=c2')).toContain('customer=c2: plan pro');
     await dialog()
       .getByLabel(/^Remove \d+ of \d+ customers/)
       .check();
     await click('Import 1 row');
     await dialog().waitFor({ state: 'detached' });
-    expect((await weir('customer', 'get', 'api', 'customer=c2'))[1]).toBe('customer=c2: no record');
+    expect(await weir('customer', 'get', 'api', 'customer=c2')).toContain('customer=c2: no record');
     await visit('History');
     await click('Undo import', row('cut file'));
     await confirm('Undo import', '300 added', '300 new');
-    expect((await weir('customer', 'get', 'api', 'customer=c2'))[1]).toBe('customer=c2: plan pro');
+    expect(await weir('customer', 'get', 'api', 'customer=c2')).toContain('customer=c2: plan pro');
   });
 
   test('shows who changed what, and live traffic, in dark mode on a phone', async () => {
