@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Ajv } from 'ajv';
-import { parseAllDocuments } from 'yaml';
+import { parse } from 'yaml';
 import { SPECS } from './gateway-kinds.ts';
 import type { Manifest } from './kubernetes-tools.ts';
 
@@ -66,21 +66,23 @@ function findSchema({ apiVersion, kind }: Manifest): Schema {
   if (own !== undefined) return { type: 'object', properties: { spec: own }, required: ['spec'] };
   const [group = '', version] = apiVersion.split('/');
   const definitions = DEFINITIONS[group];
-  const found = definitions && loadCrds(definitions).find(({ spec }) => spec.names.kind === kind);
+  const found = definitions && loadCrd(definitions, kind);
   const schema = found?.['spec'].versions.find(({ name }: Manifest) => name === version)?.schema;
   if (schema === undefined) throw new Error(`no definition of ${kind} in ${apiVersion}`);
   return schema.openAPIV3Schema;
 }
 
-function loadCrds({ module, sum, file }: Definitions): Manifest[] {
+function loadCrd({ module, sum, file }: Definitions, kind: string): Manifest | undefined {
   // Runs outside the project's own Go modules.
   const options = { cwd: tmpdir(), encoding: 'utf8' } as const;
   const fetched = JSON.parse(execFileSync('go', ['mod', 'download', '-json', module], options));
   if (fetched.Sum !== sum)
     throw new Error(`${module} has the checksum ${fetched.Sum}, expected ${sum}`);
-  return parseAllDocuments(readFileSync(join(fetched.Dir, file), 'utf8'))
-    .map((document) => document.toJS() as Manifest | null)
-    .filter((definition) => definition?.['kind'] === 'CustomResourceDefinition') as Manifest[];
+  // A file has up to a megabyte of definitions, so only the one for `kind` is parsed.
+  const text = readFileSync(join(fetched.Dir, file), 'utf8')
+    .split(/^---$/m)
+    .find((document) => document.includes(`\n    kind: ${kind}\n`));
+  return text === undefined ? undefined : (parse(text) as Manifest);
 }
 
 /** Forbids unknown fields, as `kubectl` does. */

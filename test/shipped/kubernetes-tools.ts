@@ -34,6 +34,7 @@ function install(): void {
       join(KUBERNETES_TOOLS, 'bin/pip'),
       'install',
       '--quiet',
+      '--no-compile',
       '--disable-pip-version-check',
       ...PINS,
     ],

@@ -1,11 +1,12 @@
 /** An empty project directory in which a user installs Weir. */
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import packageJson from '../../package.json' with { type: 'json' };
+import { withFileLock } from '../../scripts/exclusive.mjs';
 import { findNpmFolder } from '../../scripts/image/machine-npm.ts';
 import { Child } from '../support/child.ts';
 
@@ -68,12 +69,17 @@ export async function copyAsRepository(folder: string): Promise<void> {
   await run('sh', ['-c', commit], { cwd: folder });
 }
 
-/** Installs exactly the minimum Node version of package.json, and returns the path of its binary. */
+/** Installs exactly the minimum Node version of package.json once per clone, and returns the path of its binary. */
 export async function installOldestNode(project: UserProject): Promise<string> {
   const name = `node-${process.platform}-${process.arch}`;
   const version = packageJson.engines.node.replace('>=', '');
-  await project.npm(process.execPath, 'install', '--prefix', 'node20', `${name}@${version}`);
-  return join(project.folder, 'node20/node_modules', name, 'bin/node');
+  const folder = join(ROOT, `.cache/node-${version}`);
+  await withFileLock(`${folder}.lock`, async () => {
+    // npm writes this file last.
+    if (existsSync(join(folder, 'node_modules/.package-lock.json'))) return;
+    await project.npm(process.execPath, 'install', '--prefix', folder, `${name}@${version}`);
+  });
+  return join(folder, 'node_modules', name, 'bin/node');
 }
 
 /** Lists a directory under node_modules. */
