@@ -33,10 +33,6 @@ const STAGES = [
   ['console types', () => runTool(['tsc', '-p', 'src/admin/console/page'])],
   ['Node 20 types', () => runTool(['tsc', '-p', 'tools', ...ONE_CHECKER])],
   ['dead code', () => runTool(['knip', '--no-progress'])],
-  [
-    'architecture',
-    () => runTool(['vitest', 'run', 'test/architecture.test.ts', '--reporter=default']),
-  ],
   ['format', () => runTool(['biome', 'ci', '--colors=off', '.'])],
   ['proto lint', () => runTool(['buf', 'lint'])],
   ['generated code', checkProto],

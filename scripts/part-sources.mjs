@@ -331,7 +331,7 @@ function getDistInfoName(requirement) {
   return `${name.replaceAll('-', '_')}-${version}.dist-info`;
 }
 
-function findPip() {
+export function findPip() {
   fromPath('python3');
   if (spawnSync('python3', ['-m', 'pip', '--version']).status === 0)
     return ['python3', '-m', 'pip'];

@@ -30,6 +30,7 @@ jobs:
       - name: Test with a random seed
         env:
           ORACLE_REQUESTS: 24000
+          STORE_SEEDS: 50
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           npm run test:seeds

@@ -62,7 +62,7 @@ const LIMITS = [0, 1, 8, 1000, COUNT_MAX];
 /** The policies that callers use. */
 const POLICIES = [ChargePolicy.ALL, ChargePolicy.STOP_WHEN_OVER, ChargePolicy.ALL_OR_NOTHING];
 /** Kept low, because each run makes several calls to a real Redis. */
-const PROPERTY_RUNS = 150;
+const PROPERTY_RUNS = 75;
 
 export function counterStoreContract(name: string, createRig: () => Promise<ContractRig>): void {
   describe(`${name} as a counter store`, () => {

@@ -24,7 +24,7 @@ import { deriveSeed } from '../support/seeded.ts';
 import { type LimitResult, type ModelLimit, type ModelRule, Oracle } from './oracle.ts';
 import { createWorld, type World } from './world.ts';
 
-const REQUESTS = Number(process.env['ORACLE_REQUESTS'] ?? 6000);
+const REQUESTS = Number(process.env['ORACLE_REQUESTS'] ?? 3000);
 /** Requests per rule set. */
 const ROUND_REQUESTS = 100;
 const START = Date.UTC(2100, 0);

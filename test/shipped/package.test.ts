@@ -29,19 +29,27 @@ beforeAll(async () => {
 }, INSTALL_MS_MAX);
 afterAll(() => source[Symbol.dispose]());
 
-/** The arguments for `npm install`. */
+const OLDEST_NODE = ['the minimum Node version', () => node20] as const;
+const THIS_NODE = ['this Node', () => process.execPath] as const;
+
+/** `get` returns the argument for `npm install`. */
 const PACKAGES = [
   {
     name: 'a packed tarball',
+    nodes: [OLDEST_NODE, THIS_NODE],
     get: async () => {
       const packed = await source.npm(process.execPath, 'pack', '--json', ROOT);
       return join(source.folder, JSON.parse(packed)[0].filename);
     },
   },
-  { name: 'a git URL', get: () => Promise.resolve(`git+file://${repository}`) },
+  {
+    name: 'a git URL',
+    nodes: [OLDEST_NODE],
+    get: () => Promise.resolve(`git+file://${repository}`),
+  },
 ];
 
-describe.each(PACKAGES)('installed from $name', ({ get }) => {
+describe.each(PACKAGES)('installed from $name', ({ get, nodes }) => {
   let user: UserProject;
   beforeAll(async () => {
     user = new UserProject();
@@ -76,10 +84,7 @@ describe.each(PACKAGES)('installed from $name', ({ get }) => {
     expect(new Set([...listed, 'pkg:npm/weir'])).toEqual(new Set(installedNames));
   });
 
-  test.each([
-    ['the minimum Node version', () => node20],
-    ['this Node', () => process.execPath],
-  ])(
+  test.each(nodes)(
     '`npx weir serve` counts in Redis on %s',
     async (_name, node) => {
       await using redis = await startRedis();

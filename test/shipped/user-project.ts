@@ -62,7 +62,7 @@ export async function copyAsRepository(folder: string): Promise<void> {
   const copy =
     'git ls-files -z --cached --others --exclude-standard | tar --null -T - -cf - | tar -xf - -C "$1"';
   const commit =
-    'git init -q && git add -A && git -c user.name=w -c user.email=w@localhost commit -qm all';
+    'git init -q && git config core.compression 0 && git config pack.window 0 && git add -A && git -c user.name=w -c user.email=w@localhost commit -qm all';
   mkdirSync(folder);
   const run = promisify(execFile);
   await run('sh', ['-c', copy, 'sh', folder], { cwd: ROOT });

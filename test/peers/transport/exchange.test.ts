@@ -162,7 +162,8 @@ describe('a peer that never reads', () => {
     const queueGrowth = new Set<number>();
     await until(
       () => {
-        for (let i = 0; i < 10; i++) {
+        // The queue must fill in one step, because a probe that times out empties it.
+        for (let i = 0; i < LINK_QUEUE_MAX; i++) {
           client.link.send(createMessage('a', { ...HEARTBEAT, entries }));
           client.link.send(createMessage('a'));
           const { queued } = client.link;

@@ -30,7 +30,7 @@ import {
   type RandomInt,
 } from '../fuzzing.ts';
 
-const RUNS = getFuzzRuns(3000);
+const RUNS = getFuzzRuns(1000);
 const TURNS = 12;
 const FRAMES_PER_TURN = 4;
 

@@ -28,12 +28,11 @@ describeWithEnvoy('Envoy in front of several Redis servers', (program) => {
   const start: StartProxy = (ports) => startEnvoyProxy(program, ports);
   counterStoreContract('exact keys', () => createRig(start, 'exact'));
   counterStoreContract('a detected proxy', () => createRig(start, 'exact', false));
-  counterStoreContract('reference keys', () => createRig(start, 'reference'));
 });
 
+// The key format does not depend on the proxy, so each proxy runs the contract with one declared format.
 describeWithTwemproxy('twemproxy in front of several Redis servers', (program) => {
   const start: StartProxy = (ports) => Twemproxy.start(program, ports);
-  counterStoreContract('exact keys', () => createRig(start, 'exact'));
   counterStoreContract('a detected proxy', () => createRig(start, 'exact', false));
   counterStoreContract('reference keys', () => createRig(start, 'reference'));
 });

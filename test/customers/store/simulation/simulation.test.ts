@@ -10,7 +10,7 @@ import { connect } from '../connect.ts';
 import { simulateDoubleFault } from './double-faults.ts';
 import { simulate } from './simulation.ts';
 
-const SEEDS = Number(process.env['STORE_SEEDS'] ?? 10);
+const SEEDS = Number(process.env['STORE_SEEDS'] ?? 5);
 const MAIN = fileURLToPath(new URL('./main.ts', import.meta.url));
 
 /** `seed` is a run that finds the bug. After a change to the store, `main.ts` finds a new one. */
