@@ -4,6 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createHistogram } from 'node:perf_hooks';
 import type { JsonObject } from '@bufbuild/protobuf';
+import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
+import { pause } from '../support/child.ts';
+import { H2cConnection } from '../support/clients/h2c-connection.ts';
 import { LoadThread } from '../support/clients/load-thread.ts';
 import { startClusterRig } from '../support/redis/cluster-rig.ts';
 import { buildServerArgs, type RedisNode, startRedisNode } from '../support/redis/redis-node.ts';
@@ -71,6 +74,23 @@ export class Deployment {
     const load = await openClosedLoad(this.#service, SEQUENTIAL, messages, () => {});
     await load.run(durationMs);
     load.close();
+  }
+
+  /** Sends unmeasured calls. Unlike a round, it starts no threads, so it can run beside other deployments' loads. */
+  async trickle({ messages }: Requests, perSecond: number, durationMs: number): Promise<void> {
+    const ignore = (): void => {};
+    const connection = new H2cConnection(
+      { port: this.#service.ports.grpc, path: SHOULD_RATE_LIMIT, messages },
+      { onMessage: ignore, onEnd: ignore, onReadComplete: ignore, onClose: ignore },
+    );
+    await connection.ready;
+    const endMs = performance.now() + durationMs;
+    for (let call = 0; performance.now() < endMs; call += 1) {
+      if (connection.hasCapacity) connection.call(call % messages.length);
+      connection.flush();
+      await pause(1000 / perSecond);
+    }
+    connection.close();
   }
 
   /** Rejects if Redis counted nothing. */

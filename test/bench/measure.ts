@@ -44,12 +44,11 @@ export async function measureLoads(rows: readonly LoadRow[], session: Session): 
     const cells = together.flatMap((row) => listCells(row, session.programs));
     await runner.stopOthers(together.map(formatSetup));
     // These rounds are discarded, because V8 optimizes the code again for each kind of load.
-    for (const cell of cells) await runner.tryRound(cell, 1);
-    const slowCells = cells.filter(isLowRate);
-    await Promise.all(slowCells.map((cell) => runner.tryRound(cell, LOW_RATE_WARM_UP_ROUNDS)));
+    for (const cell of cells) await runner.tryRound(cell);
+    await Promise.all(cells.map((cell) => runner.warmUpLowRate(cell)));
     for (let round = 0; round < session.rounds; round += 1) {
       for (const cell of cells) {
-        const figures = await runner.tryRound(cell, isLowRate(cell) ? 2 : 1);
+        const figures = await runner.tryRound(cell);
         if (figures !== null) cell.rounds.push(figures);
       }
     }
@@ -57,10 +56,6 @@ export async function measureLoads(rows: readonly LoadRow[], session: Session): 
     for (const { row, column, rounds } of cells) (results[row.id] ??= {})[column] = rounds;
     session.onResults(results);
   }
-}
-
-function isLowRate({ row: { load } }: Cell): boolean {
-  return load.kind === 'rate' && load.perSecond < LOW_RATE;
 }
 
 function listCells(row: LoadRow, programs: Programs): Cell[] {
@@ -82,12 +77,12 @@ class Runner {
   }
 
   /** Returns null after a failure, and replaces the deployment in the next round. */
-  async tryRound(cell: Cell, roundLengths: number): Promise<Figures | null> {
+  async tryRound(cell: Cell): Promise<Figures | null> {
     if (cell.failures === FAILURES_MAX) return null;
     const { row, column, program, key } = cell;
     const { load } = row;
     const { roundMs, onFailure } = this.#session;
-    const durationMs = roundLengths * roundMs;
+    const durationMs = load.kind === 'rate' && load.perSecond < LOW_RATE ? 2 * roundMs : roundMs;
     const requests = this.#getRequests(row.descriptors);
     try {
       let deployment = this.#deployments.get(key);
@@ -104,6 +99,13 @@ class Runner {
       await this.#stop(key);
       return null;
     }
+  }
+
+  async warmUpLowRate({ row: { load, descriptors }, key }: Cell): Promise<void> {
+    if (load.kind !== 'rate' || load.perSecond >= LOW_RATE) return;
+    const durationMs = LOW_RATE_WARM_UP_ROUNDS * this.#session.roundMs;
+    const requests = this.#getRequests(descriptors);
+    await this.#deployments.get(key)?.trickle(requests, load.perSecond, durationMs);
   }
 
   /** Stops the deployments of all other setups, because even idle processes take turns on the core. */
