@@ -2,7 +2,6 @@
  * `weir serve`. It restarts Node with V8 options, so it imports only types: any other import would be loaded twice.
  */
 import type { CommandSpec } from '../command.ts';
-import type { ExitCode } from '../errors.ts';
 
 /**
  * Node accepts these options only at startup (docs/internals/process.md). scripts/image/ratelimit repeats them.
@@ -20,7 +19,7 @@ export const serveCommand: CommandSpec = {
     'Serves gRPC on port 8081 and HTTP on port 8080 until SIGTERM or SIGINT. Environment variables configure the ' +
     'service: set LIMITS_DIRECTORY to your limits files and REDIS_URL to your Redis server.',
   exitCodes: { 0: 'stopped by a signal', 1: 'a port could not be opened' },
-  run: () => serve().then(() => 0 as ExitCode),
+  run: () => serve().then(() => 0),
 };
 
 /** Resolves once the service has begun to start. The service ends the process itself. */
