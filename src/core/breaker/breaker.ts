@@ -160,12 +160,14 @@ export class Breaker {
       this.#consecutiveFailures += 1;
       this.#lastFailureAt = now;
     }
-    this.#window.record(now, isFailure, this.isSlow(permit, now));
+    const isSlow = this.isSlow(permit, now);
+    this.#window.record(now, isFailure, isSlow);
     const { calls, failures, slow } = this.#window;
     if (this.#consecutiveFailures >= options.failuresInRow) return 'failures-in-row';
     if (calls < options.callsMin) return null;
-    if (failures >= calls * options.failureRatio) return 'failure-ratio';
-    return slow >= calls * options.slowRatio ? 'slow-ratio' : null;
+    // The window outlasts a short outage. A good call must not trip the breaker of a store that has just recovered.
+    if (isFailure && failures >= calls * options.failureRatio) return 'failure-ratio';
+    return isSlow && slow >= calls * options.slowRatio ? 'slow-ratio' : null;
   }
 
   /** Only probes in flight have a deadline, so an idle service can stay half-open. */
