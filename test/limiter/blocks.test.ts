@@ -361,6 +361,22 @@ describe('during an outage', () => {
     expect(send()).toBe('OK');
   });
 
+  test.each([
+    ['holds if the store answers only briefly', MINUTE - 1, '781'],
+    ['does not return in the next outage', MINUTE, 'OK'],
+  ])('the new block of an idle client %s', (_, quietMs, expected) => {
+    const shared = new SharedStore();
+    const { world, send, sendMany } = createReplica(shared, LOGIN, 'on_store_failure: local');
+    shared.isDown = true;
+    expect(sendMany(3)).toEqual(['OK', 'OK', '900']);
+    shared.isDown = false;
+    vi.advanceTimersByTime(quietMs);
+    world.ask('user=bob');
+    shared.isDown = true;
+    vi.advanceTimersByTime(MINUTE);
+    expect(send()).toBe(expected);
+  });
+
   test('one failed login starts no block, although it uses up the share of one of 6 replicas', () => {
     const shared = new SharedStore();
     const limit = 'unit: minute, requests_per_unit: 5, block_for: 2d';

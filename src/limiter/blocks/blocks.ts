@@ -99,7 +99,9 @@ export class Blocks {
     this.#chargeMarkers(decision, unread, 0, (markers) => {
       for (const [index, marker] of markers.entries())
         if (marker !== null) this.#applyReading(unread[index] as Blockable, marker);
-      if (markers.includes(null)) shortenDeadline(decision, monotonicNow());
+      const isFailure = markers.includes(null);
+      if (markers.length > 0) this.#known.recordRead(isFailure, now);
+      if (isFailure) shortenDeadline(decision, monotonicNow());
       done();
     });
   }
@@ -136,7 +138,7 @@ export class Blocks {
   }
 
   /** `marker` is null if the block was not stored. The block then lasts only until the store responds again. */
-  #start({ request }: Decision, block: Blockable, marker: Check | null): void {
+  #start({ request, isForcedLocal }: Decision, block: Blockable, marker: Check | null): void {
     const { check, key, isShadow } = block;
     const now = this.#options.monotonicNow();
     // A concurrent request may have started the block first.
@@ -145,7 +147,8 @@ export class Blocks {
     else block.remainingMs = known === null ? getBlockMs(check) : Math.ceil(known.endsAt - now);
     if (known === null) {
       const endsAt = now + block.remainingMs;
-      this.#known.remember(key, { endsAt, retryAt: endsAt, seenAt: now });
+      const endsWithOutage = marker === null && !isForcedLocal;
+      this.#known.remember(key, { endsAt, retryAt: endsAt, seenAt: now, endsWithOutage });
     }
     if (marker === null ? known === null : marker.before === 0)
       this.#options.onBlockStarted?.(request.domain, check, isShadow);

@@ -2,7 +2,7 @@
  * Remembers the `block_for` blocks that this process has seen, for use during a store outage or overload. They are
  * never written to the store later: by then an operator may have lifted them.
  */
-import type { MonotonicMs } from '../../core/time.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
 /**
  * Beyond either maximum, the oldest blocks are forgotten. The store still has them. At the maximums, the blocks take
@@ -15,6 +15,8 @@ const KEY_CHARACTERS_MAX = 4_000_000;
  * search for the oldest Map entry must skip the entries deleted before it.
  */
 const RETAINED_RATIO = 0.998;
+/** One successful read does not end an outage, because it may come from another server of a cluster. */
+const OUTAGE_QUIET_MS: DurationMs = 60_000;
 
 export interface KnownBlock {
   readonly endsAt: MonotonicMs;
@@ -22,18 +24,30 @@ export interface KnownBlock {
   readonly retryAt: MonotonicMs;
   /** When this entry was written. */
   readonly seenAt: MonotonicMs;
+  /** The block could not be stored. It must not return when the store fails again. */
+  readonly endsWithOutage?: boolean;
 }
 
 export class KnownBlocks {
   /** By marker key, the oldest first. */
   readonly #blocks = new Map<string, KnownBlock>();
   #keyCharacters = 0;
+  #lastFailureAt: MonotonicMs = -Infinity;
+  /** Every outage that began before this time is over. */
+  #lastHealthyAt: MonotonicMs = -Infinity;
+
+  /** Records whether the store answered a read of blocks. */
+  recordRead(isFailure: boolean, now: MonotonicMs): void {
+    if (isFailure) this.#lastFailureAt = now;
+    else if (now - this.#lastFailureAt >= OUTAGE_QUIET_MS) this.#lastHealthyAt = now;
+  }
 
   /** Returns null unless the block is still running. */
   find(key: string, now: MonotonicMs): KnownBlock | null {
     const block = this.#blocks.get(key);
     if (block === undefined) return null;
-    if (now < block.endsAt) return block;
+    const isOutdated = block.endsWithOutage === true && block.seenAt < this.#lastHealthyAt;
+    if (now < block.endsAt && !isOutdated) return block;
     this.forget(key);
     return null;
   }
