@@ -41,6 +41,8 @@ export class Client {
   rule: Rule;
   /** All allowed requests. */
   delivered = 0;
+  /** The body of the latest 429, whose delay tells a lockout from an exhausted counter. */
+  lastRejection = '';
   /** The client has earned a lockout that may last until then. */
   #lockoutUntil = 0;
   #isNew = true;
@@ -112,7 +114,7 @@ export class Client {
 
   fail(invariant: string): never {
     const lines = [invariant, this.descriptor, JSON.stringify(this.rule.limits), ...this.#history];
-    throw new Error(lines.join('\n'));
+    throw new Error([...lines, `Last rejection: ${this.lastRejection}`].join('\n'));
   }
 
   #checkHealthy({ sent, allowed, startedAt, endedAt }: Burst): void {

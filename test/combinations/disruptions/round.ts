@@ -154,6 +154,8 @@ class Round {
         responses.length,
         responses.filter(({ status }) => status === 200).length,
       ];
+      client.lastRejection =
+        responses.find(({ status }) => status === 429)?.body ?? client.lastRejection;
       client.record({ sent, allowed, startedAt, endedAt: deployment.now, outage });
       this.counts.requests += sent;
       this.counts.rejections += sent - allowed;
