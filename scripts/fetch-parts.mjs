@@ -1,7 +1,6 @@
 /**
  * `node scripts/fetch-parts.mjs [GROUP...]`: finds or fetches the programs ("parts") that a command needs, and records their
- * paths in .cache/parts.json for test/support/parts.ts. Without a group, it fetches every part
- * that `.ci/run` uses.
+ * paths in .cache/parts.json for test/support/parts.ts. Without a group, it fetches every part that `.ci/run` uses.
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  *
  * The script tries each part's sources in order. A part that is already recorded needs no subprocess or network call.
@@ -211,6 +210,7 @@ const GROUPS = {
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],
   bench: ['redis', 'weir04'],
+  console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.
   early: ['envoy', 'h2spec', 'toxiproxy', 'alertmanager', 'goClient', 'controlPlane', 'chromium'],

@@ -5,17 +5,23 @@
  * - `--peer-command PATH` starts envoyproxy/ratelimit. Without it, the peer's columns stay empty.
  * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `customers` runs only if named.
  * - `--report` measures nothing, and formats the saved results again.
- * - `--rounds`, `--round-ms`, `--values` and `--customers` change the size of the run.
+ * - `--quick` is short for `--rows 2000,saturation --rounds 1`, and `--customers` for `--rows customers`.
+ * - `--leased [--control MAIN]` measures leased limits instead, beside another build's `main.js`.
+ * - `--rounds`, `--round-ms`, `--values` and `--records` change the size of the run.
+ * - `--cost` and `--sizing` select the default run, which includes both.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { build } from '../../scripts/build.mjs';
 import { parseInteger } from '../../src/cli/options.ts';
 import { findRedisProgram } from '../support/parts.ts';
 import { measureCustomers } from './customers.ts';
 import { measureIdle } from './idle.ts';
+import { MAIN } from './lean.ts';
+import { runLeasedRates } from './leased-rates.ts';
 import { measureLoads, type Session } from './measure.ts';
 import { describePinning, pinGenerator } from './one-core.ts';
 import { measureBackgroundLoad } from './process-usage.ts';
@@ -25,6 +31,7 @@ import { LOAD_ROWS, type Results } from './rows.ts';
 
 const SAVED = fileURLToPath(new URL('../../.cache/bench-results', import.meta.url));
 const DEFAULT_ROWS = ['idle', ...LOAD_ROWS.map(({ id }) => id)];
+const QUICK_ROWS = ['2000', 'saturation'];
 const ALL_ROWS = [...DEFAULT_ROWS, 'customers'];
 /** The benchmark warns if other processes use more cores than this. */
 const BUSY_CORES_MAX = 0.3;
@@ -34,26 +41,45 @@ const { values: options } = parseArgs({
     'peer-command': { type: 'string' },
     rows: { type: 'string' },
     report: { type: 'boolean', default: false },
-    rounds: { type: 'string', default: '5' },
+    rounds: { type: 'string' },
     'round-ms': { type: 'string', default: '1500' },
     values: { type: 'string', default: '10000' },
-    customers: { type: 'string', default: '1000000' },
+    records: { type: 'string' },
+    quick: { type: 'boolean', default: false },
+    customers: { type: 'boolean', default: false },
+    leased: { type: 'boolean', default: false },
+    control: { type: 'string' },
+    cost: { type: 'boolean' },
+    sizing: { type: 'boolean' },
+    peer: { type: 'string', default: process.env['BENCH_OTHER'] ?? '' },
   },
 });
-const rows = options.rows?.split(',') ?? DEFAULT_ROWS;
+if (options.peer !== '')
+  throw new Error('cannot tell which requests a running peer counts: use --peer-command instead');
+const rounds = parseInteger('--rounds', options.rounds ?? (options.quick ? '1' : '5'), 1, 99);
+const presetRows = options.customers ? ['customers'] : options.quick ? QUICK_ROWS : undefined;
+const selectedRows = options.rows?.split(',') ?? presetRows;
+const rows = selectedRows ?? DEFAULT_ROWS;
 const unknown = rows.find((row) => !ALL_ROWS.includes(row));
 if (unknown !== undefined)
   throw new Error(`invalid --rows '${unknown}': expected any of ${ALL_ROWS.join(', ')}`);
-const keepsSaved = (options.report || options.rows !== undefined) && existsSync(`${SAVED}.json`);
+const keepsSaved = (options.report || selectedRows !== undefined) && existsSync(`${SAVED}.json`);
 const results: Results = keepsSaved ? JSON.parse(readFileSync(`${SAVED}.json`, 'utf8')) : {};
 
-if (!options.report) await measure();
-console.log(`\n${save()}`);
+if (options.leased) {
+  await build();
+  const mains = { Weir: MAIN, ...(options.control !== undefined && { control: options.control }) };
+  await runLeasedRates(mains, rounds, console.log);
+} else {
+  if (!options.report) await measure();
+  console.log(`\n${save()}`);
+}
 
 async function measure(): Promise<void> {
-  const customers = parseInteger('--customers', options.customers, 1, 1e6);
+  const records = options.records ?? (options.quick ? '10000' : '1000000');
+  const customers = parseInteger('--records', records, 1, 1e6);
   const session: Session = {
-    rounds: parseInteger('--rounds', options.rounds, 1, 99),
+    rounds,
     roundMs: parseInteger('--round-ms', options['round-ms'], 10, 60_000),
     values: parseInteger('--values', options.values, 1, 1e6),
     programs: buildPrograms(options['peer-command']?.split(' ')),

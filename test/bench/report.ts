@@ -127,14 +127,17 @@ function listFindings(results: Results): string[] {
   return [...misses, ...regressions, ...uncounted];
 }
 
-function formatTable(titles: readonly string[], rows: readonly (readonly string[])[]): string {
+export function formatTable(
+  titles: readonly string[],
+  rows: readonly (readonly string[])[],
+): string {
   const formatRow = (cells: readonly string[]): string =>
     `|${cells.map((cell) => (cell === '' ? ' ' : ` ${cell} `)).join('|')}|`;
   const rule = `|---|${'--:|'.repeat(titles.length - 1)}`;
   return [formatRow(titles), rule, ...rows.map(formatRow)].join('\n');
 }
 
-function formatNumber(value = Number.NaN): string {
+export function formatNumber(value = Number.NaN): string {
   if (Number.isNaN(value)) return '';
   return value < 19.95 ? value.toFixed(1) : Math.round(value).toLocaleString('en-US');
 }
