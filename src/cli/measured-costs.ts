@@ -32,6 +32,9 @@ export interface UnitCosts {
   readonly counterNetBytes: number;
 }
 
+/** The size of the benchmark's Redis Cluster. */
+export const MEASURED_SERVERS_MAX = 3;
+
 /** `npm run bench` prints this table. Each comment names the benchmark row that determines the cost. */
 export const MEASURED_COSTS: UnitCosts = {
   requestUs: 4.11, // one-descriptor

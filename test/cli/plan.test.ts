@@ -36,6 +36,7 @@ test('estimates for too few replicas, with a warning', () => {
 test('recommends a cluster if one Redis is not enough', () => {
   const { printed, errors } = weir(withOptions('--requests', '300000/s', '--descriptors', '3'));
   expect(printed.join('\n')).toMatch(/servers +cluster of \d+/);
+  expect(printed.join('\n')).toContain('more than 3 Redis servers are extrapolated');
   expect(errors).toEqual([]);
 });
 

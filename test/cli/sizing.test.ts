@@ -41,6 +41,18 @@ test('an overloaded Redis becomes a cluster in which no server is overloaded', (
   expect(cores / servers).toBeLessThanOrEqual(UTILIZATION_MAX);
 });
 
+test('full batches cost Redis less than 20 µs per request', () => {
+  const batched = { ...FLEET, requestsPerSecond: 30_000, replicas: 1 };
+  expect(estimate(batched).redis?.cores).toBeLessThan(30_000 * 20e-6);
+});
+
+test('leased limits spare replicas the calls to a cluster', () => {
+  const large = { ...FLEET, requestsPerSecond: 500_000, replicas: 100 };
+  expect(estimate({ ...large, leased: 2 }).replica.cores).toBeLessThan(
+    estimate(large).replica.cores,
+  );
+});
+
 test('leased limits need no Redis', () => {
   const [none, some, all] = [0, 1, 2].map((leased) => estimate({ ...FLEET, leased }));
   expect(some?.redis?.cores).toBeLessThan(none?.redis?.cores ?? 0);

@@ -1,6 +1,7 @@
 import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode, UsageError } from '../errors.ts';
+import { MEASURED_SERVERS_MAX } from '../measured-costs.ts';
 import { JSON_OPTION, parseInteger } from '../options.ts';
 import { type Output, printJson, printLines } from '../output.ts';
 import {
@@ -133,6 +134,10 @@ function printPlan(options: PlanOptions, json: boolean, output: Output): void {
       `Leased limits support at most ${counters} counters. The Raft leader receives ${calls} calls/s.`,
     );
   }
+  if ((estimates[0]?.redis?.servers ?? 0) > MEASURED_SERVERS_MAX)
+    print(
+      `Estimates for more than ${MEASURED_SERVERS_MAX} Redis servers are extrapolated. A large cluster splits each batch into small calls, so separate deployments cost less.`,
+    );
   if (options.replicas === null) print('The number of replicas includes one spare.');
   print(
     'These figures are steady-state usage. See docs/guides/sizing.md to choose CPU and memory requests.',
