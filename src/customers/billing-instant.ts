@@ -14,7 +14,10 @@ const MINUTE_MS = 60_000;
 /** Bounded, because there are only about 600 zone names. */
 const ZONES = new Map<string, TimeZone>();
 
-/** Returns any other text than an instant unchanged. Throws an OperationError if the time is invalid or the local date is uncertain. */
+/**
+ * Returns text that is not an instant unchanged. Throws an OperationError if the time is invalid or the local date is
+ * uncertain.
+ */
 export function toLocalDate(text: string, rules: readonly Rule[]): string {
   if (hasInvalidTime(text))
     throw createInvalidError(

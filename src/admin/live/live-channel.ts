@@ -1,8 +1,8 @@
 /**
  * Exchanges the data for `weir status`, `top` and `tail` between replicas through Redis. A replica that serves such a
  * command writes a subscription, which lists its tails (one filter per `weir tail` client) and its open queries for
- * rejections. A string key holds the subscriptions, and a stream carries each replica's messages. Both keys expire soon after the last client leaves.
- * Replicas of other releases read the JSON, so its field names are fixed.
+ * rejections. A string key holds the subscriptions, and a stream carries each replica's messages. Both keys expire soon
+ * after the last client leaves. Replicas of other releases read the JSON, so its field names are fixed.
  */
 
 import { formatHashTag } from '../../core/hash-tag.ts';

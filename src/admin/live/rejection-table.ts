@@ -174,7 +174,7 @@ export class RejectionTable implements RejectionLog {
     }
     const victimMs = this.#read(victim, Field.LAST);
     if (victimMs > this.#droppedMs) this.#droppedMs = victimMs;
-    this.#numbers[FIELDS * victim + Field.LAST] = -RETENTION_MS;
+    this.#numbers[FIELDS * victim + Field.LAST] = -Infinity;
     this.#numbers[FIELDS * victim + Field.SERIAL] = 0;
     hashes[2 * victim] = low;
     hashes[2 * victim + 1] = high;

@@ -4,8 +4,8 @@ import { Agent, type IncomingMessage, request as send } from 'node:http';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { type Example, listRecipes, runRecipe } from '../../support/docs/limits-page.ts';
-import { startApplication } from '../../support/servers/application.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
+import { startApplication } from '../../support/servers/application.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import {
   applyRecipe,

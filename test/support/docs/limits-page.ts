@@ -55,7 +55,8 @@ function parseExamples(page: string): Example[] {
 
 export const listLimitsExamples = (): Example[] => parseExamples(LIMITS_PAGE);
 export const listLlmRecipes = (): Example[] => parseExamples(LLM_PAGE);
-export const listRecipes = (): Example[] => [RECIPES_PAGE, IP_PAGE, LLM_PAGE].flatMap(parseExamples);
+export const listRecipes = (): Example[] =>
+  [RECIPES_PAGE, IP_PAGE, LLM_PAGE].flatMap(parseExamples);
 
 /** Returns the limits files on a page, ignoring its text blocks. */
 export const readLimitsFiles = (path: string): Pick<Example, 'title' | 'limits'>[] =>

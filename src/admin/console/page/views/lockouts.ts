@@ -81,7 +81,10 @@ function renderLockouts(
     renderTable({
       rows: rows.toSorted((a, b) => getKey(a).localeCompare(getKey(b), 'en', { numeric: true })),
       empty: isOnlyPage
-        ? renderEmpty(`No lockouts in ${domain}`, 'To see the clients that an operator blocked, open Customers.')
+        ? renderEmpty(
+            `No lockouts in ${domain}`,
+            'To see the clients that an operator blocked, open Customers.',
+          )
         : renderEmpty('No lockouts on this page', 'Other pages may have some.'),
       columns: [
         {
