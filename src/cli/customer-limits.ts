@@ -11,6 +11,7 @@ import type { ImportOptions } from './customers/import-table.ts';
 import { CommandError, ExitCode } from './errors.ts';
 import type { ADMIN_OPTIONS, CHANGE_OPTIONS } from './options.ts';
 import {
+  listEffects,
   NOTHING_CHANGED,
   pluralize,
   printJson,
@@ -42,8 +43,8 @@ export async function setCustomerLimit(
   }
   const effect = limit === '' ? 'the limits file applies again' : `${limit}, until it is cleared`;
   if (options.json) printJson(getReceivedJson(response), context.output);
-  else if (validateOnly) printLines([...response.effects, NOTHING_CHANGED], context.output);
-  else printLines([`${descriptor}: ${effect}`, ...response.effects], context.output);
+  else if (validateOnly) printLines([...listEffects(response), NOTHING_CHANGED], context.output);
+  else printLines([`${descriptor}: ${effect}`, ...listEffects(response)], context.output);
   printWarnings(response.warnings, context.output);
   return ExitCode.OK;
 }

@@ -116,7 +116,6 @@ export class AdminServer implements SideListener {
         const { keys } = await this.#sampledKeys.scan([counters.keyPrefix], '', filter);
         return keys.map(({ key }) => key);
       },
-      hashesValues: counters.valueHashKeyPath !== '',
       isShadowMode: this.#settings.modes.shadow,
       fleet: metrics.tags.map(([, value]) => value).join(' '),
       hasOverLimitCache: counters.overLimitCacheBytes > 0,

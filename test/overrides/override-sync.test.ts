@@ -78,7 +78,7 @@ function connect(overrides: OverrideController, overrideWriter: OverrideSync) {
     wallNow: Date.now,
     replica: { counters: async () => [] },
     sampleKeys: async () => [],
-    hashesValues: false,
+    hashValue: null,
     isShadowMode: false,
     customerLimits: null,
     registry: null,

@@ -38,9 +38,7 @@ export interface AdminContext {
   readonly scanLockouts: LockoutScanner['scan'];
   /** Returns some stored keys that contain `infix`, or none if the settings make a scan impossible. */
   readonly sampleKeys: (infix: string) => Promise<readonly string[]>;
-  /** Whether VALUE_HASH_KEY_FILE is set. */
-  readonly hashesValues: boolean;
-  /** SHADOW_MODE. */
+  /** The value of SHADOW_MODE. */
   readonly isShadowMode: boolean;
   /** The display name of this deployment: the values of EXTRA_TAGS. It may be empty. */
   readonly fleet: string;

@@ -15,7 +15,7 @@ import {
   formatDescriptor,
   parseDescriptor,
 } from '../../core/rules/parse-descriptor.ts';
-import { createDescriptor } from '../../core/rules/request.ts';
+import { createDescriptor, type Entry } from '../../core/rules/request.ts';
 import type { WallMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import {
@@ -196,7 +196,23 @@ function parseHits({ amount }: Pick<CreditCountersRequest, 'amount'>): number {
   throw createInvalidError(`hits: must be a positive integer, not ${value}`);
 }
 
-export function toCounterMessage(
+/** Returns the counters of one limit, or of all limits. A descriptor without a limit has none. */
+export async function readCounters(
+  { replica, wallNow }: Pick<AdminContext, 'replica' | 'wallNow'>,
+  domain: string,
+  descriptor: readonly Entry[],
+  limit = '',
+): Promise<Counter[]> {
+  const entries = descriptor.map(({ key, value }) => ({ key, value }));
+  const readings = await replica
+    .counters({ domain, entries, limit, credit: 0 })
+    .catch(ignoreNotFound)
+    .catch(rethrowAsUnavailable);
+  const target = create(TargetSchema, { domain, entries });
+  return readings.map((reading) => toCounterMessage(target, reading, wallNow()));
+}
+
+function toCounterMessage(
   { domain, entries }: Target,
   {
     rule,

@@ -2,22 +2,20 @@
 import { OperationError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { type Network, parseNetwork } from '../../core/rules/networks.ts';
-import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
+import { findCoveredRules } from '../../customers/covered-rules.ts';
 import type { Entries } from '../../customers/store/customer-limits.ts';
 import { pace } from '../../runtime/pacer.ts';
-import { awaitWithin } from '../../runtime/waits.ts';
-import { parseEntries } from '../../usage/usage-keys.ts';
-import type { AdminContext } from './context.ts';
 import {
   formatAddress,
   formatMasked,
   isAddressKey,
-  isIPv4,
   isMaskOf,
   MASKED_KEY,
 } from './envoy-addresses.ts';
+import { applyMasks, type FoundDescriptor, type TrafficContext } from './traffic-evidence.ts';
 
 /** Reading the counters of each descriptor takes a call to Redis. */
 const DESCRIPTORS_MAX = 50;
@@ -25,35 +23,46 @@ const DESCRIPTORS_MAX = 50;
 const LISTED_VALUES_MAX = 5;
 const SUGGESTIONS_MAX = 2;
 const NODES_PER_STEP = 1000;
-/** Evidence from traffic is optional, so it must not hold up a change during a Redis outage. */
-const LOOKUP_MS_MAX = 2000;
-/** The prefix lengths to try if no stored key shows one. The first is the one that the recipes use. */
-const COMMON_LENGTHS = { ipv4: [32, 24, 16], ipv6: [64, 128, 56, 48] } as const;
-
-export type SearchContext = Pick<AdminContext, 'sampleKeys'> & {
-  readonly replica: Pick<AdminContext['replica'], 'counters'>;
-};
-
-export interface FoundDescriptor {
-  /** An empty value stands for one that only the request can supply. */
-  readonly entries: Entries;
-  /** The prefix length of `masked_remote_address`, if traffic did not confirm it. */
-  readonly assumedLength?: number | undefined;
-}
+/** Nested `values` lists multiply the ways to reach a node, so a walk can be far longer than the limits file. */
+const VISITS_MAX = 500_000;
 
 /** A value to search for under any key, or the entries of a descriptor that may have the wrong order or depth. */
-export type Sought = string | Entries;
+type Sought = string | Entries;
+
+interface SearchResult {
+  readonly found: readonly FoundDescriptor[];
+  readonly isTruncated: boolean;
+}
+
+/** Searches for an operator's text as a descriptor and as a value, because an ID can contain `=`. */
+export async function searchDescriptors(
+  context: TrafficContext,
+  rules: DomainRules,
+  text: string,
+): Promise<SearchResult> {
+  if (text === '') return { found: [], isTruncated: false };
+  const entries = text.includes('=') ? parseDescriptor(text)?.entries : undefined;
+  const sought = entries === undefined ? [text] : [entries, text];
+  const results = await Promise.all(sought.map((item) => findDescriptors(context, rules, item)));
+  const found = results.flatMap((result) => result.found);
+  const customer = { key: rules.customerKey, value: text };
+  const isCustomerId = customer.key !== '' && !isAddressKey(customer.key);
+  if (isCustomerId && findCoveredRules(rules, customer).length > 0)
+    found.push({ entries: [customer] });
+  return { found: deduplicate(found), isTruncated: results.some(({ isTruncated }) => isTruncated) };
+}
 
 /** Returns the descriptors that use the most sought entries. */
-export async function findDescriptors(
-  context: SearchContext,
+async function findDescriptors(
+  context: TrafficContext,
   rules: DomainRules,
   sought: Sought,
-): Promise<{ found: FoundDescriptor[]; isTruncated: boolean }> {
+): Promise<SearchResult> {
   let paths: Entries[] = [];
   let [usedMax, visited] = [1, 0];
   for (const { node, entries, used } of walk(rules.root, sought, [], 0)) {
-    if (++visited % NODES_PER_STEP === 0) await pace();
+    if (++visited > VISITS_MAX) break;
+    if (visited % NODES_PER_STEP === 0) await pace();
     if (node.rule === null || used < usedMax) continue;
     if (used > usedMax && typeof sought !== 'string') [paths, usedMax] = [[], used];
     if (paths.length <= DESCRIPTORS_MAX) paths.push(entries);
@@ -63,14 +72,19 @@ export async function findDescriptors(
   const masked = paths
     .slice(0, DESCRIPTORS_MAX)
     .map((entries) => applyMasks({ replica: context.replica, sampleKeys }, rules, entries));
-  const found = (await Promise.all(masked)).flat();
-  const distinct = new Map(found.map((item) => [formatDescriptor(item.entries), item]));
-  return { found: [...distinct.values()], isTruncated: paths.length > DESCRIPTORS_MAX };
+  return {
+    found: deduplicate((await Promise.all(masked)).flat()),
+    isTruncated: paths.length > DESCRIPTORS_MAX || visited > VISITS_MAX,
+  };
+}
+
+function deduplicate(found: readonly FoundDescriptor[]): FoundDescriptor[] {
+  return [...new Map(found.map((item) => [formatDescriptor(item.entries), item])).values()];
 }
 
 /** Adds the descriptors that the operator may have meant to the error about a descriptor without a limit. */
 export async function addSuggestions(
-  context: SearchContext,
+  context: TrafficContext,
   rules: DomainRules,
   entries: Entries,
   error: OperationError,
@@ -146,67 +160,6 @@ function listAddresses(node: RuleNode, network: Network, text: string): string[]
 
 function selectsNode(node: RuleNode, value: string): boolean {
   return node.parent?.step({ key: node.spec.key, value }) === node;
-}
-
-/** Gives a bare address under MASKED_KEY each prefix length that traffic has, or else the most common length. */
-export async function applyMasks(
-  context: SearchContext,
-  rules: DomainRules,
-  entries: Entries,
-): Promise<FoundDescriptor[]> {
-  const index = entries.findIndex(({ key, value }) => key === MASKED_KEY && !value.includes('/'));
-  const address = parseNetwork(entries[index]?.value ?? '');
-  if (address === null) return [{ entries }];
-  const mask = (length: number): FoundDescriptor => ({
-    entries: entries.with(index, { key: MASKED_KEY, value: formatMasked(address, length) }),
-  });
-  const seen = await sampleLengths(context, rules, entries, address);
-  if (seen.length > 0) return seen.map(mask);
-  const lengths = COMMON_LENGTHS[isIPv4(address) ? 'ipv4' : 'ipv6'];
-  const common = lengths.map(mask);
-  const inUse = await Promise.all(common.map((item) => hasTraffic(context, rules, item.entries)));
-  return inUse.includes(true)
-    ? common.filter((_, at) => inUse[at])
-    : [{ ...mask(lengths[0]), assumedLength: lengths[0] }];
-}
-
-/** Returns the prefix lengths in some stored keys of the descriptor's rule, for the address's IP version. */
-async function sampleLengths(
-  { sampleKeys }: SearchContext,
-  { domain, root }: DomainRules,
-  entries: Entries,
-  address: Network,
-): Promise<number[]> {
-  const names = entries.map(({ key }) => key);
-  const index = names.indexOf(MASKED_KEY);
-  // Rules with the same keys, such as two routes, can have different masks.
-  const findParent = (list: Entries) =>
-    list.slice(0, index).reduce<RuleNode | null>((node, entry) => node?.step(entry) ?? null, root);
-  const scope = `${[domain, ...names].map((name) => `${name.length}:${name}`).join()}=`;
-  const lookup = sampleKeys(scope).catch(() => []);
-  const lengths = ((await awaitWithin(lookup, LOOKUP_MS_MAX)) ?? []).flatMap((key) => {
-    const stored = parseEntries(names, key.slice(key.indexOf(scope) + scope.length)) ?? [];
-    const value = stored[index]?.value ?? '';
-    const network = parseNetwork(value);
-    const isEvidence =
-      network !== null &&
-      formatMasked(network) === value &&
-      isIPv4(network) === isIPv4(address) &&
-      findParent(stored) === findParent(entries);
-    return isEvidence ? Number(value.split('/')[1]) : [];
-  });
-  return [...new Set(lengths)].toSorted((a, b) => b - a);
-}
-
-/** Whether a counter or a lockout proves that requests have this descriptor. Never throws. */
-export async function hasTraffic(
-  { replica }: SearchContext,
-  { domain }: DomainRules,
-  entries: Entries,
-): Promise<boolean> {
-  const lookup = replica.counters({ domain, entries, limit: '', credit: 0 }).catch(() => []);
-  const readings = (await awaitWithin(lookup, LOOKUP_MS_MAX)) ?? [];
-  return readings.some(({ after, blockedMs }) => after > 0 || blockedMs !== undefined);
 }
 
 function memoize<T>(compute: (text: string) => T): (text: string) => T {

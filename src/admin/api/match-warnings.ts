@@ -5,7 +5,6 @@ import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { RuleNode } from '../../core/rules/rule-node.ts';
 import type { Entries } from '../../customers/store/customer-limits.ts';
 import type { AdminContext } from './context.ts';
-import { applyMasks, hasTraffic, type SearchContext } from './descriptor-search.ts';
 import {
   ADDRESS_KEY,
   formatAddress,
@@ -13,11 +12,12 @@ import {
   isAddressKey,
   MASKED_KEY,
 } from './envoy-addresses.ts';
+import { applyMasks, hasTraffic, type TrafficContext } from './traffic-evidence.ts';
 
 /** The form of a hashed value (value-hasher.ts). */
 const HASH_PATTERN = /^[\w-]{22}$/;
 
-export type MatchContext = SearchContext & Pick<AdminContext, 'hashesValues'>;
+export type MatchContext = TrafficContext & Pick<AdminContext, 'hashValue'>;
 
 export interface MatchReport {
   /** Each sentence says why requests do not match the descriptor, and how to correct it. */
@@ -39,7 +39,7 @@ export async function checkMatch(
   const isShared = rules !== undefined && sharesCounter(rules, entries);
   if (rules === undefined || (isShared && kind === 'override')) return NO_PROBLEM;
   const warnings = entries.flatMap(({ key, value }) =>
-    context.hashesValues && HASH_PATTERN.test(value)
+    context.hashValue !== null && HASH_PATTERN.test(value)
       ? `'${value}' looks like a hash from live traffic, which no request matches: use the value that the client sends`
       : (describeValue(key, value) ?? []),
   );
@@ -51,7 +51,7 @@ export async function checkMatch(
 
 /** Compares the prefix length with that of other requests. `warnings` are those that the values' forms caused. */
 async function checkMask(
-  context: SearchContext,
+  context: TrafficContext,
   rules: DomainRules,
   entries: Entries,
   warnings: string[],
@@ -91,6 +91,11 @@ function sharesCounter({ root }: DomainRules, entries: Entries): boolean {
 /** Returns the warnings that need no evidence from traffic. Real values can have any form, so none is an error. */
 export function warnAboutValues(entries: Entries): string[] {
   return entries.flatMap(({ key, value }) => describeValue(key, value) ?? []);
+}
+
+/** Release 0.4.0 has these sentences in `effects` and in GetCustomer's `warnings`, so they must also stay there. */
+export function warnAboutWildcards(entries: Entries): string[] {
+  return warnAboutValues(entries.filter(({ value }) => value.includes('*')));
 }
 
 function describeValue(key: string, value: string): string | null {

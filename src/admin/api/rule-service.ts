@@ -1,18 +1,11 @@
 /** The admin API methods that list and search a domain's compiled rules. There is no search index, to save memory. */
 import { create } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
-import {
-  createNotFoundError,
-  createPageTokenError,
-  ignoreNotFound,
-  rethrowAsUnavailable,
-} from '../../core/operation-error.ts';
+import { createNotFoundError, createPageTokenError } from '../../core/operation-error.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
-import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
-import { findCoveredRules } from '../../customers/covered-rules.ts';
-import { TargetSchema } from '../../gen/weir/admin/v1/admin_pb.ts';
 import {
   ListRulesResponseSchema,
   RuleSchema,
@@ -22,10 +15,10 @@ import { findDomain } from '../../limiter/rule-source.ts';
 import { nextTurn } from '../../runtime/pacer.ts';
 import { hasLastingUsage } from '../../usage/select-limits.ts';
 import type { AdminContext } from './context.ts';
-import { toCounterMessage } from './counter-service.ts';
+import { readCounters } from './counter-service.ts';
 import { requireDomain } from './customers/customer-target.ts';
-import { type FoundDescriptor, findDescriptors } from './descriptor-search.ts';
-import { isAddressKey } from './envoy-addresses.ts';
+import { searchDescriptors } from './descriptor-search.ts';
+import type { FoundDescriptor } from './traffic-evidence.ts';
 
 const PAGE_SIZE_DEFAULT = 50;
 const PAGE_SIZE_MAX = 200;
@@ -39,23 +32,9 @@ export function createRuleService(context: AdminContext): ServiceImpl<typeof Rul
   return {
     findDescriptors: async ({ domain, search }) => {
       const rules = requireDomain(ruleSource, domain);
-      // An ID can contain `=`, so the text is also searched for as a value.
-      const typed = search.includes('=') ? parseDescriptor(search)?.entries : undefined;
-      const results = await Promise.all(
-        [typed ?? '', search].map((sought) => findDescriptors(context, rules, sought)),
-      );
-      const found = results.flatMap((result) => result.found);
-      const customer = { key: rules.customerKey, value: search };
-      const isCustomer = !isAddressKey(customer.key) && customer.key !== '' && search !== '';
-      if (isCustomer && findCoveredRules(rules, customer).length > 0)
-        found.push({ entries: [customer] });
-      const distinct = new Map(found.map((item) => [formatDescriptor(item.entries), item]));
-      return {
-        descriptors: await Promise.all(
-          [...distinct.values()].map((item) => readFound(context, domain, item)),
-        ),
-        isTruncated: results.some(({ isTruncated }) => isTruncated),
-      };
+      const { found, isTruncated } = await searchDescriptors(context, rules, search);
+      const descriptors = found.map((item) => toFoundMessage(context, domain, item));
+      return { descriptors: await Promise.all(descriptors), isTruncated };
     },
 
     listRules: async ({ domain, search, hasUsage, pageSize, pageToken }) => {
@@ -86,22 +65,15 @@ export function createRuleService(context: AdminContext): ServiceImpl<typeof Rul
   };
 }
 
-async function readFound(
-  { replica, wallNow }: AdminContext,
+async function toFoundMessage(
+  context: AdminContext,
   domain: string,
   { entries, assumedLength }: FoundDescriptor,
 ) {
   const isPartial = entries.some(({ value }) => value === '');
-  const readings = isPartial
-    ? []
-    : await replica
-        .counters({ domain, entries, limit: '', credit: 0 })
-        .catch(ignoreNotFound)
-        .catch(rethrowAsUnavailable);
-  const target = create(TargetSchema, { domain, entries: [...entries] });
   return {
     descriptor: formatDescriptor(entries),
-    counters: readings.map((reading) => toCounterMessage(target, reading, wallNow())),
+    counters: isPartial ? [] : await readCounters(context, domain, entries),
     isPartial,
     ...(assumedLength !== undefined && { assumedPrefixLength: assumedLength }),
   };

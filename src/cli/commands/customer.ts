@@ -17,7 +17,7 @@ import {
   DOMAIN,
   requireDescriptor,
 } from '../options.ts';
-import { NOTHING_CHANGED, printJson, printLines, printWarnings } from '../output.ts';
+import { listEffects, NOTHING_CHANGED, printJson, printLines, printWarnings } from '../output.ts';
 import { fetchRecentRejections } from '../recent-rejections.ts';
 import { formatTable } from '../table.ts';
 import { hasUnreadCounter } from '../unread-counts.ts';
@@ -134,13 +134,9 @@ async function updateCustomer(
 ): Promise<ExitCode> {
   const request = { ...buildRequest(values, context), change };
   const response = await (await connectCustomers(values, context)).updateCustomer(request);
-  const { before, after, effects } = response;
+  const [before, after] = [formatRecord(response.before), formatRecord(response.after)];
   if (values.json) printJson(getReceivedJson(response), context.output);
-  else
-    printLines(
-      formatChange(formatRecord(before), formatRecord(after), effects, values),
-      context.output,
-    );
+  else printLines(formatChange(before, after, listEffects(response), values), context.output);
   printWarnings(response.warnings, context.output);
   return ExitCode.OK;
 }
@@ -220,7 +216,7 @@ function formatCustomer(response: GetCustomerResponse, descriptor: string): stri
   const sections = [
     [
       `${customer?.descriptor ?? descriptor}: ${formatRecord(customer)}`,
-      ...[...response.matchWarnings, ...warnings].map((warning) => `! ${warning}`),
+      ...[...new Set([...response.matchWarnings, ...warnings])].map((warning) => `! ${warning}`),
       ...notes,
     ],
     counters.length + coveredCounters.length === 0 ? [describeNoLimit(descriptor)] : [],

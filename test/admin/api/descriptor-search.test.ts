@@ -33,6 +33,10 @@ descriptors:
     descriptors:
       - { key: remote_address, ${LIMIT} }
 `,
+  // There are 5 ** 14 ways to reach the limit.
+  'nested.yaml': `domain: nested
+descriptors: ${'[{ key: a, values: [v, w, x, y, z], descriptors: '.repeat(14)}[{ key: b, ${LIMIT} }]${' }]'.repeat(14)}
+`,
   'api.yaml': `domain: api
 customer_key: customer
 descriptors:
@@ -75,6 +79,7 @@ async function start(hasRedis = true, env = {}) {
     warn: async (...args: string[]) => {
       const [code, ...lines] = await replica.weir(...args, '--reason', 'test');
       expect(code).toBe(0);
+      expect(lines.filter((line) => line.includes('is not a pattern')).length).toBeLessThan(2);
       return lines.filter((line) => line.startsWith('warning: ')).join('\n');
     },
   };
@@ -97,6 +102,11 @@ test('finds a value under every rule that could apply', async () => {
   expect(selectMasked(await find('remote_address=2001:db8::1'))).toContain(
     `${LOGIN}=2001:db8::/64 assumed`,
   );
+});
+
+test('stops searching nested lists that have too many combinations', async () => {
+  const { find } = await start(false);
+  expect(await find('ann', 'nested')).toHaveLength(50);
 });
 
 test.each([true, false])("takes each rule's mask from traffic (Redis: %s)", async (hasRedis) => {

@@ -15,7 +15,7 @@ function importLimits(domain: string, limits: { descriptor: string; limit: strin
     ruleSource: { current: null },
     replica: { counters: async () => [] },
     sampleKeys: async () => [],
-    hashesValues: false,
+    hashValue: null,
     logger: { announce: () => {} },
     audit: () => {},
   });

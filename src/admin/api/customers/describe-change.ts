@@ -1,4 +1,5 @@
 /** Describes records and their changes to callers, the log, the event stream and the history. */
+
 import { create } from '@bufbuild/protobuf';
 import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
 import { COUNT_MAX, getCapacityMax, UNLIMITED } from '../../../core/rules/limit.ts';
@@ -28,6 +29,7 @@ import { type Customer, CustomerSchema } from '../../../gen/weir/admin/v1/custom
 import type { OverrideAuthor } from '../../../overrides/override-set.ts';
 import type { AdminContext } from '../context.ts';
 import { ENTRIES_PER_REQUEST_MAX, toHistoryNote } from '../history.ts';
+import { warnAboutWildcards } from '../match-warnings.ts';
 import { type CustomerTarget, readRecord } from './customer-target.ts';
 
 /** The maximum length of the JSON list of changes in an import's history entry. About 100 changes fit. */
@@ -87,7 +89,7 @@ export function readRecordPair(
 
 /** Returns one sentence per effect, or none if the record is unchanged. */
 export function describeEffects(
-  { rules }: CustomerTarget,
+  { rules, entries }: CustomerTarget,
   change: RecordChange,
   { before, after } = readRecordPair(change),
 ): string[] {
@@ -104,6 +106,7 @@ export function describeEffects(
       `the customer is blocked: requests with this ${subject} are rejected and use no quota`,
     );
   else if (before.isBlocked) effects.push('the customer is no longer blocked');
+  if (change.after !== '') effects.push(...warnAboutWildcards(entries));
   return [...effects, ...findIneffectiveParts(readRecord(change.after), rules)];
 }
 

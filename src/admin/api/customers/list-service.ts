@@ -1,12 +1,7 @@
 /** The admin API methods that list, search and count customer records. */
 
 import { create } from '@bufbuild/protobuf';
-import {
-  createInvalidError,
-  createPageTokenError,
-  ignoreNotFound,
-  rethrowAsUnavailable,
-} from '../../../core/operation-error.ts';
+import { createInvalidError, createPageTokenError } from '../../../core/operation-error.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import {
   findCustomerRules,
@@ -16,7 +11,7 @@ import {
 import type { CustomerRecord } from '../../../customers/customer-record.ts';
 import { CustomerLimits, type Entries } from '../../../customers/store/customer-limits.ts';
 import type { CustomerStore } from '../../../customers/store/customer-store.ts';
-import { type Counter, TargetSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
+import { type Counter } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import {
   type Customer,
   GetCustomerSummaryResponseSchema,
@@ -27,7 +22,7 @@ import { findDomain } from '../../../limiter/rule-source.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
 import { summarizeCustomers } from '../../live/customer-summary.ts';
 import type { AdminContext, CustomerMethods } from '../context.ts';
-import { toCounterMessage } from '../counter-service.ts';
+import { readCounters } from '../counter-service.ts';
 import { selectDomains } from '../domain-access.ts';
 import { readRecord, requireDomain, requireStore } from './customer-target.ts';
 import { toCustomerMessage } from './describe-change.ts';
@@ -131,30 +126,23 @@ function getUtilization({ used = 0, capacity }: Counter): number {
   return used / Math.max(1, capacity);
 }
 
+/** Returns each customer's most utilized counter, by descriptor. */
 async function readUsage(
-  { replica, wallNow }: ListContext,
+  context: ListContext,
   customers: readonly Customer[],
 ): Promise<Record<string, Counter>> {
-  const readFullest = async ({ domain, descriptor }: Customer) => {
-    const entries = (parseDescriptor(descriptor)?.entries ?? []).map(({ key, value }) => ({
-      key,
-      value,
-    }));
-    const readings = await replica
-      .counters({ domain, entries, limit: '', credit: 0 })
-      .catch(ignoreNotFound)
-      .catch(rethrowAsUnavailable);
-    return readings
-      .map((reading) =>
-        toCounterMessage(create(TargetSchema, { domain, entries }), reading, wallNow()),
-      )
-      .toSorted(
-        (a, b) => Number(a.isTrial) - Number(b.isTrial) || getUtilization(b) - getUtilization(a),
-      )
-      .slice(0, 1)
-      .map((counter) => [descriptor, counter] as const);
-  };
-  return Object.fromEntries((await Promise.all(customers.map(readFullest))).flat());
+  const lookups = customers.map(async ({ domain, descriptor }) => {
+    const counters = await readCounters(
+      context,
+      domain,
+      parseDescriptor(descriptor)?.entries ?? [],
+    );
+    const [fullest] = counters.toSorted(
+      (a, b) => Number(a.isTrial) - Number(b.isTrial) || getUtilization(b) - getUtilization(a),
+    );
+    return fullest === undefined ? [] : [[descriptor, fullest] as const];
+  });
+  return Object.fromEntries((await Promise.all(lookups)).flat());
 }
 
 function parseOffset(token: string): number {

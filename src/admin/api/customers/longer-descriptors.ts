@@ -1,6 +1,5 @@
 /** Reports how a customer's record relates to the longer descriptors that contain the customer's entry. */
 import { create } from '@bufbuild/protobuf';
-import { ignoreNotFound, rethrowAsUnavailable } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
 import { listPathNodes } from '../../../core/rules/node-compiler.ts';
@@ -20,10 +19,10 @@ import {
   findPlanRequests,
   inheritRecord,
 } from '../../../customers/customer-record.ts';
-import { type Counter, CounterSchema, TargetSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
+import { type Counter, CounterSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import { isCustomerBlocked, liftCustomerBlock } from '../../../limiter/blocked-customers.ts';
 import type { AdminContext } from '../context.ts';
-import { toCounterMessage } from '../counter-service.ts';
+import { readCounters } from '../counter-service.ts';
 import { type CustomerTarget, readRecord } from './customer-target.ts';
 
 export type CounterContext = Pick<AdminContext, 'replica' | 'overrides' | 'wallNow'>;
@@ -85,7 +84,7 @@ export async function readCoveredCounters(
   const covered = target.rules.filter((rule) => rule.longerDescriptor);
   const counters = covered
     .slice(0, LIMITS_SHOWN_MAX)
-    .map((rule) => readCounters(context, rules, target, rule));
+    .map((rule) => readRuleCounters(context, rules, target, rule));
   const omitted = covered.length - counters.length;
   return {
     counters: (await Promise.all(counters)).flat(),
@@ -97,7 +96,7 @@ export async function readCoveredCounters(
  * Reads one of the target's limits. A longer descriptor that matches many values has a counter for each of them, and
  * finding those takes a scan of Redis. Such a limit is returned without usage.
  */
-export async function readCounters(
+export async function readRuleCounters(
   context: CounterContext,
   rules: DomainRules,
   target: CustomerTarget,
@@ -114,12 +113,7 @@ export async function readCounters(
     if (levels.some(({ key, kind }) => key !== customerKey && kind !== NodeKind.LITERAL))
       return [describeLimit(context, rules, rule, entries)];
   }
-  const readings = await context.replica
-    .counters({ domain, entries, limit: rule.name || rule.path, credit: 0 })
-    .catch(ignoreNotFound)
-    .catch(rethrowAsUnavailable);
-  const counterTarget = create(TargetSchema, { domain, entries });
-  return readings.map((reading) => toCounterMessage(counterTarget, reading, context.wallNow()));
+  return await readCounters(context, domain, entries, rule.name || rule.path);
 }
 
 function describeLimit(

@@ -1,11 +1,7 @@
 /** The admin API methods that read, update and delete one customer's record. */
 import { create } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
-import {
-  createInvalidError,
-  ignoreNotFound,
-  rethrowAsUnavailable,
-} from '../../../core/operation-error.ts';
+import { createInvalidError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { listLimitNames } from '../../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
@@ -16,7 +12,6 @@ import {
   REMOVE_ALL_FIELDS,
 } from '../../../customers/customer-change.ts';
 import { findCustomerEntry } from '../../../customers/customer-record.ts';
-import { TargetSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import {
   type DeleteCustomerRequest,
   DeleteCustomerResponseSchema,
@@ -28,10 +23,10 @@ import {
 import { findDomain } from '../../../limiter/rule-source.ts';
 import { checkAuthor, type Override } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
-import { toCounterMessage } from '../counter-service.ts';
+import { readCounters } from '../counter-service.ts';
 import { addSuggestions } from '../descriptor-search.ts';
 import { describeCustomerLockouts } from '../lockout-notes.ts';
-import { checkMatch, warnAboutModes } from '../match-warnings.ts';
+import { checkMatch, warnAboutModes, warnAboutWildcards } from '../match-warnings.ts';
 import { toOverrideMessage } from '../override-messages.ts';
 import { applyChanges } from './apply-changes.ts';
 import {
@@ -142,20 +137,16 @@ async function readCustomer(
   rules: DomainRules | undefined,
   { domain, descriptor: requested }: GetCustomerRequest,
 ): Promise<GetCustomerResponse> {
-  const { overrides, replica, history, customerLimits, wallNow } = context;
+  const { overrides, history, customerLimits } = context;
   const target = resolveCustomer(rules, requested);
   const { descriptor } = target;
   // Read the record first. The read refreshes this replica's records, so the counters report current limits.
   const [text = ''] = (await customerLimits?.read(domain, [descriptor])) ?? [];
-  const entries = target.requestedEntries.map(({ key, value }) => ({ key, value }));
-  const [match, inherited, covered, readings, changes] = await Promise.all([
+  const [match, inherited, covered, counters, changes] = await Promise.all([
     checkMatch(context, rules, target.rules.length === 0 ? [] : target.entries),
     readInheritance(context, rules, target),
     readCoveredCounters(context, rules, target),
-    replica
-      .counters({ domain, entries, limit: '', credit: 0 })
-      .catch(ignoreNotFound)
-      .catch(rethrowAsUnavailable),
+    readCounters(context, domain, target.requestedEntries),
     readCustomerHistory(
       history,
       { domain, descriptor },
@@ -166,11 +157,10 @@ async function readCustomer(
     ),
   ]);
   const record = readRecord(text);
-  const counterTarget = create(TargetSchema, { domain, entries });
   return create(GetCustomerResponseSchema, {
     customer: toCustomerMessage(domain, descriptor, record),
     hasRecord: text !== '',
-    counters: readings.map((reading) => toCounterMessage(counterTarget, reading, wallNow())),
+    counters,
     coveredCounters: covered.counters,
     matchWarnings: match.warnings,
     notes: [...match.notes, ...inherited.notes, ...covered.notes],
@@ -182,7 +172,10 @@ async function readCustomer(
       .map((override) => toOverrideMessage(override, rules)),
     history: changes.entries,
     plans: listPlans(target.rules),
-    warnings: findIneffectiveParts(record, target.rules),
+    warnings: [
+      ...findIneffectiveParts(record, target.rules),
+      ...(text === '' ? [] : warnAboutWildcards(target.entries)),
+    ],
   });
 }
 

@@ -10,7 +10,7 @@ import { resolveRecordRequests } from '../../../customers/customer-record.ts';
 import type { Counter } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import type { CustomerTarget } from './customer-target.ts';
 import { type RecordPair, switchesCounter } from './describe-change.ts';
-import { type CounterContext, readCounters } from './longer-descriptors.ts';
+import { type CounterContext, readRuleCounters } from './longer-descriptors.ts';
 
 /** The hits in a window this short are gone before anyone could act on the advice. */
 const SHORT_WINDOW_MS = 60_000;
@@ -26,7 +26,7 @@ export async function describeRemainingQuotas(
     .slice(0, LIMITS_SHOWN_MAX)
     .map(async (rule) => {
       // The change has been made, so a failed read must not fail the call.
-      const counters = await readCounters(context, domain, target, rule).catch(() => []);
+      const counters = await readRuleCounters(context, domain, target, rule).catch(() => []);
       return counters.flatMap((counter) =>
         describeRemainingQuota(rule, counter, records, context.wallNow()),
       );

@@ -86,18 +86,20 @@ export async function listSortedCustomers(
   // The collator ranks some distinct texts as equal, such as `c1` and `c01`. Paging needs a total order.
   const compare = (a: string, b: string): number =>
     collator.compare(a, b) || Number(a > b) - Number(a < b);
-  const found: (CustomerMatch & { readonly descriptor: string })[] = [];
+  let found: (CustomerMatch & { readonly descriptor: string })[] = [];
+  const keepFirst = () =>
+    (found = found.sort((a, b) => compare(a.descriptor, b.descriptor)).slice(0, countMax));
+  /** No later descriptor can be on the page. */
+  let last: string | undefined;
   let cost = 0;
   for (const [entries, record] of customers?.all() ?? []) {
     const descriptor = formatDescriptor(entries);
-    const last = found[countMax - 1];
     const isInRange =
-      (last === undefined || compare(descriptor, last.descriptor) < 0) &&
-      compare(descriptor, after) > 0;
+      (last === undefined || compare(descriptor, last) < 0) && compare(descriptor, after) > 0;
     if (isInRange && filter.matchesRecord(domain, record, () => entries)) {
-      const index = found.findLastIndex((other) => compare(other.descriptor, descriptor) < 0) + 1;
-      found.splice(index, 0, { domain, entries, record, descriptor });
-      found.length = Math.min(found.length, countMax);
+      found.push({ domain, entries, record, descriptor });
+      // Inserting each record in order would take `countMax` comparisons if the records are in descending order.
+      if (found.length === 2 * countMax) last = keepFirst().at(-1)?.descriptor;
     }
     cost += isInRange ? MATCH_COST : 2;
     if (cost < COST_PER_TURN) continue;
@@ -105,7 +107,7 @@ export async function listSortedCustomers(
     await nextTurn();
     if (signal.aborted) throw ConnectError.from(signal.reason, Code.Canceled);
   }
-  return found;
+  return keepFirst();
 }
 
 function formatMatch({ domain, entries }: CustomerMatch): string {

@@ -43,8 +43,10 @@ export interface Change {
   readonly send: (values: Values, metadata: ChangeMetadata) => Promise<readonly Effect[]>;
 }
 
+/** The API repeats some warnings among the effects, for the 0.4.0 CLI. */
 export function addWarnings(effects: readonly string[], warnings: readonly string[]): Effect[] {
-  return [...effects, ...warnings.map((warning) => ({ warning }))];
+  const others = effects.filter((effect) => !warnings.includes(effect));
+  return [...others, ...warnings.map((warning) => ({ warning }))];
 }
 
 export function listWarnings(effects: readonly Effect[] = []): string[] {

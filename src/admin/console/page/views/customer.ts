@@ -247,7 +247,9 @@ function renderCoveredCounters(counters: readonly Counter[]): JSX.Element {
   });
 }
 
-function renderRecord({ customer, hasRecord, warnings, notes }: GetCustomerResponse): Content {
+function renderRecord(record: GetCustomerResponse): Content {
+  const { customer, hasRecord, matchWarnings, notes } = record;
+  const warnings = record.warnings.filter((warning) => !matchWarnings.includes(warning));
   if (!hasRecord || customer === undefined)
     return renderEmpty('No record', notes.join('; ') || 'The limits file applies to this client.');
   const facts: readonly (readonly [string, Content])[] = [
