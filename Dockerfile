@@ -21,7 +21,7 @@ COPY docs/runbooks.md docs/
 COPY proto/ proto/
 COPY src/ src/
 # Collect the runtime files in /image, and make them world-readable regardless of their modes in the checkout.
-RUN node scripts/build.mjs --with-packages \
+RUN node scripts/build.mjs \
   && npm prune --omit=dev --omit=optional --ignore-scripts --offline \
   # Dependencies are bundled in dist/. Keep their manifests and licenses for scanners, and re2js, which loads lazily.
   && find node_modules -type f ! -name package.json ! -name .package-lock.json ! -iname 'licen[cs]e*' \

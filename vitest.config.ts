@@ -147,7 +147,6 @@ export default defineConfig({
         test: {
           name: 'system',
           include: SYSTEM,
-          globalSetup: ['test/support/runner/short-warm-up.ts'],
           exclude: [FAULTS, ...FLOODS, SHIPPED, KUBERNETES, FOOTPRINT],
           isolate: false,
           maxWorkers: SYSTEM_WORKERS_MAX,

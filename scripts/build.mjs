@@ -2,7 +2,7 @@
  * `npm run build`: bundles src/ into a few JavaScript files in dist/. Each file costs Node about 1 ms and 50 KB to
  * load, and an unbundled start would load hundreds. Lazily imported modules stay in separate files.
  *
- * npm packages stay external, so that `npm audit fix` can update them. `--with-packages` bundles them for the image.
+ * The npm packages are bundled too, because loading them from node_modules makes a start 1.5× as expensive.
  */
 import {
   chmodSync,
@@ -33,7 +33,7 @@ const CONSOLE_FOLDER = 'admin/console/page';
  * The parser thread loads `settings` and `limits`. A health check loads only `settings`.
  */
 const CHUNK_GROUPS = [
-  { name: 'v8', test: /runtime\/(bytecode|compiler|garbage)\.ts$/, priority: 4 },
+  { name: 'v8', test: /runtime\/(bytecode|garbage|v8-flags)\.ts$/, priority: 4 },
   { name: 'settings', test: /settings\/read-settings\.ts$/, priority: 3 },
   { name: 'limits', test: /reload\/limits-parser\.ts$/, priority: 2 },
   { name: 'service', test: /src\/compose\.ts$/, priority: 1 },
@@ -60,12 +60,12 @@ const moduleUrlPlugin = {
  *
  * The parent folder of `dist` must contain `config/` and `package.json`.
  *
- * @param {{ withPackages?: boolean, dist?: string, plugins?: import('rolldown').Plugin[] }} [options]
+ * @param {{ dist?: string, plugins?: import('rolldown').Plugin[] }} [options]
  */
-export async function build({ withPackages = false, dist = DIST, plugins = [] } = {}) {
+export async function build({ dist = DIST, plugins = [] } = {}) {
   const staging = join(ROOT, `.cache/dist-${process.pid}`);
   try {
-    await writeBundle(staging, withPackages, plugins);
+    await writeBundle(staging, plugins);
     const names = listFiles(staging);
     for (const name of names) replaceIfChanged(join(staging, name), join(dist, name));
     for (const name of listFiles(dist)) {
@@ -89,7 +89,7 @@ function replaceIfChanged(file, target) {
   renameSync(file, target);
 }
 
-async function writeBundle(dist, withPackages, plugins) {
+async function writeBundle(dist, plugins) {
   const { rolldown } = await import('rolldown');
   const bundle = await rolldown({
     cwd: ROOT,
@@ -97,7 +97,6 @@ async function writeBundle(dist, withPackages, plugins) {
     platform: 'node',
     // Otherwise a chunk may import shared code from an entry point, and thereby run it.
     preserveEntrySignatures: 'strict',
-    external: withPackages ? [] : /^[^./]/,
     // Only a clone, which runs the source, calls `import.meta.resolve`.
     transform: { target: 'node20.15', define: { 'import.meta.resolve': 'undefined' } },
     plugins: [moduleUrlPlugin, ...plugins],
@@ -125,7 +124,7 @@ async function writeBundle(dist, withPackages, plugins) {
   chmodSync(join(dist, 'cli/weir.js'), 0o755);
 }
 
-/** Bundles the console for browsers, always with its packages. Returns the bundler's output. */
+/** Bundles the console for browsers. Returns the bundler's output. */
 async function writeConsole(dist) {
   const { rolldown } = await import('rolldown');
   const bundle = await rolldown({
@@ -157,7 +156,7 @@ function listBundledFiles(output) {
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
   try {
-    await build({ withPackages: process.argv.includes('--with-packages') });
+    await build();
   } catch (error) {
     console.error(`weir: ${error.message}`);
     process.exitCode = 1;

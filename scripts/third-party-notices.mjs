@@ -47,7 +47,7 @@ function formatPackage(root, files) {
   if (texts.size === 0 && license !== OWN_LICENSE) {
     throw new Error(
       `cannot bundle ${name} ${version} (license: ${license}): it has no license file or copyright comment. ` +
-        'Use a version that has one, or keep the package external in scripts/build.mjs.',
+        'Use a version that has one, or mark the package as external in scripts/build.mjs.',
     );
   }
   return [`${name} ${version}\nLicense: ${license}`, ...texts].join('\n\n');

@@ -1,8 +1,7 @@
 /** The server's entry point: reads the settings, starts the service and handles signals. */
 import { fileURLToPath } from 'node:url';
 import { useBytecode } from './runtime/bytecode.ts';
-import { tuneCompilers } from './runtime/compiler.ts';
-import { disablePretenuring, freeCompilerJobsPromptly } from './runtime/garbage.ts';
+import { tuneV8 } from './runtime/v8-flags.ts';
 import { readSettings } from './settings/read-settings.ts';
 import type { Logger } from './telemetry/logger.ts';
 import { resolveWorkerCount, WORKER_ROLE } from './workers/protocol.ts';
@@ -46,11 +45,8 @@ async function run(): Promise<void> {
   return workers > 1 ? supervise() : serve();
 }
 
-/** Sets the V8 flags first, because they affect only code that is compiled later. */
 async function importService() {
-  disablePretenuring();
-  freeCompilerJobsPromptly();
-  tuneCompilers();
+  tuneV8();
   // The source consists of ES modules, whose bytecode cannot be saved after they have run.
   if (!import.meta.url.endsWith('.ts')) useBytecode(fileURLToPath(new URL('.', import.meta.url)));
   return await import('./compose.ts');

@@ -1,33 +1,53 @@
 /** Guards the amount of code that a start loads. footprint.test.ts measures the resulting CPU time and memory. */
-import { readFileSync } from 'node:fs';
-import { beforeAll, expect, test } from 'vitest';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { OutputChunk, Plugin } from 'rolldown';
+import { expect, onTestFinished, test } from 'vitest';
 import { build } from '../scripts/build.mjs';
 
-const CODE_KIB = 840;
+/** With the bundled packages. */
+const CODE_KIB = 1400;
 const TOLERANCE = 1.1;
 
 /** The files loaded before the first response, with the memory store. */
 const STARTUP_FILES = ['main.js', 'chunks/service.js', 'chunks/inline-parser.js'];
 
-beforeAll(() => build());
-
-test('a start loads no more code and packages than it needs', () => {
-  const files = new Map<string, string>();
-  const packages = new Set<string>();
-  const load = (url: URL): void => {
-    if (files.has(url.href)) return;
-    const code = readFileSync(url, 'utf8');
-    files.set(url.href, code);
-    for (const [, name = ''] of code.matchAll(
-      /^(?:(?:const|let) \S+ = )?require\("([^"]+)"\);$/gm,
-    )) {
-      if (name.startsWith('.')) load(new URL(name, url));
-      else if (!name.startsWith('node:'))
-        packages.add(name.replace(/^((?:@[^/]+\/)?[^/]+).*/, '$1'));
-    }
+async function buildChunks(): Promise<Map<string, OutputChunk>> {
+  const dist = mkdtempSync(join(tmpdir(), 'weir-lean-'));
+  onTestFinished(() => rmSync(dist, { recursive: true }));
+  const chunks = new Map<string, OutputChunk>();
+  const collector: Plugin = {
+    name: 'collect-chunks',
+    generateBundle(_, bundle) {
+      for (const file of Object.values(bundle))
+        if (file.type === 'chunk') chunks.set(file.fileName, { ...file });
+    },
   };
-  for (const name of STARTUP_FILES) load(new URL(`../dist/${name}`, import.meta.url));
-  expect([...packages].toSorted()).toEqual(['@bufbuild/protobuf', 'prom-client', 'yaml']);
-  const bytes = [...files.values()].reduce((sum, code) => sum + code.length, 0);
+  await build({ dist, plugins: [collector] });
+  return chunks;
+}
+
+test('a start loads no more code and packages than it needs', async () => {
+  const chunks = await buildChunks();
+  const names = new Set(STARTUP_FILES);
+  // Iterating a Set also visits the items added along the way.
+  for (const name of names) for (const next of chunks.get(name)?.imports ?? []) names.add(next);
+  const loaded = [...names].flatMap((name) => chunks.get(name) ?? []);
+  const packages = loaded
+    .flatMap(({ moduleIds }) => moduleIds)
+    .flatMap((id) => /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(id)?.[1] ?? []);
+  expect([...new Set(packages)].toSorted()).toEqual(
+    [
+      '@bufbuild/protobuf',
+      // prom-client imports this package and the two below.
+      '@opentelemetry/api',
+      'bintrees',
+      'tdigest',
+      'prom-client',
+      'yaml',
+    ].toSorted(),
+  );
+  const bytes = loaded.reduce((sum, { code }) => sum + code.length, 0);
   expect(bytes / 1024).toBeLessThan(CODE_KIB * TOLERANCE);
 });

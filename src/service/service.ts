@@ -137,10 +137,10 @@ export class Service {
     await this.#startStore();
     if (this.#stopped !== null) return;
     await this.#deps.traces?.start();
+    collectStartupGarbage();
     await this.#warmUp();
     if (this.#stopped !== null) return;
     saveBytecode();
-    collectStartupGarbage();
     await quota?.start();
     for (const listener of sideListeners) {
       if (this.#stopped !== null) return;

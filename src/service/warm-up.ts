@@ -29,11 +29,8 @@ import { buildListenerOptions } from './listener-options.ts';
 import { createErrorLog } from './monitoring/error-log.ts';
 import { createTelemetry } from './monitoring/metrics.ts';
 
-/**
- * Enough for V8 to compile the request path and collect type feedback. More calls would make it optimize the code, but
- * the full collection after the warm-up discards optimized code that refers to the warm-up's objects.
- */
-const CALLS = 200;
+/** Enough for V8 to compile the request path and collect type feedback. Real traffic then makes it optimize the code. */
+const CALLS = 40;
 /** The deadline of the whole warm-up, and also the timeout of each call. */
 const WARM_UP_MS_MAX = 1000;
 const CONNECTIONS = 4;

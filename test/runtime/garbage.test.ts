@@ -25,7 +25,7 @@ function countYoungAllocations(setup: string): number {
 
 test('objects are still allocated young after earlier ones survived collections', () => {
   expect(countYoungAllocations('')).toBe(0);
-  const setup = `(await import('${GARBAGE.href}')).disablePretenuring();`;
+  const setup = `(await import('${new URL('./v8-flags.ts', GARBAGE).href}')).tuneV8();`;
   expect(countYoungAllocations(setup)).toBe(1000);
 });
 

@@ -19,9 +19,9 @@ function createDirectory(files: Record<string, string> = {}): string {
 const formatManifest = (name: string): string =>
   JSON.stringify({ name, version: '1.0.0', license: 'MIT' });
 
-test('the image build has notices for direct and transitive dependencies and for the bundler runtime', async () => {
+test('the build has notices for direct and transitive dependencies and for the bundler runtime', async () => {
   const dist = createDirectory();
-  await build({ withPackages: true, dist });
+  await build({ dist });
   const notices = readFileSync(join(dist, 'THIRD_PARTY_NOTICES.txt'), 'utf8');
   const listed = Array.from(notices.matchAll(/^={80}\n(\S+) \d/gm), ([, name]) => name);
   // re2js is loaded from node_modules, where the image keeps its license file.

@@ -27,13 +27,13 @@ async function readRedisUsage(port: number): Promise<{ read: number; keys: strin
   return { read: count('get') - count('set'), keys };
 }
 
-test('reads hundreds of counters if there is enough time', async () => {
+test('reads dozens of counters if there is enough time', async () => {
   await using redis = await startRedis();
   const settings = parseTestSettings({ REDIS_URL: `127.0.0.1:${redis.port}` });
   const clocks = { wallNow: Date.now, monotonicNow: () => performance.now() };
   const overrides = new ActiveOverrides({ nearLimitRatio: 1, ...clocks });
   await warmUp(settings, { overrides, hybridClock: new HybridClock() }, EVENT_MS_MAX);
-  expect((await readRedisUsage(redis.port)).read).toBeGreaterThan(150);
+  expect((await readRedisUsage(redis.port)).read).toBeGreaterThan(20);
 });
 
 // Uncompiled code cannot meet these timeouts.

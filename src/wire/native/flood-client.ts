@@ -5,10 +5,10 @@
 import { connect } from 'node:net';
 import { encodeHeaders } from '../http2/hpack/encoder.ts';
 import { CLIENT_PREFACE, Flag, FrameType } from '../http2/protocol.ts';
-import { EMPTY_SETTINGS, encodeFrame, STREAM_ID_OFFSET } from './client-frames.ts';
+import { EMPTY_SETTINGS, encodeFrame } from './client-frames.ts';
 
-const CALLS_PER_BATCH = 400;
-const BATCHES = 2;
+/** A longer flood hardly shortens the recovery from an overload right after a start, which takes about 1 s. */
+const CALLS = 100;
 const FINAL_PING_PAYLOAD = Buffer.from('weir-end');
 
 /** Resolves when the server has read all calls or the connection has closed. Never rejects. */
@@ -17,7 +17,6 @@ export function sendFlood(
   path: string,
   message: Buffer,
 ): Promise<void> {
-  const batches = new CallBatches(path, message);
   return new Promise((resolve) => {
     const socket = connect(port, host);
     socket.on('error', () => {});
@@ -25,7 +24,7 @@ export function sendFlood(
     // Acknowledges the server's SETTINGS in advance.
     const settingsFrames = [EMPTY_SETTINGS, encodeFrame(FrameType.SETTINGS, Flag.ACK, 0)];
     socket.write(Buffer.concat([CLIENT_PREFACE, ...settingsFrames]));
-    for (let batch = 0; batch < BATCHES; batch += 1) socket.write(batches.next());
+    socket.write(encodeCalls(path, message));
     socket.write(encodeFrame(FrameType.PING, 0, 0, FINAL_PING_PAYLOAD));
     socket.on('data', (bytes) => {
       if (bytes.includes(FINAL_PING_PAYLOAD)) socket.destroy();
@@ -33,34 +32,19 @@ export function sendFlood(
   });
 }
 
-/** Produces batches of identical calls with new stream IDs. It allocates only short-lived buffers. */
-class CallBatches {
-  readonly #bytes: Buffer;
-  readonly #callBytes: number;
-  readonly #dataFrameOffset: number;
-  #streamId = 1;
-
-  constructor(path: string, message: Buffer) {
-    const fields: [string, string][] = [
-      [':method', 'POST'],
-      [':scheme', 'http'],
-      [':path', path],
-      ['content-type', 'application/grpc'],
-      ['grpc-timeout', '20m'],
-    ];
-    const head = encodeFrame(FrameType.HEADERS, Flag.END_HEADERS, 0, encodeHeaders(fields));
-    const call = Buffer.concat([head, encodeFrame(FrameType.DATA, Flag.END_STREAM, 0, message)]);
-    this.#bytes = Buffer.concat(Array.from({ length: CALLS_PER_BATCH }, () => call));
-    this.#callBytes = call.length;
-    this.#dataFrameOffset = head.length;
-  }
-
-  next(): Buffer {
-    const bytes = Buffer.from(this.#bytes);
-    for (let offset = 0; offset < bytes.length; offset += this.#callBytes, this.#streamId += 2) {
-      bytes.writeUInt32BE(this.#streamId, offset + STREAM_ID_OFFSET);
-      bytes.writeUInt32BE(this.#streamId, offset + this.#dataFrameOffset + STREAM_ID_OFFSET);
-    }
-    return bytes;
-  }
+function encodeCalls(path: string, message: Buffer): Buffer {
+  const headers = encodeHeaders([
+    [':method', 'POST'],
+    [':scheme', 'http'],
+    [':path', path],
+    ['content-type', 'application/grpc'],
+    ['grpc-timeout', '20m'],
+  ]);
+  const streamIds = Array.from({ length: CALLS }, (_, index) => 2 * index + 1);
+  return Buffer.concat(
+    streamIds.flatMap((streamId) => [
+      encodeFrame(FrameType.HEADERS, Flag.END_HEADERS, streamId, headers),
+      encodeFrame(FrameType.DATA, Flag.END_STREAM, streamId, message),
+    ]),
+  );
 }

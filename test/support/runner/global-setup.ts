@@ -2,7 +2,6 @@
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Plugin } from 'rolldown';
 import type { TestProject } from 'vitest/node';
 import { build } from '../../../scripts/build.mjs';
 
@@ -21,11 +20,11 @@ function linkFromRoot(app: string, name: string): void {
 }
 
 /** Builds a folder with the same layout as /app in the image, and returns the service's entry point. */
-export async function buildApp(folder: string, plugins: Plugin[] = []): Promise<string> {
-  const app = join(ROOT, folder);
+async function buildApp(): Promise<string> {
+  const app = join(ROOT, '.cache/app');
   mkdirSync(app, { recursive: true });
   for (const name of ['config', 'package.json']) linkFromRoot(app, name);
-  await build({ withPackages: true, dist: join(app, 'dist'), plugins });
+  await build({ dist: join(app, 'dist') });
   return join(app, 'dist/main.js');
 }
 
@@ -35,5 +34,5 @@ export async function setup({ config }: TestProject): Promise<void> {
     throw new Error(`tests need Node ${NODE_MAJOR_MIN} or newer: run them with npm test`);
   }
   // The bundle starts in half the time of the source. Watch mode uses the source, because a bundle would become stale.
-  if (!config.watch) process.env['SERVICE_MAIN'] = await buildApp('.cache/app');
+  if (!config.watch) process.env['SERVICE_MAIN'] = await buildApp();
 }

@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 
-const COMPILER = new URL('../../src/runtime/compiler.ts', import.meta.url);
-const TUNE = `(await import('${COMPILER.href}')).tuneCompilers();`;
+const V8_FLAGS = new URL('../../src/runtime/v8-flags.ts', import.meta.url);
+const TUNE = `(await import('${V8_FLAGS.href}')).tuneV8();`;
 const PROGRAM = `
 const add = (a, b) => (a + b) % 7;
 function countCalls() {

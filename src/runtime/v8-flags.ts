@@ -1,0 +1,48 @@
+/** The V8 flags that the service sets at run time. cli/commands/serve.ts has those that Node accepts only at startup. */
+import { createRequire } from 'node:module';
+import { setFlagsFromString } from 'node:v8';
+
+/** V8 prints an error for a flag that it does not have, so each flag names the first Node that Weir sets it on. */
+const FLAGS: readonly (readonly [flag: string, nodeMajorMin: number])[] = [
+  // V8 allocates objects directly in the old generation if it expects them to live long, and requests that wait for
+  // Redis look long-lived. Finished requests then stay uncollected for seconds and keep young objects alive, so each
+  // young-generation collection takes 25 ms instead of 2 ms.
+  ['--no-allocation-site-pretenuring', 20],
+  // Finished jobs of the Maglev compiler would wait for the only background thread, which is busy compiling. They would
+  // pile up to 25 MB, and malloc never returns that memory.
+  ['--no-maglev-destroy-on-background', 24],
+  // V8 counts a call in full only if it runs all of the function's code, and a request skips most branches. With the
+  // default thresholds, a replica at 200 requests/s runs partly unoptimized code for minutes.
+  ['--invocation-count-for-turbofan=600', 24],
+  ['--minimum-invocations-after-ic-update=100', 24],
+];
+
+/**
+ * The larger Node modules that a start loads. Once a flag has changed, V8 rejects the bytecode that Node ships for
+ * them, and they take twice as long to load.
+ */
+const NODE_MODULES = [
+  'assert',
+  'cluster',
+  'dns',
+  'fs/promises',
+  'https',
+  'os',
+  'perf_hooks',
+  'timers/promises',
+  'tty',
+  'worker_threads',
+  'zlib',
+];
+
+/** Keeps the flags that the user has set. Call this before the service loads, because code that has run is not affected. */
+export function tuneV8(): void {
+  const load = createRequire(import.meta.url);
+  for (const name of NODE_MODULES) load(`node:${name}`);
+  const nodeMajor = Number.parseInt(process.versions.node, 10);
+  const userOptions = process.execArgv.join(' ').replaceAll('_', '-');
+  for (const [flag, nodeMajorMin] of FLAGS) {
+    const name = flag.replaceAll(/^--(?:no-)?|=.*/g, '');
+    if (nodeMajor >= nodeMajorMin && !userOptions.includes(name)) setFlagsFromString(flag);
+  }
+}
