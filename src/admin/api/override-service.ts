@@ -116,18 +116,20 @@ export function createOverrideService(
       const rules = findDomain(ruleSource, domain);
       const effect = parseEffect(override, rules);
       const by = resolveAuthor(call, override.by);
+      await requireLimit(context, rules, effect);
       // Look up request-supplied limits before setting the override, because a `--limit` override hides them.
-      const [descriptorTexts, match] = await Promise.all([
-        describeDescriptor(domain, effect, context),
-        checkEffect(context, rules, effect),
-      ]);
+      const descriptorTexts = await describeDescriptor(domain, effect, context);
       const untilMs = wallNow() + Math.round(durationMs(lasts));
       const added: Override = { domain, what: effect, untilMs, by, reason: override.reason };
       const target = formatOverrideTarget(added);
       const replaced = overrides.set.overrides.find(
         (other) => formatOverrideTarget(other) === target,
       );
-      await applyOrPreview(context, { kind: 'set', override: added }, validateOnly);
+      // The check is only advice, so the override does not wait for it.
+      const [match] = await Promise.all([
+        checkEffect(context, rules, effect),
+        applyOrPreview(context, { kind: 'set', override: added }, validateOnly),
+      ]);
       const historyWarnings = await recordChanges(
         context,
         validateOnly ? [] : [describeSetOverride(added, replaced, rules)],
@@ -177,23 +179,27 @@ async function clearOverrides(
 }
 
 /** Throws if the override's descriptor matches no rule. */
+async function requireLimit(
+  context: OverrideContext,
+  rules: DomainRules | undefined,
+  effect: Override['what'],
+): Promise<void> {
+  if (rules === undefined || effect.kind === 'force') return;
+  const { descriptor = [] } = effect;
+  if (descriptor.length === 0 || findTargetedLimits(rules, { rule: '', descriptor }).length > 0)
+    return;
+  const text = describeMissingLimit(formatDescriptor(descriptor), rules.domain);
+  const error = createNotFoundError(`descriptor: ${text}`);
+  throw await addSuggestions(context, rules, descriptor, error);
+}
+
 async function checkEffect(
   context: OverrideContext,
   rules: DomainRules | undefined,
   effect: Override['what'],
 ): Promise<MatchReport> {
   if (rules === undefined || effect.kind === 'force') return NO_PROBLEM;
-  const { descriptor = [] } = effect;
-  if (descriptor.length > 0 && findTargetedLimits(rules, { rule: '', descriptor }).length === 0) {
-    const text = describeMissingLimit(formatDescriptor(descriptor), rules.domain);
-    throw await addSuggestions(
-      context,
-      rules,
-      descriptor,
-      createNotFoundError(`descriptor: ${text}`),
-    );
-  }
-  const report = await checkMatch(context, rules, descriptor, 'override');
+  const report = await checkMatch(context, rules, effect.descriptor ?? [], 'override');
   if (effect.kind !== 'limit' || effect.requests > 0) return report;
   const warnings = [...report.warnings, ...warnAboutModes(context, rules.domain)];
   if (findFiniteLimits(rules, effect).every(({ rule }) => rule.shadowMode))

@@ -162,10 +162,12 @@ function suggestDescriptor(domain: string, found: FoundDescriptor, text: string)
     };
   }
   const usage = describeUsage(found);
+  const isUnknown = found.counters.some(({ used, isLeased }) => used === undefined && !isLeased);
   const assumption =
     assumedPrefixLength !== undefined &&
-    `Assumes /${assumedPrefixLength}: no traffic shows the mask`;
-  const detail = [usage?.detail, assumption].filter(Boolean).join(' · ') || 'Look up';
+    `Assumes /${assumedPrefixLength}${isUnknown ? '' : ': no traffic shows the mask'}`;
+  const state = usage?.detail ?? (isUnknown && 'Usage is unknown');
+  const detail = [state, assumption].filter(Boolean).join(' · ') || 'Look up';
   const rankIfUnused = ADDRESS_ENTRY.test(descriptor) ? Rank.KNOWN : Rank.GUESS;
   const rank = descriptor === text ? Rank.TYPED : (usage?.rank ?? rankIfUnused);
   return { ...suggestClient(domain, descriptor, detail, text), rank };
