@@ -74,7 +74,7 @@ export async function createReplica(
         candidates: deps.limiter.thresholds?.listCandidateCounts(),
       });
     },
-    rejections: (query) => Promise.resolve(sampler.rejections.find(query)),
+    rejections: (query) => sampler.rejections.find(query),
     profile: recordProfile,
     isHealthy: () => health.isHealthy,
     whyUnhealthy: () => null,

@@ -22,9 +22,12 @@ import {
   type RejectionReport,
   type RejectionRow,
 } from '../../replica/rejections.ts';
+import { pace } from '../../runtime/pacer.ts';
 import { NAMES_LENGTH_MAX, type Source, SourceIndex } from './rejection-sources.ts';
 
 const SLOTS = 16_384;
+/** Scanning this many slots takes about 1 ms. */
+const SLOTS_PER_STEP = 1024;
 /** The hash selects a set of this many slots. A new row replaces the row with the lowest rank in its set. */
 const WAYS = 8;
 /** A row expires this long after its last rejection. */
@@ -129,11 +132,20 @@ export class RejectionTable implements RejectionLog {
     this.#ranks[slot] = now + steps * RANK_STEP_MS;
   }
 
-  /** Scans the table, which takes about a millisecond. */
-  find({ domain, entries }: RejectionQuery): RejectionReport {
+  /** Scans the table in steps, because a whole scan would hold up requests for 10 ms. */
+  async find(query: RejectionQuery): Promise<RejectionReport> {
+    const reports: RejectionReport[] = [];
+    for (let first = 0; first < SLOTS; first += SLOTS_PER_STEP) {
+      await pace();
+      reports.push(this.#scan(query, first));
+    }
+    return mergeRejectionReports(reports);
+  }
+
+  #scan({ domain, entries }: RejectionQuery, first: number): RejectionReport {
     const expiredMs = this.#now() - RETENTION_MS;
     const slots: number[] = [];
-    for (let slot = 0; slot < SLOTS; slot += 1) {
+    for (let slot = first; slot < first + SLOTS_PER_STEP; slot += 1) {
       if (this.#sources[slot]?.domain !== domain) continue;
       if (this.#read(slot, Field.LAST) <= expiredMs) continue;
       if (entries.every((entry) => this.#contains(slot, entry))) slots.push(slot);
@@ -143,15 +155,13 @@ export class RejectionTable implements RejectionLog {
         (this.#read(a, Field.KIND) % 2) - (this.#read(b, Field.KIND) % 2) ||
         this.#read(b, Field.LAST) - this.#read(a, Field.LAST),
     );
-    return mergeRejectionReports([
-      {
-        rows: slots.slice(0, REJECTION_ROWS_MAX).map((slot) => this.#toRow(slot)),
-        sinceMs: Math.max(this.#startedMs, expiredMs),
-        droppedMs: this.#droppedMs > expiredMs ? this.#droppedMs : 0,
-        isTruncated: slots.length > REJECTION_ROWS_MAX,
-        lacksWorker: false,
-      },
-    ]);
+    return {
+      rows: slots.slice(0, REJECTION_ROWS_MAX).map((slot) => this.#toRow(slot)),
+      sinceMs: Math.max(this.#startedMs, expiredMs),
+      droppedMs: this.#droppedMs > expiredMs ? this.#droppedMs : 0,
+      isTruncated: slots.length > REJECTION_ROWS_MAX,
+      lacksWorker: false,
+    };
   }
 
   /** Returns the row's slot. A new row gets a slot that looks expired. `variant` tells rows of one source apart. */

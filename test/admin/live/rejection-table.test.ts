@@ -32,8 +32,8 @@ function setUp(options: Partial<LimiterOptions> = {}) {
   };
   const find = (text: string, domain = 'd') =>
     table.find(buildRejectionQuery(domain, testDescriptor(text).entries));
-  const list = (text: string, domain = 'd') =>
-    find(text, domain).rows.map(({ requests, entries, cause, allows, isShadow }) =>
+  const list = async (text: string, domain = 'd') =>
+    (await find(text, domain)).rows.map(({ requests, entries, cause, allows, isShadow }) =>
       [requests, formatDescriptor(entries), cause, allows, isShadow && 'shadow']
         .filter(Boolean)
         .join(' '),
@@ -41,7 +41,7 @@ function setUp(options: Partial<LimiterOptions> = {}) {
   return { world, send, find, list };
 }
 
-test('keeps the count and times after the window resets, for 24 hours', () => {
+test('keeps the count and times after the window resets, for 24 hours', async () => {
   const { world, send, find, list } = setUp();
   const firstMs = world.clock;
   send('user=ann', 3);
@@ -49,19 +49,19 @@ test('keeps the count and times after the window resets, for 24 hours', () => {
   send('user=ann;user=ann');
   world.clock += HOUR_MS;
   send('user=ann');
-  expect(find('user=ann')).toMatchObject({
+  expect(await find('user=ann')).toMatchObject({
     rows: [{ rule: 'user', allows: '1/hour', requests: 3, firstMs, lastMs: firstMs + 1000 }],
     droppedMs: 0,
   });
   world.clock += 23 * HOUR_MS - 1;
-  expect(list('user=ann')).toHaveLength(1);
+  expect(await list('user=ann')).toHaveLength(1);
   world.clock += 1;
-  expect(find('user=ann')).toMatchObject({ rows: [], sinceMs: firstMs + 1000 });
+  expect(await find('user=ann')).toMatchObject({ rows: [], sinceMs: firstMs + 1000 });
   send('user=ann', 2);
-  expect(find('user=ann').rows).toMatchObject([{ requests: 1, firstMs: world.clock }]);
+  expect((await find('user=ann')).rows).toMatchObject([{ requests: 1, firstMs: world.clock }]);
 });
 
-test('finds longer descriptors, and no other client, key or domain', () => {
+test('finds longer descriptors, and no other client, key or domain', async () => {
   const { send, list } = setUp();
   for (const text of [
     'user=ann,path=/a',
@@ -70,84 +70,81 @@ test('finds longer descriptors, and no other client, key or domain', () => {
     'user=ann;ip=1',
   ])
     send(text);
-  expect(list('user=ann')).toEqual(['1 user=ann,path=/a limit 0/hour']);
-  expect(list('path=/a,user=anna')).toEqual(['1 user=anna,path=/a limit 0/hour']);
-  expect([list('user=an'), list('user=ann', 'other')]).toEqual([[], []]);
+  expect(await list('user=ann')).toEqual(['1 user=ann,path=/a limit 0/hour']);
+  expect(await list('path=/a,user=anna')).toEqual(['1 user=anna,path=/a limit 0/hour']);
+  expect([await list('user=an'), await list('user=ann', 'other')]).toEqual([[], []]);
 });
 
-test('tells the causes apart', () => {
+test('tells the causes apart', async () => {
   const { world, send, list } = setUp({ brokenDomains: new BrokenDomains('closed') });
-  const listAfter = (text: string, times: number) => {
+  const listAfter = async (text: string, times: number) => {
     world.clock += 1;
     send(text, times);
-    return list(text)[0];
+    return (await list(text))[0];
   };
-  expect(listAfter('next=a', 2)).toBe('2 next=a limit 0/hour shadow');
-  expect(listAfter('login=a', 4)).toBe('3 login=a lockout 1/hour');
-  expect(listAfter('slots=a', 2)).toBe('1 slots=a limit 1 at once');
+  expect(await listAfter('next=a', 2)).toBe('2 next=a limit 0/hour shadow');
+  expect(await listAfter('login=a', 4)).toBe('3 login=a lockout 1/hour');
+  expect(await listAfter('slots=a', 2)).toBe('1 slots=a limit 1 at once');
   world.overrides.scale('d', 'user', 2, AUTHOR);
-  expect(listAfter('user=a', 3)).toBe('1 user=a override 2/hour');
+  expect(await listAfter('user=a', 3)).toBe('1 user=a override 2/hour');
   world.overrides.force('d', 'closed', AUTHOR);
-  expect(listAfter('user=a', 2)).toBe('2 user=a closed 2/hour');
+  expect(await listAfter('user=a', 2)).toBe('2 user=a closed 2/hour');
   world.overrides.clear('d', AUTHOR);
   const descriptors = [testDescriptor('own=a', { limit: { requestsPerUnit: 0, unit: Unit.DAY } })];
   for (const domain of ['d', 'd', 'broken']) world.ask('', { domain, descriptors });
-  expect(list('own=a')).toEqual(['2 own=a request_limit 0/day']);
-  expect(list('own=a', 'broken')).toEqual(['1 own=a failure_mode']);
+  expect(await list('own=a')).toEqual(['2 own=a request_limit 0/day']);
+  expect(await list('own=a', 'broken')).toEqual(['1 own=a failure_mode']);
 });
 
-test('marks SHADOW_MODE, and ignores reported costs', () => {
+test('marks SHADOW_MODE, and ignores reported costs', async () => {
   const shadowed = setUp({ isGlobalShadowMode: true });
   shadowed.send('ip=1');
-  expect(shadowed.list('ip=1')).toEqual(['1 ip=1 limit 0/hour shadow']);
+  expect(await shadowed.list('ip=1')).toEqual(['1 ip=1 limit 0/hour shadow']);
   const { world, list } = setUp();
   world.ask('ip=1,weir_cost=reported', { hitsAddend: 5 });
-  expect(list('ip=1')).toEqual([]);
+  expect(await list('ip=1')).toEqual([]);
 });
 
-test('counts the rejections that an overloaded listener replays', () => {
+test('counts the rejections that an overloaded listener replays', async () => {
   const { world, list } = setUp({ pressure: { isActive: true } });
   const { repeatPolicy } = world.ask('ip=1') as RateLimitResponse;
   if (typeof repeatPolicy === 'object') repeatPolicy.onReused(40);
-  expect(list('ip=1')).toEqual(['41 ip=1 limit 0/hour']);
+  expect(await list('ip=1')).toEqual(['41 ip=1 limit 0/hour']);
 });
 
 test.each([64, 65, 60_000])(
   'tells apart values of %i characters that differ in the middle',
-  (length) => {
+  async (length) => {
     const { send, find } = setUp();
     const [a, b, c] = ['a', 'b', 'c'].map(
       (middle) => `ip=${`${'x'.repeat(40)}${middle}`.padEnd(length, 'x')}`,
     ) as [string, string, string];
     send(a, 2);
     send(b, 3);
-    expect([a, b, c].map((text) => find(text).rows.map(({ requests }) => requests))).toEqual([
-      [2],
-      [3],
-      [],
-    ]);
+    const reports = await Promise.all([a, b, c].map((text) => find(text)));
+    expect(reports.map(({ rows }) => rows.map(({ requests }) => requests))).toEqual([[2], [3], []]);
   },
 );
 
-test('keeps a repeatedly rejected client during a flood, and admits the loss', () => {
+test('keeps a repeatedly rejected client during a flood, and admits the loss', async () => {
   const { world, send, find, list } = setUp();
   send('user=ann', 3);
   send('user=bob', 2);
   world.clock += 60_000;
   for (let client = 0; client < 100_000; client += 1) send(`ip=${client}`);
   send('user=ann');
-  expect(list('user=ann')).toEqual(['3 user=ann limit 1/hour']);
-  expect(find('user=bob')).toMatchObject({ rows: [], droppedMs: world.clock });
-  expect(list('ip=99999')).toEqual(['1 ip=99999 limit 0/hour']);
+  expect(await list('user=ann')).toEqual(['3 user=ann limit 1/hour']);
+  expect(await find('user=bob')).toMatchObject({ rows: [], droppedMs: world.clock });
+  expect(await list('ip=99999')).toEqual(['1 ip=99999 limit 0/hour']);
 });
 
-test('reports the latest 20 rows, and adds up the reports of workers', () => {
+test('reports the latest 20 rows, and adds up the reports of workers', async () => {
   const { world, send, find } = setUp();
   for (let path = 0; path <= 20; path += 1) {
     world.clock += 1;
     send(`user=ann,path=${path}`);
   }
-  const merged = mergeRejectionReports([find('user=ann'), find('user=ann'), null]);
+  const merged = mergeRejectionReports([await find('user=ann'), await find('user=ann'), null]);
   expect(merged).toMatchObject({ isTruncated: true, lacksWorker: true });
   expect(merged.rows).toHaveLength(20);
   expect(merged.rows[0]).toMatchObject({ requests: 2, lastMs: world.clock });
