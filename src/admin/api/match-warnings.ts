@@ -4,6 +4,7 @@ import { parseNetwork } from '../../core/rules/networks.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { RuleNode } from '../../core/rules/rule-node.ts';
 import type { Entries } from '../../customers/store/customer-limits.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
 import type { AdminContext } from './context.ts';
 import {
   ADDRESS_KEY,
@@ -12,7 +13,7 @@ import {
   isAddressKey,
   MASKED_KEY,
 } from './envoy-addresses.ts';
-import { applyMasks, hasTraffic, type TrafficContext } from './traffic-evidence.ts';
+import { applyMasks, hasTraffic, LOOKUP_MS_MAX, type TrafficContext } from './traffic-evidence.ts';
 
 /** The form of a hashed value (value-hasher.ts). */
 const HASH_PATTERN = /^[\w-]{22}$/;
@@ -45,8 +46,12 @@ export async function checkMatch(
   );
   const hasMask = entries.some(({ key }) => key === MASKED_KEY);
   if (warnings.length === 0 && !hasMask) return NO_PROBLEM;
-  if (!isShared && (await hasTraffic(context, rules, entries))) return NO_PROBLEM;
-  return await checkMask(context, rules, entries, warnings);
+  const compareWithTraffic = async (): Promise<MatchReport> =>
+    !isShared && (await hasTraffic(context, rules, entries))
+      ? NO_PROBLEM
+      : await checkMask(context, rules, entries, warnings);
+  const note = 'cannot compare the descriptor with traffic, because Redis did not respond in time';
+  return (await awaitWithin(compareWithTraffic(), LOOKUP_MS_MAX)) ?? { warnings, notes: [note] };
 }
 
 /** Compares the prefix length with that of other requests. `warnings` are those that the values' forms caused. */

@@ -9,7 +9,7 @@ import type { AdminContext } from './context.ts';
 import { formatMasked, isIPv4, MASKED_KEY } from './envoy-addresses.ts';
 
 /** Evidence from traffic is optional, so it must not hold up a change during a Redis outage. */
-const LOOKUP_MS_MAX = 2000;
+export const LOOKUP_MS_MAX = 2000;
 /** The prefix lengths to try if no stored key shows one. The first is the one that the recipes use. */
 const COMMON_LENGTHS = { ipv4: [32, 24, 16], ipv6: [64, 128, 56, 48] } as const;
 

@@ -208,3 +208,26 @@ test('suggests a descriptor if the keys match no rule', async () => {
       ]);
   }
 });
+
+test('blocks a client whose traffic cannot be read, and says so', async () => {
+  const [main, perSecond] = await Promise.all([startOwnRedis(), startOwnRedis()]);
+  const { weir, check } = await startAdminReplica({
+    files: {
+      'shop.yaml': `domain: shop
+descriptors: [{ key: masked_remote_address, rate_limit: { unit: second, requests_per_unit: 5 } }]`,
+    },
+    redisPort: main.port,
+    env: {
+      REDIS_PERSECOND: 'true',
+      REDIS_PERSECOND_SOCKET_TYPE: 'tcp',
+      REDIS_PERSECOND_URL: `127.0.0.1:${perSecond.port}`,
+      REDIS_PERSECOND_TIMEOUT: '20s',
+    },
+  });
+  perSecond.freeze();
+  const descriptor = 'masked_remote_address=192.0.2.0/24';
+  const output = await weir('customer', 'block', 'shop', descriptor, '--reason', 'test');
+  perSecond.thaw();
+  expect(output.join('\n')).toMatch(/^0\n.*cannot compare the descriptor with traffic/s);
+  expect(await check('masked_remote_address', '192.0.2.0/24')).toBe(429);
+});

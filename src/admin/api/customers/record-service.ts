@@ -94,11 +94,13 @@ export function createRecordService(
       throw await addSuggestions(context, rules, requested.entries, error);
     }
     const target = resolveChangedCustomer({ name: domain, rules }, descriptor, change);
-    const match = await checkMatch(context, rules, setsAnyValue(change) ? target.entries : []);
     const inherited = await readInheritance(context, rules, target);
-    const [result] = (await applyChanges(context, origin, [{ target, change }], validateOnly)) as [
-      AppliedChange,
-    ];
+    // The check is only advice, so the change does not wait for it.
+    const [match, results] = await Promise.all([
+      checkMatch(context, rules, setsAnyValue(change) ? target.entries : []),
+      applyChanges(context, origin, [{ target, change }], validateOnly),
+    ]);
+    const [result] = results as [AppliedChange];
     const records = readRecordPair(result, inherited.record);
     return {
       ...toBeforeAndAfter(domain, result),
