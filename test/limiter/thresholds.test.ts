@@ -1,10 +1,12 @@
 /** `suggest` and `warn_near` report a counter once per window when it crosses a threshold. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fromJsonString } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
 import { AbuseMonitor } from '../../src/core/events/abuse-monitor.ts';
 import type { NewEvent } from '../../src/core/events/event.ts';
-import { startAdminReplica } from '../support/admin-replica.ts';
+import { GetTopResponseSchema } from '../../src/gen/weir/admin/v1/admin_pb.ts';
+import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/waiting.ts';
 
 const FILES = {
@@ -30,6 +32,26 @@ test('counts the keys that each candidate limit would have rejected', async () =
     return Number(page.split(`weir_limit_beyond_total{${labels}} `)[1]?.split('\n')[0]);
   };
   expect([0, 1, 2, 3, 5, 10, 15, 100].map(countBeyond)).toEqual([3, 2, 2, 1, 1, 1, 0, 0]);
+});
+
+test('GetTop adds up the candidate counts of all replicas', async () => {
+  const options = { files: FILES, redisPort: (await startOwnRedis()).port };
+  const [first, second] = [await startAdminReplica(options), await startAdminReplica(options)];
+  await first.check('user', 'ann', 2);
+  await second.check('user', 'ann');
+  await second.check('user', 'bob', 2);
+  const read = async () => {
+    const response = await fetch(`${first.url}GetTop`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ domain: 'shop' }),
+    });
+    const top = fromJsonString(GetTopResponseSchema, await response.text());
+    return top.suggestions;
+  };
+  const suggestions = await until(read, (found) => found?.replicas === 2);
+  expect(suggestions?.limits).toMatchObject([{ rule: 'user', allows: '10/day' }]);
+  expect(suggestions?.limits[0]?.exceeded.slice(0, 4)).toEqual([2, 2, 1, 0]);
 });
 
 test.each(['', 'charge: all_or_nothing'])(

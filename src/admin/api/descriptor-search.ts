@@ -66,6 +66,8 @@ async function findDescriptors(
     if (node.rule === null || used < usedMax) continue;
     if (used > usedMax && typeof sought !== 'string') [paths, usedMax] = [[], used];
     if (paths.length <= DESCRIPTORS_MAX) paths.push(entries);
+    // Only a search for entries can find better matches later.
+    else if (typeof sought === 'string') break;
   }
   // Descriptors with the same keys share one sample.
   const sampleKeys = memoize(context.sampleKeys);
