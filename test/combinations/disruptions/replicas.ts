@@ -1,4 +1,6 @@
 /** A whole Weir service, either in this process or as a supervisor with workers. */
+import { Agent, type IncomingMessage, request } from 'node:http';
+import { text as readText } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { runCli } from '../../../src/cli/program.ts';
 import { compose } from '../../../src/compose.ts';
@@ -12,6 +14,8 @@ type Environment = Readonly<Record<string, string>>;
 const HOST = '127.0.0.1';
 const MAIN = fileURLToPath(new URL('../../../src/main.ts', import.meta.url));
 const CLOCK_HOOK = new URL('./clock-hook.ts', import.meta.url);
+/** With one connection per request, a slow machine exceeds the listener's header timeout. */
+const CONNECTIONS_MAX = 64;
 
 export interface Replica extends AsyncDisposable {
   /** Each descriptor is written as `key=value`. */
@@ -42,14 +46,17 @@ export async function startWithWorkers(settings: Environment, clockPath: string)
   });
   const url = `http://${HOST}:${env.PORT}`;
   await child.ready(async () => (await (await fetch(`${url}/healthcheck`)).text()).includes('OK'));
+  // Idle connections close before the listener would close them.
+  const agent = new Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: 1000 });
   return {
     ...connect(env),
     send: async (descriptors) => {
-      const response = await fetch(`${url}/json`, {
-        method: 'POST',
-        body: formatBody(descriptors),
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        request(`${url}/json`, { method: 'POST', agent }, resolve)
+          .on('error', reject)
+          .end(formatBody(descriptors));
       });
-      return { status: response.status, body: await response.text() };
+      return { status: response.statusCode ?? 0, body: await readText(response) };
     },
     [Symbol.asyncDispose]: async () => void (await child.stop('SIGTERM')),
   };

@@ -149,7 +149,7 @@ class Round {
     };
     for (const { client, responses } of await Promise.all(clients.map(send))) {
       const failed = responses.find(({ status }) => status !== 200 && status !== 429);
-      if (failed !== undefined) client.fail(`A request failed: ${failed.body}`);
+      if (failed !== undefined) client.fail(`A request failed: ${failed.status} ${failed.body}`);
       const [sent, allowed] = [
         responses.length,
         responses.filter(({ status }) => status === 200).length,
