@@ -33,8 +33,10 @@ import type { CounterReading } from '../../replica/replica.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import { requireDomain } from './customers/customer-target.ts';
 import { getCallerDomains } from './domain-access.ts';
+import { isAddressKey } from './envoy-addresses.ts';
 import { type Change, recordChanges } from './history.ts';
 import { checkCountersShared } from './lockout-notes.ts';
+import { checkMatch, warnAboutValues } from './match-warnings.ts';
 
 export function createCounterService(
   context: AdminContext,
@@ -69,7 +71,12 @@ export function createCounterService(
         ? readAndCredit(target, 0).catch(ignoreNotFound)
         : readAndCredit(target, 0));
       const counters = readings.map((reading) => toCounterMessage(target, reading, wallNow()));
-      return create(GetCountersResponseSchema, { counters, explanation: [...lines], isIncomplete });
+      // The console polls this method, so the check must not scan Redis.
+      const warnings = isUnused(readings)
+        ? warnAboutValues(entries.filter(({ key }) => isAddressKey(key)))
+        : [];
+      const explanation = [...lines, ...warnings.map(formatWarning)];
+      return create(GetCountersResponseSchema, { counters, explanation, isIncomplete });
     },
 
     creditCounters: async ({ target = create(TargetSchema), validateOnly, ...request }, call) => {
@@ -104,12 +111,32 @@ export function createCounterService(
         describeEffect(reading),
         ...describeRefund(reading, hits),
       ]);
+      if (isUnused(readings))
+        effects.push(...(await warnAboutTarget(context, target)).map(formatWarning));
       if (validateOnly) effects.push('nothing was changed');
       else effects.push(...(await recordCredit(context, target, change, changed)));
       const counters = changed.map((reading) => toCounterMessage(target, reading, wallNow()));
       return create(CreditCountersResponseSchema, { counters, effects });
     },
   };
+}
+
+/** Explains why a call found no usage and no lockout, if the descriptor's form is the cause. */
+export async function warnAboutTarget(context: AdminContext, target: Target): Promise<string[]> {
+  const entries = target.entries.map(({ key, value }) => ({ key, value }));
+  const rules = findDomain(context.ruleSource, target.domain);
+  return (await checkMatch(context, rules, entries, 'override')).warnings;
+}
+
+function isUnused(readings: readonly CounterReading[]): boolean {
+  return (
+    readings.length > 0 &&
+    readings.every(({ before, blockedMs }) => before === 0 && blockedMs === undefined)
+  );
+}
+
+function formatWarning(text: string): string {
+  return `warning: ${escapeInvisible(text)}`;
 }
 
 /**

@@ -20,6 +20,7 @@ import {
 import { checkAuthor, type OverrideAuthor } from '../../overrides/override-set.ts';
 import type { CounterQuery, CounterReading } from '../../replica/replica.ts';
 import { type AdminContext, resolveAuthor } from './context.ts';
+import { warnAboutTarget } from './counter-service.ts';
 import { requireDomain } from './customers/customer-target.ts';
 import { ENTRIES_PER_REQUEST_MAX, recordChanges } from './history.ts';
 import { checkCountersShared } from './lockout-notes.ts';
@@ -66,6 +67,8 @@ export function createLockoutService(context: AdminContext): ServiceImpl<typeof 
       const warnings = request.validateOnly
         ? []
         : await recordLifts(context, target, author, lifted);
+      if (found.every(({ lockouts }) => lockouts.length === 0))
+        warnings.push(...(await warnAboutTarget(context, target)));
       if (errors[0] !== undefined) {
         const text = `some lockouts may not have been lifted, so repeat the command: ${errors[0].message}`;
         throw new OperationError('unavailable', text);

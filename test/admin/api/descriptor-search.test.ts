@@ -135,6 +135,22 @@ test('tries common masks if keys are hashed, and warns about a hash', async () =
   expect(await warn('customer', 'block', 'shop', `user=${'x'.repeat(22)}`)).toContain('a hash');
 });
 
+test('warns when a lookup, a reset or a lift names an address that no request has', async () => {
+  const { send, weir } = await start(false);
+  await send('login', '198.51.100.0/24');
+  const change = ['--reason', 'test'];
+  for (const [command, flags] of [
+    ['explain', []],
+    ['counter reset', change],
+    ['lockout lift', change],
+  ] as const) {
+    const run = async (value: string) =>
+      (await weir(...command.split(' '), 'shop', `${LOGIN}=${value}`, ...flags)).join('\n');
+    expect(await run('203.0.113.77'), command).toContain("no request matches '203.0.113.77'");
+    expect(await run('203.0.113.0/24'), command).not.toContain('warning');
+  }
+});
+
 test('warns about a descriptor that no request matches, and still applies the change', async () => {
   const { warn, send, check, weir } = await start();
   await send('login', '198.51.100.0/24');
