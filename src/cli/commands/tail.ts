@@ -138,7 +138,9 @@ function formatDecision({ at, replica, answer, counters }: Decision): string {
   const descriptors = counters.map(({ target }) =>
     formatTarget({ entries: target?.entries ?? [] }),
   );
-  const [decisive] = counters.toSorted((a, b) => rankCounter(b) - rankCounter(a));
+  const rejecting = counters.filter(({ isOver, isTrial }) => isOver && !isTrial);
+  const candidates = rejecting.length > 0 ? rejecting : counters;
+  const [decisive] = candidates.toSorted((a, b) => rankCounter(b) - rankCounter(a));
   const limit = decisive === undefined ? '' : formatLimit(decisive);
   return `${time}  ${answer.padEnd(10)}  ${domain} ${descriptors.join(' + ')}  ${limit}  ${replica}`;
 }

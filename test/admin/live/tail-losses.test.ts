@@ -124,3 +124,19 @@ test('weir tail reports the remaining losses when it ends', async () => {
     expect.stringMatching(/^Lines may be missing: the output was blocked/),
   ]);
 });
+
+test('weir tail names the limit that rejected a request, not a fuller one in shadow mode', async () => {
+  const over = { allows: '5/day', capacity: 5, isOver: true };
+  const counters = [
+    { ...over, target: { rule: 'trial' }, used: 50, isTrial: true },
+    { ...over, target: { rule: 'tokens' }, used: 6 },
+  ];
+  const responses = [create(TailResponseSchema, { decisions: [{ counters }] })];
+  const stdout: string[] = [];
+  const output = { print: (line: string) => stdout.push(line), printError: () => {} };
+  await followDecisions(async () => responses.shift() ?? null, false, {
+    output,
+    terminal: NO_TERMINAL,
+  });
+  expect(stdout).toEqual([expect.stringContaining('tokens: 6 of 5/day')]);
+});

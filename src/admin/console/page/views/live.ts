@@ -208,7 +208,9 @@ function renderDescriptors({ counters }: Decision): Content {
 
 function describeDecidingLimit({ counters }: Decision): string {
   const counter =
-    counters.find(({ isOver }) => isOver) ?? counters.find(({ allows }) => allows !== '');
+    counters.find(({ isOver, isTrial }) => isOver && !isTrial) ??
+    counters.find(({ isOver }) => isOver) ??
+    counters.find(({ allows }) => allows !== '');
   if (counter === undefined) return 'No limit';
   const { allows, used = 0, unknown, isBlocked, capacity } = counter;
   if (allows === '') return 'A required key is missing, or the limits file is invalid';
