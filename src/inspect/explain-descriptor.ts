@@ -94,8 +94,7 @@ export async function explainDescriptor(
   const forced = override?.forced ?? null;
   if (forced !== null)
     lines.push(`override: the domain is ${forced}, which takes precedence over the above`);
-  if (isGlobalShadowMode && counts.length > 0)
-    lines.push('SHADOW_MODE is on: no request is rejected');
+  if (isGlobalShadowMode) lines.push('SHADOW_MODE is on: no request is rejected');
   const isIncomplete = hasReadFailure(found, [...counts, ...requestLimitCounts]);
   return { status: 200, lines: lines.map(escapeInvisible), isIncomplete };
 }

@@ -40,6 +40,13 @@ descriptors:
     descriptors:
       - { key: path, rate_limit: { unit: second, requests_per_unit: 0 }, shadow_mode: true }
 `,
+  'meters.yaml': `domain: meters
+customer_key: tenant
+descriptors:
+  - key: tenant
+    descriptors:
+      - { key: meter, value: tokens, rate_limit: { name: tokens, unit: year, requests_per_unit: 1 } }
+`,
   'plans.yaml': `domain: plans
 descriptors:
   - key: customer
@@ -195,6 +202,28 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await see('Customer blocked');
       await awaitStatus('/', '203.0.113.77', 429);
       expect(await request('/', '198.51.100.1')).toBe(200);
+    });
+
+    test('leads with the customer, even if only longer descriptors have limits', async () => {
+      expect(await check('meters', { tenant: 'hooli', meter: 'tokens' })).toBe(200);
+      await search('hooli');
+      await option('tenant=hooli,meter=tokens').waitFor();
+      await page.keyboard.press('Enter');
+      await page.getByRole('heading', { name: 'tenant=hooli', exact: true }).waitFor();
+      await see('tokens allows 1/year, and the quota is exhausted');
+      expect(await page.getByText('No counters').count()).toBe(0);
+      await weir(
+        'customer',
+        'set',
+        'meters',
+        'tenant=hooli',
+        '--limit',
+        'tokens=4',
+        '--reason',
+        'test',
+      );
+      await page.goto(`http://${server}/#/customers?domain=meters`);
+      await see('tokens: 1 of 4/year', row('tenant=hooli'));
     });
 
     test("finds IPv6 addresses in Envoy's form", async () => {

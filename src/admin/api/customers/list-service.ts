@@ -24,8 +24,9 @@ import { summarizeCustomers } from '../../live/customer-summary.ts';
 import type { AdminContext, CustomerMethods } from '../context.ts';
 import { readCounters } from '../counter-service.ts';
 import { selectDomains } from '../domain-access.ts';
-import { readRecord, requireDomain, requireStore } from './customer-target.ts';
+import { readRecord, requireDomain, requireStore, resolveCustomer } from './customer-target.ts';
 import { toCustomerMessage } from './describe-change.ts';
+import { readCoveredCounters } from './longer-descriptors.ts';
 import { type CustomerFilter, listSortedCustomers, searchCustomers } from './search-customers.ts';
 
 const PAGE_SIZE_DEFAULT = 100;
@@ -36,6 +37,8 @@ const STORE_PAGES_PER_CALL_MAX = 50;
 const RECORDS_PER_TURN = 200;
 const SUMMARY_GROUPS_PER_PAGE = 200;
 const PLANS_MAX = 1000;
+/** Each limit of a longer descriptor takes one read for each listed customer. */
+const COVERED_LIMITS_MAX = 10;
 
 type ListContext = Pick<
   AdminContext,
@@ -132,17 +135,28 @@ async function readUsage(
   customers: readonly Customer[],
 ): Promise<Record<string, Counter>> {
   const lookups = customers.map(async ({ domain, descriptor }) => {
-    const counters = await readCounters(
-      context,
-      domain,
-      parseDescriptor(descriptor)?.entries ?? [],
-    );
+    const counters = await readCustomerCounters(context, domain, descriptor);
     const [fullest] = counters.toSorted(
       (a, b) => Number(a.isTrial) - Number(b.isTrial) || getUtilization(b) - getUtilization(a),
     );
     return fullest === undefined ? [] : [[descriptor, fullest] as const];
   });
   return Object.fromEntries((await Promise.all(lookups)).flat());
+}
+
+/** A customer without a limit of their own gets the counters of their longer descriptors, where those are known. */
+async function readCustomerCounters(
+  context: ListContext,
+  domain: string,
+  descriptor: string,
+): Promise<Counter[]> {
+  const own = await readCounters(context, domain, parseDescriptor(descriptor)?.entries ?? []);
+  const rules = findDomain(context.ruleSource, domain);
+  if (own.length > 0 || rules === undefined) return own;
+  const target = resolveCustomer(rules, descriptor);
+  if (target.rules.length > COVERED_LIMITS_MAX) return [];
+  const { counters } = await readCoveredCounters(context, rules, target);
+  return counters.filter(({ used, unknown }) => used !== undefined || unknown !== '');
 }
 
 function parseOffset(token: string): number {

@@ -128,6 +128,7 @@ async function findInRules(
   const clients = descriptors
     .filter((found) => isPlausible(found) || describeUsage(found) !== null)
     .map((found) => suggestDescriptor(domain, found, text));
+  clients.unshift(...suggestCustomers(domain, descriptors, clients));
   // The descriptor's page explains why it has no limit or matches no request.
   if (text.includes('=') && parseDescriptor(text) !== null && (isOnlyDomain || clients.length > 0))
     clients.push({ ...suggestClient(domain, text, 'As typed', text), rank: Rank.OTHER });
@@ -149,6 +150,24 @@ async function findInRules(
   return [...clients, ...ruleMatches];
 }
 
+/**
+ * A customer without a limit of their own has no usage, but must come before their longer descriptors. Otherwise, the
+ * first suggestion leads to a block or a plan for only a part of the customer's traffic.
+ */
+function suggestCustomers(
+  domain: string,
+  descriptors: readonly FoundDescriptor[],
+  clients: readonly Suggestion[],
+): Suggestion[] {
+  return descriptors.flatMap(({ descriptor, counters, isPartial }) => {
+    if (isPartial || counters.length > 0) return [];
+    const longer = clients.filter(({ title }) => `,${title},`.includes(`,${descriptor},`));
+    if (longer.length < 2) return [];
+    const { rank } = longer.reduce((best, other) => (other.rank < best.rank ? other : best));
+    return { ...suggestClient(domain, descriptor, 'Customer', descriptor), rank };
+  });
+}
+
 function suggestDescriptor(domain: string, found: FoundDescriptor, text: string): Suggestion {
   const { descriptor, isPartial, assumedPrefixLength } = found;
   if (isPartial) {
@@ -167,7 +186,7 @@ function suggestDescriptor(domain: string, found: FoundDescriptor, text: string)
     assumedPrefixLength !== undefined &&
     `Assumes /${assumedPrefixLength}${isUnknown ? '' : ': no traffic shows the mask'}`;
   const state = usage?.detail ?? (isUnknown && 'Usage is unknown');
-  const detail = [state, assumption].filter(Boolean).join(' · ') || 'Look up';
+  const detail = [state, assumption].filter(Boolean).join(' · ') || 'No current usage';
   const rankIfUnused = ADDRESS_ENTRY.test(descriptor) ? Rank.KNOWN : Rank.GUESS;
   const rank = descriptor === text ? Rank.TYPED : (usage?.rank ?? rankIfUnused);
   return { ...suggestClient(domain, descriptor, detail, text), rank };

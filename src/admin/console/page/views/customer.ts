@@ -26,6 +26,7 @@ import {
 import {
   renderBadge,
   renderCard,
+  renderClientLink,
   renderCode,
   renderEmpty,
   renderHeading,
@@ -76,6 +77,7 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
   );
   const record = polledRecord.data;
   const { hasCustomerStore } = caller;
+  const { covered, hasOnlyCovered } = findCoveredCounters(usage.data, record);
   const heading = renderHeading(
     el('span.name', descriptor || 'Customer'),
     [
@@ -98,7 +100,11 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
       renderCard(
         'Usage',
         null,
-        renderPolled(usage, ({ counters }) => renderCounters(shownDescriptor, counters, canChange)),
+        renderPolled(usage, ({ counters }) =>
+          hasOnlyCovered
+            ? renderCoveredCounters(covered)
+            : renderCounters(shownDescriptor, counters, canChange),
+        ),
       ),
       hasCustomerStore &&
         renderCard(
@@ -108,13 +114,7 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
           renderPolled(polledRecord, renderRecord),
         ),
     ),
-    record !== undefined &&
-      record.coveredCounters.length > 0 &&
-      renderCard(
-        'Other limits of this customer',
-        null,
-        renderCoveredCounters(record.coveredCounters),
-      ),
+    !hasOnlyCovered && renderOtherLimits(covered),
     record !== undefined &&
       record.overrides.length > 0 &&
       renderCard('Overrides', null, renderOverrides(record.overrides, canChange)),
@@ -126,6 +126,18 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
       ),
     usage.data !== undefined &&
       el('details.card', el('summary', 'How the rule matched'), renderCode(usage.data.explanation)),
+  );
+}
+
+function findCoveredCounters(usage?: GetCountersResponse, record?: GetCustomerResponse) {
+  const covered = record?.coveredCounters ?? [];
+  return { covered, hasOnlyCovered: covered.length > 0 && usage?.counters.length === 0 };
+}
+
+function renderOtherLimits(covered: readonly Counter[]): Content {
+  return (
+    covered.length > 0 &&
+    renderCard('Other limits of this customer', null, renderCoveredCounters(covered))
   );
 }
 
@@ -227,9 +239,7 @@ function isPattern({ used, unknown }: Counter): boolean {
 function renderDescriptor(counter: Counter): Content {
   const { domain = '', entries = [] } = counter.target ?? {};
   const descriptor = formatDescriptor(entries);
-  return isPattern(counter)
-    ? descriptor
-    : el('a', { href: formatLink('customer', { domain, descriptor }) }, descriptor);
+  return isPattern(counter) ? descriptor : renderClientLink(domain, descriptor);
 }
 
 function renderCoveredCounters(counters: readonly Counter[]): JSX.Element {

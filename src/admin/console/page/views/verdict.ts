@@ -36,9 +36,16 @@ export function describeVerdict(
 }
 
 function describeCounters(
-  { counters, explanation }: GetCountersResponse,
+  { counters: own, explanation }: GetCountersResponse,
   record: GetCustomerResponse | undefined,
 ): Verdict {
+  // Without a limit of its own, a customer is rejected if one of their longer descriptors is.
+  const counters =
+    own.length > 0
+      ? own
+      : (record?.coveredCounters ?? []).filter(
+          ({ isOver, blockedUntil, isTrial }) => !isTrial && (isOver || blockedUntil !== undefined),
+        );
   if (counters.length === 0) return describeNoCounters(record);
   // SHADOW_MODE and a domain's mode take precedence over the counters. If `explanation` has both, the later line wins.
   const modeLine = explanation.findLast((line) =>
@@ -93,7 +100,7 @@ function describeNoCounters(record: GetCustomerResponse | undefined): Verdict {
     : {
         tone: 'neutral',
         title: 'Not blocked',
-        text: 'Only longer descriptors of this customer have limits.',
+        text: 'Each limit below applies to a part of this customer’s traffic.',
       };
 }
 
