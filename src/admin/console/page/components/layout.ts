@@ -97,16 +97,13 @@ export function renderTime(time: Timestamp | undefined, pattern: string): Conten
 }
 
 export function renderClientLink(domain: string, descriptor: string): JSX.Element {
-  // A narrow column breaks the line after the key instead of inside the value.
-  const valueStart = descriptor.indexOf('=') + 1;
-  const [key, value] = [descriptor.slice(0, valueStart), descriptor.slice(valueStart)];
-  return el(
-    'a.name',
-    { href: formatLink('customer', { domain, descriptor }) },
-    key,
-    el('wbr'),
-    value,
-  );
+  const href = formatLink('customer', { domain, descriptor });
+  return el('a.name', { href }, renderDescriptorText(descriptor));
+}
+
+/** Lets a narrow column break the line after a key or an entry instead of inside a value. */
+function renderDescriptorText(descriptor: string): Content {
+  return descriptor.split(/(?<=[=,])/).map((part, index) => [index > 0 && el('wbr'), part]);
 }
 
 export function renderSelect(

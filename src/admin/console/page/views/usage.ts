@@ -211,7 +211,7 @@ function UsageTable({
         rows.length === 0
           ? renderEmpty(
               'No usage in this period',
-              'Weir keeps earlier periods from the time that you set keep_periods.',
+              'No request was counted, or the period was before you set keep_periods.',
             )
           : renderEmpty('No matching customers', 'The filter searches descriptors.'),
       columns: [
