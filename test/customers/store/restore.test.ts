@@ -29,7 +29,7 @@ async function startTwoReplicas() {
       for (const [user, limit] of Object.entries(limits)) {
         await until(
           () => explain(`user=${user}`),
-          (text) => text.includes('override: ') === (limit !== '') && text.includes(limit),
+          (text) => text.includes('effective limit: ') === (limit !== '') && text.includes(limit),
         );
       }
     }
