@@ -37,7 +37,7 @@ const SYSTEM = [
   'test/service/counter-stores.test.ts',
   'test/{bench,lean}.test.ts',
 ];
-/** CPU-bound tests, which coverage slows down several times. CI runs them without coverage. */
+/** CPU-bound tests, which coverage would slow down several times. */
 const LOOPS = [
   'test/cli/sizing.test.ts',
   'test/combinations/combinations.test.ts',
@@ -60,7 +60,7 @@ const LONG = [
 ];
 /**
  * In-process tests that need programs which `npm test` does not fetch, or that run for more than 20 s. They run with
- * `npm run test:system`, and CI includes them in the coverage.
+ * `npm run test:system`, and count toward the coverage.
  */
 const SLOW = [
   ...extraPrograms,
@@ -205,6 +205,8 @@ export default defineConfig({
       // Coverage sees neither child processes, which run main.ts, nor the browser, which runs the console.
       exclude: ['src/gen/**', 'src/main.ts', 'src/admin/console/page/**'],
       reporter: ['text-summary', 'json-summary'],
+      // The remaining 10% are branches that only a broken machine takes.
+      thresholds: { lines: 90, branches: 90 },
       reportsDirectory: '.cache/coverage',
       reportOnFailure: true,
     },

@@ -1,9 +1,7 @@
-// Reads test and coverage reports for `.ci/run`: `node .ci/report.mjs counts|failures|covered FILE`.
+// Reads test reports for `.ci/run`: `node .ci/report.mjs counts|failures FILE`.
 import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 
-/** The remaining 10% are branches that only a broken machine takes. */
-const COVERED_PERCENT_MIN = 90;
 /** The first lines of a failure state its cause. The rest is the stack trace. */
 const REASON_LINES_MAX = 4;
 
@@ -50,11 +48,6 @@ const commands = {
         `FAILED: ${name}`,
         ...reason.split('\n', REASON_LINES_MAX).map((line) => `  ${line}`),
       ]),
-  covered: () => {
-    const { lines, branches } = report?.total ?? { lines: { pct: 0 }, branches: { pct: 0 } };
-    if (Math.min(lines.pct, branches.pct) < COVERED_PERCENT_MIN) process.exitCode = 1;
-    return [`lines ${lines.pct}%, branches ${branches.pct}%, required ${COVERED_PERCENT_MIN}%`];
-  },
 };
 
 for (const line of commands[command]()) console.log(line);

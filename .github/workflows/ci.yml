@@ -15,6 +15,14 @@ concurrency:
 
 jobs:
   ci:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { name: ci, command: .ci/run }
+          # Coverage slows the tests down, so it has a machine of its own.
+          - { name: coverage, command: npm run test:coverage }
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     # The tests need root on Debian, and Go. Podman and the network namespaces need the privileges.
@@ -34,4 +42,4 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update -qq && apt-get install -qq -y iproute2 procps
-          .ci/run
+          ${{ matrix.command }}
