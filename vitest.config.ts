@@ -15,7 +15,7 @@ const TEST_MS_MAX = 180_000;
 /** The default timeout of `expect.poll`. */
 const EVENT_MS_MAX = 60_000;
 /** Fault tests check response times. The long form takes measurements, so it must run alone. */
-const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 5;
+const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 3;
 const FAULTS = 'test/faults/*.test.ts';
 /** These tests saturate a core and check response times, so each runs alone. */
 const FLOODS = ['test/faults/flood.test.ts', 'test/interop/hostile.test.ts'];
