@@ -25,7 +25,7 @@ return sum`;
 const UNDER_OVERLOAD = { REDIS_TIMEOUT: '5s', GRPC_OVERLOAD_CONTROL: 'false' };
 /** Node.js 24 derives this heap from a memory limit of 512 MiB. It has a 1 MiB semi-space, unless Weir sets another. */
 const SMALL_HEAP = '--max-heap-size=259';
-/** The share of a round that the p99 omits, because its connections are new. */
+/** The share of a fixed-rate round that the p99 omits, because its connections are new. */
 const LEAD_RATIO = 0.1;
 const FILL = { connections: 4, inFlight: 32 };
 export const SEQUENTIAL = { connections: 1, inFlight: 1 };
@@ -95,11 +95,12 @@ export class Deployment {
 
   /** Rejects if Redis counted nothing. */
   async runRound(load: Load, requests: Requests, durationMs: number): Promise<Figures> {
+    using closed =
+      load.kind === 'closed' ? await this.#openClosed(load, requests, durationMs) : null;
     const degradedBefore = await this.#countDegraded(load);
     const countBefore = await this.#sumCounters();
-    using run = await (load.kind === 'rate'
-      ? this.#startAtRate(load, requests, durationMs)
-      : this.#startClosed(load, requests, durationMs));
+    using open = load.kind === 'rate' ? await this.#startAtRate(load, requests, durationMs) : null;
+    const run = (closed ?? open) as Run;
     const before = this.#readUsage();
     const { sent, p99Ms } = await run.finish();
     const after = this.#readUsage();
@@ -165,7 +166,8 @@ export class Deployment {
       this.#redisMemory = { redisBytes, counterBytes: growth / messages.length / descriptors };
   }
 
-  async #startClosed(
+  /** Runs the load unmeasured first, because V8 compiles again after a pause and for new connections. */
+  async #openClosed(
     shape: Extract<Load, { kind: 'closed' }>,
     { messages }: Requests,
     durationMs: number,
@@ -174,11 +176,12 @@ export class Deployment {
     const load = await openClosedLoad(this.#service, shape, messages, (latencyMs) =>
       latenciesUs.record(Math.max(1, Math.round(latencyMs * 1000))),
     );
+    await load.run(durationMs);
+    const unmeasured = load.completed;
     const finish = async () => {
-      await load.run(durationMs * LEAD_RATIO);
       latenciesUs.reset();
-      await load.run(durationMs * (1 - LEAD_RATIO));
-      return { sent: load.completed, p99Ms: latenciesUs.percentile(99) / 1000 };
+      await load.run(durationMs);
+      return { sent: load.completed - unmeasured, p99Ms: latenciesUs.percentile(99) / 1000 };
     };
     return { finish, [Symbol.dispose]: () => load.close() };
   }
