@@ -37,22 +37,22 @@ export const MEASURED_SERVERS_MAX = 3;
 
 /** `npm run bench` prints this table. Each comment names the benchmark row that determines the cost. */
 export const MEASURED_COSTS: UnitCosts = {
-  requestUs: 4.11, // one-descriptor
-  descriptorUs: 2.38, // saturation
-  clusterDescriptorUs: 2.62, // cluster-saturation
-  socketUs: 42.6, // connections
-  wakeUs: 603, // 200
-  wakeCoresMax: 0.247, // 2000
-  redisCallUs: 20, // sequential
-  redisCounterUs: 2.82, // saturation
-  redisWakeUs: 100, // 200
-  redisWakeCoresMax: 0.0596, // 2000
-  replicaBytes: 140_000_000, // saturation
-  connectionBytes: 10_200, // idle
-  redisBytes: 13_000_000, // saturation
-  counterBytes: 146, // saturation
-  requestNetBytes: 110, // one-descriptor
-  descriptorNetBytes: 50, // saturation
-  callNetBytes: 200, // sequential
-  counterNetBytes: 45, // saturation
+  requestUs: 1.91, // one-descriptor
+  descriptorUs: 3, // saturation
+  clusterDescriptorUs: 3.7, // cluster-saturation
+  socketUs: 22, // connections
+  wakeUs: 774, // 200
+  wakeCoresMax: 0.259, // 2000
+  redisCallUs: 33.3, // sequential
+  redisCounterUs: 2.42, // saturation
+  redisWakeUs: 204, // 200
+  redisWakeCoresMax: 0.062, // 2000
+  replicaBytes: 137_000_000, // saturation
+  connectionBytes: 26_100, // idle
+  redisBytes: 12_900_000, // saturation
+  counterBytes: 138, // saturation
+  requestNetBytes: 114, // one-descriptor
+  descriptorNetBytes: 47.6, // saturation
+  callNetBytes: 379, // sequential
+  counterNetBytes: 47.9, // saturation
 };
