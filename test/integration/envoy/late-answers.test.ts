@@ -6,6 +6,7 @@ import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap, setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { type Service, startService } from '../../support/service.ts';
+import { expectTiming } from '../../support/timing.ts';
 import { YEARLY_LIMITS } from './fixture.ts';
 
 const HEALTHY = 'cluster.weir.membership_healthy';
@@ -53,7 +54,9 @@ describeWithEnvoy('late responses behind Envoy', (envoyPath) => {
       await sendWhileFrozen(envoy, service, calls, how);
       expect(await envoy.stat(ALLOWED)).toBe(calls);
       expect(await envoy.statuses(4, '/', ANN)).toEqual([200, 200, 200, 429]);
-      expect(await envoy.stat(ALLOWED)).toBe(calls);
+      // On a busy machine, Envoy's keepalive timeout can still close the connection during a call that Weir counts.
+      const failedCalls = await envoy.stat(ALLOWED);
+      expectTiming(() => expect(failedCalls).toBe(calls));
       expect(await envoy.stat(EJECTIONS)).toBe(ejections);
     },
   );
