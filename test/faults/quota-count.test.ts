@@ -5,7 +5,7 @@ import { expectTiming } from '../support/timing.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 import { isLong } from './profile.ts';
 import { brokenBy } from './quota/broken-by.ts';
-import { GroupFixture } from './quota/fixture.ts';
+import { GroupFixture, PATIENT_ENV } from './quota/fixture.ts';
 import type { FleetLoad } from './quota/fleet-load.ts';
 import { expectAnswered, expectSound, expectWithinRate } from './quota/group-guarantees.ts';
 import { GROUP_PROFILE } from './quota/profile.ts';
@@ -87,15 +87,20 @@ test(
   async () => {
     const rate: LeasedRule = { key: 'rate', unit: 'second', limit: 200, wanted: 500 };
     const count: LeasedRule = { key: 'few', unit: 'day', limit: 100, wanted: 250 };
-    await using fixture = await GroupFixture.start({ rules: [rate, count], voters: 0, lessees: 1 });
+    const options = { rules: [rate, count], voters: 0, lessees: 1, env: () => PATIENT_ENV };
+    await using fixture = await GroupFixture.start(options);
     await ensureTimeInWindow(UNIT.seconds, 10);
     using load = await fixture.startLoad();
     const admitted = (rule: LeasedRule): number =>
       [...fixture.traffic.filterAnswers(load, rule)].filter(isAdmitted).length;
+    // A hit that the leader allows after its call has timed out stays counted, although the call failed closed.
+    const countTimedOut = (): number =>
+      [...fixture.traffic.filterAnswers(load, count)].filter(({ degraded }) => degraded !== null)
+        .length;
     await pause(2_500);
     await until(
-      () => admitted(count),
-      (hits) => hits >= USED_MIN * count.limit,
+      () => admitted(count) + countTimedOut(),
+      (hits) => hits >= count.limit,
     );
     await load.stop();
 
