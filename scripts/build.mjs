@@ -26,6 +26,8 @@ const DIST = join(ROOT, 'dist');
 const ENTRIES = ['main', 'cli/weir', 'config/reload/parse-thread'];
 /** The Redis scripts and the console's static files. */
 const ASSET_EXTENSIONS = ['.lua', '.html', '.css', '.svg'];
+/** A start saves this file, and ignores its entries for changed code (src/runtime/bytecode.ts). */
+const BYTECODE_FILE = 'bytecode.cache';
 const CONSOLE_FOLDER = 'admin/console/page';
 
 /**
@@ -69,7 +71,8 @@ export async function build({ dist = DIST, plugins = [] } = {}) {
     const names = listFiles(staging);
     for (const name of names) replaceIfChanged(join(staging, name), join(dist, name));
     for (const name of listFiles(dist)) {
-      if (!names.includes(name)) rmSync(join(dist, name), { force: true });
+      if (!names.includes(name) && !name.startsWith(BYTECODE_FILE))
+        rmSync(join(dist, name), { force: true });
     }
   } finally {
     rmSync(staging, { recursive: true, force: true });
@@ -97,7 +100,7 @@ async function writeBundle(dist, plugins) {
     platform: 'node',
     // Otherwise a chunk may import shared code from an entry point, and thereby run it.
     preserveEntrySignatures: 'strict',
-    // Only a clone, which runs the source, calls `import.meta.resolve`.
+    // Only the unbundled source calls `import.meta.resolve`.
     transform: { target: 'node20.15', define: { 'import.meta.resolve': 'undefined' } },
     plugins: [moduleUrlPlugin, ...plugins],
     checks: { ineffectiveDynamicImport: false },

@@ -45,7 +45,7 @@ async function run(): Promise<void> {
   return workers > 1 ? supervise() : serve();
 }
 
-async function importService() {
+async function importService(): Promise<typeof import('./compose.ts')> {
   tuneV8();
   // The source consists of ES modules, whose bytecode cannot be saved after they have run.
   if (!import.meta.url.endsWith('.ts')) useBytecode(fileURLToPath(new URL('.', import.meta.url)));

@@ -1,5 +1,5 @@
 /**
- * Runs the real service as a child process, with the Node.js options of `npm start`, free ports and a temporary limits
+ * Runs the real service as a child process, with the Node.js options of `weir serve`, free ports and a temporary limits
  * directory.
  *
  * SERVICE_COMMAND (split on spaces) starts another compatible program instead. Running envoyproxy/ratelimit this way
