@@ -50,8 +50,9 @@ export function computeExcess(count: number, requiredHits: number, capacity: num
   return requiredHits > 0 && requiredHits <= capacity && excess > 0 ? excess : count;
 }
 
-/** Whether applying the charge to `count` would exceed its limit. A refund never does. */
-export function wouldExceed(count: number, charge: Charge): boolean {
-  const { isRefund, limit, hits } = charge;
-  return isOver({ isRefund, limit, after: toReportedCount(addHits(count, hits), charge) });
+/** Whether applying the charge to `count` would exceed a binding limit. A refund never does. */
+export function wouldReject(count: number, charge: Charge): boolean {
+  const { isBinding, isRefund, limit, hits } = charge;
+  const after = toReportedCount(addHits(count, hits), charge);
+  return isBinding && isOver({ isRefund, limit, after });
 }

@@ -31,8 +31,8 @@ export interface Charge extends CounterName {
   /** Shared by all charges of a rule. If the limit has no window (NO_LIMIT), the store fails the whole group. */
   readonly limit: Limit;
   /**
-   * False if exceeding the limit does not reject the request (shadow mode, `quota_mode`). Only the policy
-   * ALL_OR_NOTHING uses it.
+   * False if exceeding the limit does not reject the request (shadow mode, `quota_mode`). The policy ALL ignores
+   * it.
    */
   readonly isBinding: boolean;
   /** 0 to COUNT_MAX. 0 only reads the counter, and does not create it. */
@@ -72,8 +72,8 @@ export const ChargePolicy = {
   /** Every charge is applied independently. */
   ALL: 0,
   /**
-   * STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT: if any of several charges would exceed its limit, only the exceeding
-   * charges are applied. The other counters are only read. This is atomic.
+   * STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT: if any of several charges has `isBinding` and would exceed its limit,
+   * only such charges are applied. The other counters are only read. This is atomic.
    */
   STOP_WHEN_OVER: 1,
   /**

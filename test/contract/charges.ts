@@ -129,14 +129,14 @@ export class Model {
   #predictGroup(chargeGroup: ChargeGroup): string[] {
     if (chargeGroup.policy === ChargePolicy.ALL_OR_NOTHING)
       return this.#predictAllOrNothing(chargeGroup);
-    const wouldExceed = chargeGroup.charges.map(
-      ({ key, hits, isRefund, limit }) =>
-        !isRefund && this.#sum(key, hits) > BigInt(limit.capacity),
+    const wouldReject = chargeGroup.charges.map(
+      ({ key, hits, isRefund, isBinding, limit }) =>
+        !isRefund && isBinding && this.#sum(key, hits) > BigInt(limit.capacity),
     );
-    const isStopped = isAtomicGroup(chargeGroup) && wouldExceed.includes(true);
+    const isStopped = isAtomicGroup(chargeGroup) && wouldReject.includes(true);
     return chargeGroup.charges.map(({ key, hits, isRefund }, index) => {
       const before = this.#counts.get(key) ?? 0n;
-      const isApplied = !isStopped || isRefund || wouldExceed[index];
+      const isApplied = !isStopped || isRefund || wouldReject[index];
       if (isApplied) this.#counts.set(key, this.#sum(key, isRefund ? -hits : hits));
       return `${before}>${this.#counts.get(key) ?? 0n}`;
     });

@@ -88,6 +88,13 @@ export function dependentGroupsContract(
       expect(readings(await sendGroups(store(), [stopGroup({ key })]))).toEqual([['10>11']]);
     });
 
+    test('is not stopped by a non-binding limit', async () => {
+      const [a, b] = [uniqueKey(), uniqueKey()];
+      await sendCharge(store(), { key: a, hits: 10 });
+      const input = stopGroup({ key: a, isBinding: false }, { key: b });
+      expect(readings(await sendGroups(store(), [input]))).toEqual([['10>11', '0>1']]);
+    });
+
     test('applies every refund, and a refund blocks nothing', async () => {
       const [a, b, c] = [uniqueKey(), uniqueKey(), uniqueKey()];
       await sendGroups(store(), [group({ key: a, hits: 20 }, { key: b, hits: 20 })]);

@@ -311,6 +311,26 @@ describe('STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT', () => {
     expect(summarize(ask('two=a'))).toBe('OK | OK 1');
   });
 
+  it.each([
+    ['shadow mode', { shadowMode: true }, false],
+    ['shadow mode, with the cache', { shadowMode: true }, true],
+    ['quota mode', { quotaMode: true }, false],
+  ])('counts a request that exceeds only a limit in %s', (_, mode, hasCache) => {
+    const { ask } = createWorld(
+      [
+        { key: 'soft', limit: '1/hour', ...mode },
+        { key: 'spare', limit: '9/hour', ...mode },
+        { key: 'hard', limit: '3/hour' },
+      ],
+      {
+        stopsIncrementWhenOver: true,
+        overLimitCache: hasCache ? new OverLimitCache(10_000) : null,
+      },
+    );
+    const verdicts = [1, 2, 3, 4].map(() => summarize(ask('soft=a;spare=a;hard=a')).split(' ')[0]);
+    expect(verdicts).toEqual(['OK', 'OK', 'OK', 'OVER']);
+  });
+
   it('charges nothing else if the cache rejects one counter', () => {
     const world = createTestWorld({
       stopsIncrementWhenOver: true,

@@ -38,7 +38,7 @@ export class Check {
   isRefund = false;
   isPayment = false;
   requiresQuota = false;
-  /** False if exceeding the limit does not reject the request. Set only for all-or-nothing requests. */
+  /** False if exceeding the limit does not reject the request. Not set if the charges are independent. */
   isBinding = true;
   /** The counter is cached as over its limit, so nothing is charged. */
   isKnownOver = false;

@@ -169,10 +169,7 @@ export class LeasedPart extends PartGroup {
 
   /** Whether a rejected charge cancels the others. */
   #isGroupRejected(): boolean {
-    const isStopWhenOver = this.policy === ChargePolicy.STOP_WHEN_OVER;
-    return this.#entries.some(
-      (entry) => isRejected(entry) && (isStopWhenOver || entry.charge.isBinding),
-    );
+    return this.#entries.some((entry) => isRejected(entry) && entry.charge.isBinding);
   }
 
   /** Calls `refund`, and updates the readings of charges that were not rejected. Refund charges stay applied. */

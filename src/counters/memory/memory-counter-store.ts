@@ -21,7 +21,7 @@ import {
   type StoreFailure,
 } from '../../limiter/counter-store.ts';
 import { type Repeat, repeatInBackground } from '../../runtime/poller.ts';
-import { applyCharge, NO_UNIT_FAILURE, toReportedCount, wouldExceed } from '../count.ts';
+import { applyCharge, NO_UNIT_FAILURE, toReportedCount, wouldReject } from '../count.ts';
 import { buildRetryKey, isDependent, simulateCharges } from '../groups.ts';
 import type { Counter, CounterTable } from './counter-table.ts';
 import type { MeteredCount } from './metered-count.ts';
@@ -187,11 +187,11 @@ export class MemoryCounterStore implements CounterStore {
     let isAnyOver = false;
     for (const charge of charges) {
       if (!this.#charge(charge, now, false)) return NO_UNIT_FAILURE;
-      isAnyOver ||= wouldExceed(charge.before, charge);
+      isAnyOver ||= wouldReject(charge.before, charge);
     }
     // Decided before any charge is applied, because the group may name a counter twice.
     const shouldApply = charges.map(
-      (charge) => !isAnyOver || charge.isRefund || wouldExceed(charge.before, charge),
+      (charge) => !isAnyOver || charge.isRefund || wouldReject(charge.before, charge),
     );
     charges.forEach((charge, index) => this.#charge(charge, now, shouldApply[index] as boolean));
     return null;

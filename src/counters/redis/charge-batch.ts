@@ -273,7 +273,7 @@ export class ChargeBatch {
       writer.integer(requestId === '' ? 0 : 1);
       for (const charge of charges) {
         const { isRefund, isBinding, limit, slot } = charge;
-        const isUnbounded = isRefund || (policy === ChargePolicy.ALL_OR_NOTHING && !isBinding);
+        const isUnbounded = isRefund || (policy !== ChargePolicy.ALL && !isBinding);
         writeWindow(writer, limit.window, this.#keyPlan, isRefund ? slot : 0);
         writeChargeHits(writer, charge);
         // A check for remaining quota must fail when the count is exactly at the limit.

@@ -9,7 +9,7 @@
  * A failed part fails only its own charges, unless the group is all-or-nothing.
  */
 import { type ChargeGroup, ChargePolicy, type StoreFailure } from '../../limiter/counter-store.ts';
-import { wouldExceed } from '../count.ts';
+import { wouldReject } from '../count.ts';
 import { isDependent, simulateCharges } from '../groups.ts';
 import { collectInitialCounts, Rollback } from './rollback.ts';
 
@@ -78,5 +78,5 @@ export function isPartOver({ charges }: ChargeGroup, policy: ChargePolicy): bool
     const before = charges.map(({ key }) => counts.get(key) as number);
     return simulateCharges(charges, before).some((simulated) => simulated.isOver);
   }
-  return charges.some((charge) => wouldExceed(counts.get(charge.key) as number, charge));
+  return charges.some((charge) => wouldReject(counts.get(charge.key) as number, charge));
 }

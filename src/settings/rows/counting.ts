@@ -41,7 +41,7 @@ export const COUNTING_ROWS = [
       doc: 'Fraction of a limit above which hits count as `near_limit` in metrics.',
     }),
     bool('STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT', 'false', {
-      doc: 'If a request exceeds one limit, its other limits are not charged. As in envoyproxy/ratelimit, that includes a limit in shadow mode, so prefer `charge: all_or_nothing`.',
+      doc: 'If a request exceeds one limit, its other limits are not charged. Exceeding a limit in shadow mode or `quota_mode` does not stop them.',
     }),
     bool('SHADOW_MODE', 'false', { doc: 'Counts every request but rejects none.' }),
     bool('IDEMPOTENCY_KEY_ENABLED', 'true', {

@@ -167,9 +167,7 @@ class Round {
       // Hits that were prepaid before `block_for` returns are refunded only after a second or two of real time.
       canRemoveLockout: !this.#isPrepaid,
       // With KEY_FORMAT=reference, the first enforced limit owns the reference key, so shadow mode moves counters.
-      // With STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT, an exceeded shadow limit stops the other charges.
-      canShadow:
-        this.#canList && !('STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT' in this.#deployment.setup.env),
+      canShadow: this.#canList,
     };
     const edited = this.rules.map((rule) => editRule(this.#random, rule, options));
     await this.#deployment.reload(edited);

@@ -111,9 +111,9 @@ function chargeAll(
         : !fits(check, count, isAtomic));
     return { ...check, isOver, isCached, countBefore: count, count, counter };
   });
-  // Limits in shadow mode or quota mode keep no other limit of an all-or-nothing call from counting.
+  // Limits in shadow mode or quota mode keep no other limit from counting.
   const isBinding = ({ limit }: Reading): boolean =>
-    !isAtomic || !(settings.SHADOW_MODE || limit.isShadow || isQuota(limit, settings));
+    !(settings.SHADOW_MODE || limit.isShadow || isQuota(limit, settings));
   const blockers = before.filter(
     (reading) =>
       reading.isOver && isBinding(reading) && (reading.withheld !== undefined || canBlock(reading)),

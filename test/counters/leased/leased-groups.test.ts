@@ -289,7 +289,7 @@ class SingleStoreModel {
 
   /**
    * Returns whether the group is rejected. A rejected dependent group applies only its refunds and, under
-   * STOP_WHEN_OVER, its unleased over-limit charges.
+   * STOP_WHEN_OVER, its unleased charges that exceed a binding limit.
    */
   decide(charges: readonly Charge[], policy: ChargePolicy): boolean {
     const isDependent =
@@ -298,14 +298,15 @@ class SingleStoreModel {
     const over = new Set(charges.filter((item) => this.#isOver(item, before, policy)));
     const all = { ...this.counts };
     this.counts = before;
-    const binding = [...over].filter((item) => policy !== ALL_OR_NOTHING || item.isBinding);
+    const binding = [...over].filter((item) => item.isBinding);
     if (!isDependent || binding.length === 0) {
       this.counts = all;
       return over.size > 0;
     }
     for (const item of charges) {
       const isApplied =
-        item.isRefund || (policy === STOP_WHEN_OVER && !item.limit.isLeased && over.has(item));
+        item.isRefund ||
+        (policy === STOP_WHEN_OVER && !item.limit.isLeased && binding.includes(item));
       if (isApplied) this.#apply(item);
     }
     return true;
