@@ -19,6 +19,28 @@ const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 3;
 const FAULTS = 'test/faults/*.test.ts';
 /** These tests saturate a core and check response times, so each runs alone. */
 const FLOODS = ['test/faults/flood.test.ts', 'test/interop/hostile.test.ts'];
+/**
+ * Expensive tests that `.ci/run` leaves to a CI job of their own, `npm run test:extended`. A test belongs here only if
+ * a cheaper one covers the same code, or if it tests a test tool.
+ */
+const EXTENDED = [
+  // The simulation injects the same faults. quota-failover and released/one-group still run real voters.
+  'test/faults/quota-{cut-off,disk-full,frozen-leader,rollout}.test.ts',
+  'test/integration/wrong-hosts.test.ts',
+  // Covered by wire/native/hostile and http/resource-limits.
+  'test/interop/hostile.test.ts',
+  'test/integration/http-floods.test.ts',
+  // test/monitoring checks each alert, route and queried metric.
+  'test/integration/alerts/alerts.test.ts',
+  'test/integration/monitoring/dashboards.test.ts',
+  // Covered by faults/cluster-failover and released/one-redis.
+  'test/integration/released/cluster-faults.test.ts',
+  // Covered by the other tests in config/reload, with fewer rules.
+  'test/config/reload/reload-stall.test.ts',
+  // Tests of the load generator and of the simulation's command line.
+  'test/faults/rigs/load-client.test.ts',
+  'test/simulation/main.test.ts',
+];
 const { wholeService, extraPrograms } = classifyTestFiles(ROOT);
 /** Tests that start service processes, simulations and similarly slow tests. `npm run test:system` runs them. */
 const SYSTEM = [
@@ -147,7 +169,7 @@ export default defineConfig({
         test: {
           name: 'system',
           include: SYSTEM,
-          exclude: [FAULTS, ...FLOODS, SHIPPED, KUBERNETES, FOOTPRINT],
+          exclude: [FAULTS, ...FLOODS, ...EXTENDED, SHIPPED, KUBERNETES, FOOTPRINT],
           isolate: false,
           maxWorkers: SYSTEM_WORKERS_MAX,
           sequence: { groupOrder: 2 },
@@ -158,7 +180,7 @@ export default defineConfig({
         test: {
           name: 'faults',
           include: [FAULTS],
-          exclude: FLOODS,
+          exclude: [...FLOODS, ...EXTENDED],
           isolate: false,
           maxWorkers: FAULT_WORKERS_MAX,
           sequence: { groupOrder: 3 },
@@ -169,9 +191,15 @@ export default defineConfig({
         test: {
           name: 'faults-alone',
           include: FLOODS,
+          exclude: EXTENDED,
           maxWorkers: 1,
           sequence: { groupOrder: 4 },
         },
+      },
+      {
+        extends: true,
+        // Some of these check response times.
+        test: { name: 'extended', include: EXTENDED, maxWorkers: 1, sequence: { groupOrder: 4 } },
       },
       {
         extends: true,

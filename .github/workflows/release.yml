@@ -1,5 +1,5 @@
 # Publishes a tag such as v0.2.0: the package as a GitHub release asset and the image in GitHub's registry, each with
-# an SBOM and a signed provenance attestation. Tag only commits that have passed `.ci/run`.
+# an SBOM and a signed provenance attestation. Tag only commits that have passed every job of ci.yml.
 #
 # Users verify the artifacts with `gh attestation verify`, and the image also with `cosign verify`.
 name: release

@@ -15,6 +15,8 @@ const IS_LONG = CALLS_MIN !== 0;
 const SIZE = IS_LONG ? { scenarios: 60, calls: 200 } : { scenarios: 12, calls: 24 };
 /** A cluster changes only how counters are reached, so one round is enough, and by default a small one. */
 const CLUSTER_SIZE = IS_LONG ? { scenarios: 20, calls: 60 } : { scenarios: 4, calls: 12 };
+/** Calls per bin differ only in the store, which the store contract and the limiter's oracle also cover. */
+const CLUSTERS = IS_LONG || SEED !== 1 ? TOPOLOGIES.slice(1) : (['cluster-by-node'] as const);
 /** The default seed reaches its lower minimum in one round. Other seeds may need more rounds. */
 const CALLS_PER_PAIR_MIN = SEED === 1 && !IS_LONG ? 3 : 5;
 const COVERAGE_ROUNDS_MAX = 4;
@@ -49,14 +51,10 @@ describeWithMovedClock('feature combinations', (faketime) => {
     expect(coverage.rejections / coverage.calls).toBeLessThan(0.9);
   });
 
-  test.each(TOPOLOGIES.slice(1))(
-    'two replicas agree with the oracle on a %s',
-    options,
-    async (topology) => {
-      const coverage = new PairCoverage();
-      const seed = deriveSeed(TOPOLOGIES.indexOf(topology));
-      await runRound({ seed, ...CLUSTER_SIZE, faketime, topology, coverage });
-      expect(coverage.rejections).toBeGreaterThan(0);
-    },
-  );
+  test.each(CLUSTERS)('two replicas agree with the oracle on a %s', options, async (topology) => {
+    const coverage = new PairCoverage();
+    const seed = deriveSeed(TOPOLOGIES.indexOf(topology));
+    await runRound({ seed, ...CLUSTER_SIZE, faketime, topology, coverage });
+    expect(coverage.rejections).toBeGreaterThan(0);
+  });
 });
