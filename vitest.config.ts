@@ -17,8 +17,8 @@ const EVENT_MS_MAX = 60_000;
 /** Fault tests check response times. The long form takes measurements, so it must run alone. */
 const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 3;
 const FAULTS = 'test/faults/*.test.ts';
-/** These tests saturate a core and check response times, so each runs alone. */
-const FLOODS = ['test/faults/flood.test.ts', 'test/interop/hostile.test.ts'];
+/** This test saturates a core and checks response times, so it runs alone. */
+const FLOOD = 'test/faults/flood.test.ts';
 /**
  * Expensive tests that `.ci/run` leaves to a CI job of their own, `npm run test:extended`. A test belongs here only if
  * a cheaper one covers the same code, or if it tests a test tool.
@@ -54,7 +54,7 @@ const SYSTEM = [
   'test/peers/transport/tls.test.ts',
   'test/service/tls/quota-tls.test.ts',
   'test/monitoring/rules.test.ts',
-  'test/config/**/{bad-files,new-key,reload-stall}.test.ts',
+  'test/config/**/{bad-files,new-key}.test.ts',
   'test/events/event-topologies.test.ts',
   'test/service/counter-stores.test.ts',
   'test/{bench,lean}.test.ts',
@@ -104,6 +104,7 @@ const ELSEWHERE = [
   SHIPPED,
   KUBERNETES,
   FOOTPRINT,
+  ...EXTENDED,
   ...SYSTEM,
   ...LOOPS,
   ...LONG,
@@ -169,7 +170,7 @@ export default defineConfig({
         test: {
           name: 'system',
           include: SYSTEM,
-          exclude: [FAULTS, ...FLOODS, ...EXTENDED, SHIPPED, KUBERNETES, FOOTPRINT],
+          exclude: [FAULTS, ...EXTENDED, SHIPPED, KUBERNETES, FOOTPRINT],
           isolate: false,
           maxWorkers: SYSTEM_WORKERS_MAX,
           sequence: { groupOrder: 2 },
@@ -180,7 +181,7 @@ export default defineConfig({
         test: {
           name: 'faults',
           include: [FAULTS],
-          exclude: [...FLOODS, ...EXTENDED],
+          exclude: [FLOOD, ...EXTENDED],
           isolate: false,
           maxWorkers: FAULT_WORKERS_MAX,
           sequence: { groupOrder: 3 },
@@ -190,8 +191,7 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'faults-alone',
-          include: FLOODS,
-          exclude: EXTENDED,
+          include: [FLOOD],
           maxWorkers: 1,
           sequence: { groupOrder: 4 },
         },
