@@ -54,6 +54,18 @@ describe('zero-hit checks at one replica and payments at the other', () => {
     expect(await a.counts('calls=ann')).toEqual([3]);
   });
 
+  test('a payment beyond a shadow limit is counted although another limit stops the charges', async () => {
+    const limits = `${LIMITS}  - { key: trial, shadow_mode: true, rate_limit: { ${BUDGET} } }
+  - { key: closed, rate_limit: { unit: day, requests_per_unit: 0 } }
+`;
+    const env = { STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT: 'true' };
+    const { a, b } = await startReplicaPair(limits, env);
+    await a.send('trial=ann@0');
+    await a.send('trial=ann@6000');
+    await b.send('trial=ann@1000 + closed=ann');
+    expect(await a.counts('trial=ann')).toEqual([7000]);
+  });
+
   test('a payment takes no concurrency slot', async () => {
     const { a, b } = await startReplicaPair(LIMITS);
     await a.send('slots=ann@0');

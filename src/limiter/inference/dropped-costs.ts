@@ -163,6 +163,7 @@ function wasCharged(check: Check, decision: Decision, isRejected: boolean): bool
   if (check.isKnownOver) return false;
   if (check.isPayment) return true;
   if (!isOver(check)) return !isRejected;
-  // A fixed window counts the hits that exceed it, unless the request is all-or-nothing.
-  return check.hits > 0 && !isFreeWhenRejected(check) && !(decision.isAllOrNothing && isRejected);
+  if (isRejected && (decision.isAllOrNothing || !check.isBinding)) return false;
+  // A fixed window counts the hits that exceed it.
+  return check.hits > 0 && !isFreeWhenRejected(check);
 }

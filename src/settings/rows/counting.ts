@@ -41,7 +41,7 @@ export const COUNTING_ROWS = [
       doc: 'Fraction of a limit above which hits count as `near_limit` in metrics.',
     }),
     bool('STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT', 'false', {
-      doc: 'If a request exceeds one limit, its other limits are not charged. Exceeding a limit in shadow mode or `quota_mode` does not stop them.',
+      doc: 'If a request exceeds one limit, its other limits are not charged. A limit in shadow mode or `quota_mode` never stops the other charges, so this setting has no effect with `SHADOW_MODE` or `QUOTA_MODE`.',
     }),
     bool('SHADOW_MODE', 'false', { doc: 'Counts every request but rejects none.' }),
     bool('IDEMPOTENCY_KEY_ENABLED', 'true', {
