@@ -1,5 +1,6 @@
 /** The server's entry point: reads the settings, starts the service and handles signals. */
 import { fileURLToPath } from 'node:url';
+import type * as Composition from './compose.ts';
 import { useBytecode } from './runtime/bytecode.ts';
 import { tuneV8 } from './runtime/v8-flags.ts';
 import { readSettings } from './settings/read-settings.ts';
@@ -45,7 +46,7 @@ async function run(): Promise<void> {
   return workers > 1 ? supervise() : serve();
 }
 
-async function importService(): Promise<typeof import('./compose.ts')> {
+async function importService(): Promise<typeof Composition> {
   tuneV8();
   // The source consists of ES modules, whose bytecode cannot be saved after they have run.
   if (!import.meta.url.endsWith('.ts')) useBytecode(fileURLToPath(new URL('.', import.meta.url)));
