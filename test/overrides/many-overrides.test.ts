@@ -138,14 +138,16 @@ test('concurrent changes at two replicas all apply, and the list has every page'
   const { port: redisPort } = await startRedisWith(blocks(450));
   const start = () => startAdminReplica({ files: FILES, redisPort });
   const [first, other] = await Promise.all([start(), start()]);
-  // Each replica has two callers. With more, a change could wait longer than the queue allows on a busy machine.
   const results: (readonly [number, ...string[]])[] = [];
   await Promise.all(
     [first, other, first, other].map(async ({ weir }, caller) => {
       for (let n = caller; n < 20; n += 4) {
-        results.push(
-          await weir('override', 'set', 'shop', `user=n${n}`, '--limit', '0', ...REASON),
+        // On a busy machine, a change can wait longer than the queue allows. The caller is then told to try again.
+        const result = await until(
+          () => weir('override', 'set', 'shop', `user=n${n}`, '--limit', '0', ...REASON),
+          ([, line]) => !line?.includes('nothing was changed: Redis is slow'),
         );
+        results.push(result);
       }
     }),
   );
