@@ -37,12 +37,10 @@ describe('DirectoryWatcher', () => {
     while (vi.getTimerCount() === 0) await setImmediate();
 
     writeFileSync(join(path, 'a'), 'changed');
-    const changedAt = performance.now();
-    while (onChange.mock.calls.length === 0) {
-      vi.advanceTimersToNextTimer();
-      await setImmediate();
-    }
-    expect(performance.now() - changedAt).toBeLessThan(6000);
+    vi.advanceTimersByTime(5000);
+    // The next poll has started. It needs real timers to wait for further changes.
+    vi.useRealTimers();
+    await expect.poll(() => onChange).toHaveBeenCalled();
   });
 
   test('reports nothing if it is closed while starting', async () => {
