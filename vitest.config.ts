@@ -9,16 +9,17 @@ const ROOT = fileURLToPath(new URL('.', import.meta.url));
 /** Tests spend most of their time waiting, so it takes eight workers to keep two cores busy. */
 const WORKERS_MAX = 8;
 /** System tests need more CPU, but many also wait for leases, elections and restart delays. */
-const SYSTEM_WORKERS_MAX = 7;
+const SYSTEM_WORKERS_MAX = 5;
 /** This only ends hung tests. A busy machine may be 10× slower than an idle one. */
 const TEST_MS_MAX = 180_000;
 /** The default timeout of `expect.poll`. */
 const EVENT_MS_MAX = 60_000;
+const IS_LONG = process.env['FAULTS'] === 'long';
 /** Fault tests check response times. The long form takes measurements, so it must run alone. */
-const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 3;
+const FAULT_WORKERS_MAX = IS_LONG ? 1 : 3;
+/** These services end before optimized code would repay its compilation. */
+const SHORT_LIVED_SERVICES = { SERVICE_V8_OPTIONS: '--no-turbofan --no-maglev' };
 const FAULTS = 'test/faults/*.test.ts';
-/** This test saturates a core and checks response times, so it runs alone. */
-const FLOOD = 'test/faults/flood.test.ts';
 /**
  * Expensive tests that `.ci/run` leaves to a CI job of their own, `npm run test:extended`. A test belongs here only if
  * a cheaper one covers the same code, or if it tests a test tool.
@@ -27,6 +28,8 @@ const EXTENDED = [
   // The simulation injects the same faults. quota-failover and released/one-group still run real voters.
   'test/faults/quota-{cut-off,disk-full,frozen-leader,rollout}.test.ts',
   'test/integration/wrong-hosts.test.ts',
+  // Measures the throughput of the overload control that wire/grpc/overload tests. It needs both cores.
+  'test/faults/flood.test.ts',
   // Covered by wire/native/hostile and http/resource-limits.
   'test/interop/hostile.test.ts',
   'test/integration/http-floods.test.ts',
@@ -171,6 +174,7 @@ export default defineConfig({
           name: 'system',
           include: SYSTEM,
           exclude: [FAULTS, ...EXTENDED, SHIPPED, KUBERNETES, FOOTPRINT],
+          env: SHORT_LIVED_SERVICES,
           isolate: false,
           maxWorkers: SYSTEM_WORKERS_MAX,
           sequence: { groupOrder: 2 },
@@ -181,19 +185,11 @@ export default defineConfig({
         test: {
           name: 'faults',
           include: [FAULTS],
-          exclude: [FLOOD, ...EXTENDED],
+          exclude: EXTENDED,
+          env: IS_LONG ? {} : SHORT_LIVED_SERVICES,
           isolate: false,
           maxWorkers: FAULT_WORKERS_MAX,
           sequence: { groupOrder: 3 },
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: 'faults-alone',
-          include: [FLOOD],
-          maxWorkers: 1,
-          sequence: { groupOrder: 4 },
         },
       },
       {

@@ -29,7 +29,7 @@ export interface FaultProfile {
 const MIB = 1024 * 1024;
 
 const SHORT: FaultProfile = {
-  ratePerSecond: 500,
+  ratePerSecond: 300,
   warmUpMs: 0,
   beforeMs: 400,
   phaseMs: 900,

@@ -53,18 +53,13 @@ redis.on('data', (keys) => {
 sendAndList();`;
 
 /** The images under test. */
-export interface TestImages {
+interface TestImages {
   readonly weir: string;
   readonly redis: string;
 }
 
 /** Returns the statuses of one user's four requests, and the keys in Redis. */
-export async function runComposeExample(
-  podman: Podman,
-  base: string,
-  images: TestImages,
-): Promise<string[]> {
-  const compose = await prepareCompose(podman, base, images);
+export async function runComposeExample(podman: Podman, compose: string): Promise<string[]> {
   const args = [compose, process.execPath, SEND_REQUESTS, LIST];
   const printed = await runWithDocker(podman, ['sh', '-c', SCRIPT, 'sh', ...args]);
   return printed.split('\n');

@@ -13,7 +13,7 @@ import { findRedisProgram } from '../support/parts.ts';
 import { runWithDocker } from '../support/servers/docker-api.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 import { readBillOfMaterials } from './bill-of-materials.ts';
-import { runComposeExample } from './compose.ts';
+import { prepareCompose, runComposeExample } from './compose.ts';
 import { followMonitoringPage } from './monitoring-page.ts';
 import { buildProgramImage, redisImage } from './program-image.ts';
 import { WeirContainer } from './weir-container.ts';
@@ -50,10 +50,12 @@ const found = findPodman();
 describe.skipIf(found === null)('the image', () => {
   const podman = found as Podman;
   let base: string;
+  let compose: string;
   beforeAll(async () => {
     base = await ensureBaseImage(podman);
     await buildImage(podman, base, IMAGE);
     await buildProgramImage(podman, base, 'redis:7', redisImage(findRedisProgram()));
+    compose = await prepareCompose(podman, base, { weir: IMAGE, redis: REDIS });
   }, BUILD_MS_MAX);
 
   test(
@@ -117,8 +119,7 @@ describe.skipIf(found === null)('the image', () => {
   test(
     'enforces limits behind Envoy with Redis, using compose.yaml',
     async () => {
-      const images = { weir: IMAGE, redis: REDIS };
-      const [responses, counters] = await runComposeExample(podman, base, images);
+      const [responses, counters] = await runComposeExample(podman, compose);
       expect(responses).toBe('200 200 200 429');
       expect(counters).toContain('basic');
     },
@@ -139,8 +140,7 @@ describe.skipIf(found === null)('the image', () => {
   test(
     'runs every command in docs/guides/monitoring.md',
     async () => {
-      const images = { weir: IMAGE, redis: REDIS };
-      const { printed, grafana } = await followMonitoringPage(podman, base, images);
+      const { printed, grafana } = await followMonitoringPage(podman, base, compose);
       expect(grafana).toEqual({
         home: 'Weir / Overview',
         dashboards: ['weir-internals.json', 'weir-limits.json', 'weir-overview.json'],

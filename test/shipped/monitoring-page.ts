@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import type { Podman } from '../../scripts/image/podman.ts';
 import { readParts } from '../support/parts.ts';
 import { runWithDocker } from '../support/servers/docker-api.ts';
-import { buildPublicImage, prepareCompose, requireProgram, type TestImages } from './compose.ts';
+import { buildPublicImage, requireProgram } from './compose.ts';
 import type { Program } from './program-image.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -78,9 +78,8 @@ export interface PageResult {
 export async function followMonitoringPage(
   podman: Podman,
   base: string,
-  images: TestImages,
+  compose: string,
 ): Promise<PageResult> {
-  const compose = await prepareCompose(podman, base, images);
   for (const [name, program] of Object.entries(listMonitoringPrograms())) {
     await buildPublicImage(podman, base, name, program);
   }
@@ -122,7 +121,7 @@ function listMonitoringPrograms(): Record<string, Program> {
       command: ['alertmanager'],
       first: 'alertmanager',
     },
-    [services.grafana.image]: { program: process.execPath, command: ['node', '-e', GRAFANA] },
+    [services.grafana.image]: { program: '/usr/bin/env', command: ['env', 'node', '-e', GRAFANA] },
   };
 }
 

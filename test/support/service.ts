@@ -22,7 +22,10 @@ const compileCache = fileURLToPath(new URL('../../.cache/compiled', import.meta.
  * cuts a third from later starts of a service that runs from source.
  */
 const SAVE_COMPILE_CACHE = `--import=${new URL('./runner/save-compile-cache.mjs', import.meta.url)}`;
-const nodeOptions = listMissingV8Options('');
+const nodeOptions = [
+  ...listMissingV8Options(''),
+  ...(process.env['SERVICE_V8_OPTIONS']?.split(' ') ?? []),
+];
 const buildNodeCommand = (entryPoint: string): string[] => [
   process.execPath,
   ...nodeOptions,
