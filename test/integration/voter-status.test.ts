@@ -1,8 +1,8 @@
 /** What operators see of a voter that cannot vote, and the reset that its error recommends. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { createDataDirectory } from '../peers/support/data-directory.ts';
 import { runAdminCli, startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
@@ -19,7 +19,7 @@ const RESET_LINK = 'docs/guides/global-quotas.md#reset-the-group';
 
 async function createFleet() {
   const redis = await startOwnRedis();
-  const root = mkdtempSync(join(tmpdir(), 'weir-voters-'));
+  const root = createDataDirectory('weir-voters-');
   const peers = await Promise.all(IDS.map(async (id) => `${id}=127.0.0.1:${await freePort()}`));
   const ADMIN_PORT = String(await freePort());
   const running = new Map<string, BaseService>();

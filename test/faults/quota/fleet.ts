@@ -2,10 +2,10 @@
  * A quota group of real processes: voters with data directories, and lessees. By default they use loopback with mutual
  * TLS. A restarted replica keeps its ports, disk and logs.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { createDataDirectory } from '../../peers/support/data-directory.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
 import {
@@ -170,7 +170,7 @@ export class Fleet {
 
   /** Resolves when every replica responds and a leader is elected. */
   static async start(options: FleetOptions): Promise<Fleet> {
-    const root = mkdtempSync(join(tmpdir(), 'weir-fleet-'));
+    const root = createDataDirectory('weir-fleet-');
     const fleet = new Fleet(await createReplicas(options, root), root);
     try {
       await Promise.all(fleet.replicas.map((replica) => replica.start()));

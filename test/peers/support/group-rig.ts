@@ -1,6 +1,5 @@
 /** Runs quota groups in one process, with loopback sockets, real directories and adjustable clocks. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
 import { QUOTA_DEFAULTS, type QuotaOptions } from '../../../src/core/quota/options.ts';
@@ -14,6 +13,7 @@ import type { GroupEvent, GroupOptions } from '../../../src/peers/group/group-op
 import { QuotaGroup } from '../../../src/peers/group/quota-group.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
+import { createDataDirectory } from './data-directory.ts';
 
 /** Short, but still far above the delays on a busy machine. */
 export const FAST_QUOTA_OPTIONS: QuotaOptions = {
@@ -140,7 +140,7 @@ export class GroupRig {
   }
 
   createTempDirectory(): string {
-    const folder = mkdtempSync(join(tmpdir(), 'weir-group-'));
+    const folder = createDataDirectory('weir-group-');
     this.#folders.push(folder);
     return folder;
   }
