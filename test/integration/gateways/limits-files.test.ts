@@ -63,8 +63,8 @@ describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
         const uploads = await Promise.all(repeat(20, 0).map(openUpload));
         expect(uploads.map(({ statusCode }) => statusCode)).toEqual(repeat(20, 200));
         expect(await gateway.send(1, `${origin}/upload`, tenant)).toEqual([429]);
-        for (const upload of uploads) upload.destroy();
-        await expect.poll(() => gateway.send(1, `${origin}/upload`, tenant)).toEqual([200]);
+        await gateway.disconnect(uploads);
+        expect(await gateway.sendReported(1, `${origin}/upload`, tenant)).toEqual([200]);
       }
       expect((await readStatus()).filter((line) => String(line).includes('not limited'))).toEqual(
         [],

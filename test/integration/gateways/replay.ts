@@ -132,6 +132,16 @@ export class ReplayedGateway {
     return statuses;
   }
 
+  /** Disconnects requests that hold concurrency slots, and waits until Weir has released every slot. */
+  async disconnect(responses: readonly IncomingMessage[]): Promise<void> {
+    const before = await this.#countCalls();
+    for (const response of responses) response.destroy();
+    await until(
+      () => this.#countCalls(),
+      (calls) => calls === before + responses.length,
+    );
+  }
+
   /** Counts the calls that Weir has finished. */
   async #countCalls(): Promise<number> {
     const { cluster_statuses: clusters } = (await (
