@@ -290,7 +290,11 @@ const ACCESS_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'A replica exits before Envoy notices': {
     edge: 'shop',
     runsLast: true,
-    begin: ({ services }) => services.weir.stop('SIGKILL'),
+    async begin({ envoy, services }) {
+      await services.weir.stop('SIGKILL');
+      // A call on a connection that Envoy still considers open would fail without a connection attempt.
+      await envoy.waitForStat('cluster.weir.upstream_cx_active', (open) => open === 0);
+    },
   },
 };
 
