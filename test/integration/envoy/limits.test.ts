@@ -3,21 +3,19 @@ import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
+import { type EnvoyFixture, startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 
-/** Longer than any test, so that no test crosses a minute boundary. */
+/** Longer than the three requests of the test that needs the shipped one-minute window. */
 const ROOM_SECONDS = 8;
 
 describeWithEnvoy('limits through Envoy', (envoyPath) => {
-  async function start(file: string, application: Upstream, env = {}): Promise<EnvoyFixture> {
-    const fixture = await startEnvoyFixture({
+  function start(file: string, application: Upstream): Promise<EnvoyFixture> {
+    return startEnvoyFixture({
       envoyPath,
       bootstrap: file,
       upstreams: { application },
-      env,
+      files: YEARLY_LIMITS,
     });
-    await ensureTimeInWindow(60, ROOM_SECONDS);
-    return fixture;
   }
 
   test('allows requests within the limit and rejects the next before it reaches the application', async () => {
@@ -51,8 +49,13 @@ describeWithEnvoy('limits through Envoy', (envoyPath) => {
 
   test('returns limit, remaining and reset headers from Envoy and from Weir', async () => {
     await using application = await Upstream.start();
-    const env = { LIMIT_RESPONSE_HEADERS_ENABLED: 'true' };
-    await using fixture = await start('response-headers.yaml', application, env);
+    await using fixture = await startEnvoyFixture({
+      envoyPath,
+      bootstrap: 'response-headers.yaml',
+      upstreams: { application },
+      env: { LIMIT_RESPONSE_HEADERS_ENABLED: 'true' },
+    });
+    await ensureTimeInWindow(60, ROOM_SECONDS);
     const headers = { 'x-user-id': 'ann', 'x-plan': 'free' };
     const first = await fixture.envoy.get('/', headers);
     expect(first.status).toBe(200);

@@ -5,9 +5,10 @@ import { describeWithEnvoy } from '../../support/parts.ts';
 import { cloneListener, type Listener } from '../../support/servers/envoy-listeners.ts';
 import { buildUsageBody, Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { startEnvoyFixture } from './fixture.ts';
+import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 
-const ROOM_SECONDS = 8;
+/** Includes the startup of Weir and Envoy. */
+const ROOM_SECONDS = 60;
 const DAY_SECONDS = 86_400;
 /** The cost that the applications report for each response. */
 const COST = { 'x-tokens-used': '1000' };
@@ -95,8 +96,8 @@ describeWithEnvoy('quotas through Envoy', (envoyPath) => {
       bootstrap: 'metadata-routing.yaml',
       upstreams: { service_1: service, service_2: service },
       env: { RESPONSE_DYNAMIC_METADATA: 'true' },
+      files: YEARLY_LIMITS,
     });
-    await ensureTimeInWindow(60, ROOM_SECONDS);
     expect(await fixture.envoy.statuses(3, '/calls')).toEqual([200, 200, 429]);
     await fixture.waitForRuleCount('over_limit', 'metadata-routing', 'calls_small', 2);
     await fixture.waitForRuleCount('over_limit', 'metadata-routing', 'calls_large', 1);

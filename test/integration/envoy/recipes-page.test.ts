@@ -17,7 +17,7 @@ import { ensureTimeInWindow } from '../../support/window.ts';
 import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
 
 /** Longer than one recipe's requests take. */
-const ROOM_SECONDS = 20;
+const ROOM_SECONDS = 60;
 /** Longer than a test runs. */
 const LONG_SECONDS = '600';
 const CALLS = 'cluster.weir.upstream_rq_total';
@@ -130,14 +130,18 @@ describeWithEnvoy('recipes of the page', (envoyPath) => {
       files: Object.fromEntries(
         RECIPES.map(({ domain, limits }) => [
           `${domain}.yaml`,
-          limits.replace('domain: shop', `domain: ${domain}`),
+          // On a busy machine, a recipe's hundreds of requests can outlast the rest of a minute.
+          limits
+            .replace('domain: shop', `domain: ${domain}`)
+            .replaceAll('unit: minute', 'unit: day'),
         ]),
       ),
       adapt,
     });
     for (const recipe of RECIPES) {
       expect(recipe.outcomes.length, recipe.title).toBeGreaterThan(0);
-      await ensureTimeInWindow(60, ROOM_SECONDS);
+      // Every window of the recipes ends on the hour.
+      await ensureTimeInWindow(3600, ROOM_SECONDS);
       for (const { request, result } of recipe.outcomes) {
         const actual = await runExample(recipe, request, result, fixture);
         expect(actual, `${recipe.title}: ${request}`).toBe(result);
