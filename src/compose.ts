@@ -15,6 +15,7 @@ import { HealthState, type InitialHealth } from './rpc/health-state.ts';
 import type { RateLimitHandlerOptions } from './rpc/should-rate-limit.ts';
 import { monotonicNow, wallNow } from './runtime/clocks.ts';
 import { version } from './runtime/version.ts';
+import { pause } from './runtime/waits.ts';
 import {
   createReplicaFollower,
   createReplication,
@@ -178,8 +179,10 @@ async function composeLimiter(
     observability,
   );
   const overLimitCache = createOverLimitCache(settings);
+  const onLockoutsLifted = (): void =>
+    void limiter.revalidateLockouts((ms) => pause(ms, undefined));
   const overrideController = createOverrideController(
-    { rules, overLimitCache, nearLimitRatio: settings.counters.nearLimitRatio },
+    { rules, overLimitCache, onLockoutsLifted, nearLimitRatio: settings.counters.nearLimitRatio },
     { logger, audit },
   );
   const brokenDomains = new BrokenDomains(settings.limits.failureMode);

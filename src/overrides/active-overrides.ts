@@ -25,7 +25,13 @@ import type { Bucket } from '../customers/store/record-bucket.ts';
 import type { OverLimitCache } from '../limiter/over-limit-cache.ts';
 import type { DomainOverride, OverrideSource } from '../limiter/override-source.ts';
 import { DescriptorOverrides } from './descriptor-overrides.ts';
-import { type ForcedMode, NO_OVERRIDES, type Override, type OverrideSet } from './override-set.ts';
+import {
+  type ForcedMode,
+  LOCKOUTS_LIFTED_KEY,
+  NO_OVERRIDES,
+  type Override,
+  type OverrideSet,
+} from './override-set.ts';
 
 export interface ActiveOverridesOptions {
   /** NEAR_LIMIT_RATIO. */
@@ -34,6 +40,8 @@ export interface ActiveOverridesOptions {
   readonly monotonicNow: () => MonotonicMs;
   /** Absent or null if the over-limit cache is disabled. */
   readonly overLimitCache?: Pick<OverLimitCache, 'bypass'> | null | undefined;
+  /** Called after an operator has lifted lockouts at any replica. */
+  readonly onLockoutsLifted?: (() => void) | undefined;
   readonly onExpired?: (overrides: readonly Override[]) => void;
 }
 
@@ -47,6 +55,8 @@ export class ActiveOverrides implements OverrideSource {
   readonly #customerLimits = new Map<string, CustomerLimits>();
   #nextExpiry: MonotonicMs = Number.POSITIVE_INFINITY;
   #version = NO_OVERRIDES.version;
+  /** Identifies the last announcement of lifted lockouts. */
+  #liftUntilMs: WallMs = 0;
   /** For metrics: the number of charges that a forced mode has allowed (`open`) or rejected (`closed`). */
   readonly forcedCharges: Record<ForcedOutcome, number> = { open: 0, closed: 0 };
 
@@ -73,8 +83,13 @@ export class ActiveOverrides implements OverrideSource {
     const { monotonicNow, wallNow } = this.#options;
     const [now, wallTime] = [monotonicNow(), wallNow()];
     for (const { key, untilMs, lengthMs } of creditedCounters) {
-      const counter = { key, limit: { capacity: 0, window: { id: '', lengthMs } } };
-      this.#options.overLimitCache?.bypass(counter, now + (untilMs - wallTime));
+      if (key !== LOCKOUTS_LIFTED_KEY) {
+        const counter = { key, limit: { capacity: 0, window: { id: '', lengthMs } } };
+        this.#options.overLimitCache?.bypass(counter, now + (untilMs - wallTime));
+      } else if (untilMs !== this.#liftUntilMs) {
+        this.#liftUntilMs = untilMs;
+        this.#options.onLockoutsLifted?.();
+      }
     }
     const added = overrides.filter((override) => !this.#expiries.has(override));
     if (overrides.length - added.length < this.#expiries.size) {

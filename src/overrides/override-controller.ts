@@ -32,6 +32,7 @@ export interface OverrideControllerOptions {
   /** NEAR_LIMIT_RATIO. */
   readonly nearLimitRatio: number;
   readonly overLimitCache?: ActiveOverridesOptions['overLimitCache'];
+  readonly onLockoutsLifted?: ActiveOverridesOptions['onLockoutsLifted'];
   readonly wallNow: () => WallMs;
   readonly monotonicNow: () => MonotonicMs;
   /** Runs `task` after `ms`. Returns a function that cancels it. */
@@ -176,7 +177,7 @@ export class OverrideController implements OverrideWriter {
 export function createOverrideController(
   options: Pick<
     OverrideControllerOptions,
-    'rules' | 'nearLimitRatio' | 'overLimitCache' | 'onChange'
+    'rules' | 'nearLimitRatio' | 'overLimitCache' | 'onLockoutsLifted' | 'onChange'
   >,
   { logger, audit }: { readonly logger: Logger; readonly audit: Audit },
 ): OverrideController {

@@ -88,6 +88,12 @@ export interface CreditedCounter {
   readonly lengthMs: DurationMs;
 }
 
+/**
+ * A credit with this key names no counter, and announces that lockouts were lifted. Each announcement has a new
+ * `untilMs`. Weir 0.4.0 keeps such an entry when it rewrites the set, but would drop a new field.
+ */
+export const LOCKOUTS_LIFTED_KEY = 'weir:lockouts-lifted';
+
 export interface OverrideSet {
   /** Increases with each change. It is at least the current time, so it keeps increasing even if the set is lost. */
   readonly version: number;
@@ -118,7 +124,10 @@ export function applyChange(
   const version = Math.max(set.version + 1, context.now);
   const unexpired = set.givenBack.filter(({ untilMs }) => untilMs > context.now);
   if (change.kind === 'credit') {
-    const creditedCounters = [...unexpired, ...change.counters].slice(-CREDITED_COUNTERS_MAX);
+    // A lift of many pages must not crowd out the credited counters.
+    const isLift = change.counters.some(({ key }) => key === LOCKOUTS_LIFTED_KEY);
+    const earlier = unexpired.filter(({ key }) => !isLift || key !== LOCKOUTS_LIFTED_KEY);
+    const creditedCounters = [...earlier, ...change.counters].slice(-CREDITED_COUNTERS_MAX);
     return { ...set, version, givenBack: creditedCounters };
   }
   const overrides =

@@ -7,6 +7,7 @@ import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts
 import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { EMPTY_RECORD, formatCustomerRecord } from '../../src/customers/customer-record.ts';
+import { liftBlock } from '../../src/inspect/read-block.ts';
 import { buildBlockKey } from '../../src/limiter/blocks/block-marker.ts';
 import { KNOWN_BLOCKS_MAX, KnownBlocks } from '../../src/limiter/blocks/known-blocks.ts';
 import type { ChargeGroup, ChargeListener } from '../../src/limiter/counter-store.ts';
@@ -394,6 +395,69 @@ describe('during an outage', () => {
     shared.isDown = true;
     createReplica(shared, LOGIN).world.ask('user=ann', { deadlineMs: Date.now() + 8 });
     expect(shared.lastDeadlineMs).toBe(Date.now() + 4);
+  });
+});
+
+describe('revalidation', () => {
+  const USERS = Array.from({ length: 25 }, (_, index) => `user=${index}`);
+  const noPause = (): Promise<void> => Promise.resolve();
+
+  /** Locks all users out, and waits until their counters are empty again. */
+  function lockOutUsers() {
+    const shared = new SharedStore();
+    const { world } = createReplica(shared, LOGIN, 'on_store_failure: open');
+    for (const user of [...USERS, ...USERS, ...USERS]) world.ask(user);
+    vi.advanceTimersByTime(MINUTE);
+    const lift = (user: string) => {
+      const [check] = world.rules.domains.get('d')?.matchEach(testDescriptor(user)) ?? [];
+      return liftBlock(check as Check, { store: shared, isGlobalShadowMode: false });
+    };
+    const listAllowedInOutage = (): string[] => {
+      shared.isDown = true;
+return USERS.filter((user) => describeResult(world.ask(user)) === 'OK');
+    };
+    return { shared, world, lift, listAllowedInOutage };
+  }
+
+  test('forgets only the lifted lockouts, even after a failed call', async () => {
+    const { shared, world, lift, listAllowedInOutage } = lockOutUsers();
+    await Promise.all(['user=0', 'user=24'].map(lift));
+    shared.isDown = true;
+    await world.limiter.revalidateLockouts(async () => {
+      shared.isDown = false;
+    });
+    expect(listAllowedInOutage()).toEqual(['user=0', 'user=24']);
+  });
+
+  test('gives up during an outage, and keeps every lockout', async () => {
+    const { shared, world, listAllowedInOutage } = lockOutUsers();
+    [shared.isDown, shared.calls] = [true, 0];
+    await world.limiter.revalidateLockouts(noPause);
+    expect([shared.calls, listAllowedInOutage()]).toEqual([3, []]);
+  });
+
+  test('runs one more pass for all lifts that arrive during a pass', async () => {
+    const { world, lift, listAllowedInOutage } = lockOutUsers();
+    let batches = 0;
+    await world.limiter.revalidateLockouts(async () => {
+      batches += 1;
+      if (batches !== 3) return;
+      for (const user of ['user=1', 'user=2']) {
+        await lift(user);
+        await world.limiter.revalidateLockouts(noPause);
+      }
+    });
+    expect([batches, listAllowedInOutage()]).toEqual([6, ['user=1', 'user=2']]);
+  });
+
+  test('keeps a lockout that starts again during its reads', async () => {
+    const { world, lift, listAllowedInOutage } = lockOutUsers();
+    await lift('user=24');
+    const revalidating = world.limiter.revalidateLockouts(noPause);
+    world.ask('user=24', { hitsAddend: 3 });
+    await revalidating;
+    vi.advanceTimersByTime(MINUTE);
+    expect(listAllowedInOutage()).toEqual([]);
   });
 });
 

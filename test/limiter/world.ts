@@ -26,6 +26,7 @@ export interface World {
   readonly ask: (text: string, extra?: RequestFields) => DecisionResult;
   /** Like `ask`, for an asynchronous store. */
   readonly askLater: (text: string, extra?: RequestFields) => Promise<DecisionResult>;
+  readonly limiter: Limiter;
   readonly stats: Map<string, RuleStats>;
   readonly rules: RuleSet;
   readonly store: MemoryCounterStore;
@@ -129,6 +130,7 @@ export function createWorld(
   const members = {
     ask,
     askLater,
+    limiter,
     stats,
     store,
     charged: () => charges,

@@ -35,7 +35,7 @@ import { requireDomain } from './customers/customer-target.ts';
 import { getCallerDomains } from './domain-access.ts';
 import { isAddressKey } from './envoy-addresses.ts';
 import { type Change, recordChanges } from './history.ts';
-import { checkCountersShared } from './lockout-notes.ts';
+import { announceLift, checkCountersShared } from './lockout-notes.ts';
 import { checkMatch, warnAboutValues } from './match-warnings.ts';
 
 export function createCounterService(
@@ -113,6 +113,8 @@ export function createCounterService(
       ]);
       if (isUnused(readings))
         effects.push(...(await warnAboutTarget(context, target)).map(formatWarning));
+      if (readings.some(({ isBlockLifted }) => isBlockLifted))
+        effects.push(...(await announceLift(context)).map(formatWarning));
       if (validateOnly) effects.push('nothing was changed');
       else effects.push(...(await recordCredit(context, target, change, changed)));
       const counters = changed.map((reading) => toCounterMessage(target, reading, wallNow()));

@@ -1,15 +1,20 @@
 /** Keeps a change from appearing to let a client in that is still rejected. */
+
+import { getErrorMessage } from '../../core/error-text.ts';
 import { OperationError } from '../../core/operation-error.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../core/rules/request.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
+import { LOCKOUTS_LIFTED_KEY } from '../../overrides/override-set.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import type { AdminContext } from './context.ts';
 import type { CustomerTarget } from './customers/customer-target.ts';
 
 /** The note is only informational, so it must not hold up a change during a Redis outage. */
 const LOOKUP_MS_MAX = 2000;
+/** A replica that reconnects to Redis within this time still learns of a lift. */
+const ANNOUNCEMENT_MS = 3_600_000;
 
 /** Returns a sentence for each lockout that still rejects the client. Never throws. */
 export async function describeLockouts(
@@ -41,6 +46,25 @@ export async function describeCustomerLockouts(
   if (rules.some(({ longerDescriptor, limit }) => longerDescriptor && limit.blockMs > 0))
     notes.push('lockouts of longer descriptors are not affected: weir lockout list shows them');
   return notes;
+}
+
+/** Makes every process revalidate the lockouts that it remembers. Returns a warning for the caller if that fails. */
+export async function announceLift({
+  overrideWriter,
+  registry,
+  wallNow,
+}: AdminContext): Promise<string[]> {
+  if (registry === null) return [];
+  const untilMs = wallNow() + ANNOUNCEMENT_MS;
+  const counters = [{ key: LOCKOUTS_LIFTED_KEY, untilMs, lengthMs: ANNOUNCEMENT_MS }];
+  try {
+    await overrideWriter.change({ kind: 'credit', counters });
+    return [];
+  } catch (error) {
+    return [
+      `cannot notify the replicas, so a lifted lockout may apply again during a Redis outage. To retry, run weir lockout lift for one of the clients. Writing the overrides failed: ${getErrorMessage(error)}`,
+    ];
+  }
 }
 
 /** Throws if an override makes each replica use counters and lockouts of its own, which no command can reach. */

@@ -23,7 +23,7 @@ import { type AdminContext, resolveAuthor } from './context.ts';
 import { warnAboutTarget } from './counter-service.ts';
 import { requireDomain } from './customers/customer-target.ts';
 import { ENTRIES_PER_REQUEST_MAX, recordChanges } from './history.ts';
-import { checkCountersShared } from './lockout-notes.ts';
+import { announceLift, checkCountersShared } from './lockout-notes.ts';
 
 /** Reading one client can take hundreds of charges, if its billing day must be inferred. */
 const CONCURRENT_CLIENTS_MAX = 20;
@@ -67,6 +67,8 @@ export function createLockoutService(context: AdminContext): ServiceImpl<typeof 
       const warnings = request.validateOnly
         ? []
         : await recordLifts(context, target, author, lifted);
+      if (!request.validateOnly && lifted.length > 0)
+        warnings.push(...(await announceLift(context)));
       if (found.every(({ lockouts }) => lockouts.length === 0))
         warnings.push(...(await warnAboutTarget(context, target)));
       if (errors[0] !== undefined) {

@@ -25,6 +25,7 @@ import {
   getBlockMs,
   readRemainingMs,
 } from './block-marker.ts';
+import { BlockRevalidator } from './block-revalidator.ts';
 import {
   type Blockable,
   isPartOfPayment,
@@ -32,7 +33,7 @@ import {
   listBlockable,
   withholdCharges,
 } from './blocked-charges.ts';
-import { KnownBlocks } from './known-blocks.ts';
+import { type KnownBlock, KnownBlocks } from './known-blocks.ts';
 
 /**
  * During overload, a block that was read within this time is not read again. So `weir counter reset` may take this long
@@ -50,6 +51,7 @@ export interface BlockOptions extends BlockKeyOptions {
 }
 
 export class Blocks {
+  readonly revalidator: BlockRevalidator;
   readonly #options: BlockOptions;
   readonly #known = new KnownBlocks();
   readonly #inference: Pick<CostInference, 'prefetch'>;
@@ -57,6 +59,7 @@ export class Blocks {
   constructor(options: BlockOptions, inference: Pick<CostInference, 'prefetch'>) {
     this.#inference = inference;
     this.#options = options;
+    this.revalidator = new BlockRevalidator(this.#known, options);
   }
 
   /** Reads the request's blocks, and sets `decision.blocks`. `done` is also called if the store fails. */
@@ -148,7 +151,8 @@ export class Blocks {
     if (known === null) {
       const endsAt = now + block.remainingMs;
       const endsWithOutage = marker === null && !isForcedLocal;
-      this.#known.remember(key, { endsAt, retryAt: endsAt, seenAt: now, endsWithOutage });
+      const counter = marker === null ? undefined : copyCounter(check);
+      this.#known.remember(key, { endsAt, retryAt: endsAt, seenAt: now, endsWithOutage, counter });
     }
     if (marker === null ? known === null : marker.before === 0)
       this.#options.onBlockStarted?.(request.domain, check, isShadow);
@@ -170,7 +174,8 @@ export class Blocks {
     check.isBlocked = true;
     if (source === 'store') {
       const retryAt = now + check.resetMs;
-      this.#known.remember(key, { endsAt: now + remainingMs, retryAt, seenAt: now });
+      const counter = copyCounter(check);
+      this.#known.remember(key, { endsAt: now + remainingMs, retryAt, seenAt: now, counter });
     }
   }
 
@@ -198,6 +203,11 @@ export class Blocks {
     if (calls.length === 0) onComplete();
     else this.#options.store.charge(calls, { onComplete });
   }
+}
+
+/** The whole check would keep its rule and stats in memory after a reload. */
+function copyCounter({ key, scope, suffix, limit }: Check): KnownBlock['counter'] {
+  return { key, scope, suffix, limit };
 }
 
 /** An exception fails only this request, not the rest of the store's batch. */

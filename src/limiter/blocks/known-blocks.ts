@@ -3,10 +3,11 @@
  * never written to the store later: by then an operator may have lifted them.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
 
 /**
  * Beyond either maximum, the oldest blocks are forgotten. The store still has them. At the maximums, the blocks take
- * about 10 MB.
+ * about 20 MB.
  */
 export const KNOWN_BLOCKS_MAX = 50_000;
 const KEY_CHARACTERS_MAX = 4_000_000;
@@ -26,6 +27,8 @@ export interface KnownBlock {
   readonly seenAt: MonotonicMs;
   /** The block could not be stored. It must not return when the store fails again. */
   readonly endsWithOutage?: boolean;
+  /** The locked-out counter. Absent if the block was not stored. */
+  readonly counter?: Pick<Check, 'key' | 'scope' | 'suffix' | 'limit'> | undefined;
 }
 
 export class KnownBlocks {
@@ -50,6 +53,11 @@ export class KnownBlocks {
     if (now < block.endsAt && !isOutdated) return block;
     this.forget(key);
     return null;
+  }
+
+  /** Lists the newest first, because expired blocks collect at the other end. */
+  listKeys(): string[] {
+    return [...this.#blocks.keys()].reverse();
   }
 
   remember(key: string, block: KnownBlock): void {

@@ -2,7 +2,8 @@
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Limiter } from '../../../src/limiter/limiter.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { startClusterRig } from '../../support/redis/cluster-rig.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
@@ -31,6 +32,18 @@ async function reload(replica: Replica, text: string, expected: string): Promise
   writeFileSync(join(replica.directory, '.draft'), text);
   renameSync(join(replica.directory, '.draft'), join(replica.directory, 'limits.yaml'));
   await expect.poll(() => replica.explain('user=nobody')).toContain(expected);
+}
+
+async function startClusterPair(file: string) {
+  const redis = await startClusterRig({ hasReplicas: false });
+  onTestFinished(() => redis[Symbol.asyncDispose]());
+  const REDIS_URL = redis
+    .nodes()
+    .map(({ address }) => address)
+    .join();
+  const start = () =>
+    startReplica(file, { env: { REDIS_TYPE: 'CLUSTER', REDIS_URL, REDIS_TIMEOUT: '1m' } });
+  return { a: await start(), b: await start(), redis };
 }
 
 describe('a burst that another limit rejects starts no lockout', () => {
@@ -62,18 +75,8 @@ describe('a burst that another limit rejects starts no lockout', () => {
   }
 
   test('on a cluster', async () => {
-    const cluster = await startClusterRig({ hasReplicas: false });
-    onTestFinished(() => cluster[Symbol.asyncDispose]());
-    const REDIS_URL = cluster
-      .nodes()
-      .map(({ address }) => address)
-      .join();
-    const start = () =>
-      startReplica(FILE, { env: { REDIS_TYPE: 'CLUSTER', REDIS_URL, REDIS_TIMEOUT: '1m' } });
-    await expectNoLockouts(
-      [await start(), await start()],
-      ['both=ann', 'slots=ann', 'user=ann + path=a'],
-    );
+    const { a, b } = await startClusterPair(FILE);
+    await expectNoLockouts([a, b], ['both=ann', 'slots=ann', 'user=ann + path=a']);
   });
 
   test('with a per-second Redis', async () => {
@@ -140,6 +143,45 @@ test("another replica's outdated count does not lock a client out again after a 
   expect(await b.allowed('user=ann', 1)).toBe(0);
   await control.config('SET', 'maxmemory', '0');
   expect([await b.allowed('user=ann', 1), await a.allowed('user=ann', 1)]).toEqual([1, 1]);
+});
+
+test.each([
+  ['counter reset shop user=ann', 'fixed_window', 'one Redis', startReplicaPair],
+  ['lockout lift shop user=ann --reset', 'token_bucket', 'one Redis', startReplicaPair],
+  ['lockout lift shop --all --limit user --reset', 'sliding_window', 'a cluster', startClusterPair],
+])('after %s, a %s lockout does not return when %s fails', async (command, algorithm, _, start) => {
+  const revalidate = vi.spyOn(Limiter.prototype, 'revalidateLockouts');
+  onTestFinished(() => revalidate.mockRestore());
+  const limit = `rate_limit: { unit: day, requests_per_unit: 3, block_for: 2d, algorithm: ${algorithm} }`;
+  const { a, b, redis } = await start(
+    formatFile(`{ key: user, ${limit} }`, `{ key: ip, on_store_failure: open, ${limit} }`),
+  );
+  const sendToBoth = async (text: string, times: number): Promise<number[]> => [
+    await a.allowed(text, times),
+    await b.allowed(text, times),
+  ];
+  for (const text of ['user=ann', 'ip=guilty']) expect(await sendToBoth(text, 4)).toEqual([3, 0]);
+  expect(await run(a, command)).toMatch(/^0\n/);
+  await expect.poll(() => revalidate).toHaveResolvedTimes(2);
+  await redis[Symbol.asyncDispose]();
+  expect(await sendToBoth('user=ann', 1)).toEqual([1, 1]);
+  expect(await sendToBoth('ip=guilty', 1)).toEqual([0, 0]);
+});
+
+test('lifts share one announcement, and warn if it cannot be written', async () => {
+  const { a, redis } = await startReplicaPair(LIMITS);
+  const control = new Redis(redis.port);
+  onTestFinished(() => control.disconnect());
+  const lockOutAndLift = async (): Promise<string> => {
+    expect(await a.allowed('user=ann', 4)).toBe(3);
+    return await run(a, 'lockout lift shop user=ann --reset');
+  };
+  for (let lifts = 0; lifts < 2; lifts += 1)
+    expect(await lockOutAndLift()).not.toContain('warning');
+  const { givenBack } = JSON.parse((await control.get('weir:overrides')) ?? '');
+  expect(givenBack).toMatchObject([{ key: 'weir:lockouts-lifted' }]);
+  await control.set('weir:overrides', 'text');
+  expect(await lockOutAndLift()).toMatch(/^0\n.*cannot notify the replicas/s);
 });
 
 describe('while an override sets the mode to local', () => {

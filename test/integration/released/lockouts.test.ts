@@ -36,5 +36,8 @@ describeWithReleased('0.4.0', 'lockouts', (main) => {
     ).toEqual([0, 'user=ann: user: lockout lifted, counter reset (was 2)']);
     expect(await sendToOld()).toBe(200);
     expect((await runAdminCli(env, ['history', 'shop'])).join()).toContain('lockout-lifted');
+    // The lift has left its announcement in the override set, which the old replica must still read and write.
+    const override = ['override', 'set', 'shop', '--mode', 'open', '--reason', 'test'];
+    expect((await runAdminCli(env, override))[0]).toBe(0);
   });
 });
