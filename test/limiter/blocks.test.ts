@@ -414,7 +414,7 @@ describe('revalidation', () => {
     };
     const listAllowedInOutage = (): string[] => {
       shared.isDown = true;
-return USERS.filter((user) => describeResult(world.ask(user)) === 'OK');
+      return USERS.filter((user) => describeResult(world.ask(user)) === 'OK');
     };
     return { shared, world, lift, listAllowedInOutage };
   }

@@ -32,6 +32,7 @@ const CONCURRENT_CLIENTS_MAX = 20;
 interface Found {
   readonly query: CounterQuery;
   readonly lockouts: readonly Lockout[];
+  readonly readings: readonly CounterReading[];
 }
 
 export function createLockoutService(context: AdminContext): ServiceImpl<typeof LockoutService> {
@@ -69,6 +70,7 @@ export function createLockoutService(context: AdminContext): ServiceImpl<typeof 
         : await recordLifts(context, target, author, lifted);
       if (!request.validateOnly && lifted.length > 0)
         warnings.push(...(await announceLift(context)));
+      if (resetCounters && !request.all) warnings.push(...lifted.flatMap(warnAboutKeptCounts));
       if (found.every(({ lockouts }) => lockouts.length === 0))
         warnings.push(...(await warnAboutTarget(context, target)));
       if (errors[0] !== undefined) {
@@ -81,8 +83,21 @@ export function createLockoutService(context: AdminContext): ServiceImpl<typeof 
 }
 
 /** A limit of 0 starts no lockout. */
-function isAtLimit({ used, capacity }: Lockout): boolean {
+function isAtLimit({ used, capacity }: Pick<Lockout, 'used' | 'capacity'>): boolean {
   return capacity > 0 && used >= capacity;
+}
+
+/** Names the counters that `reset_counters` leaves alone, although they may reject the client's next request. */
+function warnAboutKeptCounts({ lockouts, readings }: Found): string[] {
+  if (lockouts.some(isAtLimit)) return [];
+  return readings.flatMap(({ rule, after: used, capacity, blockedMs, isShadowMode }) => {
+    if (isShadowMode || used === 0 || capacity === 0) return [];
+    const advice = 'To reset it, run weir counter reset';
+    if (blockedMs !== undefined)
+      return `the counter of ${rule} is kept, because it is below its limit. A cost above ${capacity - used} starts a new lockout. ${advice}`;
+    if (!isAtLimit({ used, capacity })) return [];
+    return `the counter of ${rule} is kept, because it has no lockout, but ${used} of ${capacity} are used. ${advice}`;
+  });
 }
 
 /**
@@ -98,6 +113,7 @@ async function findLockouts(context: AdminContext, target: Target, pageToken: st
     const readings = await readCounters(context, query);
     return [...new Set(readings.map(({ rule }) => rule))].map((path) => ({
       query: { ...query, limit: path },
+      readings: readings.filter(({ rule }) => rule === path),
       lockouts: readings
         .filter(({ rule, blockedMs }) => rule === path && blockedMs !== undefined)
         .map((reading) => toLockoutMessage(context, entries, reading)),

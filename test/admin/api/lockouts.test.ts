@@ -234,6 +234,23 @@ test('changes that leave a client locked out say so, and a lift then keeps its c
   expect(await run(b, 'history shop user=ann')).toMatch(/bob +lockout-lifted .*4 used, locked out/);
 });
 
+test('a lift with --reset warns about the counts that can still reject the client', async () => {
+  const replica = await startReplica(
+    formatUserFile('requests_per_unit: 5, algorithm: token_bucket, block_for: 1h'),
+  );
+  const lift = (user: string) => run(replica, `lockout lift shop user=${user} --reset`);
+  expect(await replica.allowed('user=ann@3', 2)).toBe(1);
+  expect(await lift('ann')).toContain('A cost above 2 starts a new lockout');
+  expect(await lift('ann')).toBe('0\nno lockouts');
+  expect(await replica.allowed('user=bob', 6)).toBe(5);
+  await reload(
+    replica,
+    formatUserFile('requests_per_unit: 5, algorithm: token_bucket, name: edited'),
+    'edited',
+  );
+  expect(await lift('bob')).toContain('has no lockout, but 5 of 5 are used');
+});
+
 describe.each(['Redis', 'memory'])('in %s', (store) => {
   const LIMIT = 'unit: day, requests_per_unit: 1, block_for: 1h';
   const start = async (file: string) =>
