@@ -127,7 +127,7 @@ async function addBlock(
   const block = blockedMs === 0 ? {} : { blockedMs };
   if (liftError === null)
     return { ...reading, ...block, ...(blockedMs > 0 && { isBlockLifted: shouldLift }) };
-  const message = `cannot lift the block: ${liftError}`;
+  const message = `cannot lift the lockout: ${liftError}`;
   return { ...reading, ...block, error: message, isOutcomeUnknown: true };
 }
 

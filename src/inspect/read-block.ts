@@ -29,7 +29,7 @@ export async function readBlock(check: Check, sources: BlockSources): Promise<Bl
   if (getBlockMs(check) === 0) return { remainingMs: 0, error: null };
   const marker = createBlockCharge(buildBlockKey(check, sources), getBlockMs(check), 0);
   const error = await chargeCheck(marker, sources.store);
-  if (error !== null) return { remainingMs: 0, error: `cannot read the block: ${error}` };
+  if (error !== null) return { remainingMs: 0, error: `cannot read the lockout: ${error}` };
   return { remainingMs: readRemainingMs(marker), error };
 }
 

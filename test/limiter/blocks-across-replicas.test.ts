@@ -39,14 +39,14 @@ test('a block is shown everywhere, survives a credit, and is lifted by a reset',
   expect(await counter('get', 'shop', 'user=ann')).toMatch(/BLOCKED FOR\n.* \d+ days$/);
 
   expect(await change('credit', '--hits', '100')).toMatch(
-    /0 of 2 used .*, still blocked for \d+ days/,
+    /0 of 2 used .*, still locked out for \d+ days/,
   );
-  expect(await change('reset', '--dry-run')).toContain('block lifted\nnothing was changed');
+  expect(await change('reset', '--dry-run')).toContain('lockout lifted\nnothing was changed');
   expect(await a.counters('user=ann')).toMatchObject([
     { isOver: true, blockedUntil: expect.any(String) },
   ]);
   expect(await a.allowed('user=ann', 1)).toBe(0);
-  expect(await change('reset')).toContain('block lifted');
+  expect(await change('reset')).toContain('lockout lifted');
   expect(await a.explain('user=ann')).not.toContain('block: ');
   expect(await a.allowed('user=ann', 3)).toBe(2);
 
@@ -54,7 +54,7 @@ test('a block is shown everywhere, survives a credit, and is lifted by a reset',
   expect(await b.explain('trial=ann')).toMatch(/lockout: ends in \d+ days, but in shadow mode/);
 });
 
-test('a reset fails if it cannot read or lift the block', async () => {
+test('a reset fails if it cannot read or lift the lockout', async () => {
   const { a, redis } = await startReplicaPair(LIMITS);
   const client = new Redis(redis.port);
   onTestFinished(() => client.disconnect());
@@ -63,9 +63,9 @@ test('a reset fails if it cannot read or lift the block', async () => {
   await a.allowed('user=ann', 3);
   await a.weir('counter', 'credit', 'shop', 'user=ann', '--hits', '3', '--reason', 'test');
   await client.config('SET', 'maxmemory', '1');
-  expect(await reset()).toMatch(/^1\n.*cannot lift the block/s);
+  expect(await reset()).toMatch(/^1\n.*cannot lift the lockout/s);
   await client.config('SET', 'maxmemory', '0');
   await client.set('block,h,h4:shop,4:user=ann', 'text');
-  expect(await reset()).toMatch(/^1\n.*cannot read the block/s);
-  expect(await a.explain('user=ann')).toContain('cannot read the block');
+  expect(await reset()).toMatch(/^1\n.*cannot read the lockout/s);
+  expect(await a.explain('user=ann')).toContain('cannot read the lockout');
 });

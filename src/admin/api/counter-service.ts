@@ -308,9 +308,9 @@ function describeRefund(reading: CounterReading, hits: number): string[] {
 
 function describeBlock({ blockedMs, isBlockLifted }: CounterReading): string {
   if (blockedMs === undefined) return '';
-  if (isBlockLifted === true) return ', block lifted';
+  if (isBlockLifted === true) return ', lockout lifted';
   const duration = formatRoughDuration(Math.ceil(blockedMs / 1000));
-  return `, still blocked for ${duration} (weir counter reset lifts the block)`;
+  return `, still locked out for ${duration} (weir counter reset lifts the lockout)`;
 }
 
 function formatLimitName({ name, rule, allows, isFromRequest }: CounterReading): string {

@@ -138,7 +138,7 @@ test("another replica's outdated count does not lock a client out again after a 
   onTestFinished(() => control.disconnect());
   await b.allowed('user=ann', 3);
   await a.allowed('user=ann', 1);
-  expect(await run(a, 'counter reset shop user=ann')).toContain('block lifted');
+  expect(await run(a, 'counter reset shop user=ann')).toContain('lockout lifted');
   await control.config('SET', 'maxmemory', '1');
   expect(await b.allowed('user=ann', 1)).toBe(0);
   await control.config('SET', 'maxmemory', '0');
@@ -203,7 +203,7 @@ describe('while an override sets the mode to local', () => {
     const replica = await startReplica(LIMITS);
     await run(replica, 'override set shop --mode local --for 1h');
     expect(await replica.allowed('user=ann', 4)).toBe(3);
-    expect(await run(replica, 'counter reset shop user=ann')).toContain('block lifted');
+    expect(await run(replica, 'counter reset shop user=ann')).toContain('lockout lifted');
     expect(await replica.allowed('user=ann', 1)).toBe(1);
   });
 });

@@ -159,7 +159,7 @@ describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
     // With its failures credited, only the block keeps the client out.
     const address = ['logins', 'masked_remote_address=127.0.0.1/32', '--reason', 'test'];
     expect(await weir(0, 'counter', 'credit', ...address, '--hits', '5')).toContain(
-      'still blocked',
+      'still locked out',
     );
     for (const _ of admins) {
       const response = await fetch(`${envoy.urls.get('logins')}/login`, { headers: HEADERS });
@@ -168,7 +168,7 @@ describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
       // The window alone would end within 630 s.
       expect(Number(response.headers.get('retry-after'))).toBeGreaterThan(630);
     }
-    expect(await weir(1, 'counter', 'reset', ...address)).toContain('block lifted');
+    expect(await weir(1, 'counter', 'reset', ...address)).toContain('lockout lifted');
     expect(await countAllowed('logins', 7)).toBe(5);
 
     const explain = (replica: 0 | 1) => weir(replica, 'counter', 'get', 'supplied', 'tenant=acme');
