@@ -159,7 +159,7 @@ async function composeLimiter(
   worker: WorkerContext | null,
   observability: Observability,
 ) {
-  const { telemetry, logger, events } = observability;
+  const { telemetry, logger, health, events } = observability;
   const { audit, clock: hybridClock } = events;
   const isWorker = worker !== null;
   const stores = await createCounterStores(settings, {
@@ -180,7 +180,7 @@ async function composeLimiter(
   );
   const overLimitCache = createOverLimitCache(settings);
   const onLockoutsLifted = (): void =>
-    void limiter.revalidateLockouts((ms) => pause(ms, undefined));
+    void limiter.revalidateLockouts((ms) => pause(ms, undefined).then(() => !health.isDraining));
   const overrideController = createOverrideController(
     { rules, overLimitCache, onLockoutsLifted, nearLimitRatio: settings.counters.nearLimitRatio },
     { logger, audit },

@@ -48,6 +48,10 @@ export class HealthState {
     return this.whyNotReady === '';
   }
 
+  get isDraining(): boolean {
+    return this.#isDraining;
+  }
+
   get isServing(): boolean {
     return this.isReady || (this.#isUnconfigured && this.isHealthy);
   }

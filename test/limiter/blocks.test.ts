@@ -3,23 +3,15 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { createExactKeyFormat } from '../../src/core/rules/key-format.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
 import type { Check } from '../../src/core/verdict/check.ts';
-import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
+import { type RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { EMPTY_RECORD, formatCustomerRecord } from '../../src/customers/customer-record.ts';
-import { liftBlock } from '../../src/inspect/read-block.ts';
 import { buildBlockKey } from '../../src/limiter/blocks/block-marker.ts';
 import { KNOWN_BLOCKS_MAX, KnownBlocks } from '../../src/limiter/blocks/known-blocks.ts';
-import type { ChargeGroup, ChargeListener } from '../../src/limiter/counter-store.ts';
-import type { LimiterOptions } from '../../src/limiter/limiter.ts';
 import { NearWarnings } from '../../src/limiter/near-warnings.ts';
 import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
-import { parseTestDescriptors } from '../support/limits-text.ts';
 import { compileDomain, testDescriptor } from '../support/rules.ts';
-import { createWorld } from './world.ts';
+import { createReplica, describeResult, LOGIN, MINUTE, SharedStore } from './block-replica.ts';
 
-const MINUTE = 60_000;
-const LOGIN = 'unit: minute, requests_per_unit: 2, block_for: 15m';
 const TERMS = { by: 'ann', reason: 'test' };
 
 beforeEach(() => {
@@ -28,70 +20,6 @@ beforeEach(() => {
 afterEach(() => {
   vi.useRealTimers();
 });
-
-/** A shared store that can fail, and can delay calls. */
-class SharedStore extends MemoryCounterStore {
-  isDown = false;
-  calls = 0;
-  lastDeadlineMs = 0;
-  /** If set, calls wait here. */
-  queue: (() => void)[] | null = null;
-
-  constructor() {
-    super({ now: Date.now });
-  }
-
-  override charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
-    this.calls += 1;
-    this.lastDeadlineMs = groups[0]?.deadlineMs ?? 0;
-    if (this.isDown) {
-      for (const group of groups) group.failure = { code: 'unavailable', text: 'down' };
-      listener.onComplete(groups);
-    } else if (this.queue === null) super.charge(groups, listener);
-    else this.queue.push(() => super.charge(groups, listener));
-  }
-}
-
-/** A replica whose rule `user` has the given limit and further keys. `site` has an ordinary limit. */
-function createReplica(
-  shared: SharedStore,
-  limit: string,
-  keys = '',
-  options: Partial<LimiterOptions> = {},
-) {
-  const rules = parseTestDescriptors(`domain: d
-descriptors:
-  - { key: user, rate_limit: { ${limit} }, ${keys} }
-  - { key: site, rate_limit: { unit: day, requests_per_unit: 100 } }
-`);
-  const local = { store: new MemoryCounterStore({ now: Date.now }), replicas: 1, now: Date.now };
-  const started: string[] = [];
-  const world = createWorld(rules, {
-    store: new GuardedCounterStore({ inner: shared, local, monotonic: Date.now }),
-    sharedKeyPrefix: '',
-    monotonicNow: Date.now,
-    wallNow: Date.now,
-    addsRetryAfter: true,
-    onBlockStarted: (_, { key }, isShadow) => started.push(`${key}${isShadow ? ' shadow' : ''}`),
-    ...options,
-  });
-  /** Returns `OK`, `shadow`, `error`, or the `retry-after` of a rejection. */
-  const send = (hitsAddend?: number, requestId = ''): string => {
-    const descriptors = [
-      testDescriptor('user=ann', hitsAddend === undefined ? {} : { hitsAddend }),
-    ];
-    return describeResult(world.ask('', { descriptors, requestId }));
-  };
-  const sendMany = (times: number): string[] => Array.from({ length: times }, () => send());
-  return { world, local, started, send, sendMany };
-}
-
-function describeResult(result: object): string {
-  if ('kind' in result) return 'error';
-  const { overallCode, responseHeaders, isShadowed } = result as RateLimitResponse;
-  if (overallCode === Code.OK) return isShadowed ? 'shadow' : 'OK';
-  return responseHeaders?.find(({ key }) => key === 'retry-after')?.value ?? 'no retry-after';
-}
 
 describe('a block', () => {
   test.each(['fixed_window', 'sliding_window', 'token_bucket'])(
@@ -395,69 +323,6 @@ describe('during an outage', () => {
     shared.isDown = true;
     createReplica(shared, LOGIN).world.ask('user=ann', { deadlineMs: Date.now() + 8 });
     expect(shared.lastDeadlineMs).toBe(Date.now() + 4);
-  });
-});
-
-describe('revalidation', () => {
-  const USERS = Array.from({ length: 25 }, (_, index) => `user=${index}`);
-  const noPause = (): Promise<void> => Promise.resolve();
-
-  /** Locks all users out, and waits until their counters are empty again. */
-  function lockOutUsers() {
-    const shared = new SharedStore();
-    const { world } = createReplica(shared, LOGIN, 'on_store_failure: open');
-    for (const user of [...USERS, ...USERS, ...USERS]) world.ask(user);
-    vi.advanceTimersByTime(MINUTE);
-    const lift = (user: string) => {
-      const [check] = world.rules.domains.get('d')?.matchEach(testDescriptor(user)) ?? [];
-      return liftBlock(check as Check, { store: shared, isGlobalShadowMode: false });
-    };
-    const listAllowedInOutage = (): string[] => {
-      shared.isDown = true;
-      return USERS.filter((user) => describeResult(world.ask(user)) === 'OK');
-    };
-    return { shared, world, lift, listAllowedInOutage };
-  }
-
-  test('forgets only the lifted lockouts, even after a failed call', async () => {
-    const { shared, world, lift, listAllowedInOutage } = lockOutUsers();
-    await Promise.all(['user=0', 'user=24'].map(lift));
-    shared.isDown = true;
-    await world.limiter.revalidateLockouts(async () => {
-      shared.isDown = false;
-    });
-    expect(listAllowedInOutage()).toEqual(['user=0', 'user=24']);
-  });
-
-  test('gives up during an outage, and keeps every lockout', async () => {
-    const { shared, world, listAllowedInOutage } = lockOutUsers();
-    [shared.isDown, shared.calls] = [true, 0];
-    await world.limiter.revalidateLockouts(noPause);
-    expect([shared.calls, listAllowedInOutage()]).toEqual([3, []]);
-  });
-
-  test('runs one more pass for all lifts that arrive during a pass', async () => {
-    const { world, lift, listAllowedInOutage } = lockOutUsers();
-    let batches = 0;
-    await world.limiter.revalidateLockouts(async () => {
-      batches += 1;
-      if (batches !== 3) return;
-      for (const user of ['user=1', 'user=2']) {
-        await lift(user);
-        await world.limiter.revalidateLockouts(noPause);
-      }
-    });
-    expect([batches, listAllowedInOutage()]).toEqual([6, ['user=1', 'user=2']]);
-  });
-
-  test('keeps a lockout that starts again during its reads', async () => {
-    const { world, lift, listAllowedInOutage } = lockOutUsers();
-    await lift('user=24');
-    const revalidating = world.limiter.revalidateLockouts(noPause);
-    world.ask('user=24', { hitsAddend: 3 });
-    await revalidating;
-    vi.advanceTimersByTime(MINUTE);
-    expect(listAllowedInOutage()).toEqual([]);
   });
 });
 

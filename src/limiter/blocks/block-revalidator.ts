@@ -12,11 +12,12 @@ import type { KnownBlocks } from './known-blocks.ts';
 /** All processes revalidate at the same time, so small, spaced batches keep Redis from delaying requests. */
 const BATCH_SIZE = 10;
 const BATCH_INTERVAL_MS: DurationMs = 10;
-/** A batch survives a stray timeout, but an outage ends the pass. */
-const ATTEMPTS_MAX = 3;
+/** A pass survives an outage of an hour. */
+const RETRIES_MAX = 3600;
 const RETRY_INTERVAL_MS: DurationMs = 1000;
 
-export type Pause = (ms: DurationMs) => Promise<void>;
+/** Waits, and resolves to false if the process is shutting down. */
+export type Pause = (ms: DurationMs) => Promise<boolean>;
 
 interface RevalidatorOptions {
   readonly store: Pick<CounterStore, 'charge'>;
@@ -48,13 +49,18 @@ export class BlockRevalidator {
 
   async #runPass(pause: Pause): Promise<void> {
     const keys = this.#known.listKeys();
-    for (let start = 0; start < keys.length; start += BATCH_SIZE) {
-      const batch = keys.slice(start, start + BATCH_SIZE);
-      for (let attempt = 1; !(await this.#revalidate(batch)); attempt += 1) {
-        if (attempt === ATTEMPTS_MAX) return;
-        await pause(RETRY_INTERVAL_MS);
+    let retries = 0;
+    while (keys.length > 0) {
+      // The newest come first, because expired lockouts collect at the other end.
+      const batch = keys.splice(-BATCH_SIZE);
+      const isRead = await this.#revalidate(batch);
+      if (!isRead) {
+        if (this.#needsPass || retries === RETRIES_MAX) return;
+        retries += 1;
+        // The failure may affect only one key or one server, so the other batches go first.
+        keys.unshift(...batch);
       }
-      await pause(BATCH_INTERVAL_MS);
+      if (!(await pause(isRead ? BATCH_INTERVAL_MS : RETRY_INTERVAL_MS))) return;
     }
   }
 

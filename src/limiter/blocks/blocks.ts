@@ -151,7 +151,7 @@ export class Blocks {
     if (known === null) {
       const endsAt = now + block.remainingMs;
       const endsWithOutage = marker === null && !isForcedLocal;
-      const counter = marker === null ? undefined : copyCounter(check);
+      const counter = isForcedLocal ? undefined : copyCounter(check);
       this.#known.remember(key, { endsAt, retryAt: endsAt, seenAt: now, endsWithOutage, counter });
     }
     if (marker === null ? known === null : marker.before === 0)

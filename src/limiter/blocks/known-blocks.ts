@@ -27,7 +27,7 @@ export interface KnownBlock {
   readonly seenAt: MonotonicMs;
   /** The block could not be stored. It must not return when the store fails again. */
   readonly endsWithOutage?: boolean;
-  /** The locked-out counter. Absent if the block was not stored. */
+  /** The locked-out counter. Absent if an override's mode `local` keeps the block out of the store. */
   readonly counter?: Pick<Check, 'key' | 'scope' | 'suffix' | 'limit'> | undefined;
 }
 
@@ -55,9 +55,9 @@ export class KnownBlocks {
     return null;
   }
 
-  /** Lists the newest first, because expired blocks collect at the other end. */
+  /** Lists the oldest first. */
   listKeys(): string[] {
-    return [...this.#blocks.keys()].reverse();
+    return [...this.#blocks.keys()];
   }
 
   remember(key: string, block: KnownBlock): void {
