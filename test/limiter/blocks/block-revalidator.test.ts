@@ -1,8 +1,8 @@
 /** How a process learns that the lockouts which it remembers have been lifted. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import type { Check } from '../../src/core/verdict/check.ts';
-import { liftBlock } from '../../src/inspect/read-block.ts';
-import { testDescriptor } from '../support/rules.ts';
+import type { Check } from '../../../src/core/verdict/check.ts';
+import { liftBlock } from '../../../src/inspect/read-block.ts';
+import { testDescriptor } from '../../support/rules.ts';
 import { createReplica, describeResult, LOGIN, MINUTE, SharedStore } from './block-replica.ts';
 
 beforeEach(() => {

@@ -1,12 +1,12 @@
 /** Limiters that share a store which can fail, for the tests of `block_for`. */
-import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import type { ChargeGroup, ChargeListener } from '../../src/limiter/counter-store.ts';
-import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { parseTestDescriptors } from '../support/limits-text.ts';
-import { testDescriptor } from '../support/rules.ts';
-import { createWorld } from './world.ts';
+import { Code, type RateLimitResponse } from '../../../src/core/verdict/response.ts';
+import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import type { ChargeGroup, ChargeListener } from '../../../src/limiter/counter-store.ts';
+import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
+import { parseTestDescriptors } from '../../support/limits-text.ts';
+import { testDescriptor } from '../../support/rules.ts';
+import { createWorld } from '../world.ts';
 
 export const MINUTE = 60_000;
 export const LOGIN = 'unit: minute, requests_per_unit: 2, block_for: 15m';

@@ -1,15 +1,15 @@
 /** `block_for` in the limiter, with a simulated clock. The oracles cover its combinations with other features. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { createExactKeyFormat } from '../../src/core/rules/key-format.ts';
-import { Unit } from '../../src/core/rules/unit.ts';
-import type { Check } from '../../src/core/verdict/check.ts';
-import { type RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { EMPTY_RECORD, formatCustomerRecord } from '../../src/customers/customer-record.ts';
-import { buildBlockKey } from '../../src/limiter/blocks/block-marker.ts';
-import { KNOWN_BLOCKS_MAX, KnownBlocks } from '../../src/limiter/blocks/known-blocks.ts';
-import { NearWarnings } from '../../src/limiter/near-warnings.ts';
-import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
-import { compileDomain, testDescriptor } from '../support/rules.ts';
+import { createExactKeyFormat } from '../../../src/core/rules/key-format.ts';
+import { Unit } from '../../../src/core/rules/unit.ts';
+import type { Check } from '../../../src/core/verdict/check.ts';
+import { type RateLimitResponse } from '../../../src/core/verdict/response.ts';
+import { EMPTY_RECORD, formatCustomerRecord } from '../../../src/customers/customer-record.ts';
+import { buildBlockKey } from '../../../src/limiter/blocks/block-marker.ts';
+import { KNOWN_BLOCKS_MAX, KnownBlocks } from '../../../src/limiter/blocks/known-blocks.ts';
+import { NearWarnings } from '../../../src/limiter/near-warnings.ts';
+import { OverLimitCache } from '../../../src/limiter/over-limit-cache.ts';
+import { compileDomain, testDescriptor } from '../../support/rules.ts';
 import { createReplica, describeResult, LOGIN, MINUTE, SharedStore } from './block-replica.ts';
 
 const TERMS = { by: 'ann', reason: 'test' };

@@ -1,8 +1,8 @@
 /** What operators see of a `block_for` block, and how they lift it, on two replicas with a real Redis. */
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
-import { runAdminCli } from '../support/admin-replica.ts';
-import { startReplicaPair } from '../support/replica-pair.ts';
+import { runAdminCli } from '../../support/admin-replica.ts';
+import { startReplicaPair } from '../../support/replica-pair.ts';
 
 const LIMITS = `domain: shop
 descriptors:
