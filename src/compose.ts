@@ -21,7 +21,11 @@ import {
   createReplication,
   deferUntilAdminSeen,
 } from './service/admin-follower.ts';
-import { type CounterStores, createCounterStores } from './service/counter-stores.ts';
+import {
+  type CounterStores,
+  createCounterStores,
+  hasProvisionalCounts,
+} from './service/counter-stores.ts';
 import { type Events, openEvents } from './service/events.ts';
 import { createGrpcListener, createOverloadControl } from './service/grpc-listener.ts';
 import type { Leasing } from './service/leasing.ts';
@@ -194,6 +198,8 @@ async function composeLimiter(
     overrides: overrideController.active,
     requestLimits,
     overLimitCache,
+    hasProvisionalCounts: (domain) =>
+      hasProvisionalCounts(rules.current?.domains.get(domain), stores, settings),
     brokenDomains,
     decisionObserver: sampler,
     unmatched: sampler.unmatched,

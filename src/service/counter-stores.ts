@@ -7,6 +7,7 @@
  */
 import type { Audit } from '../core/events/event.ts';
 import type { HybridClock } from '../core/hlc/hybrid-clock.ts';
+import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { LeasedCounterStore } from '../counters/leased/leased-counter-store.ts';
 import { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
 import type { PrepaidCounterStore } from '../counters/prepaid/prepaid-counter-store.ts';
@@ -54,6 +55,25 @@ export async function createCounterStores(
   const requestLimits = createRequestLimitLog(settings);
   const store = leased ?? unleasedStore;
   return { memory, redis, backingStore, prepaid, leasing, leased, requestLimits, store };
+}
+
+/** Whether the domain's counts can include prepaid hits, or hits that await a rollback (merge-parts.ts). */
+export function hasProvisionalCounts(
+  domain: DomainRules | undefined,
+  { redis, prepaid }: CounterStores,
+  { counters }: Settings,
+): boolean {
+  // A reload can remove the domain while one of its requests is in flight.
+  if (domain === undefined || prepaid !== null) return true;
+  const hasDependentCharges =
+    counters.stopIncrementWhenOver ||
+    domain.isAllOrNothing ||
+    domain.hasMultipleLimits ||
+    domain.hasConcurrencyLimits;
+  const isRedisSharded =
+    redis !== null &&
+    (redis.split !== null || redis.backends.some((backend) => backend.isSharded()));
+  return hasDependentCharges && (isRedisSharded || domain.leased.length > 0);
 }
 
 /** Returns null unless prepaid counters are enabled. */

@@ -52,6 +52,7 @@ type LimiterDependencies = Pick<
   | 'overrides'
   | 'requestLimits'
   | 'overLimitCache'
+  | 'hasProvisionalCounts'
   | 'brokenDomains'
   | 'decisionObserver'
   | 'unmatched'

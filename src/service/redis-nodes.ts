@@ -32,6 +32,8 @@ export interface RedisBackend {
   readonly rollbacks: RollbackSender;
   /** The cluster-wide circuit breakers, or null outside a cluster. */
   readonly clusterBreaker: CircuitBreakerStore | null;
+  /** A proxy may be detected only after the first calls. */
+  isSharded(): boolean;
   /** Counters with equal results are charged atomically. */
   findShard(charge: Charge): number | string;
   /** Returns the currently known nodes. */

@@ -213,6 +213,7 @@ function createBackend(
       cluster,
       rollbacks,
       clusterBreaker: store,
+      isSharded: () => true,
       findShard: cluster.bins.getBin,
       nodes,
     };
@@ -236,6 +237,7 @@ function createBackend(
     lost,
     rollbacks,
     ...noCluster,
+    isSharded: () => store.isSharded,
     findShard: ({ key }) => (store.isSharded ? key : 0),
     nodes: () => [node],
   };

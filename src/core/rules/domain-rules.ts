@@ -39,6 +39,7 @@ interface CompiledTree extends DomainSettings {
   readonly rules: readonly Rule[];
   readonly leased: readonly RuleNode[];
   readonly hasConcurrencyLimits: boolean;
+  readonly hasMultipleLimits: boolean;
   readonly hasReplaces: boolean;
   readonly countsRejected: boolean;
   readonly hasThresholds: boolean;
@@ -56,6 +57,8 @@ export class DomainRules {
   /** `charge: all_or_nothing`: a request charges either all of its counters or none. */
   readonly isAllOrNothing: boolean;
   readonly hasConcurrencyLimits: boolean;
+  /** At least one descriptor has more than one limit. */
+  readonly hasMultipleLimits: boolean;
   /** At least one limit has `replaces`. */
   readonly hasReplaces: boolean;
   /** At least one limit has `charge: all`. */
@@ -86,6 +89,7 @@ export class DomainRules {
     this.leased = tree.leased;
     this.isAllOrNothing = tree.isAllOrNothing;
     this.hasConcurrencyLimits = tree.hasConcurrencyLimits;
+    this.hasMultipleLimits = tree.hasMultipleLimits;
     this.hasReplaces = tree.hasReplaces;
     this.countsRejected = tree.countsRejected;
     this.hasThresholds = tree.hasThresholds;
@@ -320,6 +324,7 @@ export class DomainCompiler {
   readonly #rules: Rule[] = [];
   readonly #leased: RuleNode[] = [];
   #hasConcurrencyLimits = false;
+  #hasMultipleLimits = false;
   #hasReplaces = false;
   #countsRejected = false;
 
@@ -376,6 +381,7 @@ export class DomainCompiler {
     });
     const [keyTag = null, ...additionalKeyTags] = computeKeyTags(all, withDefaultStartDay);
     this.#attach(node, { limit: first, descriptor, compiled, keyTag });
+    if (additionalLimits.length > 0) this.#hasMultipleLimits = true;
     node.additionalNodes = additionalLimits.map((limit, index) => {
       const sibling = new RuleNode(node.spec, node.parent);
       const compiledWithTag = {
@@ -402,6 +408,7 @@ export class DomainCompiler {
       rules: this.#rules,
       leased: this.#leased,
       hasConcurrencyLimits: this.#hasConcurrencyLimits,
+      hasMultipleLimits: this.#hasMultipleLimits,
       hasReplaces: this.#hasReplaces,
       countsRejected: this.#countsRejected,
       hasThresholds: this.#rules.some(({ thresholds }) => thresholds !== null),
