@@ -1,8 +1,8 @@
 /**
  * Remembers counters that are over their limit until their window ends, so that rejecting an abusive client takes no
  * store calls (LOCAL_CACHE_SIZE_IN_BYTES, off by default). The cached count is compared with each request's own limit.
- * So the cache rejects only what the store would reject. The exception is a refund through another process, which this
- * cache does not see.
+ * So the cache rejects only what the store would reject, unless the count falls: the cache sees neither rollbacks nor
+ * refunds through other processes (known-over.ts).
  *
  * Some clients send a refund even for hits that were rejected. The store never counted the hits that the cache
  * rejected, so those hits are deducted from the refund. Once a refund reaches the store, the counter bypasses the cache
@@ -24,6 +24,8 @@ interface OverLimitEntry {
   readonly resetsAt: MonotonicMs;
   /** No later than `resetsAt`. */
   readonly expiresAt: MonotonicMs;
+  /** The entry has expired if the cache's generation is newer. */
+  readonly generation: number;
   /** Hits that the cache has rejected and that have not been refunded. */
   uncountedHits: number;
 }
@@ -45,6 +47,7 @@ export class OverLimitCache {
   readonly #bytesMax: number;
   readonly #entries = new Map<string, OverLimitEntry>();
   #bytes = 0;
+  #generation = 0;
   /** For metrics. */
   lookupCount = 0;
   hitCount = 0;
@@ -67,7 +70,8 @@ export class OverLimitCache {
     this.lookupCount++;
     const entry = this.#entries.get(key);
     if (entry === undefined) return 0;
-    if (entry.expiresAt <= now) {
+    const isInvalidated = entry.generation < this.#generation && entry.count !== BYPASSED;
+    if (entry.expiresAt <= now || isInvalidated) {
       if (entry.uncountedHits > 0 && entry.resetsAt > now) return 0;
       this.expiredCount++;
       this.forget(key);
@@ -99,6 +103,7 @@ export class OverLimitCache {
       count,
       resetsAt,
       expiresAt: Math.min(expiresAt, resetsAt),
+      generation: this.#generation,
       uncountedHits: isSameWindow ? existing.uncountedHits : 0,
     });
     this.#bytes += bytes;
@@ -123,6 +128,11 @@ export class OverLimitCache {
   /** Stops caching the counter until `resetsAt`, because it was refunded in the store. */
   bypass(counter: CounterLimit, resetsAt: MonotonicMs): void {
     this.remember(counter, BYPASSED, resetsAt);
+  }
+
+  /** Expires all cached counts in constant time. Uncounted hits and bypassed counters are kept. */
+  invalidate(): void {
+    this.#generation++;
   }
 
   forget(key: string): void {

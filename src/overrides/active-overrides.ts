@@ -39,7 +39,7 @@ export interface ActiveOverridesOptions {
   readonly wallNow: () => WallMs;
   readonly monotonicNow: () => MonotonicMs;
   /** Absent or null if the over-limit cache is disabled. */
-  readonly overLimitCache?: Pick<OverLimitCache, 'bypass'> | null | undefined;
+  readonly overLimitCache?: Pick<OverLimitCache, 'bypass' | 'invalidate'> | null | undefined;
   /** Called after an operator has lifted lockouts at any replica. */
   readonly onLockoutsLifted?: (() => void) | undefined;
   readonly onExpired?: (overrides: readonly Override[]) => void;
@@ -79,6 +79,8 @@ export class ActiveOverrides implements OverrideSource {
   /** Activates the given set, unless it is older than the active set. Unchanged overrides are not touched. */
   put({ version, overrides, givenBack: creditedCounters }: OverrideSet): void {
     if (version < this.#version) return;
+    // The set names only the latest credits, so any new version can hide one that this process has not seen.
+    if (version > this.#version) this.#options.overLimitCache?.invalidate();
     this.#version = version;
     const { monotonicNow, wallNow } = this.#options;
     const [now, wallTime] = [monotonicNow(), wallNow()];

@@ -104,10 +104,7 @@ export interface OverrideSet {
 }
 
 export const NO_OVERRIDES: OverrideSet = { version: 0, overrides: [], givenBack: [] };
-/**
- * A credited counter must stay in the set for about a second to reach all replicas. Operators credit fewer than 64
- * counters per second.
- */
+/** Dropping older credits is safe, because every new version of the set invalidates the over-limit caches. */
 const CREDITED_COUNTERS_MAX = 64;
 
 export interface OverrideContext {
@@ -124,11 +121,12 @@ export function applyChange(
   const version = Math.max(set.version + 1, context.now);
   const unexpired = set.givenBack.filter(({ untilMs }) => untilMs > context.now);
   if (change.kind === 'credit') {
-    // A lift of many pages must not crowd out the credited counters.
-    const isLift = change.counters.some(({ key }) => key === LOCKOUTS_LIFTED_KEY);
-    const earlier = unexpired.filter(({ key }) => !isLift || key !== LOCKOUTS_LIFTED_KEY);
-    const creditedCounters = [...earlier, ...change.counters].slice(-CREDITED_COUNTERS_MAX);
-    return { ...set, version, givenBack: creditedCounters };
+    // Announcements of lifts and credited counters must not evict each other.
+    const all = [...unexpired, ...change.counters];
+    const lifts = all.filter(({ key }) => key === LOCKOUTS_LIFTED_KEY);
+    const counters = all.filter(({ key }) => key !== LOCKOUTS_LIFTED_KEY);
+    const givenBack = [...counters.slice(-CREDITED_COUNTERS_MAX), ...lifts.slice(-1)];
+    return { ...set, version, givenBack };
   }
   const overrides =
     change.kind === 'set'

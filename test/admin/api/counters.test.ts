@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
+import { startReplicaPair } from '../../support/replica-pair.ts';
 
 const KINDS = {
   plain: 'rate_limit: { unit: day, requests_per_unit: 5 }',
@@ -75,6 +76,15 @@ test('a reset clears the over-limit cache of every replica', async () => {
     () => second.check('plain', 'ann', 0),
     (status) => status === 200,
   );
+});
+
+test('a reset clears the over-limit cache if the count is already 0', async () => {
+  const { a, b } = await startReplicaPair(LIMITS, { LOCAL_CACHE_SIZE_IN_BYTES: '100000' });
+  expect(await a.allowed('plain=ann', 6)).toBe(5);
+  await b.send('plain=ann@-6');
+  expect(await a.allowed('plain=ann', 1)).toBe(0);
+  await a.weir('counter', 'reset', 'shop', 'plain=ann', ...REASON_ARGS);
+  expect(await a.allowed('plain=ann', 6)).toBe(5);
 });
 
 test('credits one or all limits of a descriptor and reports each', async () => {

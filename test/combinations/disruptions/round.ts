@@ -18,8 +18,6 @@ const START_TIME = Date.parse('2028-02-28T22:31:07.250Z');
 const CLOCK_STEPS_MS = [0, 0, 1000, 1000, 3000, 31_000, 64_000, 3_700_000];
 const BURST_SIZES = [1, 1, 1, 2, 2, 3, 6, 25];
 const RULES = 12;
-/** Over-limit caches learn only of the latest 64 counters that were reset. */
-const CLIENTS_WITH_CACHE_MAX = 2;
 /** Each cycle has every step, in random order. Every step ends with traffic. */
 const STEPS = [
   'wait',
@@ -82,9 +80,8 @@ class Round {
     this.rules = Array.from({ length: RULES }, (_, index) =>
       generateRule(this.#random, `rule${index}`, this.#canList),
     );
-    const clientsMax = 'LOCAL_CACHE_SIZE_IN_BYTES' in env ? CLIENTS_WITH_CACHE_MAX : Infinity;
     this.#active = this.rules.flatMap((rule) =>
-      Array.from({ length: Math.min(clients, clientsMax) }, () => this.#addClient(rule)),
+      Array.from({ length: clients }, () => this.#addClient(rule)),
     );
   }
 
