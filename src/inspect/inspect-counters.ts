@@ -210,11 +210,11 @@ async function readAndCreditCounter(
   const error = await chargeCheck(check, store);
   if (error !== null) return { ...emptyReading, error };
   const { after: before, resetMs } = check;
-  if (credit === 0) return { ...emptyReading, before, after: before, resetMs, error: null };
+  if (credit === 0 || before === 0)
+    return { ...emptyReading, before, after: before, resetMs, error: null };
   check.hits = Math.min(credit, before);
   check.isRefund = true;
-  // A count of 0 needs no refund, but an over-limit cache may still hold an older count.
-  const refundError = before === 0 ? null : await chargeCheck(check, store);
+  const refundError = await chargeCheck(check, store);
   if (refundError !== null)
     return {
       ...emptyReading,

@@ -1,8 +1,8 @@
 /**
  * Remembers counters that are over their limit until their window ends, so that rejecting an abusive client takes no
  * store calls (LOCAL_CACHE_SIZE_IN_BYTES, off by default). The cached count is compared with each request's own limit.
- * So the cache rejects only what the store would reject, unless the count falls: the cache sees neither rollbacks nor
- * refunds through other processes (known-over.ts).
+ * So the cache rejects only what the store would reject, unless the count falls. Rollbacks and resets are covered by
+ * cache-revalidation.ts, but a refund through another process can go unseen.
  *
  * Some clients send a refund even for hits that were rejected. The store never counted the hits that the cache
  * rejected, so those hits are deducted from the refund. Once a refund reaches the store, the counter bypasses the cache
@@ -20,12 +20,14 @@ const ENTRY_OVERHEAD_BYTES = 96;
 interface OverLimitEntry {
   /** With KEY_FORMAT=reference, limits with different windows can have the same counter key. */
   readonly windowId: string;
-  readonly count: number;
+  count: number;
   readonly resetsAt: MonotonicMs;
   /** No later than `resetsAt`. */
-  readonly expiresAt: MonotonicMs;
-  /** The entry has expired if the cache's generation is newer. */
-  readonly generation: number;
+  expiresAt: MonotonicMs;
+  /** The entry is stale if the cache has been invalidated since this generation. */
+  generation: number;
+  /** -Infinity until the count has been reread. */
+  revalidatedAt: MonotonicMs;
   /** Hits that the cache has rejected and that have not been refunded. */
   uncountedHits: number;
 }
@@ -70,8 +72,7 @@ export class OverLimitCache {
     this.lookupCount++;
     const entry = this.#entries.get(key);
     if (entry === undefined) return 0;
-    const isInvalidated = entry.generation < this.#generation && entry.count !== BYPASSED;
-    if (entry.expiresAt <= now || isInvalidated) {
+    if (entry.expiresAt <= now) {
       if (entry.uncountedHits > 0 && entry.resetsAt > now) return 0;
       this.expiredCount++;
       this.forget(key);
@@ -104,6 +105,7 @@ export class OverLimitCache {
       resetsAt,
       expiresAt: Math.min(expiresAt, resetsAt),
       generation: this.#generation,
+      revalidatedAt: -Infinity,
       uncountedHits: isSameWindow ? existing.uncountedHits : 0,
     });
     this.#bytes += bytes;
@@ -130,9 +132,32 @@ export class OverLimitCache {
     this.remember(counter, BYPASSED, resetsAt);
   }
 
-  /** Expires all cached counts in constant time. Uncounted hits and bypassed counters are kept. */
+  /** Makes all cached counts stale, in constant time. */
   invalidate(): void {
     this.#generation++;
+  }
+
+  /** Whether the counter's cached count needs a reread. With a finite `maxAgeMs`, a new entry needs one too. */
+  isStale({ key, limit }: CounterLimit, now: MonotonicMs, maxAgeMs: DurationMs): boolean {
+    const entry = this.#entries.get(key);
+    if (entry === undefined || entry.expiresAt <= now) return false;
+    if (entry.count === BYPASSED || entry.windowId !== limit.window.id) return false;
+    return entry.generation < this.#generation || now - entry.revalidatedAt > maxAgeMs;
+  }
+
+  /**
+   * Applies a reread, which can only make the entry reject less. `count` is null if the store failed. The entry then
+   * stays in force, unless it was invalidated.
+   */
+  revalidate({ key, limit }: CounterLimit, count: number | null, readAt: MonotonicMs): void {
+    const entry = this.#entries.get(key);
+    if (entry === undefined || entry.count === BYPASSED) return;
+    const mayHaveQuota =
+      count === null ? entry.generation < this.#generation : count < limit.capacity;
+    if (mayHaveQuota) entry.expiresAt = readAt;
+    if (count !== null && count < entry.count) entry.count = count;
+    entry.generation = this.#generation;
+    entry.revalidatedAt = readAt;
   }
 
   forget(key: string): void {

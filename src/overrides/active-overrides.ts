@@ -39,7 +39,10 @@ export interface ActiveOverridesOptions {
   readonly wallNow: () => WallMs;
   readonly monotonicNow: () => MonotonicMs;
   /** Absent or null if the over-limit cache is disabled. */
-  readonly overLimitCache?: Pick<OverLimitCache, 'bypass' | 'invalidate'> | null | undefined;
+  readonly overLimitCache?:
+    | Pick<OverLimitCache, 'bypass' | 'forget' | 'invalidate'>
+    | null
+    | undefined;
   /** Called after an operator has lifted lockouts at any replica. */
   readonly onLockoutsLifted?: (() => void) | undefined;
   readonly onExpired?: (overrides: readonly Override[]) => void;
@@ -86,6 +89,9 @@ export class ActiveOverrides implements OverrideSource {
     const [now, wallTime] = [monotonicNow(), wallNow()];
     for (const { key, untilMs, lengthMs } of creditedCounters) {
       if (key !== LOCKOUTS_LIFTED_KEY) {
+        if (untilMs <= wallTime) continue;
+        // Hits that the cache rejected before the credit must not cancel the refunds of later requests.
+        this.#options.overLimitCache?.forget(key);
         const counter = { key, limit: { capacity: 0, window: { id: '', lengthMs } } };
         this.#options.overLimitCache?.bypass(counter, now + (untilMs - wallTime));
       } else if (untilMs !== this.#liftUntilMs) {

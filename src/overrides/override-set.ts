@@ -104,7 +104,7 @@ export interface OverrideSet {
 }
 
 export const NO_OVERRIDES: OverrideSet = { version: 0, overrides: [], givenBack: [] };
-/** Dropping older credits is safe, because every new version of the set invalidates the over-limit caches. */
+/** A replica that misses an older credit still rereads its cached counts, because the set has a new version. */
 const CREDITED_COUNTERS_MAX = 64;
 
 export interface OverrideContext {

@@ -2,7 +2,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { createPerSecondSplit } from '../../src/counters/split/split-counter-store.ts';
-import type { ChargeGroup } from '../../src/limiter/counter-store.ts';
+import type { CounterStore } from '../../src/limiter/counter-store.ts';
 import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
@@ -20,10 +20,11 @@ descriptors:
 
 /** `send` charges its requests in one batch, so each sees the hits of the earlier ones before any rollback. */
 function createShardedWorld(stopsIncrementWhenOver: boolean) {
-  const batch: ChargeGroup[] = [];
+  const queued: Parameters<CounterStore['charge']>[] = [];
+  const redis = { calls: 0, isDown: false };
   const cache = new OverLimitCache(10_000);
   const world = createWorld(parseTestDescriptors(FILE), {
-    store: { charge: (groups) => batch.push(...groups) },
+    store: { charge: (...call) => queued.push(call) },
     overLimitCache: cache,
     stopsIncrementWhenOver,
     hasProvisionalCounts: () => true,
@@ -33,10 +34,18 @@ function createShardedWorld(stopsIncrementWhenOver: boolean) {
   const split = createPerSecondSplit({ main: world.store, perSecond, monotonic: now });
   const send = async (...requests: string[]): Promise<string> => {
     const responses = requests.map((request) => world.askLater(request));
-    split.charge(batch.splice(0), world.limiter);
+    while (queued.length > 0) {
+      const calls = queued.splice(0);
+      const groups = calls.flatMap(([callGroups]) => callGroups);
+      redis.calls += 1;
+      if (redis.isDown)
+        for (const group of groups) group.failure = { code: 'unavailable', text: 'down' };
+      else split.charge(groups, { onComplete: () => {} });
+      for (const [callGroups, listener] of calls) listener.onComplete(callGroups);
+    }
     return (await Promise.all(responses)).map(summarize).at(-1) as string;
   };
-  return { world, cache, send };
+  return { world, cache, redis, send };
 }
 
 test.each([
@@ -50,18 +59,40 @@ test.each([
   expect(await send(request)).toMatch(/^OK/);
 });
 
-test("another client's rejected burst rejects a shared counter for at most a second", async () => {
-  const { world, send } = createShardedWorld(false);
+test('a rejected burst does not reject the next client of a shared counter', async () => {
+  const { send } = createShardedWorld(false);
   expect(await send(...Array(8).fill('daily=all;both=ann'), 'daily=all')).toMatch(/^OVER/);
-  world.clock += 1000;
   expect(await send('daily=all')).toBe('OK | OK 3');
 });
 
-test('an exhausted counter is still cached', async () => {
-  const { cache, send } = createShardedWorld(true);
-  await send(...Array(8).fill('daily=ann'), 'daily=ann;burst=ann');
+test("a cached client's bursts do not charge a shared counter", async () => {
+  const { world, cache, send } = createShardedWorld(true);
+  await send(...Array(9).fill('daily=ann'));
+  for (const makeStale of [() => (world.clock += 2000), () => cache.invalidate()]) {
+    makeStale();
+    await send(...Array(25).fill('daily=ann;burst=all'));
+  }
+  expect(await send('daily=bob;burst=all')).toBe('OK | OK 7 | OK 2');
+});
+
+test('a client over two limits costs one call per second', async () => {
+  const { world, redis, send } = createShardedWorld(true);
+  await send(...Array(9).fill('daily=ann;daily=host'));
+  redis.calls = 0;
+  for (let sent = 0; sent < 30; sent += 1) {
+    expect(await send('daily=ann;daily=host')).toMatch(/^OVER/);
+    world.clock += 100;
+  }
+  expect(redis.calls).toBe(3);
+});
+
+test('an entry stays in force during an outage, unless its counter may have been reset', async () => {
+  const { cache, redis, send } = createShardedWorld(true);
+  await send(...Array(9).fill('daily=ann'));
+  redis.isDown = true;
   expect(await send('daily=ann')).toBe('OVER | OVER 0');
-  expect(cache.hitCount).toBe(1);
+  cache.invalidate();
+  expect(await send('daily=ann')).toBe('store: down');
 });
 
 describe('a replica rereads a cached counter', () => {
@@ -95,6 +126,6 @@ describe('a replica rereads a cached counter', () => {
     expect(await a.allowed('user=ann', 4)).toBe(3);
     // Like a rollback, a refund at another replica lowers the count without telling this cache.
     await b.send('user=ann@-4');
-    await expect.poll(async () => (await a.send('user=ann')).status, { timeout: 10_000 }).toBe(200);
+    expect(await a.allowed('user=ann', 4)).toBe(3);
   });
 });

@@ -28,19 +28,17 @@ test('a missed credit still invalidates the over-limit cache, once', () => {
   const set = creditBeforeManyOthers(ANN.key);
   overLimitCache.remember(ANN, 6, HOUR_MS);
   active.put(set);
-  expect(overLimitCache.lookUpResetMs(ANN, 0)).toBe(0);
-  overLimitCache.remember(ANN, 6, HOUR_MS);
+  expect(overLimitCache.isStale(ANN, 0, Infinity)).toBe(true);
+  overLimitCache.revalidate(ANN, 6, 0);
   active.put(set);
-  expect(overLimitCache.lookUpResetMs(ANN, 0)).toBe(HOUR_MS);
+  expect(overLimitCache.isStale(ANN, 0, Infinity)).toBe(false);
 });
 
-test('an invalidated entry still absorbs the refunds of the hits that it rejected', () => {
-  const overLimitCache = new OverLimitCache(100_000);
-  overLimitCache.remember(ANN, 6, HOUR_MS);
-  overLimitCache.recordRejection(ANN, 2);
-  new ActiveOverrides({ ...OPTIONS, overLimitCache }).put(creditBeforeManyOthers('bob'));
-  expect(overLimitCache.lookUpResetMs(ANN, 0)).toBe(0);
-  expect(overLimitCache.absorbRefund(ANN, 3, 0)).toBe(1);
+test('a reread that a credit overtakes does not cache the old count', () => {
+  const cache = new OverLimitCache(100_000);
+  cache.bypass(ANN, HOUR_MS);
+  cache.revalidate(ANN, 6, 0);
+  expect(cache.lookUpResetMs(ANN, 0)).toBe(0);
 });
 
 test('later credits do not evict the announcement of a lift', () => {

@@ -170,9 +170,14 @@ async function recordCredit(
     { ...change, ...describeCredit(context, target, readings) },
   ]);
   // Each replica caches which counters are over their limit, and would keep rejecting requests. The override writer
-  // reaches all replicas, so it also tells them which counters to drop from that cache.
+  // reaches all replicas, so it also tells them which counters to drop from that cache. Even without counters, the
+  // write makes them reread their cached counts, which can be exhausted although the stored count was already 0.
   const counters = readings.flatMap((reading) => reading.creditedCounter ?? []);
-  if (counters.length === 0 || !hasOverLimitCache) return historyWarnings;
+  if (
+    !hasOverLimitCache ||
+    (counters.length === 0 && readings.every(({ error }) => error !== null))
+  )
+    return historyWarnings;
   try {
     await overrideWriter.change({ kind: 'credit', counters });
     return historyWarnings;

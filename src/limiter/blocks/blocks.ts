@@ -15,7 +15,7 @@ import { isOver } from '../../core/verdict/reading.ts';
 import { computeCounterDelayMs } from '../../core/verdict/retry-delay.ts';
 import { getRequestedHits } from '../costs.ts';
 import type { CounterStore } from '../counter-store.ts';
-import type { Decision } from '../decision.ts';
+import { type Decision, runGuarded, shortenDeadline } from '../decision.ts';
 import type { CostInference } from '../inference/cost-inference.ts';
 import { MarkerCall } from '../markers.ts';
 import type { DomainOverride } from '../override-source.ts';
@@ -208,24 +208,6 @@ export class Blocks {
 /** The whole check would keep its rule and stats in memory after a reload. */
 function copyCounter({ key, scope, suffix, limit }: Check): KnownBlock['counter'] {
   return { key, scope, suffix, limit };
-}
-
-/** An exception fails only this request, not the rest of the store's batch. */
-function runGuarded({ listener }: Decision, step: () => void): void {
-  try {
-    step();
-  } catch (error) {
-    listener.crashed(error);
-  }
-}
-
-/**
- * Gives the next store call half of the time that is left, so that the response still arrives well before Envoy gives
- * up and allows the request. This applies to the charge after a failed read, which may time out too. It also applies to
- * the write of a new block, which the client's next rejection repeats if it fails.
- */
-function shortenDeadline(decision: Decision, now: MonotonicMs): void {
-  if (decision.deadlineMs > now) decision.deadlineMs = (now + decision.deadlineMs) / 2;
 }
 
 /**

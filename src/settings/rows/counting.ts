@@ -35,7 +35,7 @@ export const COUNTING_ROWS = [
     }),
     int('LOCAL_CACHE_SIZE_IN_BYTES', '0', [0, 68_719_476_736], {
       unit: 'bytes',
-      doc: 'Size of the cache of over-limit counters, which lets Weir [reject requests without calling Redis](../guides/sizing.md#relieve-a-bottleneck). 0 disables the cache.',
+      doc: 'Size of the cache of over-limit counters, which lets Weir [reject requests without calling Redis](../guides/sizing.md#over-limit-cache). 0 disables the cache.',
     }),
     float('NEAR_LIMIT_RATIO', '0.8', [0, 1], {
       doc: 'Fraction of a limit above which hits count as `near_limit` in metrics.',

@@ -79,12 +79,22 @@ test('a reset clears the over-limit cache of every replica', async () => {
 });
 
 test('a reset clears the over-limit cache if the count is already 0', async () => {
-  const { a, b } = await startReplicaPair(LIMITS, { LOCAL_CACHE_SIZE_IN_BYTES: '100000' });
+  const file = `domain: shop\ndescriptors: [{ key: plain, ${KINDS.plain} }]\n`;
+  const { a, b } = await startReplicaPair(file, { LOCAL_CACHE_SIZE_IN_BYTES: '100000' });
   expect(await a.allowed('plain=ann', 6)).toBe(5);
   await b.send('plain=ann@-6');
   expect(await a.allowed('plain=ann', 1)).toBe(0);
   await a.weir('counter', 'reset', 'shop', 'plain=ann', ...REASON_ARGS);
   expect(await a.allowed('plain=ann', 6)).toBe(5);
+});
+
+test('hits that the cache rejected before a reset do not cancel later refunds', async () => {
+  const { a } = await startReplicaPair(LIMITS, { LOCAL_CACHE_SIZE_IN_BYTES: '100000' });
+  await a.allowed('plain=ann', 20);
+  await a.weir('counter', 'reset', 'shop', 'plain=ann', ...REASON_ARGS);
+  await a.send('plain=ann@3');
+  await a.send('plain=ann@-3');
+  expect(await a.counts('plain=ann')).toEqual([0]);
 });
 
 test('credits one or all limits of a descriptor and reports each', async () => {
