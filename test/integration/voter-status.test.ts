@@ -74,7 +74,7 @@ test('a voter without its disk or with another list is reported until the group 
   await Promise.all([fleet.start('d', 5), fleet.start('e', 5), fleet.stop('c')]);
   await expect(fleet.start('c', 5)).rejects.toThrow(RESET_LINK);
   await fleet.waitForStatus(
-    /^1\n(?=.*! only 2 of 3 quota voters work: check c\.).*! only 0 of 5 /s,
+    /^1\n(?=.*! only 2 of 3 quota voters work: check c\.).*! only 0 of 5 .*disagree on QUOTA_PEERS/s,
   );
   expect(await fleet.ready('d')).toMatch(/^500 the quota voter has not joined/);
 

@@ -44,6 +44,8 @@ export function buildVoterNotices(reports: readonly ReplicaReport[]): Notice[] {
     const missing = ids.filter((id) => !working.some(({ name }) => name === id));
     if (missing.length === 0) return [];
     const text = `only ${ids.length - missing.length} of ${ids.length} quota voters work: check ${missing.join(', ')}`;
-    return [{ text, runbook: 'quota-voter' }];
+    const scope =
+      lists.size > 1 ? `. Replicas disagree on QUOTA_PEERS, and this count is for ${list}` : '';
+    return [{ text: `${text}${scope}`, runbook: 'quota-voter' }];
   });
 }

@@ -77,7 +77,13 @@ export const lockoutCommands = [
         skipped += page.skipped;
         for (const warning of page.warnings) output.printError(`warning: ${warning}`);
         if (!values.json)
-          printLines([...added.map(describeLifted), ...addedKept.map(describeKept)], output);
+          printLines(
+            [
+              ...added.map((lockout) => describeLifted(lockout, validateOnly)),
+              ...addedKept.map(describeKept),
+            ],
+            output,
+          );
       }
       const isComplete = kept.size + skipped === 0;
       if (values.json) printJson({ lifted: lifted.json, kept: kept.json, skipped }, output);
@@ -137,12 +143,12 @@ class LockoutSet {
   }
 }
 
-function describeLifted({ descriptor, rule, used, capacity }: Lockout): string {
+function describeLifted({ descriptor, rule, used, capacity }: Lockout, isDryRun: boolean): string {
   const count =
     capacity > 0 && used >= capacity
       ? `counter reset (was ${used})`
       : `${used} of ${capacity} used`;
-  return `${descriptor}: ${rule}: lockout lifted, ${count}`;
+  return `${descriptor}: ${rule}: lockout ${isDryRun ? 'would be lifted' : 'lifted'}, ${count}`;
 }
 
 function describeKept({ descriptor, rule, used, capacity }: Lockout): string {

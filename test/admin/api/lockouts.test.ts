@@ -224,7 +224,9 @@ test('changes that leave a client locked out say so, and a lift then keeps its c
     expect(await run(a, command)).toMatch(
       /^0\n.*user=ann is still locked out by the limit user .*weir lockout lift or weir counter reset/s,
     );
-  expect(await run(a, 'lockout lift shop user=ann --dry-run')).toContain('nothing was changed');
+  expect(await run(a, 'lockout lift shop user=ann --dry-run')).toMatch(
+    /would be lifted.*nothing was changed/s,
+  );
   expect(await a.allowed('user=ann', 1)).toBe(0);
   expect(await run(a, 'lockout lift shop user=ann')).toBe(
     '0\nuser=ann: user: lockout lifted, 4 of 5000 used',
