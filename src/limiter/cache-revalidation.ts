@@ -4,16 +4,12 @@
  * Expiring the entry instead would let an exhausted client's requests be charged again. On a sharded store, a burst of
  * such requests can use up a counter that the client shares with others.
  */
-import type { DurationMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
 import type { CounterStore } from './counter-store.ts';
 import { type Decision, runGuarded, shortenDeadline } from './decision.ts';
 import { isCacheable, type KnownOverOptions } from './known-over.ts';
 import { createMarkerCharge, MarkerCall } from './markers.ts';
 import type { OverLimitCache } from './over-limit-cache.ts';
-
-/** A reread can also see provisional hits, if a burst is in flight at another process. */
-const PROVISIONAL_AGE_MS_MAX: DurationMs = 1000;
 
 export interface RevalidationOptions extends KnownOverOptions {
   readonly store: Pick<CounterStore, 'charge'>;
@@ -30,27 +26,31 @@ export function revalidateCache(
 ): void {
   const { checks, request, deadlineMs } = decision;
   const now = options.monotonicNow();
-  const maxAgeMs = options.hasProvisionalCounts?.(request.domain)
-    ? PROVISIONAL_AGE_MS_MAX
-    : Infinity;
+  const isProvisional = options.hasProvisionalCounts?.(request.domain) === true;
+  // A reported cost always reaches the store, but `isPayment` is not set yet.
   const stale = checks.filter(
-    (check) => isCacheable(check, decision) && cache.isStale(check, now, maxAgeMs),
+    (check) =>
+      check.cost !== 'reported' &&
+      isCacheable(check, decision) &&
+      cache.isStale(check, now, isProvisional),
   );
   if (stale.length === 0) {
     done();
     return;
   }
+  // The cache can still reject the request if the store hangs, but only before the caller gives up.
+  const readDeadlineMs = Math.min(deadlineMs, (now + deadlineMs) / 2);
   // Each counter has its own group, so that a failed server does not fail the other reads.
   const calls = stale.map(
-    (check) => new MarkerCall(request.domain, [createRead(check)], deadlineMs),
+    (check) => new MarkerCall(request.domain, [createRead(check)], readDeadlineMs),
   );
   const onComplete = (): void => {
     for (const { charges, failure } of calls) {
       const read = charges[0] as Check;
       cache.revalidate(read, failure === null ? read.after : null, now);
     }
-    if (calls.some(({ failure }) => failure !== null))
-      shortenDeadline(decision, options.monotonicNow());
+
+    shortenDeadline(decision, options.monotonicNow());
     runGuarded(decision, done);
   };
   options.store.charge(calls, { onComplete });

@@ -16,6 +16,8 @@ import type { DurationMs, MonotonicMs } from '../core/time.ts';
 
 /** The memory for a Map entry, the entry object and the key's string header. */
 const ENTRY_OVERHEAD_BYTES = 96;
+/** A reread is repeated if it failed, or if it may have seen provisional hits from a burst at another process. */
+const REREAD_INTERVAL_MS: DurationMs = 1000;
 
 interface OverLimitEntry {
   /** With KEY_FORMAT=reference, limits with different windows can have the same counter key. */
@@ -24,10 +26,9 @@ interface OverLimitEntry {
   readonly resetsAt: MonotonicMs;
   /** No later than `resetsAt`. */
   expiresAt: MonotonicMs;
-  /** The entry is stale if the cache has been invalidated since this generation. */
-  generation: number;
-  /** -Infinity until the count has been reread. */
-  revalidatedAt: MonotonicMs;
+  /** When the latest charge or reread was sent. A reset can overtake the reply, so its arrival would be too late. */
+  readAt: MonotonicMs;
+  lastReread: 'none' | 'succeeded' | 'failed';
   /** Hits that the cache has rejected and that have not been refunded. */
   uncountedHits: number;
 }
@@ -49,7 +50,7 @@ export class OverLimitCache {
   readonly #bytesMax: number;
   readonly #entries = new Map<string, OverLimitEntry>();
   #bytes = 0;
-  #generation = 0;
+  #invalidatedAt: MonotonicMs = -Infinity;
   /** For metrics. */
   lookupCount = 0;
   hitCount = 0;
@@ -89,7 +90,7 @@ export class OverLimitCache {
     { key, limit }: CounterLimit,
     count: number,
     resetsAt: MonotonicMs,
-    expiresAt: MonotonicMs = resetsAt,
+    { readAt = 0, expiresAt = resetsAt } = {},
   ): void {
     const existing = this.#entries.get(key);
     if (existing !== undefined) this.overwriteCount++;
@@ -104,8 +105,8 @@ export class OverLimitCache {
       count,
       resetsAt,
       expiresAt: Math.min(expiresAt, resetsAt),
-      generation: this.#generation,
-      revalidatedAt: -Infinity,
+      readAt,
+      lastReread: 'none',
       uncountedHits: isSameWindow ? existing.uncountedHits : 0,
     });
     this.#bytes += bytes;
@@ -133,31 +134,30 @@ export class OverLimitCache {
   }
 
   /** Makes all cached counts stale, in constant time. */
-  invalidate(): void {
-    this.#generation++;
+  invalidate(now: MonotonicMs): void {
+    this.#invalidatedAt = now;
   }
 
-  /** Whether the counter's cached count needs a reread. With a finite `maxAgeMs`, a new entry needs one too. */
-  isStale({ key, limit }: CounterLimit, now: MonotonicMs, maxAgeMs: DurationMs): boolean {
+  /** Whether the counter's cached count needs a reread before it rejects a request. */
+  isStale({ key, limit }: CounterLimit, now: MonotonicMs, isProvisional: boolean): boolean {
     const entry = this.#entries.get(key);
     if (entry === undefined || entry.expiresAt <= now) return false;
     if (entry.count === BYPASSED || entry.windowId !== limit.window.id) return false;
-    return entry.generation < this.#generation || now - entry.revalidatedAt > maxAgeMs;
+    const { readAt, lastReread } = entry;
+    if (readAt < this.#invalidatedAt) return true;
+    if (lastReread === 'none') return isProvisional;
+    return (isProvisional || lastReread === 'failed') && now - readAt >= REREAD_INTERVAL_MS;
   }
 
-  /**
-   * Applies a reread, which can only make the entry reject less. `count` is null if the store failed. The entry then
-   * stays in force, unless it was invalidated.
-   */
+  /** Applies a reread, which can only make the entry reject less. `count` is null if the store failed. */
   revalidate({ key, limit }: CounterLimit, count: number | null, readAt: MonotonicMs): void {
     const entry = this.#entries.get(key);
     if (entry === undefined || entry.count === BYPASSED) return;
-    const mayHaveQuota =
-      count === null ? entry.generation < this.#generation : count < limit.capacity;
-    if (mayHaveQuota) entry.expiresAt = readAt;
-    if (count !== null && count < entry.count) entry.count = count;
-    entry.generation = this.#generation;
-    entry.revalidatedAt = readAt;
+    entry.readAt = readAt;
+    entry.lastReread = count === null ? 'failed' : 'succeeded';
+    if (count === null) return;
+    entry.count = Math.min(entry.count, count);
+    if (count < limit.capacity) entry.expiresAt = readAt;
   }
 
   forget(key: string): void {

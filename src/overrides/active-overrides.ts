@@ -82,11 +82,11 @@ export class ActiveOverrides implements OverrideSource {
   /** Activates the given set, unless it is older than the active set. Unchanged overrides are not touched. */
   put({ version, overrides, givenBack: creditedCounters }: OverrideSet): void {
     if (version < this.#version) return;
-    // The set names only the latest credits, so any new version can hide one that this process has not seen.
-    if (version > this.#version) this.#options.overLimitCache?.invalidate();
-    this.#version = version;
     const { monotonicNow, wallNow } = this.#options;
     const [now, wallTime] = [monotonicNow(), wallNow()];
+    // The set names only the latest credits, so any new version can hide one that this process has not seen.
+    if (version > this.#version) this.#options.overLimitCache?.invalidate(now);
+    this.#version = version;
     for (const { key, untilMs, lengthMs } of creditedCounters) {
       if (key !== LOCKOUTS_LIFTED_KEY) {
         if (untilMs <= wallTime) continue;

@@ -24,7 +24,7 @@ export const REFERENCE_METRICS = [
     help: 'Hits over the limit that were allowed because the rule is in shadow mode.',
   }),
   counter('ratelimit_service_rate_limit_<domain>_<path>_over_limit_with_local_cache', [], {
-    help: 'The part of over_limit that the over-limit cache decided without calling the store.',
+    help: 'The part of over_limit that the over-limit cache decided without charging the store.',
   }),
   counter('ratelimit_service_rate_limit_<domain>_<path>_total_negative_hits', [], {
     help: 'Refunded hits.',

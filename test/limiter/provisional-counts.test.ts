@@ -10,6 +10,7 @@ import { startClusterRig } from '../support/redis/cluster-rig.ts';
 import { startReplicaPair } from '../support/replica-pair.ts';
 import { createWorld, summarize } from './world.ts';
 
+const TIMEOUT_MS = 20;
 const FILE = `domain: d
 descriptors:
   - { key: daily, rate_limit: { unit: day, requests_per_unit: 8 } }
@@ -21,7 +22,7 @@ descriptors:
 /** `send` charges its requests in one batch, so each sees the hits of the earlier ones before any rollback. */
 function createShardedWorld(stopsIncrementWhenOver: boolean) {
   const queued: Parameters<CounterStore['charge']>[] = [];
-  const redis = { calls: 0, isDown: false };
+  const redis = { calls: 0, isHanging: false };
   const cache = new OverLimitCache(10_000);
   const world = createWorld(parseTestDescriptors(FILE), {
     store: { charge: (...call) => queued.push(call) },
@@ -33,14 +34,17 @@ function createShardedWorld(stopsIncrementWhenOver: boolean) {
   const perSecond = new MemoryCounterStore({ now });
   const split = createPerSecondSplit({ main: world.store, perSecond, monotonic: now });
   const send = async (...requests: string[]): Promise<string> => {
-    const responses = requests.map((request) => world.askLater(request));
+    const responses = requests.map((request) =>
+      world.askLater(request, { deadlineMs: now() + TIMEOUT_MS }),
+    );
     while (queued.length > 0) {
       const calls = queued.splice(0);
       const groups = calls.flatMap(([callGroups]) => callGroups);
       redis.calls += 1;
-      if (redis.isDown)
-        for (const group of groups) group.failure = { code: 'unavailable', text: 'down' };
-      else split.charge(groups, { onComplete: () => {} });
+      if (redis.isHanging) {
+        world.clock = Math.max(...groups.map(({ deadlineMs }) => deadlineMs));
+        for (const group of groups) group.failure = { code: 'timeout', text: 'no reply' };
+      } else split.charge(groups, { onComplete: () => {} });
       for (const [callGroups, listener] of calls) listener.onComplete(callGroups);
     }
     return (await Promise.all(responses)).map(summarize).at(-1) as string;
@@ -68,7 +72,7 @@ test('a rejected burst does not reject the next client of a shared counter', asy
 test("a cached client's bursts do not charge a shared counter", async () => {
   const { world, cache, send } = createShardedWorld(true);
   await send(...Array(9).fill('daily=ann'));
-  for (const makeStale of [() => (world.clock += 2000), () => cache.invalidate()]) {
+  for (const makeStale of [() => (world.clock += 2000), () => cache.invalidate(++world.clock)]) {
     makeStale();
     await send(...Array(25).fill('daily=ann;burst=all'));
   }
@@ -86,13 +90,39 @@ test('a client over two limits costs one call per second', async () => {
   expect(redis.calls).toBe(3);
 });
 
-test('an entry stays in force during an outage, unless its counter may have been reset', async () => {
-  const { cache, redis, send } = createShardedWorld(true);
+test('a hanging store leaves time to reject from the cache', async () => {
+  const { world, redis, send } = createShardedWorld(true);
   await send(...Array(9).fill('daily=ann'));
-  redis.isDown = true;
-  expect(await send('daily=ann')).toBe('OVER | OVER 0');
-  cache.invalidate();
-  expect(await send('daily=ann')).toBe('store: down');
+  redis.isHanging = true;
+  const sentAt = world.clock;
+  expect(await send('daily=ann;burst=ann')).toMatch(/^OVER/);
+  expect(world.clock - sentAt).toBe(0.75 * TIMEOUT_MS);
+});
+
+test('a reported cost needs no reread', async () => {
+  const { redis, send } = createShardedWorld(true);
+  for (let sent = 0; sent < 20; sent += 1) await send('daily=ann,weir_cost=reported');
+  expect(redis.calls).toBe(20);
+});
+
+test('the failure mode open does not clear an entry', async () => {
+  const { a, redis } = await startReplicaPair(
+    FILE.replace('key: daily,', 'key: daily, on_store_failure: open,'),
+    { LOCAL_CACHE_SIZE_IN_BYTES: '10000', REDIS_TYPE: 'PROXY' },
+  );
+  expect(await a.allowed('daily=ann', 9)).toBe(8);
+  await redis[Symbol.asyncDispose]();
+  expect([await a.allowed('daily=ann', 1), await a.allowed('daily=bob', 1)]).toEqual([0, 1]);
+});
+
+test.each([
+  ['SINGLE', FILE],
+  ['PROXY', FILE.slice(0, FILE.indexOf('  - key: both'))],
+])('with REDIS_TYPE=%s and no rollbacks, an entry is not reread', async (REDIS_TYPE, file) => {
+  const { a, b } = await startReplicaPair(file, { LOCAL_CACHE_SIZE_IN_BYTES: '10000', REDIS_TYPE });
+  expect(await a.allowed('daily=ann', 9)).toBe(8);
+  await b.send('daily=ann@-9');
+  expect(await a.allowed('daily=ann', 1)).toBe(0);
 });
 
 describe('a replica rereads a cached counter', () => {
