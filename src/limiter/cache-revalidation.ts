@@ -49,7 +49,6 @@ export function revalidateCache(
       const read = charges[0] as Check;
       cache.revalidate(read, failure === null ? read.after : null, now);
     }
-
     shortenDeadline(decision, options.monotonicNow());
     runGuarded(decision, done);
   };
