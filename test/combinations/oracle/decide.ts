@@ -3,7 +3,7 @@ import type { Settings } from '../inputs.ts';
 import { applyBlocks, type Block, type BlockedCheck, planBlocks } from './blocks.ts';
 import { addHits, type Counter, EMPTY, mayHaveExpired, readCount, removeHits } from './counters.ts';
 import type { Limit } from './limits.ts';
-import type { Check, Plan, PlanContext } from './plan.ts';
+import { type Check, type Plan, type PlanContext, toBlockedLimit } from './plan.ts';
 
 /** The counters of one domain, by `Limit.counterId`. */
 export type Counters = ReadonlyMap<string, Counter>;
@@ -77,7 +77,9 @@ function readForced(check: Check, { operator, choose }: DecideContext): Reading 
     check.action !== 'refund' ||
     (check.isPaidAfterwards && check.declared === null && choose(2) === 1);
   const isOver = operator.mode === 'closed' && isCharge;
-  return { ...check, isOver, isCached: false, countBefore: 0, count: 0, counter: EMPTY };
+  const isBlockedSlot = isOver && check.action === 'refund' && check.isOfBlockedCustomer;
+  const limit = isBlockedSlot ? toBlockedLimit(check.limit) : check.limit;
+  return { ...check, limit, isOver, isCached: false, countBefore: 0, count: 0, counter: EMPTY };
 }
 
 export function readCounter(

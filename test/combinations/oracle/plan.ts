@@ -122,16 +122,22 @@ function planCustomerCheck(
   plan: (limit: Limit) => Check,
 ): Check {
   if (!limit.isCustomerBlocked) return plan(limit);
-  const zero = {
+  const check = { ...plan(toBlockedLimit(limit)), isOfBlockedCustomer: true };
+  const isExempt = check.action === 'refund' || operator.mode === 'open';
+  return isExempt ? { ...check, limit: { ...limit, isCustomerBlocked: false } } : check;
+}
+
+export function toBlockedLimit(limit: Limit): Limit {
+  return {
     ...(limit.whenLimited ?? limit),
     requests: 0,
     capacity: 0,
     isShadow: false,
     isQuota: false,
+    chargesAll: false,
+    blockMs: 0,
+    isCustomerBlocked: true,
   };
-  const check = { ...plan({ ...zero, chargesAll: false, blockMs: 0 }), isOfBlockedCustomer: true };
-  const isExempt = check.action === 'refund' || operator.mode === 'open';
-  return isExempt ? { ...check, limit: { ...limit, isCustomerBlocked: false } } : check;
 }
 
 function hasNamedCost(call: Call, index: number): boolean {
