@@ -60,6 +60,7 @@ export interface ExplainedJson {
 export interface UsageJson {
   readonly descriptor: string;
   readonly periodStart: string;
+  readonly periodEnd: string;
   readonly allowed: number;
   readonly rejected: number;
   readonly notes: readonly string[];

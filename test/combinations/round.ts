@@ -21,7 +21,7 @@ const START_TIMES = [
 /** All steps of a round together stay below 12 hours, the shortest life of a pay-afterwards marker. */
 const CLOCK_STEPS_MS = [1300, 21_000, 64_000, 170_000, 1_900_000, 4_100_000, 7_300_000];
 const PHASES = 3;
-/** Weir tells over-limit caches about the latest 64 credited counters, so one phase must not credit more. */
+/** The oracle assumes that caches bypass every credited counter, which holds only for the latest 64. */
 const SCENARIOS_WITH_CACHE_MAX = 20;
 const LOG_LINES_KEPT = 10;
 

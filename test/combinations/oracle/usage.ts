@@ -72,9 +72,11 @@ export class UsageModel {
       const { start } =
         calendar && unit ? findCalendarWindow(unit, calendar, now) : findEpochWindow(lengthMs, now);
       const doubtful = listed.find(
-        ({ descriptor, periodStart, notes }) =>
+        ({ descriptor, periodStart, periodEnd, notes }) =>
           descriptor === counted &&
           Date.parse(periodStart) === window.start &&
+          // In February, the periods of the billing days 29 to 31 start together.
+          Date.parse(periodEnd) === window.end &&
           notes.some((note) => note.includes('refund')),
       );
       const laterRefunds = this.#periods.get(`${limit.counterId} ${window.end}`)?.refunded ?? 0;
