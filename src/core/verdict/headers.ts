@@ -5,6 +5,7 @@ import { isConcurrencyWindow, type LimitWindow } from '../rules/window.ts';
 import type { WallMs } from '../time.ts';
 import type { Check } from './check.ts';
 import { buildPolicyHeaders } from './policy-headers.ts';
+import { isInQuotaMode } from './quota-groups.ts';
 import { Code, type Header } from './response.ts';
 import type { EvaluatedRequest } from './retry-delay.ts';
 
@@ -44,7 +45,7 @@ export function selectReportedCheck(
   for (const check of checks) {
     const { rule } = check;
     if (rule === null || rule.unlimited || rule.options.isHidden) continue;
-    if (check.code === Code.OVER_LIMIT && !(isGlobalQuotaMode || rule.quotaMode)) exceeded = check;
+    if (check.code === Code.OVER_LIMIT && !isInQuotaMode(rule, isGlobalQuotaMode)) exceeded = check;
     if (tightest === null || check.remaining < tightest.remaining) tightest = check;
   }
   return exceeded ?? tightest;

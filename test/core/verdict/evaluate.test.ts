@@ -15,6 +15,7 @@ import {
   selectReportedCheck,
 } from '../../../src/core/verdict/headers.ts';
 import { Code, REMAINING_UNLIMITED } from '../../../src/core/verdict/response.ts';
+import { toBlockedRule } from '../../../src/customers/store/blocked-rule.ts';
 import { type TestRule, testDescriptor, testRule } from '../../support/rules.ts';
 
 function evaluate(before: number, after: number, extra: TestRule = {}, isRefund = false): Check {
@@ -304,6 +305,12 @@ describe('buildLimitHeaders', () => {
   ] as const)('reports %s', (_name, words, remaining, isGlobalQuotaMode, expected) => {
     const list = withRemaining([...words], [...remaining]);
     expect(selectReportedCheck(list, isGlobalQuotaMode)).toBe(list[expected]);
+  });
+
+  it('reports a blocked customer under QUOTA_MODE, because a block is not a quota', () => {
+    const blocked = evaluate(10, 11);
+    blocked.rule = toBlockedRule(testRule({}));
+    expect(selectReportedCheck([evaluate(10, 11), blocked], true)).toBe(blocked);
   });
 });
 
