@@ -88,10 +88,10 @@ function findDelay(reading: Reading, remaining: number, context: TimeContext): R
   if (limit.kind === 'fixed_window') return untilWindowEnds(reading, context);
   if (cost > limit.capacity) return UNSPECIFIED;
   const exact = untilCount(reading, limit.capacity - cost, context);
-  // A reported cost of 0 is charged like any other, although it leaves the count unchanged.
-  const isUncharged = count === countBefore && reading.declared !== 'reported';
+  // A reported cost of 0 only reads the counter, so its delay is an upper bound too.
+  const hasExactReset = count === countBefore && reading.declared !== 'reported';
   const isExact =
-    limit.kind === 'token_bucket' || (reading.isOver && isUncharged && !context.hasCacheHit);
+    limit.kind === 'token_bucket' || (reading.isOver && hasExactReset && !context.hasCacheHit);
   return isExact ? exact : { min: exact.min, max: toSeconds((limit.lengthMs * 21) / 20) };
 }
 
