@@ -4,6 +4,7 @@
  * Expiring the entry instead would let an exhausted client's requests be charged again. On a sharded store, a burst of
  * such requests can use up a counter that the client shares with others.
  */
+import type { MonotonicMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
 import type { CounterStore } from './counter-store.ts';
 import { type Decision, runGuarded, shortenDeadline } from './decision.ts';
@@ -27,10 +28,10 @@ export function revalidateCache(
   const { checks, request, deadlineMs } = decision;
   const now = options.monotonicNow();
   const isProvisional = options.hasProvisionalCounts?.(request.domain) === true;
-  // A reported cost always reaches the store, but `isPayment` is not set yet.
+  // A reported cost above 0 always reaches the store, but `isPayment` is not set yet.
   const stale = checks.filter(
     (check) =>
-      check.cost !== 'reported' &&
+      (check.cost !== 'reported' || check.hits === 0) &&
       isCacheable(check, decision) &&
       cache.isStale(check, now, isProvisional),
   );
@@ -38,21 +39,30 @@ export function revalidateCache(
     done();
     return;
   }
-  // The cache can still reject the request if the store hangs, but only before the caller gives up.
-  const readDeadlineMs = Math.min(deadlineMs, (now + deadlineMs) / 2);
-  // Each counter has its own group, so that a failed server does not fail the other reads.
-  const calls = stale.map(
-    (check) => new MarkerCall(request.domain, [createRead(check)], readDeadlineMs),
-  );
-  const onComplete = (): void => {
-    for (const { charges, failure } of calls) {
-      const read = charges[0] as Check;
-      cache.revalidate(read, failure === null ? read.after : null, now);
-    }
-    shortenDeadline(decision, options.monotonicNow());
-    runGuarded(decision, done);
+  const reread = (untilMs: MonotonicMs, onEnd?: (hasTimedOut: boolean) => void): void => {
+    const sentAt = options.monotonicNow();
+    // Each counter has its own group, so that a failed server does not fail the other reads.
+    const calls = stale.map(
+      (check) => new MarkerCall(request.domain, [createRead(check)], untilMs),
+    );
+    const onComplete = (): void => {
+      for (const { charges, failure } of calls) {
+        const read = charges[0] as Check;
+        cache.revalidate(read, failure === null ? read.after : null, sentAt);
+      }
+      onEnd?.(calls.some(({ failure }) => failure?.code === 'timeout'));
+    };
+    options.store.charge(calls, { onComplete });
   };
-  options.store.charge(calls, { onComplete });
+  // The cache can still reject the request if the store hangs, but only before the caller gives up.
+  reread(Math.min(deadlineMs, (now + deadlineMs) / 2), (hasTimedOut) => {
+    if (hasTimedOut) {
+      shortenDeadline(decision, options.monotonicNow());
+      // A distant store may never reply within half a deadline. No request waits for this retry.
+      reread(0);
+    }
+    runGuarded(decision, done);
+  });
 }
 
 /** A failure mode's reading would say nothing about the stored count. */

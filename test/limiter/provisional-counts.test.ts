@@ -8,9 +8,11 @@ import { startOwnRedis } from '../support/admin-replica.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { startClusterRig } from '../support/redis/cluster-rig.ts';
 import { startReplicaPair } from '../support/replica-pair.ts';
+import { testDescriptor } from '../support/rules.ts';
 import { createWorld, summarize } from './world.ts';
 
 const TIMEOUT_MS = 20;
+const STORE_TIMEOUT_MS = 15;
 const FILE = `domain: d
 descriptors:
   - { key: daily, rate_limit: { unit: day, requests_per_unit: 8 } }
@@ -22,7 +24,7 @@ descriptors:
 /** `send` charges its requests in one batch, so each sees the hits of the earlier ones before any rollback. */
 function createShardedWorld(stopsIncrementWhenOver: boolean) {
   const queued: Parameters<CounterStore['charge']>[] = [];
-  const redis = { calls: 0, isHanging: false };
+  const redis = { calls: 0, roundTripMs: 0 };
   const cache = new OverLimitCache(10_000);
   const world = createWorld(parseTestDescriptors(FILE), {
     store: { charge: (...call) => queued.push(call) },
@@ -41,15 +43,26 @@ function createShardedWorld(stopsIncrementWhenOver: boolean) {
       const calls = queued.splice(0);
       const groups = calls.flatMap(([callGroups]) => callGroups);
       redis.calls += 1;
-      if (redis.isHanging) {
-        world.clock = Math.max(...groups.map(({ deadlineMs }) => deadlineMs));
-        for (const group of groups) group.failure = { code: 'timeout', text: 'no reply' };
-      } else split.charge(groups, { onComplete: () => {} });
+      const repliesAt = now() + redis.roundTripMs;
+      const deadlines = groups.map(({ deadlineMs }) => deadlineMs || now() + STORE_TIMEOUT_MS);
+      const late = groups.filter((_, index) => (deadlines[index] as number) < repliesAt);
+      for (const group of late) group.failure = { code: 'timeout', text: 'no reply' };
+      world.clock = Math.min(repliesAt, ...deadlines);
+      const answered = groups.filter((group) => !late.includes(group));
+      split.charge(answered, { onComplete: () => {} });
       for (const [callGroups, listener] of calls) listener.onComplete(callGroups);
     }
     return (await Promise.all(responses)).map(summarize).at(-1) as string;
   };
-  return { world, cache, redis, send };
+  /** Caches ann's daily counter, and then empties it without telling the cache. */
+  const cacheEmptyCounter = async (): Promise<void> => {
+    await send(...Array(9).fill('daily=ann'));
+    const other = createWorld(parseTestDescriptors(FILE), { store: world.store });
+    other.ask('', {
+      descriptors: [testDescriptor('daily=ann', { hitsAddend: 9, isNegativeHits: true })],
+    });
+  };
+  return { world, cache, redis, send, cacheEmptyCounter };
 }
 
 test.each([
@@ -93,10 +106,33 @@ test('a client over two limits costs one call per second', async () => {
 test('a hanging store leaves time to reject from the cache', async () => {
   const { world, redis, send } = createShardedWorld(true);
   await send(...Array(9).fill('daily=ann'));
-  redis.isHanging = true;
+  redis.roundTripMs = Infinity;
   const sentAt = world.clock;
   expect(await send('daily=ann;burst=ann')).toMatch(/^OVER/);
   expect(world.clock - sentAt).toBe(0.75 * TIMEOUT_MS);
+});
+
+test('a successful reread leaves the charge all the remaining time', async () => {
+  const { redis, send, cacheEmptyCounter } = createShardedWorld(true);
+  await cacheEmptyCounter();
+  redis.roundTripMs = 0.4 * TIMEOUT_MS;
+  expect(await send('daily=ann')).toBe('OK | OK 7');
+});
+
+test('a store that is too distant for a reread still clears the entry', async () => {
+  const { redis, send, cacheEmptyCounter } = createShardedWorld(true);
+  await cacheEmptyCounter();
+  redis.roundTripMs = 0.6 * TIMEOUT_MS;
+  expect(await send('daily=ann')).toMatch(/^OVER/);
+  expect(await send('daily=ann')).toBe('OK | OK 7');
+});
+
+test('a reported cost of 0 rereads its entry', async () => {
+  const env = { LOCAL_CACHE_SIZE_IN_BYTES: '10000', REDIS_TYPE: 'PROXY' };
+  const { a, b } = await startReplicaPair(FILE, env);
+  expect(await a.allowed('daily=ann', 9)).toBe(8);
+  await b.send('daily=ann@-9');
+  expect(await a.allowed('daily=ann,weir_cost=reported@0', 1)).toBe(1);
 });
 
 test('a reported cost needs no reread', async () => {

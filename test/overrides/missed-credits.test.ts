@@ -38,7 +38,7 @@ test('a missed credit still invalidates the over-limit cache, once', () => {
   expect(overLimitCache.isStale(ANN, 10, false)).toBe(false);
 });
 
-test('a count stays stale until a read that was sent after the invalidation succeeds', () => {
+test('only a read sent after the invalidation is current, and a failed one is retried', () => {
   const cache = new OverLimitCache(100_000);
   cache.invalidate(5);
   cache.remember(ANN, 6, HOUR_MS, { readAt: 3 });
