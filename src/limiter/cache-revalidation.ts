@@ -39,10 +39,14 @@ export function revalidateCache(
     done();
     return;
   }
-  const reread = (untilMs: MonotonicMs, onEnd?: (hasTimedOut: boolean) => void): void => {
+  const reread = (
+    counters: readonly Check[],
+    untilMs: MonotonicMs,
+    onEnd?: (timedOut: Check[]) => void,
+  ): void => {
     const sentAt = options.monotonicNow();
     // Each counter has its own group, so that a failed server does not fail the other reads.
-    const calls = stale.map(
+    const calls = counters.map(
       (check) => new MarkerCall(request.domain, [createRead(check)], untilMs),
     );
     const onComplete = (): void => {
@@ -50,18 +54,19 @@ export function revalidateCache(
         const read = charges[0] as Check;
         cache.revalidate(read, failure === null ? read.after : null, sentAt);
       }
-      onEnd?.(calls.some(({ failure }) => failure?.code === 'timeout'));
+      const timedOut = counters.filter((_, index) => calls[index]?.failure?.code === 'timeout');
+      if (onEnd) runGuarded(decision, () => onEnd(timedOut));
     };
     options.store.charge(calls, { onComplete });
   };
   // The cache can still reject the request if the store hangs, but only before the caller gives up.
-  reread(Math.min(deadlineMs, (now + deadlineMs) / 2), (hasTimedOut) => {
-    if (hasTimedOut) {
+  reread(stale, Math.min(deadlineMs, (now + deadlineMs) / 2), (timedOut) => {
+    if (timedOut.length > 0) {
       shortenDeadline(decision, options.monotonicNow());
       // A distant store may never reply within half a deadline. No request waits for this retry.
-      reread(0);
+      reread(timedOut, 0);
     }
-    runGuarded(decision, done);
+    done();
   });
 }
 

@@ -1,8 +1,9 @@
 /** The over-limit cache must not keep rejecting a client for hits that the store has since removed. */
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { createPerSecondSplit } from '../../src/counters/split/split-counter-store.ts';
-import type { CounterStore } from '../../src/limiter/counter-store.ts';
+import type { ChargeGroup, CounterStore } from '../../src/limiter/counter-store.ts';
 import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
@@ -24,7 +25,7 @@ descriptors:
 /** `send` charges its requests in one batch, so each sees the hits of the earlier ones before any rollback. */
 function createShardedWorld(stopsIncrementWhenOver: boolean) {
   const queued: Parameters<CounterStore['charge']>[] = [];
-  const redis = { calls: 0, roundTripMs: 0 };
+  const redis = { calls: 0, roundTripMs: 0, hangingKey: /^$/, keys: [] as string[] };
   const cache = new OverLimitCache(10_000);
   const world = createWorld(parseTestDescriptors(FILE), {
     store: { charge: (...call) => queued.push(call) },
@@ -35,22 +36,38 @@ function createShardedWorld(stopsIncrementWhenOver: boolean) {
   const now = () => world.clock;
   const perSecond = new MemoryCounterStore({ now });
   const split = createPerSecondSplit({ main: world.store, perSecond, monotonic: now });
+  const getDeadline = ({ deadlineMs }: ChargeGroup) => deadlineMs || now() + STORE_TIMEOUT_MS;
+  const getReplyTime = ({ charges }: ChargeGroup) =>
+    charges.some(({ key }) => redis.hangingKey.test(key)) ? Infinity : now() + redis.roundTripMs;
+  const lastResponse = { at: 0 };
   const send = async (...requests: string[]): Promise<string> => {
     const responses = requests.map((request) =>
-      world.askLater(request, { deadlineMs: now() + TIMEOUT_MS }),
+      world.askLater(request, { deadlineMs: now() + TIMEOUT_MS }).finally(() => {
+        lastResponse.at = now();
+      }),
     );
     while (queued.length > 0) {
       const calls = queued.splice(0);
       const groups = calls.flatMap(([callGroups]) => callGroups);
       redis.calls += 1;
-      const repliesAt = now() + redis.roundTripMs;
-      const deadlines = groups.map(({ deadlineMs }) => deadlineMs || now() + STORE_TIMEOUT_MS);
-      const late = groups.filter((_, index) => (deadlines[index] as number) < repliesAt);
+      redis.keys.push(...groups.flatMap(({ charges }) => charges.map(({ key }) => key)));
+      const late = groups.filter((group) => getDeadline(group) < getReplyTime(group));
       for (const group of late) group.failure = { code: 'timeout', text: 'no reply' };
-      world.clock = Math.min(repliesAt, ...deadlines);
       const answered = groups.filter((group) => !late.includes(group));
       split.charge(answered, { onComplete: () => {} });
-      for (const [callGroups, listener] of calls) listener.onComplete(callGroups);
+      // A call completes with its last group, independently of the other calls in its batch.
+      const ends = calls.map(([callGroups, listener]) => ({
+        at: Math.max(
+          ...callGroups.map((group) => Math.min(getReplyTime(group), getDeadline(group))),
+        ),
+        complete: () => listener.onComplete(callGroups),
+      }));
+      for (const { at, complete } of ends.toSorted((a, b) => a.at - b.at)) {
+        world.clock = at;
+        complete();
+        // Lets a response record its time.
+        await setImmediate();
+      }
     }
     return (await Promise.all(responses)).map(summarize).at(-1) as string;
   };
@@ -62,7 +79,7 @@ function createShardedWorld(stopsIncrementWhenOver: boolean) {
       descriptors: [testDescriptor('daily=ann', { hitsAddend: 9, isNegativeHits: true })],
     });
   };
-  return { world, cache, redis, send, cacheEmptyCounter };
+  return { world, cache, redis, lastResponse, send, cacheEmptyCounter };
 }
 
 test.each([
@@ -104,12 +121,20 @@ test('a client over two limits costs one call per second', async () => {
 });
 
 test('a hanging store leaves time to reject from the cache', async () => {
-  const { world, redis, send } = createShardedWorld(true);
+  const { world, redis, lastResponse, send } = createShardedWorld(true);
   await send(...Array(9).fill('daily=ann'));
   redis.roundTripMs = Infinity;
   const sentAt = world.clock;
   expect(await send('daily=ann;burst=ann')).toMatch(/^OVER/);
-  expect(world.clock - sentAt).toBe(0.75 * TIMEOUT_MS);
+  expect(lastResponse.at - sentAt).toBe(0.75 * TIMEOUT_MS);
+});
+
+test('only a reread that timed out is retried', async () => {
+  const { redis, send } = createShardedWorld(true);
+  await send(...Array(9).fill('daily=ann;daily=host'));
+  Object.assign(redis, { hangingKey: /host/, keys: [] });
+  expect(await send('daily=ann;daily=host')).toMatch(/^OVER/);
+  expect(redis.keys.map((key) => /ann|host/.exec(key)?.[0])).toEqual(['ann', 'host', 'host']);
 });
 
 test('a successful reread leaves the charge all the remaining time', async () => {
