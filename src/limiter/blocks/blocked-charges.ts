@@ -4,6 +4,7 @@
  */
 import type { DurationMs } from '../../core/time.ts';
 import { type Check, isWorkDone } from '../../core/verdict/check.ts';
+import { isInQuotaMode } from '../../core/verdict/quota-groups.ts';
 import { isCustomerBlocked } from '../blocked-customers.ts';
 import { getRequestedHits, hasCounter, hasNonDefaultCost } from '../costs.ts';
 import type { Decision } from '../decision.ts';
@@ -74,8 +75,9 @@ export function isRejectedByBlock(
   blocks: readonly Blockable[],
   isGlobalQuotaMode: boolean,
 ): boolean {
-  if (isGlobalQuotaMode) return false;
-  return blocks.some((block) => isEnforced(block) && block.check.rule?.quotaMode === false);
+  return blocks.some(
+    (block) => isEnforced(block) && !isInQuotaMode(block.check.rule, isGlobalQuotaMode),
+  );
 }
 
 function isEnforced({ remainingMs, isShadow }: Blockable): boolean {

@@ -10,6 +10,7 @@ import type { RuleSet } from '../../core/rules/rule-set.ts';
 import { formatUnit } from '../../core/rules/unit.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { GlobalModes } from '../../core/verdict/beyond-limit.ts';
+import { isInQuotaMode } from '../../core/verdict/quota-groups.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { formatFamilyHeader, formatSample, withLabels } from '../../telemetry/page-text.ts';
@@ -114,7 +115,7 @@ function formatOutcomes(
 
 function getMode(rule: Rule, { isGlobalShadowMode, isGlobalQuotaMode }: GlobalModes): string {
   if (rule.shadowMode || isGlobalShadowMode) return 'shadow';
-  return rule.quotaMode || isGlobalQuotaMode ? 'quota' : 'enforced';
+  return isInQuotaMode(rule, isGlobalQuotaMode) ? 'quota' : 'enforced';
 }
 
 /**
