@@ -11,6 +11,7 @@
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { type Check, isWorkDone } from '../../core/verdict/check.ts';
+import { isInQuotaMode } from '../../core/verdict/quota-groups.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { computeCounterDelayMs } from '../../core/verdict/retry-delay.ts';
 import { getRequestedHits } from '../costs.ts';
@@ -80,7 +81,10 @@ export class Blocks {
       pendingReads -= 1;
       if (pendingReads === 0) runGuarded(decision, done);
     };
-    this.#inference.prefetch(decision, onRead);
+    const mayChargeInLockout = blocks.some(({ check }) =>
+      isInQuotaMode(check.rule, this.#options.isGlobalQuotaMode),
+    );
+    this.#inference.prefetch(decision, mayChargeInLockout, onRead);
     this.#readBlocks(decision, blocks, onRead);
   }
 
