@@ -42,7 +42,7 @@ export function revalidateCache(
   const reread = (
     counters: readonly Check[],
     untilMs: MonotonicMs,
-    onEnd?: (timedOut: Check[]) => void,
+    onEnd?: (calls: readonly MarkerCall[]) => void,
   ): void => {
     const sentAt = options.monotonicNow();
     // Each counter has its own group, so that a failed server does not fail the other reads.
@@ -54,18 +54,21 @@ export function revalidateCache(
         const read = charges[0] as Check;
         cache.revalidate(read, failure === null ? read.after : null, sentAt);
       }
-      const timedOut = counters.filter((_, index) => calls[index]?.failure?.code === 'timeout');
-      if (onEnd) runGuarded(decision, () => onEnd(timedOut));
+      if (onEnd) runGuarded(decision, () => onEnd(calls));
     };
     options.store.charge(calls, { onComplete });
   };
   // The cache can still reject the request if the store hangs, but only before the caller gives up.
-  reread(stale, Math.min(deadlineMs, (now + deadlineMs) / 2), (timedOut) => {
-    if (timedOut.length > 0) {
-      shortenDeadline(decision, options.monotonicNow());
-      // A distant store may never reply within half a deadline. No request waits for this retry.
-      reread(timedOut, 0);
-    }
+  const halfway = Math.min(deadlineMs, (now + deadlineMs) / 2);
+  reread(stale, halfway, (calls) => {
+    const timedOut = stale.filter((_, index) => calls[index]?.failure?.code === 'timeout');
+    const endedAt = options.monotonicNow();
+    // A read that waited for a reconnect is no timeout, but the charge may wait as long.
+    const hasFailedSlowly =
+      endedAt > (now + halfway) / 2 && calls.some(({ failure }) => failure !== null);
+    if (timedOut.length > 0 || hasFailedSlowly) shortenDeadline(decision, endedAt);
+    // A distant store may never reply within half a deadline. No request waits for this retry.
+    if (timedOut.length > 0) reread(timedOut, 0);
     done();
   });
 }

@@ -23,9 +23,18 @@ descriptors:
 `;
 
 /** `send` charges its requests in one batch, so each sees the hits of the earlier ones before any rollback. */
-function createShardedWorld(stopsIncrementWhenOver: boolean) {
+function createShardedWorld(
+  stopsIncrementWhenOver: boolean,
+  code: 'timeout' | 'unavailable' = 'timeout',
+) {
   const queued: Parameters<CounterStore['charge']>[] = [];
-  const redis = { calls: 0, roundTripMs: 0, hangingKey: /^$/, keys: [] as string[] };
+  const redis = {
+    calls: 0,
+    roundTripMs: 0,
+    hangingKey: /^$/,
+    failsAtOnce: false,
+    keys: [] as string[],
+  };
   const cache = new OverLimitCache(10_000);
   const world = createWorld(parseTestDescriptors(FILE), {
     store: { charge: (...call) => queued.push(call) },
@@ -36,7 +45,10 @@ function createShardedWorld(stopsIncrementWhenOver: boolean) {
   const now = () => world.clock;
   const perSecond = new MemoryCounterStore({ now });
   const split = createPerSecondSplit({ main: world.store, perSecond, monotonic: now });
-  const getDeadline = ({ deadlineMs }: ChargeGroup) => deadlineMs || now() + STORE_TIMEOUT_MS;
+  const getDeadline = (group: ChargeGroup) =>
+    redis.failsAtOnce && getReplyTime(group) === Infinity
+      ? now()
+      : group.deadlineMs || now() + STORE_TIMEOUT_MS;
   const getReplyTime = ({ charges }: ChargeGroup) =>
     charges.some(({ key }) => redis.hangingKey.test(key)) ? Infinity : now() + redis.roundTripMs;
   const lastResponse = { at: 0 };
@@ -52,7 +64,7 @@ function createShardedWorld(stopsIncrementWhenOver: boolean) {
       redis.calls += 1;
       redis.keys.push(...groups.flatMap(({ charges }) => charges.map(({ key }) => key)));
       const late = groups.filter((group) => getDeadline(group) < getReplyTime(group));
-      for (const group of late) group.failure = { code: 'timeout', text: 'no reply' };
+      for (const group of late) group.failure = { code, text: 'no reply' };
       const answered = groups.filter((group) => !late.includes(group));
       split.charge(answered, { onComplete: () => {} });
       // A call completes with its last group, independently of the other calls in its batch.
@@ -63,7 +75,7 @@ function createShardedWorld(stopsIncrementWhenOver: boolean) {
         complete: () => listener.onComplete(callGroups),
       }));
       for (const { at, complete } of ends.toSorted((a, b) => a.at - b.at)) {
-        world.clock = at;
+        world.clock = Math.max(now(), at);
         complete();
         // Lets a response record its time.
         await setImmediate();
@@ -120,8 +132,11 @@ test('a client over two limits costs one call per second', async () => {
   expect(redis.calls).toBe(3);
 });
 
-test('a hanging store leaves time to reject from the cache', async () => {
-  const { world, redis, lastResponse, send } = createShardedWorld(true);
+test.each([
+  ['store', 'timeout'],
+  ['reconnect', 'unavailable'],
+] as const)('a hanging %s leaves time to reject from the cache', async (_, code) => {
+  const { world, redis, lastResponse, send } = createShardedWorld(true, code);
   await send(...Array(9).fill('daily=ann'));
   redis.roundTripMs = Infinity;
   const sentAt = world.clock;
@@ -135,6 +150,13 @@ test('only a reread that timed out is retried', async () => {
   Object.assign(redis, { hangingKey: /host/, keys: [] });
   expect(await send('daily=ann;daily=host')).toMatch(/^OVER/);
   expect(redis.keys.map((key) => /ann|host/.exec(key)?.[0])).toEqual(['ann', 'host', 'host']);
+});
+
+test('a reread that fails at once leaves the charge all the remaining time', async () => {
+  const { redis, send } = createShardedWorld(true, 'unavailable');
+  await send(...Array(9).fill('daily=host'));
+  Object.assign(redis, { hangingKey: /host/, failsAtOnce: true, roundTripMs: 0.6 * TIMEOUT_MS });
+  expect(await send('daily=host;daily=ann')).toMatch(/ OK 8$/);
 });
 
 test('a successful reread leaves the charge all the remaining time', async () => {
