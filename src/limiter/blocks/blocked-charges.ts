@@ -100,23 +100,27 @@ export function withholdCharges(
   const enforced = blocks.filter(isEnforced);
   if (enforced.length === 0) return;
   const isRejected = isRejectedByBlock(enforced, isGlobalQuotaMode);
+  decision.withheld = new Set();
+  let hasRemovedHits = false;
   for (const [index, check] of checks.entries()) {
     const block = enforced.find((candidate) => candidate.check === check);
-    if ((block === undefined && !isRejected) || check.isRefund || check.isKnownOver) continue;
+    if ((block === undefined && !isRejected) || check.isRefund) continue;
     if (!hasCounter(check) || mayBePayment(decision, index)) continue;
+    decision.withheld.add(check);
+    if (check.isKnownOver) continue;
     if (check.hits > 0) {
       // `requiresQuota` makes the store report the time until one hit is allowed again.
       check.requiresQuota = block !== undefined && check.hits === 1 && check.limit.window.isMetered;
       check.hits = 0;
       check.isPayment = false;
-      decision.hasWithheldCharges = true;
+      hasRemovedHits = true;
     }
     if (block?.source === 'overload')
       decision.charges = decision.charges.filter((charge) => charge !== check);
   }
   decision.hasPayments = checks.some(({ isPayment }) => isPayment);
   // Change the idempotency key, or a retry after the block would get these readings again and go uncounted.
-  if (decision.hasWithheldCharges && decision.requestId !== '') decision.requestId += ' blocked';
+  if (hasRemovedHits && decision.requestId !== '') decision.requestId += ' blocked';
 }
 
 function mayBePayment(decision: Decision, index: number): boolean {

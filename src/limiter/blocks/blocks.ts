@@ -11,7 +11,6 @@
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { type Check, isWorkDone } from '../../core/verdict/check.ts';
-import { isInQuotaMode } from '../../core/verdict/quota-groups.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { computeCounterDelayMs } from '../../core/verdict/retry-delay.ts';
 import { getRequestedHits } from '../costs.ts';
@@ -81,10 +80,7 @@ export class Blocks {
       pendingReads -= 1;
       if (pendingReads === 0) runGuarded(decision, done);
     };
-    const mayChargeInLockout = blocks.some(({ check }) =>
-      isInQuotaMode(check.rule, this.#options.isGlobalQuotaMode),
-    );
-    this.#inference.prefetch(decision, mayChargeInLockout, onRead);
+    this.#inference.prefetch(decision, onRead);
     this.#readBlocks(decision, blocks, onRead);
   }
 

@@ -91,14 +91,10 @@ export class CostInference {
   /**
    * Reads the markers that a request with `block_for` needs, because a lockout does not apply to payments. The read
    * runs beside that of the lockouts, so it adds no round trip. `done` is also called if the store fails.
-   *
-   * A lockout in quota mode lets the request's other limits be charged, and their dropped costs are not recovered
-   * afterward. So with `mayChargeInLockout`, even the default cost of 1 needs its marker now.
    */
-  prefetch(decision: Decision, mayChargeInLockout: boolean, done: () => void): void {
+  prefetch(decision: Decision, done: () => void): void {
     const isShared = this.#markers.isShared && !decision.isForcedLocal;
-    const isNeeded = mayChargeInLockout ? hasExplicitHits : hasNonDefaultCost;
-    const rules = isShared ? this.#listUnknownMarkers(decision, isNeeded) : null;
+    const rules = isShared ? this.#listUnknownMarkers(decision, hasNonDefaultCost) : null;
     if (rules === null) done();
     else this.#markers.read(decision, rules, done);
   }
@@ -162,8 +158,7 @@ export class CostInference {
 
   /** If the store did not count a cost, reads its rule's marker, and charges the cost again if it was a payment. */
   #confirmCosts(decision: Decision): void {
-    const mayHaveDropped =
-      decision.hasCosts && this.#markers.isShared && !decision.hasWithheldCharges;
+    const mayHaveDropped = decision.hasCosts && this.#markers.isShared;
     const rules = mayHaveDropped ? findUnconfirmedCosts(decision, this.#markers) : null;
     if (rules === null) this.#finish(decision);
     else this.#readThen(decision, rules, () => this.#recoverPayments(decision));
@@ -222,10 +217,6 @@ export class CostInference {
 
 function hasHits(decision: Decision, index: number): boolean {
   return getRequestedHits(decision, index) > 0;
-}
-
-function hasExplicitHits(decision: Decision, index: number): boolean {
-  return hasExplicitCost(decision, index) && hasHits(decision, index);
 }
 
 /**

@@ -77,7 +77,7 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
   let isAnyMarked = false;
   let isRejectedByNonPayment = false;
   for (const [index, check] of checks.entries()) {
-    if (!hasCounter(check)) continue;
+    if (!hasCounter(check) || isWithheld(decision, check)) continue;
     const isPayment = isPossiblePayment(decision, index) && markers.has(request.domain, check.rule);
     if (isPayment) isAnyMarked = true;
     else if (preventsOtherCharges(check)) isRejectedByNonPayment = true;
@@ -97,7 +97,9 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
   for (const check of resent) {
     check.hits = isConcurrencyCheck(check) ? 1 : getRequestedHits(decision, checks.indexOf(check));
   }
-  const zeroHitChecks = charges.filter((charge) => !checks.includes(charge));
+  const zeroHitChecks = charges.filter(
+    (charge) => isWithheld(decision, charge) || !checks.includes(charge),
+  );
   decision.charges = resendsGroup ? [...resent, ...zeroHitChecks] : resent;
   decision.payments = null;
   decision.hasPayments = true;
@@ -131,6 +133,10 @@ export function reportDroppedCosts(
   }
 }
 
+function isWithheld({ withheld }: Decision, check: Check): boolean {
+  return withheld?.has(check) === true;
+}
+
 function preventsOtherCharges(check: Check): boolean {
   return check.isBinding && exceedsLimit(check) && !(check.cost === 'reported' && check.isPayment);
 }
@@ -139,7 +145,7 @@ function preventsOtherCharges(check: Check): boolean {
 function isPossiblePayment(decision: Decision, index: number): boolean {
   const check = decision.checks[index] as Check;
   if (!isUndeclared(check) || check.isRefund || isConcurrencyCheck(check)) return false;
-  if (isCustomerBlocked(check)) return false;
+  if (isCustomerBlocked(check) || isWithheld(decision, check)) return false;
   return hasExplicitCost(decision, index) && getRequestedHits(decision, index) > 0;
 }
 
