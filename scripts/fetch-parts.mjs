@@ -72,6 +72,7 @@ const WEIR_0_1 = '1fe217f7f7aa538627b5d74f39cec692cb6ab8d0';
 const WEIR_0_2 = '51eaddca3934482d147c84eb05129f385900f984';
 const WEIR_0_3 = '6a2ac9e0d41a539d2188ea6ec4967020849ec71f';
 const WEIR_0_4 = '75320813da5a618373bdb8227d7dab7d114dca30';
+const WEIR_0_5 = '3c589bd91c25ac0b11f167c81adcf54aef865937';
 
 /** `pin` identifies the required version of a part. When it changes, the part is fetched again. */
 const PARTS = {
@@ -191,6 +192,7 @@ const PARTS = {
   weir02: defineReleasePart('Weir 0.2.0', WEIR_0_2),
   weir03: defineReleasePart('Weir 0.3.0', WEIR_0_3),
   weir04: defineReleasePart('Weir 0.4.0', WEIR_0_4),
+  weir05: defineReleasePart('Weir 0.5.0', WEIR_0_5),
   ghz: defineOptionalPart('ghz', GHZ),
   grpcurl: defineOptionalPart('grpcurl', GRPCURL),
 };
@@ -205,14 +207,14 @@ const DEFAULT_PARTS = Object.keys(PARTS).filter(
 const GROUPS = {
   test: QUICK_PARTS,
   seeds: [...QUICK_PARTS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir04'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir04', 'weir05'],
   system: DEFAULT_PARTS,
   extended: [...DEFAULT_PARTS, 'flood'],
   faults: ['redis', 'redis6', 'redis8', 'valkey', 'toxiproxy'],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'weir04'],
+  bench: ['redis', 'weir05'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

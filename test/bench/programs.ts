@@ -10,7 +10,7 @@ import type { Column } from './rows.ts';
 import { LIMITS } from './traffic.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-export const PREVIOUS = { version: '0.4.0', part: 'weir04' } as const;
+export const PREVIOUS = { version: '0.5.0', part: 'weir05' } as const;
 
 export interface Program {
   readonly command: readonly string[];

@@ -44,6 +44,7 @@ const NAMES = {
   weir02: 'Weir 0.2.0',
   weir03: 'Weir 0.3.0',
   weir04: 'Weir 0.4.0',
+  weir05: 'Weir 0.5.0',
 } as const;
 type PartKey = keyof typeof NAMES;
 export type Parts = Readonly<Record<PartKey, Part>>;
@@ -109,12 +110,13 @@ const RELEASES = {
   '0.2.0': 'weir02',
   '0.3.0': 'weir03',
   '0.4.0': 'weir04',
+  '0.5.0': 'weir05',
 } as const;
 export type Release = keyof typeof RELEASES;
 
 /** The releases that run beside this version: the previous one, or all of them with RELEASES=all, as in the weekly CI run. */
 const TESTED_RELEASES: readonly Release[] =
-  process.env['RELEASES'] === 'all' ? (Object.keys(RELEASES) as Release[]) : ['0.4.0'];
+  process.env['RELEASES'] === 'all' ? (Object.keys(RELEASES) as Release[]) : ['0.5.0'];
 
 /** `body` receives the path of the release's `main.ts`, for `startService`. */
 export function describeWithReleased(
