@@ -45,7 +45,7 @@ export interface Estimate {
 const CLUSTER_SERVERS_MIN = 3;
 /** Weir spreads its counters over this many hash slots, so additional servers would stay idle. */
 export const CLUSTER_MAX = 256;
-/** The default REDIS_TIMEOUT. */
+/** The shortest timeout of REDIS_TIMEOUT=auto. */
 const REDIS_TIMEOUT_MS = 10;
 
 export function estimate(fleet: FleetLoad): Estimate {

@@ -3,6 +3,7 @@
 import { type Limit, NO_LIMIT } from '../core/rules/limit.ts';
 import { Unit } from '../core/rules/unit.ts';
 import { EPOCH_CALENDAR, type LimitWindow } from '../core/rules/window.ts';
+import type { MonotonicMs } from '../core/time.ts';
 import { isOver } from '../core/verdict/reading.ts';
 import {
   type Charge,
@@ -21,6 +22,14 @@ export function createInternalGroup(charges: readonly Charge[]): ChargeGroup {
   return { charges, policy: ChargePolicy.ALL, deadlineMs: 0, requestId: '', failure: null };
 }
 
+/** Creates an internal group that no client waits for. The store does not apply it after `deadlineMs`. */
+export function createBackgroundGroup(
+  charges: readonly Charge[],
+  deadlineMs: MonotonicMs = 0,
+): ChargeGroup {
+  return { ...createInternalGroup(charges), deadlineMs, isBackground: true };
+}
+
 /**
  * Creates a zero-hit group that asks Redis whether it applied earlier, unanswered calls. Redis reports that only to
  * calls with a sequence number (redis/call-outcomes.ts). A plain read has no number, but an all-or-nothing group gets
@@ -28,7 +37,7 @@ export function createInternalGroup(charges: readonly Charge[]): ChargeGroup {
  */
 export function createOutcomeQuery(name: CounterName, limit: Limit): ChargeGroup {
   return {
-    ...createInternalGroup([createInternalCharge(name, limit, 0)]),
+    ...createBackgroundGroup([createInternalCharge(name, limit, 0)]),
     policy: ChargePolicy.ALL_OR_NOTHING,
   };
 }
@@ -118,7 +127,7 @@ export function changeCount(
 ): void {
   const charge = createInternalCharge({ key, scope, suffix }, limit, Math.abs(hits));
   store.charge(
-    [createInternalGroup([hits < 0 ? { ...charge, isRefund: true } : charge])],
+    [createBackgroundGroup([hits < 0 ? { ...charge, isRefund: true } : charge])],
     IGNORE_RESULT,
   );
 }

@@ -104,6 +104,11 @@ export interface ChargeGroup {
    */
   readonly deadlineMs: MonotonicMs;
   /**
+   * True if no client waits for the group. It gets seconds instead of the store's timeout, and bypasses the circuit
+   * breakers, which exist to keep requests fast. All groups of one call must agree.
+   */
+  readonly isBackground?: boolean | undefined;
+  /**
    * The idempotency key, or ''. A group whose key was charged within IDEMPOTENCY_MS is not charged again, and gets its
    * earlier readings.
    */

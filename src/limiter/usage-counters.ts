@@ -81,7 +81,14 @@ export function createValueWrite(createCharge: (hits: number) => Check, value: n
 }
 
 export function createUsageGroup(charges: readonly Check[], requestId = ''): ChargeGroup {
-  return { charges, policy: ChargePolicy.ALL, deadlineMs: 0, requestId, failure: null };
+  return {
+    charges,
+    policy: ChargePolicy.ALL,
+    deadlineMs: 0,
+    isBackground: true,
+    requestId,
+    failure: null,
+  };
 }
 
 function createLimit(window: LimitWindow): Limit {

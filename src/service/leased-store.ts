@@ -32,6 +32,7 @@ export function enableLeases(
     moment: new TurnClock(() => ({ at: monotonicNow(), wall: wallNow() })).now,
     monotonic: monotonicNow,
     decideMs: settings.quota.timeoutMs,
+    isAutoTimeout: settings.quota.isAutoTimeout,
     // The `local` failure mode divides each limit by the number of replicas. LOCAL_LIMITER_REPLICAS may be set too low,
     // but there are at least as many replicas as voters (Raft members).
     local: {

@@ -3,6 +3,7 @@
  * the main or the per-second Redis, circuit breakers, and the Redis client.
  */
 import { computeProbeTimeout } from '../core/breaker/options.ts';
+import { computeTimeoutMs } from '../core/call-timeout.ts';
 import type { Audit } from '../core/events/event.ts';
 import type { DurationMs } from '../core/time.ts';
 import {
@@ -44,7 +45,7 @@ import { ReplicaCounter } from './replica-counter.ts';
 const STARTUP_WAIT_MS_MAX = 2000;
 /** A connection is dropped if it is silent for REDIS_TIMEOUT plus this margin. By then, its calls have timed out. */
 const UNRESPONSIVE_MARGIN_MS = 500;
-/** The circuit breaker counts a call as slow if it takes this fraction of REDIS_TIMEOUT. Its result is still used. */
+/** The circuit breaker counts a call as slow if it takes this fraction of an explicit REDIS_TIMEOUT. */
 const SLOW_CALL_FRACTION = 0.8;
 /**
  * A pause in the event loop makes a healthy Redis look slow. A pause counts as a stall if it lasts longer than this
@@ -52,7 +53,7 @@ const SLOW_CALL_FRACTION = 0.8;
  */
 const STALL_FRACTION = 0.25;
 
-/** Latency histogram buckets. They include the default REDIS_TIMEOUT (10 ms) and Envoy's default timeout (20 ms). */
+/** Latency histogram buckets. They include Envoy's default timeout (20 ms) and the 10 ms that it leaves for Redis. */
 const LATENCY_BUCKETS_MS: readonly DurationMs[] = [
   0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 50, 100, 1000,
 ];
@@ -89,7 +90,8 @@ export function createRedisStore(
   const configured = [redis, redisPerSecond].filter((target) => target !== null);
   const timeouts = configured.map(({ timeoutMs }) => timeoutMs);
   const stallMs = Math.min(...timeouts) * STALL_FRACTION;
-  const stalls = new LoopStallMonitor(monotonicNow, stallMs, Math.max(...timeouts));
+  const longestMs = Math.max(...configured.map((target) => computeTimeoutMs(target)));
+  const stalls = new LoopStallMonitor(monotonicNow, stallMs, longestMs);
   const deps = { counters, logger, audit, stalls, onRecovery: () => guard.replay.schedule() };
   const backends = configured.map((target, index) =>
     createBackend(index === 0 ? 'main' : 'per_second', target, deps),
@@ -251,7 +253,8 @@ function buildNodeOptions(redis: RedisSettings, { counters }: BackendDependencie
     ...toRedisLogin(redis),
     keyFormat: counters.keyFormat,
     timeoutMs: redis.timeoutMs,
-    silenceMaxMs: redis.timeoutMs + UNRESPONSIVE_MARGIN_MS,
+    isAutoTimeout: redis.isAutoTimeout,
+    silenceMaxMs: computeTimeoutMs(redis) + UNRESPONSIVE_MARGIN_MS,
     keepAliveMs: redis.keepAliveMs,
     expirationJitterMaxSeconds: counters.expirationJitterMaxSeconds,
     now: wallNow,
@@ -265,11 +268,11 @@ function buildNodeOptions(redis: RedisSettings, { counters }: BackendDependencie
 function buildBreakerOptions(
   inner: CounterStore,
   address: string,
-  { breakers, timeoutMs }: RedisSettings,
+  { breakers, timeoutMs, isAutoTimeout }: RedisSettings,
   deps: BackendDependencies,
 ): CircuitBreakerStoreOptions {
   const defaults = {
-    slowMs: timeoutMs * SLOW_CALL_FRACTION,
+    slowMs: isAutoTimeout ? Infinity : timeoutMs * SLOW_CALL_FRACTION,
     probeTimeoutMs: computeProbeTimeout(timeoutMs),
   };
   return {

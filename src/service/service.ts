@@ -5,7 +5,7 @@
  * request arrives before the rules. An unavailable store does not prevent startup.
  *
  * Shutdown: health reports NOT_SERVING. After `drainDelayMs`, which gives Envoy time to notice, the ports close and
- * calls in flight get `drainTimeoutMs` to finish. The store then flushes and closes. Events are flushed last.
+ * calls in flight and pending writes share `drainTimeoutMs`. The store then closes. Events are flushed last.
  */
 
 import { getErrorMessage } from '../core/error-text.ts';
@@ -14,6 +14,7 @@ import type { CounterStore } from '../limiter/counter-store.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
 import type { HealthState } from '../rpc/health-state.ts';
 import { saveBytecode } from '../runtime/bytecode.ts';
+import { monotonicNow } from '../runtime/clocks.ts';
 import { collectStartupGarbage } from '../runtime/garbage.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import type { Logger } from '../telemetry/logger.ts';
@@ -67,6 +68,8 @@ export interface ServiceDependencies {
   readonly events: EventsLifecycle;
   readonly rules: RuleSource;
   readonly store: CounterStore;
+  /** Writes the hits, refunds and usage that Redis still lacks. Absent without Redis. */
+  readonly pendingWrites?: { flush(timeoutMs: DurationMs): Promise<void> } | undefined;
   /** The store of request-supplied limits. Closing it closes its Redis connection, if it has one. */
   readonly requestLimits: { close(): void };
   /** Null in a worker process. */
@@ -202,6 +205,7 @@ export class Service {
     if (this.#started !== null) await settleWithin([this.#started], START_MS_MAX);
     if (drainDelayMs > 0) await new Promise((resolve) => setTimeout(resolve, drainDelayMs));
     this.#deps.tlsReload?.stop();
+    const drainDeadline = monotonicNow() + drainTimeoutMs;
     const results = await Promise.allSettled([
       rpcServer.drain(drainTimeoutMs),
       ...sideListeners.map((listener) => listener.close(drainTimeoutMs)),
@@ -210,6 +214,7 @@ export class Service {
     this.#deps.usage?.close();
     const tracesFlushed = this.#deps.traces?.stop(TRACES_FLUSH_MS_MAX);
     if (quota !== null) await settleWithin([quota.stop()], QUOTA_STOP_MS_MAX);
+    await this.#deps.pendingWrites?.flush(drainDeadline - monotonicNow());
     results.push(...(await settleWithin([store.close(), rulesClosed], CLOSE_MS_MAX)));
     await this.#deps.reporter?.stop(METRICS_FLUSH_MS_MAX);
     await events.stop();

@@ -30,11 +30,11 @@ const QUOTED_LENGTH_MAX = 80;
 const CONTROL_CHARACTER = /[\u0000-\u001f\u007f]/;
 
 export function parseValue(row: Row, text: string): ParseResult {
+  if (row.word !== undefined && text.toLowerCase() === row.word) return { value: row.word };
   switch (row.type) {
     case 'bool':
       return parseBool(text);
     case 'int':
-      if (row.word !== undefined && text.toLowerCase() === row.word) return { value: row.word };
       return INT.test(text) ? checkRange(row, Number(text)) : { expected: describeRange(row) };
     case 'float':
       return FLOAT.test(text) ? checkRange(row, Number(text)) : { expected: describeRange(row) };
@@ -56,12 +56,12 @@ export function parseValue(row: Row, text: string): ParseResult {
 /** Describes the valid values, such as `a number from 0 to 1`. */
 export function describeRange(row: Row): string {
   const { type, min, max } = row;
+  const word = row.word === undefined ? '' : `, or ${row.word}`;
   if (type === 'duration') {
     const [from, to] = [formatDuration(min ?? 0), formatDuration(max ?? 0)];
-    return `a duration such as 500ms, 1m30s or 24h, from ${from} to ${to}`;
+    return `a duration such as 500ms, 1m30s or 24h, from ${from} to ${to}${word}`;
   }
   const noun = type === 'int' ? 'an integer without leading zeros' : 'a number';
-  const word = row.word === undefined ? '' : `, or ${row.word}`;
   return `${noun} from ${min} to ${max}${word}`;
 }
 

@@ -46,7 +46,7 @@ export interface Row {
   readonly max?: number;
   /** The canonical spellings of an enum's values. Input is case-insensitive. */
   readonly values?: readonly string[];
-  /** A keyword, such as `auto`, that an integer setting also accepts. */
+  /** A keyword, such as `auto`, that a numeric setting also accepts. */
   readonly word?: string;
   /** Maps enum values that only envoyproxy/ratelimit supports to an error message. */
   readonly unsupportedValues?: Readonly<Record<string, string>>;

@@ -29,6 +29,7 @@ describe('a replica without peers', () => {
       directory: null,
       peerNames: [],
       timeoutMs: 10,
+      isAutoTimeout: true,
       promote: null,
     });
   });

@@ -12,7 +12,7 @@ import {
   type Transition,
 } from '../../core/breaker/breaker.ts';
 import { BREAKER_DEFAULTS, type BreakerOptions } from '../../core/breaker/options.ts';
-import type { MonotonicMs } from '../../core/time.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type {
   ChargeGroup,
   ChargeListener,
@@ -76,6 +76,11 @@ export class CircuitBreakerStore extends CounterStoreDecorator {
   readonly #healthPoller = new Poller(() => this.#checkHealth());
   /** Only one health check runs at a time, so that they cannot pile up on a slow store. */
   #isHealthCheckInFlight = false;
+  /**
+   * The most time that any blocked call since the last health check had left. A health check gets no more, or the
+   * breakers of a store that is too slow for every caller would close and reopen constantly. 0 if no call was blocked.
+   */
+  #blockedBudgetMs: DurationMs = 0;
 
   constructor(options: CircuitBreakerStoreOptions) {
     super(options.inner);
@@ -113,12 +118,18 @@ export class CircuitBreakerStore extends CounterStoreDecorator {
   }
 
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
+    if (groups[0]?.isBackground === true) {
+      this.inner.charge(groups, listener);
+      return;
+    }
     const { monotonic, random, onCallStart } = this.#options;
     const breaker = this.#breakers[classifyCommand(groups)];
     // Priority matters only while a recovering breaker lets a growing fraction of calls through.
     const isPriority = breaker.state.kind === 'ramping' && hasPriority(groups);
     const permit = breaker.tryAcquire(monotonic(), random(), isPriority);
     if (permit === null) {
+      const budgetMs = (groups[0]?.deadlineMs || Infinity) - monotonic();
+      this.#blockedBudgetMs = Math.max(this.#blockedBudgetMs, budgetMs);
       for (const group of groups) group.failure = BREAKER_OPEN_FAILURE;
       listener.onComplete(groups);
       return;
@@ -155,7 +166,8 @@ export class CircuitBreakerStore extends CounterStoreDecorator {
     const { monotonic, random } = this.#options;
     for (const breaker of this.#allBreakers) breaker.advance(monotonic(), random());
     if (this.isHealthy && !this.#isHealthCheckInFlight)
-      this.#sendHealthCheck(this.#acquireProbes());
+      this.#sendHealthCheck(this.#acquireProbes(), this.#blockedBudgetMs || Infinity);
+    this.#blockedBudgetMs = 0;
   }
 
   /** Acquires a permit from each half-open breaker that allows another probe. */
@@ -168,11 +180,13 @@ export class CircuitBreakerStore extends CounterStoreDecorator {
     });
   }
 
-  #sendHealthCheck(probes: readonly Probe[]): void {
-    const { keyPrefix = '', isMultiServer = false, onCallStart } = this.#options;
+  #sendHealthCheck(probes: readonly Probe[], budgetMs: DurationMs): void {
+    const { keyPrefix = '', isMultiServer = false, onCallStart, monotonic } = this.#options;
+    const deadlineMs = budgetMs === Infinity ? 0 : monotonic() + budgetMs;
+    const count = isMultiServer ? MULTI_SERVER_HEALTH_KEYS : 1;
     this.#isHealthCheckInFlight = true;
     onCallStart?.();
-    this.inner.charge(createHealthChecks(isMultiServer ? MULTI_SERVER_HEALTH_KEYS : 1, keyPrefix), {
+    this.inner.charge(createHealthChecks(count, keyPrefix, deadlineMs), {
       onComplete: (groups) => {
         this.#isHealthCheckInFlight = false;
         for (const { breaker, permit } of probes) this.report(groups, breaker, permit);
@@ -180,7 +194,7 @@ export class CircuitBreakerStore extends CounterStoreDecorator {
         this.#reportHealthy();
         // A half-open breaker may need several successful probes.
         const next = this.#acquireProbes();
-        if (next.length > 0) this.#sendHealthCheck(next);
+        if (next.length > 0) this.#sendHealthCheck(next, budgetMs);
       },
     });
   }
@@ -222,9 +236,9 @@ class BreakerCall implements ChargeListener {
 }
 
 /** Health checks are writes, because a read-only store is not healthy. */
-function createHealthChecks(count: number, prefix: string): ChargeGroup[] {
+function createHealthChecks(count: number, prefix: string, deadlineMs: MonotonicMs): ChargeGroup[] {
   return Array.from({ length: count }, (_, index) => {
     const key = `${prefix}weir:health${index === 0 ? '' : `:${index}`}`;
-    return createInternalGroup([createInternalCharge({ key }, HOURLY_LIMIT, 1)]);
+    return { ...createInternalGroup([createInternalCharge({ key }, HOURLY_LIMIT, 1)]), deadlineMs };
   });
 }

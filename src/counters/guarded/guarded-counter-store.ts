@@ -22,8 +22,9 @@ import {
   type PendingOutcome,
   type StoreFailure,
 } from '../../limiter/counter-store.ts';
+import { pause } from '../../runtime/waits.ts';
 import { CounterStoreDecorator } from '../counter-store-decorator.ts';
-import { createInternalCharge, createInternalGroup } from '../groups.ts';
+import { createBackgroundGroup, createInternalCharge } from '../groups.ts';
 import {
   chargeForcedLocal,
   chargeLocalGroup,
@@ -50,6 +51,7 @@ export interface GuardedStoreOptions {
 
 const PENDING_COUNTERS_MAX = 100_000;
 const CALL_MS_MAX = 10;
+const FLUSH_POLL_MS = 10;
 
 /** The request exceeds a concurrency limit only because earlier slot releases still await replay. */
 const PENDING_RELEASES_FAILURE: StoreFailure = {
@@ -62,6 +64,7 @@ export class GuardedCounterStore extends CounterStoreDecorator {
   readonly replay: Replay;
   /** The number of degraded charges, by failure mode and reason. */
   readonly degradedCounts = new Map<string, number>();
+  #callsInFlight = 0;
 
   constructor(options: GuardedStoreOptions) {
     super(options.inner);
@@ -76,6 +79,15 @@ export class GuardedCounterStore extends CounterStoreDecorator {
     await this.inner.start();
   }
 
+  /** Resolves when the inner store has every pending write, or after `timeoutMs`. */
+  async flush(timeoutMs: DurationMs): Promise<void> {
+    const timeout = AbortSignal.timeout(Math.max(0, Math.ceil(timeoutMs)));
+    while (this.#callsInFlight + this.replay.entries > 0 && !timeout.aborted) {
+      this.replay.schedule();
+      await pause(FLUSH_POLL_MS, timeout);
+    }
+  }
+
   override async close(): Promise<void> {
     this.replay.stop();
     await this.inner.close();
@@ -86,7 +98,10 @@ export class GuardedCounterStore extends CounterStoreDecorator {
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
     const sent = groups.some(skipsInnerStore) ? this.#chargeLocalGroups(groups) : groups;
     if (sent.length === 0) listener.onComplete(groups);
-    else this.inner.charge(sent, new GuardedCall(this, groups, listener));
+    else {
+      this.#callsInFlight += 1;
+      this.inner.charge(sent, new GuardedCall(this, groups, listener));
+    }
   }
 
   /** Charges the groups that are counted only locally, and returns the others. */
@@ -118,6 +133,7 @@ export class GuardedCounterStore extends CounterStoreDecorator {
   };
 
   complete(groups: readonly ChargeGroup[]): void {
+    this.#callsInFlight -= 1;
     let hasStoreReading = false;
     for (const group of groups) {
       if (group.failure === null) {
@@ -179,7 +195,7 @@ export class GuardedCounterStore extends CounterStoreDecorator {
     outcome?.onKnown((_, lateCharges = []) => {
       const groups = lateCharges.map((lateCharge) => {
         const { limit, hits, slot = 0 } = lateCharge;
-        return createInternalGroup([
+        return createBackgroundGroup([
           { ...createInternalCharge(lateCharge, limit, hits), isRefund: true, slot },
         ]);
       });

@@ -12,7 +12,7 @@ import type {
   StoreFailure,
 } from '../../limiter/counter-store.ts';
 import { Poller } from '../../runtime/poller.ts';
-import { createInternalCharge, createInternalGroup, createOutcomeQuery } from '../groups.ts';
+import { createBackgroundGroup, createInternalCharge, createOutcomeQuery } from '../groups.ts';
 import { type ReplayEntry, ReplayLedger } from './ledger.ts';
 
 export interface ReplayOptions {
@@ -220,5 +220,5 @@ function createReplayGroup(
   // The hits were already allowed, so they count even beyond the limit.
   const isPayment = !isRefund && limit.window.isMetered;
   const charge = { ...createInternalCharge({ key }, limit, hits), isRefund, slot, isPayment };
-  return { ...createInternalGroup([charge]), deadlineMs };
+  return createBackgroundGroup([charge], deadlineMs);
 }

@@ -102,10 +102,11 @@ export class LeaderQueue {
   }
 
   /** Decides from credit or cached results. Returns null if the leader must be queried. */
-  decideFromCache(hits: number, now: MonotonicMs): SpendResult | null {
+  decideFromCache({ hits, giveUpAt }: WaitingCharge, now: MonotonicMs): SpendResult | null {
     if (this.#takeCredit(hits, now)) return SpendResult.SPENT;
     if (now < this.#rejectionCachedUntil && hits >= this.#rejectedHitsMin) return SpendResult.OVER;
-    const isQueryOverdue = now - this.#pendingSince >= this.#deps.decideMs;
+    const isQueryOverdue =
+      now - this.#pendingSince >= Math.max(this.#deps.decideMs, giveUpAt - now);
     return isQueryOverdue || now < this.#backoffUntil ? SpendResult.EXPIRED : null;
   }
 

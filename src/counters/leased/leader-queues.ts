@@ -36,7 +36,7 @@ export class LeaderQueues {
   submit(resource: string, quota: Quota, waiter: WaitingCharge): void {
     const now = this.#deps.monotonic();
     const queue = this.#queues.get(resource) ?? this.#createQueue(resource, quota, now);
-    const cached = queue.decideFromCache(waiter.hits, now);
+    const cached = queue.decideFromCache(waiter, now);
     if (cached !== null) {
       waiter.complete(cached);
       return;

@@ -3,6 +3,7 @@
  * A `HeldResource` pairs the resource's quota with this replica's share. Per-second limits are rate quotas, and limits
  * with longer windows are count quotas.
  */
+import { computeTimeoutMs } from '../../core/call-timeout.ts';
 import type { HeldResource } from '../../core/quota/holder.ts';
 import type { Moment } from '../../core/quota/lease-clock.ts';
 import { type Quota, toLeasedQuota } from '../../core/quota/quota.ts';
@@ -36,6 +37,8 @@ export interface DeciderOptions {
   readonly monotonic: () => MonotonicMs;
   /** Maximum wait for the leader. A caller's deadline may be earlier. */
   readonly decideMs: DurationMs;
+  /** A distant deadline extends `decideMs`. See `CallTimeout`. */
+  readonly isAutoTimeout?: boolean;
   /** Used for failure mode `local`. */
   readonly local: LocalFallback;
   /** The store for limits that cannot be leased. */
@@ -173,11 +176,13 @@ export class LeasedDecider {
 
   /** Queries the leader. The listener receives SPENT, OVER or EXPIRED. EXPIRED leaves the charge without a reading. */
   queryLeader(charge: Charge, held: HeldResource, listener: LeaderListener): void {
-    const { deadlineMs } = listener;
-    const latest = this.#options.monotonic() + this.#options.decideMs;
+    const { monotonic, decideMs: timeoutMs, isAutoTimeout } = this.#options;
+    const deadline = listener.deadlineMs || Infinity;
+    const now = monotonic();
+    const latest = now + computeTimeoutMs({ timeoutMs, isAutoTimeout }, deadline - now);
     this.leaderQueues.submit(charge.key, held.quota, {
       hits: charge.hits,
-      giveUpAt: deadlineMs === 0 ? latest : Math.min(latest, deadlineMs - RESPONSE_MARGIN_MS),
+      giveUpAt: Math.min(latest, deadline - RESPONSE_MARGIN_MS),
       retry: () => this.#retry(charge, held, listener),
       complete: (result) => listener.onResult(this.#applyLeaderResult(charge, held, result)),
     });

@@ -18,7 +18,7 @@ import {
 } from '../../limiter/counter-store.ts';
 import { type Repeat, repeatInBackground } from '../../runtime/poller.ts';
 import { CounterStoreDecorator } from '../counter-store-decorator.ts';
-import { createInternalCharge, createInternalGroup } from '../groups.ts';
+import { createBackgroundGroup, createInternalCharge, createInternalGroup } from '../groups.ts';
 import { PrepaidKey } from './prepaid-key.ts';
 
 /** The interval at which hot keys are promoted to prepaid, and cold keys are demoted to ordinary charging. */
@@ -196,7 +196,7 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
       ...createInternalCharge(prepaid.name, prepaid.limit, hits),
       isRefund: true,
     };
-    const group: ChargeGroup = { ...createInternalGroup([refund]), deadlineMs: until };
+    const group = createBackgroundGroup([refund], until);
     this.#send(group, () => {
       if (group.failure === null) this.counts.refundedHits += hits;
       else this.counts.lostHits += hits;

@@ -5,8 +5,8 @@
  * the current call's and its own. If Redis is slow, that exceeds the timeout. So another call may start once the last
  * one has been in flight for CALL_INTERVAL_RATIO × the timeout.
  *
- * CALLS_MAX is reached when each call takes 80% of the timeout, which the circuit breakers count as slow. More calls
- * would only pile up at an unresponsive server.
+ * If Redis is farther away, CALLS_MAX calls are spread evenly over its round trip. More calls would only pile up at an
+ * unresponsive server.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { StoreFailure } from '../../limiter/counter-store.ts';
@@ -23,6 +23,8 @@ const CALL_INTERVAL_RATIO = 0.2;
 export class CallsInFlight {
   readonly #intervalMs: DurationMs;
   readonly #calls: ChargeCall[] = [];
+  /** The duration of the last call. */
+  roundTripMs: DurationMs = 0;
 
   constructor(timeoutMs: DurationMs) {
     this.#intervalMs = timeoutMs * CALL_INTERVAL_RATIO;
@@ -38,7 +40,8 @@ export class CallsInFlight {
     if (length === CALLS_MAX) return Infinity;
     return length === 0
       ? -Infinity
-      : (this.#calls[length - 1] as ChargeCall).sentAt + this.#intervalMs;
+      : (this.#calls[length - 1] as ChargeCall).sentAt +
+          Math.max(this.#intervalMs, this.roundTripMs / CALLS_MAX);
   }
 
   /** Infinity if no call is in flight. */

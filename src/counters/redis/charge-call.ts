@@ -7,7 +7,7 @@
  * groups, so the late reply is not written into them. The reply only resolves the entry's `deferredOutcomes`, which
  * report whether Redis applied each group.
  */
-import type { MonotonicMs } from '../../core/time.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { ChargeGroup, ChargeOutcome, StoreFailure } from '../../limiter/counter-store.ts';
 import { DeferredOutcome } from '../deferred-outcome.ts';
 import { isDependent } from '../groups.ts';
@@ -161,7 +161,9 @@ export class ChargeCall {
   #characters = 0;
   /** A lower bound on the deadlines of the waiting entries. */
   #earliestDeadline: MonotonicMs = Infinity;
-  #latestDeadline: MonotonicMs = 0;
+  /** 0 if the call has only background entries. */
+  #latestRequestDeadline: MonotonicMs = 0;
+  #earliestBackgroundDeadline: MonotonicMs = Infinity;
   #waitingCount = 0;
   /** How many entries have been completed. */
   #completedCount = 0;
@@ -197,8 +199,15 @@ export class ChargeCall {
     return this.#earliestDeadline;
   }
 
-  get latestDeadline(): MonotonicMs {
-    return this.#latestDeadline;
+  /**
+   * The time after which Redis must not apply the call: when its last request gives up, or when the first background
+   * write could land in the wrong window. Such a write leaves the requests at least `graceMs`.
+   */
+  computeDeadline(graceMs: DurationMs): MonotonicMs {
+    const background = Math.max(this.#earliestBackgroundDeadline, this.sentAt + graceMs);
+    return this.#latestRequestDeadline === 0
+      ? this.#earliestBackgroundDeadline
+      : Math.min(this.#latestRequestDeadline, background);
   }
 
   /** The first entry always fits, so an oversized entry is sent alone. */
@@ -216,7 +225,9 @@ export class ChargeCall {
     this.#charges += entry.charges;
     this.#characters += entry.characters;
     this.#earliestDeadline = Math.min(this.#earliestDeadline, entry.deadline);
-    this.#latestDeadline = Math.max(this.#latestDeadline, entry.deadline);
+    if (entry.groups[0]?.isBackground === true)
+      this.#earliestBackgroundDeadline = Math.min(this.#earliestBackgroundDeadline, entry.deadline);
+    else this.#latestRequestDeadline = Math.max(this.#latestRequestDeadline, entry.deadline);
   }
 
   /** Builds the parts after the last `add`. Throws if a group cannot be read. */

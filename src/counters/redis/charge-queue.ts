@@ -3,6 +3,7 @@
  * its listener is called once. An entry too large for one Redis call is split, and its listener is called after the
  * last piece.
  */
+import type { CallTimeout } from '../../core/call-timeout.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type {
   Charge,
@@ -12,6 +13,7 @@ import type {
 } from '../../limiter/counter-store.ts';
 import type { DeferredOutcome } from '../deferred-outcome.ts';
 import { hasPriority } from '../groups.ts';
+import { computeGroupDeadline } from './group-deadline.ts';
 import { QUEUED_CHARACTERS_PER_GROUP } from './redis-options.ts';
 
 export interface QueuedCharges {
@@ -36,8 +38,6 @@ export interface CallBounds {
 
 /** Estimates the memory that a charge needs besides its key: the object, its script arguments and its reply. */
 const CHARGE_OVERHEAD_CHARACTERS = 128;
-/** Reserved from a caller's deadline for delivering the response. Timers alone can be 1 ms late. */
-export const RESPONSE_MARGIN_MS: DurationMs = 2;
 /** If a caller's deadline is below this fraction of the store's timeout, missing it does not mean Redis is slow. */
 const SHORT_DEADLINE_RATIO = 0.5;
 /** The array is compacted only after this many entries have been dequeued. */
@@ -132,14 +132,15 @@ export function createEntry(
   groups: readonly ChargeGroup[],
   listener: ChargeListener,
   { now, timeoutMs }: { readonly now: MonotonicMs; readonly timeoutMs: DurationMs },
+  groupTimeout: CallTimeout = { timeoutMs },
 ): QueuedCharges {
-  let deadline = now + timeoutMs;
+  let deadline = Infinity;
   let charges = 0;
   let characters = 0;
   for (let index = 0; index < groups.length; index += 1) {
-    const { charges: groupCharges, deadlineMs } = groups[index] as ChargeGroup;
-    if (deadlineMs > 0 && deadlineMs - RESPONSE_MARGIN_MS < deadline)
-      deadline = deadlineMs - RESPONSE_MARGIN_MS;
+    const group = groups[index] as ChargeGroup;
+    const groupCharges = group.charges;
+    deadline = Math.min(deadline, computeGroupDeadline(group, now, groupTimeout));
     charges += groupCharges.length;
     for (let chargeIndex = 0; chargeIndex < groupCharges.length; chargeIndex += 1)
       characters += countCharacters(groupCharges[chargeIndex] as Charge);

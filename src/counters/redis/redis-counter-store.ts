@@ -5,12 +5,13 @@
  * together when its reply arrives, or earlier if the reply is slow (calls-in-flight.ts). Higher load therefore means
  * larger calls and fewer calls per charge. A busy replica also delays small calls briefly (call-pacer.ts).
  *
- * Every group completes within `timeoutMs` and by its caller's deadline, whatever Redis does. Each call carries a
- * deadline in Redis time, the latest among its groups. If the call reaches Redis after that deadline, it charges
+ * Every group completes by its deadline (group-deadline.ts), whatever Redis does. Each call carries a
+ * deadline in Redis time, the latest among its requests. If the call reaches Redis after that deadline, it charges
  * nothing. An overdue call still counts as in flight, so calls don't pile up at an unresponsive server. Weir later
  * finds out whether Redis applied the timed-out charges (call-outcomes.ts), so that they are neither lost nor counted
  * twice.
  */
+import { type CallTimeout, computeTimeoutMs } from '../../core/call-timeout.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import type {
   ChargeGroup,
@@ -72,6 +73,7 @@ export class RedisCounterStore implements CounterStore {
   readonly #healthListeners: ((isHealthy: boolean) => void)[] = [];
   readonly #queue = new ChargeQueue();
   readonly #inFlight: CallsInFlight;
+  readonly #groupTimeout: CallTimeout;
   readonly #timer: DeadlineTimer;
   /** Null if the stores of a cluster share one pacer. */
   readonly #ownPacer: CallPacer | null;
@@ -93,7 +95,11 @@ export class RedisCounterStore implements CounterStore {
   constructor(options: RedisStoreOptions) {
     this.#options = resolveRedisOptions(options);
     this.#outcomes = this.#options.outcomes ?? new CallOutcomes();
-    const { monotonic, timeoutMs } = this.#options;
+    const { monotonic, timeoutMs, isAutoTimeout, isClusterNode } = this.#options;
+    // A cluster has already deducted the margin from the deadlines that it passes to its nodes.
+    this.#groupTimeout = isClusterNode
+      ? { timeoutMs: computeTimeoutMs(this.#options), isAutoTimeout: false }
+      : { timeoutMs, isAutoTimeout };
     this.#inFlight = new CallsInFlight(timeoutMs);
     this.#timer = new DeadlineTimer(monotonic, timeoutMs, (now) => this.#expire(now));
     const { pacer = new CallPacer(timeoutMs) } = this.#options;
@@ -163,7 +169,7 @@ export class RedisCounterStore implements CounterStore {
     const { monotonic, timeoutMs } = this.#options;
     const now = monotonic();
     this.#ownPacer?.recordRequest(now);
-    const entry = createEntry(groups, listener, { now, timeoutMs });
+    const entry = createEntry(groups, listener, { now, timeoutMs }, this.#groupTimeout);
     const failure = this.#checkAdmission(entry, now);
     if (failure !== null || entry.charges === 0) {
       setGroupFailures(entry, failure);
@@ -201,7 +207,7 @@ export class RedisCounterStore implements CounterStore {
     return charges <= chargesPerCallMax && characters <= charactersPerCallMax;
   }
 
-  /** Waits up to `timeoutMs` for pending charges, then closes the connection. */
+  /** Waits until the pending charges complete or time out, then closes the connection. */
   close(): Promise<void> {
     this.#closing ??= this.#shutDown();
     return this.#closing;
@@ -291,7 +297,8 @@ export class RedisCounterStore implements CounterStore {
   #send(call: ChargeCall, part: CallPart): void {
     const { batch, route } = part;
     const { isAsking, routingKey } = route;
-    const deadline = this.#clocks.toRedisTime(route.shard, call.latestDeadline);
+    const graceMs = Math.max(this.#options.timeoutMs, this.#inFlight.roundTripMs);
+    const deadline = this.#clocks.toRedisTime(route.shard, call.computeDeadline(graceMs));
     const isSequenced = route.isSequenced && batch.isNumbered;
     this.calls += 1;
     this.#options.pool.calls += 1;
@@ -339,6 +346,7 @@ export class RedisCounterStore implements CounterStore {
 
   #onReply(part: CallPart, reply: unknown): void {
     const now = this.#options.monotonic();
+    this.#inFlight.roundTripMs = now - part.sentAt;
     this.#options.onCallEnded(now - part.sentAt);
     const outcome = part.recordReply(reply);
     const { pool } = this.#options;

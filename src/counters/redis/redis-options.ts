@@ -79,8 +79,9 @@ export interface RedisStoreOptions extends RedisLogin {
    * TTL on every charge. With `exact`, a key expires when its window ends.
    */
   readonly keyFormat: 'exact' | 'reference';
-  /** Every group completes within this time of the `charge` call. */
+  /** How long a request waits for Redis. See `CallTimeout`. */
   readonly timeoutMs?: DurationMs;
+  readonly isAutoTimeout?: boolean;
   /** Reference format only: each TTL gets a random number of extra seconds, below this value. */
   readonly expirationJitterMaxSeconds?: number;
   /** Determines the windows of the reference format. The exact format uses the Redis clock. */
@@ -150,6 +151,7 @@ const DEFAULTS = {
   tls: null,
   db: 0,
   timeoutMs: 10,
+  isAutoTimeout: false,
   expirationJitterMaxSeconds: 300,
   now: Date.now,
   random: Math.random,

@@ -21,7 +21,7 @@ export interface StoreFailures {
 }
 
 export function createStoreFailures(
-  { address, timeoutMs, groupsQueuedMax }: ResolvedRedisOptions,
+  { address, timeoutMs, isAutoTimeout, groupsQueuedMax }: ResolvedRedisOptions,
   charactersQueuedMax: number,
 ): StoreFailures {
   const server = `redis ${formatRedisAddress(address)}`;
@@ -29,7 +29,10 @@ export function createStoreFailures(
   return {
     unavailable,
     justDisconnected: { ...unavailable, isTransient: true },
-    timedOut: { code: 'timeout', text: `${server}: no reply in ${timeoutMs} ms` },
+    timedOut: {
+      code: 'timeout',
+      text: `${server}: no reply in ${isAutoTimeout ? 'time' : `${timeoutMs} ms`}`,
+    },
     shortDeadline: {
       code: 'timeout',
       text: `${server}: no reply before the caller's deadline`,

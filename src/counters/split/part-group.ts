@@ -31,6 +31,10 @@ export class PartGroup implements ChargeGroup {
     this.#parent = parent;
   }
 
+  get isBackground(): boolean | undefined {
+    return this.#parent.isBackground;
+  }
+
   isAllowedOverLimit(charge: Charge): boolean {
     return this.#parent.isAllowedOverLimit?.(charge) ?? false;
   }
@@ -39,7 +43,7 @@ export class PartGroup implements ChargeGroup {
 /** The fields that a part inherits from its group. */
 export type ParentGroup = Pick<
   ChargeGroup,
-  'policy' | 'deadlineMs' | 'requestId' | 'isAllowedOverLimit'
+  'policy' | 'deadlineMs' | 'requestId' | 'isBackground' | 'isAllowedOverLimit'
 >;
 
 export type ShardSelector = (charge: Charge) => number;

@@ -19,7 +19,7 @@ import {
 } from '../../limiter/counter-store.ts';
 import { subtractHits, toReportedCount } from '../count.ts';
 import { DeferredOutcome } from '../deferred-outcome.ts';
-import { createInternalCharge, createInternalGroup } from '../groups.ts';
+import { createBackgroundGroup, createInternalCharge, createInternalGroup } from '../groups.ts';
 
 /** The local clock and the store's clock are each rounded to a millisecond. */
 const CLOCK_ROUNDING_MS = 2;
@@ -83,15 +83,14 @@ export class Rollback<Part extends ChargeGroup> {
   createGroups(startedAt: MonotonicMs, now: MonotonicMs): ChargeGroup[] {
     const { requestId } = this.part;
     if (requestId !== '') {
-      return [{ ...createInternalGroup(this.#refunds), policy: ChargePolicy.ROLLBACK, requestId }];
+      return [
+        { ...createBackgroundGroup(this.#refunds), policy: ChargePolicy.ROLLBACK, requestId },
+      ];
     }
     const margin = now - startedAt + CLOCK_ROUNDING_MS;
     return this.#refunds
       .filter(({ hits }) => hits > 0)
-      .map((charge) => ({
-        ...createInternalGroup([charge]),
-        deadlineMs: startedAt + charge.resetMs - margin,
-      }))
+      .map((charge) => createBackgroundGroup([charge], startedAt + charge.resetMs - margin))
       .filter(({ deadlineMs }) => deadlineMs > now);
   }
 }

@@ -2,6 +2,7 @@
  * Builds and cross-checks the settings of the quota group. Its voters elect a leader through Raft, and its replicas
  * lease shares of global quotas from that leader.
  */
+import { toCallTimeout } from '../../core/call-timeout.ts';
 import type { SettingsContext } from '../context.ts';
 import { sanitizeForMessage, splitHostPort } from '../parse-value.ts';
 import type { Address } from '../row.ts';
@@ -53,7 +54,7 @@ interface QuotaGroupSettings {
 export function buildQuotaSettings(context: SettingsContext, backend: 'redis' | 'memory') {
   return {
     ...buildGroupSettings(context),
-    timeoutMs: context.values.QUOTA_TIMEOUT,
+    ...toCallTimeout(context.values.QUOTA_TIMEOUT),
     promote: buildPromoteSettings(context, backend),
   } as const;
 }

@@ -2,6 +2,7 @@
  * Builds the settings of the main Redis and of the optional Redis for per-second limits. The per-second Redis has its
  * own address and credentials, and shares the other settings.
  */
+import { toCallTimeout } from '../../core/call-timeout.ts';
 import type { DurationMs } from '../../core/time.ts';
 import { type BreakerThresholds, parseBreakerThresholds } from '../breaker-thresholds.ts';
 import type { SettingsContext } from '../context.ts';
@@ -94,7 +95,7 @@ function buildInstanceSettings(
     /** The address belongs to a proxy in front of several Redis servers. */
     isProxy: values[`${prefix}_TYPE`] === 'PROXY',
     tls: usesTls ? buildTlsSettings(context, endpoint.target) : null,
-    timeoutMs: resolveTimeout(context, prefix),
+    ...toCallTimeout(resolveTimeout(context, prefix)),
     /** A negative value disables keepalive. */
     keepAliveMs: Math.ceil(values[`${prefix}_TCP_KEEPALIVE`]),
     batchChargesMax: values.REDIS_BATCH_CHARGES_MAX,
@@ -106,21 +107,22 @@ function buildInstanceSettings(
 
 /**
  * REDIS_IO_TIMEOUT takes precedence over REDIS_TIMEOUT. A timeout as long as Envoy's default, or longer, gets a note:
- * Envoy would time out first and allow the request.
+ * it can leave too little time for the response.
  */
 function resolveTimeout(
   { values, getEnv, notes }: SettingsContext,
   prefix: RedisPrefix,
-): DurationMs {
+): DurationMs | 'auto' {
   const ioTimeout = values[`${prefix}_IO_TIMEOUT`];
   const name = `${prefix}${ioTimeout === '' ? '' : '_IO'}_TIMEOUT` as const;
-  const timeoutMs = Math.ceil(
-    ioTimeout === '' ? values[`${prefix}_TIMEOUT`] : ioTimeout || NO_TIMEOUT_FALLBACK_MS,
-  );
+  const timeout =
+    ioTimeout === '' ? values[`${prefix}_TIMEOUT`] : ioTimeout || NO_TIMEOUT_FALLBACK_MS;
+  if (timeout === 'auto') return timeout;
+  const timeoutMs = Math.ceil(timeout);
   if (timeoutMs < ENVOY_TIMEOUT_MS) return timeoutMs;
   notes.push(
     `${name}=${getEnv(name)}: Envoy waits ${ENVOY_TIMEOUT_MS}ms by default and then allows the request. ` +
-      `Check that Envoy's rate limit timeout is at least twice ${name}, or unset ${name}`,
+      `Unset ${name}, and Weir follows Envoy's timeout`,
   );
   return timeoutMs;
 }

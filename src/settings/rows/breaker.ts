@@ -15,7 +15,7 @@ export const BREAKER_ROWS = defineRows({ group: 'Circuit breaker', origin: 'weir
     doc: 'Number of consecutive failures that opens the breaker.',
   }),
   text('REDIS_BREAKER_SLOW', '', {
-    doc: 'Latency above which a call counts as slow. Default: 80% of `REDIS_TIMEOUT`.',
+    doc: 'Latency above which a call counts as slow. Default: 80% of `REDIS_TIMEOUT`. With `REDIS_TIMEOUT=auto`, no call is slow by default.',
   }),
   text('REDIS_BREAKER_SLOW_RATIO', '0.8', {
     doc: 'Fraction of slow calls that opens the breaker: 0.001 to 1.',

@@ -33,8 +33,9 @@ export const PEERS_ROWS = defineRows({ group: 'Global quotas', origin: 'weir' },
   bool('QUOTA_INSECURE', 'false', {
     doc: 'Allows plaintext connections to peers on other hosts.',
   }),
-  duration('QUOTA_TIMEOUT', '10ms', [1, 1000], {
-    doc: "How long a request waits for the quota group's leader. After that, the failure mode applies. Keep this at no more than half of Envoy's `timeout`.",
+  duration('QUOTA_TIMEOUT', 'auto', [1, 1000], {
+    word: 'auto',
+    doc: "How long a request waits for the quota group's leader. After that, the failure mode applies. `auto` [follows Envoy's `timeout`](../guides/high-availability.md#timeouts), up to 250ms.",
   }),
   int('QUOTA_PROMOTE_RATE', '0', [0, 1_000_000], {
     unit: 'hits per second',

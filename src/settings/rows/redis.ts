@@ -36,8 +36,9 @@ export const REDIS_ROWS = defineRows({ group: 'Redis', origin: 'reference' }, [
   path('REDIS_AUTH_FILE', '', {
     doc: 'File with a password or `user:password`. Weir reads it for each new connection, so rotating the password needs no restart.',
   }),
-  duration('REDIS_TIMEOUT', '10ms', [1, 60_000], {
-    doc: "How long to wait for Redis before the failure mode decides. Keep it at [no more than half](../guides/high-availability.md#timeouts) of Envoy's `timeout`, which defaults to 20ms.",
+  duration('REDIS_TIMEOUT', 'auto', [1, 60_000], {
+    word: 'auto',
+    doc: "How long a request waits for Redis before the failure mode decides. `auto` [follows Envoy's `timeout`](../guides/high-availability.md#timeouts), up to 250ms.",
   }),
   bool('REDIS_HEALTH_CHECK_ACTIVE_CONNECTION', 'false', {
     doc: 'Fails health checks while Weir has no connection to Redis.',

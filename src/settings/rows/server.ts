@@ -97,6 +97,6 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
   }),
   duration('DRAIN_TIMEOUT', '20s', [0, DAY_MS], {
     origin: 'weir',
-    doc: 'At shutdown, how long to wait for open calls to complete.',
+    doc: 'At shutdown, how long to wait for open calls to complete, and for pending hits, refunds and usage to reach Redis.',
   }),
 ]);

@@ -12,6 +12,8 @@
  * results. A request ID needs a second key, so a part with an ID first waits for the migration to end. Halfway to its
  * deadline, it drops the ID and is split too.
  */
+
+import type { CallTimeout } from '../../../core/call-timeout.ts';
 import { NO_WINDOW } from '../../../core/rules/window.ts';
 import type { MonotonicMs } from '../../../core/time.ts';
 import {
@@ -27,7 +29,7 @@ import { type ParentGroup, partitionByShard } from '../../split/part-group.ts';
 import type { Rollback } from '../../split/rollback.ts';
 import type { CallRoute } from '../call-route.ts';
 import { ANCHOR_MOVED_FAILURE } from '../charge-call.ts';
-import { RESPONSE_MARGIN_MS } from '../charge-queue.ts';
+import { computeGroupDeadline, RESPONSE_MARGIN_MS } from '../group-deadline.ts';
 import { isSlotRefusal } from '../redis-errors.ts';
 import type { HostPort } from '../redis-options.ts';
 import type { Bins } from './bins.ts';
@@ -106,22 +108,21 @@ export class ClusterCall {
     this.#startedAt = startedAt;
   }
 
-  begin(latestDeadline: MonotonicMs): void {
+  begin(timeout: CallTimeout): void {
     const groups = this.#groups;
     for (let index = 0; index < groups.length; index += 1) {
-      this.#split(groups[index] as ChargeGroup, index, latestDeadline);
+      this.#split(groups[index] as ChargeGroup, index, timeout);
     }
     this.#pendingCount = this.#parts.length;
     if (this.#pendingCount === 0) this.#finish();
     else this.#send(this.#parts);
   }
 
-  #split(group: ChargeGroup | BinQuery, index: number, latestDeadline: MonotonicMs): void {
+  #split(group: ChargeGroup | BinQuery, index: number, timeout: CallTimeout): void {
     const { bins } = this.#cluster;
-    const { policy, requestId, deadlineMs, charges } = group;
-    const partDeadline =
-      deadlineMs > 0 && deadlineMs < latestDeadline ? deadlineMs : latestDeadline;
-    const parent: ParentGroup = { policy, requestId, deadlineMs: partDeadline };
+    const { policy, requestId, isBackground, charges } = group;
+    const deadlineMs = computeGroupDeadline(group, this.#startedAt, timeout) + RESPONSE_MARGIN_MS;
+    const parent: ParentGroup = { policy, requestId, deadlineMs, isBackground };
     if ('bin' in group) {
       this.#addPart(index, charges, group.bin, parent).canJoinNodeCall = false;
     } else if (canSplitByCharge(group)) {
@@ -257,7 +258,8 @@ export class ClusterCall {
   #splitByCounter(part: ClusterPart): ClusterPart[] {
     const counterParts = groupByCounter(part.charges).map((charges: readonly Charge[]) => {
       const route = this.#cluster.bins.createSingleCounterRoute(part.shard, false);
-      const parent = { policy: part.policy, deadlineMs: part.deadlineMs, requestId: '' };
+      const { policy, deadlineMs, isBackground } = part;
+      const parent = { policy, requestId: '', deadlineMs, isBackground };
       return new ClusterPart(part.groupIndex, charges, route, parent);
     });
     this.#parts.splice(this.#parts.indexOf(part), 1, ...counterParts);

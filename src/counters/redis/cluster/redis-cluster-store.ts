@@ -19,7 +19,6 @@ import type { LossCounts } from '../acknowledged-calls.ts';
 import type { CallOutcomes } from '../call-outcomes.ts';
 import { CallPacer } from '../call-pacer.ts';
 import type { CallRoute } from '../call-route.ts';
-import { RESPONSE_MARGIN_MS } from '../charge-queue.ts';
 import { ConnectionReporter } from '../connection/connection-reporter.ts';
 import { ErrorCounts } from '../error-counts.ts';
 import { RedisCounterStore } from '../redis-counter-store.ts';
@@ -186,9 +185,7 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
     this.#activeCallCount += 1;
     const now = this.now();
     this.#pacer.recordRequest(now);
-    new ClusterCall(this, groups, listener, now).begin(
-      now + this.#options.timeoutMs + RESPONSE_MARGIN_MS,
-    );
+    new ClusterCall(this, groups, listener, now).begin(this.#options);
   }
 
   close(): Promise<void> {

@@ -118,7 +118,12 @@ export class CounterRoutes implements PartRoutes {
     });
     const policy = this.isPolicyDeferred ? ChargePolicy.ALL : group.policy;
     const requestId = this.#supportsRequestIds ? group.requestId : '';
-    const parent = { policy, deadlineMs: group.deadlineMs, requestId };
+    const parent = {
+      policy,
+      deadlineMs: group.deadlineMs,
+      requestId,
+      isBackground: group.isBackground,
+    };
     return chargesByCounter.map(
       ([nameIndex, charges]) =>
         new RoutedPart(this.#getRoute(names[nameIndex] as string), charges, parent),
