@@ -3,8 +3,10 @@
  * decisions. Replicas of different releases exchange this data as JSON, so field names are fixed: `refused` means
  * rejected, `isTrial` means shadow mode, and `allows` is a formatted limit such as `1000/hour`.
  */
+
 import { type ClusterCalls, mergeClusterCalls } from '../core/cluster-calls.ts';
 import { type CandidateCounts, mergeCandidateCounts } from '../core/counting/candidate-counts.ts';
+import type { ServiceProblem } from '../core/problem-kinds.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
 
 export interface TailFilter {
@@ -108,6 +110,8 @@ export interface ReplicaReport {
   readonly ruleSet: string;
   /** Why the latest limits files could not be loaded, or ''. */
   readonly limitsProblem: string;
+  /** What the replica's problem sources have found. Absent before 0.6.0, and a later release may add kinds. */
+  readonly problems?: readonly ServiceProblem[];
   /** Problems with the replication of customer limits and overrides. Release 0.3.0 omits this. */
   readonly replicationProblems?: readonly string[];
   /** Recent recoveries from a Redis data loss. Absent before 0.5.0. */

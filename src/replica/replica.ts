@@ -3,9 +3,10 @@
  * implement it in `src/service/replica.ts` and add a route. The supervisor forwards queries to workers by method name.
  */
 
+import type { ServiceProblem } from '../core/problem-kinds.ts';
 import type { DurationMs } from '../core/time.ts';
 import type { CreditedCounter } from '../overrides/override-set.ts';
-import type { LiveQuery, LiveSample } from './live.ts';
+import type { LiveQuery, LiveSample, UnmatchedKeys } from './live.ts';
 import type { RejectionQuery, RejectionReport } from './rejections.ts';
 
 /** `cpu` produces a .cpuprofile. `heap` produces a .heapprofile of allocations that are still live. */
@@ -73,6 +74,12 @@ export interface CounterReading {
   readonly isOutcomeUnknown?: boolean;
 }
 
+export interface Diagnosis {
+  readonly problems: readonly ServiceProblem[];
+  readonly unmatched: readonly UnmatchedKeys[];
+  readonly isDraining: boolean;
+}
+
 /** The queries that a supervisor can forward to a worker. Arguments and results are plain data. */
 export interface ReplicaQueries {
   /** Handles a `/json` request body. Never rejects. */
@@ -87,6 +94,8 @@ export interface ReplicaQueries {
   live(query: LiveQuery): Promise<LiveSample>;
   /** Returns this replica's recent rejections of a client. Never rejects. */
   rejections(query: RejectionQuery): Promise<RejectionReport>;
+  /** Asks the problem sources of every process. Never rejects. */
+  diagnose(): Promise<Diagnosis>;
   /** Returns JSON for DevTools. `signal` ends the recording early, but is not forwarded to workers. */
   profile(kind: ProfileKind, seconds: number, signal?: AbortSignal): Promise<string>;
 }

@@ -17,6 +17,7 @@ import type { Settings } from '../settings/settings.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
 import type { CounterStores } from './counter-stores.ts';
 import { getSharedKeyPrefix } from './limiter-options.ts';
+import { addProblemSources } from './monitoring/problem-sources.ts';
 import type { UsageRecording } from './usage-recording.ts';
 
 export interface ReplicaDependencies {
@@ -53,6 +54,7 @@ export async function createReplica(
   };
   const whyNotVoting = (): string | null => leasing?.group?.whyNotVoting ?? null;
   const jsonOptions = { ...rateLimit, ...settings.server.json };
+  addProblemSources(settings, telemetry, stores);
   return {
     json:
       tracer === null
@@ -75,6 +77,11 @@ export async function createReplica(
       });
     },
     rejections: (query) => sampler.rejections.find(query),
+    diagnose: async () => ({
+      problems: telemetry.findProblems(),
+      unmatched: sampler.unmatched.list(),
+      isDraining: health.isDraining,
+    }),
     profile: recordProfile,
     isHealthy: () => health.isHealthy,
     whyUnhealthy: () => null,

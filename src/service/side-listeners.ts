@@ -12,6 +12,7 @@ import type { Logger } from '../telemetry/logger.ts';
 import { PAGE_CONTENT_TYPE } from '../telemetry/telemetry.ts';
 import { createErrorLog } from './monitoring/error-log.ts';
 import { registerCertificateMetrics, registerHttpMetrics } from './monitoring/listener-metrics.ts';
+import { ProblemMonitor } from './monitoring/problem-monitor.ts';
 import type { ReplicaContext } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
 import { StartupGate } from './startup-gate.ts';
@@ -84,7 +85,11 @@ export async function createHttpListeners(
     logPortIfEphemeral(gate.wrap(tls === null ? http : tls.wrap(http)), 'HTTP', server.http.port),
   );
   registerHttpMetrics(telemetry, ports, bodies, tls);
-  return [await createCertificateMonitor(settings, context), ...listeners];
+  return [
+    await createCertificateMonitor(settings, context),
+    new ProblemMonitor(context),
+    ...listeners,
+  ];
 }
 
 /** Logs the port that the system chose for port 0. */

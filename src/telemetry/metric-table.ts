@@ -15,6 +15,9 @@ export const WEIR_METRICS = [
     workerAggregation: 'max',
     help: 'Always 1. The label gives the running version.',
   }),
+  gauge('weir_problem', ['kind', 'domain', 'severity', 'runbook', 'summary'], {
+    help: '1 while this replica has a problem that `weir status` reports, otherwise absent. The kind determines the severity, the runbook anchor and the summary. The domain is empty if the problem has none, and beyond 20 domains per kind.',
+  }),
   ...RESPONSE_METRICS,
   ...RULE_METRICS,
   gauge('weir_rules_loaded', ['domain'], {

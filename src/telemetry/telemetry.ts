@@ -2,7 +2,9 @@
  * Collects observations from the limiter and the RPC layer, and renders /stats and the Prometheus `/metrics` page. An
  * observation only increments a number; all formatting happens at scrape time.
  */
+
 import type { RuleStats, RuleTally } from '../core/counting/rule-stats.ts';
+import type { ProblemSource, ServiceProblem } from '../core/problem-kinds.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { DurationMs } from '../core/time.ts';
 import type { StoreFailureCode } from '../limiter/counter-store.ts';
@@ -80,6 +82,7 @@ export class Telemetry implements Observer, RpcObserver {
   readonly #referencePageOptions: ReferencePageOptions;
   #referencePage: ReferencePage | null = null;
   readonly #sections: PageSection[] = [];
+  readonly #problemSources: ProblemSource[] = [];
   #rules: RuleSet | null = null;
 
   constructor(options: TelemetryOptions) {
@@ -216,6 +219,15 @@ export class Telemetry implements Observer, RpcObserver {
   /** Registers a `weir_*` metric. `read` is called on every scrape and must be fast. */
   register<N extends WeirMetricName>(name: N, read: MetricReader<N>): void {
     this.#metrics.register(name, read);
+  }
+
+  /** The source's problems appear in `weir status`, the console, `weir_problem` and the log, from any process. */
+  addProblemSource(source: ProblemSource): void {
+    this.#problemSources.push(source);
+  }
+
+  findProblems(): ServiceProblem[] {
+    return this.#problemSources.flatMap((source) => source());
   }
 
   /** Registers one of envoyproxy/ratelimit's stats for a component, such as a Redis pool. `read` must be fast. */

@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net';
 import { OperationError } from '../core/operation-error.ts';
+import { indexProblems } from '../core/problem-kinds.ts';
 import { diffOverrides } from '../overrides/override-delta.ts';
 import { NO_OVERRIDES, type OverrideSet } from '../overrides/override-set.ts';
 import { type LiveQuery, type LiveSample, mergeSamples } from '../replica/live.ts';
@@ -10,7 +11,7 @@ import {
   type RejectionQuery,
   type RejectionReport,
 } from '../replica/rejections.ts';
-import type { HttpResult, Replica } from '../replica/replica.ts';
+import type { Diagnosis, HttpResult, Replica } from '../replica/replica.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import { CountsReceiver } from '../telemetry/counts-exchange.ts';
 import { MetricAggregator } from '../telemetry/metric-aggregator.ts';
@@ -22,8 +23,8 @@ import type { WorkerChild, WorkerExit, WorkerState } from './worker-child.ts';
 /** How long a scrape waits for the workers' latest metric counts before it uses the previous ones. */
 const COUNTS_WAIT_MS_MAX = 2000;
 
-/** How long a query for rejections waits for a worker that hangs. */
-const REJECTIONS_WAIT_MS_MAX = 1000;
+/** How long a query for rejections or problems waits for a worker that hangs. */
+const QUERY_WAIT_MS_MAX = 1000;
 
 const NO_WORKER_REASON = 'no worker is available';
 const NO_WORKER_RESULT = {
@@ -148,6 +149,7 @@ export class WorkerPool {
         }),
       live: (query) => this.#collectLiveSamples(query),
       rejections: (query) => this.#collectRejections(query),
+      diagnose: () => this.#diagnose(),
       profile: async (kind, seconds) => await this.#findBusiest().query('profile', kind, seconds),
       role: () => null,
       isStoreUnresponsive: () => this.#listServing().some((worker) => worker.isStoreUnresponsive),
@@ -213,13 +215,28 @@ export class WorkerPool {
   }
 
   async #collectRejections(query: RejectionQuery): Promise<RejectionReport> {
-    const reports = [...this.#workers.keys()]
+    return mergeRejectionReports(
+      await this.#queryEachInTime((worker) => worker.query('rejections', query)),
+    );
+  }
+
+  async #diagnose(): Promise<Diagnosis> {
+    const results = await this.#queryEachInTime((worker) => worker.query('diagnose'));
+    const problems = results.flatMap((result) => result?.problems ?? []);
+    return {
+      problems: [...indexProblems([...this.#telemetry.findProblems(), ...problems]).values()],
+      unmatched: results.flatMap((result) => result?.unmatched ?? []),
+      isDraining: this.count('draining') > 0,
+    };
+  }
+
+  /** The result is null for a worker that fails or hangs. */
+  #queryEachInTime<T>(query: (worker: WorkerChild) => Promise<T>): Promise<(T | null)[]> {
+    const results = [...this.#workers.keys()]
       .filter(({ state }) => state !== 'starting')
-      .map(async (worker) => {
-        const report = worker.query('rejections', query).catch(() => null);
-        return (await awaitWithin(report, REJECTIONS_WAIT_MS_MAX)) ?? null;
-      });
-    return mergeRejectionReports(await Promise.all(reports));
+      .map((worker) => query(worker).catch(() => null))
+      .map(async (result) => (await awaitWithin(result, QUERY_WAIT_MS_MAX)) ?? null);
+    return Promise.all(results);
   }
 
   async #handleJsonRequest(body: string): Promise<HttpResult> {

@@ -233,7 +233,11 @@ test.each([false, true])(
       {
         rules: { current: world.rules, problem: '' },
         telemetry: createTestTelemetry().telemetry,
-        replica: { role: () => null, whyNotReady: () => null },
+        replica: {
+          diagnose: async () => ({ problems: [], unmatched: [], isDraining: false }),
+          role: () => null,
+          whyNotReady: () => null,
+        },
       },
     );
     world.overrides.set('d', { kind: 'limit', rule: 'fixed', requests: 0 }, AUTHOR);

@@ -1,5 +1,7 @@
 /** Every alert and panel links to a runbook, and the runbooks name only alerts, metrics and panels that exist. */
+
 import { expect, test } from 'vitest';
+import { PROBLEM_KINDS } from '../../src/core/problem-kinds.ts';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
 import { listLinkedAnchors, readAlerts, readDashboards, readRunbooks } from './shipped.ts';
 
@@ -30,7 +32,11 @@ test('the sections name no alert that does not exist', () => {
 });
 
 test('every linked section gives the impact, a check and a fix', () => {
-  for (const anchor of new Set(listLinkedAnchors().map((link) => link.anchor))) {
+  const ofProblems = Object.values(PROBLEM_KINDS).map(({ runbook }) => runbook);
+  for (const anchor of new Set([
+    ...listLinkedAnchors().map((link) => link.anchor),
+    ...ofProblems,
+  ])) {
     const text = runbooks.get(anchor) ?? '';
     expect(
       PARTS.filter((part) => !text.includes(`**${part}**`)),

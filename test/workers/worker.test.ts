@@ -80,6 +80,7 @@ function startWorker(deps: Partial<WorkerDependencies> = {}) {
       rejections: () => Promise.reject(new Error('not expected')),
       live: () => Promise.resolve({ decisions: {}, leftOut: {}, refused: [] }),
       profile: recordProfile,
+      diagnose: async () => ({ problems: [], unmatched: [], isDraining: false }),
       isStoreUnresponsive: () => false,
     },
     stopMsMax: 60_000,

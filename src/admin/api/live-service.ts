@@ -2,6 +2,7 @@
  * The admin API methods behind `weir status`, `top` and `tail`. Each `weir tail` client polls for decisions under a
  * unique name, its `listener`.
  */
+
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { mergeCandidateCounts } from '../../core/counting/candidate-counts.ts';
@@ -10,6 +11,11 @@ import {
   createNotFoundError,
   OperationError,
 } from '../../core/operation-error.ts';
+import {
+  PROBLEM_KINDS,
+  type ProblemKindRow,
+  type ServiceProblem,
+} from '../../core/problem-kinds.ts';
 import type { DurationMs } from '../../core/time.ts';
 import {
   type Counter,
@@ -47,12 +53,16 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         context.redisInspector?.inspect(),
       ]);
       const recoveries = fleetReports.reports.flatMap((report) => report.replicationNotes ?? []);
+      const problems = [
+        ...(await buildNotices(fleetReports, context, getCallerDomains(call))),
+        ...(findings?.notices ?? []),
+      ].map(toNoticeMessage);
+      const select = (severity: ProblemKindRow['severity']) =>
+        problems.filter((problem) => problem.severity === severity);
       return create(GetStatusResponseSchema, {
         fleet,
-        notices: [
-          ...(await buildNotices(fleetReports, context, getCallerDomains(call))),
-          ...(findings?.notices ?? []),
-        ],
+        notices: [...select('critical'), ...select('warning')],
+        advisories: select('info'),
         notes: [...new Set(recoveries), ...(findings?.notes ?? [])],
         replicas: fleetReports.reports
           .map(toReplicaMessage)
@@ -123,6 +133,12 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
       });
     },
   };
+}
+
+function toNoticeMessage({ kind, domain = '', text }: ServiceProblem) {
+  // A replica of a later release can report a kind that this one does not know.
+  const row: ProblemKindRow | undefined = PROBLEM_KINDS[kind];
+  return { text, kind, domain, severity: row?.severity ?? 'warning', runbook: row?.runbook ?? '' };
 }
 
 function parseFilter({ target, only, perSecond }: TailRequest): TailFilter {

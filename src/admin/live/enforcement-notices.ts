@@ -1,10 +1,10 @@
 /** Reports what a Redis outage or a missing voter means for the limits, for `weir status` and the console. */
 
 import { formatCount } from '../../core/format-count.ts';
+import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import { FAILURE_MODES, type FailureMode } from '../../core/verdict/failure-mode.ts';
 import type { ReplicaReport } from '../../replica/live.ts';
-import type { Notice } from './replica-notices.ts';
 
 const EFFECTS: Readonly<Record<FailureMode, string>> = {
   local: 'enforced approximately, with each replica allowing its share',
@@ -17,7 +17,7 @@ const EFFECTS: Readonly<Record<FailureMode, string>> = {
 export function buildOutageNotices(
   ruleSet: RuleSet | null,
   canSeeDomain: (domain: string) => boolean,
-): Notice[] {
+): ServiceProblem[] {
   const counts = { local: 0, open: 0, closed: 0, error: 0 };
   for (const { domain, rules } of ruleSet?.domains.values() ?? []) {
     if (!canSeeDomain(domain)) continue;
@@ -26,7 +26,10 @@ export function buildOutageNotices(
   }
   return FAILURE_MODES.filter((mode) => counts[mode] > 0).map((mode) => {
     const subject = `${formatCount(counts[mode], 'limit')} ${counts[mode] === 1 ? 'is' : 'are'}`;
-    return { text: `without Redis, ${subject} ${EFFECTS[mode]} (mode ${mode})`, runbook: '' };
+    return {
+      text: `without Redis, ${subject} ${EFFECTS[mode]} (mode ${mode})`,
+      kind: 'redis_unavailable',
+    };
   });
 }
 
@@ -34,7 +37,7 @@ export function buildOutageNotices(
  * Reports each voter list (QUOTA_PEERS) that names a voter which is down, has another list, or has no Raft role. A
  * replica in a quota group is named after its node ID. Reports of release 0.4.0 have no list, and match every list.
  */
-export function buildVoterNotices(reports: readonly ReplicaReport[]): Notice[] {
+export function buildVoterNotices(reports: readonly ReplicaReport[]): ServiceProblem[] {
   const lists = new Set(reports.flatMap(({ voters = [] }) => voters.join() || []));
   return [...lists].flatMap((list) => {
     const working = reports.filter(
@@ -46,6 +49,6 @@ export function buildVoterNotices(reports: readonly ReplicaReport[]): Notice[] {
     const text = `only ${ids.length - missing.length} of ${ids.length} quota voters work: check ${missing.join(', ')}`;
     const scope =
       lists.size > 1 ? `. Replicas disagree on QUOTA_PEERS, and this count is for ${list}` : '';
-    return [{ text: `${text}${scope}`, runbook: 'quota-voter' }];
+    return [{ text: `${text}${scope}`, kind: 'voter_missing' }];
   });
 }

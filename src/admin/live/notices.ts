@@ -1,5 +1,6 @@
-/** Builds the notices of `weir status`, the most severe first. */
+/** Finds the problems of all replicas for `weir status`, and those of one replica for its gauge and log. */
 
+import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { LimitTarget } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
@@ -13,7 +14,7 @@ import type { Replica } from '../../replica/replica.ts';
 import { type CustomerSummary, POLLED_LAG, summarizeCustomers } from './customer-summary.ts';
 import { buildOutageNotices, buildVoterNotices } from './enforcement-notices.ts';
 import type { FleetReports } from './live-monitor.ts';
-import { buildReplicaNotices, buildReplicationNotices, type Notice } from './replica-notices.ts';
+import { buildReplicaNotices, mergeReportedProblems } from './replica-notices.ts';
 import type { ReplicaRegistry } from './replica-registry.ts';
 import { buildUnmatchedNotices } from './unmatched-notices.ts';
 
@@ -22,8 +23,6 @@ export interface NoticeDependencies {
   readonly replica: Pick<Replica, 'counters'>;
   readonly ruleSource: Pick<RuleSource, 'current'>;
   readonly wallNow: () => WallMs;
-  /** Null without Redis. */
-  readonly registry: Pick<ReplicaRegistry, 'list'> | null;
 }
 
 /** Occasional Redis timeouts cause a few degraded decisions, so a fraction below this is not reported. */
@@ -33,22 +32,28 @@ const EXPIRY_WARNING_MS: DurationMs = 600_000;
 const EXPIRING_OVERRIDES_CHECKED_MAX = 10;
 const ORPHAN_GROUPS_SHOWN_MAX = 5;
 
+type ReplicaState = Pick<
+  ReplicaReport,
+  'name' | 'whyNotReady' | 'degraded' | 'limitsProblem' | 'replicationProblems' | 'unmatched'
+>;
 type DomainFilter = (domain: string) => boolean;
 
 /** `domains` lists the domains that the caller may see, or is null for all. The notices reveal no other domain. */
 export async function buildNotices(
   { reports, channelError, isComplete }: FleetReports,
-  deps: NoticeDependencies,
+  deps: NoticeDependencies & { readonly registry: Pick<ReplicaRegistry, 'list'> | null },
   domains: readonly string[] | null,
-): Promise<readonly Notice[]> {
+): Promise<readonly ServiceProblem[]> {
   const canSeeDomain: DomainFilter = (domain) => domains?.includes(domain) ?? true;
   // `limitsProblem` can quote the limits file of any domain, so a restricted token must not see it.
   const hideProblem = (report: ReplicaReport): ReplicaReport =>
     domains === null || report.limitsProblem === ''
       ? report
       : { ...report, limitsProblem: 'use an unrestricted token to see why' };
-  const unreachable = { text: `other replicas are unreachable: ${channelError}`, runbook: 'redis' };
-  const isAnyModeForced = deps.overrides.set.overrides.some(({ what }) => what.kind === 'force');
+  const unreachable: ServiceProblem = {
+    text: `other replicas are unreachable: ${channelError}`,
+    kind: 'redis_unavailable',
+  };
   const listing = channelError === null ? await deps.registry?.list() : undefined;
   return [
     ...(channelError === null
@@ -56,11 +61,36 @@ export async function buildNotices(
       : [unreachable, ...buildOutageNotices(deps.ruleSource.current, canSeeDomain)]),
     ...(isComplete ? buildVoterNotices(reports) : []),
     ...(listing ? buildReplicaNotices(listing, reports, deps.overrides.set.overrides.length) : []),
-    ...buildReplicationNotices(reports),
-    ...reportForcedModes(deps, canSeeDomain),
-    ...reports.flatMap((report) => reportReplicaHealth(hideProblem(report), isAnyModeForced)),
+    ...mergeReportedProblems(reports)
+      .filter(({ domain }) => domain === undefined || canSeeDomain(domain))
+      .filter(({ kind }) => kind !== 'redis_unavailable' || channelError === null),
     ...reportRuleSetDrift(reports),
+    ...(await findStateProblems(reports.map(hideProblem), deps, canSeeDomain)),
     ...(await buildUnmatchedNotices(reports, deps.ruleSource.current, canSeeDomain)),
+  ];
+}
+
+export async function findLocalProblems(
+  state: ReplicaState,
+  deps: NoticeDependencies,
+): Promise<ServiceProblem[]> {
+  return [
+    ...mergeReportedProblems([state]),
+    ...(await findStateProblems([state], deps, () => true)),
+    // The log of unmatched keys has its own maximum.
+    ...(await buildUnmatchedNotices([state], deps.ruleSource.current, () => true, Infinity)),
+  ];
+}
+
+async function findStateProblems(
+  states: readonly ReplicaState[],
+  deps: NoticeDependencies,
+  canSeeDomain: DomainFilter,
+): Promise<ServiceProblem[]> {
+  const isAnyModeForced = deps.overrides.set.overrides.some(({ what }) => what.kind === 'force');
+  return [
+    ...reportForcedModes(deps, canSeeDomain),
+    ...states.flatMap((state) => reportReplicaHealth(state, isAnyModeForced)),
     ...(await reportOrphanedCustomers(deps, canSeeDomain)),
     ...(await reportExpiringOverrides(deps, canSeeDomain)),
   ];
@@ -69,13 +99,12 @@ export async function buildNotices(
 function reportForcedModes(
   { overrides, wallNow }: NoticeDependencies,
   canSeeDomain: DomainFilter,
-): Notice[] {
+): ServiceProblem[] {
   return overrides.set.overrides.flatMap(({ domain, what: effect, untilMs, by, reason }) => {
     if (effect.kind !== 'force' || !canSeeDomain(domain)) return [];
     const remaining = formatRoughDuration(Math.ceil((untilMs - wallNow()) / 1000));
-    return [
-      { text: `${domain} is ${effect.mode} for ${remaining}: ${reason} (${by})`, runbook: '' },
-    ];
+    const text = `${domain} is ${effect.mode} for ${remaining}: ${reason} (${by})`;
+    return [{ kind: 'mode_override', domain, text }];
   });
 }
 
@@ -84,58 +113,49 @@ function reportForcedModes(
  * decisions, so they are not reported while one is active.
  */
 function reportReplicaHealth(
-  { name, whyNotReady, degraded, limitsProblem }: ReplicaReport,
+  { name, whyNotReady, degraded, limitsProblem }: ReplicaState,
   isAnyModeForced: boolean,
-): Notice[] {
+): ServiceProblem[] {
   const percent = Math.round(100 * degraded);
   const text = `${name}: ${percent}% of its decisions were made without the shared counters`;
-  return [
-    ...(whyNotReady === ''
-      ? []
-      : [{ text: `${name} is not ready: ${whyNotReady}`, runbook: 'gone' }]),
-    ...(limitsProblem === ''
-      ? []
-      : [
-          {
-            text: `${name}: the latest limits were rejected: ${limitsProblem}`,
-            runbook: 'limits-refused',
-          },
-        ]),
-    ...(degraded < DEGRADED_RATIO_MIN || isAnyModeForced
-      ? []
-      : [{ text, runbook: 'answers-degraded' }]),
-  ];
+  const problems: ServiceProblem[] = [];
+  if (whyNotReady !== '')
+    problems.push({ kind: 'not_ready', text: `${name} is not ready: ${whyNotReady}` });
+  if (limitsProblem !== '')
+    problems.push({
+      kind: 'invalid_limits',
+      text: `${name}: the latest limits were rejected: ${limitsProblem}`,
+    });
+  if (degraded >= DEGRADED_RATIO_MIN && !isAnyModeForced) problems.push({ kind: 'fallback', text });
+  return problems;
 }
 
-function reportRuleSetDrift(reports: readonly ReplicaReport[]): Notice[] {
+function reportRuleSetDrift(reports: readonly ReplicaReport[]): ServiceProblem[] {
   const sets = new Map<string, ReplicaReport[]>();
   for (const report of reports) {
     sets.set(report.ruleSet, [...(sets.get(report.ruleSet) ?? []), report]);
   }
   const groups = [...sets.values()].map((group) => group.map(({ name }) => name).join(', '));
   if (groups.length < 2) return [];
-  return [
-    { text: `replicas have different limits: ${groups.join(' | ')}`, runbook: 'rules-differ' },
-  ];
+  return [{ text: `replicas have different limits: ${groups.join(' | ')}`, kind: 'rules_differ' }];
 }
 
 /** Reports customer records that a change to the limits files made ineffective. */
 async function reportOrphanedCustomers(
   { overrides, ruleSource }: NoticeDependencies,
   canSeeDomain: DomainFilter,
-): Promise<Notice[]> {
-  const texts: string[] = [];
+): Promise<ServiceProblem[]> {
+  const problems: ServiceProblem[] = [];
   for (const [domain, customers] of overrides.active.customerLimits) {
     if (!canSeeDomain(domain)) continue;
     const rules = findDomain(ruleSource, domain);
-    if (rules === undefined)
-      texts.push(`${domain}: the domain has ${customers.size} customer limits but no limits file`);
-    else
-      texts.push(
-        ...describeOrphans(domain, await summarizeCustomers(customers, rules, POLLED_LAG)),
-      );
+    const texts =
+      rules === undefined
+        ? [`${domain}: the domain has ${customers.size} customer limits but no limits file`]
+        : describeOrphans(domain, await summarizeCustomers(customers, rules, POLLED_LAG));
+    for (const text of texts) problems.push({ kind: 'orphaned_records', domain, text });
   }
-  return texts.map((text) => ({ text, runbook: '' }));
+  return problems;
 }
 
 function describeOrphans(domain: string, { groups, orphaned }: CustomerSummary): string[] {
@@ -160,13 +180,13 @@ function describeOrphans(domain: string, { groups, orphaned }: CustomerSummary):
 async function reportExpiringOverrides(
   { overrides, replica, ruleSource, wallNow }: NoticeDependencies,
   canSeeDomain: DomainFilter,
-): Promise<Notice[]> {
+): Promise<ServiceProblem[]> {
   const now = wallNow();
   const expiring = overrides.set.overrides
     .flatMap((override) => toDescriptorOverride(override) ?? [])
     .filter(({ domain, untilMs }) => canSeeDomain(domain) && untilMs - now < EXPIRY_WARNING_MS)
     .slice(0, EXPIRING_OVERRIDES_CHECKED_MAX);
-  const notices = expiring.map(async ({ domain, target, untilMs }) => {
+  const notices = expiring.map(async ({ domain, target, untilMs }): Promise<ServiceProblem[]> => {
     const { descriptor: entries = [], rule } = target;
     const readings = await replica
       .counters({ domain, entries, limit: rule, credit: 0 })
@@ -188,12 +208,8 @@ async function reportExpiringOverrides(
       if (isShadowMode || error !== null || before < capacity) return [];
       const subject = `${domain} ${formatDescriptor(entries)}`;
       const when = `in ${formatRoughDuration(Math.ceil((untilMs - now) / 1000))}, when its override expires`;
-      return [
-        {
-          text: `${subject} will be rejected ${when}: ${before} used, ${capacity} allowed`,
-          runbook: '',
-        },
-      ];
+      const text = `${subject} will be rejected ${when}: ${before} used, ${capacity} allowed`;
+      return [{ kind: 'override_expiring', domain, text }];
     });
   });
   return (await Promise.all(notices)).flat();

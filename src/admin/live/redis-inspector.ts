@@ -2,10 +2,10 @@
 
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { readRedisInfo } from '../../replication/redis-info.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
-import type { Notice } from './replica-notices.ts';
 
 /** New evictions count as a problem for this long after a status call first sees them. Afterward, they are a note. */
 const EVICTION_NOTICE_MS: DurationMs = 600_000;
@@ -21,7 +21,7 @@ export interface RedisInspectorOptions {
 }
 
 export interface Findings {
-  readonly notices: readonly Notice[];
+  readonly notices: readonly ServiceProblem[];
   readonly notes: readonly string[];
 }
 
@@ -53,14 +53,14 @@ export class RedisInspector {
         ),
       ),
     );
-    const [notices, notes]: [Notice[], string[]] = [[], []];
+    const [notices, notes]: [ServiceProblem[], string[]] = [[], []];
     const count = stats?.get('evicted_keys');
     if (count !== undefined && count !== this.#evictions?.count)
       this.#evictions = { count, seenAtMs: this.#evictions === null ? -Infinity : monotonicNow() };
     if (count && this.#evictions !== null) {
       const text = `Redis has evicted keys since it started (${count}), which resets counters and loses usage. Raise maxmemory`;
       if (monotonicNow() - this.#evictions.seenAtMs > EVICTION_NOTICE_MS) notes.push(text);
-      else notices.push({ text, runbook: 'replication' });
+      else notices.push({ text, kind: 'evictions' });
     }
     if (this.#snapshotGap !== null && persistence?.get('aof_enabled') === 0 && countRecords() > 0) {
       notes.push(

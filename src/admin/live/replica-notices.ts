@@ -1,15 +1,10 @@
 /** Reports replicas that are missing or do not apply overrides, for `status` and `override set`. */
 
+import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { DurationMs } from '../../core/time.ts';
 import type { ReplicaReport } from '../../replica/live.ts';
 import { type RegistryListing, STALE_ENTRY_RETENTION_MS } from './replica-registry.ts';
-
-export interface Notice {
-  readonly text: string;
-  /** An anchor in the runbooks, or '' if there is none. */
-  readonly runbook: string;
-}
 
 /** A replica is missing if its last heartbeat is older than this, and `weir status` has no report from it. */
 const MISSING_AFTER_MS: DurationMs = 2000;
@@ -23,36 +18,57 @@ export function buildReplicaNotices(
   listing: RegistryListing,
   reports: readonly ReplicaReport[],
   overrideCount: number,
-): Notice[] {
+): ServiceProblem[] {
   if (listing.kind === 'unavailable') {
-    return [{ text: `cannot check for missing replicas: ${listing.error}`, runbook: 'redis' }];
+    return [
+      { text: `cannot check for missing replicas: ${listing.error}`, kind: 'redis_unavailable' },
+    ];
   }
   const reporting = new Set(reports.map(({ id }) => id));
-  // `buildReplicationNotices` already reports these problems, so they are not repeated here.
+  // `mergeReportedProblems` already reports these problems, so they are not repeated here.
   const problems = reports.flatMap((report) => report.replicationProblems ?? []);
-  const notices = listing.replicas.flatMap(({ id, name, silentMs, overridesError }) => {
-    if (silentMs > MISSING_AFTER_MS && !reporting.has(id)) {
-      const text = `${name} has been missing for ${formatMs(silentMs)}: it crashed or cannot reach Redis. This notice clears when it returns, or in ${formatMs(STALE_ENTRY_RETENTION_MS - silentMs)}`;
-      return [{ text, runbook: 'gone' }];
-    }
-    if (overridesError === null || problems.some((text) => text.endsWith(overridesError)))
-      return [];
-    return [{ text: `${name} does not receive overrides: ${overridesError}`, runbook: 'redis' }];
-  });
+  const notices = listing.replicas.flatMap(
+    ({ id, name, silentMs, overridesError }): ServiceProblem[] => {
+      if (silentMs > MISSING_AFTER_MS && !reporting.has(id)) {
+        const text = `${name} has been missing for ${formatMs(silentMs)}: it crashed or cannot reach Redis. This notice clears when it returns, or in ${formatMs(STALE_ENTRY_RETENTION_MS - silentMs)}`;
+        return [{ text, kind: 'replica_missing' }];
+      }
+      if (overridesError === null || problems.some((text) => text.endsWith(overridesError)))
+        return [];
+      return [
+        {
+          text: `${name} does not receive overrides: ${overridesError}`,
+          kind: 'redis_unavailable',
+        },
+      ];
+    },
+  );
   const oldReplicas = reports.filter(({ version }) => version.startsWith('0.3.'));
   if (oldReplicas.length > 0 && overrideCount > OVERRIDES_MAX_FOR_0_3) {
     const text = `with ${overrideCount} overrides, each override change delays requests on replicas that run release 0.3. Upgrade ${formatNames(oldReplicas)}`;
-    notices.push({ text, runbook: '' });
+    notices.push({ text, kind: 'old_replicas' });
   }
   return notices;
 }
 
-export function buildReplicationNotices(reports: readonly ReplicaReport[]): Notice[] {
-  const problems = new Set(reports.flatMap((report) => report.replicationProblems ?? []));
-  return [...problems].map((problem) => {
-    const affected = reports.filter((report) => report.replicationProblems?.includes(problem));
-    return { text: `${formatNames(affected)}: ${problem}`, runbook: 'replication' };
-  });
+/** Lists each problem that replicas have found themselves once, with the names of those replicas. */
+export function mergeReportedProblems(
+  reports: readonly Pick<ReplicaReport, 'name' | 'problems' | 'replicationProblems'>[],
+): ServiceProblem[] {
+  const groups = new Map<string, { problem: ServiceProblem; affected: { name: string }[] }>();
+  for (const { name, problems = [], replicationProblems = [] } of reports) {
+    const replication = replicationProblems.map(
+      (text): ServiceProblem => ({ kind: 'replication', text }),
+    );
+    for (const problem of [...replication, ...problems]) {
+      const id = JSON.stringify(problem);
+      groups.set(id, { problem, affected: [...(groups.get(id)?.affected ?? []), { name }] });
+    }
+  }
+  return Array.from(groups.values(), ({ problem, affected }) => ({
+    ...problem,
+    text: `${formatNames(affected)}: ${problem.text}`,
+  }));
 }
 
 /** Describes which replicas apply a change that was just written to Redis. */

@@ -27,7 +27,7 @@ import type { Telemetry, Totals } from '../../telemetry/telemetry.ts';
 export interface ReporterDependencies {
   readonly rules: Pick<RuleSource, 'current' | 'problem'>;
   readonly telemetry: Pick<Telemetry, 'totals'>;
-  readonly replica: Pick<Replica, 'role' | 'whyNotReady'>;
+  readonly replica: Pick<Replica, 'role' | 'whyNotReady' | 'diagnose'>;
   readonly replication?: { readonly health: Pick<ReplicationHealth, 'messages' | 'notes'> };
 }
 
@@ -100,6 +100,7 @@ export class ReplicaReporter {
       startedMs: this.#startedMs,
       ruleSet: this.#hash.value.toString(16).padStart(12, '0'),
       limitsProblem: rules.problem ?? '',
+      problems: (await replica.diagnose()).problems,
       replicationProblems: replication?.health.messages ?? [],
       replicationNotes: replication?.health.notes ?? [],
       role: replica.role() ?? '',

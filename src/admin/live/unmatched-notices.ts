@@ -3,6 +3,7 @@
  * its values is not reported, because that is how a blocklist allows everyone else.
  */
 import { editDistance } from '../../core/edit-distance.ts';
+import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import type { RuleNode } from '../../core/rules/rule-node.ts';
@@ -11,7 +12,6 @@ import { isWildcard } from '../../core/rules/wildcard.ts';
 import { escapeInvisible, truncate } from '../../core/visible-text.ts';
 import type { ReplicaReport, UnmatchedKeys } from '../../replica/live.ts';
 import { pace } from '../../runtime/pacer.ts';
-import type { Notice } from './replica-notices.ts';
 
 const NOTICES_MAX = 5;
 /** Edit distance is quadratic, so the search for the nearest name is bounded. */
@@ -30,25 +30,32 @@ export async function buildUnmatchedNotices(
   reports: readonly Pick<ReplicaReport, 'unmatched'>[],
   ruleSet: RuleSet | null,
   canSeeDomain: (domain: string) => boolean,
-): Promise<Notice[]> {
+  noticesMax = NOTICES_MAX,
+): Promise<ServiceProblem[]> {
   if (ruleSet === null) return [];
   const recent = reports
     .flatMap(({ unmatched = [] }) => unmatched)
     .filter(({ domain }) => canSeeDomain(domain) && !ruleSet.brokenDomains.has(domain))
     .toSorted((a, b) => a.ageMs - b.ageMs);
-  const notices = new Map<string, Notice>();
+  const notices = new Map<string, ServiceProblem>();
   for (const { domain, keys, ageMs } of recent) {
-    if (notices.size === NOTICES_MAX) break;
+    if (notices.size === noticesMax) break;
     const rules = ruleSet.domains.get(domain);
     const id = JSON.stringify(rules === undefined ? domain : [domain, keys]);
     if (notices.has(id)) continue;
-    const problem =
+    const describe =
       rules === undefined
-        ? describeUnknownDomain(domain, [...ruleSet.domains.keys()].filter(canSeeDomain))
+        ? () => describeUnknownDomain(domain, [...ruleSet.domains.keys()].filter(canSeeDomain))
         : await describeUnknownKeys(rules, keys);
-    if (problem === null) continue;
+    if (describe === null) continue;
     const age = formatRoughDuration(Math.ceil(ageMs / 1000));
-    notices.set(id, { text: `${problem} (last seen ${age} ago)`, runbook: 'unknown-domain' });
+    notices.set(id, {
+      ...(rules === undefined ? { kind: 'unknown_domain' } : { kind: 'unknown_keys', domain }),
+      // Finding the nearest name is slow, and the periodic check rarely needs the text.
+      get text() {
+        return `${describe()} (last seen ${age} ago)`;
+      },
+    });
   }
   return [...notices.values()];
 }
@@ -62,17 +69,19 @@ function describeUnknownDomain(domain: string, known: readonly string[]): string
 async function describeUnknownKeys(
   rules: DomainRules,
   keys: UnmatchedKeys['keys'],
-): Promise<string | null> {
+): Promise<(() => string) | null> {
   // The log has no keys for requests that arrived before their domain was defined.
   if (keys.length === 0) return null;
   if (!sequencesByDomain.has(rules)) sequencesByDomain.set(rules, listKeySequences(rules.root));
   const sequences = await sequencesByDomain.get(rules);
   const sent = keys.join();
   if (!sequences || sequences.has(sent)) return null;
-  // Sorting makes the same keys in another order the nearest rule.
-  const nearest = findNearest(sent, [...sequences], (text) => text.split(',').toSorted().join());
-  const hint = nearest === null ? '' : `; the nearest rule has ${quote(nearest)}`;
-  return `${rules.domain}: descriptors with the keys ${quote(sent)} are not limited, because no rule has those keys${hint}`;
+  return () => {
+    // Sorting makes the same keys in another order the nearest rule.
+    const nearest = findNearest(sent, [...sequences], (text) => text.split(',').toSorted().join());
+    const hint = nearest === null ? '' : `; the nearest rule has ${quote(nearest)}`;
+    return `${rules.domain}: descriptors with the keys ${quote(sent)} are not limited, because no rule has those keys${hint}`;
+  };
 }
 
 /** A leaf without a limit counts too, because it declares that its descriptors are expected. */

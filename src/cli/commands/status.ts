@@ -1,6 +1,6 @@
 import { timestampMs } from '@bufbuild/protobuf/wkt';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
-import type { GetStatusResponse, Replica } from '../../gen/weir/admin/v1/admin_pb.ts';
+import type { GetStatusResponse, Notice, Replica } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode } from '../errors.ts';
@@ -24,7 +24,7 @@ export const statusCommand = defineCommand({
 });
 
 function formatStatus(
-  { fleet, notices, notes, replicas }: GetStatusResponse,
+  { fleet, notices, advisories, notes, replicas }: GetStatusResponse,
   width: number,
 ): string[] {
   const sum = (field: 'requestsPerSecond' | 'refusedPerSecond'): string =>
@@ -35,14 +35,17 @@ function formatStatus(
   const headers = ['REPLICA', 'ROLE', 'VERSION', 'RULE SET', ...numeric];
   return [
     `${fleet && `${fleet}: `}${pluralize(replicas.length, 'replica')}, ${ruleSets}, ${rates}`,
-    ...notices.map(({ text, runbook }) =>
-      runbook ? `! ${text.replace(/\.$/, '')}. See docs/runbooks.md#${runbook}` : `! ${text}`,
-    ),
+    ...notices.map((notice) => `! ${formatNotice(notice)}`),
+    ...advisories.map((notice) => `Note: ${formatNotice(notice)}`),
     '',
     ...formatTable(headers, replicas.map(formatReplica), width),
     ...formatClusterCalls(replicas),
     ...(notes.length === 0 ? [] : ['', ...notes.map((note) => `Note: ${note}`)]),
   ];
+}
+
+function formatNotice({ text, runbook }: Notice): string {
+  return runbook ? `${text.replace(/\.$/, '')}. See docs/runbooks.md#${runbook}` : text;
 }
 
 /**

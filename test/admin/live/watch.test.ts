@@ -102,7 +102,7 @@ test('status reports differing limits and an override whose expiry will cause re
   expect(lines.filter((line) => line.startsWith('! '))).toEqual([
     expect.stringMatching(/^! replicas have different limits: .+ \| .+runbooks\.md#rules-differ$/),
     expect.stringMatching(
-      /^! shop user=ann will be rejected in 5 minutes, when its override expires: 2 used, 2 allowed$/,
+      /^! shop user=ann will be rejected in 5 minutes, when its override expires: 2 used, 2 allowed\. See \S+#leftover-override$/,
     ),
   ]);
 });
@@ -139,10 +139,10 @@ test('says which limits are still enforced during a Redis outage', async () => {
     (lines) => lines.length > 0,
   );
   expect(notices.map(String).toSorted()).toEqual([
-    '! without Redis, 1 limit is failing closed, so requests are rejected (mode closed)',
-    '! without Redis, 1 limit is not enforced, so requests are allowed (mode open)',
-    "! without Redis, 1 limit is returning errors, so Envoy's failure_mode_deny decides (mode error)",
-    '! without Redis, 2 limits are enforced approximately, with each replica allowing its share (mode local)',
+    '! without Redis, 1 limit is failing closed, so requests are rejected (mode closed). See docs/runbooks.md#redis',
+    '! without Redis, 1 limit is not enforced, so requests are allowed (mode open). See docs/runbooks.md#redis',
+    "! without Redis, 1 limit is returning errors, so Envoy's failure_mode_deny decides (mode error). See docs/runbooks.md#redis",
+    '! without Redis, 2 limits are enforced approximately, with each replica allowing its share (mode local). See docs/runbooks.md#redis',
   ]);
 });
 

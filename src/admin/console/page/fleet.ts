@@ -16,8 +16,6 @@ import { useSession } from './session.ts';
 /** Data is stale after this long without a response, even if no call has failed yet. */
 const STALE_AFTER_MS = 8000;
 const CHART_SPAN_MS = 15 * 60_000;
-/** A notice that links to one of these runbook sections means that limits are not enforced exactly. */
-const CRITICAL_RUNBOOKS = new Set(['redis', 'gone', 'answers-degraded']);
 
 /** Requests per second. Null marks a gap in the data. */
 export interface Sample {
@@ -36,7 +34,7 @@ export interface Snapshot {
 export interface Health {
   readonly level: 'connecting' | 'healthy' | 'paused' | 'warning' | 'critical' | 'stale';
   readonly title: string;
-  readonly notices: readonly Pick<Notice, 'text' | 'runbook'>[];
+  readonly notices: readonly (Pick<Notice, 'text' | 'runbook'> & { readonly kind?: string })[];
 }
 
 /** The fleet is all replicas of this Weir deployment. */
@@ -97,11 +95,12 @@ export function useFleet(): Fleet {
   };
 }
 
-function assessHealth({ status: { notices }, top }: Snapshot): Health {
+function assessHealth({ status, top }: Snapshot): Health {
+  const notices = [...status.notices, ...status.advisories];
   // `notHeard` is the Redis error that keeps the other replicas' reports from arriving.
   if (top.notHeard !== '') return { level: 'critical', title: 'Redis is unavailable', notices };
   if (notices.length === 0) return { level: 'healthy', title: 'Healthy', notices };
-  return notices.some(({ runbook }) => CRITICAL_RUNBOOKS.has(runbook))
+  return notices.some(({ severity }) => severity === 'critical')
     ? { level: 'critical', title: 'Degraded', notices }
     : { level: 'warning', title: formatCount(notices.length, 'warning'), notices };
 }

@@ -49,8 +49,6 @@ const NAVIGATION = [
 ] as const;
 /** In a large fleet, every replica can report the same problem. */
 const NOTICES_SHOWN_MAX = 6;
-/** Matches the notice about a domain's mode override. That notice links to the override instead of a runbook. */
-const MODE_NOTICE = / is (?:open|closed|local) for \d/;
 
 export function Shell({
   signOut,
@@ -157,7 +155,7 @@ function renderBanner({ level, title, notices }: Health): JSX.Element | null {
   if (notices.length === 0) return null;
   const items = notices
     .slice(0, NOTICES_SHOWN_MAX)
-    .map(({ text, runbook }) =>
+    .map(({ text, runbook, kind }) =>
       el(
         'li',
         toSentence(text),
@@ -165,7 +163,7 @@ function renderBanner({ level, title, notices }: Health): JSX.Element | null {
           ' ',
           el('a', { href: formatLink('runbooks', { section: runbook }) }, 'Open runbook'),
         ],
-        MODE_NOTICE.test(text) && [
+        kind === 'mode_override' && [
           ' ',
           el('a', { href: formatLink('overrides') }, 'Show override'),
         ],

@@ -1,0 +1,66 @@
+/** Every problem that `weir status`, the console, the gauge `weir_problem` and the log can report. */
+
+export interface ProblemKindRow {
+  /**
+   * `critical`: many requests get the wrong decision now. `warning`: someone should act. `info`: a setting that may be
+   * deliberate, which leaves the exit code of `weir status` at 0.
+   */
+  readonly severity: 'critical' | 'warning' | 'info';
+  /** An anchor in docs/runbooks.md. */
+  readonly runbook: string;
+  /** The title in alerts and dashboards. */
+  readonly summary: string;
+}
+
+const createRowFactory =
+  (severity: ProblemKindRow['severity']) =>
+  (runbook: string, summary: string): ProblemKindRow => ({ severity, runbook, summary });
+
+const critical = createRowFactory('critical');
+const warning = createRowFactory('warning');
+const info = createRowFactory('info');
+
+/** The names are label values, so a released name must not change. */
+export const PROBLEM_KINDS = {
+  redis_unavailable: critical('redis', 'Redis is unavailable'),
+  not_ready: critical('gone', 'A replica is not ready'),
+  fallback: critical('answers-degraded', 'Decisions are made without the shared counters'),
+  invalid_limits: warning('limits-refused', 'The latest limits are invalid'),
+  unknown_domain: warning('unknown-domain', 'Requests for an unknown domain are not limited'),
+  unknown_keys: warning('unknown-domain', 'Descriptors with unknown keys are not limited'),
+  mode_override: warning('leftover-override', 'An override forces the mode of a whole domain'),
+  override_expiring: warning('leftover-override', 'An expiring override will cause rejections'),
+  orphaned_records: warning('orphaned-records', 'Customer records no longer match the limits'),
+  replication: warning('replication', 'Customer limits or overrides are at risk'),
+  evictions: warning('replication', 'Counters are being evicted, which resets them'),
+  shadow_mode: info('shadow-mode', 'SHADOW_MODE is on, so no limit is enforced'),
+
+  // Finding these takes a comparison of all replicas, so no single replica exports or logs them.
+  replica_missing: critical('gone', 'A replica has crashed or cannot reach Redis'),
+  voter_missing: warning('quota-voter', 'A quota voter is missing'),
+  rules_differ: warning('rules-differ', 'Replicas have different limits'),
+  old_replicas: warning('rules-differ', 'Replicas of an old release delay requests'),
+} as const;
+
+export type ProblemKind = keyof typeof PROBLEM_KINDS;
+
+export interface ServiceProblem {
+  readonly kind: ProblemKind;
+  /** A configured domain, never one that only a caller has named. Tokens of other domains do not see the problem. */
+  readonly domain?: string;
+  /** What is wrong and why, in lowercase and without a final period. */
+  readonly text: string;
+}
+
+/** Returns the current problems. It is called every few seconds, so it must be fast and must not wait for I/O. */
+export type ProblemSource = () => readonly ServiceProblem[];
+
+/** Keeps the first problem of each kind and domain. */
+export function indexProblems(problems: readonly ServiceProblem[]): Map<string, ServiceProblem> {
+  const index = new Map<string, ServiceProblem>();
+  for (const problem of problems) {
+    const id = `${problem.kind} ${problem.domain ?? ''}`;
+    if (!index.has(id)) index.set(id, problem);
+  }
+  return index;
+}
