@@ -15,7 +15,6 @@ services:
     environment:
       REDIS_SOCKET_TYPE: tcp
       REDIS_URL: redis:6379
-      REDIS_TIMEOUT: 50ms # Half of the timeout in envoy/basic.yaml.
       LIMITS_DIRECTORY: /limits
       ADMIN_PORT: 6071
       SNAPSHOT_DIR: /var/lib/weir/snapshot # Keeps customer limits and overrides when Redis and Weir restart together.

@@ -54,8 +54,7 @@ static_resources:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: basic # Must match `domain` in the limits file.
                       # The maximum latency that the check adds to a request (default: 20 ms). A check usually takes 1
-                      # to 2 ms, and the rest leaves time for a retry. If Weir uses Redis, set REDIS_TIMEOUT to half of
-                      # this value: 50ms.
+                      # to 2 ms, and the rest leaves time for a retry. Weir derives its Redis timeout from this value.
                       timeout: 0.1s
                       # `false` fails open: if the call to Weir fails, Envoy allows the request and increments
                       # cluster.application.ratelimit.failure_mode_allowed. `true` fails closed with status_on_error

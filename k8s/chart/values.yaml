@@ -32,8 +32,7 @@ redis:
   existingSecret: ""       # A Secret with the keys `url` (used if redis.url is empty) and, optionally, `auth`.
   tls: false
   caSecret: ""             # A Secret with ca.crt, if a private CA issued the Redis certificate.
-  # REDIS_TIMEOUT. Set it to half of the timeout of Envoy's rate limit filter. The default, 10ms, suits Envoy's default of
-  # 20 ms. The examples in envoy/ and k8s/gateways/ use 100 ms, so set 50ms with them.
+  # REDIS_TIMEOUT. By default, Weir follows the timeout of Envoy's rate limit filter, up to 250 ms.
   timeout: ""
 
 # With Redis, each pod keeps a snapshot of the customer limits and overrides (SNAPSHOT_DIR). By default it is in an emptyDir,

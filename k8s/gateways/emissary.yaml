@@ -1,7 +1,6 @@
 # Rate limiting for Emissary-ingress.
 #
-# Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits and
-# --set redis.timeout=50ms, which is half of the 100 ms timeout below.
+# Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -7,8 +7,6 @@
 fullnameOverride: envoy-ai-gateway-ratelimit
 redis:
   url: redis.redis-system.svc.cluster.local:6379
-  # AI Gateway's timeout is 5 s, so Weir can wait longer for Redis.
-  timeout: 500ms
 settings:
   # Limits come from AI Gateway's controller, not from files.
   CONFIG_TYPE: GRPC_XDS_SOTW

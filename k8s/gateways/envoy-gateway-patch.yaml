@@ -1,7 +1,6 @@
 # Uses your own limits files with Envoy Gateway, through an EnvoyPatchPolicy. See docs/getting-started/envoy-gateway.md.
 #
-# Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits and
-# --set redis.timeout=50ms, which is half of the 100 ms timeout below.
+# Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits.
 #
 # You need this file only for features that a BackendTrafficPolicy can't express, such as `charge`, `quota: leased` or
 # `replaces`. For `rateLimit: { type: Global }`, see envoy-gateway-values.yaml. You can use both, with a separate Weir

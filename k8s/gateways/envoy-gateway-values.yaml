@@ -29,8 +29,6 @@ config:
           container:
             volumeMounts: [{ name: snapshots, mountPath: /var/lib/weir }]
             env:
-              # Half of Envoy's timeout above.
-              - { name: REDIS_TIMEOUT, value: 50ms }
               # With these copies, a replica can restart while Envoy Gateway or Redis is unavailable.
               - { name: XDS_SNAPSHOT_FILE, value: /var/lib/weir/xds-limits }
               - { name: SNAPSHOT_DIR, value: /var/lib/weir }

@@ -1,8 +1,8 @@
 # Adds Envoy's rate limit filter to an Istio ingress gateway. See docs/getting-started/istio.md.
 #
-# Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits and
-# --set redis.timeout=50ms, which is half of the 100 ms timeout below. Istio balances across the pods, so it doesn't need
-# the headless Service. The calls are plaintext, because these steps don't add Weir's pods to the mesh.
+# Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits.
+# Istio balances across the pods, so it doesn't need the headless Service. The calls are plaintext, because
+# these steps don't add Weir's pods to the mesh.
 #
 # Also apply istio-values.yaml. Without its proxyStatsMatcher, Istio drops Envoy's rate limit statistics and the
 # WeirBypassed alert cannot fire.

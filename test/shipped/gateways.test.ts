@@ -108,7 +108,7 @@ test('the Service has the address that Envoy AI Gateway expects', async () => {
   expect(listGrpcAddresses(manifests, 'envoy-gateway-system')).toContain(address);
   const { spec } = manifests.find(({ kind }) => kind === 'Deployment') as Manifest;
   const { notes } = parseEnv(spec.template.spec.containers[0].env);
-  expect(notes).toEqual([expect.stringContaining('REDIS_TIMEOUT=500ms: Envoy waits 20ms')]);
+  expect(notes).toEqual([]);
 });
 
 test('Weir accepts the environment that Envoy Gateway sets', () => {
@@ -120,8 +120,6 @@ test('Weir accepts the environment that Envoy Gateway sets', () => {
     expect.stringContaining('FORCE_START_WITHOUT_INITIAL_CONFIG'),
     // envoyproxy/ratelimit ignores this variable too.
     expect.stringContaining('GRPC_SERVER_TLS_CA_CERT is not a setting'),
-    // These values also raise Envoy's timeout, which Weir cannot detect.
-    expect.stringContaining('REDIS_TIMEOUT=50ms: Envoy waits 20ms'),
   ]);
 });
 
