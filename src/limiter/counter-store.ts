@@ -51,6 +51,8 @@ export interface Charge extends CounterName {
   readonly requiresQuota?: boolean;
   /** Set by GuardedCounterStore if the reading comes from a failure mode. */
   degraded: DegradedReason | null;
+  /** Set if a degraded reading includes hits that are only assumed, so the client may have more quota than it shows. */
+  isGuess?: boolean;
   /** Reading: the count before this charge. */
   before: number;
   /** Reading: the count after this charge. */
@@ -123,6 +125,11 @@ export interface ChargeGroup {
    * it after the readings are written.
    */
   isAllowedOverLimit?(charge: Charge): boolean;
+  /**
+   * True if GuardedCounterStore must replay the refunds that fail. An operator's credit is not replayed, because its
+   * command reports the failure and may be repeated.
+   */
+  readonly retriesRefunds?: boolean | undefined;
   /** Set if the group was recognized as a retry. Only the memory store reports this. */
   isRepeat?: boolean;
   /** Set by the store if it could not serve this group. Null after success. */

@@ -13,7 +13,7 @@ import {
 import { buildRejection } from '../core/verdict/rejection.ts';
 import { buildMissingKeyRejection } from '../core/verdict/rejection-text.ts';
 import { Code } from '../core/verdict/response.ts';
-import { computeRetryDelayMs } from '../core/verdict/retry-delay.ts';
+import { computeRetryDelayMs, shortenGuessedResets } from '../core/verdict/retry-delay.ts';
 import { SLOT_KEY } from '../core/verdict/slots.ts';
 import type { Decision } from './decision.ts';
 import { createRejectedChecks } from './required-keys.ts';
@@ -41,6 +41,7 @@ export function respond(decision: Decision, options: RespondOptions): void {
   }
   const { checks, request, overallCode, slotToken } = decision;
   const { headers, addsMetadata, isGlobalQuotaMode } = options;
+  if (decision.usedFailureMode) shortenGuessedResets(checks);
   if (decision.statuses !== checks) decision.statuses = selectStatuses(decision);
   if (checks.length > 1 || decision.hasPayments) extendResetTimes(decision, options);
   const { statuses } = decision;

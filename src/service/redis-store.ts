@@ -129,6 +129,9 @@ export function createRedisStore(
       get replicas() {
         return replicaCounter.processes;
       },
+      get isCountUnknown() {
+        return replicaCounter.isUnknown;
+      },
       now,
     },
     monotonic: new TurnClock(monotonicNow).now,
@@ -138,8 +141,7 @@ export function createRedisStore(
         counters: pendingCounters,
       }),
   });
-  for (const store of [split, ...backends])
-    if (store) store.rollbacks.retrySlotRelease = guard.retrySlotRelease;
+  for (const store of [split, ...backends]) if (store) store.rollbacks.retry = guard.retryRollback;
   const close = (): Promise<void> => {
     stalls.stop();
     clockMonitor.stop();

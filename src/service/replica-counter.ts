@@ -84,6 +84,11 @@ export class ReplicaCounter {
     return this.replicas * this.#workers;
   }
 
+  /** Whether `replicas` is only an assumption, because Redis has not responded yet. */
+  get isUnknown(): boolean {
+    return this.#settings.counters.localReplicas === 'auto' && this.#readingCount === 0;
+  }
+
   /** Never rejects. `hasServed` tells whether this process has received a request. */
   async start(hasServed: () => boolean): Promise<void> {
     const run = async (): Promise<void> => {

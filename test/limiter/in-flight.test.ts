@@ -161,12 +161,36 @@ test('releases the slot if the call fails because of another counter', () => {
   expect(summarize(world.ask('tenant=a'))).toBe('OK | OK 1');
 });
 
-test('during an outage, each replica gets its share of the free and released slots', () => {
+test.each([{ replicas: 2 }, { replicas: 1, isCountUnknown: true }])(
+  'during an outage, releases may all go to another replica (%o)',
+  (count) => {
+    const now = (): number => 7_200_000;
+    const inner = new FailingStore(now);
+    const local = { store: new MemoryCounterStore({ now }), now, ...count };
+    const store = new GuardedCounterStore({ inner, local, monotonic: now });
+    const world = createWorld(
+      [
+        { key: 'both', limit: '100/hour', additionalLimits: [concurrent(1)], failureMode: 'local' },
+        { key: 'none', limit: concurrent(0), failureMode: 'local' },
+      ],
+      { store },
+    );
+    world.ask('both=a');
+    inner.failure = { code: 'timeout', text: 'late' };
+    const tokens = Array.from({ length: 120 }, () => getSlotToken(world.ask('both=a')));
+    store.replay.stop();
+    // Only the rate limit rejects.
+    expect(tokens.filter(Boolean)).toHaveLength(100 / count.replicas);
+    expect(summarize(world.ask('none=a'))).toBe('OVER | OVER 0');
+  },
+);
+
+test('during an outage, a replica that is alone grants the free and released slots', () => {
   const now = (): number => 7_200_000;
   const inner = new FailingStore(now);
-  const local = { store: new MemoryCounterStore({ now }), replicas: 2, now };
+  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
   const store = new GuardedCounterStore({ inner, local, monotonic: now });
-  const world = createWorld([{ key: 'tenant', limit: concurrent(3), failureMode: 'local' }], {
+  const world = createWorld([{ key: 'tenant', limit: concurrent(2), failureMode: 'local' }], {
     store,
   });
   const storeToken = getSlotToken(world.ask('tenant=a'));
@@ -181,5 +205,5 @@ test('during an outage, each replica gets its share of the free and released slo
   expect(again).toBeDefined();
   inner.failure = null;
   release(world, 'tenant=a', again);
-  expect(summarize(world.ask('tenant=a'))).toBe('OK | OK 1');
+  expect(summarize(world.ask('tenant=a'))).toBe('OK | OK 0');
 });

@@ -58,6 +58,8 @@ export async function startAdminReplica(options: AdminReplicaOptions) {
       GRPC_PORT: grpc,
       ADMIN_PORT: admin,
       LOG_LEVEL: 'info',
+      // Many tests end with pending writes and without a Redis.
+      DRAIN_TIMEOUT: '1s',
       ...(redisPort !== undefined && { REDIS_URL: `127.0.0.1:${redisPort}`, REDIS_TIMEOUT: '5s' }),
       ...env,
     }),

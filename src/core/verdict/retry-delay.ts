@@ -20,6 +20,19 @@ export interface EvaluatedRequest {
 /** In a sliding window, a hit can stay counted for up to 105% of the window's length. */
 const SLIDING_RETENTION = 21 / 20;
 
+/** A guess ends with the outage that caused it, which can be at any moment. */
+const GUESS_RETRY_MS_MAX: DurationMs = 5000;
+
+/** Keeps a client whose quota only appears to be exhausted from waiting until the end of the window. */
+export function shortenGuessedResets(checks: readonly Check[]): void {
+  for (const check of checks)
+    if (check.remaining === 0) check.resetMs = computeCredibleResetMs(check);
+}
+
+function computeCredibleResetMs({ isGuess, resetMs }: Check): DurationMs {
+  return isGuess ? Math.min(resetMs, GUESS_RETRY_MS_MAX) : resetMs;
+}
+
 /**
  * Returns the checks that determine the retry delay, each with its own delay (0 if it allows the request now). With
  * `quota_mode`, one quota group (the limits of one backend) is enough to allow the request. Of the groups, only the one
@@ -122,8 +135,8 @@ function computeLimitDelayMs(check: Check, cost: number): DurationMs {
 
 /** The time until the check's counter allows `cost` hits, or 0 if it does now. The check need not be evaluated yet. */
 export function computeCounterDelayMs(check: Check, cost: number): DurationMs {
-  const { degraded, limit, after, resetMs } = check;
-  if (degraded !== null) return isReadingOver(check) ? resetMs : 0;
+  const { degraded, limit, after } = check;
+  if (degraded !== null) return isReadingOver(check) ? computeCredibleResetMs(check) : 0;
   return after + cost <= limit.capacity ? 0 : computeRefillMs(check, cost);
 }
 

@@ -4,7 +4,11 @@
  * The local fallback continues from the store's last reading (last-readings.ts). It multiplies each hit by the number
  * of replicas, assuming that all see equal traffic. A request needs room only for its own hits, so a share is rounded
  * up and is never zero. With 60 of 100 hits used, each of 3 replicas allows 14 more.
+ *
+ * Only a replica that is alone enforces concurrency limits. With several, a slot's release may go to any of them, so no
+ * replica can tell many requests in flight from one request after another.
  */
+import { CONCURRENCY_RETRY_MS, isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { DegradedReason } from '../../core/verdict/failure-mode.ts';
 import { isOver, writeForcedReading } from '../../core/verdict/reading.ts';
@@ -17,6 +21,7 @@ import {
 import { addHits } from '../count.ts';
 import { createInternalGroup, IGNORE_RESULT } from '../groups.ts';
 import type { MemoryCounterStore } from '../memory/memory-counter-store.ts';
+import { computeSlice } from '../memory/requests-in-flight.ts';
 import { computeStoredCount } from './last-readings.ts';
 
 export interface LocalFallback {
@@ -24,6 +29,8 @@ export interface LocalFallback {
   readonly store: MemoryCounterStore;
   /** How many replicas divide the remaining quota. At least 1. */
   readonly replicas: number;
+  /** True if there may be more replicas than `replicas` says. */
+  readonly isCountUnknown?: boolean;
   readonly now: () => WallMs;
 }
 
@@ -49,6 +56,7 @@ export function degrade(
       continue;
     }
     charge.degraded = reason;
+    if (mode === 'closed') charge.isGuess = true;
     if (mode === 'local') localCharges.push(charge);
     else writeForcedReading(charge, mode, local.now());
   }
@@ -64,10 +72,7 @@ export function chargeForcedLocal(group: ChargeGroup, local: LocalFallback): voi
   chargeLocalGroup(group, local);
 }
 
-/**
- * Whether the group releases only concurrency slots that a local fallback granted (negative `slot`). Another replica
- * may have granted them. This replica applies the release anyway, which keeps the total across replicas correct.
- */
+/** Whether the group releases only concurrency slots that a local fallback granted (negative `slot`). */
 export function isLocalRelease({ charges }: ChargeGroup): boolean {
   return (
     charges.every(({ isRefund, hits, slot = 0 }) => isRefund && (slot < 0 || hits === 0)) &&
@@ -93,11 +98,13 @@ export function isStoreRelease({ isRefund, slot = 0 }: Charge): boolean {
 
 function chargeFallback(
   group: ChargeGroup,
-  charges: readonly Charge[],
+  failed: readonly Charge[],
   { local, isRejected }: { readonly local: LocalFallback; readonly isRejected: boolean },
 ): void {
   const { store, replicas } = local;
   const isAllOrNothing = group.policy === ChargePolicy.ALL_OR_NOTHING;
+  const isAlone = replicas === 1 && local.isCountUnknown !== true;
+  const charges = isAlone ? failed : failed.filter((charge) => !mayHoldSlot(charge));
   const localCharges = charges.map((charge) => ({
     ...charge,
     hits: isRejected && !charge.isRefund ? 0 : scaleHits(charge, charge.isRefund ? replicas : 1),
@@ -119,8 +126,26 @@ function chargeFallback(
     charge.before = before;
     charge.after = after;
     charge.resetMs = resetMs;
+    if (store.isGuess(reading)) charge.isGuess = true;
     if (slot > 0) charge.slot = -slot;
   }
+  if (charges.length === failed.length) return;
+  const isAllowed = !isRejected && !charges.some((charge) => charge.isBinding && isOver(charge));
+  for (const charge of failed.filter(mayHoldSlot))
+    writeUntrackedSlot(charge, isAllowed, local.now());
+}
+
+/** A concurrency limit of 0 rejects without any count. */
+function mayHoldSlot({ limit, hits }: Charge): boolean {
+  return isConcurrencyWindow(limit.window) && hits <= limit.capacity;
+}
+
+/** Writes the reading of a client with no other request in flight. The negative slot keeps the release from Redis. */
+function writeUntrackedSlot(charge: Charge, isAllowed: boolean, now: WallMs): void {
+  charge.before = 0;
+  charge.after = isAllowed && !charge.isRefund ? charge.hits : 0;
+  charge.resetMs = CONCURRENCY_RETRY_MS;
+  if (charge.after > 0) charge.slot = -computeSlice(charge.limit.window, now);
 }
 
 function scaleHits({ hits }: Charge, factor: number): number {
@@ -142,5 +167,6 @@ function addOtherReplicas(
   if (isRepeat) return;
   const payment = { ...reading, hits, isPayment: true, requiresQuota: false };
   store.charge([createInternalGroup([payment])], IGNORE_RESULT);
+  if (reading.before < reading.limit.capacity) store.markGuess(reading);
   if (isOver(reading)) reading.resetMs = payment.resetMs;
 }

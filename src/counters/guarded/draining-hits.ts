@@ -40,6 +40,19 @@ export function countUndrainedHits(batches: readonly HitBatch[], now: WallMs): n
   return Math.ceil(remaining);
 }
 
+/** Removes the newest hits first, as a refund does. */
+export function removeHits(batches: readonly HitBatch[], hits: number): HitBatch[] {
+  let left = hits;
+  const kept: HitBatch[] = [];
+  for (const { hits: batchHits, from, until } of batches.toReversed()) {
+    const keptHits = Math.max(0, batchHits - left);
+    left -= batchHits - keptHits;
+    if (keptHits > 0)
+      kept.unshift({ hits: keptHits, from, until: from + ((until - from) * keptHits) / batchHits });
+  }
+  return kept;
+}
+
 /**
  * Merges two lists and drops drained batches. For a sliding window, batches that expire together become one. For a
  * token bucket, all batches become one.

@@ -6,8 +6,8 @@
  *    (pending-hits.ts).
  * 3. A charge that fails gets a substitute ("degraded") reading from its failure mode (degrade.ts). The local fallback
  *    continues from the store's last reading (last-readings.ts).
- * 4. Hits that the store missed wait in the replay ledger (ledger.ts, unrelated to the quota ledger), and are replayed
- *    (sent again) when the store recovers (replay.ts).
+ * 4. Hits and refunds that the store missed wait in the replay ledger (ledger.ts, unrelated to the quota ledger), and
+ *    are replayed (sent again) when the store recovers (replay.ts).
  */
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
@@ -34,7 +34,13 @@ import {
   type LocalFallback,
 } from './degrade.ts';
 import { copyReadings } from './last-readings.ts';
-import { addPendingHits, createReplayEntry, isBlockedByPendingReleases } from './pending-hits.ts';
+import {
+  addPendingHits,
+  createEarlyRefund,
+  createReplayEntry,
+  createUnreplayedEntry,
+  isBlockedByPendingReleases,
+} from './pending-hits.ts';
 import { Replay } from './replay.ts';
 
 export interface GuardedStoreOptions {
@@ -119,14 +125,16 @@ export class GuardedCounterStore extends CounterStoreDecorator {
   }
 
   /**
-   * Queues a failed release of concurrency slots for replay. An inner store calls this after it fails to roll back the
-   * slots of a request. The release is replayed only if Redis did not apply it. Returns false, and queues nothing, if
-   * the group has a request ID or contains any other kind of refund.
+   * Queues an inner store's failed rollback for replay, which happens only if Redis did not apply it. Returns false,
+   * and queues nothing, if the group has a request ID or its window may have ended.
    */
-  readonly retrySlotRelease = (failed: ChargeGroup): boolean => {
-    if (failed.requestId !== '' || !failed.charges.every(isStoreRelease)) return false;
+  readonly retryRollback = (failed: ChargeGroup): boolean => {
+    const { local, monotonic, callMsMax = CALL_MS_MAX } = this.#options;
+    const isInWindow = monotonic() + callMsMax < failed.deadlineMs;
+    if (failed.requestId !== '' || !(isInWindow || failed.charges.every(isStoreRelease)))
+      return false;
     for (const charge of failed.charges) {
-      const entry = createReplayEntry(charge, failed, this.#options.local);
+      const entry = createReplayEntry(charge, { ...failed, retriesRefunds: true }, local);
       if (entry !== null) this.replay.add(entry, failed.failure?.outcome);
     }
     return true;
@@ -146,12 +154,22 @@ export class GuardedCounterStore extends CounterStoreDecorator {
 
   /** Copies the readings to the local fallback, and then adds the hits that await replay. */
   #processReadings(group: ChargeGroup): void {
+    if (this.replay.trackRecovery()) this.#keepEarlyRefunds(group);
     const pendingHits = this.replay.listPendingHits(group.charges);
     copyReadings(group, pendingHits, this.#options.local.store);
     if (pendingHits === null) return;
     addPendingHits(pendingHits, group);
     if (isBlockedByPendingReleases(group, pendingHits))
       this.#degrade(group, PENDING_RELEASES_FAILURE);
+  }
+
+  /** A group with a request ID is skipped, because it may be a retry that got its first attempt's readings. */
+  #keepEarlyRefunds({ retriesRefunds, requestId, charges }: ChargeGroup): void {
+    if (retriesRefunds !== true || requestId !== '') return;
+    for (const charge of charges) {
+      const entry = createEarlyRefund(charge, this.#options.local);
+      if (entry !== null) this.replay.addEarlyRefund(entry);
+    }
   }
 
   /**
@@ -180,9 +198,23 @@ export class GuardedCounterStore extends CounterStoreDecorator {
     const isRepeat = group.isRepeat === true || part.isRepeat === true;
     for (const charge of part.charges) {
       this.#countDegraded(charge.limit.failureMode, code);
-      const entry = isRepeat ? null : createReplayEntry(charge, group, this.#options.local);
-      if (entry !== null) this.replay.add(entry, outcome);
+      if (!isRepeat) this.#recordMissedCharge(charge, group, outcome);
     }
+  }
+
+  #recordMissedCharge(
+    charge: Charge,
+    group: ChargeGroup,
+    outcome: PendingOutcome | undefined,
+  ): void {
+    const { local } = this.#options;
+    const entry = createReplayEntry(charge, group, local);
+    if (entry !== null) {
+      this.replay.add(entry, outcome);
+      return;
+    }
+    const unreplayed = createUnreplayedEntry(charge, group, local);
+    if (unreplayed !== null) this.replay.addUnreplayed(unreplayed, outcome);
   }
 
   #countDegraded(mode: FailureMode, reason: DegradedReason): void {

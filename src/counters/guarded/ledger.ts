@@ -1,8 +1,8 @@
 /**
  * The replay ledger holds hits that the local fallback allowed during an outage. They stay until they are replayed
  * (sent to the shared store) or their window ends. Hits that the store may already have are excluded, so that none
- * counts twice. Concurrency slot releases that the store missed are kept too. This ledger is unrelated to the quota
- * ledger.
+ * counts twice. Refunds and concurrency slot releases that the store missed are kept too. This ledger is unrelated to
+ * the quota ledger.
  *
  * The ledger caps both the number of counters and the total length of their keys, which clients control. Hits beyond a
  * cap are dropped and added to `droppedHits`. The store then allows that many extra hits in their windows.
@@ -13,7 +13,7 @@ import type { WallMs } from '../../core/time.ts';
 import { addHits } from '../count.ts';
 import { computeSlice } from '../memory/requests-in-flight.ts';
 import { SLICES } from '../memory/sliding-window.ts';
-import { countUndrainedHits, type HitBatch, mergeHitBatches } from './draining-hits.ts';
+import { countUndrainedHits, type HitBatch, mergeHitBatches, removeHits } from './draining-hits.ts';
 
 export interface ReplayEntry {
   readonly key: string;
@@ -25,6 +25,10 @@ export interface ReplayEntry {
   readonly batches?: readonly HitBatch[];
   /** The concurrency slot to release. 0 or absent for ordinary hits. */
   readonly slot?: number;
+  /** The hits are subtracted from a rate limit's counter. Not set for slot releases. */
+  readonly isRefund?: boolean;
+  /** How often this refund has found too few hits in the store. */
+  readonly retries?: number;
 }
 
 /** The ledger is sized for this average key length. Most keys are half as long. */
@@ -80,9 +84,9 @@ export class ReplayLedger {
 
   /** Merges entries of the same counter and window. If the windows differ, the older hits expire. */
   record(entry: ReplayEntry, now: WallMs): void {
-    const { key, limit, hits, windowEnd, slot, batches } = entry;
+    const { key, limit, hits, windowEnd, slot, batches, isRefund } = entry;
     if (hits === 0) return;
-    const entryKey = buildEntryKey(key, limit.window, slot);
+    const entryKey = buildEntryKey(key, limit.window, slot, isRefund);
     const existing = this.#entries.get(entryKey);
     if (existing === undefined) {
       if (this.#hasCapacity(key)) {
@@ -98,9 +102,30 @@ export class ReplayLedger {
       this.#entries.set(entryKey, { ...existing, hits: addHits(existing.hits, hits) });
     } else {
       const [newer, older] = existing.windowEnd > windowEnd ? [existing, entry] : [entry, existing];
-      this.expiredHits += older.hits;
+      if (isRefund !== true) this.expiredHits += older.hits;
       this.#entries.set(entryKey, newer);
     }
+  }
+
+  /** Subtracts a refund from its counter's hits, or hits from its counter's refund. Returns the number subtracted. */
+  cancelOpposite(entry: ReplayEntry, now: WallMs): number {
+    const { key, limit, slot, isRefund, windowEnd } = entry;
+    const entryKey = buildEntryKey(key, limit.window, slot, isRefund !== true);
+    const opposite = this.#entries.get(entryKey);
+    if (opposite === undefined || now >= Math.min(windowEnd, opposite.windowEnd)) return 0;
+    const available = countRemainingHits(opposite, now);
+    const hits = Math.min(countRemainingHits(entry, now), available);
+    if (hits < available) this.#entries.set(entryKey, reduceEntry(opposite, hits));
+    else {
+      this.#entries.delete(entryKey);
+      this.#characters -= key.length;
+    }
+    return hits;
+  }
+
+  clear(): void {
+    this.#entries.clear();
+    this.#characters = 0;
   }
 
   /** Removes up to `max` entries for replay, oldest first. Discards those whose window ends by `cutoff`. */
@@ -112,7 +137,7 @@ export class ReplayLedger {
       this.#characters -= entry.key.length;
       // Hits in a sliding window or token bucket are not lost: by now they would have expired in the store too.
       const isLost = entry.windowEnd <= cutoff && entry.batches === undefined;
-      if (isLost) this.expiredHits += entry.hits;
+      if (isLost && entry.isRefund !== true) this.expiredHits += entry.hits;
       if (entry.windowEnd <= cutoff) continue;
       this.#replaying.set(entryKey, { ...entry, hits: countRemainingHits(entry, now) });
     }
@@ -130,10 +155,20 @@ export class ReplayLedger {
   }
 }
 
+export function reduceEntry(entry: ReplayEntry, hits: number): ReplayEntry {
+  if (hits === 0) return entry;
+  const { batches } = entry;
+  return {
+    ...entry,
+    hits: entry.hits - hits,
+    ...(batches && { batches: removeHits(batches, hits) }),
+  };
+}
+
 function countRemainingHits({ hits, batches }: ReplayEntry, now: WallMs): number {
   return batches === undefined ? hits : countUndrainedHits(batches, now);
 }
 
-function buildEntryKey(key: string, { id }: LimitWindow, slot = 0): string {
-  return `${id} ${slot} ${key}`;
+function buildEntryKey(key: string, { id }: LimitWindow, slot = 0, isRefund = false): string {
+  return `${id} ${isRefund ? '-' : slot} ${key}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Determines which hits and concurrency slot releases the store missed during an outage. Until replay.ts has sent them
- * to the store, the missed hits are added to the store's readings, so that clients cannot spend the same quota twice
+ * Determines which hits, refunds and concurrency slot releases the store missed during an outage. Until replay.ts has
+ * sent them, the missed hits are added to the store's readings, so that clients cannot spend the same quota twice
  * right after recovery.
  */
 import { isConcurrencyWindow, NO_WINDOW } from '../../core/rules/window.ts';
@@ -16,26 +16,64 @@ import type { ReplayEntry } from './ledger.ts';
 export function createReplayEntry(
   charge: Charge,
   group: ChargeGroup,
-  { now, replicas }: LocalFallback,
+  local: LocalFallback,
 ): ReplayEntry | null {
   const { key, limit, hits, slot = 0 } = charge;
   const { window } = limit;
   // Without a replay, the concurrency slot would stay taken until it expires.
   if (isStoreRelease(charge))
     return { key, limit, hits, slot, windowEnd: computeSlotExpiry(window, slot) };
-  if (!wouldStoreCount(charge, group)) return null;
+  if (!changesRateCounter(charge)) return null;
+  const isReplayed = charge.isRefund
+    ? group.retriesRefunds === true
+    : wouldStoreCount(charge, group);
+  return isReplayed ? createEntry(charge, local) : null;
+}
+
+/**
+ * For a failed charge without a replay entry, returns the hits that Envoy may refund anyway, or null. Such hits were
+ * allowed uncounted, or were rejected by a limit that normally counts rejected hits.
+ */
+export function createUnreplayedEntry(
+  charge: Charge,
+  group: ChargeGroup,
+  local: LocalFallback,
+): ReplayEntry | null {
+  if (group.retriesRefunds !== true || charge.isRefund || !changesRateCounter(charge)) return null;
+  const { failureMode, window } = charge.limit;
+  const countsRejected = !window.isMetered && group.policy !== ChargePolicy.ALL_OR_NOTHING;
+  const mayBeRefunded = countsRejected || failureMode === 'open' || failureMode === 'error';
+  return mayBeRefunded ? createEntry(charge, local) : null;
+}
+
+/** Returns the part of a successful refund that exceeded the store's count, or null. */
+export function createEarlyRefund(charge: Charge, local: LocalFallback): ReplayEntry | null {
+  const { isRefund, hits, before } = charge;
+  if (!isRefund || hits <= before || !changesRateCounter(charge)) return null;
+  return createEntry({ ...charge, hits: hits - before }, local);
+}
+
+function changesRateCounter({ hits, limit: { window } }: Charge): boolean {
+  return hits > 0 && window !== NO_WINDOW && !isConcurrencyWindow(window);
+}
+
+function createEntry(charge: Charge, { now, replicas }: LocalFallback): ReplayEntry {
+  const { key, limit, hits, isRefund } = charge;
+  const { window } = limit;
   // `windowEnd` comes from the clock, because `time + resetMs` could be off by a millisecond.
   const time = now();
-  if (!window.isMetered) return { key, limit, hits, windowEnd: window.findEnd(time) };
-  const batch = createHitBatch(window, charge, { now: time, replicas });
-  return { key, limit, hits, windowEnd: batch.until, batches: [batch] };
+  if (!window.isMetered) return { key, limit, hits, isRefund, windowEnd: window.findEnd(time) };
+  // A refund loses its effect when the refunded hits would have drained anyway.
+  const countAfterRefund = charge.degraded === null ? 0 : charge.after;
+  const before = isRefund ? countAfterRefund : charge.before;
+  const batch = createHitBatch(window, { hits, before }, { now: time, replicas });
+  return { key, limit, hits, isRefund, windowEnd: batch.until, batches: [batch] };
 }
 
 /** Whether the store would have counted these hits, had it been available. */
 function wouldStoreCount(charge: Charge, group: ChargeGroup): boolean {
-  const { isRefund, isPayment, before, after, limit } = charge;
+  const { isPayment, before, after, limit } = charge;
   const { window, failureMode } = limit;
-  if (isRefund || window === NO_WINDOW || isConcurrencyWindow(window)) return false;
   // A payment counts even over the limit, because Envoy reports it only once.
   if (isPayment === true) return true;
   // A read counts nothing, and neither does a group that was rejected as a whole.

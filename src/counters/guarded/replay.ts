@@ -2,6 +2,9 @@
  * Replays hits that the store missed during an outage: keeps them in a ReplayLedger, and charges them on recovery. If a
  * call got no reply, Redis may have applied it anyway. A later reply from Redis reveals whether it did, and the hits
  * are replayed only if it did not. This class also polls for such a reply, in case there is no traffic.
+ *
+ * Refunds are replayed too. A count stops at 0, so a refund that overtakes its charge would be lost, and that charge may
+ * still wait on another replica. The part of a refund that finds no hits is therefore retried for RECOVERY_MS.
  */
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import type {
@@ -9,11 +12,11 @@ import type {
   ChargeGroup,
   CounterStore,
   PendingOutcome,
-  StoreFailure,
 } from '../../limiter/counter-store.ts';
 import { Poller } from '../../runtime/poller.ts';
 import { createBackgroundGroup, createInternalCharge, createOutcomeQuery } from '../groups.ts';
-import { type ReplayEntry, ReplayLedger } from './ledger.ts';
+import { type ReplayEntry, type ReplayLedger, reduceEntry } from './ledger.ts';
+import { MissedWrites } from './missed-writes.ts';
 
 export interface ReplayOptions {
   readonly inner: CounterStore;
@@ -42,10 +45,18 @@ const REPLAY_MARGIN_TIMEOUTS = 2;
 const POLL_INTERVAL_MS = 500;
 /** The pause after Redis rejects the whole replay. A cause such as maxmemory may persist. */
 const ERROR_PAUSE_MS = 1000;
+/** By this time after an outage, every replica has reconnected and replayed its hits. */
+const RECOVERY_MS = 3000;
+const REFUND_RETRIES_MAX = RECOVERY_MS / POLL_INTERVAL_MS;
 
 export class Replay {
   readonly #options: ReplayOptions;
+  readonly #missed: MissedWrites;
   readonly #ledger: ReplayLedger;
+  /** Refunds that return to the ledger at the next poll. At most `pendingCountersMax`. */
+  readonly #earlyRefunds: ReplayEntry[] = [];
+  /** Infinity from a failed write until the store next responds, and 0 once the recovery is over. */
+  #recoveryEndsAt: MonotonicMs = 0;
   /**
    * Entries of unanswered calls, which the store may have applied. The store caps such calls, which bounds this set.
    */
@@ -64,12 +75,24 @@ export class Replay {
 
   constructor(options: ReplayOptions) {
     this.#options = options;
-    this.#ledger = new ReplayLedger(options.pendingCountersMax);
+    this.#missed = new MissedWrites(options.pendingCountersMax);
+    this.#ledger = this.#missed.ledger;
   }
 
   /** The number of counters that await replay, plus the entries of unanswered calls. */
   get entries(): number {
-    return this.#ledger.entries + this.#unresolved.size;
+    return this.#ledger.entries + this.#unresolved.size + this.#earlyRefunds.length;
+  }
+
+  /** Call this when the store has served a group. Returns true if any replica may still have hits to replay. */
+  trackRecovery(): boolean {
+    if (this.#recoveryEndsAt === 0) return false;
+    const now = this.#options.monotonic();
+    this.#recoveryEndsAt = Math.min(this.#recoveryEndsAt, now + RECOVERY_MS);
+    if (now < this.#recoveryEndsAt) return true;
+    this.#recoveryEndsAt = 0;
+    this.#missed.forgetUnreplayed();
+    return false;
   }
 
   /** Hits that the store may lack for the rest of their window: the ledger was full, or their outcome is unknown. */
@@ -92,10 +115,33 @@ export class Replay {
     return charges.map(({ key, limit }) => this.#ledger.countPendingHits(key, limit.window, now));
   }
 
-  /** Adds hits that were allowed locally. `outcome` is present if the store may have applied the failed call. */
+  /** Adds a write that the store missed. `outcome` is present if the store may have applied the failed call. */
   add(entry: ReplayEntry, outcome: PendingOutcome | undefined): void {
+    this.#recoveryEndsAt = Infinity;
     if (outcome === undefined) this.#record(entry);
     else this.#awaitOutcome(entry, outcome);
+  }
+
+  /** Adds hits that the store missed and will never get, so that their refunds are not replayed either. */
+  addUnreplayed(entry: ReplayEntry, outcome: PendingOutcome | undefined): void {
+    if (outcome !== undefined) {
+      outcome.onKnown((result) => {
+        if (result !== 'applied') this.addUnreplayed(entry, undefined);
+      });
+      return;
+    }
+    this.#recoveryEndsAt = Infinity;
+    this.#missed.recordUnreplayed(entry, this.#options.now());
+  }
+
+  /** Adds a refund that found no hits in the store, perhaps because it overtook them. */
+  addEarlyRefund(entry: ReplayEntry): void {
+    const { hits, retries = 0 } = entry;
+    if (retries >= REFUND_RETRIES_MAX) return;
+    if (this.#earlyRefunds.length >= this.#options.pendingCountersMax)
+      this.#ledger.droppedHits += hits;
+    else this.#earlyRefunds.push({ ...entry, retries: retries + 1 });
+    this.#startPolling();
   }
 
   /** Records the entry only if the store confirms that it did not apply the call. */
@@ -105,7 +151,7 @@ export class Replay {
     outcome.onKnown((result) => {
       this.#unresolved.delete(entry);
       if (result === 'unknown') this.unknownHits += entry.hits;
-      else if (result === 'applied') this.confirmedHits += entry.hits;
+      else if (result === 'applied') this.confirmedHits += entry.isRefund ? 0 : entry.hits;
       else {
         this.#record(entry);
         this.schedule();
@@ -114,7 +160,7 @@ export class Replay {
   }
 
   #record(entry: ReplayEntry): void {
-    this.#ledger.record(entry, this.#options.now());
+    this.#missed.record(entry, this.#options.now());
     this.#startPolling();
   }
 
@@ -124,6 +170,7 @@ export class Replay {
 
   #poll(): void {
     if (this.#unresolved.size > 0) this.#queryOutcomes();
+    for (const entry of this.#earlyRefunds.splice(0)) this.#record(entry);
     this.schedule();
   }
 
@@ -184,8 +231,8 @@ export class Replay {
     inner.charge(groups, {
       onComplete: () => {
         this.#ledger.clearTaken();
-        for (const [index, { failure }] of groups.entries()) {
-          this.#recordResult(entries[index] as ReplayEntry, failure);
+        for (const [index, group] of groups.entries()) {
+          this.#recordResult(entries[index] as ReplayEntry, group);
         }
         const isAllReplayed = groups.every(({ failure }) => failure === null);
         if (isAllReplayed) this.#finish(true);
@@ -200,9 +247,15 @@ export class Replay {
     if (shouldContinue) this.schedule();
   }
 
-  #recordResult(entry: ReplayEntry, failure: StoreFailure | null): void {
-    if (failure === null) this.replayedHits += entry.hits;
-    else this.add(entry, failure.outcome);
+  #recordResult(entry: ReplayEntry, { charges, failure }: ChargeGroup): void {
+    const { before } = charges[0] as Charge;
+    if (failure !== null) {
+      this.add(entry, failure.outcome);
+      return;
+    }
+    this.trackRecovery();
+    if (entry.isRefund !== true) this.replayedHits += entry.hits;
+    else if (before < entry.hits) this.addEarlyRefund(reduceEntry(entry, before));
   }
 }
 
@@ -212,11 +265,9 @@ function choosePause(groups: readonly ChargeGroup[]): DurationMs {
 }
 
 /** Each entry has its own group, so that one error does not fail the others. */
-function createReplayGroup(
-  { key, limit, hits, slot = 0 }: ReplayEntry,
-  deadlineMs: MonotonicMs,
-): ChargeGroup {
-  const isRefund = slot > 0;
+function createReplayGroup(entry: ReplayEntry, deadlineMs: MonotonicMs): ChargeGroup {
+  const { key, limit, hits, slot = 0 } = entry;
+  const isRefund = entry.isRefund === true || slot > 0;
   // The hits were already allowed, so they count even beyond the limit.
   const isPayment = !isRefund && limit.window.isMetered;
   const charge = { ...createInternalCharge({ key }, limit, hits), isRefund, slot, isPayment };

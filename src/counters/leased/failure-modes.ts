@@ -111,6 +111,7 @@ function scaleLocalReading(charge: Charge, localCharge: Charge, replicas: number
   charge.before = Math.max(0, charge.after - applied);
   charge.resetMs = localCharge.resetMs;
   charge.degraded = 'lease';
+  charge.isGuess = hits <= capacity;
 }
 
 function clamp(value: number, min: number, max: number): number {

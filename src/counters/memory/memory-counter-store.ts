@@ -67,6 +67,8 @@ export class MemoryCounterStore implements CounterStore {
   /** Keyed by window ID. */
   readonly #tables = new Map<string, WindowTable>();
   readonly #recentRequests = new RecentRequests();
+  /** The counters that `markGuess` has marked. Null until then, so that `adopt` pays nothing before an outage. */
+  #guesses: WeakSet<Counter | MeteredCount> | null = null;
   #keyCount = 0;
   /** The number of counters, each weighted by its `getCounterSize`. */
   #usedSize = 0;
@@ -211,6 +213,22 @@ export class MemoryCounterStore implements CounterStore {
     return null;
   }
 
+  /** Records that a counter includes assumed hits, until `adopt` replaces its count. Call it after charging the counter. */
+  markGuess(charge: Charge): void {
+    const state = this.#findState(charge);
+    if (state !== undefined) (this.#guesses ??= new WeakSet()).add(state);
+  }
+
+  isGuess(charge: Charge): boolean {
+    const state = this.#findState(charge);
+    return state !== undefined && this.#guesses?.has(state) === true;
+  }
+
+  #findState(charge: Charge): Counter | MeteredCount | undefined {
+    const counter = this.#tables.get(charge.limit.window.id)?.get(charge);
+    return counter?.metered ?? counter;
+  }
+
   /** Sets the charge's counter to a `count` from another store. `charge.resetMs` follows that store's clock. */
   adopt(charge: Charge, count: number, { shouldCreate, isLowerBound }: AdoptOptions): void {
     if (!shouldCreate && this.#keyCount === 0) return;
@@ -225,6 +243,7 @@ export class MemoryCounterStore implements CounterStore {
     // Skips a reading from the previous window, or from a store whose clock is not yet known.
     if (table === null || Math.abs(table.end - now - resetMs) > window.lengthMs / 2) return;
     const counter = table.get(charge);
+    if (counter !== undefined && !isLowerBound) this.#guesses?.delete(counter);
     if (counter !== undefined)
       counter.count = isLowerBound ? Math.max(counter.count, count) : count;
     else if (shouldCreate) this.#addAdopted(table, charge, count);
@@ -243,6 +262,7 @@ export class MemoryCounterStore implements CounterStore {
     if (existing === undefined && !shouldCreate) return;
     const metered = existing ?? createMeteredCount(window.meter as Meter);
     metered.adopt(count, { now, window, isLowerBound });
+    if (!isLowerBound) this.#guesses?.delete(metered);
     if (counter !== undefined) counter.count = metered.count;
     else if (metered.count > 0) this.#addAdopted(table, charge, metered.count, metered);
     this.#retainOverdrawn(charge, metered, now);

@@ -35,8 +35,7 @@ export class RequestsInFlight implements MeteredCount {
     this.#grantedHere.moveTo(computeSlice(window, now));
     this.#adopted?.moveTo(computeSlice(window, now));
     const before = this.count;
-    // guarded/degrade.ts passes the slots of the other replicas as a payment.
-    const isOver = !isRefund && charge.isPayment !== true && hits > 0 && before + hits > capacity;
+    const isOver = !isRefund && hits > 0 && before + hits > capacity;
     if (shouldApply && isRefund) {
       // guarded/degrade.ts passes -1 to release a slot that the other store granted.
       if (slot < 0) this.#adopted?.release(hits, 0);

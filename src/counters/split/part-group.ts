@@ -35,6 +35,10 @@ export class PartGroup implements ChargeGroup {
     return this.#parent.isBackground;
   }
 
+  get retriesRefunds(): boolean | undefined {
+    return this.#parent.retriesRefunds;
+  }
+
   isAllowedOverLimit(charge: Charge): boolean {
     return this.#parent.isAllowedOverLimit?.(charge) ?? false;
   }
@@ -43,7 +47,7 @@ export class PartGroup implements ChargeGroup {
 /** The fields that a part inherits from its group. */
 export type ParentGroup = Pick<
   ChargeGroup,
-  'policy' | 'deadlineMs' | 'requestId' | 'isBackground' | 'isAllowedOverLimit'
+  'policy' | 'deadlineMs' | 'requestId' | 'isBackground' | 'retriesRefunds' | 'isAllowedOverLimit'
 >;
 
 export type ShardSelector = (charge: Charge) => number;

@@ -2,9 +2,8 @@
  * Rolls back parts of a group that was split across servers. If one server rejects its part of a request, the readings
  * from the other servers are rewritten as if nothing was charged, and their hits are refunded asynchronously.
  *
- * Each refund is tried once. If it fails, the counter stays too high until its window ends. Concurrency slots are the
- * exception: see `retrySlotRelease`. If the request was allowed by a failure mode, its hits are replayed only once the
- * refund is known to have succeeded, because they would otherwise count twice.
+ * A refund that fails is retried (`RollbackSender.retry`). If a failure mode decided the request, the refund is tried
+ * once instead. The request's hits are then replayed only if the refund succeeded, or they would count twice.
  */
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { MonotonicMs } from '../../core/time.ts';
@@ -47,6 +46,13 @@ export class Rollback<Part extends ChargeGroup> {
 
   get hits(): number {
     return sumHits(this.#refunds);
+  }
+
+  /** Whether a failed refund may be sent again. If the part was reported as failed, its hits stand in for their replay. */
+  mayRetry({ charges }: ChargeGroup): boolean {
+    return (
+      this.#outcomes.length === 0 || charges.every(({ limit }) => isConcurrencyWindow(limit.window))
+    );
   }
 
   /** Reports the part as failed. Returns one group per charge, because each refund has its own outcome. */
@@ -106,8 +112,8 @@ export class RollbackSender {
   refundedHits = 0;
   /** Hits whose refund was too late for the window, failed, or had an unknown outcome. */
   lostHits = 0;
-  /** Retries a failed refund if that refund releases concurrency slots. Returns true if it will retry. */
-  retrySlotRelease: ((failed: ChargeGroup) => boolean) | null = null;
+  /** Takes over a failed refund. Returns true if it will retry. */
+  retry: ((failed: ChargeGroup) => boolean) | null = null;
 
   /**
    * Sends each rollback to the store of its part. Call this before notifying the listener, so that the refunds precede
@@ -123,7 +129,7 @@ export class RollbackSender {
       // Refunds that are already too late are not sent.
       this.lostHits += rollback.hits - sumGroupHits(groups);
       const onComplete = (): void => {
-        this.#countHits(groups);
+        this.#countHits(groups, rollback);
         rollback.resolveOutcomes(groups);
       };
       if (groups.length === 0) onComplete();
@@ -131,10 +137,11 @@ export class RollbackSender {
     }
   }
 
-  #countHits(groups: readonly ChargeGroup[]): void {
+  #countHits(groups: readonly ChargeGroup[], rollback: Rollback<ChargeGroup>): void {
     for (const group of groups) {
       if (group.failure === null) this.refundedHits += sumHits(group.charges);
-      else if (this.retrySlotRelease?.(group) !== true) this.lostHits += sumHits(group.charges);
+      else if (!rollback.mayRetry(group) || this.retry?.(group) !== true)
+        this.lostHits += sumHits(group.charges);
     }
   }
 }

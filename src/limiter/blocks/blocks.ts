@@ -152,7 +152,14 @@ export class Blocks {
       const endsAt = now + block.remainingMs;
       const endsWithOutage = marker === null && !isForcedLocal;
       const counter = isForcedLocal ? undefined : copyCounter(check);
-      this.#known.remember(key, { endsAt, retryAt: endsAt, seenAt: now, endsWithOutage, counter });
+      this.#known.remember(key, {
+        endsAt,
+        retryAt: endsAt,
+        seenAt: now,
+        endsWithOutage,
+        isGuess: check.isGuess,
+        counter,
+      });
     }
     if (marker === null ? known === null : marker.before === 0)
       this.#options.onBlockStarted?.(request.domain, check, isShadow);
@@ -172,6 +179,7 @@ export class Blocks {
     check.resetMs = Math.max(remainingMs, counterMs);
     check.hits = hits;
     check.isBlocked = true;
+    check.isGuess = source !== 'store' && this.#known.find(key, now)?.isGuess === true;
     if (source === 'store') {
       const retryAt = now + check.resetMs;
       const counter = copyCounter(check);

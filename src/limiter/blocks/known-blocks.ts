@@ -27,6 +27,8 @@ export interface KnownBlock {
   readonly seenAt: MonotonicMs;
   /** The block could not be stored. It must not return when the store fails again. */
   readonly endsWithOutage?: boolean;
+  /** The rejection that started the block was a guess (`Charge.isGuess`). */
+  readonly isGuess?: boolean;
   /** The locked-out counter. Absent if an override's mode `local` keeps the block out of the store. */
   readonly counter?: Pick<Check, 'key' | 'scope' | 'suffix' | 'limit'> | undefined;
 }

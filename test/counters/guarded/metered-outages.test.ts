@@ -66,12 +66,14 @@ const kinds = [
   ['concurrent', createConcurrencyWindow(3_600_000, LIMIT)],
 ] as const;
 
-describe.each(kinds)('%s', (_, window) => {
+describe.each(kinds)('%s', (kind, window) => {
+  // Only a replica that is alone enforces a concurrency limit.
+  const ifShared = (share: number): number => (kind === 'concurrent' ? 2 * LIMIT : share);
   test.each([
     [60, 1, 0],
-    [60, 3, 0],
+    [60, 3, ifShared(0)],
     [30, 1, 30],
-    [30, 3, 10],
+    [30, 3, ifShared(10)],
     // Counts below 5% of the limit are not remembered.
     [2, 1, 60],
   ])('with %i of 60 used, each of %i replicas allows %i more', async (used, replicas, more) => {

@@ -2,7 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import {
-  createConcurrencyWindow,
   createMeteredWindow,
   EPOCH_CALENDAR,
   type LimitWindow,
@@ -19,7 +18,6 @@ const WINDOWS: Record<string, (capacity: number) => LimitWindow> = {
   'fixed window': () => EPOCH_CALENDAR.getWindow(Unit.MINUTE),
   'sliding window': (capacity) => createMinuteMeter('sliding_window', capacity),
   'token bucket': (capacity) => createMinuteMeter('token_bucket', capacity),
-  'concurrency limit': (capacity) => createConcurrencyWindow(60_000, capacity),
 };
 
 function createMinuteMeter(algorithm: 'sliding_window' | 'token_bucket', capacity: number) {

@@ -260,7 +260,7 @@ describe('during an outage', () => {
   test.each([
     ['local', 'OK'],
     ['open', 'OK'],
-    ['closed', '60'],
+    ['closed', '5'],
     ['error', 'error'],
   ])('a known block holds with on_store_failure: %s', (mode, afterward) => {
     const shared = new SharedStore();

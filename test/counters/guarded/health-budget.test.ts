@@ -1,0 +1,29 @@
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { IGNORE_RESULT } from '../../../src/counters/groups.ts';
+import { CircuitBreakerStore } from '../../../src/counters/guarded/circuit-breaker-store.ts';
+import { group } from '../../contract/charges.ts';
+import { FailingStore } from './failing-store.ts';
+
+test('the breaker of a distant store stays open until some caller can wait for it', () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const inner = new FailingStore(Date.now);
+  inner.failure = { code: 'timeout', text: 'late' };
+  inner.failsFor = ({ deadlineMs }) => deadlineMs > 0 && deadlineMs - Date.now() < 30;
+  const store = new CircuitBreakerStore({
+    inner: Object.defineProperty(inner, 'isHealthy', { value: true }),
+    monotonic: Date.now,
+    random: () => 0,
+    wasStalledSince: () => false,
+    onTransition: () => {},
+  });
+  const sendFor5Seconds = (budgetMs: number) => {
+    for (let call = 0; call < 50; call++) {
+      store.charge([{ ...group({ key: 'k' }), deadlineMs: Date.now() + budgetMs }], IGNORE_RESULT);
+      vi.advanceTimersByTime(100);
+    }
+    return [store.getBreakerState('check').kind, store.openCounts.check];
+  };
+  expect(sendFor5Seconds(20)).toEqual(['open', 1]);
+  expect(sendFor5Seconds(100)).toEqual(['closed', 1]);
+});
