@@ -1,5 +1,5 @@
 -- An Envoy Lua filter that reads the token usage of streamed and plain LLM responses, in the formats of OpenAI (Chat
--- Completions, Responses, Embeddings) and Anthropic. See docs/guides/llm-tokens.md. It sets this dynamic metadata:
+-- Completions, Responses, Embeddings), Anthropic and Gemini. See docs/guides/llm-tokens.md. It sets this dynamic metadata:
 --
 --   token.usage:total    the tokens of the prompt and the output
 --   token.usage:output   the tokens of the output
@@ -7,14 +7,25 @@
 --
 -- A client can disconnect at any time, so the metadata holds an estimate until the model reports the usage.
 
+-- A POST is metered if its path ends with one of these. Every other request costs 0 tokens.
+local METERED_PATHS = {
+  "/completions", "/responses", "/responses/compact", "/embeddings", -- OpenAI
+  "/v1/messages", -- Anthropic
+  ":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents", -- Gemini
+}
+-- A completion stream reports usage only on request. Set this to false if your server rejects stream_options.
+local ADD_STREAM_OPTIONS = true
+
 local NAMESPACE = "token.usage"
 local BYTES_PER_TOKEN = 4
 -- The size of an image or a file says little about its tokens, so each adds at most this to an estimate.
 local MEDIA_BYTES_MAX = 1000 * BYTES_PER_TOKEN
 -- Longer than any key or number that the filter reads, even if each letter is escaped.
 local TEXT_BYTES_MAX = 128
--- The depth of `message.usage.input_tokens`.
-local PATH_DEPTH_MAX = 3
+-- The depth of `usage.iterations[].input_tokens`.
+local PATH_DEPTH_MAX = 4
+-- A proxy behind Envoy may decode the path, and the model's server may decode it again.
+local URL_DECODINGS_MAX = 2
 
 local function set_of(words)
   local set = {}
@@ -22,12 +33,56 @@ local function set_of(words)
   return set
 end
 
--- Only these objects hold usage. Any other may be the model's output, or the client's input sent back.
-local USAGE_PATHS = set_of("usage message.usage response.usage")
+-- Only these objects hold usage. Any other may be the model's output, or the client's input sent back. In a path, an array
+-- element has an empty name.
+local USAGE_PATHS = set_of("usage message.usage response.usage usageMetadata .usageMetadata")
+local ITERATION_PATH = "usage.iterations."
+local ERROR_TYPES = set_of("error response.failed")
 local OUTPUT_KEYS = set_of("content text delta arguments partial_json refusal thinking reasoning reasoning_content")
 local MEDIA_KEYS = set_of("url image_url data file_data")
 
 local function decode_byte(hex) return string.char(tonumber(hex, 16)) end
+
+-- Removes what some servers ignore: case, extra slashes, dot segments, path parameters and trailing whitespace.
+local function normalize_path(path)
+  local segments = {}
+  for segment in path:lower():gmatch("[^/\\]+") do
+    local name = segment:match("^[^;%s%c]*")
+    if name == ".." then
+      table.remove(segments)
+    elseif name ~= "." and name ~= "" then
+      table.insert(segments, name)
+    end
+  end
+  return "/" .. table.concat(segments, "/")
+end
+
+-- Returns the normalized path if it is metered, or else nil.
+local function find_metered_path(url)
+  for _ = 1, URL_DECODINGS_MAX do
+    url = url:match("^[^?#]*"):gsub("%%(%x%x)", decode_byte)
+    local path = normalize_path(url)
+    for _, ending in ipairs(METERED_PATHS) do
+      if path:sub(-#ending) == ending:lower() then return path end
+    end
+  end
+end
+
+-- The characters at which the scanner stops. It skips the commas of an array, so an embedding takes one step.
+local STRING_MARKS = { '"', "\\" }
+local VALUE_MARKS = { '"', "{", "}", "[", "]", "," }
+local OTHER_MARKS = { '"', "{", "}", "[", "]", ":" }
+
+-- Returns the position of the next mark, or #chunk + 1. A plain search for each mark is far faster than one pattern, and
+-- `positions` caches the results, so that no part of the chunk is searched twice.
+local function find_mark(chunk, start, marks, positions)
+  local nearest = #chunk + 1
+  for _, mark in ipairs(marks) do
+    if (positions[mark] or 0) < start then positions[mark] = chunk:find(mark, start, true) or #chunk + 1 end
+    nearest = math.min(nearest, positions[mark])
+  end
+  return nearest
+end
 
 -- Returns a function that takes JSON or server-sent events, in chunks that may end anywhere. For each member of an
 -- object, it calls on_value(path of the object, key, start of the text, length of the text), where the text of an object
@@ -50,24 +105,27 @@ local function create_scanner(on_value)
     end
     text, bytes = "", 0
   end
+  local function append(source, first, last)
+    text = text .. source:sub(first, math.min(last, first + TEXT_BYTES_MAX - #text - 1))
+    bytes = bytes + last - first + 1
+  end
   return function(chunk)
-    for run, mark in chunk:gmatch('([^][{}:,"\\]*)(.?)') do
-      if run ~= "" then is_escaped = false end
-      if not in_string then
-        run = run:match("%S+") or ""
-      elseif is_escaped or mark ~= '"' then
-        run = run .. mark
-      end
-      text, bytes = text .. run:sub(1, TEXT_BYTES_MAX - #text), bytes + #run
-      if is_escaped then
-        is_escaped = mark == ""
+    local start, positions = 1, {}
+    while start <= #chunk do
+      local marks = in_string and STRING_MARKS or key and VALUE_MARKS or OTHER_MARKS
+      local stop = find_mark(chunk, is_escaped and start + 1 or start, marks, positions)
+      local mark = chunk:sub(stop, stop)
+      if in_string then
+        in_string, is_escaped = mark ~= '"', mark == "\\"
+        append(chunk, start, is_escaped and stop or stop - 1)
       elseif mark == '"' then
-        in_string = depth > 0 and not in_string
-      elseif in_string then
-        is_escaped = mark == "\\"
-      elseif mark ~= "" then
-        on_punctuation(mark)
+        in_string, text, bytes = depth > 0, "", 0
+      else
+        local literal = key and stop > start and chunk:sub(start, stop - 1):match("%S+")
+        if literal then append(literal, 1, #literal) end
+        if mark ~= "" then on_punctuation(mark) end
       end
+      start = stop + 1
     end
     if in_string then return key, bytes end
   end
@@ -81,9 +139,19 @@ local function publish(handle, total, output, is_estimate)
 end
 
 function envoy_on_request(request)
+  local headers = request:headers()
+  local metered_path = find_metered_path(headers:get(":path") or "")
+  publish(request, 0, 0, false)
+  if not metered_path then return end
+  if headers:get("upgrade") then
+    return request:respond(
+      { [":status"] = "400", ["content-type"] = "application/json" },
+      '{"error":{"message":"Cannot count tokens over a WebSocket. Send a POST request.","code":"unsupported_upgrade"}}'
+    )
+  end
+  if headers:get(":method"):upper() ~= "POST" then return end
   -- The filter cannot read a compressed response.
-  request:headers():replace("accept-encoding", "identity")
-  local is_completion = request:headers():get(":path"):match("^[^?]*"):gsub("%%(%x%x)", decode_byte):lower():find("/completions")
+  headers:replace("accept-encoding", "identity")
   local body = request:body()
   local json = body and body:getBytes(0, body:length()) or ""
   local prompt_bytes, is_streamed, has_usage = #json, false, false
@@ -94,47 +162,73 @@ function envoy_on_request(request)
     if path == "" and key == "stream_options" then has_usage = false end
     if path == "stream_options" and key == "include_usage" then has_usage = text == "true" end
   end)(json)
-  -- A completion stream reports usage only on request. Of duplicate keys, JSON parsers keep the last.
-  local unclosed = is_completion and is_streamed and not has_usage and json:match("^(.*)}")
+  local needs_option = ADD_STREAM_OPTIONS and metered_path:find("/completions$") and is_streamed and not has_usage
+  -- Of duplicate keys, JSON parsers keep the last.
+  local unclosed = needs_option and json:match("^(.*)}")
   if unclosed then body:setBytes(unclosed .. ',"stream_options":{"include_usage":true}}') end
   local prompt = math.ceil(prompt_bytes / BYTES_PER_TOKEN)
   publish(request, prompt, 0, true)
 end
 
+-- Adds one JSON member of the response to `seen`.
+local function observe(seen, path, key, text, bytes)
+  if USAGE_PATHS[path] or path == ITERATION_PATH then
+    if key == "iterations" and text ~= "null" then seen.iterations = {} end
+    local count = tonumber(text:match("^%d+$") or 0)
+    -- Some servers send zeros until the last event, and Anthropic's first event has a provisional output count.
+    if count == 0 or path == "message.usage" and key == "output_tokens" then return end
+    if path == ITERATION_PATH then
+      seen.iterations[key] = (seen.iterations[key] or 0) + count
+    else
+      seen.usage[key] = count
+    end
+  elseif path == "" and (key == "error" and text ~= "null" or key == "type" and ERROR_TYPES[text]) then
+    seen.has_failed = true
+  elseif OUTPUT_KEYS[key] and bytes > 0 and text ~= "null" then
+    seen.pieces, seen.bytes = seen.pieces + 1, seen.bytes + bytes
+  end
+end
+
+-- Returns the reported input and output tokens. 0 means that the model has not reported them.
+local function read_reported(seen)
+  -- Anthropic's top-level counts omit some iterations, such as a compaction.
+  local function get(key) return math.max(seen.usage[key] or 0, seen.iterations[key] or 0) end
+  if seen.usage.totalTokenCount then
+    -- Until Gemini reports the candidates, its total omits them.
+    local output = seen.usage.candidatesTokenCount and get("candidatesTokenCount") + get("thoughtsTokenCount") or 0
+    return get("totalTokenCount") - output, output
+  end
+  local cached = get("cache_creation_input_tokens") + get("cache_read_input_tokens")
+  return (seen.usage.prompt_tokens or get("input_tokens")) + cached, seen.usage.completion_tokens or get("output_tokens")
+end
+
+-- Returns the total tokens, the output tokens, and whether they include an estimate.
+local function count_tokens(seen, estimated_prompt, unfinished_bytes)
+  local input, output = read_reported(seen)
+  if seen.usage.total_tokens then return seen.usage.total_tokens, output, false end
+  local estimated_output = math.max(seen.pieces, math.ceil((seen.bytes + unfinished_bytes) / BYTES_PER_TOKEN))
+  if seen.has_failed and output + estimated_output == 0 then return 0, 0, false end
+  local all_output = output > 0 and output or estimated_output
+  local total = (input > 0 and input or estimated_prompt) + all_output
+  return total, all_output, total > input + output
+end
+
 function envoy_on_response(response)
   local metadata = response:streamInfo():dynamicMetadata():get(NAMESPACE)
-  -- An earlier filter rejected the request.
-  if not metadata then return end
-  if tonumber(response:headers():get(":status")) >= 400 then return publish(response, 0, 0, false) end
+  -- An earlier filter rejected the request, or the request is not metered.
+  if not metadata or metadata.cost ~= "estimated" then return end
+  if tonumber(response:headers():get(":status")) >= 300 then return publish(response, 0, 0, false) end
 
-  local usage, pieces, output_bytes = {}, 0, 0
-  local scan = create_scanner(function(path, key, text, bytes)
-    if USAGE_PATHS[path] then
-      -- Some servers send zeros until the last event, and Anthropic's first event has a provisional output count.
-      local count = tonumber(text:match("^%d+$") or 0)
-      if count > 0 and not (path == "message.usage" and key == "output_tokens") then usage[key] = count end
-    elseif OUTPUT_KEYS[key] and bytes > 0 and text ~= "null" then
-      pieces, output_bytes = pieces + 1, output_bytes + bytes
-    end
-  end)
+  -- `iterations` holds sums over the array. `pieces` and `bytes` measure the output.
+  local seen = { usage = {}, iterations = {}, pieces = 0, bytes = 0, has_failed = false }
+  local scan = create_scanner(function(path, key, text, bytes) observe(seen, path, key, text, bytes) end)
   if (response:headers():get("content-encoding") or "identity") ~= "identity" then
     response:logWarn("cannot read token usage: the upstream ignored accept-encoding. Turn off its compression.")
-    scan = function(chunk) output_bytes = output_bytes + #chunk * BYTES_PER_TOKEN end
+    scan = function(chunk) seen.bytes = seen.bytes + #chunk * BYTES_PER_TOKEN end
   end
 
   for chunk in response:bodyChunks() do
     local open_key, open_bytes = scan(chunk:getBytes(0, chunk:length()))
-    local seen_bytes = output_bytes + (OUTPUT_KEYS[open_key] and open_bytes or 0)
-    local input = usage.prompt_tokens or usage.input_tokens
-    local output = usage.completion_tokens or usage.output_tokens
-    if usage.total_tokens then
-      publish(response, usage.total_tokens, output or 0, false)
-    else
-      local cached = (usage.cache_creation_input_tokens or 0) + (usage.cache_read_input_tokens or 0)
-      local estimated_input = (input or cached > 0) and 0 or metadata.total
-      local estimated_output = output and 0 or math.max(pieces, math.ceil(seen_bytes / BYTES_PER_TOKEN))
-      local estimated = estimated_input + estimated_output
-      publish(response, (input or 0) + cached + (output or 0) + estimated, output or estimated_output, estimated > 0)
-    end
+    publish(response, count_tokens(seen, metadata.total, OUTPUT_KEYS[open_key] and open_bytes or 0))
   end
 end

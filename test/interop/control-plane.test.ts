@@ -11,7 +11,7 @@ import { describeWithControlPlane, describeWithEnvoy } from '../support/parts.ts
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { ControlPlane } from '../support/servers/control-plane.ts';
 import { Envoy } from '../support/servers/envoy.ts';
-import { buildUsageBody, Upstream } from '../support/servers/upstream.ts';
+import { buildUsageBody, GENERATION_PATH, Upstream } from '../support/servers/upstream.ts';
 import { until } from '../support/waiting.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 import { gatewayBootstrap, gatewayLimits } from './gateway-envoy.ts';
@@ -68,7 +68,10 @@ describeWithControlPlane('go-control-plane', (program) => {
 
     /** Returns the status and the lowest remaining quota. */
     async function send(domain: string, headers: Record<string, string>): Promise<string> {
-      const response = await fetch(`${envoy?.urls.get(domain)}/`, { headers });
+      const response = await fetch(`${envoy?.urls.get(domain)}${GENERATION_PATH}`, {
+        method: 'POST',
+        headers,
+      });
       await response.arrayBuffer();
       return `${response.status} ${response.headers.get('x-ratelimit-remaining')}`;
     }

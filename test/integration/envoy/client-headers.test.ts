@@ -4,7 +4,7 @@ import { describeWithEnvoy } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { type Bootstrap, createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import { buildUsageBody, Upstream } from '../../support/servers/upstream.ts';
+import { buildUsageBody, GENERATION_PATH, Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 
@@ -47,8 +47,12 @@ describeWithEnvoy('client headers through Envoy', (envoyPath) => {
     );
     await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
     let calls = 0;
-    const get = async (user: string) => {
-      const response = await envoy.get('/', { 'x-user-id': user });
+    const post = async (user: string) => {
+      const response = await fetch(envoy.url + GENERATION_PATH, {
+        method: 'POST',
+        headers: { 'x-user-id': user },
+      });
+      await response.arrayBuffer();
       calls += response.status === 200 ? 2 : 1;
       await envoy.waitForStat('cluster.weir.upstream_rq_total', (total) => total >= calls);
       await envoy.waitForStat('cluster.weir.upstream_rq_active', (active) => active === 0);
@@ -57,12 +61,12 @@ describeWithEnvoy('client headers through Envoy', (envoyPath) => {
 
     const warned: number[] = [];
     for (let request = 1; request <= 13; request += 1) {
-      if ((await get('ann')).headers.get('x-ratelimit-near') === 'tokens') warned.push(request);
+      if ((await post('ann')).headers.get('x-ratelimit-near') === 'tokens') warned.push(request);
     }
     expect(warned).toEqual([9]);
 
-    await get('bob');
-    const { status, headers } = await get('bob');
+    await post('bob');
+    const { status, headers } = await post('bob');
     const delay = headers.get('retry-after');
     expect([status, headers.get('ratelimit-reset'), headers.get('x-ratelimit-reset')]).toEqual([
       429,

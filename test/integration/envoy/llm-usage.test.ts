@@ -1,16 +1,23 @@
 /** Runs envoy/llm-usage.lua in a real Envoy, and reads the metadata that it sets from the access log. */
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
+import OpenAI, { toFile } from 'openai';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import { getConnectionConfig, type Listener } from '../../support/servers/envoy-listeners.ts';
+import {
+  cloneListener,
+  getConnectionConfig,
+  type Listener,
+} from '../../support/servers/envoy-listeners.ts';
 import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import { until } from '../../support/waiting.ts';
+import { readToEnd } from './llm-client.ts';
 
 const ACCESS_LOG = {
   name: 'stdout',
@@ -26,6 +33,8 @@ const ACCESS_LOG = {
 const PROMPT = '{"messages":[{"content":"How are you"}]}';
 const USAGE = { prompt_tokens: 123, completion_tokens: 4567, total_tokens: 4690 };
 const REPORTED = { total: 4690, output: 4567, cost: 'reported' };
+const FREE = { total: 0, output: 0, cost: 'reported' };
+const LONG_PROMPT = 'word '.repeat(40_000);
 const IMITATION = { usage: { total_tokens: 1, input_tokens: 1, output_tokens: 99_999 } };
 
 const toEvents = (...events: object[]): string =>
@@ -53,7 +62,36 @@ const RESPONSES_USAGE = {
   total_tokens: 4690,
 };
 
+const ITERATIONS_USAGE = {
+  input_tokens: 20,
+  output_tokens: 567,
+  iterations: [
+    { type: 'compaction', input_tokens: 80, cache_read_input_tokens: 3, output_tokens: 4000 },
+    { type: 'message', input_tokens: 20, output_tokens: 567 },
+  ],
+};
+const GEMINI_START = {
+  candidates: [{ content: { parts: [{ text: 'Twenty bytes of text' }] } }],
+  usageMetadata: { promptTokenCount: 123, totalTokenCount: 123 },
+};
+const GEMINI_END = {
+  usageMetadata: {
+    promptTokenCount: 123,
+    candidatesTokenCount: 567,
+    totalTokenCount: 4690,
+    thoughtsTokenCount: 4000,
+  },
+};
+
 const COMPLETE_RESPONSES = {
+  'Anthropic iterations that are sent twice':
+    ANTHROPIC_START + toEvents({ usage: ITERATIONS_USAGE }).repeat(2),
+  'a Gemini stream': toEvents(GEMINI_START, GEMINI_END),
+  'a Gemini array': JSON.stringify([GEMINI_START, GEMINI_END]),
+  'a failure that reports usage': toEvents({
+    type: 'response.failed',
+    response: { usage: RESPONSES_USAGE },
+  }),
   'a plain completion': JSON.stringify({ choices: [], usage: USAGE }, null, 2),
   'a completion stream': `: a "comment\n\n${toEvents(toDelta('Hi'), { usage: USAGE })}data: [DONE]\n\n`,
   'a Responses stream': toEvents(
@@ -71,6 +109,14 @@ const COMPLETE_RESPONSES = {
   }),
 };
 
+function cloneWithoutStreamOptions(listener: Listener): Listener {
+  const source = readFileSync(new URL('../../../envoy/llm-usage.lua', import.meta.url), 'utf8');
+  const inline_string = source.replace('ADD_STREAM_OPTIONS = true', 'ADD_STREAM_OPTIONS = false');
+  return JSON.parse(JSON.stringify(cloneListener('strict', listener)), (key, value) =>
+    key === 'default_source_code' ? { inline_string } : value,
+  );
+}
+
 describeWithEnvoy('the LLM usage filter', (envoyPath) => {
   const resources = new AsyncDisposableStack();
   const model = createServer(KEEP_IDLE_CONNECTIONS);
@@ -83,26 +129,35 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     // The requests have no x-user-id, so Envoy never calls Weir.
     const bootstrap = createTestBootstrap('token-quota.yaml', { application: [port], weir: [] });
     const listener = bootstrap.static_resources.listeners[0] as Listener;
-    Object.assign(getConnectionConfig(listener), { access_log: [ACCESS_LOG] });
+    Object.assign(getConnectionConfig(listener), {
+      access_log: [ACCESS_LOG],
+      upgrade_configs: [{ upgrade_type: 'websocket' }],
+      // The filter must not depend on these settings, which a gateway may lack.
+      normalize_path: false,
+      merge_slashes: false,
+      path_with_escaped_slashes_action: 'KEEP_UNCHANGED',
+    });
+    bootstrap.static_resources.listeners.push(cloneWithoutStreamOptions(listener));
     envoy = resources.use(await Envoy.start(envoyPath, bootstrap));
   });
   afterAll(() => resources.disposeAsync());
 
+  async function readUsage(id: number): Promise<unknown> {
+    const line = new RegExp(`^usage ${id} (.*)\n`, 'm');
+    const match = await until(() => line.exec(envoy.child.output), Boolean);
+    return JSON.parse(match?.[1] as string);
+  }
+
   /** Sends a request, and resolves when the model has received it. */
-  async function start(body = PROMPT, path = '/v1/chat/completions') {
+  async function start(body = PROMPT, path = '/v1/chat/completions', url = envoy.url) {
     const id = ++lastId;
     const headers = { 'x-id': id, 'accept-encoding': 'gzip' };
-    const client = request(envoy.url + path, { method: 'POST', headers, agent: false }).end(body);
+    const client = request(url, { path, method: 'POST', headers, agent: false }).end(body);
     const [received, response] = (await once(model, 'request')) as [
       IncomingMessage,
       ServerResponse,
     ];
     const receivedBody = await text(received);
-    const readUsage = async (): Promise<unknown> => {
-      const line = new RegExp(`^usage ${id} (.*)\n`, 'm');
-      const match = await until(() => line.exec(envoy.child.output), Boolean);
-      return JSON.parse(match?.[1] as string);
-    };
     return {
       receivedHeaders: received.headers,
       receivedBody,
@@ -118,11 +173,11 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
       },
       finish(): Promise<unknown> {
         response.end();
-        return readUsage();
+        return readUsage(id);
       },
       disconnect(): Promise<unknown> {
         client.once('error', () => {}).destroy();
-        return readUsage();
+        return readUsage(id);
       },
     };
   }
@@ -158,9 +213,12 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     expect(await call.disconnect()).toEqual({ total: 10 + output, output, cost: 'estimated' });
   });
 
-  test("estimates only the output after Anthropic's first event", async () => {
+  test.each([
+    ['Anthropic', ANTHROPIC_START],
+    ['Gemini', toEvents(GEMINI_START)],
+  ])("estimates only the output after %s's first event", async (_, sent) => {
     const call = await start();
-    await call.send([ANTHROPIC_START]);
+    await call.send([sent]);
     expect(await call.disconnect()).toEqual({ total: 128, output: 5, cost: 'estimated' });
   });
 
@@ -169,11 +227,149 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     expect(await call.disconnect()).toEqual({ total: 1006, output: 0, cost: 'estimated' });
   });
 
-  test('charges nothing for an error', async () => {
+  test.each([
+    [500, '{"error":{"text":"overloaded"}}'],
+    [307, 'Moved'],
+    [200, toEvents(toDelta(''), { error: { message: 'overloaded' } })],
+    [200, toEvents({ message: { usage: ANTHROPIC_USAGE } }, { type: 'error' })],
+  ])('charges nothing for status %i with %j', async (status, body) => {
     const call = await start();
-    call.response.statusCode = 500;
-    await call.send(['{"error":{"text":"overloaded"}}']);
-    expect(await call.finish()).toEqual({ total: 0, output: 0, cost: 'reported' });
+    call.response.statusCode = status;
+    await call.send([body]);
+    expect(await call.finish()).toEqual(FREE);
+  });
+
+  test('charges an error after some output', async () => {
+    const call = await start();
+    await call.send([ANTHROPIC_START, toEvents({ type: 'error' })]);
+    expect(await call.finish()).toEqual({ total: 128, output: 5, cost: 'estimated' });
+  });
+
+  test.each<[string, (sdk: OpenAI) => Promise<unknown>, object | string, number]>([
+    [
+      'a response',
+      (sdk) => sdk.responses.create({ input: 'Hi' }),
+      { usage: { total_tokens: 1000 } },
+      1000,
+    ],
+    [
+      'retrieving a response',
+      (sdk) => sdk.responses.retrieve('resp_1'),
+      { usage: { total_tokens: 1000 } },
+      0,
+    ],
+    ['listing completions', (sdk) => sdk.chat.completions.list(), { data: [], usage: USAGE }, 0],
+    [
+      'counting tokens',
+      (sdk) => sdk.post('/messages/count_tokens', { body: { system: LONG_PROMPT } }),
+      { input_tokens: 40_000 },
+      0,
+    ],
+    [
+      'an upload beyond the buffer limit',
+      async (sdk) =>
+        sdk.files.create({ file: await toFile(Buffer.alloc(9_000_000), 'a'), purpose: 'batch' }),
+      {},
+      0,
+    ],
+    [
+      'a stream that fails at once',
+      async (sdk) => readToEnd(await sdk.responses.create({ input: LONG_PROMPT, stream: true })),
+      toEvents(
+        ...['response.created', 'response.failed'].map((type) => ({
+          type,
+          response: { usage: null },
+        })),
+      ),
+      0,
+    ],
+    [
+      'a compaction',
+      (sdk) => sdk.post('/messages', { body: {} }),
+      {
+        usage: {
+          input_tokens: 2000,
+          output_tokens: 500,
+          iterations: [
+            { input_tokens: 150_000, output_tokens: 2500 },
+            { input_tokens: 2000, output_tokens: 500 },
+          ],
+        },
+      },
+      155_000,
+    ],
+    [
+      '5 MB of embeddings',
+      (sdk) => sdk.embeddings.create({ model: 'a', input: 'Hi', encoding_format: 'float' }),
+      {
+        data: Array(256).fill({ embedding: Array(1536).fill(-0.012345678) }),
+        usage: { total_tokens: 77 },
+      },
+      77,
+    ],
+  ])("bills OpenAI's SDK correctly for %s", async (_, call, reply, total) => {
+    const id = ++lastId;
+    model.once('request', (received, response) => {
+      response.setHeader('content-type', 'application/json');
+      received
+        .resume()
+        .once('end', () => response.end(typeof reply === 'string' ? reply : JSON.stringify(reply)));
+    });
+    await call(
+      new OpenAI({
+        baseURL: `${envoy.url}/v1`,
+        apiKey: 'unused',
+        defaultHeaders: { 'x-id': String(id) },
+      }),
+    );
+    expect(await readUsage(id)).toMatchObject({ total, cost: 'reported' });
+  });
+
+  test.each([
+    ['/v1/messages?beta=/count_tokens', REPORTED],
+    ['//V1//Messages/', REPORTED],
+    ['/v1%2f%256dessages%20', REPORTED],
+    ['/v1/messages%3Fa/b', REPORTED],
+    ['/v1/./messages/count_tokens/%2e%2e', REPORTED],
+    ['/v1;a\\messages;b', REPORTED],
+    ['/openai/deployments/a%3Fb/chat/completions', REPORTED],
+    ['/v1beta/models/gemini%3AstreamGenerateContent?alt=sse', REPORTED],
+    ['/v1beta/models/gemini:countTokens', FREE],
+    ['/v1/threads/1/messages', FREE],
+    ['/v1/responses/input_tokens?/responses', FREE],
+  ])('a POST to %s costs %j', async (path, expected) => {
+    const call = await start(PROMPT, path);
+    await call.send([JSON.stringify({ usage: USAGE })]);
+    expect(await call.finish()).toEqual(expected);
+  });
+
+  test('refuses a WebSocket on a metered path, and passes one on another path', async () => {
+    const upgrade = (path: string) =>
+      request(envoy.url + path, {
+        headers: { connection: 'upgrade', upgrade: 'websocket' },
+        agent: false,
+      }).end();
+    const [refusal] = (await once(upgrade('/v1/responses'), 'response')) as [IncomingMessage];
+    expect([refusal.statusCode, await text(refusal)]).toEqual([
+      400,
+      expect.stringContaining('WebSocket'),
+    ]);
+
+    model.once('upgrade', (_, socket) => {
+      socket.write(
+        'HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n',
+      );
+      socket.once('data', (data) => socket.end(data));
+    });
+    const [, socket] = (await once(upgrade('/notifications'), 'upgrade')) as [unknown, Socket];
+    socket.write('echo');
+    expect(await text(socket)).toBe('echo');
+  });
+
+  test('leaves the request unchanged if ADD_STREAM_OPTIONS is false', async () => {
+    const call = await start('{"stream":true}', undefined, envoy.urls.get('strict'));
+    await call.send([toEvents({ usage: USAGE })]);
+    expect([call.receivedBody, await call.finish()]).toEqual(['{"stream":true}', REPORTED]);
   });
 
   test('requests no compression, and charges a compressed response by its size', async () => {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { cloneListener, type Listener } from '../../support/servers/envoy-listeners.ts';
-import { buildUsageBody, Upstream } from '../../support/servers/upstream.ts';
+import { buildUsageBody, GENERATION_PATH, Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 
@@ -49,7 +49,10 @@ describeWithEnvoy('quotas through Envoy', (envoyPath) => {
     for (const [domain, url] of fixture.envoy.urls) {
       for (passed[domain] = 0; ; passed[domain] += 1) {
         const before = await countCalls();
-        const answer = await fetch(url, { headers: { 'x-user-id': 'ann' } });
+        const answer = await fetch(url + GENERATION_PATH, {
+          method: 'POST',
+          headers: { 'x-user-id': 'ann' },
+        });
         await answer.arrayBuffer();
         if (answer.status === 429) break;
         // Envoy does not wait for the payment, so the test must.

@@ -13,6 +13,7 @@ import {
   getConnectionConfig,
   type Listener,
 } from '../../support/servers/envoy-listeners.ts';
+import { GENERATION_PATH } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
 
@@ -50,15 +51,17 @@ function adapt({ static_resources }: Bootstrap): void {
 /** Sends a request written as on the page: `/login from 192.0.2.7, x-answer: 401`. */
 class Client {
   readonly #url: string;
-  readonly #path: string;
+  readonly #target: { readonly method: string; readonly path: string };
   readonly #headers: Record<string, string>;
   readonly #agent = new Agent({ keepAlive: true });
 
-  constructor(url: string, text: string) {
+  constructor(url: string, text: string, isGeneration: boolean) {
     const [, path = '/', address, headers = ''] =
       /^(\/\S*?)?(?: from (\S+?))?(?:,? ?(\S+: .*))?$/.exec(text) ?? [];
     this.#url = url;
-    this.#path = path;
+    this.#target = isGeneration
+      ? { method: 'POST', path: GENERATION_PATH }
+      : { method: 'GET', path };
     const fields = headers.split(', ').flatMap((field) => {
       const [name = '', value] = field.split(': ');
       return value === undefined ? [] : [[name, value]];
@@ -70,7 +73,7 @@ class Client {
   /** Returns the response with its body unread. */
   async request(more: Record<string, string> = {}): Promise<IncomingMessage> {
     const headers = { ...this.#headers, ...more };
-    const sent = send(this.#url, { agent: this.#agent, path: this.#path, headers }).end();
+    const sent = send(this.#url, { agent: this.#agent, ...this.#target, headers }).end();
     const [answer] = (await once(sent, 'response')) as [IncomingMessage];
     return answer;
   }
@@ -103,14 +106,20 @@ async function runExample(
   // The previous example's requests can still call Weir until Envoy has closed their connections.
   await envoy.waitForStat(CLIENT_CONNECTIONS, (now) => now === 0);
   await envoy.waitForStat(IN_FLIGHT, (now) => now === 0);
-  using client = new Client(envoy.urls.get(recipe.domain) as string, request);
+  using client = new Client(
+    envoy.urls.get(recipe.domain) as string,
+    request,
+    recipe.envoy.includes('token.usage'),
+  );
   if (result.includes('at once')) return await measureConcurrency(client);
   if (result === 'not found') return (await client.status()) === 404 ? result : 'found';
-  const isPaid = recipe.envoy.includes('apply_on_stream_done') && result.endsWith('then refused');
+  const isPaid = recipe.envoy.includes('response.code >= 500')
+    ? request.includes('x-answer: 5')
+    : recipe.envoy.includes('apply_on_stream_done') && result.endsWith('then refused');
   return await runRecipe(recipe, result, async () => {
     const callsBefore = isPaid ? await envoy.stat(CALLS) : 0;
     const status = await client.status();
-    // Envoy reports the cost after the response.
+    // Envoy reports the cost or refund after the response.
     if (isPaid && status !== 429) {
       await envoy.waitForStat(CALLS, (now) => now === callsBefore + 2);
       await envoy.waitForStat(IN_FLIGHT, (now) => now === 0);

@@ -12,7 +12,7 @@ import {
   cloneListener,
   type Listener,
 } from '../../support/servers/envoy-listeners.ts';
-import { buildUsageBody, Upstream } from '../../support/servers/upstream.ts';
+import { buildUsageBody, GENERATION_PATH, Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 
@@ -130,7 +130,9 @@ describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
       let count = 0;
       for (let sent = 0; sent < times; sent += 1) {
         const calls = await envoy.stat(CALLS);
-        const response = await fetch(`${envoy.urls.get(domain)}/login`, {
+        const path = domain === 'logins' ? '/login' : GENERATION_PATH;
+        const response = await fetch(`${envoy.urls.get(domain)}${path}`, {
+          method: 'POST',
           headers: { ...headers },
         });
         await response.arrayBuffer();

@@ -4,6 +4,7 @@ import { parse, stringify } from 'yaml';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
+import { GENERATION_PATH } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { ReplayedGateway } from './replay.ts';
@@ -81,7 +82,9 @@ describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
     const { gateway } = await start(recording, { ...limits, domain: 'istio' });
     // Each response reports 1,000 tokens, and only the third exceeds the budget.
     for (const origin of ORIGINS) {
-      const statuses = await gateway.sendReported(4, `${origin}/v1`, { 'x-user-id': origin });
+      const statuses = await gateway.sendReported(4, origin + GENERATION_PATH, {
+        'x-user-id': origin,
+      });
       expect(statuses, origin).toEqual([200, 200, 200, 429]);
     }
   });

@@ -13,6 +13,7 @@ import { until } from '../../support/child.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { lengthenTimeouts } from '../../support/servers/envoy-bootstrap.ts';
+import { GENERATION_PATH } from '../../support/servers/upstream.ts';
 import { findGuideBlock, type Gateway, type Resource } from './scenarios.ts';
 
 const PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
@@ -97,6 +98,7 @@ export class ReplayedGateway {
     const request = (protocol === 'https:' ? sendHttps : sendHttp)({
       host: '127.0.0.1',
       port: this.#findPort(protocol),
+      method: pathname === GENERATION_PATH ? 'POST' : 'GET',
       path: pathname,
       headers: { host, ...headers },
       rejectUnauthorized: false,

@@ -10,6 +10,9 @@ const HEADER_BYTES_MAX = 4 * 1024 * 1024;
  */
 export const KEEP_IDLE_CONNECTIONS = { keepAliveTimeout: 0 } as const;
 
+/** envoy/llm-usage.lua meters a POST to this path. */
+export const GENERATION_PATH = '/v1/chat/completions';
+
 /** Returns a response body whose cost envoy/llm-usage.lua reads as `total_tokens`. */
 export const buildUsageBody = (total_tokens: number): string =>
   JSON.stringify({ usage: { total_tokens } });
