@@ -87,7 +87,7 @@ export interface ServiceDependencies {
   readonly warmUp: () => Promise<void>;
   /** Null without TLS, and with the grpc-js listener. */
   readonly tlsReload: TlsReloader | null;
-  readonly usage?: { close(): void };
+  readonly usage?: { close(): Promise<void> };
   readonly sideListeners: readonly SideListener[];
   readonly logger: Logger;
   /** REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: the health check fails while the store is unavailable. */
@@ -211,10 +211,10 @@ export class Service {
       ...sideListeners.map((listener) => listener.close(drainTimeoutMs)),
     ]);
     this.#deps.requestLimits.close();
-    this.#deps.usage?.close();
     const tracesFlushed = this.#deps.traces?.stop(TRACES_FLUSH_MS_MAX);
     if (quota !== null) await settleWithin([quota.stop()], QUOTA_STOP_MS_MAX);
     await this.#deps.pendingWrites?.flush(drainDeadline - monotonicNow());
+    await this.#deps.usage?.close();
     results.push(...(await settleWithin([store.close(), rulesClosed], CLOSE_MS_MAX)));
     await this.#deps.reporter?.stop(METRICS_FLUSH_MS_MAX);
     await events.stop();

@@ -19,7 +19,7 @@ export interface UsageRecording {
   /** Loads the recorder if a limit needs it. Must be awaited before the rules become active. */
   prepare(set: RuleSet): Promise<void>;
   /** Writes the gaps that are still pending, so the store must be open. */
-  close(): void;
+  close(): Promise<void>;
 }
 
 /** Returns the reason if the settings prevent usage reports (`weir usage` and `keep_periods`), otherwise null. */
@@ -44,7 +44,7 @@ export function createUsageRecording(
     recorder: { record: warn, recordFailure: warn, onRulesLoaded: () => {} },
     billing: null,
     prepare: async () => {},
-    close: () => {},
+    close: async () => {},
   };
 }
 
@@ -81,7 +81,7 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
       // The recorder needs the previous rules to notice that a reload adds `keep_periods`.
       if (activeRules !== null) recorder.onRulesLoaded(activeRules);
     },
-    close: () => {
+    close: async () => {
       if (poller.isRunning) getRecorder().poll();
       poller.stop();
     },
