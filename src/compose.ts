@@ -3,6 +3,7 @@
  * Factories that read the settings are in `src/service`. The supervisor has its own root,
  * `workers/compose-supervisor.ts`.
  */
+
 import type { RuleSet } from './core/rules/rule-set.ts';
 import { BlockLoader } from './limiter/blocks/block-loader.ts';
 import { BrokenDomains } from './limiter/broken-domains.ts';
@@ -43,6 +44,7 @@ import {
   openStatsdReporter,
   registerMetrics,
 } from './service/monitoring/metrics.ts';
+import { RejectedClients } from './service/monitoring/rejected-clients.ts';
 import { createThrottledLog } from './service/monitoring/rejection-log.ts';
 import { createTracer } from './service/monitoring/tracer.ts';
 import { createReplica } from './service/replica.ts';
@@ -184,8 +186,11 @@ async function composeLimiter(
     observability,
   );
   const overLimitCache = createOverLimitCache(settings);
-  const onLockoutsLifted = (): void =>
+  const rejectedClients = new RejectedClients(telemetry, monotonicNow);
+  const onLockoutsLifted = (): void => {
+    rejectedClients.forgetLockouts();
     void limiter.revalidateLockouts((ms) => pause(ms, undefined).then(() => !health.isDraining));
+  };
   const overrideController = createOverrideController(
     { rules, overLimitCache, onLockoutsLifted, nearLimitRatio: settings.counters.nearLimitRatio },
     { logger, audit },
@@ -206,6 +211,7 @@ async function composeLimiter(
     unmatched: sampler.unmatched,
     // Only an admin port reads the rejections, either this replica's or, through Redis, another's.
     ...((settings.server.admin ?? settings.redis) !== null && { rejectionLog: sampler.rejections }),
+    rejectedClients,
     pressure: overload,
     usageRecorder: usage.recorder,
     blockCode,

@@ -25,6 +25,13 @@ export const PROBLEM_KINDS = {
   redis_unavailable: critical('redis', 'Redis is unavailable'),
   not_ready: critical('gone', 'A replica is not ready'),
   fallback: critical('answers-degraded', 'Decisions are made without the shared counters'),
+  mass_rejections: critical('wrong-limit', 'A limit rejects most requests of many clients'),
+  mass_lockouts: warning('lockouts', 'Many clients are locked out'),
+  wrong_port: warning('callers-refused', 'Callers send gRPC to an HTTP port'),
+  wrong_protocol: warning('callers-refused', 'Callers use HTTP/1 on the gRPC port'),
+  unexpected_tls: warning('callers-refused', 'Callers use TLS on the plaintext gRPC port'),
+  tls_failures: warning('callers-refused', 'Callers fail the TLS handshake on the gRPC port'),
+  hits_lost: warning('lost-usage', 'Hits were lost, so counts and usage may be wrong'),
   invalid_limits: warning('limits-refused', 'The latest limits are invalid'),
   unknown_domain: warning('unknown-domain', 'Requests for an unknown domain are not limited'),
   unknown_keys: warning('unknown-domain', 'Descriptors with unknown keys are not limited'),
@@ -32,7 +39,8 @@ export const PROBLEM_KINDS = {
   override_expiring: warning('leftover-override', 'An expiring override will cause rejections'),
   orphaned_records: warning('orphaned-records', 'Customer records no longer match the limits'),
   replication: warning('replication', 'Customer limits or overrides are at risk'),
-  evictions: warning('replication', 'Counters are being evicted, which resets them'),
+  evictions: warning('evictions', 'Counters are being evicted, which resets them'),
+  costs_dropped: info('dropped-costs', 'Costs above the remaining quota are not counted'),
   shadow_mode: info('shadow-mode', 'SHADOW_MODE is on, so no limit is enforced'),
 
   // Finding these takes a comparison of all replicas, so no single replica exports or logs them.

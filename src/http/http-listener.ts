@@ -85,6 +85,8 @@ export class HttpListener {
   readonly connections: ConnectionLimiter;
   /** The number of pipelined requests that wait on each connection. */
   readonly #pipelined = new WeakMap<HttpSocket, number>();
+  /** Connections that began with the HTTP/2 preface, as those of a gRPC client do. */
+  http2Connections = 0;
   #closePromise: Promise<void> | null = null;
 
   constructor(config: HttpListenerOptions) {
@@ -103,7 +105,13 @@ export class HttpListener {
             onRequest,
           );
     this.connections = new ConnectionLimiter(limits);
-    this.#server.on('connection', (socket) => this.connections.add(socket));
+    this.#server.on('connection', (socket) => {
+      this.connections.add(socket);
+      // A `clientError` listener would replace Node's responses to all malformed requests.
+      socket.once('error', ({ code }: NodeJS.ErrnoException) => {
+        if (code === 'HPE_PAUSED_H2_UPGRADE') this.http2Connections += 1;
+      });
+    });
     this.#server.setTimeout(limits.idleTimeoutMs);
   }
 

@@ -41,7 +41,13 @@ export interface RejectionLog {
   record(decision: Decision, index: number, times: number): void;
 }
 
+/** Receives each check that rejects a request, if its rule has a tally. It must not throw. */
+export interface RejectedClientLog {
+  record(domain: string, check: Check, isShadow: boolean, requests: number): void;
+}
+
 export interface RejectionOptions extends GlobalModes {
+  readonly rejectedClients?: RejectedClientLog;
   readonly rejectionLog?: RejectionLog;
   /** Null when neither events nor per-key metrics are enabled. */
   readonly overLimitMonitor: OverLimitMonitor | null;
@@ -95,7 +101,9 @@ function countPerLimit(decision: Decision, options: RejectionOptions, times: num
     const tally = check.rule?.tally ?? null;
     if (!isCause || tally === null || counted?.has(tally)) continue;
     counted?.add(tally);
-    if (shadowMode || isGlobalShadowMode) tally.shadowRejections += times;
+    const isShadow = shadowMode || isGlobalShadowMode;
+    options.rejectedClients?.record(decision.request.domain, check, isShadow, times);
+    if (isShadow) tally.shadowRejections += times;
     else tally.rejections += times;
   }
 }

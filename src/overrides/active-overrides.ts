@@ -118,6 +118,11 @@ export class ActiveOverrides implements OverrideSource {
     return this.#domains.get(domain) ?? null;
   }
 
+  /** Returns the rule as it applies to a client that has no override or record of its own. */
+  applyRuleOverride(domain: string, rule: Rule): Rule {
+    return this.#domains.get(domain)?.findRuleOverride(rule)?.apply(rule) ?? rule;
+  }
+
   /** Sets customer limits without a store, such as `5000/hour` for `customer=acme`. An empty limit removes one. */
   setCustomerLimits(
     domain: string,
@@ -366,7 +371,10 @@ class ActiveDomain implements DomainOverride {
     const descriptorOverride = this.#findDescriptorOverride(check, rules, entries);
     if (descriptorOverride !== undefined || this.ruleOverrides.size === 0)
       return descriptorOverride;
-    const rule = check.rule as Rule;
+    return this.findRuleOverride(check.rule as Rule);
+  }
+
+  findRuleOverride(rule: Rule): LimitAdjuster | undefined {
     // An override by path takes precedence over one by name.
     return (
       this.ruleOverrides.get(formatLimitPath(rule)) ??

@@ -93,6 +93,8 @@ export interface LimitReport {
   readonly rule: string;
   readonly name: string;
   readonly allows: string;
+  /** The limit in effect, if an override changes the whole rule. Absent before 0.6.0. */
+  readonly overriddenTo?: string;
   readonly isTrial: boolean;
   /** The utilization of the fullest counter in the last 1 to 2 minutes. 1 means at the limit. */
   readonly full: number;

@@ -7,13 +7,15 @@ import type { RpcObserver } from './rpc-observer.ts';
 /** The handler notifies this timer when a ShouldRateLimit call starts and when it finishes. */
 export interface CallTimer {
   onStart(): void;
-  onFinish(arrivedMs: number): void;
+  /** `deadlineMs` is 0 if the caller set none. */
+  onFinish(arrivedMs: number, deadlineMs: number): void;
 }
 
 export class BatchedCallTimer implements CallTimer {
   readonly #observer: RpcObserver;
-  /** Arrival times of the calls that finished in this batch. Bounded by the calls in flight. */
-  #arrivalsMs: number[] = [];
+  /** The arrival time and deadline of each call in this batch. The array is reused, and bounded by the calls in flight. */
+  readonly #timesMs: number[] = [];
+  #length = 0;
 
   constructor(observer: RpcObserver) {
     this.#observer = observer;
@@ -23,16 +25,21 @@ export class BatchedCallTimer implements CallTimer {
     this.#observer.requestStarted();
   }
 
-  onFinish(arrivedMs: number): void {
-    if (this.#arrivalsMs.push(arrivedMs) === 1) queueMicrotask(this.#report);
+  onFinish(arrivedMs: number, deadlineMs = 0): void {
+    if (this.#length === 0) queueMicrotask(this.#report);
+    this.#timesMs[this.#length++] = arrivedMs;
+    this.#timesMs[this.#length++] = deadlineMs;
   }
 
   readonly #report = (): void => {
-    const arrivalsMs = this.#arrivalsMs;
-    this.#arrivalsMs = [];
+    const timesMs = this.#timesMs;
+    const length = this.#length;
+    this.#length = 0;
     const nowMs = performance.now();
-    for (const arrivedMs of arrivalsMs) {
-      this.#observer.requestFinished('ShouldRateLimit', nowMs - arrivedMs);
+    for (let i = 0; i < length; i += 2) {
+      this.#observer.requestFinished('ShouldRateLimit', nowMs - (timesMs[i] as number));
+      const deadlineMs = timesMs[i + 1] as number;
+      if (deadlineMs !== 0 && nowMs >= deadlineMs) this.#observer.deadlineMissed();
     }
   };
 }

@@ -42,6 +42,8 @@ export interface RpcObserver {
    * `ratelimit_service_response_time`.
    */
   requestFinished(method: RpcMethodName, durationMs: number, times?: number): void;
+  /** Counts a ShouldRateLimit call that ended after its caller's deadline. */
+  deadlineMissed(): void;
   /** Logs a bug that prevented a response. */
   internalError(error: unknown): void;
 }

@@ -175,7 +175,7 @@ class PendingDecision implements DecisionListener {
           : this.#withResponseMetrics(response, repeatPolicy),
       );
     countResponse(response, this.#options.observer);
-    this.#timer.onFinish(this.#call.arrivedMs);
+    this.#timer.onFinish(this.#call.arrivedMs, this.#call.deadlineMs);
   }
 
   /**
@@ -217,7 +217,7 @@ class PendingDecision implements DecisionListener {
 
   #fail({ status, text }: GrpcError): void {
     this.#call.fail(status, text);
-    this.#timer.onFinish(this.#call.arrivedMs);
+    this.#timer.onFinish(this.#call.arrivedMs, this.#call.deadlineMs);
   }
 
   #reportServiceError(reason: string): void {

@@ -3,7 +3,7 @@
 import type { AdminContext } from '../admin/api/context.ts';
 import type { ConnectionLimiter } from '../http/connection-limiter.ts';
 import { DEFAULT_HTTP_LIMITS, HttpListener, type Routes } from '../http/http-listener.ts';
-import { monotonicNow, wallNow } from '../runtime/clocks.ts';
+import { wallNow } from '../runtime/clocks.ts';
 import type { AdminSettings, Settings } from '../settings/settings.ts';
 import type { CounterSource } from '../usage/counter-source.ts';
 import type { LockoutScanner } from '../usage/lockout-scanner.ts';
@@ -93,7 +93,6 @@ export class AdminServer implements SideListener {
           redis: multiKeyRedis.redis,
           snapshotDirectory: this.#settings.snapshotDirectory,
           countRecords: () => overrides.active.customerLimitCount,
-          monotonicNow,
         }),
       registry,
       live,

@@ -57,6 +57,7 @@ type LimiterDependencies = Pick<
   | 'decisionObserver'
   | 'unmatched'
   | 'rejectionLog'
+  | 'rejectedClients'
   | 'pressure'
   | 'usageRecorder'
   | 'blockCode'

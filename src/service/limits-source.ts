@@ -91,7 +91,8 @@ export function buildCompileOptions(
     bindStats: (domain, path) => telemetry.getRuleStats(domain, path),
     bindTally: (domain, path, limit) => telemetry.getRuleTally(domain, path, limit),
     failureMode: storeFailureMode,
-    bindCallerSuppliedStats: (domain, path) => telemetry.getCallerSuppliedStats(domain, path),
+    bindCallerSuppliedStats: (domain, path, isRequestLimit) =>
+      telemetry.getCallerSuppliedStats(domain, path, isRequestLimit),
     runMinorGc,
   };
 }

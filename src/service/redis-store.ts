@@ -2,6 +2,7 @@
  * Builds the store for BACKEND_TYPE=redis. A charge passes through its layers in this order: failure modes, routing to
  * the main or the per-second Redis, circuit breakers, and the Redis client.
  */
+
 import { computeProbeTimeout } from '../core/breaker/options.ts';
 import { computeTimeoutMs } from '../core/call-timeout.ts';
 import type { Audit } from '../core/events/event.ts';
@@ -34,6 +35,7 @@ import { DurationHistogram } from '../telemetry/duration-histogram.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
 import { createBreakerReporter, createRedisLog } from './monitoring/event-logs.ts';
+import { EvictionMonitor } from './monitoring/eviction-monitor.ts';
 import { computeMemoryKeysMax } from './monitoring/memory-limit.ts';
 import { RedisClockMonitor, type RedisClockReading } from './monitoring/redis-clock-monitor.ts';
 import { CLUSTER_NODE_LABEL, registerRedisMetrics } from './monitoring/redis-metrics.ts';
@@ -69,6 +71,7 @@ export interface RedisStore {
   /** Null without a per-second Redis. */
   readonly split: SplitCounterStore | null;
   readonly stalls: LoopStallMonitor;
+  readonly evictions: EvictionMonitor;
   /** Null unless `/ready` depends on pings. */
   readonly pings: RedisPings | null;
   register(telemetry: Telemetry): void;
@@ -105,6 +108,8 @@ export function createRedisStore(
       monotonic: monotonicNow,
       logger,
     });
+  const evictions = new EvictionMonitor(backends, counters.keyPrefix);
+  evictions.start();
   clockMonitor.start();
   pings?.start();
   // Windows follow the Redis clock, except with KEY_FORMAT=reference, where they follow this host's clock.
@@ -145,11 +150,23 @@ export function createRedisStore(
   const close = (): Promise<void> => {
     stalls.stop();
     clockMonitor.stop();
+    evictions.stop();
     pings?.stop();
     return guard.close();
   };
   const register = (telemetry: Telemetry): void => registerRedisMetrics(telemetry, backends, split);
-  return { guard, memory, replicaCounter, backends, split, stalls, pings, register, close };
+  return {
+    guard,
+    memory,
+    replicaCounter,
+    backends,
+    split,
+    stalls,
+    evictions,
+    pings,
+    register,
+    close,
+  };
 }
 
 function createLockoutsLastStore(

@@ -42,7 +42,7 @@ export interface ReplicaContext {
   readonly logger: Logger;
   readonly audit: Audit;
   readonly replication: Replication;
-  readonly telemetry: Pick<Telemetry, 'register' | 'totals'>;
+  readonly telemetry: Pick<Telemetry, 'register' | 'totals' | 'addSection' | 'addProblemSource'>;
 }
 
 export interface ReplicaSync {

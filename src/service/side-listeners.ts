@@ -3,6 +3,7 @@
 import { BodyMemory } from '../http/body-memory.ts';
 import type { ConnectionLimiter } from '../http/connection-limiter.ts';
 import { createDebugServer } from '../http/debug-server.ts';
+import type { HttpListener } from '../http/http-listener.ts';
 import { createHttpServer } from '../http/http-server.ts';
 import { createMetricsServer } from '../http/metrics-server.ts';
 import { formatRuleLines } from '../inspect/rule-lines.ts';
@@ -13,6 +14,8 @@ import { PAGE_CONTENT_TYPE } from '../telemetry/telemetry.ts';
 import { createErrorLog } from './monitoring/error-log.ts';
 import { registerCertificateMetrics, registerHttpMetrics } from './monitoring/listener-metrics.ts';
 import { ProblemMonitor } from './monitoring/problem-monitor.ts';
+import { RECURRING, watchTotal } from './monitoring/problem-sources.ts';
+import { addRulePage } from './monitoring/rule-metrics.ts';
 import type { ReplicaContext } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
 import { StartupGate } from './startup-gate.ts';
@@ -72,6 +75,7 @@ export async function createHttpListeners(
     const address = { name: 'metrics', setting: 'PROMETHEUS_ADDR', ...metrics.address };
     const listener = createMetricsServer({ address, path: metrics.path, page: metricsPage, log });
     ports.set('metrics', listener);
+    watchForGrpcCallers(listener, 'PROMETHEUS_ADDR', context);
     listeners.push(logPortIfEphemeral(listener, 'metrics', metrics.address.port));
   }
   if (server.admin !== null) {
@@ -84,12 +88,26 @@ export async function createHttpListeners(
   listeners.push(
     logPortIfEphemeral(gate.wrap(tls === null ? http : tls.wrap(http)), 'HTTP', server.http.port),
   );
+  watchForGrpcCallers(http, 'PORT', context);
+  watchForGrpcCallers(debug, 'DEBUG_PORT', context);
+  if (metrics.isEnabled) addRulePage(settings, context);
   registerHttpMetrics(telemetry, ports, bodies, tls);
   return [
     await createCertificateMonitor(settings, context),
     new ProblemMonitor(context),
     ...listeners,
   ];
+}
+
+function watchForGrpcCallers(
+  listener: HttpListener,
+  setting: string,
+  { telemetry }: ReplicaContext,
+): void {
+  const text = `callers send gRPC to ${setting} instead of GRPC_PORT, so their requests are not limited`;
+  telemetry.addProblemSource(
+    watchTotal(() => listener.http2Connections, RECURRING, { kind: 'wrong_port', text }),
+  );
 }
 
 /** Logs the port that the system chose for port 0. */

@@ -29,6 +29,12 @@ export const REFERENCE_METRICS = [
   counter('ratelimit_service_rate_limit_<domain>_<path>_total_negative_hits', [], {
     help: 'Refunded hits.',
   }),
+  counter('ratelimit_service_rate_limit_over_limit_with_local_cache', ['domain', 'key1', 'key2'], {
+    help: 'Hits that the over-limit cache decided, for request-supplied limits only.',
+  }),
+  counter('ratelimit_service_rate_limit_total_negative_hits', ['domain', 'key1', 'key2'], {
+    help: 'Refunded hits, for request-supplied limits only.',
+  }),
   counter('ratelimit_service_rate_limit_<domain>_domain_not_found', [], {
     help: 'Descriptors for a domain that no limits file defines.',
   }),

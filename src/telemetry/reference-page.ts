@@ -166,8 +166,7 @@ export class ReferencePage {
     const { name, stats } = rule;
     if (!this.#hasMappingFile) {
       for (const field of UNLABELED_FIELDS) {
-        if (stats[field] !== 0)
-          addSample(families, toFlatTarget(formatRuleStatName(name, field)), stats[field]);
+        if (stats[field] !== 0) addSample(families, toUnmappedTarget(rule, field), stats[field]);
       }
       return;
     }
@@ -176,7 +175,8 @@ export class ReferencePage {
     for (const [index, field] of RULE_FIELDS.entries()) {
       if (stats[field] === 0) continue;
       if (targets[index] === undefined) {
-        targets[index] = this.#findTarget(formatRuleStatName(name, field), 'counter');
+        const target = this.#mapping(formatRuleStatName(name, field), 'counter');
+        targets[index] = target === undefined ? toUnmappedTarget(rule, field) : target;
       }
       addSample(families, targets[index], stats[field]);
     }
@@ -187,6 +187,16 @@ export class ReferencePage {
     const target = this.#mapping(name, kind);
     return target === undefined ? toFlatTarget(name) : target;
   }
+}
+
+/** The path of a request-supplied limit holds the client's values, so a flat name would be a new metric per client. */
+function toUnmappedTarget(
+  { name, statsPath, labels }: NamedStats,
+  field: keyof RuleStats,
+): MetricTarget {
+  return statsPath.isRequestLimit === true && UNLABELED_FIELDS.includes(field)
+    ? { metric: `ratelimit_service_rate_limit_${RULE_STATS[field]}`, labels, scale: 1 }
+    : toFlatTarget(formatRuleStatName(name, field));
 }
 
 function toFlatTarget(name: string): MetricTarget {

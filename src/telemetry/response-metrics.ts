@@ -11,4 +11,7 @@ export const RESPONSE_METRICS = [
   counter('weir_payments_over_limit_total', [], {
     help: 'OVER_LIMIT responses to payments (costs reported after a request has finished). These responses reject no request, so subtract them from `weir_answers_total{answer="over_limit"}` to count rejected requests.',
   }),
+  counter('weir_answers_late_total', [], {
+    help: "ShouldRateLimit responses that were ready only after the caller's deadline (`grpc-timeout`). A call without a deadline is never late.",
+  }),
 ] as const;

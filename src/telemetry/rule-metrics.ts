@@ -12,7 +12,7 @@ export const RULE_METRICS = [
     help: 'Times that a limit with `block_for` blocked a key, including in shadow mode.',
   }),
   gauge('weir_rule_limit', ['domain', 'rule', 'limit', 'unit', 'mode'], {
-    help: 'Hits that a limit allows per unit of time. mode: enforced, shadow, quota.',
+    help: 'Hits that a limit allows per unit of time, after any override of the whole rule. mode: enforced, shadow, quota, or the mode that an override forces (open, closed, local).',
   }),
   gauge('weir_rule_fullest_ratio', ['domain', 'rule', 'limit'], {
     workerAggregation: 'max',
@@ -31,6 +31,14 @@ export const RULE_METRICS = [
   gauge('weir_rule_set_hash', [], {
     workerAggregation: 'max',
     help: 'Hash of the active rules. Replicas with identical rules report the same value; 0 if no rules are loaded.',
+  }),
+  gauge('weir_rule_rejected_clients', ['domain', 'rule', 'limit', 'outcome'], {
+    workerAggregation: 'max',
+    help: 'Approximate number of distinct counters that a limit rejected in the last one to two minutes. outcome: rejected, locked_out (those rejected by `block_for`), shadowed. Replicas see the same clients, so aggregate with max. Covers the 100 limits with the most clients, and excludes limits of 0 and fallback decisions.',
+  }),
+  gauge('weir_rule_rejected_ratio', ['domain', 'rule', 'limit', 'outcome'], {
+    workerAggregation: 'max',
+    help: "Fraction of a limit's requests that it rejected, counting each client in `weir_rule_rejected_clients` as often as the median one. A few abusers among many clients therefore do not raise it.",
   }),
   counter('weir_costs_dropped_total', ['domain', 'rule'], {
     help: 'Undeclared costs above 1 that were not counted because they exceeded the remaining quota. This is expected if costs are charged before the work is done. If costs are reported after the work is done, add the descriptor entry `weir_cost=reported`.',

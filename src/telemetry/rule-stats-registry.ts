@@ -47,6 +47,8 @@ export interface StatsPath {
   readonly path: string;
   /** Whether a caller supplied part of the path, which makes it subject to the caps. */
   readonly isCallerSupplied: boolean;
+  /** Whether the path is that of a request-supplied limit, which no limits file has asked for. */
+  readonly isRequestLimit?: boolean;
 }
 
 /** Stats with their sanitized dotted name, `<domain>.<path>`. */
@@ -138,13 +140,14 @@ export class RuleStatsRegistry {
     // The other process reached a cap and counted that in its own `overflows`, so the caps are not checked again.
     if (path === OTHER)
       return (this.#domains.get(domain)?.get(path) ?? this.#addEntry(statsPath)).stats;
-    return this.getCallerSuppliedStats(domain, path);
+    return this.getCallerSuppliedStats(domain, path, statsPath.isRequestLimit);
   }
 
   /** Returns the stats of a caller-supplied path, or those of `other` if a cap is reached. */
-  getCallerSuppliedStats(domain: string, path: string): RuleStats {
+  getCallerSuppliedStats(domain: string, path: string, isRequestLimit = false): RuleStats {
     return (
-      this.#domains.get(domain)?.get(path)?.stats ?? this.#createCallerSuppliedStats(domain, path)
+      this.#domains.get(domain)?.get(path)?.stats ??
+      this.#createCallerSuppliedStats(domain, path, isRequestLimit)
     );
   }
 
@@ -166,7 +169,7 @@ export class RuleStatsRegistry {
     return this.#notFound;
   }
 
-  #createCallerSuppliedStats(domain: string, path: string): RuleStats {
+  #createCallerSuppliedStats(domain: string, path: string, isRequestLimit: boolean): RuleStats {
     const overflow = this.#findDomainOverflow(this.#domains, domain);
     if (overflow !== null) return this.#countOverflow(OTHER, overflow);
     if (path.length > PATH_LENGTH_MAX) return this.#countOverflow(domain, 'path_length');
@@ -178,7 +181,7 @@ export class RuleStatsRegistry {
     }
     this.#callerPathsByDomain.set(domain, count + 1);
     this.#callerPathCount += 1;
-    return this.#addEntry({ domain, path, isCallerSupplied: true }).stats;
+    return this.#addEntry({ domain, path, isCallerSupplied: true, isRequestLimit }).stats;
   }
 
   #findDomainOverflow(domains: ReadonlyMap<string, unknown>, domain: string): OverflowCause | null {
@@ -314,6 +317,7 @@ function createTally(limit: string): RuleTally {
     within: 0,
     over: 0,
     shadowed: 0,
+    allowedCharges: 0,
     rejections: 0,
     shadowRejections: 0,
     blocks: 0,

@@ -18,6 +18,7 @@ export class ServiceCounts {
   limitsLoads = 0;
   failedLimitsLoads = 0;
   internalErrors = 0;
+  missedDeadlines = 0;
   /** Requests rejected with OVER_LIMIT because they were too large to read. */
   tooLarge = 0;
   readonly storeFailures: Record<StoreFailureCode, number> = {

@@ -119,8 +119,8 @@ export class Telemetry implements Observer, RpcObserver {
     return this.#rules;
   }
 
-  getCallerSuppliedStats(domain: string, path: string): RuleStats {
-    return this.#ruleStats.getCallerSuppliedStats(domain, path);
+  getCallerSuppliedStats(domain: string, path: string, isRequestLimit = false): RuleStats {
+    return this.#ruleStats.getCallerSuppliedStats(domain, path, isRequestLimit);
   }
 
   domainNotFound(domain: string): void {
@@ -181,6 +181,10 @@ export class Telemetry implements Observer, RpcObserver {
 
   requestFinished(method: RpcMethodName, durationMs: DurationMs, times = 1): void {
     this.#service.responseTimes[method].observe(durationMs, times);
+  }
+
+  deadlineMissed(): void {
+    this.#service.missedDeadlines += 1;
   }
 
   internalError(error: unknown): void {
@@ -308,6 +312,7 @@ export class Telemetry implements Observer, RpcObserver {
   #registerBuiltIns(version: string): void {
     this.register('weir_build_info', () => [{ labels: { version }, value: 1 }]);
     this.register('weir_store_failures_total', () => byLabel('code', this.#service.storeFailures));
+    this.register('weir_answers_late_total', () => this.#service.missedDeadlines);
     this.register('weir_internal_errors_total', () => this.#service.internalErrors);
     this.register('weir_requests_too_large_total', () => this.#service.tooLarge);
     this.register('weir_unmatched_descriptors_total', () => this.#listUnmatched());

@@ -25,3 +25,12 @@ it('reports the calls of a later batch without repeating earlier ones', async ()
     expect(observer.finished).toHaveLength(count);
   }
 });
+
+it('counts a call as late only after its own deadline', async () => {
+  const observer = new RecordingObserver();
+  const timer = new BatchedCallTimer(observer);
+  const nowMs = performance.now();
+  for (const deadlineMs of [0, nowMs, nowMs + 3_600_000]) timer.onFinish(nowMs - 500, deadlineMs);
+  await Promise.resolve();
+  expect(observer.missedDeadlines).toBe(1);
+});

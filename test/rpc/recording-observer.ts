@@ -18,6 +18,12 @@ export class RecordingObserver implements RpcObserver {
     this.responses.push(isDegraded ? `${kind} degraded` : kind);
   }
 
+  missedDeadlines = 0;
+
+  deadlineMissed(): void {
+    this.missedDeadlines += 1;
+  }
+
   jsonFinished(): void {
     this.jsonResponses += 1;
   }

@@ -48,22 +48,21 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
   const { live, fleet } = context;
   return {
     getStatus: async (_, call) => {
-      const [fleetReports, findings] = await Promise.all([
+      const [fleetReports, redisNotes = []] = await Promise.all([
         live.collectReports(),
         context.redisInspector?.inspect(),
       ]);
       const recoveries = fleetReports.reports.flatMap((report) => report.replicationNotes ?? []);
-      const problems = [
-        ...(await buildNotices(fleetReports, context, getCallerDomains(call))),
-        ...(findings?.notices ?? []),
-      ].map(toNoticeMessage);
+      const problems = (await buildNotices(fleetReports, context, getCallerDomains(call))).map(
+        toNoticeMessage,
+      );
       const select = (severity: ProblemKindRow['severity']) =>
         problems.filter((problem) => problem.severity === severity);
       return create(GetStatusResponseSchema, {
         fleet,
         notices: [...select('critical'), ...select('warning')],
         advisories: select('info'),
-        notes: [...new Set(recoveries), ...(findings?.notes ?? [])],
+        notes: [...new Set(recoveries), ...redisNotes],
         replicas: fleetReports.reports
           .map(toReplicaMessage)
           .toSorted((a, b) => (a.name < b.name ? -1 : 1)),

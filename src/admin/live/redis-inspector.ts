@@ -2,13 +2,10 @@
 
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { ServiceProblem } from '../../core/problem-kinds.ts';
-import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { DurationMs } from '../../core/time.ts';
 import { readRedisInfo } from '../../replication/redis-info.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 
-/** New evictions count as a problem for this long after a status call first sees them. Afterward, they are a note. */
-const EVICTION_NOTICE_MS: DurationMs = 600_000;
 /** A hanging Redis must not delay the status. */
 const REPLY_WAIT_MS: DurationMs = 1000;
 
@@ -17,20 +14,12 @@ export interface RedisInspectorOptions {
   /** SNAPSHOT_DIR. */
   readonly snapshotDirectory: string;
   readonly countRecords: () => number;
-  readonly monotonicNow: () => MonotonicMs;
-}
-
-export interface Findings {
-  readonly notices: readonly ServiceProblem[];
-  readonly notes: readonly string[];
 }
 
 export class RedisInspector {
   readonly #options: RedisInspectorOptions;
   /** Why the snapshot does not outlive this replica, or null if it does. */
   readonly #snapshotGap: string | null;
-  /** Null until Redis has replied once. Redis does not date evictions, so those in its first reply count as old. */
-  #evictions: { readonly count: number; readonly seenAtMs: MonotonicMs } | null = null;
 
   constructor(options: RedisInspectorOptions) {
     this.#options = options;
@@ -38,13 +27,11 @@ export class RedisInspector {
     const storage = directory && findEphemeralStorage(resolve(directory), readMounts());
     this.#snapshotGap =
       directory === '' ? 'SNAPSHOT_DIR is not set' : storage && `SNAPSHOT_DIR is in ${storage}`;
-    // Evictions between now and the first status call must count as new.
-    void this.inspect();
   }
 
-  /** Finds nothing if Redis is unavailable, which has its own notice. */
-  async inspect(): Promise<Findings> {
-    const { redis, countRecords, monotonicNow } = this.#options;
+  /** Returns notes, or none if Redis is unavailable, which has its own notice. */
+  async inspect(): Promise<string[]> {
+    const { redis, countRecords } = this.#options;
     const [stats, persistence] = await Promise.all(
       (['stats', 'persistence'] as const).map((name) =>
         awaitWithin(
@@ -53,21 +40,19 @@ export class RedisInspector {
         ),
       ),
     );
-    const [notices, notes]: [ServiceProblem[], string[]] = [[], []];
+    const notes: string[] = [];
     const count = stats?.get('evicted_keys');
-    if (count !== undefined && count !== this.#evictions?.count)
-      this.#evictions = { count, seenAtMs: this.#evictions === null ? -Infinity : monotonicNow() };
-    if (count && this.#evictions !== null) {
-      const text = `Redis has evicted keys since it started (${count}), which resets counters and loses usage. Raise maxmemory`;
-      if (monotonicNow() - this.#evictions.seenAtMs > EVICTION_NOTICE_MS) notes.push(text);
-      else notices.push({ text, kind: 'evictions' });
-    }
+    // Redis does not date evictions. eviction-monitor.ts reports new ones as a problem.
+    if (count)
+      notes.push(
+        `Redis has evicted keys since it started (${count}), which resets counters and loses usage. Raise maxmemory`,
+      );
     if (this.#snapshotGap !== null && persistence?.get('aof_enabled') === 0 && countRecords() > 0) {
       notes.push(
         `customer records have no durable copy that Weir can see: Redis has no append-only file, and ${this.#snapshotGap}. See docs/guides/redis.md#customer-records`,
       );
     }
-    return { notices, notes };
+    return notes;
   }
 }
 

@@ -2,6 +2,7 @@
  * Builds this replica's report for `weir status` and `top`: request rates and the busiest limits since the previous
  * report.
  */
+
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
@@ -10,6 +11,7 @@ import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import { RuleSetHash } from '../../inspect/rule-set-hash.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
+import type { OverrideController } from '../../overrides/override-controller.ts';
 import {
   type LimitReport,
   type RejectedKey,
@@ -28,6 +30,7 @@ export interface ReporterDependencies {
   readonly rules: Pick<RuleSource, 'current' | 'problem'>;
   readonly telemetry: Pick<Telemetry, 'totals'>;
   readonly replica: Pick<Replica, 'role' | 'whyNotReady' | 'diagnose'>;
+  readonly overrides?: Pick<OverrideController, 'active'>;
   readonly replication?: { readonly health: Pick<ReplicationHealth, 'messages' | 'notes'> };
 }
 
@@ -146,11 +149,13 @@ export class ReplicaReporter {
         if (utilization + hitsPerSecond + rejectedPerSecond === 0) continue;
         const isShadowMode = shadowMode || this.#isGlobalShadowMode;
         const rates = { full: utilization, hitsPerSecond, refusedPerSecond: rejectedPerSecond };
+        const applied = this.#deps.overrides?.active.applyRuleOverride(domain, rule) ?? rule;
         busy.push({
           domain,
           rule: path,
           name,
           allows: formatRuleLimit(rule),
+          ...(applied !== rule && { overriddenTo: formatRuleLimit(applied) }),
           isTrial: isShadowMode,
           ...rates,
         });

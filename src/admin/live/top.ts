@@ -41,6 +41,8 @@ export function computeTop(
 
 function mergeLimitReports(first: LimitReport, second: LimitReport): LimitReport {
   return {
+    // A replica of an older release omits some fields.
+    ...second,
     ...first,
     full: Math.max(first.full, second.full),
     hitsPerSecond: first.hitsPerSecond + second.hitsPerSecond,

@@ -39,9 +39,9 @@ function formatTop(
   { limits, limitsTotal, refused, notHeard }: GetTopResponse,
   width: number,
 ): string[] {
-  const limitRows = limits.map(({ target, allows, isTrial: isShadow, ...usage }) => [
+  const limitRows = limits.map(({ target, allows, overriddenTo, isTrial: isShadow, ...usage }) => [
     formatTarget(target),
-    isShadow ? `${allows}, shadow mode` : allows,
+    (overriddenTo ? `${overriddenTo} (override)` : allows) + (isShadow ? ', shadow mode' : ''),
     `${Math.floor(100 * usage.full)}%`,
     formatRate(usage.hitsPerSecond),
     isShadow ? `(${formatRate(usage.refusedPerSecond)})` : formatRate(usage.refusedPerSecond),

@@ -24,7 +24,7 @@ export function recordCharge(stats: RuleStats, rule: Rule, before: number, after
   if (before < capacity && !window.isMetered) {
     overHits = after - capacity;
     stats.nearLimit += capacity - Math.max(near, before);
-    tallyWithin(rule, capacity - before);
+    if (rule.tally !== null) rule.tally.within += capacity - before;
   }
   recordOverLimit(stats, rule, overHits);
 }
@@ -77,7 +77,9 @@ function recordOverLimit(stats: RuleStats, rule: Rule, hits: number): void {
 }
 
 function tallyWithin({ tally }: Rule, hits: number): void {
-  if (tally !== null) tally.within += hits;
+  if (tally === null) return;
+  tally.within += hits;
+  tally.allowedCharges += 1;
 }
 
 /**

@@ -29,6 +29,8 @@ export class RuleTally {
   within = 0;
   over = 0;
   shadowed = 0;
+  /** Charges within the limit, whatever their cost. Workers do not send this to their supervisor. */
+  allowedCharges = 0;
   /**
    * Requests that the limit rejected, and requests that it would have rejected without shadow mode. Payments (costs
    * charged after the response) are excluded.

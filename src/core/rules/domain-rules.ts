@@ -213,6 +213,7 @@ export class DomainRules {
     const stats = bindCallerSuppliedStats(
       this.domain,
       replacesMetricDots ? parts.map(replaceDots).join('.') : path,
+      true,
     );
     const found = node?.rule ? findCounterpart([node, ...node.additionalNodes], limit) : undefined;
     const counterpart = found

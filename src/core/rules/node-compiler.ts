@@ -47,7 +47,11 @@ export interface CompileOptions {
    */
   readonly bindTally?: (domain: string, path: string, limit: string) => RuleTally;
   /** Returns the statistics for a path that contains request values. */
-  readonly bindCallerSuppliedStats: (domain: string, path: string) => RuleStats;
+  readonly bindCallerSuppliedStats: (
+    domain: string,
+    path: string,
+    isRequestLimit?: boolean,
+  ) => RuleStats;
 }
 
 /** Attaches a rule to `node` and returns the rule. The node's ancestors must already be linked. */

@@ -161,7 +161,7 @@ export class RedisCounterStore implements CounterStore {
   }
 
   /** See {@link RedisConnection.evaluate}. */
-  evaluate(script: string, key: string, args: readonly string[]): Promise<unknown> {
+  evaluate(script: string, key: string | null, args: readonly string[]): Promise<unknown> {
     return this.#connection.evaluate(script, key, args);
   }
 

@@ -2,16 +2,20 @@
  * Counts dropped costs, and logs a hint if they recur. A cost is a hits_addend above 1. If a cost exceeds the counter's
  * remaining quota, it is dropped: the counter does not increase.
  */
+import type { ProblemSource } from '../../core/problem-kinds.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import { escapeInvisible } from '../../core/visible-text.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { OTHER } from '../../telemetry/rule-stats-registry.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
+import { RECURRING, watchTotal } from './problem-sources.ts';
 
 /** Rules beyond this number share one metric series, with `other` in both labels. */
 const SERIES_MAX = 200;
 /** An occasional dropped cost is an ordinary rejection, so the hint is logged only after this many. */
 const DROPS_PER_HINT_MIN = 10;
+const PROBLEMS_MAX = 10;
 const HINT_INTERVAL_MS: DurationMs = 3_600_000;
 
 const HINT =
@@ -26,12 +30,14 @@ interface Series {
 }
 
 export function createDroppedCostMonitor(
-  telemetry: Pick<Telemetry, 'register'>,
+  telemetry: Pick<Telemetry, 'register' | 'addProblemSource'>,
   logger: Pick<Logger, 'warn'>,
   now: () => MonotonicMs,
 ): (domain: string, rule: Pick<Rule, 'descriptorPath'>) => void {
   const seriesByName = new Map<string, Series>();
   telemetry.register('weir_costs_dropped_total', () => [...seriesByName.values()]);
+  const sources: ProblemSource[] = [];
+  telemetry.addProblemSource(() => sources.flatMap((source) => source()).slice(0, PROBLEMS_MAX));
 
   const getOrCreateSeries = (domain: string, rule: string): Series => {
     const name = `${domain.length}:${domain}${rule}`;
@@ -41,6 +47,12 @@ export function createDroppedCostMonitor(
       return getOrCreateSeries(OTHER, OTHER);
     const series = { labels: { domain, rule }, value: 0, valueAtLastHint: 0, nextHintAt: 0 };
     seriesByName.set(name, series);
+    const text = escapeInvisible(
+      `the rule '${rule}' in ${domain} does not count costs above the remaining quota. Declare them as upfront or reported`,
+    );
+    sources.push(
+      watchTotal(() => series.value, RECURRING, { kind: 'costs_dropped', domain, text }),
+    );
     return series;
   };
 

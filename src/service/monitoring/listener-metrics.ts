@@ -8,6 +8,7 @@ import type { NativeServer } from '../../wire/native/native-server.ts';
 import type { CertificateMonitor } from '../tls/certificate-monitor.ts';
 import type { HttpTls } from '../tls/http-tls.ts';
 import type { TlsReloader } from '../tls/tls-reload.ts';
+import { addCallerSources } from './problem-sources.ts';
 
 export function registerGrpcMetrics(telemetry: Telemetry, server: NativeServer): void {
   const { http2, grpc } = server.counters;
@@ -49,6 +50,7 @@ export function registerGrpcMetrics(telemetry: Telemetry, server: NativeServer):
     byLabel('cause', server.counters.tlsRejections),
   );
   registerFloodAndCapMetrics(telemetry, server);
+  addCallerSources(telemetry, server);
   const { overload } = server;
   telemetry.register('weir_overloaded', () => Number(overload.isActive));
   telemetry.register('weir_overload_turn_seconds', () => overload.lastTurnMs / 1000);

@@ -35,13 +35,14 @@ export function createLoadListener(options: LoadListenerOptions): LoadListener {
   return {
     loaded(set, stats) {
       domains = { current: set.domains.size, kept: 0, broken: set.brokenDomains.size };
+      const isReload = loadedAtSeconds > 0;
       loadedAtSeconds = wallNow() / 1000;
       if (stats.errors === 0) {
         if (problemCount > 0) logger.warn('limits files are valid again', { rules: stats.rules });
         problemCount = 0;
         telemetry.limitsLoaded();
       }
-      logLoad(logger, set, stats);
+      logLoad(logger, set, stats, isReload);
       logRemovedDomains(
         logger,
         [...previousDomainNames].filter((domain) => !set.domains.has(domain)),
@@ -89,10 +90,14 @@ function logBrokenDomains(logger: Logger, broken: readonly string[], failureMode
   }
 }
 
-function logLoad(logger: Logger, set: RuleSet, stats: LoadStats): void {
+function logLoad(logger: Logger, set: RuleSet, stats: LoadStats, isReload: boolean): void {
   const { files, domains, rules, errors, durationMs } = stats;
   const durationText = `${Math.round(durationMs)}ms`;
-  logger.info('limits loaded', { version: set.version, files, domains, rules, took: durationText });
+  const fields = { version: set.version, files, domains, rules, took: durationText };
+  // An edit is the first suspect in an incident, so a reload is logged at the default level too.
+  if (isReload && errors === 0 && logger.isEnabled('WARN'))
+    logger.announce('limits loaded', fields);
+  else logger.info('limits loaded', fields);
   // This usually means that the configured limits directory is one level too high or too low.
   if (domains === 0 && errors === 0) {
     logger.warn('no limits are loaded, so all requests are allowed', { files });

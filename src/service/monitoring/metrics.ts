@@ -33,7 +33,7 @@ import {
 import { registerGrpcMetrics, registerTlsReloadMetrics } from './listener-metrics.ts';
 import { computeMemoryLimitBytes } from './memory-limit.ts';
 import { registerQuotaGroupMetrics } from './peer-metrics.ts';
-import { registerRuleMetrics } from './rule-metrics.ts';
+import { schedulePeakRotation } from './rule-metrics.ts';
 
 /** The kinds of Redis failure in the `reason` label of weir_degraded_charges_total. */
 const REDIS_FAILURE_REASONS = [
@@ -84,7 +84,7 @@ export async function createTelemetry(
     tags: Object.fromEntries(tags.map(([name, value]) => [toLabelName(name), value])),
   });
   if (withProcessMetrics) {
-    registerRuleMetrics(telemetry, settings);
+    schedulePeakRotation(telemetry);
     telemetry.register('weir_memory_limit_bytes', () => computeMemoryLimitBytes(settings));
   }
   return telemetry;

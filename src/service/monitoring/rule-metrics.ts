@@ -2,12 +2,15 @@
  * Registers the per-rule metrics. Every minute, starts a new measurement of each rule's peak utilization: its highest
  * count as a fraction of its limit.
  */
+
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs } from '../../core/time.ts';
 import { wallNow } from '../../runtime/clocks.ts';
 import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import type { Settings } from '../../settings/settings.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
+import type { ReplicaContext } from '../replica-sync.ts';
+import { type RulePageOptions, renderRuleMetrics } from './rule-page.ts';
 
 const MINUTE_MS: DurationMs = 60_000;
 /** A timer can fire slightly early. Without this margin, it could then rotate twice for the same minute. */
@@ -15,26 +18,25 @@ const TIMER_MARGIN_MS: DurationMs = 10;
 /** How many rules are updated per event loop turn. */
 const RULES_PER_TURN = 2000;
 
-/** Also starts the timer for `rotatePeaks`, which runs for the life of the process. */
-export function registerRuleMetrics(telemetry: Telemetry, { metrics, modes }: Settings): void {
-  const options = {
+export function addRulePage(
+  { metrics, modes }: Settings,
+  { telemetry, rules, overrides }: ReplicaContext,
+): void {
+  const options: RulePageOptions = {
+    overrides: overrides.active,
     rulesMax: metrics.rulesMax,
     isGlobalShadowMode: modes.shadow,
     isGlobalQuotaMode: modes.quota,
   };
-  telemetry.addSection(async function* (tags) {
-    const { renderRuleMetrics } = await import('./rule-page.ts');
-    yield* renderRuleMetrics(telemetry.rules, options, tags);
-  });
-  scheduleRotation(telemetry);
+  telemetry.addSection((tags) => renderRuleMetrics(rules.current, options, tags));
 }
 
-/** Aligned to the wall clock, so that all workers rotate together. */
-function scheduleRotation(telemetry: Telemetry): void {
+/** Runs for the life of the process. It is aligned to the wall clock, so that all workers rotate together. */
+export function schedulePeakRotation(telemetry: Telemetry): void {
   const delayMs = MINUTE_MS - (wallNow() % MINUTE_MS) + TIMER_MARGIN_MS;
   setTimeout(() => {
     void rotatePeaks(telemetry.rules);
-    scheduleRotation(telemetry);
+    schedulePeakRotation(telemetry);
   }, delayMs).unref();
 }
 

@@ -3,6 +3,7 @@
  * most METRICS_RULES_MAX limits, keeps each line within 400 bytes, and blocks the event loop for less than 1 ms at a
  * time.
  */
+
 import { createHash } from 'node:crypto';
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
 import type { Rule } from '../../core/rules/rule.ts';
@@ -12,6 +13,7 @@ import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { GlobalModes } from '../../core/verdict/beyond-limit.ts';
 import { isInQuotaMode } from '../../core/verdict/quota-groups.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
+import type { ActiveOverrides } from '../../overrides/active-overrides.ts';
 import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { formatFamilyHeader, formatSample, withLabels } from '../../telemetry/page-text.ts';
 import { RULE_METRICS } from '../../telemetry/rule-metrics.ts';
@@ -31,12 +33,11 @@ const DIGEST_DIGITS = 8;
 export interface RulePageOptions extends GlobalModes {
   /** METRICS_RULES_MAX */
   readonly rulesMax: number;
+  readonly overrides?: Pick<ActiveOverrides, 'find' | 'applyRuleOverride'>;
 }
 
 /** One limit to export. Rules with the same path and limit share one series. */
-interface RuleSeries {
-  readonly rule: Rule;
-  readonly tally: RuleTally;
+interface RuleSeries extends Candidate {
   /** `domain="…",rule="…",limit="…"` */
   readonly labels: string;
 }
@@ -60,13 +61,14 @@ export async function* renderRuleMetrics(
       return `${BLOCKS.name}${withLabels(`{${labels}}`, tags)} ${formatSample(tally.blocks)}\n`;
     });
   }
-  yield* renderFamily(LIMIT, selected, ({ rule, labels }) => {
+  yield* renderFamily(LIMIT, selected, ({ domain, rule, labels }) => {
+    const { requestsPerUnit } = options.overrides?.applyRuleOverride(domain, rule) ?? rule;
     const { window } = rule.limit;
     const unit = isConcurrencyWindow(window)
       ? 'in flight'
       : formatUnit(window.unit, window.multiplier);
-    const allLabels = `{${labels},unit="${unit}",mode="${getMode(rule, options)}"}`;
-    return `${LIMIT.name}${withLabels(allLabels, tags)} ${formatSample(rule.requestsPerUnit)}\n`;
+    const allLabels = `{${labels},unit="${unit}",mode="${getMode(domain, rule, options)}"}`;
+    return `${LIMIT.name}${withLabels(allLabels, tags)} ${formatSample(requestsPerUnit)}\n`;
   });
   yield* renderFamily(PEAK_UTILIZATION, selected, ({ tally, labels }) => {
     const ratio = Math.max(tally.peakUtilization, tally.previousPeakUtilization);
@@ -113,9 +115,16 @@ function formatOutcomes(
     .join('');
 }
 
-function getMode(rule: Rule, { isGlobalShadowMode, isGlobalQuotaMode }: GlobalModes): string {
+function getMode(
+  domain: string,
+  rule: Rule,
+  { isGlobalShadowMode, isGlobalQuotaMode, overrides }: RulePageOptions,
+): string {
   if (rule.shadowMode || isGlobalShadowMode) return 'shadow';
-  return isInQuotaMode(rule, isGlobalQuotaMode) ? 'quota' : 'enforced';
+  return (
+    overrides?.find(domain)?.forced ??
+    (isInQuotaMode(rule, isGlobalQuotaMode) ? 'quota' : 'enforced')
+  );
 }
 
 /**
@@ -180,18 +189,25 @@ function computeRank({
 }
 
 function toSeries({ domain, rule, tally }: Candidate): RuleSeries {
-  const values = [
-    `domain="${truncateLabelValue(domain, DOMAIN_BYTES_MAX)}"`,
-    `rule="${truncateLabelValue(escapeInvisible(rule.path), RULE_BYTES_MAX)}"`,
-    `limit="${escapeLabelValue(tally.limit)}"`,
-  ];
-  return { rule, tally, labels: values.join() };
+  const values = Object.entries(buildRuleLabels(domain, rule.path, tally)).map(
+    ([name, value]) => `${name}="${escapeLabelValue(value)}"`,
+  );
+  return { domain, rule, tally, labels: values.join() };
 }
 
-/** Escapes a label value. If it is too long, a digest of the full text replaces its middle. */
+/** Returns the labels that identify a limit, without escaping them. */
+export function buildRuleLabels(
+  domain: string,
+  path: string,
+  { limit }: RuleTally,
+): Record<'domain' | 'rule' | 'limit', string> {
+  const rule = truncateLabelValue(escapeInvisible(path), RULE_BYTES_MAX);
+  return { domain: truncateLabelValue(domain, DOMAIN_BYTES_MAX), rule, limit };
+}
+
+/** If the value is too long once escaped, a digest of the full text replaces its middle. */
 function truncateLabelValue(text: string, bytesMax: number): string {
-  const escaped = escapeLabelValue(text);
-  if (Buffer.byteLength(escaped) <= bytesMax) return escaped;
+  if (Buffer.byteLength(escapeLabelValue(text)) <= bytesMax) return text;
   const digest = createHash('sha256').update(text).digest('hex').slice(0, DIGEST_DIGITS);
   const marker = `...${digest}...`;
   const half = (bytesMax - marker.length) / 2;
@@ -203,15 +219,15 @@ function truncateLabelValue(text: string, bytesMax: number): string {
   );
 }
 
-/** Returns the leading characters, escaped, that fit into `bytesMax`. */
+/** Returns the leading characters that fit into `bytesMax` once escaped. */
 function takeWithinBytes(characters: readonly string[], bytesMax: number): string[] {
-  const escaped: string[] = [];
+  const taken: string[] = [];
   let bytes = 0;
   for (const character of characters) {
     const text = escapeLabelValue(character);
     bytes += Buffer.byteLength(text);
     if (bytes > bytesMax) break;
-    escaped.push(text);
+    taken.push(character);
   }
-  return escaped;
+  return taken;
 }

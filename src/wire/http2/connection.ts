@@ -25,6 +25,7 @@ import {
   INITIAL_WINDOW_BYTES,
   INT31_MAX,
   SettingId,
+  TLS_HANDSHAKE_RECORD,
 } from './protocol.ts';
 import { RequestFrames, type RequestListener } from './request-frames.ts';
 import { RoundTripMonitor } from './round-trip.ts';
@@ -279,6 +280,8 @@ export class Http2Connection implements FrameListener {
     const length = Math.min(missingBytes, chunk.length);
     for (let i = 0; i < length; i++) {
       if (chunk[i] === CLIENT_PREFACE[this.#prefaceBytesRead + i]) continue;
+      if (chunk[0] === TLS_HANDSHAKE_RECORD) this.#state.counters.tlsConnections++;
+      else this.#state.counters.nonHttp2Connections++;
       this.#state.fail(ErrorCode.PROTOCOL_ERROR, 'not HTTP/2 (RFC 9113, 3.4)');
       return -1;
     }

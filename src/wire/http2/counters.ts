@@ -4,6 +4,9 @@ export class Http2Counters {
   connectionsClosed = 0;
   /** Connections that the server closed because the peer violated the protocol or a limit. */
   connectionsFailed = 0;
+  /** The failed connections that began with a TLS handshake, and those with anything else but the HTTP/2 preface. */
+  tlsConnections = 0;
+  nonHttp2Connections = 0;
   /** Connections that the peer closed with an error code. */
   connectionsAbortedByPeer = 0;
   streamsOpened = 0;

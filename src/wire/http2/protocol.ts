@@ -47,6 +47,9 @@ export const SettingId = {
   MAX_HEADER_LIST_SIZE: 6,
 } as const;
 
+/** The first byte that a TLS client sends (RFC 8446, 5.1). */
+export const TLS_HANDSHAKE_RECORD = 22;
+
 /** The client connection preface (RFC 9113, 3.4). */
 export const CLIENT_PREFACE: Uint8Array = Uint8Array.from(
   'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n',

@@ -24,35 +24,24 @@ test.each([
   expect(findEphemeralStorage(path, MOUNTS)).toBe(storage);
 });
 
-test('new evictions are a problem for 10 minutes, and an append-only file is a durable copy', async () => {
+test('past evictions are a note, and an append-only file is a durable copy', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'weir-aof-'));
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   await using server = await startRedis({ args: ['--dir', directory] });
   const { redis, caller } = connect(server.port);
-  let now = 0;
-  const options = {
+  const inspector = new RedisInspector({
     redis: caller,
     snapshotDirectory: '',
     countRecords: () => 1,
-    monotonicNow: () => now,
-  };
-  const [inspector, unasked] = [new RedisInspector(options), new RedisInspector(options)];
-  expect(await inspector.inspect()).toEqual({
-    notices: [],
-    notes: [expect.stringContaining('SNAPSHOT_DIR is not set')],
   });
+  expect(await inspector.inspect()).toEqual([expect.stringContaining('SNAPSHOT_DIR is not set')]);
   await redis.set('counter', 1, 'EX', 1000);
   await redis.config('SET', 'maxmemory-policy', 'volatile-ttl');
   await redis.config('SET', 'maxmemory', 1);
   await redis.config('SET', 'maxmemory', 0);
   await redis.config('SET', 'appendonly', 'yes');
   const text = expect.stringContaining('evicted keys since it started (1)');
-  expect(await inspector.inspect()).toMatchObject({ notices: [{ text }], notes: [] });
-  expect(await unasked.inspect()).toMatchObject({ notices: [{ text }], notes: [] });
-  // A replica that starts after the evictions.
-  expect(await new RedisInspector(options).inspect()).toEqual({ notices: [], notes: [text] });
-  now += 601_000;
-  expect(await inspector.inspect()).toEqual({ notices: [], notes: [text] });
+  expect(await inspector.inspect()).toEqual([text]);
   // Redis refuses to stop while it writes its first append-only file.
   await redis.config('SET', 'appendonly', 'no');
 });

@@ -5,7 +5,11 @@ test('the hint is logged from the 10th dropped cost of a rule on, at most once a
   const logged: unknown[] = [];
   let now = 1;
   const logger = { warn: (_: string, fields?: object) => void logged.push(fields) };
-  const report = createDroppedCostMonitor({ register: () => {} }, logger, () => now);
+  const report = createDroppedCostMonitor(
+    { addProblemSource: () => {}, register: () => {} },
+    logger,
+    () => now,
+  );
   const drop = (times: number): void => {
     for (let i = 0; i < times; i += 1) report('llm', { descriptorPath: 'user' });
   };

@@ -28,10 +28,14 @@ test('warns when a load leaves requests without limits', () => {
     { ...counts, files: 2, domains: 2 },
   );
   expect(lines.splice(0)).toEqual([
+    // Only reloads are logged at the default level.
+    expect.stringContaining('level=info msg="limits loaded"'),
+    expect.stringContaining('level=info msg="limits loaded"'),
     'level=warning msg="domains were removed, so all their requests are allowed" count=1 domains=shop',
   ]);
   listener.loaded({ ...set, domains: domains() }, { ...counts, files: 0, domains: 0 });
   expect(lines).toEqual([
+    expect.stringContaining('level=info msg="limits loaded"'),
     'level=warning msg="no limits are loaded, so all requests are allowed" files=0',
     'level=warning msg="domains were removed, so all their requests are allowed" count=2 domains="shpo, cart"',
   ]);

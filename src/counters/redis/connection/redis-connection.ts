@@ -185,10 +185,10 @@ export class RedisConnection {
     done.catch((error: unknown) => this.reportBug(error));
   }
 
-  /** Runs a script with one declared key. Errors reject the promise, and are not reported. */
-  evaluate(script: string, key: string, args: readonly string[]): Promise<unknown> {
+  /** Runs a script with at most one declared key. Errors reject the promise, and are not reported. */
+  evaluate(script: string, key: string | null, args: readonly string[]): Promise<unknown> {
     if (!this.#isReady || this.#redis === null) return Promise.reject(new NotConnectedError());
-    return this.#redis.call('eval', [script, 1, key, ...args]);
+    return this.#redis.call('eval', [script, ...(key === null ? [0] : [1, key]), ...args]);
   }
 
   /** Logs an exception that no caller can catch, such as one from a listener. */

@@ -204,13 +204,14 @@ function renderReplicas(replicas: readonly Replica[]): JSX.Element {
   });
 }
 
-function renderLimitName({ target, name, allows, isTrial }: BusyLimit): Content {
+function renderLimitName({ target, name, allows, overriddenTo, isTrial }: BusyLimit): Content {
+  const amount = overriddenTo ? `${overriddenTo} (override)` : allows;
   return [
     el(
       'a.name',
       { href: formatLink('limits', { domain: target?.domain ?? '', search: target?.rule ?? '' }) },
       name || target?.rule,
     ),
-    el('small', `${target?.domain} · ${groupDigits(allows)}${isTrial ? ' · shadow mode' : ''}`),
+    el('small', `${target?.domain} · ${groupDigits(amount)}${isTrial ? ' · shadow mode' : ''}`),
   ];
 }
