@@ -1,0 +1,176 @@
+/** With default settings, served, counted and billed hits agree although Redis is distant, stalls or fails. */
+import type { JsonObject } from '@bufbuild/protobuf';
+import { expect, test } from 'vitest';
+import { runAdminCli } from '../../support/admin-replica.ts';
+import { RlsClient } from '../../support/clients/rls-client.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { describeWithEnvoy } from '../../support/parts.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { DistantLink } from '../../support/servers/distant-link.ts';
+import { isListening, type Service } from '../../support/service.ts';
+import { pause, until } from '../../support/waiting.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+import { type DeploymentOptions, startDeployment } from './deployment.ts';
+
+const limits = `domain: shop
+customer_key: customer
+charge: all_or_nothing
+costs: upfront
+descriptors:
+  - key: user
+    rate_limit: { unit: year, requests_per_unit: 30 }
+  - key: customer
+    rate_limit: { name: monthly, unit: month, starts_on: 1, requests_per_unit: 100, keep_periods: 3 }
+  - key: tokens
+    rate_limit: { unit: day, requests_per_unit: 10000, algorithm: sliding_window }
+  - key: tenant
+    concurrent: { requests: 10, expires: 10m }
+`;
+
+interface Response {
+  readonly overallCode: string;
+  readonly statuses: readonly [{ limitRemaining?: number; durationUntilReset: string }];
+  readonly dynamicMetadata?: { readonly weir_place: string };
+}
+
+/** Negative hits are a refund. */
+async function call(replica: Service, descriptor: string, hits: number): Promise<Response> {
+  using client = new RlsClient(replica.ports.grpc, 10_000);
+  const entries = descriptor.split(',').map((entry) => {
+    const [key = '', value = ''] = entry.split('=');
+    return { key, value };
+  });
+  const descriptors: JsonObject[] = [
+    { entries, hitsAddend: Math.abs(hits), isNegativeHits: hits < 0 },
+  ];
+  const outcome = await client.shouldRateLimit({ domain: 'shop', descriptors });
+  if ('error' in outcome) throw new Error(outcome.error.message);
+  return outcome.response as unknown as Response;
+}
+
+describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
+  async function start(options: Partial<DeploymentOptions>) {
+    await ensureTimeInWindow(86_400, 120);
+    await using stack = new AsyncDisposableStack();
+    const redis = stack.use(await startRedis());
+    const link = stack.use(await DistantLink.start(redis.port, 14));
+    // The admin port only serves to read the bill.
+    const admin = { ADMIN_PORT: String(await freePort()) };
+    const deployment = stack.use(
+      await startDeployment({
+        envoyPath,
+        limits,
+        redisUrl: `127.0.0.1:${link.port}`,
+        env: (index) => (index === 1 ? admin : {}),
+        ...options,
+      }),
+    );
+    for (const replica of deployment.replicas)
+      await expect.poll(() => replica.metric('weir_local_share_replicas')).toBe(options.replicas);
+    const readUsage = async () => {
+      const [, header = '', ...rows] = await runAdminCli(
+        admin,
+        'usage shop --limit monthly --format csv'.split(' '),
+      );
+      const sum = (column: string): number =>
+        rows.reduce(
+          (total, row) => total + Number(row.split(',')[header.split(',').indexOf(column)] ?? 0),
+          0,
+        );
+      return { counted: sum('used'), billed: sum('allowed') };
+    };
+    const [a, b] = deployment.replicas as [Service, Service];
+    const resources = stack.move();
+    return {
+      ...deployment,
+      redis,
+      a,
+      b,
+      readUsage,
+      [Symbol.asyncDispose]: () => resources.disposeAsync(),
+    };
+  }
+
+  test('one of three replicas allows the whole limit, and names seconds when it can only guess', async () => {
+    await using rig = await start({ replicas: 3, calledReplicas: 1 });
+    await rig.envoy.statuses(40, '/', { 'x-user': 'ann' });
+    expect([rig.application.served, await rig.countFailedOpen()]).toEqual([30, 0]);
+
+    await call(rig.a, 'customer=spent', 100);
+    rig.redis.freeze();
+    await call(rig.a, 'customer=big', 34);
+    const [big, spent] = [
+      await call(rig.a, 'customer=big', 1),
+      await call(rig.a, 'customer=spent', 1),
+    ];
+    expect(big).toMatchObject({
+      overallCode: 'OVER_LIMIT',
+      statuses: [{ durationUntilReset: '5s' }],
+    });
+    expect(spent.overallCode).toBe('OVER_LIMIT');
+    expect(Number.parseInt(spent.statuses[0].durationUntilReset, 10)).toBeGreaterThan(5);
+  });
+
+  test('stalls and a rolling restart under traffic lose no hit', async () => {
+    // Kubernetes would remove a stopped replica's endpoint. Here, Envoy must retry every call to it instead.
+    const cluster = { circuit_breakers: { thresholds: [{ max_retries: 256 }] } };
+    await using rig = await start({ replicas: 2, cluster });
+    const done = new AbortController();
+    const traffic = Array.from({ length: 4 }, async (_, client) => {
+      for (let sent = 0; !done.signal.aborted; sent++) {
+        await rig.envoy.get('/', { 'x-customer': `c${client}-${sent % 100}` });
+        await pause(20);
+      }
+    });
+    const serveMore = (served = rig.application.served) =>
+      until(
+        () => rig.application.served,
+        (total) => total >= served + 40,
+      );
+    for (const [index, stallMs] of [50, 400, 1500].entries()) {
+      await serveMore();
+      rig.redis.freeze();
+      await pause(stallMs);
+      rig.redis.thaw();
+      if (index > 0) await rig.restart(index - 1);
+    }
+    await serveMore();
+    done.abort();
+    await Promise.all(traffic);
+    const { served } = rig.application;
+    expect(await rig.countFailedOpen()).toBe(0);
+    await until(rig.readUsage, ({ counted, billed }) => Math.min(counted, billed) >= served);
+    expect(await rig.readUsage()).toEqual({ counted: served, billed: served });
+  });
+
+  test('a replica that stops during a stall writes its hits, refunds and usage first', async () => {
+    await using rig = await start({ replicas: 2, calledReplicas: 1 });
+    const acme = { 'x-customer': 'acme' };
+    await rig.envoy.get('/', acme);
+    for (const _ of [1, 2]) await call(rig.a, 'tokens=acme', 4000);
+    rig.redis.freeze();
+    for (const _ of [1, 2]) await call(rig.a, 'tokens=acme,weir_cost=reported', -3500);
+    await rig.envoy.statuses(20, '/', acme);
+    const stopped = rig.a.stop();
+    await expect.poll(() => isListening(rig.a.ports.grpc)).toBe(false);
+    await pause(300);
+    rig.redis.thaw();
+    expect(await stopped).toMatchObject({ code: 0 });
+    expect(await rig.readUsage()).toEqual({ counted: 21, billed: 21 });
+    expect((await call(rig.b, 'tokens=acme', 0)).statuses[0].limitRemaining).toBe(9000);
+  });
+
+  test('during an outage, one request in flight is allowed wherever its release arrives', async () => {
+    await using rig = await start({ replicas: 2 });
+    await rig.redis.kill();
+    for (let request = 0; request < 50; request++) {
+      const { overallCode, dynamicMetadata } = await call(rig.a, 'tenant=acme', 1);
+      expect(overallCode).toBe('OK');
+      await call(
+        request % 3 === 0 ? rig.a : rig.b,
+        `tenant=acme,weir_place=${dynamicMetadata?.weir_place}`,
+        -1,
+      );
+    }
+  });
+});
