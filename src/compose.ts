@@ -51,8 +51,8 @@ import { createReplica } from './service/replica.ts';
 import type { ReplicaContext } from './service/replica-sync.ts';
 import { Service, type SideListener } from './service/service.ts';
 import { createHttpListeners } from './service/side-listeners.ts';
+import { createStartupSteps } from './service/startup-steps.ts';
 import { createUsageRecording, type UsageRecording } from './service/usage-recording.ts';
-import { warmUpOnce } from './service/warm-up.ts';
 import { describeSettings } from './settings/describe-settings.ts';
 import type { Settings } from './settings/settings.ts';
 import { Logger } from './telemetry/logger.ts';
@@ -134,7 +134,7 @@ export async function compose(
     tlsReload,
     reporter: await openStatsdReporter(statsd, telemetry, logger),
     traces: tracer,
-    warmUp: () => warmUpOnce(settings, { overrides, hybridClock }),
+    ...createStartupSteps(settings, { overrides, hybridClock, health, telemetry, logger }),
     sideListeners: await createSideListeners(settings, isWorker, {
       overrides: overrideController,
       stores,

@@ -41,6 +41,7 @@ export const PROBLEM_KINDS = {
   replication: warning('replication', 'Customer limits or overrides are at risk'),
   evictions: warning('evictions', 'Counters are being evicted, which resets them'),
   costs_dropped: info('dropped-costs', 'Costs above the remaining quota are not counted'),
+  cpu_throttled: warning('cpu-throttling', 'The CPU limit delays responses'),
   shadow_mode: info('shadow-mode', 'SHADOW_MODE is on, so no limit is enforced'),
 
   // Finding these takes a comparison of all replicas, so no single replica exports or logs them.

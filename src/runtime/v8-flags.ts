@@ -3,7 +3,9 @@ import { createRequire } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 
 /** V8 prints an error for a flag that it does not have, so each flag names the first Node that Weir sets it on. */
-const FLAGS: readonly (readonly [flag: string, nodeMajorMin: number])[] = [
+type Flags = readonly (readonly [flag: string, nodeMajorMin: number])[];
+
+const FLAGS: Flags = [
   // V8 allocates objects directly in the old generation if it expects them to live long, and requests that wait for
   // Redis look long-lived. Finished requests then stay uncollected for seconds and keep young objects alive, so each
   // young-generation collection takes 25 ms instead of 2 ms.
@@ -15,6 +17,17 @@ const FLAGS: readonly (readonly [flag: string, nodeMajorMin: number])[] = [
   // default thresholds, a replica at 200 requests/s runs partly unoptimized code for minutes.
   ['--invocation-count-for-turbofan=600', 24],
   ['--minimum-invocations-after-ic-update=100', 24],
+];
+
+/** Under a low CPU limit, one burst of background work uses up a period's quota and stalls every request. */
+const CPU_LIMIT_FLAGS: Flags = [
+  // One TurboFan job can exceed the quota. With this threshold, jobs are rare under light load, and a busy replica still
+  // reaches its full capacity. V8 multiplies it by a function's size of up to 60 KiB, and the product must fit 31 bits.
+  ['--invocation-count-for-turbofan=30000', 24],
+  // Real requests differ from the warm-up's, so Maglev compiles many functions again. Inlining triples that work.
+  ['--no-maglev-inlining', 24],
+  // V8 mistakes light load for idleness, and runs full collections to shrink the heap.
+  ['--memory-reducer-gc-count=0', 24],
 ];
 
 /**
@@ -39,9 +52,18 @@ const NODE_MODULES = [
 export function tuneV8(): void {
   const load = createRequire(import.meta.url);
   for (const name of NODE_MODULES) load(`node:${name}`);
+  setFlags(FLAGS);
+}
+
+/** Keeps the flags that the user has set. Call this after `saveBytecode`, so that the image's bytecode stays valid. */
+export function tuneV8ForCpuLimit(): void {
+  setFlags(CPU_LIMIT_FLAGS);
+}
+
+function setFlags(flags: Flags): void {
   const nodeMajor = Number.parseInt(process.versions.node, 10);
   const userOptions = process.execArgv.join(' ').replaceAll('_', '-');
-  for (const [flag, nodeMajorMin] of FLAGS) {
+  for (const [flag, nodeMajorMin] of flags) {
     const name = flag.replaceAll(/^--(?:no-)?|=.*/g, '');
     if (nodeMajor >= nodeMajorMin && !userOptions.includes(name)) setFlagsFromString(flag);
   }

@@ -16,6 +16,7 @@ import type { HealthState } from '../rpc/health-state.ts';
 import { saveBytecode } from '../runtime/bytecode.ts';
 import { monotonicNow } from '../runtime/clocks.ts';
 import { collectStartupGarbage } from '../runtime/garbage.ts';
+import { tuneV8ForCpuLimit } from '../runtime/v8-flags.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { RpcServer } from '../wire/rpc-server.ts';
@@ -85,6 +86,10 @@ export interface ServiceDependencies {
    * slow.
    */
   readonly warmUp: () => Promise<void>;
+  /** A longer warm-up, or null unless the process has a low CPU limit. */
+  readonly warmUpForCpuLimit: (() => Promise<void>) | null;
+  /** Called when the startup is complete. */
+  readonly onServing: () => void;
   /** Null without TLS, and with the grpc-js listener. */
   readonly tlsReload: TlsReloader | null;
   readonly usage?: { close(): Promise<void> };
@@ -141,9 +146,14 @@ export class Service {
     if (this.#stopped !== null) return;
     await this.#deps.traces?.start();
     collectStartupGarbage();
-    await this.#warmUp();
+    await this.#warmUp(this.#deps.warmUp);
     if (this.#stopped !== null) return;
     saveBytecode();
+    if (this.#deps.warmUpForCpuLimit !== null) {
+      tuneV8ForCpuLimit();
+      await this.#warmUp(this.#deps.warmUpForCpuLimit);
+      if (this.#stopped !== null) return;
+    }
     await quota?.start();
     for (const listener of sideListeners) {
       if (this.#stopped !== null) return;
@@ -152,6 +162,7 @@ export class Service {
     if (this.#stopped !== null) return;
     const port = await rpcServer.listen();
     tlsReload?.start();
+    this.#deps.onServing();
     if (description === null) return;
     const domains = rules.current?.domains.size ?? 0;
     logger.announce('weir serves', { grpcPort: port, domains, ...description });
@@ -183,11 +194,11 @@ export class Service {
     }
   }
 
-  async #warmUp(): Promise<void> {
+  async #warmUp(run: () => Promise<void>): Promise<void> {
     // Without the store, a warm-up would skip most of the request path and only delay startup.
     if (!this.#deps.store.isHealthy) return;
     try {
-      await this.#deps.warmUp();
+      await run();
     } catch (error) {
       const text = getErrorMessage(error);
       this.#deps.logger.warn('warm-up failed: the first responses may be slow', { error: text });

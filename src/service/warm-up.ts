@@ -1,5 +1,5 @@
 /**
- * Sends a few hundred synthetic requests before the ports open, so that V8 compiles the request path. Without a
+ * Sends synthetic requests before the ports open, so that V8 compiles the request path. Without a
  * warm-up, responses in the first 100 ms under load take up to 50 ms, which exceeds Envoy's default timeout of 20 ms.
  *
  * The requests use loopback connections to a temporary listener, limiter and store, so they affect no circuit breaker,
@@ -35,7 +35,11 @@ const CALLS = 40;
 const WARM_UP_MS_MAX = 1000;
 const CONNECTIONS = 4;
 const IN_FLIGHT_PER_CONNECTION = 5;
+/** The size of the full warm-up. More rounds showed no gain at a limit of 250m. */
+const ROUNDS = 20;
+const CALLS_PER_ROUND = 100;
 const HOST = '127.0.0.1';
+const TARGET = { host: HOST, path: SHOULD_RATE_LIMIT };
 const DOMAIN = 'weir-rehearsal';
 const KEY = 'caller';
 const DESCRIPTOR_VALUE_COUNT = 100;
@@ -46,7 +50,7 @@ const RULE: DescriptorConfig = {
   limit: { requestsPerUnit: 1000, unit: Unit.HOUR, unlimited: false, name: '', replaces: [] },
 };
 
-type WarmUpDependencies = Pick<LimiterOptions, 'overrides'> &
+export type WarmUpDependencies = Pick<LimiterOptions, 'overrides'> &
   Pick<StoreDependencies, 'hybridClock'>;
 
 /**
@@ -63,10 +67,46 @@ export async function warmUpOnce(settings: Settings, deps: WarmUpDependencies): 
 }
 
 /** Rejects if it cannot listen on loopback or open its own connection to Redis. */
-export async function warmUp(
+export function warmUp(
   settings: Settings,
   deps: WarmUpDependencies,
   msMax = WARM_UP_MS_MAX,
+): Promise<void> {
+  return withTemporaryService(settings, deps, msMax, async (port, overload) => {
+    const messages = encodeRequests();
+    const calls = { calls: CALLS / CONNECTIONS, inFlight: IN_FLIGHT_PER_CONNECTION };
+    const client = { ...TARGET, ...calls, port, messages, timeoutMs: msMax };
+    await Promise.all(Array.from({ length: CONNECTIONS }, () => sendWarmUpCalls(client)));
+    // Also warm up the code that sheds load.
+    overload.begin();
+    await sendFlood({ host: HOST, port }, SHOULD_RATE_LIMIT, messages[0] as Buffer);
+  });
+}
+
+/**
+ * Sends enough calls for V8 to optimize the request path, which would otherwise compete with real requests for a CPU
+ * quota. Checks `shouldStop` at least once per WARM_UP_MS_MAX, and rejects as `warmUp` does.
+ */
+export async function warmUpFully(
+  settings: Settings,
+  deps: WarmUpDependencies,
+  shouldStop: () => boolean,
+): Promise<void> {
+  if (shouldStop()) return;
+  await withTemporaryService(settings, deps, WARM_UP_MS_MAX, async (port) => {
+    // Without batching, every call also runs the code that runs once per batch.
+    const calls = { calls: CALLS_PER_ROUND, inFlight: 1, timeoutMs: WARM_UP_MS_MAX };
+    const client = { ...TARGET, ...calls, port, messages: encodeRequests() };
+    for (let round = 0; round < ROUNDS && !shouldStop(); round += 1) await sendWarmUpCalls(client);
+  });
+}
+
+/** `send` must not reject. */
+async function withTemporaryService(
+  settings: Settings,
+  deps: WarmUpDependencies,
+  msMax: DurationMs,
+  send: (port: number, overload: OverloadController) => Promise<void>,
 ): Promise<void> {
   if (settings.server.grpcListener !== 'native') return;
   const logger = new Logger({ ...settings.log, write: () => {}, now: wallNow, fields: {} });
@@ -114,21 +154,7 @@ export async function warmUp(
       methods: { unary: new Map([[SHOULD_RATE_LIMIT, handler]]), serverStreaming: new Map() },
       log: createErrorLog(logger),
     });
-    const port = await server.listen();
-    const messages = Array.from({ length: DESCRIPTOR_VALUE_COUNT }, (_, caller) =>
-      encodeRequest(caller),
-    );
-    const calls = {
-      messages,
-      calls: CALLS / CONNECTIONS,
-      inFlight: IN_FLIGHT_PER_CONNECTION,
-      timeoutMs: msMax,
-    };
-    const client = { host: HOST, port, path: SHOULD_RATE_LIMIT, ...calls };
-    await Promise.all(Array.from({ length: CONNECTIONS }, () => sendWarmUpCalls(client)));
-    // Also warm up the code that sheds load.
-    overload.begin();
-    await sendFlood({ host: HOST, port }, SHOULD_RATE_LIMIT, messages[0] as Buffer);
+    await send(await server.listen(), overload);
     await server.drain(0);
   } finally {
     await (redis ?? memory).close();
@@ -140,6 +166,10 @@ function withRedisTimeout(settings: Settings, timeoutMs: DurationMs): Settings {
   const { redis, health } = settings;
   if (redis === null) return settings;
   return { ...settings, redis: { ...redis, timeoutMs }, health: { ...health, pings: null } };
+}
+
+function encodeRequests(): Buffer[] {
+  return Array.from({ length: DESCRIPTOR_VALUE_COUNT }, (_, caller) => encodeRequest(caller));
 }
 
 /** Encodes a RateLimitRequest (rls.proto) and its 5-byte gRPC prefix. The descriptor has a hits_addend of 0. */

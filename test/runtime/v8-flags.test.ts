@@ -30,3 +30,9 @@ test('a function is fully optimized after far fewer calls, unless the user sets 
     5000,
   );
 });
+
+test('under a CPU limit, a function is fully optimized late, but still is', () => {
+  const calls = countCallsUntilOptimized(TUNE + TUNE.replace('tuneV8', 'tuneV8ForCpuLimit'));
+  expect(calls).toBeGreaterThan(20_000);
+  expect(calls).toBeLessThan(100_000);
+});

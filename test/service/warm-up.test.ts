@@ -1,11 +1,12 @@
 import { Redis } from 'ioredis';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { HybridClock } from '../../src/core/hlc/hybrid-clock.ts';
 import { ActiveOverrides } from '../../src/overrides/active-overrides.ts';
 import { warmUp } from '../../src/service/warm-up.ts';
-import { EVENT_MS_MAX } from '../support/child.ts';
+import { CgroupFiles } from '../support/cgroup-files.ts';
+import { EVENT_MS_MAX, until } from '../support/child.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
-import { startService } from '../support/service.ts';
+import { spawnService, startService } from '../support/service.ts';
 import { parseTestSettings } from '../support/settings.ts';
 import { expectTiming } from '../support/timing.ts';
 
@@ -54,4 +55,42 @@ test.each(['10ms', '1ms'])(
 
 test('is skipped with the grpc-js listener', async () => {
   expect((await observeStartup({ GRPC_LISTENER: 'grpc-js' })).read).toBe(0);
+});
+
+describe('under a CPU limit', () => {
+  const LONGER = 'warming up for longer';
+
+  test('warms up for longer without counting, and then reports throttling', async () => {
+    using cgroup = new CgroupFiles('0::/', { 'cpu.max': '99000 100000' });
+    await using redis = await startRedis();
+    await using service = await startService({ redisPort: redis.port, env: cgroup.buildEnv() });
+    const { read, keys } = await readRedisUsage(redis.port);
+    expect(keys).toEqual([]);
+    expect(await service.metricSum('weir_redis_calls_total')).toBe(0);
+    expect(service.child.output).toContain(LONGER);
+    expectTiming(() => expect(read).toBeGreaterThan(500));
+    const readProblem = () => service.metricSum('weir_problem', 'kind="cpu_throttled"');
+    expect(await readProblem()).toBe(0);
+    cgroup.setThrottledPeriods(600);
+    await until(readProblem, (value) => value === 1);
+  });
+
+  test('starts as usual with a whole core', async () => {
+    using cgroup = new CgroupFiles('0::/', { 'cpu.max': '100000 100000' });
+    expect((await observeStartup(cgroup.buildEnv())).read).toBeLessThan(500);
+  });
+
+  test('is not ready during the warm-up, which a signal ends', async () => {
+    using cgroup = new CgroupFiles('0::/', { 'cpu.max': '25000 100000' });
+    await using redis = await startRedis();
+    await using service = await spawnService({ redisPort: redis.port, env: cgroup.buildEnv() });
+    await service.child.ready(async () => service.child.output.includes(LONGER));
+    const { status } = await fetch(`http://127.0.0.1:${service.ports.http}/healthcheck`);
+    expect(await service.stop()).toEqual({ code: 0, signal: null });
+    const { read } = await readRedisUsage(redis.port);
+    expectTiming(() => {
+      expect(status).not.toBe(200);
+      expect(read).toBeLessThan(2000);
+    });
+  });
 });
