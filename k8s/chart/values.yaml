@@ -92,13 +92,15 @@ resources:
 metrics:
   podMonitor:
     enabled: false         # Requires the Prometheus Operator.
-    labels: {}
+    labels: {}             # kube-prometheus-stack scrapes nothing without its release label, such as release: kube-prometheus-stack.
     interval: 15s
   annotations: false       # Adds the prometheus.io/* annotations, for Prometheus without the Operator.
   dashboards: false        # Creates a ConfigMap that Grafana's sidecar discovers by the grafana_dashboard label.
   prometheusRule:
     enabled: false         # Creates the alert rules. Requires the Prometheus Operator.
     labels: {}             # The labels that your Prometheus selects rules by, such as release: kube-prometheus-stack.
+    severities: {}         # Renames the severities, such as { page: critical, ticket: warning, escalate: critical }.
+    alertLabels: {}        # Added to every alert, such as team: edge.
     job: ""                # This release's scrape job. Defaults to the PodMonitor's job.
     runbooks: https://weir.example/docs/runbooks.md # The URL of your copy of the runbooks. Alerts and dashboards link to it.
 

@@ -13,7 +13,7 @@ templates: [weir.tmpl]
 route:
   receiver: chat
   # Send one notification per incident instead of one per alert.
-  group_by: [service, job]
+  group_by: [service, job, namespace]
   group_wait: 30s
   group_interval: 5m
   repeat_interval: 12h
@@ -35,7 +35,7 @@ route:
     # These tickets resolve within minutes, so muting them overnight would lose them.
     - matchers:
         - severity="ticket"
-        - alertname=~"WeirDefect|WeirRestarts|WeirRedisForgot|WeirEventsLost|WeirSeriesOverflow|WeirCertificateNotTaken"
+        - alertname=~"WeirDefect|WeirRestarts|WeirRedisForgot|WeirCountsLost|WeirEventsLost|WeirSeriesOverflow|WeirCertificateNotTaken"
       receiver: chat
     # Other tickets wait for working hours.
     - matchers: [severity="ticket"]
@@ -55,13 +55,13 @@ time_intervals:
 inhibit_rules:
   - source_matchers: [alertname="WeirGone"]
     target_matchers: [service="weir", alertname!="WeirGone", severity!="escalate"]
-    equal: [job]
+    equal: [job, namespace]
   - source_matchers: [service="weir", severity="page"]
     target_matchers: [service="weir", severity="ticket"]
-    equal: [job, alertname]
+    equal: [job, namespace, alertname]
   - source_matchers: [alertname="WeirQuotaNoLeader"]
     target_matchers: [alertname=~"WeirQuotaVoterMissing|WeirQuotaUnsteady"]
-    equal: [job]
+    equal: [job, namespace]
 
 receivers:
   - name: on-call

@@ -53,7 +53,20 @@ tests:
           - { labels: '{alertname="WeirRedisAvoided", severity="ticket"}', value: 1 }
       - { eval_time: 80m, expr: 'ALERTS{alertstate="firing",severity="page"}', exp_samples: [] }
 
-  - name: responses that exceed Envoy's timeout page
+  - name: responses page only when they miss the caller's deadline
+    interval: 1m
+    input_series:
+      - { series: 'weir_answer_duration_seconds_count{job="weir",instance="a"}', values: "0+6000x40" }
+      - { series: 'weir_answer_duration_seconds_bucket{job="weir",instance="a",le="0.02"}', values: "0x40" }
+      - { series: 'weir_answers_late_total{job="weir",instance="a"}', values: "0x20 0+300x20" }
+      - { series: 'up{job="weir",instance="a"}', values: "1x40" }
+    promql_expr_test:
+      - { eval_time: 20m, expr: 'ALERTS', exp_samples: [] }
+      - eval_time: 40m
+        expr: group by (alertname) (ALERTS{alertstate="firing",severity="page"})
+        exp_samples: [{ labels: '{alertname="WeirAnswersSlow"}', value: 1 }]
+
+  - name: before 0.6.0, responses that exceed Envoy's default timeout page
     interval: 1m
     input_series:
       - { series: 'weir_answer_duration_seconds_count{job="weir",instance="a"}', values: "0+6000x60" }
@@ -325,6 +338,62 @@ tests:
           - { labels: '{alertname="WeirQuotaUnsteady", severity="ticket"}', value: 1 }
           - { labels: '{alertname="WeirQuotaUntracked", severity="ticket"}', value: 1 }
           - { labels: '{alertname="WeirQuotaPeerRefused", severity="ticket"}', value: 1 }
+
+  # Problems. test/integration/monitoring/incidents.test.ts replays real ones.
+  - name: alerts name the cause, link to its runbook and keep the namespace
+    interval: 1m
+    input_series:
+      - { series: 'up{job="weir",namespace="n",instance="a"}', values: "1x20 stale" }
+      - { series: 'weir_problem{job="weir",namespace="n",kind="mass_lockouts",domain="shop",severity="warning",runbook="lockouts",summary="Locked out"}', values: "1x20" }
+      - { series: 'weir_problem{job="weir",namespace="n",kind="wrong_port",runbook="callers-refused"}', values: "_x11 1x6" }
+      - { series: 'weir_problem{job="weir",namespace="n",kind="evictions",runbook="evictions"}', values: "_x19 1x1" }
+      - { series: 'weir_rule_rejected_clients{job="weir",namespace="n",domain="shop",rule="user",outcome="rejected"}', values: "96x20" }
+      - { series: 'weir_rule_rejected_ratio{job="weir",namespace="n",domain="shop",rule="user",outcome="rejected"}', values: "0.9x20" }
+      # The clusters api.a.com and api.b.com have equal labels.
+      - { series: 'envoy_cluster_a_com_ratelimit_error{namespace="gateway",envoy_cluster_name="api"}', values: "0+60x20" }
+      - { series: 'envoy_cluster_b_com_ratelimit_error{namespace="gateway",envoy_cluster_name="api"}', values: "0+60x20" }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: WeirProblem
+        exp_alerts:
+          - exp_labels: { severity: ticket, service: weir, job: weir, namespace: "n", kind: mass_lockouts, domain: shop, runbook: lockouts, summary: Locked out }
+            exp_annotations:
+              summary: "Locked out (shop). Run weir status"
+              runbook_url: https://weir.example/docs/runbooks.md#lockouts
+      - eval_time: 6m
+        alertname: WeirRejectsManyClients
+        exp_alerts:
+          - exp_labels: { severity: page, service: weir, job: weir, namespace: "n", domain: shop, rule: user }
+            exp_annotations:
+              summary: "The rule user in shop rejects most requests, from about 96 clients"
+              runbook_url: https://weir.example/docs/runbooks.md#wrong-limit
+    promql_expr_test:
+      - eval_time: 23m
+        expr: group by (alertname, namespace) (ALERTS{alertname=~"WeirGone|WeirBypassed|WeirCountsLost",alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="WeirGone", namespace="n"}', value: 1 }
+          - { labels: '{alertname="WeirBypassed", namespace="n"}', value: 1 }
+          - { labels: '{alertname="WeirCountsLost", namespace="n"}', value: 1 }
+
+  - name: a rule whose traffic stops alerts until it returns; fading traffic and a burst do not; Envoy is not scraped
+    interval: 30s
+    input_series:
+      - { series: 'up{job="weir"}', values: "1x400" }
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+45x400" }
+      - { series: 'weir_grpc_calls_total{job="weir",outcome="started"}', values: "0+45x400" }
+      - { series: 'weir_rule_hits_total{job="weir",rule="stops"}', values: "0+45x120 5400x250 5401x30" }
+      - { series: 'weir_rule_hits_total{job="weir",rule="fades"}', values: "0+45x120 5400+2x40 5480x240" }
+      - { series: 'weir_rule_hits_total{job="weir",rule="burst"}', values: "0x110 0+9000x10 90000x280" }
+      - { series: 'weir_rule_limit{job="weir",rule="stops"}', values: "1x400" }
+      - { series: 'weir_rule_limit{job="weir",rule="fades"}', values: "1x400" }
+      - { series: 'weir_rule_limit{job="weir",rule="burst"}', values: "1x400" }
+    promql_expr_test:
+      - eval_time: 180m
+        expr: group by (alertname, rule) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="WeirRuleQuiet", rule="stops"}', value: 1 }
+          - { labels: '{alertname="WeirEnvoyStatsAbsent"}', value: 1 }
+      - { eval_time: 190m, expr: 'ALERTS{rule="stops"}', exp_samples: [] }
 
   # Metrics and events.
   - name: metrics reached a cardinality cap, and events were dropped

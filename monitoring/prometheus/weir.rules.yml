@@ -33,26 +33,28 @@ groups:
   - name: weir-errors
     rules:
       - record: weir_slo:requests:rate5m
-        expr: sum by (job) (rate(weir_answers_total{job="weir",answer!="refused"}[5m]))
+        expr: sum by (job, namespace) (rate(weir_answers_total{job="weir",answer!="refused"}[5m]))
         labels: { slo: answers }
       - record: weir_slo:errors:rate5m
-        expr: sum by (job) (rate(weir_answers_total{job="weir",answer=~"store_error|internal_error"}[5m]))
+        expr: sum by (job, namespace) (rate(weir_answers_total{job="weir",answer=~"store_error|internal_error"}[5m]))
         labels: { slo: answers }
       - record: weir_slo:requests:rate5m
-        expr: sum by (job) (rate(weir_answer_duration_seconds_count{job="weir"}[5m]))
+        expr: sum by (job, namespace) (rate(weir_answer_duration_seconds_count{job="weir"}[5m]))
         labels: { slo: latency }
-      # 0.02 is Envoy's default timeout of 20 ms. If your rate limit filter has another `timeout`, use 0.01, 0.025,
-      # 0.05 or 0.1.
+      # Replicas before 0.6.0 do not count missed deadlines, so Envoy's default timeout of 20 ms applies to them.
       - record: weir_slo:errors:rate5m
         expr: |
-          sum by (job) (rate(weir_answer_duration_seconds_count{job="weir"}[5m]))
-            - sum by (job) (rate(weir_answer_duration_seconds_bucket{job="weir",le="0.02"}[5m]))
+          sum by (job, namespace) (
+            rate(weir_answers_late_total{job="weir"}[5m])
+            or rate(weir_answer_duration_seconds_count{job="weir"}[5m])
+              - ignoring (le) rate(weir_answer_duration_seconds_bucket{job="weir",le="0.02"}[5m])
+          )
         labels: { slo: latency }
       - record: weir_slo:requests:rate5m
-        expr: sum by (job) (rate(weir_answers_total{job="weir",answer!="refused"}[5m]))
+        expr: sum by (job, namespace) (rate(weir_answers_total{job="weir",answer!="refused"}[5m]))
         labels: { slo: exact }
       - record: weir_slo:errors:rate5m
-        expr: sum by (job) (rate(weir_answers_total{job="weir",degraded="true"}[5m]))
+        expr: sum by (job, namespace) (rate(weir_answers_total{job="weir",degraded="true"}[5m]))
         labels: { slo: exact }
       - record: weir_slo:errors:ratio_rate5m
         expr: weir_slo:errors:rate5m{job="weir"} / (weir_slo:requests:rate5m{job="weir"} > 0)
@@ -122,39 +124,39 @@ groups:
             )
           ) and avg_over_time(weir_slo:errors:rate5m{job="weir"}[1d]) * 86400 > 15
       - alert: WeirAnswersFail
-        expr: weir_slo:errors:ratio_rate5m{job="weir",slo="answers"} and on (job, slo) weir_slo:burn:page
+        expr: weir_slo:errors:ratio_rate5m{job="weir",slo="answers"} and on (job, namespace, slo) weir_slo:burn:page
         labels: { severity: page, service: weir }
         annotations:
           summary: "In the last 5 minutes, {{ $value | humanizePercentage }} of requests got no decision. Envoy allows them unless failure_mode_deny is set"
           runbook_url: https://weir.example/docs/runbooks.md#answers-fail
       - alert: WeirAnswersFail
-        expr: weir_slo:errors:ratio_rate1d{job="weir",slo="answers"} and on (job, slo) weir_slo:burn:ticket
+        expr: weir_slo:errors:ratio_rate1d{job="weir",slo="answers"} and on (job, namespace, slo) weir_slo:burn:ticket
         for: 15m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "In the last 24 hours, {{ $value | humanizePercentage }} of requests got no decision. Envoy allows them unless failure_mode_deny is set"
           runbook_url: https://weir.example/docs/runbooks.md#answers-fail
       - alert: WeirAnswersSlow
-        expr: weir_slo:errors:ratio_rate5m{job="weir",slo="latency"} and on (job, slo) weir_slo:burn:page
+        expr: weir_slo:errors:ratio_rate5m{job="weir",slo="latency"} and on (job, namespace, slo) weir_slo:burn:page
         labels: { severity: page, service: weir }
         annotations:
           summary: "In the last 5 minutes, {{ $value | humanizePercentage }} of responses exceeded Envoy's timeout. Those requests were not rate limited"
           runbook_url: https://weir.example/docs/runbooks.md#answers-slow
       - alert: WeirAnswersSlow
-        expr: weir_slo:errors:ratio_rate1d{job="weir",slo="latency"} and on (job, slo) weir_slo:burn:ticket
+        expr: weir_slo:errors:ratio_rate1d{job="weir",slo="latency"} and on (job, namespace, slo) weir_slo:burn:ticket
         for: 15m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "In the last 24 hours, {{ $value | humanizePercentage }} of responses exceeded Envoy's timeout. Those requests were not rate limited"
           runbook_url: https://weir.example/docs/runbooks.md#answers-slow
       - alert: WeirAnswersDegraded
-        expr: weir_slo:errors:ratio_rate5m{job="weir",slo="exact"} and on (job, slo) weir_slo:burn:page
+        expr: weir_slo:errors:ratio_rate5m{job="weir",slo="exact"} and on (job, namespace, slo) weir_slo:burn:page
         labels: { severity: page, service: weir }
         annotations:
           summary: "In the last 5 minutes, {{ $value | humanizePercentage }} of decisions used a failure mode instead of the shared counters. Limits are approximate"
           runbook_url: https://weir.example/docs/runbooks.md#answers-degraded
       - alert: WeirAnswersDegraded
-        expr: weir_slo:errors:ratio_rate1d{job="weir",slo="exact"} and on (job, slo) weir_slo:burn:ticket
+        expr: weir_slo:errors:ratio_rate1d{job="weir",slo="exact"} and on (job, namespace, slo) weir_slo:burn:ticket
         for: 15m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -163,8 +165,12 @@ groups:
 
   - name: weir-replicas
     rules:
+      # The second term keeps the namespace of pods that Prometheus no longer lists.
       - alert: WeirGone
-        expr: sum by (job) (up{job="weir"}) == 0 or absent(up{job="weir"})
+        expr: |
+          sum by (job, namespace) (up{job="weir"}) == 0
+          or (group by (job, namespace) (last_over_time(up{job="weir"}[1d])) unless on () up{job="weir"})
+          or on () absent(up{job="weir"})
         for: 1m
         labels: { severity: page, service: weir }
         annotations:
@@ -181,7 +187,7 @@ groups:
       - alert: WeirRestarts
         expr: |
           changes(process_start_time_seconds{job="weir"}[1h]) > 2
-          or sum by (job, instance) (increase(weir_worker_restarts_total{job="weir"}[1h])) > 2
+          or sum by (job, namespace, instance) (increase(weir_worker_restarts_total{job="weir"}[1h])) > 2
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "{{ $labels.instance }} restarted {{ printf \"%.0f\" $value }} times in the last hour"
@@ -189,10 +195,10 @@ groups:
       # Each process can use one core.
       - alert: WeirSaturated
         expr: |
-          sum by (job, instance) (rate(process_cpu_seconds_total{job="weir"}[5m]))
+          sum by (job, namespace, instance) (rate(process_cpu_seconds_total{job="weir"}[5m]))
             / (
-              sum by (job, instance) (weir_workers{job="weir",state="serving"})
-              or sum by (job, instance) (weir_build_info{job="weir"})
+              sum by (job, namespace, instance) (weir_workers{job="weir",state="serving"})
+              or sum by (job, namespace, instance) (weir_build_info{job="weir"})
             ) > 0.8
         for: 10m
         labels: { severity: ticket, service: weir }
@@ -201,30 +207,30 @@ groups:
           runbook_url: https://weir.example/docs/runbooks.md#saturated
       - alert: WeirMemoryHigh
         expr: |
-          sum by (job, instance) (process_resident_memory_bytes{job="weir"})
-            / sum by (job, instance) (weir_memory_limit_bytes{job="weir"}) > 0.9
+          sum by (job, namespace, instance) (process_resident_memory_bytes{job="weir"})
+            / sum by (job, namespace, instance) (weir_memory_limit_bytes{job="weir"}) > 0.9
         for: 10m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
           runbook_url: https://weir.example/docs/runbooks.md#memory
       - alert: WeirDefect
-        expr: sum by (job, instance) (increase(weir_internal_errors_total{job="weir"}[15m])) > 0
+        expr: sum by (job, namespace, instance) (increase(weir_internal_errors_total{job="weir"}[15m])) > 0
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "{{ $labels.instance }} had an internal error. See its log for details"
           runbook_url: https://weir.example/docs/runbooks.md#defect
       - record: weir:requests:increase1h
-        expr: sum by (job) (increase(weir_answers_total{job="weir"}[1h]))
+        expr: sum by (job, namespace) (increase(weir_answers_total{job="weir"}[1h]))
       - record: weir:cpu_per_request:seconds1h
         expr: |
-          sum by (job) (rate(process_cpu_seconds_total{job="weir"}[1h]))
-            / (sum by (job) (rate(weir_answers_total{job="weir"}[1h])) > 0)
+          sum by (job, namespace) (rate(process_cpu_seconds_total{job="weir"}[1h]))
+            / (sum by (job, namespace) (rate(weir_answers_total{job="weir"}[1h])) > 0)
       # Below about 300 requests/s, idle CPU usage dominates the result.
       - alert: WeirDearer
         expr: |
           weir:cpu_per_request:seconds1h{job="weir"} > 1.5 * (weir:cpu_per_request:seconds1h{job="weir"} offset 1w)
-          and on (job) weir:requests:increase1h{job="weir"} > 1e6
+          and on (job, namespace) weir:requests:increase1h{job="weir"} > 1e6
         for: 1h
         labels: { severity: ticket, service: weir }
         annotations:
@@ -233,25 +239,40 @@ groups:
 
   - name: weir-callers
     rules:
-      # Only Envoy can count the requests that never reached Weir.
+      # Envoy moves everything after the first dot of a cluster's name into the metric name. rate() drops that name, so
+      # a label must hold it first.
+      - record: weir:envoy_calls:rate5m
+        expr: |
+          sum by (stat) (rate(
+            label_replace({__name__=~"envoy_cluster_(.+_)?ratelimit_(ok|over_limit|error)"}, "stat", "$1", "__name__", "(.+)")[5m:30s]
+          ))
+        labels: { job: weir }
+      # Only Envoy can count the requests that never reached Weir. The last factor adds Weir's namespace.
       - alert: WeirBypassed
         expr: |
-          sum(rate(envoy_cluster_ratelimit_error[5m]))
-            / (
-              sum(rate(envoy_cluster_ratelimit_error[5m]))
-              + (sum(rate(envoy_cluster_ratelimit_ok[5m])) or vector(0))
-              + (sum(rate(envoy_cluster_ratelimit_over_limit[5m])) or vector(0))
-            ) > 0.01
-          and sum(increase(envoy_cluster_ratelimit_error[5m])) > 15
+          (
+            sum(weir:envoy_calls:rate5m{job="weir",stat=~".+_error"}) / sum(weir:envoy_calls:rate5m{job="weir"}) > 0.01
+            and sum(weir:envoy_calls:rate5m{job="weir",stat=~".+_error"}) > 15 / 300
+          ) * on () group_right () (group by (namespace) (last_over_time(up{job="weir"}[1h])) or on () vector(1))
         for: 5m
         labels: { severity: page, service: weir, job: weir }
         annotations:
           summary: "{{ $value | humanizePercentage }} of Envoy's rate limit calls fail or time out. Envoy allows those requests unless failure_mode_deny is set"
           runbook_url: https://weir.example/docs/runbooks.md#bypassed
+      - alert: WeirEnvoyStatsAbsent
+        expr: |
+          sum by (job, namespace) (rate(weir_answers_total{job="weir"}[15m])) > 0
+          and sum by (job, namespace) (rate(weir_grpc_calls_total{job="weir",outcome="started"}[15m])) > 0
+          unless on () weir:envoy_calls:rate5m{job="weir"}
+        for: 1h
+        labels: { severity: ticket, service: weir }
+        annotations:
+          summary: "Prometheus has no rate limit statistics from Envoy. Requests that fail open would go unnoticed"
+          runbook_url: https://weir.example/docs/runbooks.md#envoy-statistics-absent
       - alert: WeirOverloaded
         expr: |
-          sum by (job) (rate(weir_calls_shed_total{job="weir",how="no_turn"}[5m]))
-            / sum by (job) (rate(weir_answers_total{job="weir"}[5m])) > 0.01
+          sum by (job, namespace) (rate(weir_calls_shed_total{job="weir",how="no_turn"}[5m]))
+            / sum by (job, namespace) (rate(weir_answers_total{job="weir"}[5m])) > 0.01
         for: 5m
         labels: { severity: page, service: weir }
         annotations:
@@ -259,9 +280,9 @@ groups:
           runbook_url: https://weir.example/docs/runbooks.md#overloaded
       - alert: WeirRequestsRefused
         expr: |
-          sum by (job) (rate(weir_answers_total{job="weir",answer="refused"}[15m]))
-            / sum by (job) (rate(weir_answers_total{job="weir"}[15m])) > 0.01
-          and sum by (job) (increase(weir_answers_total{job="weir",answer="refused"}[15m])) > 15
+          sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="refused"}[15m]))
+            / sum by (job, namespace) (rate(weir_answers_total{job="weir"}[15m])) > 0.01
+          and sum by (job, namespace) (increase(weir_answers_total{job="weir",answer="refused"}[15m])) > 15
         for: 15m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -270,8 +291,8 @@ groups:
       # The threshold and delay ignore port scans. A misconfigured Envoy keeps retrying.
       - alert: WeirCallersRefused
         expr: |
-          sum by (job, cause) (increase(weir_refused_callers_total{job="weir"}[15m])) > 15
-          or sum by (job, cause) (
+          sum by (job, namespace, cause) (increase(weir_refused_callers_total{job="weir"}[15m])) > 15
+          or sum by (job, namespace, cause) (
             label_replace(increase(weir_grpc_connections_total{job="weir",event="refused"}[15m]), "cause", "full", "", "")
           ) > 15
         for: 30m
@@ -283,13 +304,13 @@ groups:
       # must also remain. Version 0.2.0 reports no start time, so the longest observed validity stands in for the lifetime.
       - alert: WeirCertificateEnds
         expr: |
-          min by (job, certificate) (weir_certificate_end_timestamp_seconds{job="weir"}) - time() < 14 * 86400
-          and min by (job, certificate) (weir_certificate_end_timestamp_seconds{job="weir"}) - time()
+          min by (job, namespace, certificate) (weir_certificate_end_timestamp_seconds{job="weir"}) - time() < 14 * 86400
+          and min by (job, namespace, certificate) (weir_certificate_end_timestamp_seconds{job="weir"}) - time()
             < 0.25 * (
-              min by (job, certificate) (
+              min by (job, namespace, certificate) (
                 weir_certificate_end_timestamp_seconds{job="weir"} - weir_certificate_begin_timestamp_seconds{job="weir"}
               )
-              or max by (job, certificate) (
+              or max by (job, namespace, certificate) (
                 max_over_time((weir_certificate_end_timestamp_seconds{job="weir"} - time())[30d:1h])
               )
             )
@@ -299,7 +320,7 @@ groups:
           summary: "The {{ $labels.certificate }} certificate expires in {{ $value | humanizeDuration }} and has not been renewed"
           runbook_url: https://weir.example/docs/runbooks.md#certificate
       - alert: WeirCertificateNotTaken
-        expr: sum by (job, instance) (increase(weir_grpc_tls_reloads_total{job="weir",outcome="failed"}[15m])) > 0
+        expr: sum by (job, namespace, instance) (increase(weir_grpc_tls_reloads_total{job="weir",outcome="failed"}[15m])) > 0
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "{{ $labels.instance }} failed to reload its TLS files and is still using the previous certificate"
@@ -307,20 +328,75 @@ groups:
       # A payment that exceeds its limit receives OVER_LIMIT but rejects no request.
       - alert: WeirRefusesMuchMore
         expr: |
-          sum by (job) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
-            / sum by (job) (rate(weir_answers_total{job="weir"}[15m])) > 0.1
-          and sum by (job) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
-            > 4 * sum by (job) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m] offset 1d))
-          and sum by (job) (increase(weir_answers_total{job="weir",answer="over_limit"}[15m])) > 100
+          sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
+            / sum by (job, namespace) (rate(weir_answers_total{job="weir"}[15m])) > 0.1
+          and sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
+            > 4 * sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m] offset 1d))
+          and sum by (job, namespace) (increase(weir_answers_total{job="weir",answer="over_limit"}[15m])) > 100
           unless (
-            sum by (job) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
-              - sum by (job) (rate(weir_payments_over_limit_total{job="weir"}[15m]))
-          ) / sum by (job) (rate(weir_answers_total{job="weir"}[15m])) <= 0.1
+            sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
+              - sum by (job, namespace) (rate(weir_payments_over_limit_total{job="weir"}[15m]))
+          ) / sum by (job, namespace) (rate(weir_answers_total{job="weir"}[15m])) <= 0.1
         for: 15m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests are rejected, over 4 times as many as a day ago. Check for abuse or a limit that is too low"
           runbook_url: https://weir.example/docs/runbooks.md#much-turned-away
+
+  - name: weir-problems
+    rules:
+      # One abuser, a limit of 0 and shadow mode cannot meet these conditions.
+      - alert: WeirRejectsManyClients
+        expr: |
+          max by (job, namespace, domain, rule) (
+            weir_rule_rejected_clients{job="weir",outcome="rejected"} >= 20
+            and weir_rule_rejected_ratio{job="weir",outcome="rejected"} > 0.5
+          )
+        for: 5m
+        labels: { severity: page, service: weir }
+        annotations:
+          summary: "The rule {{ $labels.rule }} in {{ $labels.domain }} rejects most requests, from about {{ $value }} clients"
+          runbook_url: https://weir.example/docs/runbooks.md#wrong-limit
+      # The excluded kinds have alerts of their own. A replica that waits for its first limits is harmless.
+      - alert: WeirProblem
+        expr: |
+          max by (job, namespace, kind, domain, runbook, summary) (
+            weir_problem{job="weir",kind!~"redis_unavailable|fallback|mass_rejections|invalid_limits|unknown_domain|replication|tls_failures|evictions|hits_lost"}
+            unless (weir_problem{job="weir",kind="not_ready"} and on (job, namespace, instance) weir_rule_set_version{job="weir"} == 0)
+          )
+        for: 15m
+        labels: { severity: ticket, service: weir }
+        annotations:
+          summary: "{{ $labels.summary }}{{ with $labels.domain }} ({{ . }}){{ end }}. Run weir status"
+          runbook_url: https://weir.example/docs/runbooks.md#{{ $labels.runbook }}
+      # Even a brief loss can make an invoice wrong, so there is no delay.
+      - alert: WeirCountsLost
+        expr: |
+          max by (job, namespace, kind, runbook, summary) (weir_problem{job="weir",kind=~"evictions|hits_lost"})
+        labels: { severity: ticket, service: weir }
+        annotations:
+          summary: "{{ $labels.summary }}. Run weir status"
+          runbook_url: https://weir.example/docs/runbooks.md#{{ $labels.runbook }}
+
+  - name: weir-quiet-rules
+    interval: 1m
+    rules:
+      # Steady traffic has stopped abruptly, unlike traffic that fades at night. The alert refers to itself, so that it
+      # lasts until the rule gets a hit or is removed.
+      - alert: WeirRuleQuiet
+        expr: |
+          sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[15m])) == 0
+          and on (job, namespace, domain, rule) (
+            sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[10m] offset 15m)) > 0.5
+              and sum by (job, namespace, domain, rule) (changes(weir_rule_hits_total{job="weir"}[1h] offset 15m)) >= 60
+            or ALERTS{job="weir",alertname="WeirRuleQuiet"}
+          )
+          and on (job, namespace, domain, rule) weir_rule_limit{job="weir",mode!~"open|closed"}
+          unless on (job, namespace, domain, rule) rate(weir_rule_rejections_total{job="weir"}[15m]) > 0
+        labels: { severity: ticket, service: weir }
+        annotations:
+          summary: "The busy rule {{ $labels.rule }} in {{ $labels.domain }} no longer gets requests. Its traffic may not be rate limited"
+          runbook_url: https://weir.example/docs/runbooks.md#quiet-rule
 
   - name: weir-rules
     rules:
@@ -329,14 +405,14 @@ groups:
       - alert: WeirNoRules
         expr: |
           weir_rule_set_version{job="weir"} == 0
-          and on (job, instance) sum by (job, instance) (rate(weir_answers_total{job="weir"}[5m])) > 0
+          and on (job, namespace, instance) sum by (job, namespace, instance) (rate(weir_answers_total{job="weir"}[5m])) > 0
         for: 2m
         labels: { severity: page, service: weir }
         annotations:
           summary: "{{ $labels.instance }} receives requests but has no limits loaded. Nothing is rate limited"
           runbook_url: https://weir.example/docs/runbooks.md#no-rules
       - alert: WeirDomainBroken
-        expr: sum by (job, mode) (rate(weir_broken_domain_requests_total{job="weir"}[5m])) > 0
+        expr: sum by (job, namespace, mode) (rate(weir_broken_domain_requests_total{job="weir"}[5m])) > 0
         for: 2m
         labels: { severity: page, service: weir }
         annotations:
@@ -344,7 +420,7 @@ groups:
           runbook_url: https://weir.example/docs/runbooks.md#no-rules
       # The delay leaves time to fix a typo.
       - alert: WeirLimitsRefused
-        expr: max by (job) (weir_limits_problems{job="weir"}) > 0
+        expr: max by (job, namespace) (weir_limits_problems{job="weir"}) > 0
         for: 5m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -352,7 +428,7 @@ groups:
           runbook_url: https://weir.example/docs/runbooks.md#limits-refused
       # An edited ConfigMap reaches all pods within a minute or two.
       - alert: WeirRulesDiffer
-        expr: count by (job) (count_values by (job) ("value", weir_rule_set_hash{job="weir"})) > 1
+        expr: count by (job, namespace) (count_values by (job, namespace) ("value", weir_rule_set_hash{job="weir"})) > 1
         for: 10m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -360,7 +436,7 @@ groups:
           runbook_url: https://weir.example/docs/runbooks.md#rules-differ
       # The threshold and delay ignore one-off requests. A misspelled domain keeps recurring.
       - alert: WeirUnknownDomain
-        expr: sum by (job, domain) (increase(weir_unmatched_descriptors_total{job="weir",cause="domain"}[15m])) > 10
+        expr: sum by (job, namespace, domain) (increase(weir_unmatched_descriptors_total{job="weir",cause="domain"}[15m])) > 10
         for: 30m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -369,17 +445,17 @@ groups:
       # Some unmatched descriptors are normal. This fires if none has matched since the replicas started.
       - alert: WeirNoRuleFits
         expr: |
-          sum by (job, domain) (weir_unmatched_descriptors_total{job="weir",cause="rule"}) > 1000
-          unless on (job, domain) sum by (job, domain) (weir_rule_hits_total{job="weir"}) > 0
-          unless on (job) weir_metrics_rules_left_out{job="weir"} > 0
-          and on (job, domain) weir_rules_loaded{job="weir"} > 0
+          sum by (job, namespace, domain) (weir_unmatched_descriptors_total{job="weir",cause="rule"}) > 1000
+          unless on (job, namespace, domain) sum by (job, namespace, domain) (weir_rule_hits_total{job="weir"}) > 0
+          unless on (job, namespace) weir_metrics_rules_left_out{job="weir"} > 0
+          and on (job, namespace, domain) weir_rules_loaded{job="weir"} > 0
         for: 1h
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "No request has matched a rule in the domain {{ $labels.domain }}. Its requests are not rate limited"
           runbook_url: https://weir.example/docs/runbooks.md#unknown-domain
       - alert: WeirManagementServerAway
-        expr: max by (job) (weir_xds_connected{job="weir"}) == 0
+        expr: max by (job, namespace) (weir_xds_connected{job="weir"}) == 0
         for: 10m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -391,8 +467,8 @@ groups:
       # The SLO alerts page for a Redis outage. This ticket identifies the server.
       - alert: WeirRedisAvoided
         expr: |
-          min by (job, redis, node) (min_over_time(weir_breaker_closed{job="weir",class="check"}[1m])) == 0
-          or on (job) min by (job) (weir_store_healthy{job="weir"}) == 0
+          min by (job, namespace, redis, node) (min_over_time(weir_breaker_closed{job="weir",class="check"}[1m])) == 0
+          or on (job, namespace) min by (job, namespace) (weir_store_healthy{job="weir"}) == 0
         for: 5m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -400,15 +476,15 @@ groups:
           runbook_url: https://weir.example/docs/runbooks.md#redis
       - alert: WeirRedisForgot
         expr: |
-          sum by (job, redis) (increase(weir_redis_forgotten_total{job="weir"}[15m])) > 0
-          or sum by (job, redis) (increase(weir_redis_lost_hits_total{job="weir"}[15m])) > 0
+          sum by (job, namespace, redis) (increase(weir_redis_forgotten_total{job="weir"}[15m])) > 0
+          or sum by (job, namespace, redis) (increase(weir_redis_lost_hits_total{job="weir"}[15m])) > 0
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "Redis lost data. The affected counters restarted at zero"
           runbook_url: https://weir.example/docs/runbooks.md#redis-forgot
       # The delay lets the replicas repair Redis first, which takes a few seconds.
       - alert: WeirReplicationProblem
-        expr: max by (job, problem) (weir_replication_problem{job="weir"}) > 0
+        expr: max by (job, namespace, problem) (weir_replication_problem{job="weir"}) > 0
         for: 15s
         labels: { severity: ticket, service: weir }
         annotations:
@@ -416,7 +492,7 @@ groups:
           runbook_url: https://weir.example/docs/runbooks.md#replication
       # The threshold is half of the shortest window.
       - alert: WeirRedisClockOff
-        expr: max by (job, node) (abs(weir_redis_clock_ahead_seconds{job="weir"})) > 0.5
+        expr: max by (job, namespace, node) (abs(weir_redis_clock_ahead_seconds{job="weir"})) > 0.5
         for: 10m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -430,8 +506,8 @@ groups:
       # An election takes one to two seconds, and shares last for ten.
       - alert: WeirQuotaNoLeader
         expr: |
-          sum by (job) (weir_quota_leader{job="weir"}) == 0
-          and on (job) sum by (job) (increase(weir_quota_lease_requests_total{job="weir",outcome="no_leader"}[5m])) > 0
+          sum by (job, namespace) (weir_quota_leader{job="weir"}) == 0
+          and on (job, namespace) sum by (job, namespace) (increase(weir_quota_lease_requests_total{job="weir",outcome="no_leader"}[5m])) > 0
         for: 1m
         labels: { severity: page, service: weir }
         annotations:
@@ -439,8 +515,8 @@ groups:
           runbook_url: https://weir.example/docs/runbooks.md#quota-no-leader
       - alert: WeirQuotaLeaders
         expr: |
-          sum by (job) (weir_quota_leader{job="weir"}) > 1
-          and on (job) sum by (job) (increase(weir_quota_lease_requests_total{job="weir",outcome="granted"}[5m])) > 0
+          sum by (job, namespace) (weir_quota_leader{job="weir"}) > 1
+          and on (job, namespace) sum by (job, namespace) (increase(weir_quota_lease_requests_total{job="weir",outcome="granted"}[5m])) > 0
         for: 5m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -449,17 +525,17 @@ groups:
       # Either counter indicates corruption or a bug, so there is no delay.
       - alert: WeirQuotaBroken
         expr: |
-          sum by (job) (increase(weir_quota_divergences_total{job="weir"}[15m])) > 0
-          or sum by (job) (increase(weir_quota_excess_hits_total{job="weir"}[15m])) > 0
+          sum by (job, namespace) (increase(weir_quota_divergences_total{job="weir"}[15m])) > 0
+          or sum by (job, namespace) (increase(weir_quota_excess_hits_total{job="weir"}[15m])) > 0
         labels: { severity: page, service: weir }
         annotations:
           summary: "Quota ledgers have diverged, or a replica spent more than it was granted. Leased limits may be exceeded"
           runbook_url: https://weir.example/docs/runbooks.md#quota-broken
       - alert: WeirQuotaVoterMissing
         expr: |
-          max by (job) (weir_quota_peers{job="weir"}) + 1 < max by (job) (weir_quota_voters{job="weir"})
-          or max by (job) (weir_quota_voter_failed{job="weir"}) == 1
-          or max by (job) (weir_quota_commit_index{job="weir"} - weir_quota_applied_index{job="weir"}) > 1000
+          max by (job, namespace) (weir_quota_peers{job="weir"}) + 1 < max by (job, namespace) (weir_quota_voters{job="weir"})
+          or max by (job, namespace) (weir_quota_voter_failed{job="weir"}) == 1
+          or max by (job, namespace) (weir_quota_commit_index{job="weir"} - weir_quota_applied_index{job="weir"}) > 1000
         for: 10m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -467,28 +543,28 @@ groups:
           runbook_url: https://weir.example/docs/runbooks.md#quota-voter
       # Failed handshakes are excluded because port scans cause them.
       - alert: WeirQuotaPeerRefused
-        expr: sum by (job, cause) (increase(weir_quota_refused_peers_total{job="weir",cause!="handshake"}[15m])) > 15
+        expr: sum by (job, namespace, cause) (increase(weir_quota_refused_peers_total{job="weir",cause!="handshake"}[15m])) > 15
         for: 15m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "Quota voters are denying a replica ({{ $labels.cause }}). Its leased limits fall back to their failure modes"
           runbook_url: https://weir.example/docs/runbooks.md#quota-lapsed
       - alert: WeirQuotaUnsteady
-        expr: max by (job) (weir_quota_term{job="weir"}) - max by (job) (weir_quota_term{job="weir"} offset 15m) >= 4
+        expr: max by (job, namespace) (weir_quota_term{job="weir"}) - max by (job, namespace) (weir_quota_term{job="weir"} offset 15m) >= 4
         for: 5m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "The quota group held {{ $value }} elections in 15 minutes"
           runbook_url: https://weir.example/docs/runbooks.md#quota-no-leader
       - alert: WeirQuotaUntracked
-        expr: sum by (job) (increase(weir_quota_decisions_total{job="weir",result="untracked"}[15m])) > 15
+        expr: sum by (job, namespace) (increase(weir_quota_decisions_total{job="weir",result="untracked"}[15m])) > 15
         for: 15m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "Some leased counters fell back to Redis because there are too many or their keys are too long. They may allow twice their limit"
           runbook_url: https://weir.example/docs/runbooks.md#quota-untracked
       - alert: WeirClockOff
-        expr: max by (job, instance) (weir_quota_clock{job="weir",state=~"off|passive|fenced"}) == 1
+        expr: max by (job, namespace, instance) (weir_quota_clock{job="weir",state=~"off|passive|fenced"}) == 1
         for: 5m
         labels: { severity: ticket, service: weir }
         annotations:
@@ -498,14 +574,14 @@ groups:
   - name: weir-records
     rules:
       - alert: WeirSeriesOverflow
-        expr: sum by (job, cause) (increase(weir_metrics_other_total{job="weir"}[1h])) > 0
+        expr: sum by (job, namespace, cause) (increase(weir_metrics_other_total{job="weir"}[1h])) > 0
         for: 10m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "Metrics reached a cardinality cap ({{ $labels.cause }}). New values are counted as \"other\""
           runbook_url: https://weir.example/docs/runbooks.md#cardinality
       - alert: WeirEventsLost
-        expr: sum by (job, kind) (increase(weir_events_dropped_total{job="weir",reason="queue"}[15m])) > 0
+        expr: sum by (job, namespace, kind) (increase(weir_events_dropped_total{job="weir",reason="queue"}[15m])) > 0
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "Some {{ $labels.kind }} events were dropped. The event stream has a gap"
@@ -516,9 +592,9 @@ groups:
       # Fires 30 minutes after a page. alertmanager.yml routes it to the secondary on-call.
       - alert: WeirUnresolved
         expr: |
-          max by (job, service, incident) (
+          max by (job, namespace, service, incident) (
             label_replace(
-              (time() - ALERTS_FOR_STATE{service="weir",job="weir",severity="page"}) > 1800
+              (time() - ALERTS_FOR_STATE{service="weir",job="weir",severity="page",alertname!="WeirUnresolved"}) > 1800
                 and ignoring (alertstate) ALERTS{service="weir",job="weir",severity="page",alertstate="firing"},
               "incident", "$1", "alertname", "(.*)"
             )

@@ -11,13 +11,11 @@ import {
   VariableRefresh,
   VariableSort,
 } from '@grafana/grafana-foundation-sdk/dashboard';
-import type { Dashboard, Panel, Variable } from './panel.ts';
+import { type Dashboard, type Panel, RUNBOOKS, type Variable } from './panel.ts';
 import { buildThresholds, buildVisual, type VisualBuilder } from './visuals.ts';
 
 /** The newest schema version that Grafana 10 supports. */
 const SCHEMA_VERSION = 39;
-/** A placeholder for the URL of docs/runbooks.md. Users replace it in the generated dashboards and alert rules. */
-const RUNBOOKS = 'https://weir.example/docs/runbooks.md';
 const TAG = 'weir';
 /**
  * The data source is a dashboard variable, because a fixed one would tie the dashboards to one Grafana installation.
@@ -59,6 +57,13 @@ const ANNOTATIONS = [
     color: 'orange',
     title: 'Restart of {{instance}}',
     expr: 'changes(process_start_time_seconds{job=~"$job"}[$__rate_interval]) > 0',
+  },
+  {
+    // A replaced pod has a new address, so none of its series changes.
+    name: 'New replicas',
+    color: 'purple',
+    title: '{{instance}} started with version {{version}}',
+    expr: 'weir_build_info{job=~"$job"} unless last_over_time(weir_build_info{job=~"$job"}[$__rate_interval] offset $__rate_interval)',
   },
 ] as const;
 

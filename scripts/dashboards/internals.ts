@@ -17,7 +17,10 @@ const THIRD_WIDTH = { width: 8, height: 8 } as const;
 const QUARTER_WIDTH = { width: 6, height: 8 } as const;
 
 function buildRateQuery(metric: string, by: string, legend: string): Query {
-  return { expr: `sum by (${by}) (rate(${metric}{${REPLICA_SELECTOR}}${RATE_INTERVAL}))`, legend };
+  return {
+    expr: `sum by (${by}) (rate(${metric}{${REPLICA_SELECTOR}}${RATE_INTERVAL})) > 0`,
+    legend,
+  };
 }
 
 /** CPU time per response, over all selected replicas. */

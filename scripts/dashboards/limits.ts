@@ -12,6 +12,9 @@ const buildHitsExpr = (extraSelector = ''): string =>
   `sum by (${LIMIT_LABELS}) (rate(weir_rule_hits_total{${DOMAIN_SELECTOR}${extraSelector}}${SMOOTHING_RANGE}))`;
 const buildRejectionsExpr = (outcome: 'rejected' | 'shadowed'): string =>
   `sum by (${LIMIT_LABELS}) (rate(weir_rule_rejections_total{${DOMAIN_SELECTOR},outcome="${outcome}"}${SMOOTHING_RANGE}))`;
+/** Replicas see the same clients, so a sum would count each several times. */
+const buildClientsExpr = (outcomes: string): string =>
+  `max by (${LIMIT_LABELS}) (weir_rule_rejected_clients{${DOMAIN_SELECTOR},outcome=~"${outcomes}"})`;
 const PEAK_UTILIZATION = `max by (${LIMIT_LABELS}) (weir_rule_fullest_ratio{${DOMAIN_SELECTOR}})`;
 /** 80% is the default NEAR_LIMIT_RATIO. Above 100%, requests are rejected. */
 const utilizationThresholds = lowIsGood(0.8, 1, 'rule-exhausted');
@@ -24,13 +27,18 @@ const UTILIZATION: Row = {
       title: 'Peak utilization by limit',
       question:
         'How much of each limit does its busiest key use? Above 100%, that key exceeds the limit. ' +
-        'Blocked keys and keys with their own override are excluded.',
+        'Blocked keys and keys with their own override are excluded. The mode and the limit in effect include overrides.',
       width: 24,
       height: 9,
       unit: 'none',
       thresholds: utilizationThresholds,
-      labels: ['domain', 'rule', 'limit', 'mode'],
+      labels: ['domain', 'rule', 'limit', 'mode', 'unit'],
       columns: [
+        {
+          name: 'In effect',
+          expr: `max by (${LIMIT_LABELS}, mode, unit) (weir_rule_limit{${DOMAIN_SELECTOR}})`,
+          unit: 'none',
+        },
         {
           name: 'Utilization',
           expr: PEAK_UTILIZATION,
@@ -38,15 +46,9 @@ const UTILIZATION: Row = {
           decimals: 0,
           thresholds: utilizationThresholds,
         },
-        {
-          name: 'Limit',
-          expr: `max by (${LIMIT_LABELS}, mode) (weir_rule_limit{${DOMAIN_SELECTOR}})`,
-          unit: 'none',
-          isHidden: true,
-        },
         { name: 'Hits/s', expr: buildHitsExpr(), unit: 'none', decimals: 2 },
         {
-          name: 'Rejected requests/s',
+          name: 'Rejected/s',
           expr: buildRejectionsExpr('rejected'),
           unit: 'none',
           decimals: 2,
@@ -63,7 +65,7 @@ const UTILIZATION: Row = {
       unit: 'percentunit',
       min: 0,
       thresholds: utilizationThresholds,
-      queries: [{ expr: `topk(10, ${PEAK_UTILIZATION})`, legend: LIMIT_LEGEND }],
+      queries: [{ expr: `topk(10, ${PEAK_UTILIZATION}) > 0`, legend: LIMIT_LEGEND }],
     },
     {
       kind: 'timeseries',
@@ -76,7 +78,47 @@ const UTILIZATION: Row = {
       min: 0,
       thresholds: neutral('much-turned-away'),
       isStacked: true,
-      queries: [{ expr: `topk(10, ${buildRejectionsExpr('rejected')})`, legend: LIMIT_LEGEND }],
+      queries: [{ expr: `topk(10, ${buildRejectionsExpr('rejected')}) > 0`, legend: LIMIT_LEGEND }],
+    },
+  ],
+};
+
+const CLIENTS: Row = {
+  title: 'Affected clients (approximate, last 1 to 2 minutes)',
+  panels: [
+    {
+      kind: 'timeseries',
+      title: 'Rejected clients',
+      question:
+        'How many distinct clients does each limit reject? A few suggest abuse, and many suggest a wrong limit.',
+      width: 8,
+      height: 8,
+      unit: 'none',
+      min: 0,
+      thresholds: neutral('wrong-limit'),
+      queries: [{ expr: `topk(10, ${buildClientsExpr('rejected')})`, legend: LIMIT_LEGEND }],
+    },
+    {
+      kind: 'timeseries',
+      title: 'Locked-out clients',
+      question: 'How many clients are sending requests during a block_for lockout?',
+      width: 8,
+      height: 8,
+      unit: 'none',
+      min: 0,
+      thresholds: neutral('lockouts'),
+      queries: [{ expr: `topk(10, ${buildClientsExpr('locked_out')})`, legend: LIMIT_LEGEND }],
+    },
+    {
+      kind: 'timeseries',
+      title: 'Clients over a shadow limit',
+      question: 'How many clients would each limit in shadow mode reject?',
+      width: 8,
+      height: 8,
+      unit: 'none',
+      min: 0,
+      thresholds: neutral('enforce-a-shadow-limit'),
+      queries: [{ expr: `topk(10, ${buildClientsExpr('shadowed')})`, legend: LIMIT_LEGEND }],
     },
   ],
 };
@@ -114,7 +156,7 @@ const REJECTIONS: Row = {
       thresholds: neutral(),
       queries: [
         {
-          expr: `${buildRejectionsExpr('shadowed')} and on (${LIMIT_LABELS}) weir_rule_limit{${DOMAIN_SELECTOR},mode="shadow"}`,
+          expr: `${buildRejectionsExpr('shadowed')} > 0 and on (${LIMIT_LABELS}) weir_rule_limit{${DOMAIN_SELECTOR},mode="shadow"}`,
           legend: LIMIT_LEGEND,
         },
       ],
@@ -130,7 +172,7 @@ const REJECTIONS: Row = {
       thresholds: neutral('much-turned-away'),
       queries: [
         {
-          expr: `topk(10, sum by (rule, key) (rate(weir_limited_key_rejections_total{${JOB}}${SMOOTHING_RANGE})))`,
+          expr: `topk(10, sum by (rule, key) (rate(weir_limited_key_rejections_total{${JOB}}${SMOOTHING_RANGE}))) > 0`,
           legend: '{{key}}',
         },
       ],
@@ -224,7 +266,8 @@ const CUSTOMERS: Row = {
       min: 0,
       thresholds: lowIsGood(1, 1, 'replication'),
       queries: [
-        { expr: `sum by (problem) (weir_replication_problem{${JOB}})`, legend: '{{problem}}' },
+        { expr: `sum by (problem) (weir_replication_problem{${JOB}}) > 0`, legend: '{{problem}}' },
+        { expr: `sum(weir_replication_problem{${JOB}})`, legend: 'all' },
       ],
     },
   ],
@@ -234,5 +277,5 @@ export const LIMITS: Dashboard = {
   uid: 'weir-limits',
   title: 'Weir / Limits',
   variables: ['job', 'domain'],
-  rows: [UTILIZATION, REJECTIONS, CONFIGURATION, CUSTOMERS],
+  rows: [UTILIZATION, CLIENTS, REJECTIONS, CONFIGURATION, CUSTOMERS],
 };

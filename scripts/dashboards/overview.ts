@@ -1,4 +1,4 @@
-/** The on-call dashboard. Rows follow the order of triage: symptoms, Envoy's view, causes, error budget. */
+/** The on-call dashboard. Rows follow the order of triage: problems, symptoms, Envoy's view, causes, error budget. */
 import { type Dashboard, highIsGood, lowIsGood, neutral, type Row } from './panel.ts';
 
 const JOB = 'job=~"$job"';
@@ -15,8 +15,14 @@ const ENVOY_LATENCY_BUCKETS =
   `label_replace(rate(envoy_cluster_upstream_rq_time_bucket{cluster_name=~${WEIR_CLUSTER_REGEX}}${RATE_INTERVAL}), ` +
   '"envoy_cluster_name", "$1", "cluster_name", "(.*)")';
 
-/** The default timeout of Envoy's rate limit filter. */
-const ENVOY_TIMEOUT_S = 0.02;
+const RESPONSES = [
+  { answer: 'ok', legend: 'allowed', color: 'green' },
+  { answer: 'shadowed', legend: 'allowed by shadow mode', color: 'blue' },
+  { answer: 'over_limit', legend: 'over the limit (429)', color: 'orange' },
+  { answer: 'refused', legend: 'invalid request', color: 'yellow' },
+  { answer: 'store_error', legend: 'Redis error', color: 'red' },
+  { answer: 'internal_error', legend: 'internal error or overload', color: 'purple' },
+] as const;
 
 function buildQuantileQueries(
   bucket: string,
@@ -30,10 +36,127 @@ function buildQuantileQueries(
   }));
 }
 
-/** Defaults to 0, because Envoy exports a counter only after its first increment. */
-function buildEnvoyRateExpr(outcome: string): string {
-  return `(sum(rate(envoy_cluster_ratelimit_${outcome}${RATE_INTERVAL})) or vector(0))`;
+/**
+ * Defaults to 0, because Envoy exports a counter only after its first increment. A dot in a cluster's name changes the
+ * metric's name, as `weir:envoy_calls:rate5m` in the rules explains.
+ */
+function buildEnvoyRateExpr(outcomes: string): string {
+  const series = `label_replace({__name__=~"envoy_cluster_(.+_)?ratelimit_(${outcomes})"}, "stat", "$1", "__name__", "(.+)")`;
+  return `(sum(rate(${series}[$__rate_interval:])) or vector(0))`;
 }
+
+/** Shows the row "None" while `proof` has data, so that "No data" never means that all is well. */
+function addNoneRow(expr: string, label: string, proof: string): string {
+  return `${expr} or on () label_replace(0 * count(${proof}), "${label}", "None", "", "")`;
+}
+
+const PROBLEMS: Row = {
+  title: 'What is wrong',
+  panels: [
+    {
+      kind: 'table',
+      title: 'Problems',
+      question: 'What do the replicas report right now? Run weir status for the details.',
+      width: 14,
+      height: 6,
+      unit: 'none',
+      thresholds: neutral('problems'),
+      labels: ['summary', 'domain', 'severity', 'runbook'],
+      labelWidths: { summary: 380, domain: 120, severity: 90 },
+      columns: [
+        {
+          name: 'Replicas',
+          expr: addNoneRow(
+            `count by (summary, domain, severity, runbook) (weir_problem{${JOB}})`,
+            'summary',
+            `weir_answers_late_total{${JOB}}`,
+          ),
+          unit: 'none',
+          thresholds: lowIsGood(1, 1, 'problems'),
+        },
+      ],
+    },
+    {
+      kind: 'table',
+      title: 'Firing alerts',
+      question: 'Which alerts are firing? Search the runbooks for the name.',
+      width: 10,
+      height: 6,
+      unit: 'none',
+      thresholds: neutral(''),
+      labels: ['alertname', 'severity', 'domain'],
+      labelWidths: { alertname: 220, severity: 90 },
+      columns: [
+        {
+          name: 'Alerts',
+          expr: addNoneRow(
+            `count by (alertname, severity, domain) (ALERTS{${JOB},service="weir",alertstate="firing"})`,
+            'alertname',
+            'weir_slo:objective:ratio',
+          ),
+          unit: 'none',
+          thresholds: lowIsGood(1, 1, ''),
+        },
+      ],
+    },
+  ],
+};
+
+const DOMAINS: Row = {
+  title: 'Domains',
+  panels: [
+    {
+      kind: 'timeseries',
+      title: 'Hits by domain',
+      question:
+        'Which domains get the traffic? A request counts once for each limit that it matches, times its cost.',
+      width: 8,
+      height: 8,
+      unit: 'ops',
+      min: 0,
+      thresholds: neutral('quiet-rule'),
+      queries: [
+        {
+          expr: `topk(10, sum by (domain) (rate(weir_rule_hits_total{${JOB}}${RATE_INTERVAL}))) > 0`,
+          legend: '{{domain}}',
+        },
+      ],
+    },
+    {
+      kind: 'timeseries',
+      title: 'Rejections by domain',
+      question: 'Which domains reject requests?',
+      width: 8,
+      height: 8,
+      unit: 'reqps',
+      min: 0,
+      thresholds: neutral('wrong-limit'),
+      queries: [
+        {
+          expr: `topk(10, sum by (domain) (rate(weir_rule_rejections_total{${JOB},outcome="rejected"}${SMOOTHING_RANGE}))) > 0`,
+          legend: '{{domain}}',
+        },
+      ],
+    },
+    {
+      kind: 'timeseries',
+      title: 'Unmatched descriptors by domain',
+      question:
+        'How many descriptors match no limit? A sudden rise suggests a mistyped domain or key.',
+      width: 8,
+      height: 8,
+      unit: 'ops',
+      min: 0,
+      thresholds: neutral('unknown-domain'),
+      queries: [
+        {
+          expr: `topk(10, sum by (domain) (rate(weir_unmatched_descriptors_total{${JOB}}${RATE_INTERVAL}))) > 0`,
+          legend: '{{domain}}',
+        },
+      ],
+    },
+  ],
+};
 
 const HEALTH: Row = {
   title: 'Service health',
@@ -61,15 +184,15 @@ const HEALTH: Row = {
     },
     {
       kind: 'stat',
-      title: 'Within 20 ms',
-      question: 'What percentage of responses is faster than Envoy’s default timeout?',
+      title: 'Within deadline',
+      question: 'What percentage of responses meets the timeout that the caller sent?',
       width: 4,
       height: 4,
       unit: 'percentunit',
       decimals: 2,
       thresholds: highIsGood(0.999, 0.99, 'answers-slow'),
       expr:
-        `sum(rate(weir_answer_duration_seconds_bucket{${JOB},le="${ENVOY_TIMEOUT_S}"}${RATE_INTERVAL})) / ` +
+        `1 - sum(rate(weir_answers_late_total{${JOB}}${RATE_INTERVAL})) / ` +
         `(sum(rate(weir_answer_duration_seconds_count{${JOB}}${RATE_INTERVAL})) > 0)`,
     },
     {
@@ -99,40 +222,40 @@ const HEALTH: Row = {
         `(sum(rate(weir_answers_total{${JOB}}${SMOOTHING_RANGE})) > 0)`,
     },
     {
-      kind: 'stat',
-      title: 'Alerts',
-      question: 'How many Weir alerts are firing? Each alert has a runbook.',
+      kind: 'bargauge',
+      title: 'Replicas by version',
+      question: 'Which versions are running?',
       width: 4,
       height: 4,
       unit: 'none',
-      thresholds: lowIsGood(1, 2, ''),
-      expr: 'count(ALERTS{alertname=~"Weir.*",alertstate="firing"}) or vector(0)',
+      min: 0,
+      thresholds: neutral(),
+      query: { expr: `count by (version) (weir_build_info{${JOB}})`, legend: '{{version}}' },
     },
     {
       kind: 'timeseries',
       title: 'Responses',
       question:
-        'How does Weir respond? “over_limit” means a 429. “refused” means an invalid request, which Envoy allows by default.',
+        'How does Weir respond? After an invalid request or an error, Envoy allows the request by default.',
       width: 12,
       height: 8,
       unit: 'reqps',
       thresholds: neutral('answers-fail'),
       isStacked: true,
-      queries: [
-        {
-          expr: `sum by (answer) (rate(weir_answers_total{${JOB}}${RATE_INTERVAL}))`,
-          legend: '{{answer}}',
-        },
-      ],
+      queries: RESPONSES.map(({ answer, ...style }) => ({
+        expr: `sum(rate(weir_answers_total{${JOB},answer="${answer}"}${RATE_INTERVAL})) > 0`,
+        ...style,
+      })),
     },
     {
       kind: 'timeseries',
       title: 'Response latency',
-      question: 'How close is latency to Envoy’s default timeout of 20 ms?',
+      question:
+        'How long does Weir take to respond? Compare this with the timeout of your rate limit filter.',
       width: 12,
       height: 8,
       unit: 's',
-      thresholds: lowIsGood(0.01, ENVOY_TIMEOUT_S, 'answers-slow'),
+      thresholds: neutral('answers-slow'),
       isLogarithmic: true,
       queries: buildQuantileQueries(
         'weir_answer_duration_seconds_bucket',
@@ -159,7 +282,7 @@ const SEEN_BY_ENVOY: Row = {
       thresholds: lowIsGood(0.001, 0.01, 'bypassed'),
       queries: [
         {
-          expr: `${buildEnvoyRateExpr('failure_mode_allowed')} / (${['ok', 'error', 'over_limit'].map(buildEnvoyRateExpr).join(' + ')} > 0)`,
+          expr: `${buildEnvoyRateExpr('failure_mode_allowed')} / (${buildEnvoyRateExpr('ok|error|over_limit')} > 0)`,
           legend: 'failed open',
         },
       ],
@@ -172,7 +295,7 @@ const SEEN_BY_ENVOY: Row = {
       width: 12,
       height: 6,
       unit: 'ms',
-      thresholds: lowIsGood(10, 20, 'answers-slow'),
+      thresholds: neutral('answers-slow'),
       queries: [
         {
           expr: `histogram_quantile(0.99, sum by (le, envoy_cluster_name) (${ENVOY_LATENCY_BUCKETS}))`,
@@ -206,11 +329,12 @@ const CAUSES: Row = {
     {
       kind: 'timeseries',
       title: 'Redis latency',
-      question: 'Is Redis slow? The default REDIS_TIMEOUT is 10 ms.',
+      question:
+        'Is Redis slow? By default, Weir waits for Redis until just before the caller’s deadline.',
       width: 8,
       height: 8,
       unit: 's',
-      thresholds: lowIsGood(0.005, 0.01, 'redis'),
+      thresholds: neutral('redis'),
       isLogarithmic: true,
       queries: buildQuantileQueries(
         'weir_redis_call_duration_seconds_bucket',
@@ -260,8 +384,15 @@ const CAUSES: Row = {
       height: 8,
       unit: 'none',
       thresholds: neutral('rules-differ'),
-      labels: ['instance'],
+      labels: ['instance', 'version'],
+      labelWidths: { instance: 150, version: 80 },
       columns: [
+        {
+          name: 'Build',
+          expr: `max by (instance, version) (weir_build_info{${JOB}})`,
+          unit: 'none',
+          isHidden: true,
+        },
         {
           name: 'Up',
           expr: `max by (instance) (up{${JOB}})`,
@@ -332,5 +463,5 @@ export const OVERVIEW: Dashboard = {
   uid: 'weir-overview',
   title: 'Weir / Overview',
   variables: ['job'],
-  rows: [HEALTH, SEEN_BY_ENVOY, CAUSES, SLOS],
+  rows: [PROBLEMS, HEALTH, DOMAINS, SEEN_BY_ENVOY, CAUSES, SLOS],
 };

@@ -1,9 +1,12 @@
 /** The dashboard model: rows of panels, each with a question, queries and thresholds. */
 
+/** A placeholder for the URL of docs/runbooks.md. Users replace it in the generated dashboards and alert rules. */
+export const RUNBOOKS = 'https://weir.example/docs/runbooks.md';
+
 /** Grafana unit IDs. */
 export type Unit = 'none' | 'reqps' | 'ops' | 'percentunit' | 's' | 'ms' | 'bytes' | 'hex';
 
-type Color = 'green' | 'orange' | 'red' | 'blue';
+type Color = 'green' | 'orange' | 'red' | 'blue' | 'yellow' | 'purple';
 
 /** The color of values at or above `from`. In the first step, `from` is null: it has no lower bound. */
 export interface Step {
@@ -65,6 +68,8 @@ export interface Query {
   readonly expr: string;
   /** The series name, with labels as `{{label}}`. */
   readonly legend: string;
+  /** Fixes the color of a series whose legend has no labels. */
+  readonly color?: Color;
 }
 
 interface BasePanel {
@@ -124,6 +129,8 @@ export interface TablePanel extends BasePanel {
   readonly kind: 'table';
   /** Labels in the order of their columns. */
   readonly labels: readonly string[];
+  /** Widths in pixels, by label. The other columns share the rest. */
+  readonly labelWidths?: Readonly<Record<string, number>>;
   readonly columns: readonly Column[];
   /** The name of the column to sort by, in descending order. */
   readonly sortedBy?: string;

@@ -1,4 +1,5 @@
 /** The Grafana visualization for each kind of panel. */
+
 import { PanelBuilder as BarGaugeBuilder } from '@grafana/grafana-foundation-sdk/bargauge';
 import * as common from '@grafana/grafana-foundation-sdk/common';
 import {
@@ -27,6 +28,7 @@ import type {
   Thresholds,
   TimeSeriesPanel,
 } from './panel.ts';
+import { RUNBOOKS } from './panel.ts';
 
 export type VisualBuilder =
   | BarGaugeBuilder
@@ -137,6 +139,12 @@ function buildTimeSeries({
     builder.scaleDistribution(scale.log(10));
   }
   for (const [index, query] of queries.entries()) builder.withTarget(buildRangeQuery(query, index));
+  for (const { legend, color: fixedColor } of queries) {
+    if (fixedColor !== undefined)
+      builder.overrideByName(legend, [
+        { id: 'color', value: { mode: FieldColorModeId.Fixed, fixedColor } },
+      ]);
+  }
   // Grafana fits the axis to the data, which hides a threshold line until the data approaches it.
   const threshold = thresholds.steps.at(-1)?.from ?? null;
   if (threshold === null)
@@ -170,8 +178,10 @@ function buildStateTimeline({
     .withTarget(buildRangeQuery(query));
 }
 
-function buildTable({ labels, columns, sortedBy }: TablePanel): TableBuilder {
-  const getValueField = (index: number): string => `Value #${refId(index)}`;
+function buildTable({ labels, labelWidths = {}, columns, sortedBy }: TablePanel): TableBuilder {
+  // Grafana adds the query's letter only if there are several queries.
+  const getValueField = (index: number): string =>
+    columns.length === 1 ? 'Value' : `Value #${refId(index)}`;
   const order = [...labels, ...columns.map((_, index) => getValueField(index))];
   const hidden = [
     'Time',
@@ -197,6 +207,12 @@ function buildTable({ labels, columns, sortedBy }: TablePanel): TableBuilder {
     const query = new DataqueryBuilder().refId(refId(index)).expr(column.expr).instant();
     builder.withTarget(query.format(PromQueryFormat.Table));
     if (!column.isHidden) builder.overrideByName(column.name, buildColumnOverrides(column));
+  }
+  for (const [label, value] of Object.entries(labelWidths))
+    builder.overrideByName(label, [{ id: 'custom.width', value }]);
+  if (labels.includes('runbook')) {
+    const link = { title: 'Open runbook', url: `${RUNBOOKS}#\${__value.text}`, targetBlank: true };
+    builder.overrideByName('runbook', [{ id: 'links', value: [link] }]);
   }
   return builder;
 }

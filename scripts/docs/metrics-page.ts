@@ -1,4 +1,5 @@
 /** Generates docs/reference/metrics.md from the metric declarations. */
+import { PROBLEM_KINDS } from '../../src/core/problem-kinds.ts';
 import type { MetricRow } from '../../src/telemetry/metric-row.ts';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
 import { REFERENCE_METRICS } from '../../src/telemetry/reference-metrics.ts';
@@ -86,7 +87,7 @@ const DEFAULT_SECTION = 'Process';
 
 export function renderMetricsPage(): string {
   const reference = formatTable(REFERENCE_METRICS, () => 'counter');
-  return `${INTRODUCTION}${WEIR_SECTION}${formatWeirTables()}${COMPATIBLE_SECTION}${reference}${PROCESS}${STATSD}`;
+  return `${INTRODUCTION}${WEIR_SECTION}${formatWeirTables()}${formatProblemKinds()}${COMPATIBLE_SECTION}${reference}${PROCESS}${STATSD}`;
 }
 
 function formatWeirTables(): string {
@@ -98,6 +99,22 @@ function formatWeirTables(): string {
       return `### ${title}\n\n${formatTable(rows, inferType)}\n`;
     })
     .join('');
+}
+
+function formatProblemKinds(): string {
+  const rows = Object.entries(PROBLEM_KINDS).map(
+    ([kind, { severity, summary, runbook }]) =>
+      `| \`${kind}\` | ${severity} | [${summary}](../runbooks.md#${runbook}) |\n`,
+  );
+  return `## Problem kinds
+
+\`weir status\`, the console, \`weir_problem\` and the log share these kinds. The severity \`info\` leaves the exit code of \`weir status\`
+at 0. The kinds from \`replica_missing\` on compare replicas, so only \`weir status\` and the console report them.
+
+| Kind | Severity | Runbook |
+|---|---|---|
+${rows.join('')}
+`;
 }
 
 function inferType({ name }: MetricRow): MetricRow['type'] {

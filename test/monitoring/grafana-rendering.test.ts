@@ -36,6 +36,7 @@ interface Panel {
     readonly id: string;
     readonly options: {
       readonly renameByName?: Record<string, string>;
+      readonly indexByName?: Record<string, number>;
       readonly excludeByName?: Record<string, boolean>;
     };
   }[];
@@ -138,7 +139,13 @@ test('table overrides and sorting name visible columns', () => {
       .filter(([field]) => organize?.excludeByName?.[field] !== true)
       .map(([, name]) => name);
     const overridden = fieldConfig.overrides.map(({ matcher }) => matcher.options);
-    expect(overridden, title).toEqual(visible);
+    const labels = Object.keys(organize?.indexByName ?? {}).filter(
+      (name) => !name.startsWith('Value'),
+    );
+    expect(
+      overridden.filter((name) => !labels.includes(name)),
+      title,
+    ).toEqual(visible);
     for (const { displayName } of options.sortBy ?? [])
       expect(visible, title).toContain(displayName);
   }

@@ -6,21 +6,25 @@ import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
 import { listLinkedAnchors, readAlerts, readDashboards, readRunbooks } from './shipped.ts';
 
 const runbooks = readRunbooks();
-const alerts = readAlerts();
+/** An alert for several kinds of problem links to the runbook of each kind. The section Problems explains such alerts. */
+const alerts = readAlerts().map(({ alert, annotations }) => ({
+  alert,
+  url: annotations?.['runbook_url']?.replace('{{ $labels.runbook }}', 'problems'),
+}));
 const PARTS = ['Impact', 'Check', 'Fix'];
 
 test('every alert and every panel links to an existing section', () => {
   const links = listLinkedAnchors();
   expect(links.length).toBeGreaterThan(20);
   expect(links.filter(({ anchor }) => !runbooks.has(anchor))).toEqual([]);
-  for (const { alert, annotations } of alerts) {
-    expect(annotations?.['runbook_url'], alert).toMatch(/#[\w-]+$/);
+  for (const { alert, url } of alerts) {
+    expect(url, alert).toMatch(/#[\w-]+$/);
   }
 });
 
 test('the linked section names the alert', () => {
-  for (const { alert, annotations } of alerts) {
-    const anchor = annotations?.['runbook_url']?.split('#')[1] ?? '';
+  for (const { alert, url } of alerts) {
+    const anchor = url?.split('#')[1] ?? '';
     expect(runbooks.get(anchor), alert).toContain(`\`${alert}\``);
   }
 });

@@ -146,6 +146,31 @@ describe('the chart', () => {
     expect(rule['spec']).toEqual(parse(source));
   });
 
+  test("the monitoring guide's values set the release label", async () => {
+    const page = readFileSync(new URL('../../docs/guides/monitoring.md', import.meta.url), 'utf8');
+    const manifests = await renderChart(parse(/```yaml\n([^`]+)/.exec(page)?.[1] ?? ''));
+    for (const kind of ['PodMonitor', 'PrometheusRule'])
+      expect(findManifest(manifests, kind, 'w-weir')['metadata'].labels.release).toBe(
+        'kube-prometheus-stack',
+      );
+  });
+
+  test('renames the severities of the alerts, and adds labels', async () => {
+    const render = (values: object) =>
+      renderChart({ metrics: { prometheusRule: { enabled: true, job: 'weir', ...values } } });
+    const manifests = await render({
+      severities: { page: 'critical', ticket: 'warning' },
+      alertLabels: { team: 'a, b' },
+    });
+    const source = readFileSync(RULES, 'utf8')
+      .replaceAll(/(?<=severity(?:: |="))page/g, 'critical')
+      .replaceAll('severity: ticket', 'severity: warning')
+      .replaceAll('service: weir', 'service: weir, team: "a, b"');
+    expect(findManifest(manifests, 'PrometheusRule', 'w-weir')['spec']).toEqual(parse(source));
+    await expect(render({ severities: { page: 'ticket' } })).rejects.toThrow(/must differ/);
+    await expect(render({ alertLabels: { severity: 'x' } })).rejects.toThrow(/schema/);
+  });
+
   test('refuses to change the number of running voters', async () => {
     const buildValues = (replicas: number) => ({
       quota: { voters: { enabled: true, replicas }, insecure: true },

@@ -39,10 +39,22 @@ metadata:
     {{- with .labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   {{- $job := .job | default (printf "%s/%s" $.Release.Namespace (include "weir.fullname" $)) }}
+  {{- /* `helm upgrade --reuse-values` from an older chart has no severities. */}}
+  {{- $severity := merge (dict) (.severities | default dict) (dict "page" "page" "ticket" "ticket" "escalate" "escalate") }}
+  {{- if eq $severity.page $severity.ticket }}
+  {{- fail "metrics.prometheusRule.severities: page and ticket must differ, because some alerts exist with both" }}
+  {{- end }}
+  {{- $labels := "service: weir" }}
+  {{- range $name, $value := .alertLabels }}{{ $labels = printf "%s, %q: %q" $labels $name $value }}{{ end }}
   {{- $.Files.Get "rules/weir.rules.yml"
     | replace "job=\"weir\"" (printf "job=%q" $job)
     | replace "job: weir" (printf "job: %s" $job)
     | replace "https://weir.example/docs/runbooks.md" .runbooks
+    | replace "severity=\"page\"" (printf "severity=%q" $severity.page)
+    | replace "severity: page" (printf "severity: %q" $severity.page)
+    | replace "severity: ticket" (printf "severity: %q" $severity.ticket)
+    | replace "severity: escalate" (printf "severity: %q" $severity.escalate)
+    | replace "service: weir" $labels
     | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -1,7 +1,9 @@
 /** Loopback stand-ins for PagerDuty, Opsgenie, Slack and Teams that record notifications. */
+
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { readAlerts } from '../../monitoring/shipped.ts';
 
 export type Receiver = 'pagerduty' | 'opsgenie' | 'slack' | 'teams';
 
@@ -53,7 +55,8 @@ export class Sinks {
       request.on('data', (chunk: Buffer) => chunks.push(chunk));
       request.on('end', () => {
         const path = request.url ?? '';
-        sinks.messages.push(sinks.#read(path, Buffer.concat(chunks).toString()));
+        const message = sinks.#read(path, Buffer.concat(chunks).toString());
+        sinks.messages.push({ ...message, title: replaceSummary(message.title) });
         // Alertmanager resends to Slack unless the response body is `ok`.
         if (path === '/slack') response.writeHead(200, { 'content-type': 'text/plain' }).end('ok');
         else
@@ -103,4 +106,22 @@ export class Sinks {
   [Symbol.asyncDispose](): Promise<void> {
     return this.#close();
   }
+}
+
+/** Matches the first sentence of each summary, because Opsgenie shortens long titles. */
+const SUMMARIES = readAlerts().flatMap(({ alert, annotations }) => {
+  const [sentence = ''] = (annotations?.['summary'] ?? '')
+    .replaceAll(/\{\{.*?\}\}/g, '@')
+    .split('. ');
+  const pattern = sentence.replaceAll(/[()]/g, '.').replaceAll(/@( ?@)*/g, '(.*)');
+  return /\w/.test(sentence) ? [{ alert, pattern: new RegExp(`^${pattern}`) }] : [];
+});
+
+/** Replaces the summary in a title with its alert's name, because the figures in a summary vary. */
+function replaceSummary(title: string): string {
+  const [, prefix, summary = '', more = ''] =
+    /^((?:Resolved: )?\S+: )(.*?)( \(and \d+ more\))?$/.exec(title) ?? [];
+  const alert =
+    SUMMARIES.find(({ pattern }) => pattern.test(summary))?.alert ?? `unknown summary '${summary}'`;
+  return `${prefix}${alert}${alert === 'WeirUnresolved' ? ` (${summary.split(' ')[0]})` : ''}${more}`;
 }

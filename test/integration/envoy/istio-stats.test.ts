@@ -38,7 +38,14 @@ function listQueriedMetrics(): Set<string> {
     read('monitoring/grafana/dashboards/weir-overview.json'),
     /```promql[^`]+/.exec(read('docs/guides/security.md')),
   ];
-  return new Set(queries.join('\n').match(/\benvoy_\w+(?=[[{])/g));
+  const text = queries.join('\n');
+  const outcomes = (text.match(/(?<=\)\?ratelimit_\()[\w|]+/g) ?? []).flatMap((list) =>
+    list.split('|'),
+  );
+  return new Set([
+    ...(text.match(/\benvoy_\w+(?=[[{])/g) ?? []),
+    ...outcomes.map((outcome) => `envoy_cluster_ratelimit_${outcome}`),
+  ]);
 }
 
 describeWithEnvoy('Istio statistics', (envoyPath) => {

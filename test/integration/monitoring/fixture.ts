@@ -28,7 +28,7 @@ descriptors:
   'basic.yaml': `domain: basic
 descriptors:
   - key: user
-    rate_limit: { unit: minute, requests_per_unit: 20 }
+    rate_limit: { unit: minute, requests_per_unit: 20, block_for: 1h }
   - key: tenant
     rate_limit: { unit: minute, requests_per_unit: 5000 }
   - key: route
@@ -63,6 +63,8 @@ export interface MonitoringFixture extends AsyncDisposable {
   readonly prometheus: Prometheus;
   /** Sends traffic to the replicas and to Envoy. */
   sendTraffic(durationMs: number): Promise<void>;
+  /** Makes the traffic through Envoy come from 40 users, who are soon locked out. */
+  startMassLockout(): void;
   /** Freezes all replicas until Envoy fails open. */
   hang(): Promise<void>;
 }
@@ -109,6 +111,7 @@ export async function startMonitoringFixture(
   const prometheus = started.use(await Prometheus.start(options.prometheus, { targets, interval }));
   const resources = started.move();
   let isFirstLoad = true;
+  let userCount = Infinity;
   return {
     redis,
     prometheus,
@@ -126,12 +129,15 @@ export async function startMonitoringFixture(
         isFirstLoad && (turn < OVER_LIMIT_TURNS || next < REQUESTS.length);
       for (let turn = 0; performance.now() < endsAt || isIncomplete(turn); turn += 1) {
         // Each user sends one request, except eve, who exceeds the limit.
-        const user = turn < OVER_LIMIT_TURNS || turn % 10 === 0 ? 'eve' : `user${turn}`;
+        const user = turn < OVER_LIMIT_TURNS || turn % 10 === 0 ? 'eve' : `user${turn % userCount}`;
         await envoy.get('/', { 'x-user-id': user, 'x-tenant-id': 'red' });
         await pause(PAUSE_MS);
       }
       clearInterval(timer);
       isFirstLoad = false;
+    },
+    startMassLockout() {
+      userCount = 40;
     },
     async hang() {
       for (const replica of fleet.replicas) replica.freeze();

@@ -1,5 +1,5 @@
 /**
- * `npm run dashboards:look` renders the dashboards under load, then the overview during a Redis outage as
+ * `npm run dashboards:look` renders the dashboards during a mass lockout, then the overview during a Redis outage as
  * `trouble.png`. Images go to the given directory or .cache/dashboards.
  */
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
@@ -34,12 +34,15 @@ await using fixture = await startMonitoringFixture({
   prometheus: requirePath(prometheus),
   interval: '2s',
 });
-console.error('weir: sending traffic for 6 minutes');
+console.error('weir: sending traffic for 14 minutes');
 const prometheusUrl = fixture.prometheus.url;
 // The load is continuous, because a gap would look like an outage.
-const load = fixture.sendTraffic(6 * MINUTE_MS);
-await pause(3 * MINUTE_MS);
-await draw({ files, prometheusUrl, duration: '2m' });
+const load = fixture.sendTraffic(14 * MINUTE_MS);
+await pause(2 * MINUTE_MS);
+fixture.startMassLockout();
+// Long enough for the page to fire.
+await pause(8 * MINUTE_MS);
+await draw({ files, prometheusUrl, duration: '10m' });
 fixture.redis.freeze();
 await pause(0.7 * MINUTE_MS);
 const outageFiles = new Map(
@@ -47,7 +50,7 @@ const outageFiles = new Map(
     .filter(({ uid }) => uid === 'weir-overview')
     .map((board) => [board, join(folder, 'trouble.png')]),
 );
-await draw({ files: outageFiles, prometheusUrl, duration: '2m' });
+await draw({ files: outageFiles, prometheusUrl, duration: '10m' });
 fixture.redis.thaw();
 await load;
 for (const file of [...files.values(), ...outageFiles.values()]) console.log(file);

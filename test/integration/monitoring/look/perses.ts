@@ -74,6 +74,8 @@ const COLORS: Readonly<Record<string, string>> = {
   orange: '#e08a1e',
   red: '#cf3434',
   blue: '#3572b8',
+  yellow: '#d4b70f',
+  purple: '#8f4bb8',
 };
 
 /** Returns undefined for a value that is shown unformatted. */
@@ -100,7 +102,15 @@ function toChart(panel: GrafanaPanel): readonly [string, object] {
   const format = toFormat(options);
   const thresholds = toThresholds(options);
   if (panel.type === 'stat' || panel.type === 'bargauge') {
-    return ['StatChart', { calculation: 'last-number', format, thresholds }];
+    return [
+      'StatChart',
+      {
+        calculation: 'last-number',
+        format,
+        thresholds,
+        ...(panel.type === 'bargauge' && { legendMode: 'on' }),
+      },
+    ];
   }
   if (panel.type === 'table') return ['Table', toTable(panel)];
   const hasThresholds = panel.type === 'timeseries' && (options.thresholds?.steps.length ?? 0) > 1;
@@ -119,9 +129,22 @@ function toChart(panel: GrafanaPanel): readonly [string, object] {
         lineWidth: 1.5,
         ...(options.custom?.stacking ? { stack: 'all' } : {}),
       },
+      querySettings: (panel.targets ?? []).flatMap(({ legendFormat = '' }, queryIndex) => {
+        const color = findOverride(panel.fieldConfig, legendFormat, 'color') as
+          | { fixedColor: string }
+          | undefined;
+        return color
+          ? [{ queryIndex, colorMode: 'fixed', colorValue: COLORS[color.fixedColor] }]
+          : [];
+      }),
       ...(hasThresholds ? { thresholds } : {}),
     },
   ];
+}
+
+function findOverride(config: GrafanaPanel['fieldConfig'], name: string, id: string): unknown {
+  const own = config?.overrides.find(({ matcher }) => matcher.options === name);
+  return own?.properties.find((property) => property.id === id)?.value;
 }
 
 function toTable({ transformations = [], targets = [], fieldConfig }: GrafanaPanel): object {
@@ -129,11 +152,18 @@ function toTable({ transformations = [], targets = [], fieldConfig }: GrafanaPan
   const { renameByName = {}, indexByName = {}, excludeByName = {} } = organized;
   const labels = Object.keys(indexByName).filter((name) => !name.startsWith('Value'));
   const columns = targets.map(({ refId }, index) => {
-    const header = renameByName[`Value #${refId}`] as string;
+    const field = targets.length === 1 ? 'Value' : `Value #${refId}`;
+    const header = renameByName[field] as string;
     const own = fieldConfig?.overrides.find(({ matcher }) => matcher.options === header);
     const options = Object.fromEntries((own?.properties ?? []).map(({ id, value }) => [id, value]));
-    const hide = excludeByName[`Value #${refId}`] === true;
-    return { name: `value #${index + 1}`, header, hide, width: 120, format: toFormat(options) };
+    const hide = excludeByName[field] === true;
+    return {
+      name: targets.length === 1 ? 'value' : `value #${index + 1}`,
+      header,
+      hide,
+      width: 120,
+      format: toFormat(options),
+    };
   });
   // Grafana joins rows on shared labels implicitly. Perses needs them listed.
   const isInAll = (label: string): boolean =>
@@ -146,7 +176,7 @@ function toTable({ transformations = [], targets = [], fieldConfig }: GrafanaPan
     ],
     columnSettings: [
       { name: 'timestamp', hide: true },
-      ...labels.map((name) => ({ name })),
+      ...labels.map((name) => ({ name, width: findOverride(fieldConfig, name, 'custom.width') })),
       ...columns,
     ],
   };
