@@ -48,6 +48,7 @@ export interface DeploymentOptions {
 
 export interface Deployment extends AsyncDisposable {
   readonly envoy: Envoy;
+  readonly bootstrap: Bootstrap;
   /** `served` counts the requests that Envoy let through. */
   readonly application: Upstream;
   readonly replicas: readonly Service[];
@@ -80,6 +81,7 @@ export async function startDeployment(options: DeploymentOptions): Promise<Deplo
   const resources = stack.move();
   return {
     envoy,
+    bootstrap,
     application,
     replicas,
     async restart(index) {
@@ -152,7 +154,7 @@ function buildBootstrap(
 }
 
 /** Like the clusters that the gateways generate, this one has no health checks. */
-function buildCluster(options: DeploymentOptions, replicas: readonly Service[]) {
+export function buildCluster(options: Partial<DeploymentOptions>, replicas: readonly Service[]) {
   const { weirAddress: address = '127.0.0.1', calledReplicas } = options;
   const lb_endpoints = replicas.slice(0, calledReplicas).map(({ ports }) => ({
     endpoint: { address: { socket_address: { address, port_value: ports.grpc } } },

@@ -4,7 +4,10 @@ import { readFileSync } from 'node:fs';
 /** Returns the first code block of `page` (relative to docs/) that contains `text`. Throws if there is none. */
 export function readCodeBlock(page: string, text: string): string {
   const markdown = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
-  const blocks = Array.from(markdown.matchAll(/^```\w*\n(.*?)^```$/gms), ([, body = '']) => body);
+  const blocks = Array.from(
+    markdown.matchAll(/^ *```\w*\n(.*?)^ *```$/gms),
+    ([, body = '']) => body,
+  );
   const block = blocks.find((body) => body.includes(text));
   if (block === undefined) throw new Error(`docs/${page} has no code block that contains ${text}`);
   return block;
