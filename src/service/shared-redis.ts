@@ -1,13 +1,10 @@
 /**
- * Opens a separate connection to the main Redis. It carries the state that replicas share besides counters: overrides,
- * customer limits and status reports.
+ * The connection to the main Redis for the state that replicas share besides counters: overrides, customer limits and
+ * status reports. All callers in a process use the same connection.
  */
-import { RedisCommands } from '../counters/redis/redis-commands.ts';
-import { resolveRedisOptions } from '../counters/redis/redis-options.ts';
+import { type SharedCommands, shareCommands } from '../counters/redis/shared-commands.ts';
 import { resolveRedisForKey } from '../events/event-redis.ts';
 import type { RedisSettings, Settings } from '../settings/settings.ts';
-
-const CONNECT_MS_MAX = 2000;
 
 export interface SharedRedis {
   /**
@@ -15,7 +12,7 @@ export interface SharedRedis {
    * server.
    */
   readonly key: string;
-  readonly redis: RedisCommands;
+  readonly redis: SharedCommands;
 }
 
 export function openSharedRedis(
@@ -23,7 +20,5 @@ export function openSharedRedis(
   { counters }: Pick<Settings, 'counters'>,
 ): SharedRedis {
   const key = `${counters.keyPrefix}weir:overrides`;
-  const timeouts = { startMaxMs: CONNECT_MS_MAX, connectTimeoutMs: CONNECT_MS_MAX };
-  const options = resolveRedisOptions({ ...resolveRedisForKey(redis, key), ...timeouts });
-  return { key, redis: new RedisCommands(options, { followsRedirections: true }) };
+  return { key, redis: shareCommands(redis, resolveRedisForKey(redis, key)) };
 }

@@ -18,6 +18,9 @@ import { formatTable } from '../table.ts';
 /** If `replicas` is null, the command recommends a number. */
 type PlanOptions = Omit<FleetLoad, 'replicas'> & { readonly replicas: number | null };
 
+/** One for the counters, and one for the other state that replicas share. */
+const REDIS_CONNECTIONS_PER_REPLICA = 2;
+
 export const planCommand = defineCommand({
   name: 'plan',
   summary: 'Estimate the CPU, memory and network that replicas and Redis need',
@@ -118,7 +121,9 @@ function printPlan(options: PlanOptions, json: boolean, output: Output): void {
     ...formatRows(REDIS_ROWS),
     [
       '  connections per server',
-      ...estimates.map(({ redis }) => (redis ? formatInteger(replicas) : EMPTY_CELL)),
+      ...estimates.map(({ redis }) =>
+        redis ? formatInteger(replicas * REDIS_CONNECTIONS_PER_REPLICA) : EMPTY_CELL,
+      ),
     ],
   ];
   const headers = [

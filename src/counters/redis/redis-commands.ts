@@ -7,9 +7,11 @@ import { Redis } from 'ioredis';
 import { awaitWithin, pause } from '../../runtime/waits.ts';
 import { parseRedirection } from './cluster/cluster-view.ts';
 import { createPrimarySource } from './connection/create-primary-source.ts';
+import { announceDemotion } from './connection/demotions.ts';
+import { renewLogin } from './connection/login-renewal.ts';
 import { buildClientOptions } from './connection/peer-options.ts';
 import type { PrimarySource } from './connection/primary-source.ts';
-import { logIn } from './connection/redis-login.ts';
+import { isLoginOutdated, logIn } from './connection/redis-login.ts';
 import {
   classifyConnectionError,
   classifyReplyError,
@@ -52,8 +54,9 @@ export class RedisCommands {
   /** The latest command on `#redis`. Replies arrive in order. */
   #lastReply: Promise<unknown> = Promise.resolve();
   #connecting: Promise<Redis> | null = null;
+  #isClosed = false;
   #node: string;
-  /** The latest socket or discovery error. It is reported when a command fails. */
+  /** The latest socket or discovery error. Every command that it fails reports it. */
   #cause: Error | null = null;
 
   /** `followsRedirections` applies only to a cluster, and only suits commands whose keys determine the node. */
@@ -73,23 +76,48 @@ export class RedisCommands {
   /** Decodes replies as strings. Rejects with a RedisCommandError, within a few seconds at most. */
   async call(command: string, args: readonly (string | number)[]): Promise<unknown> {
     try {
-      if (this.#redis === null) {
-        this.#connecting ??= this.#connect().finally(() => {
-          this.#connecting = null;
-        });
-        this.#redis = await this.#connecting;
-      }
-      const redis = this.#redis;
-      const reply = redis.call(command, [...args]);
-      this.#lastReply = reply;
+      return await this.#send(command, args, true);
+    } catch (error) {
+      throw this.#toCommandError(error as Error);
+    }
+  }
+
+  async #send(
+    command: string,
+    args: readonly (string | number)[],
+    canRetry: boolean,
+  ): Promise<unknown> {
+    if (this.#redis === null) {
+      this.#connecting ??= this.#connect().finally(() => {
+        this.#connecting = null;
+      });
+      this.#redis = await this.#connecting;
+    }
+    const redis = this.#redis;
+    const reply = redis.call(command, [...args]);
+    this.#lastReply = reply;
+    try {
       if (!this.#followsRedirections) return await reply;
       const { host = '', port = 0 } = redis.options;
       return await reply.catch((error: Error) =>
         this.#redirect(error, { host, port }, command, args),
       );
     } catch (error) {
-      throw this.#toCommandError(error as Error);
+      if (redis === this.#redis) this.#leaveIfUnusable(redis, error);
+      // A demoted primary has written nothing, and its address may already lead to the new primary.
+      if (canRetry && !this.#isClosed && isReadOnlyError(error))
+        return this.#send(command, args, false);
+      throw error;
     }
+  }
+
+  #leaveIfUnusable(redis: Redis, error: unknown): void {
+    const isUsable =
+      isReplyError(error) &&
+      !classifyReplyError(error.message).shouldReconnect &&
+      !isLoginOutdated(redis, this.#options, error.message);
+    if (!isUsable) this.#retire();
+    if (isReadOnlyError(error)) announceDemotion(this.#node, error.message);
   }
 
   /** A redirected command has not run, so it is safe to repeat. Each attempt has its own connection. */
@@ -124,15 +152,20 @@ export class RedisCommands {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#source.close();
     this.#disconnect();
   }
 
   async #connect(): Promise<Redis> {
+    this.#cause = null;
     const address = await this.#findPrimary();
     this.#node = formatRedisAddress(address);
     this.#cause = null;
-    return this.#open(address);
+    const redis = await this.#open(address);
+    // The counters' connection reports failed renewals.
+    renewLogin(redis, this.#options, () => {});
+    return redis;
   }
 
   async #open(address: NodeAddress): Promise<Redis> {
@@ -183,8 +216,6 @@ export class RedisCommands {
     const row = isReplyError(cause)
       ? classifyReplyError(cause.message)
       : classifyConnectionError(cause);
-    if (!isFromRedis || row.shouldReconnect) this.#disconnect();
-    this.#cause = null;
     const isResharding = 'slot' in this.#options.address && isRedirection(cause.message);
     const advice = isResharding ? RESHARDING_ADVICE : row.advice;
     const message = `redis ${this.#node}: ${cause.message.replace(/\.$/, '')}. ${advice}`;
@@ -194,4 +225,8 @@ export class RedisCommands {
       row.name === 'timed_out',
     );
   }
+}
+
+function isReadOnlyError(error: unknown): error is Error {
+  return isReplyError(error) && classifyReplyError(error.message).name === 'readonly';
 }

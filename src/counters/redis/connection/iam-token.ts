@@ -7,7 +7,7 @@
  */
 import { createHash, createHmac } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import type { DurationMs, WallMs } from '../../../core/time.ts';
+import type { WallMs } from '../../../core/time.ts';
 
 export interface IamLogin {
   readonly cacheName: string;
@@ -38,19 +38,10 @@ class IamError extends Error {
 }
 
 const TOKEN_TTL_SECONDS = 900;
-/** Leaves one minute for clock skew and a slow login. */
-const TOKEN_REUSE_MS: DurationMs = (TOKEN_TTL_SECONDS - 60) * 1000;
 
-/** All connections with the same login share one token. */
-const tokenCache = new WeakMap<IamLogin, { readonly text: string; readonly createdAt: WallMs }>();
-
-/** Returns a cached or new token. Throws if the credentials or the region cannot be found. */
-export function getIamToken(login: IamLogin, now: WallMs): string {
-  const cached = tokenCache.get(login);
-  if (cached !== undefined && Math.abs(now - cached.createdAt) < TOKEN_REUSE_MS) return cached.text;
-  const text = signToken(login, loadCredentials(login), loadRegion(login), now);
-  tokenCache.set(login, { text, createdAt: now });
-  return text;
+/** Rereads the credentials, so that a rotation applies at once. Throws if they or the region cannot be found. */
+export function createIamToken(login: IamLogin, now: WallMs): string {
+  return signToken(login, loadCredentials(login), loadRegion(login), now);
 }
 
 function signToken(

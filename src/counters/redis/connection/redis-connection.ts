@@ -25,11 +25,12 @@ import {
 } from '../redis-options.ts';
 import { ConnectionReporter, type ErrorContext } from './connection-reporter.ts';
 import { createPrimarySource } from './create-primary-source.ts';
+import { watchDemotions } from './demotions.ts';
 import { FastReconnect } from './fast-reconnect.ts';
 import { renewLogin } from './login-renewal.ts';
 import { buildClientOptions } from './peer-options.ts';
 import type { PrimarySource } from './primary-source.ts';
-import { logIn } from './redis-login.ts';
+import { isLoginOutdated, logIn } from './redis-login.ts';
 import { NotConnectedError, NotSentError, type RedisCall, ScriptCall } from './script-call.ts';
 import { checkRole, checkScripting, WrongServerError } from './server-checks.ts';
 
@@ -71,6 +72,7 @@ export class RedisConnection {
   #retryCount = 0;
   #retryTimer: NodeJS.Timeout | null = null;
   #lastError = 'no reply yet';
+  #stopWatchingDemotions: () => void = () => {};
   /** Resolves or rejects the promise from `start`. Only the first call has an effect. */
   #finishStart: (failure: string | null) => void = () => {};
 
@@ -98,6 +100,10 @@ export class RedisConnection {
     return this.#fastReconnect.isInGracePeriod(this.#options.monotonic());
   }
 
+  get #isProxied(): boolean {
+    return (this.#options.endpoint?.routes ?? null) !== null;
+  }
+
   get reconnects(): number {
     return Math.max(0, this.#readyCount - 1);
   }
@@ -109,6 +115,7 @@ export class RedisConnection {
       onMoved: (to) => this.#onPrimaryMoved(to),
       onError: (error, node, command) => this.#reportError(error, { node, command }),
     });
+    this.#stopWatchingDemotions = watchDemotions((node, text) => void this.#onDemotion(node, text));
     void this.#attempt();
     return started;
   }
@@ -164,8 +171,7 @@ export class RedisConnection {
       }
       if (replyError === null) this.#reportError(error as Error, { node, command });
       this.reportReplyError(replyError, command);
-      const isProxied = (this.#options.endpoint?.routes ?? null) !== null;
-      listener.onFailure(replyError === null ? null : toCallFailure(replyError, isProxied));
+      listener.onFailure(replyError === null ? null : toCallFailure(replyError, this.#isProxied));
     };
     const onReply = (reply: unknown) => listener.onReply(reply);
     const isScriptless = this.#options.endpoint?.hasScripts === false;
@@ -201,9 +207,10 @@ export class RedisConnection {
     if (replyError === null) return;
     const row = classifyReplyError(replyError);
     this.#reporter.reportClassified(row, replyError, { node: this.#nodeAddress, command });
+    if (!this.#isReady || this.#redis === null) return;
     // Behind a proxy, reconnecting cannot select a different server.
-    const isProxied = (this.#options.endpoint?.routes ?? null) !== null;
-    if (row.shouldReconnect && this.#isReady && !isProxied)
+    const canMove = row.shouldReconnect && !this.#isProxied;
+    if (canMove || isLoginOutdated(this.#redis, this.#options, replyError))
       this.#disconnect('lost', `reconnecting after ${replyError}`);
   }
 
@@ -220,6 +227,7 @@ export class RedisConnection {
     this.#isClosed = true;
     this.#finishStart(CLOSED_BEFORE_READY);
     this.#source.close();
+    this.#stopWatchingDemotions();
     if (this.#retryTimer !== null) clearTimeout(this.#retryTimer);
     if (redis === null) return Promise.resolve();
     return new Promise((resolve) => {
@@ -356,6 +364,17 @@ export class RedisConnection {
     this.#hasAttemptFailed = true;
     this.#options.pool.failedAttempts += 1;
     redis.disconnect();
+  }
+
+  /**
+   * This connection may have moved already, so it asks its own server. If Redis forbids ROLE, the connection moves
+   * after its next write instead. Never rejects.
+   */
+  async #onDemotion(node: string, replyError: string): Promise<void> {
+    const redis = this.#isReady && node === this.#nodeAddress ? this.#redis : null;
+    if (redis === null || this.#isProxied) return;
+    const isReplica = (await checkRole(redis)) instanceof WrongServerError;
+    if (isReplica && redis === this.#redis) this.reportReplyError(replyError, 'other');
   }
 
   #onPrimaryMoved(to: string): void {

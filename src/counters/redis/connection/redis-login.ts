@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import type { Redis } from 'ioredis';
 import { classifyReplyError, isReplyError } from '../redis-errors.ts';
-import { getIamToken, type IamLogin } from './iam-token.ts';
+import { createIamToken, type IamLogin } from './iam-token.ts';
 
 export interface RedisLogin {
   readonly username?: string | undefined;
@@ -26,6 +26,9 @@ class AuthFileError extends Error {
   readonly code = 'AUTH_FILE';
 }
 
+/** The user as which each connection logged in. */
+const usernames = new WeakMap<Redis, string | undefined>();
+
 /** Resolves with null, or with a harmless AUTH error to log. Rejects if the connection is unusable. */
 export async function logIn(redis: Redis, login: RedisLogin): Promise<Error | null> {
   const db = login.db ?? 0;
@@ -44,8 +47,24 @@ export async function logIn(redis: Redis, login: RedisLogin): Promise<Error | nu
 /** Rejects with the server's error. Throws synchronously if the credentials cannot be loaded. */
 export function authenticate(redis: Redis, login: RedisLogin): Promise<unknown> {
   const { username, password } = loadCredentials(login);
+  usernames.set(redis, username);
   const user = username === undefined || username === '' ? [] : [username];
   return password === undefined ? Promise.resolve() : redis.call('auth', [...user, password]);
+}
+
+/**
+ * Returns true if Redis denied a command, and `authFile` now names another user. A rotation can revoke the old user's
+ * permissions without closing its connections.
+ */
+export function isLoginOutdated(redis: Redis, login: RedisLogin, replyError: string): boolean {
+  if (login.authFile === undefined || classifyReplyError(replyError).name !== 'noperm')
+    return false;
+  try {
+    return loadCredentials(login).username !== usernames.get(redis);
+  } catch {
+    // A new connection could not log in without the file.
+    return false;
+  }
 }
 
 function isNoPasswordError(error: Error): boolean {
@@ -53,7 +72,7 @@ function isNoPasswordError(error: Error): boolean {
 }
 
 function loadCredentials({ username, password, authFile, iam }: RedisLogin) {
-  if (iam !== undefined) return { username: iam.userId, password: getIamToken(iam, Date.now()) };
+  if (iam !== undefined) return { username: iam.userId, password: createIamToken(iam, Date.now()) };
   if (authFile === undefined) return { username, password };
   const text = readAuthFile(authFile);
   const colon = text.indexOf(':');

@@ -4,7 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { getIamToken, type IamLogin } from '../../../../src/counters/redis/connection/iam-token.ts';
+import {
+  createIamToken,
+  type IamLogin,
+} from '../../../../src/counters/redis/connection/iam-token.ts';
 import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
 import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import { sendCharge } from '../../../contract/charges.ts';
@@ -46,38 +49,34 @@ function secret(text: string) {
   return { reveal: () => text };
 }
 
+/** A token contains the time. With a frozen clock, a real Redis can check it as a password. */
+function freezeDate(): void {
+  vi.useFakeTimers({ toFake: ['Date'] });
+  onTestFinished(() => void vi.useRealTimers());
+}
+
 test.each(cases)("matches botocore's token for $cacheName, $userId, $region", (recorded) => {
   const { token, sessionToken, ...overrides } = recorded;
   const secretAccessKey = secret(keys.secretAccessKey);
   const login = createLogin({ ...overrides, keys: { ...keys, secretAccessKey, sessionToken } });
-  expect(getIamToken(login, NOW)).toBe(token);
+  expect(createIamToken(login, NOW)).toBe(token);
 });
 
 describe('a token', () => {
-  test('is reused for 14 minutes', () => {
-    const login = createLogin({
-      keys: { ...keys, secretAccessKey: secret('s'), sessionToken: '' },
-    });
-    const first = getIamToken(login, NOW);
-    expect(getIamToken(login, NOW + 14 * 60_000 - 1)).toBe(first);
-    expect(getIamToken(login, NOW + 14 * 60_000)).not.toBe(first);
-    expect(getIamToken({ ...login }, NOW + 1000)).not.toBe(first);
-  });
-
   test('is signed with credentials that are reread from the file', () => {
     writeFileSync(
       credentials,
       '[other]\naws_access_key_id=X\naws_secret_access_key=Y\n\n[default]\naws_access_key_id = ONE\naws_secret_access_key = s\n',
     );
     const login = createLogin();
-    expect(getIamToken(login, NOW)).toContain(
+    expect(createIamToken(login, NOW)).toContain(
       'Credential=ONE%2F20261223%2Feu-central-1%2Felasticache',
     );
     writeFileSync(
       credentials,
       '[default]\naws_access_key_id=TWO\naws_secret_access_key=s\naws_session_token=t+\n',
     );
-    const next = getIamToken(login, NOW + 900_000);
+    const next = createIamToken(login, NOW + 1);
     expect(next).toContain('Credential=TWO%2F');
     expect(next).toContain('Security-Token=t%2B&X-Amz-Signature=');
   });
@@ -88,27 +87,52 @@ describe('a token', () => {
       config,
       '[profile prod]\nregion = us-west-2\naws_access_key_id = P\naws_secret_access_key = s\n',
     );
-    const token = getIamToken(createLogin({ region: '', profile: 'prod' }), NOW);
+    const token = createIamToken(createLogin({ region: '', profile: 'prod' }), NOW);
     expect(token).toContain('Credential=P%2F20261223%2Fus-west-2%2F');
   });
 
   test('fails with the searched locations if credentials or the region are missing', () => {
     rmSync(config, { force: true });
-    expect(() => getIamToken(createLogin(), NOW)).toThrow(
+    expect(() => createIamToken(createLogin(), NOW)).toThrow(
       `no AWS credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add them to profile default in ${credentials} and ${config}`,
     );
     const overrides = {
       keys: { ...keys, secretAccessKey: secret('s'), sessionToken: '' },
       region: '',
     };
-    expect(() => getIamToken(createLogin(overrides), NOW)).toThrow('no AWS region');
+    expect(() => createIamToken(createLogin(overrides), NOW)).toThrow('no AWS region');
   });
+});
+
+test('reconnects with credentials that were rotated a moment ago', async () => {
+  freezeDate();
+  const rotate = (session: string): string => {
+    const section = `aws_access_key_id=K\naws_secret_access_key=s\naws_session_token=${session}`;
+    writeFileSync(credentials, `[default]\n${section}\n`);
+    return `>${createIamToken(createLogin(), Date.now())}`;
+  };
+  await using server = await startRedis({
+    args: ['--user', 'weir', 'on', rotate('A'), '~*', '+@all'],
+  });
+  const address = { host: '127.0.0.1', port: server.port };
+  const options = { keyFormat: 'exact', iam: createLogin(), ...BUSY_TIMEOUTS } as const;
+  const store = new RedisCounterStore({ address, ...options });
+  onTestFinished(() => store.close());
+  await store.start();
+  const admin = new Redis(address);
+  onTestFinished(() => admin.disconnect());
+  await admin.acl('SETUSER', 'weir', 'resetpass', rotate('B'));
+  await admin.call('CLIENT', 'KILL', 'USER', 'weir');
+  await expect.poll(() => store.reconnects).toBe(1);
+  for (let index = 1; index <= 10; index++)
+    expect(await sendCharge(store, { key: `address=${index}` })).toBe('0>1');
+  expect(await admin.keys('*address=*')).toHaveLength(10);
 });
 
 test('logs in with the token as the password, and renews the login within 6 hours', async () => {
   const login = createLogin({ keys: { ...keys, secretAccessKey: secret('s'), sessionToken: '' } });
-  // The store gets the same token, because tokens are cached for 14 minutes.
-  const token = getIamToken(login, Date.now());
+  freezeDate();
+  const token = createIamToken(login, Date.now());
   const args = ['--user', 'default', 'off', '--user', 'admin', 'on', '>a', '~*', '+@all'];
   const user = ['--user', 'weir', 'on', `>${token}`, '~*', '+@all'];
   await using server = await startRedis({ args: [...args, ...user], password: 'admin:a' });
