@@ -1,15 +1,17 @@
 /** Checks where an HTTP request comes from, and to which host name it was sent. */
+
 import type { IncomingMessage } from 'node:http';
+import { unmapAddress } from '../core/socket-address.ts';
 
 /** The rest of 127.0.0.0/8 is not local: Istio's sidecar forwards remote traffic from 127.0.0.6. */
-const LOCAL_ADDRESSES: ReadonlySet<string> = new Set(['127.0.0.1', '::1', '::ffff:127.0.0.1']);
+const LOCAL_ADDRESSES: ReadonlySet<string> = new Set(['127.0.0.1', '::1']);
 
 /** Headers that proxies add. Envoy always sets `x-forwarded-proto`. */
 const PROXY_HEADER = /^(?:forwarded|via|x-real-ip|x-forwarded-.*)$/;
 
 /** Returns null if the request comes directly from this machine or pod, and otherwise why it does not. */
 export function explainNonLocal({ socket, headers }: IncomingMessage): string | null {
-  const address = socket.remoteAddress ?? 'an unknown address';
+  const address = unmapAddress(socket.remoteAddress) ?? 'an unknown address';
   if (!LOCAL_ADDRESSES.has(address)) return `it comes from ${address}, not from 127.0.0.1 or ::1`;
   const header = Object.keys(headers).find((name) => PROXY_HEADER.test(name));
   return header === undefined ? null : `its ${header} header shows that a proxy forwarded it`;

@@ -2,7 +2,9 @@
  * The debug port (DEBUG_PORT, 6070) serves the active rules, stats and profiles. It exposes internal details and is for
  * operators only.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { unmapAddress } from '../core/socket-address.ts';
 import type { ProfileKind, Replica } from '../replica/replica.ts';
 import { isHostAllowed } from './caller-checks.ts';
 import {
@@ -188,7 +190,7 @@ class ProfileRoute {
   }
 
   async #send(response: ServerResponse, kind: ProfileKind, seconds: number): Promise<void> {
-    this.#options.onProfile(kind, seconds, response.req.socket.remoteAddress ?? '');
+    this.#options.onProfile(kind, seconds, unmapAddress(response.req.socket.remoteAddress ?? ''));
     const disconnected = new AbortController();
     response.once('close', () => disconnected.abort());
     const profile = await this.#options.profile(kind, seconds, disconnected.signal);

@@ -8,6 +8,7 @@
 
 import type { RateLimitRequest } from '../core/rules/request.ts';
 import type { RequestBounds } from '../core/rules/request-bounds.ts';
+import { unmapAddress } from '../core/socket-address.ts';
 import { Code, type RateLimitResponse } from '../core/verdict/response.ts';
 import { SLOT_KEY } from '../core/verdict/slots.ts';
 import type { Decider, DecisionFailure, DecisionListener } from '../limiter/decide.ts';
@@ -209,7 +210,9 @@ class PendingDecision implements DecisionListener {
   failInvalid(error: GrpcError): void {
     const { remoteAddress } = this.#call.endpoints ?? {};
     this.#reportServiceError(
-      remoteAddress === undefined ? error.text : `${error.text} (client ${remoteAddress})`,
+      remoteAddress === undefined
+        ? error.text
+        : `${error.text} (client ${unmapAddress(remoteAddress)})`,
     );
     this.#options.observer.responseSent('refused', false);
     this.#fail(error);

@@ -47,7 +47,10 @@ export async function createLimitsSource(
   const registry = new RuleRegistry({
     feed:
       xds === null
-        ? createDirectoryFeed({ directory: { path: directory, ignoreDotFiles }, watchRoot })
+        ? createDirectoryFeed({
+            directory: { path: directory, ignoreDotFiles, includesSiblings: watchRoot !== null },
+            watchRoot,
+          })
         : (await import('./xds-source.ts')).createXdsFeed(xds, {
             ...deps,
             needsDomain: settings.health.needsLoadedDomain,

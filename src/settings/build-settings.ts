@@ -133,11 +133,14 @@ function buildServerSettings(context: SettingsContext) {
   if (values.GRPC_LISTENER === 'grpc-js') notes.push(ISTIO_NOTE);
   const grpc =
     values.GRPC_UDS === ''
-      ? ({ kind: 'tcp', host: values.GRPC_HOST, port: values.GRPC_PORT } as const)
+      ? ({
+          kind: 'tcp',
+          ...toDualStack({ host: values.GRPC_HOST, port: values.GRPC_PORT }),
+        } as const)
       : ({ kind: 'unix', path: values.GRPC_UDS } as const);
   return {
-    http: { host: values.HOST, port: values.PORT },
-    debug: { host: values.DEBUG_HOST, port: values.DEBUG_PORT },
+    http: toDualStack({ host: values.HOST, port: values.PORT }),
+    debug: toDualStack({ host: values.DEBUG_HOST, port: values.DEBUG_PORT }),
     debugProfiles: values.DEBUG_PROFILES,
     grpc,
     grpcReflection: values.GRPC_REFLECTION,
@@ -155,6 +158,14 @@ function buildServerSettings(context: SettingsContext) {
     drainDelayMs: values.DRAIN_DELAY,
     drainTimeoutMs: values.DRAIN_TIMEOUT,
   } as const;
+}
+
+/**
+ * In Go, either wildcard address accepts every address family that the host has, as the empty host does in Node. This
+ * applies only to envoyproxy/ratelimit's ports. Weir's admin and peer ports listen on exactly what the operator wrote.
+ */
+function toDualStack({ host, port }: Address): Address {
+  return { host: host === '0.0.0.0' || host === '::' ? '' : host, port };
 }
 
 function resolveSnapshotDirectory({ values, notes }: SettingsContext, backend: string): string {
@@ -301,7 +312,8 @@ function buildMetricsSettings(context: SettingsContext) {
   return {
     isEnabled: !values.DISABLE_STATS,
     /** Metrics are served here as well as on the debug port. */
-    address: values.USE_PROMETHEUS && !values.DISABLE_STATS ? values.PROMETHEUS_ADDR : null,
+    address:
+      values.USE_PROMETHEUS && !values.DISABLE_STATS ? toDualStack(values.PROMETHEUS_ADDR) : null,
     path: values.PROMETHEUS_PATH,
     responseTimeAsMs: values.PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS,
     mapperPath: values.PROMETHEUS_MAPPER_YAML,

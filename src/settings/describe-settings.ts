@@ -32,6 +32,7 @@ export function describeSettings(settings: Settings): Record<string, string | nu
 
 function formatMetricsAddress({ metrics, server }: Settings): string {
   if (!metrics.isEnabled) return 'off';
+  if (metrics.address?.host === '') return `:${metrics.address.port}${metrics.path}`;
   return `${formatAddress(metrics.address ?? server.debug)}${metrics.path}`;
 }
 
@@ -62,5 +63,5 @@ function formatRedisTarget(target: RedisTarget): string {
 }
 
 function formatAddress({ host, port }: { readonly host: string; readonly port: number }): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+  return host.includes(':') ? `[${host}]:${port}` : `${host || '0.0.0.0'}:${port}`;
 }

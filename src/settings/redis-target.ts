@@ -43,7 +43,7 @@ export type RedisEndpointResult =
   | { readonly text: string };
 
 export type RedisType = 'SINGLE' | 'SENTINEL' | 'CLUSTER' | 'PROXY';
-export type SocketType = 'unix' | 'tcp' | null;
+export type SocketType = 'unix' | 'tcp' | 'tcp4' | 'tcp6' | null;
 
 const DEFAULT_PORT = 6379;
 /** The list is capped because all Sentinels are queried concurrently. */
@@ -51,21 +51,23 @@ const SENTINELS_MAX = 32;
 const SEED_NODES_MAX = 32;
 const SINGLE_ADDRESS_EXPECTED =
   'host:port, redis[s]://[user:password@]host[:port][/database], or the path of a unix socket';
-const TCP_SOCKET_EXPECTED = 'used with socket type tcp, because it is a list of hosts';
+/** Each applies unless the URL also has the value in its usual place. */
+const URL_PARAMETERS: readonly string[] = ['db', 'username', 'password'];
 /** This text matches envoyproxy/ratelimit. */
 const SENTINEL_FORMAT_MESSAGE =
   'Expected master name and a list of urls for the sentinels, in the format: ' +
   '<redis master name>,<sentinel1>,...,<sentineln>';
 
-/** `socketType` is null if its variable is unset. */
+/** `socketType` is null if its variable is unset. Sentinels and cluster nodes always use TCP. */
 export function parseRedisUrl(
   url: string,
   type: RedisType,
   socketType: SocketType,
 ): RedisEndpointResult {
-  if (type === 'SENTINEL') return parseSentinels(url, socketType);
-  if (type === 'CLUSTER') return parseCluster(url, socketType);
-  if (url.includes(',')) {
+  if (type === 'SENTINEL') return parseSentinels(url);
+  if (type === 'CLUSTER') return parseCluster(url);
+  // A URL's password may contain a comma.
+  if (url.replace(/\/\/[^/]*@|\?.*/g, '').includes(',')) {
     return {
       expected: `a single address with type ${type}: only SENTINEL and CLUSTER accept a list`,
     };
@@ -88,8 +90,7 @@ export function createRedisEndpoint(target: RedisTarget): RedisEndpoint {
   return { target, username: '', password: null, database: 0, isSecure: false };
 }
 
-function parseSentinels(url: string, socketType: SocketType): RedisEndpointResult {
-  if (socketType === 'unix') return { expected: TCP_SOCKET_EXPECTED };
+function parseSentinels(url: string): RedisEndpointResult {
   const [primary = '', ...parts] = url.split(',').map((part) => part.trim());
   if (parts.length === 0) return { text: SENTINEL_FORMAT_MESSAGE };
   if (!/^[\w.-]{1,128}$/.test(primary)) {
@@ -116,8 +117,7 @@ function parseSentinels(url: string, socketType: SocketType): RedisEndpointResul
   return { endpoint, isTcpAssumed: false };
 }
 
-function parseCluster(url: string, socketType: SocketType): RedisEndpointResult {
-  if (socketType === 'unix') return { expected: TCP_SOCKET_EXPECTED };
+function parseCluster(url: string): RedisEndpointResult {
   const parts = url.split(',').map((part) => part.trim());
   if (parts.length > SEED_NODES_MAX)
     return { expected: `a list of at most ${SEED_NODES_MAX} nodes` };
@@ -149,8 +149,9 @@ function parseCluster(url: string, socketType: SocketType): RedisEndpointResult 
 
 function parseSingle(url: string, socketType: SocketType): RedisEndpointResult {
   if (/^rediss?:\/\//i.test(url)) return parseSchemeUrl(url, socketType);
-  if (url.startsWith('/')) {
-    if (socketType === 'tcp') return { expected: 'host:port, because the socket type is tcp' };
+  if (url.startsWith('/') || (socketType === 'unix' && /^[^:@]+$/.test(url))) {
+    if (socketType !== null && socketType !== 'unix')
+      return { expected: 'host:port, because the socket type is tcp' };
     return { endpoint: createRedisEndpoint({ kind: 'unix', path: url }), isTcpAssumed: false };
   }
   const address = parseConnectAddress(url);
@@ -165,20 +166,30 @@ function parseSingle(url: string, socketType: SocketType): RedisEndpointResult {
 
 function parseConnectAddress(text: string): Address | null {
   const address = splitHostPort(text);
-  return address === null || address.host === '' || address.port === 0 ? null : address;
+  if (address === null || address.port === 0) return null;
+  // In Go, `:6379` is a port on this machine.
+  return { host: address.host || 'localhost', port: address.port };
 }
 
 function parseSchemeUrl(url: string, socketType: SocketType): RedisEndpointResult {
   if (socketType === 'unix') return { expected: 'a path, because the socket type is unix' };
   const parsed = URL.canParse(url) ? new URL(url) : null;
-  const database = /^\/?(\d{0,5})$/.exec(parsed?.pathname ?? '/x');
-  if (parsed === null || parsed.hostname === '' || parsed.port === '0' || database === null) {
+  if (parsed === null || parsed.hostname === '' || parsed.port === '0' || parsed.hash !== '') {
     return { expected: SINGLE_ADDRESS_EXPECTED };
   }
-  if (parsed.search !== '' || parsed.hash !== '') return { expected: SINGLE_ADDRESS_EXPECTED };
-  const username = tryPercentDecode(parsed.username);
-  const password = tryPercentDecode(parsed.password);
-  if (username === null || password === null) return { expected: SINGLE_ADDRESS_EXPECTED };
+  const { searchParams: parameters } = parsed;
+  // The message omits the unknown name, because it could be part of a password.
+  if ([...parameters.keys()].some((name) => !URL_PARAMETERS.includes(name))) {
+    return { expected: `a URL with no parameters other than ${URL_PARAMETERS.join(', ')}` };
+  }
+  const read = (part: string, parameter: string): string | null =>
+    part === '' ? (parameters.get(parameter) ?? '') : tryPercentDecode(part);
+  const database = read(parsed.pathname.slice(1), 'db');
+  const username = read(parsed.username, 'username');
+  const password = read(parsed.password, 'password');
+  if (username === null || password === null || database === null || !/^\d{0,5}$/.test(database)) {
+    return { expected: SINGLE_ADDRESS_EXPECTED };
+  }
   const host = parsed.hostname.replace(/^\[|\]$/g, '');
   const port = parsed.port === '' ? DEFAULT_PORT : Number(parsed.port);
   return {
@@ -186,7 +197,7 @@ function parseSchemeUrl(url: string, socketType: SocketType): RedisEndpointResul
       target: { kind: 'tcp', host, port },
       username,
       password: password === '' ? null : new Secret(password),
-      database: Number(database[1]),
+      database: Number(database),
       isSecure: parsed.protocol === 'rediss:',
     },
     isTcpAssumed: false,

@@ -4,12 +4,12 @@
  * A killed process leaves its Unix socket file behind. `clearStaleSocket` removes the file if nothing listens on it.
  */
 import { lstat, unlink } from 'node:fs/promises';
-import { connect } from 'node:net';
+import { connect, type ListenOptions } from 'node:net';
 
 export type ListenAddress = TcpAddress | UnixAddress;
 
 interface TcpAddress {
-  /** GRPC_HOST: a host name or an IP address. */
+  /** GRPC_HOST: a host name, an IP address, or '' for every IPv4 and IPv6 address. */
   readonly host: string;
   /** GRPC_PORT. 0 selects a free port. */
   readonly port: number;
@@ -18,6 +18,18 @@ interface TcpAddress {
 interface UnixAddress {
   /** GRPC_UDS. */
   readonly socketPath: string;
+}
+
+/** Without a host, Node listens on both address families, or on IPv4 if the machine lacks IPv6. */
+export function toListenOptions(address: ListenAddress): ListenOptions {
+  if ('socketPath' in address) return { path: toSystemPath(address.socketPath) };
+  const { host, port } = address;
+  return host === '' ? { port } : { host, port };
+}
+
+/** As in Go and Envoy, a leading `@` names an abstract socket on Linux. */
+export function toSystemPath(socketPath: string): string {
+  return process.platform === 'linux' ? socketPath.replace(/^@/, '\0') : socketPath;
 }
 
 export function formatListenAddress(address: ListenAddress): string {

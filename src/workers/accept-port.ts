@@ -4,7 +4,12 @@
  * work. A worker that dies leaves no connections stranded in its accept queue.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { clearStaleSocket, formatBindError, type ListenAddress } from '../wire/listen-address.ts';
+import {
+  clearStaleSocket,
+  formatBindError,
+  type ListenAddress,
+  toListenOptions,
+} from '../wire/listen-address.ts';
 
 export interface AcceptPortOptions {
   readonly listen: ListenAddress;
@@ -29,14 +34,13 @@ export class AcceptPort {
   /** Resolves with the bound port, or 0 for a Unix socket. */
   async listen(): Promise<number> {
     const { listen, log } = this.#options;
-    const isUnix = 'socketPath' in listen;
-    if (isUnix) await clearStaleSocket(listen.socketPath);
+    if ('socketPath' in listen) await clearStaleSocket(listen.socketPath);
     return new Promise((resolve, reject) => {
       const server = this.#server;
       const fail = (error: Error): void =>
         reject(new Error(formatBindError(listen, error.message)));
       server.once('error', fail);
-      server.listen(isUnix ? { path: listen.socketPath } : { ...listen }, () => {
+      server.listen(toListenOptions(listen), () => {
         server.removeListener('error', fail);
         server.on('error', (error) => log('gRPC: the listener failed', error));
         const address = server.address();

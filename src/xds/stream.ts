@@ -1,6 +1,7 @@
 /** One gRPC stream to the xDS control plane. It carries raw bytes, because another thread parses the limits. */
 
 import { readFileSync } from 'node:fs';
+import { createSecureContext } from 'node:tls';
 import {
   type ChannelCredentials,
   type ChannelOptions,
@@ -128,7 +129,9 @@ function createCredentials(tls: XdsTls | null): ChannelCredentials {
   const key = readTlsFile('CONFIG_GRPC_XDS_CLIENT_TLS_KEY', keyPath);
   const cert = readTlsFile('CONFIG_GRPC_XDS_CLIENT_TLS_CERT', certPath);
   try {
-    return credentials.createSsl(cas, key, cert);
+    // As in Go, an intermediate CA is a trust anchor even without its root.
+    const options = { ca: cas, allowPartialTrustChain: true, ...(key && cert && { key, cert }) };
+    return credentials.createFromSecureContext(createSecureContext(options));
   } catch (cause) {
     // Files are rotated one at a time, so the certificate and key may briefly mismatch.
     const files = [certPath, keyPath, caPath].filter((path) => path !== '').join(', ');

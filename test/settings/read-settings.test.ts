@@ -16,12 +16,28 @@ function readProblems(env: Environment): readonly string[] {
   return 'problems' in result ? result.problems : [];
 }
 
+it.each(['0.0.0.0', '::'])('%s means both address families, except for the admin port', (host) => {
+  const { server, metrics } = read({
+    HOST: host,
+    GRPC_HOST: host,
+    DEBUG_HOST: host,
+    USE_PROMETHEUS: 'true',
+    PROMETHEUS_ADDR: host === '::' ? '[::]:9090' : `${host}:9090`,
+    ADMIN_HOST: host,
+    ADMIN_PORT: '6071',
+    ADMIN_TOKEN_FILE: '/tokens',
+  });
+  for (const address of [server.http, server.grpc, server.debug, metrics.address])
+    expect(address).toMatchObject({ host: '' });
+  expect(server.admin).toMatchObject({ host });
+});
+
 describe('an empty environment', () => {
   it('uses memory counters, the example limits and the default ports', () => {
     const settings = read({});
-    expect(settings.server.http).toEqual({ host: '0.0.0.0', port: 8080 });
-    expect(settings.server.grpc).toEqual({ kind: 'tcp', host: '0.0.0.0', port: 8081 });
-    expect(settings.server.debug).toEqual({ host: '0.0.0.0', port: 6070 });
+    expect(settings.server.http).toEqual({ host: '', port: 8080 });
+    expect(settings.server.grpc).toEqual({ kind: 'tcp', host: '', port: 8081 });
+    expect(settings.server.debug).toEqual({ host: '', port: 6070 });
     expect(settings.server).toMatchObject({
       grpcListener: 'native',
       concurrentStreamsMax: 1000,

@@ -39,6 +39,24 @@ it('notes that expiration jitter has no effect unless KEY_FORMAT is reference', 
 
 describe('REDIS_URL and REDIS_AUTH', () => {
   it.each([
+    ['redis://r?db=2&password=a%26b,c&username=u', [2, 'u', 'a&b,c']],
+    ['redis://r/?db=2', [2, '', undefined]],
+    ['redis://v:p,q@r/3?db=2&password=a&username=u', [3, 'v', 'p,q']],
+  ])('%s has the database, user and password %j', (REDIS_URL, expected) => {
+    const { database, username, password } = read({ REDIS_URL }).redis as RedisSettings;
+    expect([database, username, password?.reveal()]).toEqual(expected);
+  });
+
+  it.each([
+    [{ REDIS_URL: ':1' }, { kind: 'tcp', host: 'localhost', port: 1 }],
+    [
+      { REDIS_URL: 'r:1', REDIS_SOCKET_TYPE: 'tcp4' },
+      { kind: 'tcp', host: 'r', port: 1 },
+    ],
+    [
+      { REDIS_URL: 'r.sock', REDIS_SOCKET_TYPE: 'unix' },
+      { kind: 'unix', path: 'r.sock' },
+    ],
     [{ REDIS_URL: 'r:1' }, { kind: 'tcp', host: 'r', port: 1 }],
     [
       { REDIS_URL: '[::1]:7', REDIS_SOCKET_TYPE: 'tcp' },
@@ -58,7 +76,8 @@ describe('REDIS_URL and REDIS_AUTH', () => {
 
   it.each([
     [{ REDIS_URL: 'r' }, 'host:port'],
-    [{ REDIS_URL: ':6379' }, 'host:port'],
+    [{ REDIS_URL: 'redis://r?db=x' }, 'host:port'],
+    [{ REDIS_URL: 'redis://:a@r:1,redis://:a@r:2' }, 'a single address'],
     [{ REDIS_URL: 'r:0' }, 'host:port'],
     [{ REDIS_URL: 'r:1', REDIS_SOCKET_TYPE: 'unix' }, 'a path'],
     [{ REDIS_URL: 'redis://r:1', REDIS_SOCKET_TYPE: 'unix' }, 'a path'],
@@ -68,7 +87,7 @@ describe('REDIS_URL and REDIS_AUTH', () => {
     [{ REDIS_URL: 'redis://r:0' }, 'host:port'],
     [{ REDIS_URL: 'redis://r:99999' }, 'host:port'],
     [{ REDIS_URL: 'redis://r/x' }, 'host:port'],
-    [{ REDIS_URL: 'redis://r/1?timeout=5' }, 'host:port'],
+    [{ REDIS_URL: 'redis://r/1?timeout=5' }, 'no parameters other than db, username, password'],
     [{ REDIS_URL: 'redis://:%zz@r' }, 'host:port'],
   ])('%j is rejected with %s', (env, text) => {
     expect(readProblems(env as Environment)).toEqual([expect.stringContaining(text)]);
@@ -181,11 +200,14 @@ describe('REDIS_TYPE=SENTINEL', () => {
     expect(revealPasswords(other)).toEqual(['x', 'x', 'x']);
   });
 
-  it('rejects a Unix socket', () => {
-    expect(readProblems({ ...env, REDIS_SOCKET_TYPE: 'unix' })).toEqual([
-      expect.stringContaining('must be used with socket type tcp, because it is a list of hosts'),
-    ]);
-  });
+  it.each([env, { REDIS_TYPE: 'CLUSTER', REDIS_URL: 'a:1' }])(
+    '%j ignores the socket type',
+    (list) => {
+      const withUnix = { ...list, REDIS_SOCKET_TYPE: 'unix' };
+      expect(read(withUnix).redis).toEqual(read(list).redis);
+      expect(readSettings(withUnix).notes.join()).toContain('REDIS_SOCKET_TYPE has no effect');
+    },
+  );
 
   it('is the only type that uses REDIS_SENTINEL_AUTH', () => {
     expect(readSettings({ REDIS_URL: 'r:1', REDIS_SENTINEL_AUTH: 'x' }).notes).toContain(
@@ -237,7 +259,6 @@ describe('REDIS_TYPE=CLUSTER', () => {
     [{ REDIS_URL: '/a' }, 'node 1 is not'],
     [{ REDIS_URL: 'redis://a/1' }, 'without a database number'],
     [{ REDIS_URL: `a:1${',a:1'.repeat(32)}` }, 'at most 32 nodes'],
-    [{ REDIS_URL: 'a:1', REDIS_SOCKET_TYPE: 'unix' }, 'must be used with socket type tcp'],
     [{ REDIS_URL: 'a:1', KEY_FORMAT: 'reference' }, 'use KEY_FORMAT=exact'],
     [{ REDIS_URL: 'a:1', CACHE_KEY_PREFIX: 'a{' }, 'CACHE_KEY_PREFIX must not contain {'],
   ])('%j is rejected with %s', (env, text) => {

@@ -14,13 +14,29 @@ function readNotes(env: Environment): readonly string[] {
 
 describe('statsd metrics', () => {
   test('are disabled by default', () => {
-    expect(readStatsd({ STATSD_HOST: 'statsd', EXTRA_TAGS: 'env:prod' })).toBeNull();
+    expect(readStatsd({ STATSD_PORT: 'tcp://10.0.0.1:8125', EXTRA_TAGS: 'env:prod' })).toBeNull();
     expect(readStatsd({ USE_STATSD: 'true', DISABLE_STATS: 'true' })).toBeNull();
   });
 
-  test('produce a note if STATSD_HOST is set without USE_STATSD', () => {
-    const expected = [expect.stringMatching(/^STATSD_HOST has no effect: set USE_STATSD=true/)];
-    expect(readNotes({ STATSD_HOST: 'statsd' })).toEqual(expected);
+  test('are enabled by an address, unless USE_STATSD is false', () => {
+    expect(readStatsd({ STATSD_HOST: '[::1]' })).toMatchObject({ dialect: 'statsd', host: '::1' });
+    expect(readStatsd({ STATSD_PORT: '9125' })).toMatchObject({ host: 'localhost', port: 9125 });
+    expect(readStatsd({ STATSD_HOST: 'statsd', USE_STATSD: 'false' })).toBeNull();
+  });
+
+  test('find the uppercase variables of a lowercase mogrifier', () => {
+    const statsd = readStatsd({
+      USE_DOG_STATSD: 'true',
+      USE_DOG_STATSD_MOGRIFIERS: 'hits',
+      DOG_STATSD_MOGRIFIER_HITS_PATTERN: 'a',
+      DOG_STATSD_MOGRIFIER_HITS_NAME: 'b',
+    });
+    expect(statsd).toMatchObject({ mogrifiers: [{ pattern: 'a', to: 'b' }] });
+  });
+
+  test('produce a note if STATSD_HOST is set with USE_PROMETHEUS', () => {
+    const expected = ['STATSD_HOST has no effect while USE_PROMETHEUS is true'];
+    expect(readNotes({ STATSD_HOST: 'statsd', USE_PROMETHEUS: 'true' })).toEqual(expected);
     expect(readNotes({ STATSD_HOST: 'statsd', USE_STATSD: 'false' })).toEqual([]);
     expect(readNotes({ STATSD_HOST: 'statsd', DISABLE_STATS: 'true' })).toEqual([]);
   });

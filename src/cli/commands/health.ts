@@ -12,12 +12,6 @@ const requireModule = createRequire(import.meta.url);
 
 /** Shorter than the timeout of a container health check. */
 const TIMEOUT_MS = 2000;
-/** The loopback address for each wildcard address. */
-const LOOPBACKS: Readonly<Record<string, string>> = {
-  '': '127.0.0.1',
-  '0.0.0.0': '127.0.0.1',
-  '::': '::1',
-};
 
 export const healthCommand = defineCommand({
   name: 'health',
@@ -32,7 +26,7 @@ export const healthCommand = defineCommand({
     if (port === 0) {
       throw new ConfigurationError('cannot find the HTTP port with PORT=0: set a fixed port');
     }
-    const status = await fetchStatus(LOOPBACKS[host] ?? host, port, httpTls !== null).catch(
+    const status = await fetchStatus(host || '127.0.0.1', port, httpTls !== null).catch(
       (error: Error) => {
         throw new CommandError(`no response on port ${port}: ${error.message}`);
       },

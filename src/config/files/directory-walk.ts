@@ -10,7 +10,7 @@
  */
 import { type Dirent, opendirSync, realpathSync, statSync } from 'node:fs';
 import { opendir, realpath, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { compareText } from '../problem.ts';
 import { ENTRIES_MAX, FOLDER_DEPTH_MAX } from '../size-limits.ts';
 
@@ -18,6 +18,8 @@ export interface LimitsDirectory {
   readonly path: string;
   /** Set by RUNTIME_IGNOREDOTFILES. */
   readonly ignoreDotFiles: boolean;
+  /** Set by RUNTIME_WATCH_ROOT, with which envoyproxy/ratelimit also loads `config.yaml` beside the directory `config`. */
+  readonly includesSiblings?: boolean;
 }
 
 /** The directory has too many entries. The message is shown to the operator. */
@@ -28,10 +30,18 @@ const READ_BATCH_SIZE = 256;
 /** More concurrent calls would monopolize libuv's small thread pool. */
 const CONCURRENT_STATS_MAX = 32;
 
+/**
+ * What follows the directory's name in a sibling. envoyproxy/ratelimit accepts any suffix after a dot, but copies such
+ * as `config.old` would duplicate every domain.
+ */
+const SIBLING_SUFFIX = /^\.(?:d|(?:.*\.)?(?:ya?ml|json))$/i;
+
 interface Folder {
   readonly path: string;
   /** The limits directory itself has depth 0. */
   readonly depth: number;
+  /** If set, the walk visits only these entries. */
+  readonly only?: ReadonlySet<string>;
 }
 
 /** A breadth-first queue that holds each folder once. Iteration includes folders added along the way. */
@@ -43,11 +53,11 @@ class FolderQueue {
   readonly #entriesMax: number;
   #entriesLeft: number;
 
-  constructor(root: string, realPath: string, entriesMax: number) {
-    this.#root = root;
+  constructor(root: Folder, realPath: string, entriesMax: number) {
+    this.#root = root.path;
     this.#entriesMax = entriesMax;
     this.#entriesLeft = entriesMax;
-    this.#folders = [{ path: root, depth: 0 }];
+    this.#folders = [root];
     this.#seen = new Set([realPath]);
   }
 
@@ -83,19 +93,38 @@ function isIgnored({ ignoreDotFiles }: LimitsDirectory, name: string): boolean {
   return ignoreDotFiles && name.startsWith('.');
 }
 
+/** A walk starts at the directory, or at its parent if that has siblings to load. The directory may then be missing. */
+function selectRoot({ path }: LimitsDirectory, parentEntries: readonly string[]): Folder {
+  const name = basename(path);
+  const siblings = parentEntries.filter(
+    (entry) => entry.startsWith(name) && SIBLING_SUFFIX.test(entry.slice(name.length)),
+  );
+  if (siblings.length === 0) return { path, depth: 0 };
+  return { path: dirname(path), depth: -1, only: new Set([name, ...siblings]) };
+}
+
+function listParentEntries({ path, includesSiblings }: LimitsDirectory): string[] {
+  try {
+    return includesSiblings ? readEntries(dirname(path), ENTRIES_MAX).map(({ name }) => name) : [];
+  } catch {
+    // Reading the directory needs no permission to list its parent.
+    return [];
+  }
+}
+
 /**
  * Returns the paths of all files. A folder that is nested too deeply is listed as a file, so that reading it reports an
  * error. Throws a WalkError, or a system error if a folder cannot be opened.
  */
 export function listFiles(directory: LimitsDirectory, entriesMax = ENTRIES_MAX): readonly string[] {
   const files: string[] = [];
-  const realRoot = realpathSync.native(directory.path);
-  const folders = new FolderQueue(directory.path, realRoot, entriesMax);
-  for (const { path: folder, depth } of folders) {
+  const root = selectRoot(directory, listParentEntries(directory));
+  const folders = new FolderQueue(root, realpathSync.native(root.path), entriesMax);
+  for (const { path: folder, depth, only } of folders) {
     const entries = readEntries(folder, folders.entriesLeft + 1);
     folders.countEntries(entries.length);
     for (const entry of entries) {
-      if (isIgnored(directory, entry.name)) continue;
+      if (isIgnored(directory, entry.name) || only?.has(entry.name) === false) continue;
       const path = join(folder, entry.name);
       const realPath = resolveFolder(path, entry);
       if (realPath !== null && isConfigMapInternal(entry.name)) continue;
@@ -145,8 +174,11 @@ export async function computeSignature(
 ): Promise<string> {
   const lines: string[] = [];
   try {
-    const realRoot = await realpath(directory.path);
-    const folders = new FolderQueue(directory.path, realRoot, entriesMax);
+    const parentEntries = directory.includesSiblings
+      ? await readNames(dirname(directory.path), ENTRIES_MAX).catch(() => [])
+      : [];
+    const root = selectRoot(directory, parentEntries);
+    const folders = new FolderQueue(root, await realpath(root.path), entriesMax);
     for (const folder of folders) await addFolderToSignature(directory, folder, { folders, lines });
   } catch (error) {
     lines.push(String(error));
@@ -161,7 +193,7 @@ interface SignatureState {
 
 async function addFolderToSignature(
   directory: LimitsDirectory,
-  { path: folder, depth }: Folder,
+  { path: folder, depth, only }: Folder,
   { folders, lines }: SignatureState,
 ): Promise<void> {
   let names: string[];
@@ -172,7 +204,7 @@ async function addFolderToSignature(
     return;
   }
   folders.countEntries(names.length);
-  const included = names.filter((name) => !isIgnored(directory, name));
+  const included = names.filter((name) => !isIgnored(directory, name) && only?.has(name) !== false);
   for (let start = 0; start < included.length; start += CONCURRENT_STATS_MAX) {
     const pending = included
       .slice(start, start + CONCURRENT_STATS_MAX)

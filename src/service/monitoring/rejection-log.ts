@@ -3,7 +3,9 @@
  * certificate subject. The first line of a kind is logged immediately. Repeats are logged at growing intervals, and say
  * how many lines were suppressed.
  */
+
 import { LogThrottle } from '../../core/log-throttle.ts';
+import { unmapAddress } from '../../core/socket-address.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { TlsRejection, WireRejection } from '../../wire/tls/rejection.ts';
@@ -29,7 +31,7 @@ export function createRejectionLog(
     if (suppressed < 0) return;
     logger.warn(`${port}: ${MESSAGES_BY_CAUSE[cause] ?? DENIED_MESSAGE}`, {
       cause,
-      address,
+      address: unmapAddress(address),
       reason,
       ...(subject === '' ? {} : { subject }),
       ...(suppressed === 0 ? {} : { leftOut: suppressed }),

@@ -141,6 +141,11 @@ function parseEndpoint(
 ): RedisEndpoint {
   const type = values[`${prefix}_TYPE`];
   const socketType = isSet(`${prefix}_SOCKET_TYPE`) ? values[`${prefix}_SOCKET_TYPE`] : null;
+  if (socketType === 'unix' && (type === 'CLUSTER' || type === 'SENTINEL')) {
+    notes.push(`${prefix}_SOCKET_TYPE has no effect with ${prefix}_TYPE=${type}`);
+  } else if (socketType === 'tcp4' || socketType === 'tcp6') {
+    notes.push(`${prefix}_SOCKET_TYPE=${socketType} acts as tcp: Weir tries both address families`);
+  }
   if (type === 'CLUSTER' && values.KEY_FORMAT === 'reference') {
     problems.push(
       `${prefix}_TYPE=CLUSTER does not support KEY_FORMAT=reference: those keys have no hash tag ` +

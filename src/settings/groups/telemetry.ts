@@ -50,12 +50,14 @@ export function parseExtraTags({ values, notes }: SettingsContext): readonly Sta
 
 export function buildStatsdSettings(context: SettingsContext, tags: readonly StatsdTag[]) {
   const { values, isSet, notes } = context;
-  const { USE_DOG_STATSD: isDatadog, USE_STATSD: isPlain, STATS_FLUSH_INTERVAL: everyMs } = values;
+  const { USE_DOG_STATSD: isDatadog, STATS_FLUSH_INTERVAL: everyMs } = values;
+  // envoyproxy/ratelimit sends by default, so its manifests may set only the address. A Kubernetes service link
+  // (STATSD_PORT=tcp://…) does not count.
+  const hasAddress = isSet('STATSD_HOST') || /^\d+$/.test(context.getEnv('STATSD_PORT'));
+  const isPlain = isSet('USE_STATSD') ? values.USE_STATSD : hasAddress && !values.USE_PROMETHEUS;
   if (values.DISABLE_STATS || !(isDatadog || isPlain)) {
     if (isSet('STATSD_HOST') && !isSet('USE_STATSD') && !values.DISABLE_STATS) {
-      notes.push(
-        'STATSD_HOST has no effect: set USE_STATSD=true to send metrics, or USE_STATSD=false to hide this note',
-      );
+      notes.push('STATSD_HOST has no effect while USE_PROMETHEUS is true');
     }
     return null;
   }
@@ -66,7 +68,8 @@ export function buildStatsdSettings(context: SettingsContext, tags: readonly Sta
     /** `dogstatsd` is Datadog's variant, which supports tags. */
     dialect: isDatadog ? 'dogstatsd' : 'statsd',
     protocol: isDatadog ? 'udp' : values.STATSD_PROTOCOL,
-    host: values.STATSD_HOST,
+    // envoyproxy/ratelimit needs brackets around an IPv6 address.
+    host: values.STATSD_HOST.replace(/^\[(.*)\]$/, '$1'),
     port: values.STATSD_PORT,
     everyMs: Math.max(everyMs, FLUSH_INTERVAL_MS_MIN),
     tags: isDatadog ? [...readDatadogTags(context), ...tags] : tags,
@@ -83,7 +86,11 @@ function readDatadogTags({ getEnv }: SettingsContext): StatsdTag[] {
 function readMogrifiers({ values, getEnv, notes }: SettingsContext): readonly MogrifierSettings[] {
   const names = values.USE_DOG_STATSD_MOGRIFIERS.split(',').filter((name) => name !== '');
   return names.flatMap((name) => {
-    const readField = (field: string): string => getEnv(`DOG_STATSD_MOGRIFIER_${name}_${field}`);
+    const readField = (field: string): string => {
+      const variable = `DOG_STATSD_MOGRIFIER_${name}_${field}`;
+      // envoyproxy/ratelimit reads the uppercase name.
+      return getEnv(variable) || getEnv(variable.toUpperCase());
+    };
     const missing = ['PATTERN', 'NAME'].filter((suffix) => readField(suffix) === '');
     for (const field of missing) {
       notes.push(

@@ -34,7 +34,7 @@ export const LIMITS_ROWS = [
       doc: 'Skips files and directories whose names start with a dot.',
     }),
     bool('RUNTIME_WATCH_ROOT', 'true', {
-      doc: 'Also reloads the limits when `RUNTIME_ROOT` is a symbolic link and its target changes.',
+      doc: 'Also reloads the limits when `RUNTIME_ROOT` is a symbolic link and its target changes. Beside the directory `config`, also loads `config.yaml`, `config.*.yaml` (or `.yml`, `.json`) and `config.d`.',
     }),
   ]),
   ...defineRows({ group: 'xDS', origin: 'reference' }, [

@@ -17,7 +17,7 @@ export const REDIS_ROWS = defineRows({ group: 'Redis', origin: 'reference' }, [
     secret: true,
     doc: 'Redis address. See the [examples](../guides/redis.md#topologies) for each topology. If unset, counters are stored in memory.',
   }),
-  choice('REDIS_SOCKET_TYPE', 'unix', ['unix', 'tcp'], {
+  choice('REDIS_SOCKET_TYPE', 'unix', ['unix', 'tcp', 'tcp4', 'tcp6'], {
     hasInferredDefault: true,
     doc: 'Socket type. Default: inferred from `REDIS_URL`.',
   }),

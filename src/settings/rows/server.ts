@@ -17,7 +17,7 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
     doc: 'Number of [worker processes](../guides/sizing.md#workers) that serve gRPC. `auto` starts one per core.',
   }),
   text('HOST', '0.0.0.0', {
-    doc: 'Listen address of the HTTP port (`/json`, `/healthcheck`, `/livez`, `/ready`).',
+    doc: 'Listen address of the HTTP port (`/json`, `/healthcheck`, `/livez`, `/ready`). `0.0.0.0` and `::` both accept IPv4 and IPv6, as they do in `DEBUG_HOST`, `GRPC_HOST` and `PROMETHEUS_ADDR`.',
   }),
   port('PORT', '8080', { doc: 'HTTP port.' }),
   text('DEBUG_HOST', '0.0.0.0', {
@@ -46,7 +46,7 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
     doc: 'Port of the gRPC rate limit service that Envoy calls.',
   }),
   path('GRPC_UDS', '', {
-    doc: 'Unix socket for gRPC. Replaces `GRPC_HOST:GRPC_PORT`.',
+    doc: 'Unix socket for gRPC. Replaces `GRPC_HOST:GRPC_PORT`. On Linux with Node.js 22 or later, `@name` is an abstract socket.',
   }),
   choice('GRPC_LISTENER', 'native', ['native', 'grpc-js'], {
     origin: 'weir',
@@ -83,10 +83,10 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
   }),
   path('GRPC_SERVER_TLS_KEY', '', { doc: "PEM file with the server's private key." }),
   path('GRPC_CLIENT_TLS_CACERT', '', {
-    doc: 'PEM file with the CA certificates for clients. Setting it enables mTLS: every client needs a certificate.',
+    doc: 'PEM file with the root or intermediate CA certificates for clients. Setting it enables mTLS: every client needs a certificate.',
   }),
   text('GRPC_CLIENT_TLS_SAN', '', {
-    doc: 'Subject alternative name (DNS, URI, IP or email) required in every client certificate.',
+    doc: 'Subject alternative name (DNS, URI, IP or email) required in every client certificate. A wildcard certificate matches the DNS names that it covers.',
   }),
   bool('HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED', 'false', {
     doc: 'Fails `/healthcheck` until limits are loaded. See [Health checks](../guides/high-availability.md#health-checks).',

@@ -10,7 +10,10 @@ export interface StatsdAddress {
   readonly port: number;
 }
 
-type ResolveHost = (host: string, options: { family: number }) => Promise<LookupAddress>;
+type ResolveHost = (
+  host: string,
+  options: { family: number; order?: 'ipv4first' },
+) => Promise<LookupAddress>;
 
 export interface StatsdTransport {
   /** Bytes written but not yet sent. */
@@ -60,7 +63,8 @@ async function openUdp(
   { host, port }: StatsdAddress,
   resolveHost: ResolveHost,
 ): Promise<StatsdTransport> {
-  const first = await resolveHost(host, { family: 0 });
+  // UDP cannot tell on which of a name's addresses the server listens. Go picks IPv4.
+  const first = await resolveHost(host, { family: 0, order: 'ipv4first' });
   const { family } = first;
   let { address } = first;
   const socket = createSocket(family === 6 ? 'udp6' : 'udp4');

@@ -1,5 +1,7 @@
 /** Builds the attributes of the spans of a request. */
+
 import type { Attributes } from '@opentelemetry/api';
+import { unmapAddress } from '../../core/socket-address.ts';
 import type { RequestTrace, TracedStatus } from '../../rpc/request-trace.ts';
 import type { TracingOptions } from './tracing-options.ts';
 
@@ -38,7 +40,7 @@ export function buildCallAttributes(
   conventions: TracingOptions['conventions'],
 ): Attributes {
   const attributes: Attributes = {
-    'server.address': endpoints.localAddress,
+    'server.address': unmapAddress(endpoints.localAddress),
     'server.port': endpoints.localPort,
     'rpc.response.status_code': getStatusName(code),
   };
@@ -48,7 +50,7 @@ export function buildCallAttributes(
     attributes['rpc.service'] = service;
     attributes['rpc.method'] = name;
     attributes['rpc.grpc.status_code'] = code;
-    attributes['net.sock.peer.addr'] = endpoints.remoteAddress;
+    attributes['net.sock.peer.addr'] = unmapAddress(endpoints.remoteAddress);
     attributes['net.sock.peer.port'] = endpoints.remotePort;
   }
   if (conventions !== 'old') {

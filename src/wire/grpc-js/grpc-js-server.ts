@@ -5,6 +5,7 @@
  * If a handler throws, only its call fails, with INTERNAL. Streaming calls never end on their own, so a drain ends them
  * immediately with UNAVAILABLE. Only unary calls get the grace period.
  */
+import { X509Certificate } from 'node:crypto';
 import {
   Server,
   ServerCredentials,
@@ -19,6 +20,7 @@ import {
   formatBindError,
   formatListenAddress,
   type ListenAddress,
+  toSystemPath,
 } from '../listen-address.ts';
 import {
   GrpcStatus,
@@ -27,6 +29,8 @@ import {
   type StreamHandler,
   type UnaryHandler,
 } from '../rpc-server.ts';
+import { CA_VALIDITY_DENIAL, ClientCas } from '../tls/client-cas.ts';
+import type { TlsRejectionCause } from '../tls/rejection.ts';
 import {
   assertValidTls,
   hasSubjectAltName,
@@ -55,6 +59,8 @@ export class GrpcJsServer implements RpcServer {
   readonly #streams = new Set<GrpcJsStreamCall>();
   /** The address that identifies the listener in grpc-js, or '' before `listen`. */
   #boundTarget = '';
+  /** Null before `listen`, and if clients need no certificate. */
+  #clientCas: ClientCas | null = null;
   #drained: Promise<void> | null = null;
 
   constructor(options: RpcServerOptions) {
@@ -70,8 +76,24 @@ export class GrpcJsServer implements RpcServer {
 
   async listen(): Promise<number> {
     const { listen, tls } = this.#options;
-    const credentials = createCredentials(tls);
+    const credentials = this.#createCredentials(tls);
     if ('socketPath' in listen) await clearStaleSocket(listen.socketPath);
+    if ('socketPath' in listen || listen.host !== '') return this.#bind(listen, credentials);
+    // `::` accepts both address families, but fails on a host without IPv6.
+    return this.#bind({ ...listen, host: '::' }, credentials).catch(() =>
+      this.#bind({ ...listen, host: '0.0.0.0' }, credentials),
+    );
+  }
+
+  #createCredentials(tls: ServerTls | null): ServerCredentials {
+    if (tls === null) return ServerCredentials.createInsecure();
+    assertValidTls(tls);
+    this.#clientCas = tls.clientCa && new ClientCas(tls.clientCa);
+    const pairs = [{ cert_chain: tls.cert, private_key: tls.key }];
+    return ServerCredentials.createSsl(this.#clientCas?.pem ?? null, pairs, tls.clientCa !== null);
+  }
+
+  #bind(listen: ListenAddress, credentials: ServerCredentials): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#server.bindAsync(formatBindTarget(listen), credentials, (error, port) => {
         if (error !== null) {
@@ -119,7 +141,7 @@ export class GrpcJsServer implements RpcServer {
       }
     };
     const authorizeAndServe = (call: BytesCall, callback: sendUnaryData<Uint8Array>): void => {
-      const denial = this.#checkClientSan(call);
+      const denial = this.#checkClient(call);
       if (denial === null) serve(call, callback);
       else callback(denial);
     };
@@ -129,7 +151,7 @@ export class GrpcJsServer implements RpcServer {
   #addStream(path: string, handler: StreamHandler, type: StreamType = 'serverStream'): void {
     const serve = (stream: BytesStream): void => {
       const call = new GrpcJsStreamCall(stream);
-      const denial = this.#checkClientSan(stream);
+      const denial = this.#checkClient(stream);
       if (denial !== null) {
         stream.emit('error', denial);
         return;
@@ -155,14 +177,23 @@ export class GrpcJsServer implements RpcServer {
     this.#server.register(path, serve, toBuffer, passThrough, type);
   }
 
-  /** Returns the error for a client whose certificate lacks the required SAN, otherwise null. */
-  #checkClientSan(call: BytesCall | BytesStream): Denial | null {
+  /** Returns the error for a client that fails a check which the TLS handshake does not make, otherwise null. */
+  #checkClient(call: BytesCall | BytesStream): Denial | null {
+    if (this.#clientCas?.hasLapsedAnchor() === true) {
+      const raw = call.getAuthContext().sslPeerCertificate?.raw;
+      if (raw === undefined || !this.#clientCas.hasIssuer([new X509Certificate(raw)]))
+        return this.#deny(call, 'certificate', CA_VALIDITY_DENIAL);
+    }
     const name = this.#options.tls?.clientSan ?? '';
     if (name === '' || hasSubjectAltName(call.getAuthContext(), name)) return null;
+    return this.#deny(call, 'name', SAN_DENIAL);
+  }
+
+  #deny(call: BytesCall | BytesStream, cause: TlsRejectionCause, reason: string): Denial {
     const subject = String(call.getAuthContext().sslPeerCertificate?.subject.CN ?? '');
     const address = call.getPeer();
-    this.#options.onRejection?.({ cause: 'name', address, reason: SAN_DENIAL, subject });
-    return { code: GrpcStatus.UNAUTHENTICATED, details: SAN_DENIAL };
+    this.#options.onRejection?.({ cause, address, reason, subject });
+    return { code: GrpcStatus.UNAUTHENTICATED, details: reason };
   }
 }
 
@@ -174,15 +205,9 @@ interface Denial {
 }
 
 function formatBindTarget(address: ListenAddress): string {
-  const text = formatListenAddress(address);
-  return 'socketPath' in address ? `unix:${text}` : text;
-}
-
-function createCredentials(tls: ServerTls | null): ServerCredentials {
-  if (tls === null) return ServerCredentials.createInsecure();
-  assertValidTls(tls);
-  const pairs = [{ cert_chain: tls.cert, private_key: tls.key }];
-  return ServerCredentials.createSsl(tls.clientCa, pairs, tls.clientCa !== null);
+  return 'socketPath' in address
+    ? `unix:${toSystemPath(address.socketPath)}`
+    : formatListenAddress(address);
 }
 
 function buildServerOptions(options: RpcServerOptions): ServerOptions {

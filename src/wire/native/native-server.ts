@@ -16,7 +16,7 @@ import { gunzipMessage, PREFIX_BYTES } from '../grpc/message-reader.ts';
 import { alwaysIdle, OverloadController } from '../grpc/overload.ts';
 import { Http2Counters } from '../http2/counters.ts';
 import type { Http2Limits } from '../http2/limits.ts';
-import { clearStaleSocket, formatBindError } from '../listen-address.ts';
+import { clearStaleSocket, formatBindError, toListenOptions } from '../listen-address.ts';
 import type { RpcServer } from '../rpc-server.ts';
 import type { ClientTrust } from '../tls/client-trust.ts';
 import {
@@ -160,8 +160,7 @@ export class NativeServer implements RpcServer {
       this.#ticker.start(this.#tuning.tickMs);
       return 0;
     }
-    const isUnix = 'socketPath' in listen;
-    if (isUnix) await clearStaleSocket(listen.socketPath);
+    if ('socketPath' in listen) await clearStaleSocket(listen.socketPath);
     return new Promise((resolve, reject) => {
       const server = this.#server;
       const fail = (error: Error): void =>
@@ -175,8 +174,7 @@ export class NativeServer implements RpcServer {
         const address = server.address();
         resolve(address === null || typeof address === 'string' ? 0 : address.port);
       };
-      if (isUnix) server.listen(listen.socketPath, onListening);
-      else server.listen(listen.port, listen.host, onListening);
+      server.listen(toListenOptions(listen), onListening);
     });
   }
 

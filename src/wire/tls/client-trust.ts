@@ -1,7 +1,7 @@
 /** Authorizes TLS clients, and rechecks open connections when the CAs or the revocation list change. */
 import type { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
-import { parseCertificates } from './pem.ts';
+import { CA_VALIDITY_DENIAL, ClientCas, isIssuedBy } from './client-cas.ts';
 import { createTlsRejection, type TlsRejection } from './rejection.ts';
 import { Revocations } from './revocations.ts';
 import { hasSubjectAltName, SAN_DENIAL, type ServerTls } from './server-tls.ts';
@@ -17,7 +17,7 @@ interface Client {
 }
 
 export class ClientTrust {
-  #caCertificates: readonly X509Certificate[] | null = null;
+  #cas: ClientCas | null = null;
   #revocations: Revocations | null = null;
   #requiredSan = '';
   /** Bounded by the port's connection limit. */
@@ -31,13 +31,16 @@ export class ClientTrust {
 
   /** Returns why the client is rejected, or null if it is authorized. */
   verify(socket: TLSSocket): TlsRejection | null {
-    if (this.#caCertificates === null) return null;
+    if (this.#cas === null) return null;
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined) {
       return createTlsRejection(socket, 'certificate', 'the client presented no certificate');
     }
     if (!socket.authorized) {
       return createTlsRejection(socket, 'certificate', String(socket.authorizationError));
+    }
+    if (this.#cas.hasLapsedAnchor() && !this.#isTrusted(certificate)) {
+      return createTlsRejection(socket, 'certificate', CA_VALIDITY_DENIAL);
     }
     if (this.#isRevoked(certificate)) {
       return createTlsRejection(socket, 'certificate', 'the client certificate is revoked');
@@ -51,7 +54,7 @@ export class ClientTrust {
 
   /** Calls `disconnect` if a reload makes the client untrusted. */
   track(socket: TLSSocket, disconnect: () => void): void {
-    if (this.#caCertificates === null) return;
+    if (this.#cas === null) return;
     const client = { socket, disconnect };
     this.#clients.add(client);
     socket.once('close', () => this.#clients.delete(client));
@@ -66,7 +69,7 @@ export class ClientTrust {
   }
 
   #load({ clientCa, clientCrl = null, clientSan }: ServerTls): void {
-    this.#caCertificates = clientCa === null ? null : parseCertificates(clientCa);
+    this.#cas = clientCa === null ? null : new ClientCas(clientCa);
     this.#revocations = clientCrl === null ? null : new Revocations(clientCrl);
     this.#requiredSan = clientSan;
   }
@@ -82,10 +85,7 @@ export class ClientTrust {
 
   /** Returns true if the certificate chain still leads to a trusted CA. The handshake did all other validation. */
   #isTrusted(certificate: X509Certificate): boolean {
-    const caCertificates = this.#caCertificates ?? [];
-    return buildChain(certificate).some((link) =>
-      caCertificates.some((ca) => link.checkIssued(ca) && link.verify(ca.publicKey)),
-    );
+    return this.#cas?.hasIssuer(buildChain(certificate)) === true;
   }
 
   #isRevoked(certificate: X509Certificate): boolean {
@@ -100,7 +100,7 @@ function buildChain(certificate: X509Certificate): X509Certificate[] {
   let link = certificate;
   while (chain.length < CHAIN_LENGTH_MAX) {
     const issuer = link.issuerCertificate;
-    if (issuer === undefined || !link.checkIssued(issuer) || !link.verify(issuer.publicKey)) break;
+    if (issuer === undefined || !isIssuedBy(link, issuer)) break;
     chain.push(issuer);
     link = issuer;
   }

@@ -2,6 +2,7 @@
  * The TLS configuration of a port: its certificate and key, and optional requirements for client certificates. A client
  * certificate can be required to come from certain CAs and to have a certain subject alternative name (SAN).
  */
+import { isIP } from 'node:net';
 import { assertKeyPair, parseCertificates } from './pem.ts';
 import { Revocations } from './revocations.ts';
 
@@ -57,6 +58,14 @@ export function hasSubjectAltName(peer: PeerIdentity, name: string): boolean {
   if (names === undefined) return false;
   for (const entry of names.split(', ')) {
     if (entry.slice(entry.indexOf(':') + 1) === name) return true;
+    if (entry.startsWith('DNS:') && matchesHostName(entry.slice('DNS:'.length), name)) return true;
   }
   return false;
+}
+
+/** As in Go, case and a trailing dot don't matter, and a leading `*` stands for one label. */
+function matchesHostName(pattern: string, name: string): boolean {
+  const host = name.toLowerCase().replace(/\.$/, '');
+  if (isIP(host) !== 0 || !/^[\w.-]+$/.test(host)) return false;
+  return [host, host.replace(/^[^.]+\./, '*.')].includes(pattern.toLowerCase());
 }

@@ -1,5 +1,6 @@
 import { constants } from 'node:crypto';
 import type { SecureContextOptions } from 'node:tls';
+import { ClientCas } from './client-cas.ts';
 import { assertValidTls, type ServerTls } from './server-tls.ts';
 
 /** The TLS 1.2 cipher suites with forward secrecy and authenticated encryption, as RFC 9113, 9.2.2 requires. */
@@ -25,7 +26,7 @@ export function buildTlsOptions(tls: ServerTls): ServerTlsOptions {
   return {
     cert,
     key,
-    ...(clientCa === null ? {} : { ca: clientCa }),
+    ...(clientCa === null ? {} : { ca: new ClientCas(clientCa).pem }),
     minVersion,
     ciphers: CIPHER_SUITES,
     secureOptions: constants.SSL_OP_NO_RENEGOTIATION,

@@ -34,6 +34,27 @@ describe('reading a directory', () => {
     expect(read(path, true)).toEqual(['a', 'b.yaml', 'sub/c.txt', 'sub/deep/d']);
   });
 
+  test('includes the siblings that are named after it, but not copies or other files', async () => {
+    const loaded = ['config.d/b', 'config.shop.yml', 'config.yaml', 'config/a'];
+    const others = ['config.old/a', 'config.yaml.bak', 'configs.yaml', 'other.yaml'];
+    const parent = createLimitsDirectory(
+      Object.fromEntries([...loaded, ...others].map((name) => [name, ''])),
+    );
+    const path = join(parent, 'config');
+    const directory = { path, ignoreDotFiles: false, includesSiblings: true };
+    expect(
+      listFiles(directory)
+        .map((file) => relative(parent, file))
+        .toSorted(),
+    ).toEqual(loaded);
+    expect(read(path)).toEqual(['a']);
+    const signature = await computeSignature(directory);
+    writeFileSync(join(parent, 'other.yaml'), 'changed');
+    expect(await computeSignature(directory)).toBe(signature);
+    writeFileSync(join(parent, 'config.yaml'), 'changed');
+    expect(await computeSignature(directory)).not.toBe(signature);
+  });
+
   test('reads the files of a ConfigMap once', () => {
     const path = createLimitsDirectory({ '..2026_01_01/limits.yaml': 'domain: a' });
     symlinkSync('..2026_01_01', join(path, '..data'));

@@ -9,6 +9,13 @@ describe('matching a subject alternative name', () => {
     ['the last of several', 'DNS:envoy.test, URI:spiffe://a/b', 'spiffe://a/b', true],
     ['only a substring', 'DNS:envoy.test', 'envoy', false],
     ['inside a quoted value', 'DNS:"x, DNS:envoy.test"', 'envoy.test', false],
+    ['in another case', 'DNS:Envoy.test', 'envoy.TEST.', true],
+    ['a URI in another case', 'URI:spiffe://a/B', 'spiffe://a/b', false],
+    ['covered by a wildcard', 'DNS:*.mesh.test', 'envoy.mesh.test', true],
+    ['two labels below a wildcard', 'DNS:*.mesh.test', 'a.envoy.mesh.test', false],
+    ['the parent of a wildcard', 'DNS:*.mesh.test', 'mesh.test', false],
+    ['an email address below a wildcard', 'DNS:*.test', 'envoy@mesh.test', false],
+    ['an IP address below a wildcard', 'DNS:*.0.0.1', '10.0.0.1', false],
     ['absent', undefined, 'envoy.test', false],
   ])('handles a name that is %s', (_name, names, wanted, isMatch) => {
     const certificate = names === undefined ? {} : { subjectaltname: names };

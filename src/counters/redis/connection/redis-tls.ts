@@ -75,6 +75,8 @@ function createContext(tls: RedisTls, { ca, cert, key }: PemFiles): SecureContex
       ...(trustsOnlyCustomCa ? [] : getDefaultCas(tls.system ?? {})),
     ],
     ...(cert === null || key === null ? {} : { cert, key }),
+    // As in Go, an intermediate CA is a trust anchor even without its root.
+    allowPartialTrustChain: true,
     minVersion: 'TLSv1.2',
   });
 }
