@@ -62,7 +62,7 @@ async function createFleet() {
   };
 }
 
-test('a voter without its disk or with another list is reported until the group is reset', async () => {
+test('a voter without its disk or with another list is reported until it rejoins or the group is reset', async () => {
   const fleet = await createFleet();
   await fleet.start('admin', 3);
   await Promise.all(IDS.slice(0, 3).map((id) => fleet.start(id, 3)));
@@ -78,12 +78,24 @@ test('a voter without its disk or with another list is reported until the group 
   );
   expect(await fleet.ready('d')).toMatch(/^500 the quota voter has not joined/);
 
+  await fleet.stop('b');
   fleet.wipe('c');
   await fleet.start('c', 3);
+  await expect.poll(() => fleet.ready('c')).toMatch(/^500 .*is empty.*Start or reconnect 'b'/);
+  await fleet.waitForStatus(/! c is not ready: .*Start or reconnect 'b'/);
+  await fleet.start('b', 3);
+  await expect.poll(() => fleet.ready('c')).toBe('200 OK');
+  await fleet.waitForStatus(/^c +(follower|leader)/m);
+
+  const majority = ['b', 'c'];
+  await Promise.all(majority.map(fleet.stop));
+  for (const id of majority) fleet.wipe(id);
+  await Promise.all(majority.map((id) => fleet.start(id, 3)));
   await expect.poll(() => fleet.ready('c')).toMatch(/^500 .*data directory is empty.*#reset-the/);
-  const status = await fleet.waitForStatus(/! c is not ready: .*data directory is empty/);
-  expect(status).toMatch(/^1\n.*! only 2 of 3 quota voters work: check c\./s);
-  expect(status).not.toMatch(/^[cde] +follower/m);
+  const status = await fleet.waitForStatus(
+    /^1\n(?=.*! c is not ready: .*a majority has lost).*! only 1 of 3 quota voters work: check b, c\./s,
+  );
+  expect(status).not.toMatch(/^[bcde] +follower/m);
   expect([await fleet.ready('a'), await fleet.ready('admin')]).toEqual(['200 OK', '200 OK']);
 
   // The steps of the guide, with an unchanged QUOTA_CLUSTER_ID.

@@ -2,7 +2,7 @@
 import type { LeaseRequest } from '../../src/core/quota/message.ts';
 import type { QuotaOptions } from '../../src/core/quota/options.ts';
 import type { Quota } from '../../src/core/quota/quota.ts';
-import type { Standing } from '../../src/core/raft/cluster-bootstrap.ts';
+import type { PeerReport } from '../../src/core/raft/cluster-bootstrap.ts';
 import type { NodeId } from '../../src/core/raft/log-entry.ts';
 import type { Message } from '../../src/core/raft/message.ts';
 import type { RaftLimits, RaftOptions } from '../../src/core/raft/options.ts';
@@ -36,8 +36,8 @@ export interface SimulationContext {
   readonly presentReplicas: number;
   raftOptions(id: NodeId, incarnation: number, limits: RaftLimits): RaftOptions;
   sendRaft(from: Voter, message: Message): void;
-  /** `receive` gets the voter's wall clock and bootstrap standing. */
-  sendProbe(from: Voter, to: NodeId, receive: (wall: number, standing: Standing) => void): void;
+  /** `receive` gets the voter's wall clock, bootstrap standing and term. */
+  sendProbe(from: Voter, to: NodeId, receive: (wall: number, report: PeerReport) => void): void;
   sendRequest(
     from: Machine,
     voter: number,

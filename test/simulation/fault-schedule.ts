@@ -7,7 +7,13 @@ import { createRandom, MEASURED_RATE, type Scenario } from './scenario.ts';
 export const EPOCH_MS = 600_000;
 export const CALM_MS = 150_000;
 
+const WIPE_KINDS = ['wipe', 'wipe-leader', 'wipe-in-election', 'wipe-twice'] as const;
+type WipeKind = (typeof WIPE_KINDS)[number];
+/** Each run draws its maximum time between two wipes from this list. */
+const WIPE_GAPS_MS = [10_000, 20_000, 90_000] as const;
+
 export type FaultKind =
+  | WipeKind
   | 'cut'
   | 'isolate'
   | 'lone-leader'
@@ -47,7 +53,7 @@ export interface Fault {
   readonly ms: number;
 }
 
-const WEIGHTS: Readonly<Record<FaultKind, number>> = {
+const WEIGHTS: Readonly<Record<Exclude<FaultKind, WipeKind>, number>> = {
   cut: 12,
   isolate: 10,
   'lone-leader': 6,
@@ -75,7 +81,7 @@ const WEIGHTS: Readonly<Record<FaultKind, number>> = {
   'other-version': 2,
   transfer: 3,
 };
-const KINDS = Object.keys(WEIGHTS) as FaultKind[];
+const KINDS = Object.keys(WEIGHTS) as (keyof typeof WEIGHTS)[];
 const WEIGHTED_KINDS = KINDS.flatMap((kind) => Array.from({ length: WEIGHTS[kind] }, () => kind));
 
 const SHORT_MS = [200, 700, 1500, 3000, 6000, 12_000, 25_000] as const;
@@ -107,7 +113,25 @@ export function createSchedule(seed: number, scenario: Scenario, durationMs: num
       faults.push({ at, kind, target, amount, ms });
     }
   }
-  return faults;
+  return [...faults, ...drawWipes(seed, scenario, durationMs)].sort((a, b) => a.at - b.at);
+}
+
+/** Wipes have their own pace, so that even a scenario with few other faults has many rejoins. */
+function drawWipes(seed: number, { voters }: Scenario, durationMs: number): Fault[] {
+  const random = createRandom(seed, 'wipes');
+  const gapMsMax = random.pick(WIPE_GAPS_MS);
+  const drawGapMs = (): number => random.between(1, gapMsMax);
+  const wipes: Fault[] = [];
+  for (let begin = 0; begin < durationMs; begin += EPOCH_MS) {
+    const end = Math.min(begin + EPOCH_MS, durationMs) - CALM_MS;
+    for (let at = begin + drawGapMs(); at < end; at += drawGapMs()) {
+      const kind = random.pick(WIPE_KINDS);
+      const target = random.between(0, voters - 1);
+      const ms = Math.min(random.pick(SHORT_MS), end - at);
+      wipes.push({ at, kind, target, amount: random.between(0, 999), ms });
+    }
+  }
+  return wipes;
 }
 
 const LONG_KINDS: ReadonlySet<FaultKind> = new Set(['append-loss', 'old-terms', 'lone-leader']);

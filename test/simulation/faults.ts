@@ -3,7 +3,7 @@ import type { Quota } from '../../src/core/quota/quota.ts';
 import type { Fault, FaultKind } from './fault-schedule.ts';
 import { OldTerms } from './old-terms.ts';
 import type { Simulation } from './simulation.ts';
-import type { Voter } from './voter.ts';
+import { canDamageDisk } from './wipes.ts';
 
 /** The maximum time before a crashed process restarts. */
 const DOWN_MS_MAX = 8000;
@@ -98,6 +98,13 @@ const ACTIONS: Readonly<Record<FaultKind, FaultAction>> = {
   },
   rot: (simulation, fault) => corruptDisk(simulation, fault),
   'lost-disk': (simulation, fault) => loseDisk(simulation, fault),
+  wipe: ({ wipes, voters }, fault) => wipes.wipeSoon(voters[fault.target], fault),
+  'wipe-leader': ({ wipes, voters }, fault) => wipes.wipeSoon(voters.find(({ leading }) => leading !== null), fault),
+  'wipe-in-election': (simulation, fault) => {
+    simulation.wipes.wipeInElection(fault);
+    return ACTIONS.transfer(simulation, fault);
+  },
+  'wipe-twice': ({ wipes, voters }, fault) => wipes.wipeTwice(voters[fault.target]!, fault),
   'other-list': (simulation, fault) => {
     const voter = simulation.voters[fault.target];
     if (voter === undefined || simulation.voters.length === 1) return;
@@ -122,14 +129,6 @@ function stop(simulation: Simulation, fault: Fault, isPowerCut: boolean): Promis
   return simulation.crash(simulation.machines[fault.target]!, isPowerCut, downMs);
 }
 
-/** A majority must keep its disks, or no leader could be elected. */
-function canDamageDisk({ voters }: Simulation, voter: Voter | undefined): voter is Voter {
-  const damaged = voters.filter((other) => other.isCorrupted || other.hasLostDisk).length;
-  return (
-    voter !== undefined && !voter.isCorrupted && !voter.hasLostDisk && damaged < voters.length >> 1
-  );
-}
-
 /**
  * Wipes a voter's disk at the worst time: the only other copies of its acknowledged entries are on a minority, whose
  * leader is then isolated.
@@ -143,14 +142,15 @@ function loseDisk(simulation: Simulation, { target }: Fault): void {
   const isolated = others.slice(0, voters.length >> 1);
   for (const { machine } of isolated) isolate(simulation, machine.index, FOLLOWER_ISOLATION_MS);
   queue.after(FOLLOWER_ISOLATION_MS, async () => {
+    if (simulation.isMeasured) return;
     isolate(simulation, leader.machine.index, LEADER_ISOLATION_MS);
-    await simulation.crash(voter.machine, true, 0, () => voter.wipe());
+    await simulation.wipes.wipeNow(voter);
   });
 }
 
 function corruptDisk(simulation: Simulation, { target, ms }: Fault): void | Promise<void> {
   const voter = simulation.voters[target];
-  if (!canDamageDisk(simulation, voter)) return;
+  if (!canDamageDisk(simulation, voter) || voter.isCorrupted || voter.hasLostDisk) return;
   voter.isCorrupted = true;
   const downMs = Math.min(ms, DOWN_MS_MAX);
   return simulation.crash(voter.machine, false, downMs, () => voter.disk.rot());

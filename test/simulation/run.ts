@@ -23,6 +23,7 @@ export interface RunResult {
   readonly events: number;
   readonly faults: number;
   readonly crashes: number;
+  readonly rejoins: number;
   readonly terms: number;
   readonly committed: number;
   readonly admitted: number;
@@ -45,6 +46,7 @@ export async function runOnce(options: SimulationOptions): Promise<RunResult> {
     events: simulation.queue.count,
     faults: simulation.faults.length,
     crashes: simulation.crashes,
+    rejoins: simulation.voters.reduce((sum, { rejoins }) => sum + rejoins, 0),
     terms: simulation.raftChecks.terms,
     committed: simulation.raftChecks.committedCount,
     admitted: simulation.leaseChecks.admittedCount,

@@ -57,6 +57,7 @@ const STREAMS = {
   machines: 4,
   workload: 5,
   disks: 6,
+  wipes: 7,
 } as const;
 
 export function createRandom(seed: number, stream: keyof typeof STREAMS): Random {

@@ -73,14 +73,14 @@ describe('determinism', () => {
         expect((at % EPOCH_MS) + ms).toBeLessThanOrEqual(EPOCH_MS - CALM_MS);
       }
     }
-    expect(kinds.size).toBe(26);
+    expect(kinds.size).toBe(30);
   });
 });
 
 describe('detects the planted bug', () => {
   /** The seed that detects each bug early, if that is not seed 1. If it no longer does, the test searches 30 seeds. */
   const FOUND_BY: Readonly<Record<string, number>> = {
-    'vote-twice': 3,
+    'vote-twice': 2,
     'forgotten-vote': 5,
     'vote-for-a-shorter-log': 5,
     'commit-older-terms': 7,
@@ -98,7 +98,10 @@ describe('detects the planted bug', () => {
   /** Only the calm phase reveals these bugs, so their runs are shortened to reach it early. */
   const HOURS: Readonly<Record<string, number>> = { 'time-never-goes-back': 0.05 };
   /** These tests check the simulation, not Weir, so only `npm run test:seeds` plants more than one bug per area. */
-  const PLANTED = SEED === 1 ? ['vote-twice', 'granted-twice', 'no-sync'] : Object.keys(BUGS);
+  const PLANTED =
+    SEED === 1
+      ? ['vote-twice', 'vote-while-rejoining', 'granted-twice', 'no-sync']
+      : Object.keys(BUGS);
   const FOUND = /^seed \d+: /;
 
   function run(bug: string, options: string): string {

@@ -5,7 +5,7 @@
 import type { LeaseRequest } from '../../src/core/quota/message.ts';
 import { QUOTA_DEFAULTS, type QuotaOptions } from '../../src/core/quota/options.ts';
 import type { Quota } from '../../src/core/quota/quota.ts';
-import type { Standing } from '../../src/core/raft/cluster-bootstrap.ts';
+import type { PeerReport } from '../../src/core/raft/cluster-bootstrap.ts';
 import type { NodeId } from '../../src/core/raft/log-entry.ts';
 import type { Message } from '../../src/core/raft/message.ts';
 import type { RaftLimits, RaftOptions } from '../../src/core/raft/options.ts';
@@ -33,6 +33,7 @@ import {
   type SimulationOptions,
 } from './scenario.ts';
 import { type Reply, Voter } from './voter.ts';
+import { Wipes } from './wipes.ts';
 
 /** The time to notice a failed voter, and the downtime of its restart. */
 const FAILED_MS = 4000;
@@ -57,6 +58,7 @@ export class Simulation implements SimulationContext {
   readonly machineRandom: Random;
   readonly workRandom: Random;
   readonly diskRandom: Random;
+  readonly wipes: Wipes = new Wipes(this);
   readonly #oracle = new IntervalOracle();
   readonly #liveness: LivenessChecks;
   readonly #durationMs: number;
@@ -128,19 +130,20 @@ export class Simulation implements SimulationContext {
     const isOther = this.queue.now < from.otherVersionUntil;
     const sent = isOther ? { ...passed, version: passed.version + 1 } : passed;
     if (message.body.kind === 'append' && this.network.losesAppend()) return;
-    this.network.send(from.machine, to.machine, () => {
+    const deliver = (): void => {
       this.hash.add(this.queue.now, message.term, to.machine.index * 8 + from.machine.index);
       to.receive(sent);
-    });
+    };
+    this.wipes.intercept(from, message, () => this.network.send(from.machine, to.machine, deliver));
   }
 
-  sendProbe(from: Voter, to: NodeId, receive: (wall: number, standing: Standing) => void): void {
+  sendProbe(from: Voter, to: NodeId, receive: (wall: number, report: PeerReport) => void): void {
     const voter = this.voters.find(({ id }) => id === to)!;
     this.network.send(from.machine, voter.machine, () => {
       if (voter.node === null) return;
       const { wall } = voter.machine.moment;
-      const { standing } = voter.bootstrap;
-      this.network.send(voter.machine, from.machine, () => receive(wall, standing));
+      const report = { standing: voter.bootstrap.standing, term: voter.node.term };
+      this.network.send(voter.machine, from.machine, () => receive(wall, report));
     });
   }
 

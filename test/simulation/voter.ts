@@ -65,8 +65,9 @@ export class Voter implements DiskOwner {
   isLost = false;
   /** A bit on the disk was flipped. */
   isCorrupted = false;
-  /** The disk was replaced by an empty one. */
+  /** The disk was replaced by an empty one, and the voter has not rejoined yet. */
   hasLostDisk = false;
+  rejoins = 0;
   /** The next start uses a voter list with only this voter. */
   hasWrongVoterList = false;
   bootstrap: ClusterBootstrap;
@@ -141,6 +142,7 @@ export class Voter implements DiskOwner {
   wipe(): void {
     this.disk.wipe();
     this.isLost = false;
+    this.isCorrupted = false;
     this.hasLostDisk = true;
     this.#context.raftChecks.lost(this);
   }
@@ -150,10 +152,10 @@ export class Voter implements DiskOwner {
     if (this.node !== node) return;
     for (const peer of node.peers) {
       const sentAt = this.machine.moment.at;
-      this.#context.sendProbe(this, peer, (wall, standing) => {
+      this.#context.sendProbe(this, peer, (wall, report) => {
         if (this.node !== node) return;
         this.skew.observe(peer, sentAt, wall);
-        this.bootstrap.recordPeerStanding(peer, standing);
+        this.bootstrap.recordPeer(peer, report);
         this.#tryBootstrap();
       });
     }
@@ -184,7 +186,8 @@ export class Voter implements DiskOwner {
   }
 
   receive(message: Message): void {
-    if (this.bootstrap.standing === 'new') return;
+    const { standing, rejoinTerm } = this.bootstrap;
+    if (standing === 'new' && rejoinTerm === null) return;
     const isOther = this.#context.queue.now < this.otherVersionUntil;
     // A voter on another version sees the current version as unknown.
     const version =
@@ -192,6 +195,7 @@ export class Voter implements DiskOwner {
     this.#input({
       kind: 'message',
       message: version === message.version ? message : { ...message, version },
+      ...(rejoinTerm !== null && { rejoinTerm }),
     });
   }
 
@@ -234,9 +238,14 @@ export class Voter implements DiskOwner {
     const effects = step(node, input, this.machine.moment.at);
     raftChecks.after(this, node, input, effects);
     for (const effect of effects) this.#applyEffect(effect);
-    this.bootstrap.recordTerm(node.term);
+    this.bootstrap.recordProgress(node.term, node.snapshot !== null);
+    if (this.hasLostDisk && this.bootstrap.standing === 'member') {
+      this.hasLostDisk = false;
+      this.rejoins += 1;
+    }
     this.granting.update();
-    this.#snapshot(node);
+    if (effects.some(({ kind }) => kind === 'take-snapshot')) this.#takeSnapshot(node);
+    else this.#snapshot(node);
   }
 
   #applyEffect(effect: Effect): void {
@@ -288,7 +297,10 @@ export class Voter implements DiskOwner {
   #snapshot(node: RaftNode): void {
     const { applied, createdSnapshotIndex: snapshotIndex, log } = node;
     if (log.length < SNAPSHOT_ENTRIES || applied - snapshotIndex < SNAPSHOT_ENTRIES / 2) return;
-    if (log.at(applied) === null) return;
+    if (log.at(applied) !== null) this.#takeSnapshot(node);
+  }
+
+  #takeSnapshot({ applied }: RaftNode): void {
     this.#input({ kind: 'snapshot-created', index: applied, bytes: encodeLedger(this.ledger) });
   }
 }

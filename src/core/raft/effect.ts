@@ -14,6 +14,8 @@ export type Effect =
   | { readonly kind: 'apply'; readonly entries: readonly RaftEntry[] }
   /** Replaces the state machine's state. The snapshot is already durable. */
   | { readonly kind: 'install-snapshot'; readonly snapshot: Snapshot }
+  /** Requests a `snapshot-created` input for `index`, the last applied entry. */
+  | { readonly kind: 'take-snapshot'; readonly index: LogIndex }
   /** Storage may discard entries up to `through`, which a durable snapshot covers. */
   | { readonly kind: 'compact'; readonly through: LogIndex }
   /** Schedules a tick, replacing the previous timer. */

@@ -18,6 +18,7 @@ export function becomeFollower(node: RaftNode, term: Term): void {
 export function enterTerm(node: RaftNode, term: Term, vote: NodeId | null): void {
   node.term = term;
   node.vote = vote;
+  node.incarnations.clear();
   node.durability.dropHeld();
   node.durability.recordHardState();
 }

@@ -1,15 +1,22 @@
 /** An event that the caller passes to a Raft node's `step` function. */
-import type { LogIndex, NodeId } from './log-entry.ts';
+import type { LogIndex, NodeId, Term } from './log-entry.ts';
 import type { Message } from './message.ts';
 
 export type Input =
-  | { readonly kind: 'message'; readonly message: Message }
+  | Received
   | Tick
   | Propose
   /** All disk writes (`persist` effects) up to this sequence number are fsynced. */
   | { readonly kind: 'persisted'; readonly sequence: number }
   | Transfer
   | SnapshotCreated;
+
+export interface Received {
+  readonly kind: 'message';
+  readonly message: Message;
+  /** Set while this voter recovers from a lost disk. See `ClusterBootstrap.rejoinTerm`. */
+  readonly rejoinTerm?: Term;
+}
 
 /** Must arrive by the deadline in the latest `set-timer` effect. Earlier or extra ticks are harmless. */
 export interface Tick {

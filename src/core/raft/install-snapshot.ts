@@ -53,28 +53,16 @@ export function handleSnapshotChunk(
   chunk: SnapshotChunk,
 ): void {
   const { snapshot: meta, round } = chunk;
-  if (meta.size > node.options.limits.snapshotBytesMax) {
-    dropMessage(node, from, 'snapshot-too-large');
-    return;
-  }
   if (isCoveredByLog(node, chunk)) {
     node.commit = Math.max(node.commit, meta.index);
     sendMatchReply(node, from, { match: node.commit, round });
     return;
   }
-  const incoming = addChunk(follower, chunk);
-  if (incoming.received === meta.size) {
-    follower.incoming = null;
-    if (isIntact(incoming)) {
-      install(node, incoming);
-      sendMatchReply(node, from, { match: meta.index, round });
-      return;
-    }
-    dropMessage(node, from, 'snapshot-corrupt');
-    incoming.received = 0;
-  }
+  const incoming = addChunk(node, follower, from, chunk);
+  if (incoming === null) return;
   const { received } = incoming;
-  sendWhenDurable(node, from, { kind: 'snapshot-reply', snapshot: meta, received, round });
+  if (received === meta.size) installSnapshot(node, from, incoming, round);
+  else sendWhenDurable(node, from, { kind: 'snapshot-reply', snapshot: meta, received, round });
 }
 
 /** A log that has the snapshot's last entry also has all earlier entries. */
@@ -85,9 +73,15 @@ function isCoveredByLog(
   return index <= commit || log.positionAt(index)?.term === term;
 }
 
-/** Ignores out-of-order chunks. A chunk of a different snapshot restarts the transfer. */
-function addChunk(follower: Follower, chunk: SnapshotChunk): IncomingSnapshot {
-  const { snapshot: meta, offset, bytes } = chunk;
+/**
+ * Ignores out-of-order chunks. A chunk of a different snapshot or a wrong checksum restarts the transfer, so a complete
+ * result is intact. Returns null if the snapshot can never be accepted.
+ */
+export function addChunk(node: RaftNode, follower: Follower, from: NodeId, { snapshot: meta, offset, bytes }: SnapshotChunk): IncomingSnapshot | null {
+  if (meta.size > node.options.limits.snapshotBytesMax) {
+    dropMessage(node, from, 'snapshot-too-large');
+    return null;
+  }
   let incoming = follower.incoming;
   if (incoming === null || !isSameSnapshot(incoming.meta, meta)) {
     incoming = { meta, bytes: new Uint8Array(meta.size), received: 0 };
@@ -97,13 +91,18 @@ function addChunk(follower: Follower, chunk: SnapshotChunk): IncomingSnapshot {
     incoming.bytes.set(bytes, offset);
     incoming.received += bytes.length;
   }
-  return incoming;
+  if (incoming.received < meta.size) return incoming;
+  follower.incoming = null;
+  if (isIntact(incoming)) return incoming;
+  dropMessage(node, from, 'snapshot-corrupt');
+  return meta.size === 0 ? null : { ...incoming, received: 0 };
 }
 
-/** Resets the log to the snapshot. The state machine receives the snapshot once it is durable. */
-function install(node: RaftNode, { meta, bytes }: Snapshot): void {
+/** Resets the log to the snapshot. Once that is durable, the state machine receives it and the leader gets a reply. */
+export function installSnapshot(node: RaftNode, from: NodeId, { meta, bytes }: Snapshot, round: number): void {
   node.durability.recordTruncation(node.log.base.index + 1);
   node.log.resetTo(meta);
   node.durability.recordSnapshot({ meta, bytes });
   node.commit = meta.index;
+  sendMatchReply(node, from, { match: meta.index, round });
 }

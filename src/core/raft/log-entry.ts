@@ -1,6 +1,6 @@
 /** Types for the replicated log. Section numbers in this folder refer to Diego Ongaro's Raft thesis. */
 
-/** Unique within the cluster. A voter whose disk was replaced must not reuse its ID. */
+/** Unique within the cluster. Only one process at a time may use an ID. */
 export type NodeId = string;
 
 /** An epoch with at most one leader. A safe integer, 0 before the first election. */

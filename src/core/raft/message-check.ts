@@ -21,8 +21,9 @@ export function findDropReason(node: RaftNode, message: Message): MessageDropRea
   if (!node.peers.includes(from)) return 'unknown-sender';
   if (!isNonNegativeInteger(incarnation) || !isNonNegativeInteger(term)) return 'malformed';
   // A peer's incarnation increases with each restart. A message sent before the peer restarted may contradict its
-  // current state.
-  if (incarnation < (node.incarnations.get(from) ?? 0)) return 'old-incarnation';
+  // current state. The count starts over on a new disk, which is used only in later terms.
+  const mayHaveNewDisk = term > node.term || message.body.kind === 'rejoin';
+  if (!mayHaveNewDisk && incarnation < (node.incarnations.get(from) ?? 0)) return 'old-incarnation';
   return isValidBody(message.body, term) ? null : 'malformed';
 }
 
@@ -37,6 +38,8 @@ function isValidBody(body: MessageBody, term: number): boolean {
     case 'vote-reply':
     case 'timeout-now':
       return true;
+    case 'rejoin':
+      return isNonNegativeInteger(body.rejoinTerm);
     case 'append':
       return isValidAppend(body, term);
     case 'append-reply':

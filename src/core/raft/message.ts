@@ -1,6 +1,6 @@
 /**
- * Messages between voters: a common envelope and a body. The envelope always has the sender's current term. A pre-vote
- * carries its proposed term in the body.
+ * Messages between voters: a common envelope and a body. The envelope has the sender's current term, except that a
+ * rejoining voter echoes the leader's. A pre-vote carries its proposed term in the body.
  */
 import type { LogIndex, NodeId, Position, RaftEntry, Term } from './log-entry.ts';
 import type { SnapshotMeta } from './snapshot.ts';
@@ -13,7 +13,7 @@ export interface Message {
   readonly clusterId: string;
   readonly from: NodeId;
   readonly to: NodeId;
-  /** Increases each time the sender restarts. */
+  /** Increases each time the sender restarts with the same disk. */
   readonly incarnation: number;
   /** The sender's term when it created the message. */
   readonly term: Term;
@@ -29,7 +29,8 @@ export type MessageBody =
   | AppendReply
   | SnapshotChunk
   | SnapshotReply
-  | TimeoutNow;
+  | TimeoutNow
+  | Rejoin;
 
 /** Asks whether the recipient would grant a vote. Changes no state (Raft thesis, 9.6). */
 export interface PreVote {
@@ -119,4 +120,10 @@ export interface SnapshotReply {
 /** Tells the target of a leadership transfer to start an election immediately (3.10). */
 export interface TimeoutNow {
   readonly kind: 'timeout-now';
+}
+
+/** A voter that lost its disk asks the leader for a snapshot that ends in `rejoinTerm` or later. */
+export interface Rejoin {
+  readonly kind: 'rejoin';
+  readonly rejoinTerm: Term;
 }

@@ -33,7 +33,7 @@ export class RaftNode {
   electionTimeoutMs: DurationMs;
   /** Unused while the node is the leader. */
   electionDeadline: MonotonicMs;
-  /** Each peer's highest known incarnation, a number that grows with each restart. */
+  /** Each peer's latest incarnation in this term, a number that grows with each restart. */
   readonly incarnations = new Map<NodeId, number>();
   /** The actions that the current step returns to its caller. */
   effects: Effect[] = [];

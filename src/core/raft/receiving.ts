@@ -13,24 +13,27 @@ import type { NodeId } from './log-entry.ts';
 import type { Append, AppendReply, Message, SnapshotChunk, SnapshotReply } from './message.ts';
 import { findDropReason } from './message-check.ts';
 import type { RaftNode } from './raft-node.ts';
+import type { Received } from './input.ts';
+import { handleRejoin, receiveWhileRejoining } from './rejoin.ts';
 import { handleAppendReply } from './replication.ts';
 import { dropMessage, sendWhenDurable } from './sending.ts';
 
-export function receive(node: RaftNode, message: Message): void {
+export function receive(node: RaftNode, { message, rejoinTerm }: Received): void {
   const reason = findDropReason(node, message);
   if (reason !== null) {
     dropMessage(node, message.from, reason);
     return;
   }
-  recordIncarnation(node, message);
   const { from, term, body } = message;
-  if (body.kind === 'pre-vote') handlePreVote(node, from, body);
+  if (rejoinTerm !== undefined) receiveWhileRejoining(node, message, rejoinTerm);
+  else if (body.kind === 'pre-vote') handlePreVote(node, from, body);
   else if (term < node.term) rejectStaleTerm(node, message);
   else {
     if (term > node.term) {
       if (isDisruptive(node, message)) return;
       becomeFollower(node, term);
     }
+    recordIncarnation(node, message);
     dispatch(node, message);
   }
 }
@@ -46,7 +49,8 @@ function rejectStaleTerm(node: RaftNode, { from, body }: Message): void {
     sendWhenDurable(node, from, { kind: 'vote-reply', isGranted: false });
   } else if (body.kind === 'append' || body.kind === 'snapshot-chunk') {
     const conflict = { index: 0, term: null };
-    const { round } = body;
+    // The sender may lead the new term too, where an echoed round would confirm a different heartbeat.
+    const round = 0;
     const kind = 'append-reply';
     sendWhenDurable(node, from, { kind, isMatch: false, prevIndex: 0, conflict, round });
   }
@@ -73,6 +77,9 @@ function dispatch(node: RaftNode, { from, body }: Message): void {
     case 'append-reply':
     case 'snapshot-reply':
       handleFollowerMessage(node, from, body);
+      return;
+    case 'rejoin':
+      handleRejoin(node, from, body);
       return;
     case 'timeout-now':
       if (node.role.kind === 'follower') campaign(node, true);

@@ -1,7 +1,7 @@
 /** Message effects: send immediately, send once the state is on disk, or record a dropped message. */
 import type { MessageDropReason, Send } from './effect.ts';
-import type { NodeId } from './log-entry.ts';
-import { MESSAGE_VERSION, type MessageBody } from './message.ts';
+import type { NodeId, Term } from './log-entry.ts';
+import { MESSAGE_VERSION, type Message, type MessageBody } from './message.ts';
 import type { RaftNode } from './raft-node.ts';
 
 /** Only for a leader's messages. They promise nothing about its disk, so they need not wait (Raft thesis, 10.2.1). */
@@ -18,9 +18,13 @@ export function sendWhenDurable(node: RaftNode, to: NodeId, body: MessageBody): 
   if (!node.durability.hold(send)) node.effects.push(send);
 }
 
-function buildSend(node: RaftNode, to: NodeId, body: MessageBody): Send {
+/** Only for a rejoining voter, which has no term of its own. The reply must promise nothing. */
+export function replyInSenderTerm(node: RaftNode, { from, term }: Message, body: MessageBody): void {
+  node.effects.push(buildSend(node, from, body, term));
+}
+
+function buildSend(node: RaftNode, to: NodeId, body: MessageBody, term: Term = node.term): Send {
   const { id: from, clusterId, incarnation } = node.options;
-  const { term } = node;
   const message = { version: MESSAGE_VERSION, clusterId, from, to, incarnation, term, body };
   return { kind: 'send', to, message };
 }

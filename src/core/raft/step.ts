@@ -26,7 +26,7 @@ export function step(node: RaftNode, input: Input, now: MonotonicMs): readonly E
 function dispatch(node: RaftNode, input: Input): void {
   switch (input.kind) {
     case 'message':
-      receive(node, input.message);
+      receive(node, input);
       return;
     case 'tick':
       handleTick(node, input);

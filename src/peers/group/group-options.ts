@@ -54,8 +54,11 @@ export type GroupEvent =
   | ({ readonly kind: 'caller-refused' } & PeerRejection)
   /** A warning from reading the data directory at startup. */
   | { readonly kind: 'storage-note'; readonly note: string }
-  /** This voter has lost its data: its directory is empty, but the group already exists. It does not participate. */
+  /** This voter has lost its data: its directory is empty, but the group already exists. */
   | { readonly kind: 'disk-lost'; readonly error: Error }
+  | { readonly kind: 'voter-rejoined' }
+  /** This voter's directory is empty, and it cannot join or rejoin the group yet. */
+  | { readonly kind: 'voter-waiting'; readonly reason: string }
   | { readonly kind: 'storage-opened'; readonly isNew: boolean; readonly incarnation: number }
   /** This replica, as leader of `term`, ended the session (ledger record) of a replica that did not renew its lease. */
   | {

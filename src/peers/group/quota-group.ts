@@ -22,6 +22,7 @@ import { VoterChannel } from '../transport/voter-channel.ts';
 import { ClockMonitor, ClockSkew, type PeerSkew } from './clock-skew.ts';
 import { type ClockState, type GroupEvent, type GroupOptions, isVoter } from './group-options.ts';
 import { computeHealthScore, LoopLag } from './health-score.ts';
+import { NOT_JOINED } from './join-status.ts';
 import { Lessee, type SpendDecision, type SpendQuery } from './lessee.ts';
 import { PeerCounts } from './peer-counts.ts';
 import { spendAtLeader } from './spend-at-leader.ts';
@@ -158,7 +159,7 @@ export class QuotaGroup {
       isVoter: isVoter(this.#options),
       voters: this.#options.voters.length,
       raft,
-      failure: this.#voterFailure ?? this.#voterRole?.lostDisk ?? null,
+      failure: this.#voterFailure ?? this.#voterRole?.joinStatus.lostDisk ?? null,
       connectedPeers: this.#voterRole?.connectedPeers ?? 0,
       leader: raft?.leader ?? this.lessee.leader,
       health: this.#computeHealth(),
@@ -172,11 +173,9 @@ export class QuotaGroup {
   /** Why this voter does not count toward a majority. Null if it does, or if this replica is not a listed voter. */
   get whyNotVoting(): string | null {
     if (this.#options.voters.length === 0 || !isVoter(this.#options)) return null;
-    const failure = this.#voterFailure ?? this.#voterRole?.lostDisk;
+    const failure = this.#voterFailure;
     if (failure) return `the quota voter is not running: ${failure.message}`;
-    return this.#voterRole?.hasJoined === true
-      ? null
-      : 'the quota voter has not joined the group: every voter must be running, with the same QUOTA_PEERS';
+    return this.#voterRole === null ? NOT_JOINED : this.#voterRole.joinStatus.whyWaiting;
   }
 
   /** This voter's applied ledger, or null on a non-voter. */

@@ -7,6 +7,7 @@ import { create } from '@bufbuild/protobuf';
 import { COMMAND_KIND_COUNT } from '../../core/quota/command-codec.ts';
 import { BOOTSTRAPPED_STATE, ClusterBootstrap } from '../../core/raft/cluster-bootstrap.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
+import type { Message } from '../../core/raft/message.ts';
 import { RAFT_LIMITS, type RaftOptions } from '../../core/raft/options.ts';
 import { EMPTY_DISK, type RestoredState } from '../../core/raft/restored-state.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
@@ -14,7 +15,7 @@ import { CallerSchema, type ExchangeResponse } from '../../gen/weir/peer/v1/peer
 import { awaitWithin } from '../../runtime/waits.ts';
 import { decodeStanding, type PeerTime } from '../messages/wire-values.ts';
 import { RaftStorage } from '../storage/raft-storage.ts';
-import { LOST_DISK_ADVICE, StorageError } from '../storage/storage-error.ts';
+import { StorageError } from '../storage/storage-error.ts';
 import { PeerLink } from '../transport/peer-link.ts';
 import { PeerServer } from '../transport/peer-server.ts';
 import type { PeerTls } from '../transport/peer-tls.ts';
@@ -23,6 +24,7 @@ import type { ClockSkew } from './clock-skew.ts';
 import { type Checkpoint, DivergenceDetector } from './divergence.ts';
 import { Granting } from './granting.ts';
 import type { GroupOptions } from './group-options.ts';
+import { JoinStatus } from './join-status.ts';
 import { LeaseService } from './lease-service.ts';
 import type { PeerCounts } from './peer-counts.ts';
 import { VOLATILE_DISK, Voter, type VoterDisk } from './voter.ts';
@@ -52,6 +54,7 @@ const PROBE_TIMEOUT_MS_MIN = 1000;
 export class VoterRole implements LocalVoter {
   readonly granting: Granting;
   readonly voter: Voter;
+  readonly joinStatus: JoinStatus;
   readonly decide: LocalVoter['decide'];
   readonly #deps: VoterRoleDependencies;
   readonly #links: ReadonlyMap<NodeId, PeerLink>;
@@ -59,7 +62,6 @@ export class VoterRole implements LocalVoter {
   readonly #divergence = new DivergenceDetector();
   readonly #bootstrap: ClusterBootstrap;
   #isBootstrapping = false;
-  #lostDisk: StorageError | null = null;
 
   /**
    * Resolves to null if the disk is unusable, after emitting `voter-failed`. Rejects if the peer port cannot be bound
@@ -101,6 +103,7 @@ export class VoterRole implements LocalVoter {
       [...channels.values()].map((channel) => this.#createLink(channel, opened)),
     );
     this.#bootstrap = new ClusterBootstrap([...channels.keys()], opened.restored);
+    this.joinStatus = new JoinStatus(this.#bootstrap, onEvent);
     this.voter = new Voter({
       options: buildRaftOptions(options, opened.incarnation),
       restored: this.#bootstrap.standing === 'new' ? BOOTSTRAPPED_STATE : opened.restored,
@@ -109,10 +112,7 @@ export class VoterRole implements LocalVoter {
       counts,
       send: (to, message) => this.#links.get(to)?.send(message),
       mayCampaign: () => this.#bootstrap.canCampaign,
-      onStep: () => {
-        this.#bootstrap.recordTerm(this.voter.status.term);
-        this.granting.update();
-      },
+      onStep: () => this.#handleStep(),
       onEvent,
     });
     this.granting = new Granting({
@@ -133,16 +133,6 @@ export class VoterRole implements LocalVoter {
     return [...this.#links.values()].filter(({ isConnected }) => isConnected).length;
   }
 
-  /** Set while this voter cannot participate because it has lost its data: its disk is empty, but the group exists. */
-  get lostDisk(): StorageError | null {
-    return this.#lostDisk;
-  }
-
-  /** False while the disk is empty and the other voters have not agreed to start a new group. */
-  get hasJoined(): boolean {
-    return this.#bootstrap.standing !== 'new';
-  }
-
   /** See PeerServer.reloadTls. */
   reloadTls(tls: PeerTls): void {
     this.#server?.reloadTls(tls);
@@ -151,6 +141,7 @@ export class VoterRole implements LocalVoter {
   /** Call this several times per second. */
   tick(): void {
     for (const link of this.#links.values()) link.tick();
+    this.#updateJoinStatus();
   }
 
   /** Stops the voter. A leader first transfers leadership, and waits at most `timeoutMs` for the transfer. */
@@ -173,6 +164,7 @@ export class VoterRole implements LocalVoter {
       clusterId,
       ownId: nodeId,
       standing: () => this.#bootstrap.standing,
+      term: () => this.voter.status.term,
       names: peerNames,
       endpoints: new Map([...channels].map(([id, { endpoint }]) => [id, endpoint])),
       monotonic: clocks.monotonic,
@@ -180,7 +172,7 @@ export class VoterRole implements LocalVoter {
       counts,
       time,
       handlers: {
-        onMessage: (message) => this.voter.receive(message),
+        onMessage: (message) => this.#receive(message),
         onCheckpoint: (from, checkpoint) => this.#compareCheckpoint(from, checkpoint),
         lease,
         spend,
@@ -212,18 +204,36 @@ export class VoterRole implements LocalVoter {
   #handleProbeResponse(
     from: NodeId,
     sentAt: MonotonicMs,
-    { wallMs, standing }: ExchangeResponse,
+    { wallMs, standing, term }: ExchangeResponse,
   ): void {
     this.#deps.skew.observe(from, sentAt, wallMs);
-    this.#bootstrap.recordPeerStanding(from, decodeStanding(standing));
+    this.#bootstrap.recordPeer(from, {
+      standing: decodeStanding(standing),
+      term: term === undefined ? null : Number(term),
+    });
     this.#tryBootstrap();
-    const { existingMember } = this.#bootstrap;
-    if (existingMember === null) this.#lostDisk = null;
-    else if (this.#lostDisk === null) {
-      const cause = `this voter's data directory is empty, but '${existingMember}' has voted in this group before`;
-      this.#lostDisk = new StorageError('corrupt', `${cause}. ${LOST_DISK_ADVICE}`);
-      this.#deps.options.onEvent({ kind: 'disk-lost', error: this.#lostDisk });
-    }
+    this.#updateJoinStatus();
+  }
+
+  #receive(message: Message): void {
+    const { rejoinTerm } = this.#bootstrap;
+    if (rejoinTerm === null) this.voter.receive(message);
+    else this.voter.receiveWhileRejoining(message, rejoinTerm);
+  }
+
+  #handleStep(): void {
+    const { term, snapshotIndex } = this.voter.status;
+    const wasRejoining = this.#bootstrap.rejoinTerm !== null;
+    this.#bootstrap.recordProgress(term, snapshotIndex > 0);
+    if (wasRejoining && this.#bootstrap.standing === 'member') this.voter.start();
+    this.granting.update();
+  }
+
+  #updateJoinStatus(): void {
+    const disconnected = [...this.#links.values()].flatMap(({ id, isConnected }) =>
+      isConnected ? [] : [id],
+    );
+    this.joinStatus.update(this.#deps.options.clocks.monotonic(), disconnected);
   }
 
   #tryBootstrap(): void {

@@ -21,6 +21,7 @@ import {
   type LogIndex,
   type NodeId,
   type RaftEntry,
+  type Term,
 } from '../../core/raft/log-entry.ts';
 import type { Message } from '../../core/raft/message.ts';
 import type { RaftOptions } from '../../core/raft/options.ts';
@@ -127,7 +128,7 @@ export class Voter {
     return this.#checkpoint;
   }
 
-  /** Messages are ignored until this is called. */
+  /** `receive` ignores messages until this is called. */
   start(): void {
     this.#isStarted = true;
     this.#tick();
@@ -145,6 +146,11 @@ export class Voter {
     if (!this.#isStarted) return;
     if (message.body.kind === 'timeout-now' && !this.#deps.mayCampaign()) return;
     this.#process({ kind: 'message', message });
+  }
+
+  /** Replaces `receive` until the voter has recovered from a lost disk and is started. See rejoin.ts. */
+  receiveWhileRejoining(message: Message, rejoinTerm: Term): void {
+    this.#process({ kind: 'message', message, rejoinTerm });
   }
 
   /**
@@ -235,6 +241,9 @@ export class Voter {
         return;
       case 'install-snapshot':
         this.#installSnapshot(effect.snapshot);
+        return;
+      case 'take-snapshot':
+        this.#takeSnapshot(effect.index);
         return;
       case 'set-timer':
         this.#setTimer(effect.at);

@@ -79,6 +79,8 @@ function encodeBody(body: MessageBody): WireBody {
       const value = { snapshot, received: BigInt(received), round: BigInt(round) };
       return { case: 'snapshotReply', value };
     }
+    case 'rejoin':
+      return { case: 'rejoin', value: { rejoinTerm: BigInt(body.rejoinTerm) } };
     case 'timeout-now':
       return { case: 'timeoutNow', value: {} };
   }
@@ -126,6 +128,8 @@ function decodeBody(body: RaftMessage['body']): MessageBody | null {
         ...fields,
       } satisfies SnapshotReply;
     }
+    case 'rejoin':
+      return { kind: 'rejoin', rejoinTerm: decodeInteger(body.value.rejoinTerm) };
     case 'timeoutNow':
       return { kind: 'timeout-now' };
     default:

@@ -44,9 +44,7 @@ export interface OpenedStorage {
   readonly restored: RestoredState;
   /** The number of times the directory was opened, including this time. */
   readonly incarnation: number;
-  /**
-   * True if the directory was empty. If the voter ran before, it lost its disk and must not rejoin under the same ID.
-   */
+  /** True if the directory was empty, because the voter is new or has lost its disk. */
   readonly isNew: boolean;
   /** Warnings about discarded incomplete writes and harmless corruption, for the caller to log. */
   readonly notes: readonly string[];

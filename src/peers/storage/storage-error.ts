@@ -2,8 +2,9 @@
 
 export const RESET_GROUP_ADVICE =
   'reset the group: see docs/guides/global-quotas.md#reset-the-group';
-/** A voter that rejoins without data it acknowledged would break Raft's safety. */
-export const LOST_DISK_ADVICE = `A voter that lost data must not rejoin. Give it back its own directory, never a backup, or ${RESET_GROUP_ADVICE}`;
+/** A voter that ran with only part of the data it acknowledged would break Raft's safety. */
+export const LOST_DISK_ADVICE =
+  'Restart the voter with an empty directory, never a backup: see docs/guides/global-quotas.md#replace-a-voters-disk';
 
 export type StorageErrorCode =
   /** Another process is using the directory. */

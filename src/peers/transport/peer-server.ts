@@ -18,7 +18,7 @@ import {
 } from '@grpc/grpc-js';
 import { COMMAND_KIND_COUNT } from '../../core/quota/command-codec.ts';
 import type { Standing } from '../../core/raft/cluster-bootstrap.ts';
-import type { NodeId } from '../../core/raft/log-entry.ts';
+import type { NodeId, Term } from '../../core/raft/log-entry.ts';
 import type { Message } from '../../core/raft/message.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import {
@@ -62,6 +62,7 @@ export interface PeerServerOptions {
   readonly ownId: NodeId;
   /** Returns how far this voter is in joining the Raft group. See ClusterBootstrap. */
   readonly standing: () => Standing;
+  readonly term: () => Term;
   /** The other voters. */
   readonly endpoints: ReadonlyMap<NodeId, Pick<VoterEndpoint, 'serverName'>>;
   /** The certificate names that replicas may use. Empty allows any. */
@@ -203,7 +204,7 @@ export class PeerServer {
   }
 
   #handleExchangeRequest(from: NodeId, request: ExchangeRequest, stream: Stream): void {
-    const { counts, handlers, wall, time, standing } = this.#options;
+    const { counts, handlers, wall, time, standing, term } = this.#options;
     time.observe(request);
     try {
       if (request.probe > 0n && stream.writableLength < UNREAD_RESPONSES_MAX) {
@@ -213,6 +214,7 @@ export class PeerServer {
           wallMs: wall(),
           time: time.stamp(),
           standing: encodeStanding(standing()),
+          term: BigInt(term()),
           commandKinds: COMMAND_KIND_COUNT,
         };
         stream.write(create(ExchangeResponseSchema, response));

@@ -17,6 +17,14 @@ const CLOCK_SKEW_LOG_LINES = {
   off: ['WARN', 'clock skew detected'],
 } as const;
 
+const VOTER_FAILURE_MESSAGES = {
+  'voter-failed':
+    'quota voter stopped: it cannot vote or grant shares until the error is fixed; if too few other voters ' +
+    'remain, leased limits use their failure modes',
+  'disk-lost':
+    'quota voter lost its data: it will vote again once it has copied the ledger from the leader',
+} as const;
+
 const NO_LEASE_MESSAGES = {
   refused:
     'lease request denied: another replica has the same QUOTA_NODE_ID, or there are more than 1024 replicas; ' +
@@ -64,14 +72,16 @@ export class GroupReporter {
       case 'voter-failed':
       case 'disk-lost': {
         const details = { error: event.error.message };
-        logger.error(
-          'quota voter stopped: it cannot vote or grant shares until the error is fixed; if too few other voters ' +
-            'remain, leased limits use their failure modes',
-          details,
-        );
+        logger.error(VOTER_FAILURE_MESSAGES[event.kind], details);
         audit({ name: 'voter-failed', details });
         return;
       }
+      case 'voter-waiting':
+        logger.warn('quota voter is waiting', { reason: event.reason });
+        return;
+      case 'voter-rejoined':
+        logger.warn('quota voter rejoined: never give it its previous data directory again');
+        return;
       case 'dropped': {
         const { from, reason } = event;
         logger.warn('dropped a message from a quota voter', { from, reason });

@@ -21,6 +21,7 @@ const MESSAGE_KIND_SET: Readonly<Record<MessageKind, true>> = {
   'snapshot-chunk': true,
   'snapshot-reply': true,
   'timeout-now': true,
+  rejoin: true,
   unknown: true,
 };
 const MESSAGE_KINDS = Object.keys(MESSAGE_KIND_SET) as MessageKind[];

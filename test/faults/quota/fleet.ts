@@ -120,6 +120,12 @@ export class Replica {
     await this.#service.child.stop('SIGKILL');
   }
 
+  /** Kills a voter and deletes its data directory. */
+  async wipe(): Promise<void> {
+    await this.kill();
+    rmSync(this.#options.env['QUOTA_DATA_DIR'] as string, { recursive: true });
+  }
+
   /** SIGTERM, as a rollout does. */
   async stop(): Promise<void> {
     await this.#service.child.stop('SIGTERM');
@@ -142,6 +148,13 @@ export class Replica {
     } catch {
       return null;
     }
+  }
+
+  /** Returns the status and body of /ready, or '' if the port is closed. */
+  async readReadiness(): Promise<string> {
+    const { location, ports } = this.#options;
+    const page = await fetch(`http://${location.host}:${ports.http}/ready`).catch(() => null);
+    return page === null ? '' : `${page.status} ${await page.text()}`;
   }
 
   /** Returns the /leases page. */

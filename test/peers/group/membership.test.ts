@@ -29,7 +29,7 @@ async function listOthers(member: Member): Promise<[Member, Member]> {
 }
 
 describe('a voter that lost its disk', () => {
-  it('does not vote again, so that no leader lacks entries it acknowledged', async () => {
+  it('does not vote until it has the entries that it acknowledged', async () => {
     rig = await GroupRig.start(3);
     const a = await rig.waitForLeader();
     const [b, c] = await listOthers(a);
@@ -44,8 +44,9 @@ describe('a voter that lost its disk', () => {
       WAIT_TIMEOUT_MS,
     );
     expect(lost.group.status.failure?.message).toMatch(
-      /voter's data directory is empty, but 'voter-\d' has voted in this group before.*#reset-the-group/,
+      /voter's data directory is empty, but 'voter-\d' has voted in this group before/,
     );
+    expect(lost.group.whyNotVoting).toContain(`Start or reconnect '${b.id}'`);
     await a.group.stop();
     const restarted = await rig.addVoter(b.id, { directory: rig.getDirectory(b.id) });
     await until(
@@ -55,6 +56,15 @@ describe('a voter that lost its disk', () => {
     );
     expect([lost, restarted].some(({ isLeader }) => isLeader)).toBe(false);
     expect(lost.group.status.raft?.term).toBe(1);
+
+    await rig.addVoter(a.id, { directory: rig.getDirectory(a.id) });
+    await until(
+      () => lost.eventKinds(),
+      (kinds) => kinds.includes('voter-rejoined'),
+      WAIT_TIMEOUT_MS,
+    );
+    expect([lost.group.whyNotVoting, lost.group.status.failure]).toEqual([null, null]);
+    expect(lost.group.ledger?.accounts.has('r')).toBe(true);
   });
 });
 

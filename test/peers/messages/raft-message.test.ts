@@ -43,6 +43,7 @@ const BODIES: readonly MessageBody[] = [
   { kind: 'snapshot-chunk', snapshot, offset: 65_536, bytes: Uint8Array.of(9), round: 2 },
   { kind: 'snapshot-reply', snapshot, received: 65_537, round: 2 },
   { kind: 'timeout-now' },
+  { kind: 'rejoin', rejoinTerm: 9 },
 ];
 
 function createMessage(body: MessageBody): Message {

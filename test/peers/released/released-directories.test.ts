@@ -1,13 +1,16 @@
 /**
- * The fixtures are the directories of three voters from an earlier release, killed under load, with only their locks
- * removed. They must open intact, gain the voter list, and stay readable by that release.
+ * The fixtures are directories that earlier releases wrote, with only their locks removed. They must open intact. The
+ * three `voter-N` were killed under load, and must also gain the voter list and stay readable by their release.
  */
 import { cpSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
+import { decodeCommand } from '../../../src/core/quota/command-codec.ts';
 import type { CountAccount } from '../../../src/core/quota/count-account.ts';
+import { decodeLedger, hashLedger } from '../../../src/core/quota/ledger-codec.ts';
+import { RaftStorage } from '../../../src/peers/storage/raft-storage.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { GroupRig } from '../support/group-rig.ts';
 
@@ -37,4 +40,22 @@ test("restores a group and its quota usage from an earlier release's directories
   const after = await readIdentity(join(root, 'voter-1'));
   expect(after).toMatchObject({ voters: VOTERS, starts: 2 });
   expect(Object.keys(after)).toEqual([...Object.keys(before), 'voters', 'votersChecksum']);
+});
+
+test('restores the snapshot and log that 0.5.0 wrote, and does not mistake them for a lost disk', async () => {
+  rig = new GroupRig();
+  const directory = rig.createTempDirectory();
+  cpSync(fileURLToPath(new URL('0.5.0', import.meta.url)), directory, { recursive: true });
+  const owner = { clusterId: 'test', nodeId: 'voter-1', voters: VOTERS };
+  const { storage, restored, notes } = await RaftStorage.open(directory, owner);
+  await storage.close();
+  const ledger = decodeLedger(restored.snapshot!.bytes);
+  for (const { payload, term } of restored.entries)
+    if (payload !== null) ledger.apply(decodeCommand(payload), term);
+  // 0.5.0 reported this fingerprint and this status when the directory was copied.
+  expect([hashLedger(ledger), notes]).toEqual(['b1a7096d337653ee', []]);
+  for (const id of VOTERS) rig.voters.push({ id, host: '127.0.0.1', port: await freePort() });
+  const { group } = await rig.addVoter('voter-1', { directory });
+  expect(group.status.raft).toMatchObject({ term: 4, snapshotIndex: 40, last: 64 });
+  expect(group.whyNotVoting).toBeNull();
 });

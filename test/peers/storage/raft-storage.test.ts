@@ -182,7 +182,7 @@ describe('opening fails', () => {
     createPersist({ snapshot: createTestSnapshot(4), entries: entries(5, 6) }),
   ];
 
-  const advice = 'must not rejoin';
+  const advice = 'an empty directory, never a backup';
   test.each<[string, Corruption, string, string]>([
     [
       'a sealed segment is damaged',

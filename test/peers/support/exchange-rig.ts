@@ -48,6 +48,7 @@ export class TestServer {
       clusterId: 'test',
       ownId: 'own',
       standing: () => 'member',
+      term: () => 2,
       names: [],
       endpoints: new Map(['a', 'b'].map((id) => [id, { serverName: 'localhost' }])),
       monotonic: CLOCKS.monotonic,

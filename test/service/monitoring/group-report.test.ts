@@ -78,7 +78,16 @@ it.each<[GroupEvent, string, object?]>([
   [role('candidate', 2), 'level=debug msg="quota voter changed"'],
   [role('pre-candidate', 2), 'level=debug msg="quota voter changed"'],
   [{ kind: 'voter-failed', error: new Error('EIO') }, stoppedLine, failed],
-  [{ kind: 'disk-lost', error: new Error('EIO') }, stoppedLine, failed],
+  [
+    { kind: 'disk-lost', error: new Error('EIO') },
+    'level=error msg="quota voter lost its data: ',
+    failed,
+  ],
+  [
+    { kind: 'voter-waiting', reason: 'why' },
+    'level=warning msg="quota voter is waiting" reason=why',
+  ],
+  [{ kind: 'voter-rejoined' }, 'level=warning msg="quota voter rejoined: '],
   [
     { kind: 'dropped', from: 'b', reason: 'second-leader' },
     'level=warning msg="dropped a message from a quota voter" from=b reason=second-leader',

@@ -73,10 +73,13 @@ export class DurableShadow {
     return shadow;
   }
 
-  /** Drops the entries that the snapshot covers. */
+  /** Drops the entries that the snapshot covers. A snapshot from a later term also starts that term. */
   #takeSnapshot({ index, term }: Position): void {
     for (let i = this.snapshot.index + 1; i < index; i += 1) this.#terms.delete(i);
     this.snapshot = { index, term };
+    if (term <= this.term) return;
+    this.term = term;
+    this.vote = null;
   }
 
   #copy(): DurableShadow {

@@ -37,6 +37,7 @@ export class LivenessChecks {
     const usedBy = settled + REFRESHES_MAX * this.#options.renewMs;
     this.#poll(leaderBy, end, () => this.#checkLeader());
     this.#poll(leasedBy, end, () => this.#checkLeases());
+    queue.at(leasedBy, () => this.#checkVoters());
     queue.at(usedBy, () => this.#measureRate(end - POLL_MS));
     queue.at(usedBy, () => this.#measureCount(end - POLL_MS));
   }
@@ -52,6 +53,17 @@ export class LivenessChecks {
   #checkLeader(): void {
     if (!this.#context.voters.some(({ leading }) => leading !== null)) {
       violated('liveness', `there is no leader ${ELECTIONS_MAX} election timeouts after healing`);
+    }
+  }
+
+  /** The leader must be replicating to every voter, unless a rejoin has to wait for a voter that cannot start. */
+  #checkVoters(): void {
+    const { voters } = this.#context;
+    if (voters.some(({ isLost }) => isLost)) return;
+    for (const { leading } of voters) {
+      for (const { peer, match } of leading?.followers.values() ?? []) {
+        if (match === 0 || !leading?.rounds.hasAckedRecently(peer)) violated('liveness', `${peer} has not rejoined`);
+      }
     }
   }
 

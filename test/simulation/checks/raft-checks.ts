@@ -41,6 +41,7 @@ interface KnownEntry {
 
 /** Exceeds any term in a run, so index and term pack into one key. */
 const TERMS_MAX = 2 ** 20;
+const FIRST_ELECTION_TERM = 2;
 
 export class RaftChecks {
   readonly #voters: number;
@@ -53,7 +54,7 @@ export class RaftChecks {
   readonly #entries = new Map<number, KnownEntry>();
   readonly #seen = new Map<NodeId, Seen>();
   readonly #shadows = new Map<NodeId, DurableShadow>();
-  /** What a disk held when it was lost. */
+  /** What each voter's last nonempty disk held when it was lost. */
   readonly #lostShadows = new Map<NodeId, DurableShadow>();
   readonly #candidates = new Map<NodeId, readonly DurableShadow[]>();
   /** When each voter last received an append from its leader, by its own clock. */
@@ -98,7 +99,10 @@ export class RaftChecks {
   /** Records a wiped disk. The leader may still count its earlier acknowledgments. */
   lost({ id }: WatchedVoter): void {
     this.#candidates.delete(id);
-    this.#lostShadows.set(id, this.#getShadow(id));
+    if (this.#getShadow(id).term > 0) this.#lostShadows.set(id, this.#getShadow(id));
+    // A candidate that no peer has heard of may found the group again. Its own vote died with it.
+    const firstVote = `${id} ${FIRST_ELECTION_TERM}`;
+    if (this.#votes.get(firstVote) === id) this.#votes.delete(firstVote);
     this.#shadows.set(id, new DurableShadow());
   }
 
@@ -112,6 +116,7 @@ export class RaftChecks {
     if (input.kind !== 'message') return;
     const { from, term, body } = input.message;
     if (body.kind !== 'append-reply' && body.kind !== 'snapshot-reply') return;
+    if (body.round === 0) return;
     let known = this.#replies.get(id);
     if (known?.term !== term) {
       if ((known?.term ?? 0) > term) return;
@@ -132,6 +137,7 @@ export class RaftChecks {
       else if (effect.kind === 'apply')
         for (const entry of effect.entries) this.#checkApplied(entry);
     }
+    if (this.#lostShadows.size > 0) this.#checkProgress(node);
     if (input.kind === 'tick') this.#checkQuorum(voter, node);
     if (input.kind === 'message') {
       this.#checkLeaderStickiness(voter, input.message, effects);
@@ -230,8 +236,8 @@ export class RaftChecks {
     if (index !== this.#committed.length + 1) violated('commit', `${index} leaves a gap`);
     let holders = 0;
     for (const [id, shadow] of this.#shadows) {
-      // A voter that lost the entry does not vote until it has it again. Leader completeness checks that.
-      const didHold = this.#lostShadows.get(id)?.holds(index, term) === true;
+      // A lost disk counts only until the voter returns, which it must do with the entry.
+      const didHold = shadow.term === 0 && this.#lostShadows.get(id)?.holds(index, term) === true;
       if (didHold || shadow.holds(index, term)) holders += 1;
     }
     if (holders * 2 <= this.#voters) {
@@ -253,6 +259,9 @@ export class RaftChecks {
   /** Checks that a node votes once per term and sends only durable state. */
   #checkSent({ from, to, term, body }: Message): void {
     const shadow = this.#getShadow(from);
+    const promisesNothing = body.kind === 'rejoin' || (body.kind === 'snapshot-reply' && body.round === 0);
+    if (promisesNothing) return;
+    if (body.kind === 'vote-reply' && body.isGranted) this.#checkCaughtUp(from);
     if (term > shadow.term)
       violated('durable before sent', `${from} sent term ${term} before persisting it`);
     if (body.kind === 'vote' || (body.kind === 'vote-reply' && body.isGranted)) {
@@ -266,6 +275,27 @@ export class RaftChecks {
     }
     if (body.kind === 'append-reply' && body.isMatch && shadow.last < body.match) {
       violated('durable before sent', `${from} acknowledges ${body.match}, has ${shadow.last}`);
+    }
+  }
+
+  /** A voter must not vote without the committed entries of its lost disk. */
+  #checkCaughtUp(id: NodeId): void {
+    const lost = this.#lostShadows.get(id);
+    if (lost === undefined) return;
+    const entry = this.#committed.findLast((known) => lost.holds(known.entry.index, known.entry.term))?.entry;
+    if (entry !== undefined && !this.#getShadow(id).holds(entry.index, entry.term)) {
+      violated('vote after catching up', `${id} votes without its lost entry ${entry.index}`);
+    }
+  }
+
+  /** A leader must not count entries that a follower of its term has lost. */
+  #checkProgress({ id, role, term }: RaftNode): void {
+    if (role.kind !== 'leader') return;
+    for (const { peer, match } of role.followers.values()) {
+      const shadow = this.#getShadow(peer);
+      if (shadow.term === term && shadow.last < match) {
+        violated('no old acknowledgment', `${id} counts ${match} for ${peer}, which has ${shadow.last}`);
+      }
     }
   }
 

@@ -28,6 +28,8 @@ function formatEffect(effect: Effect): string | null {
       return `applies ${formatEntries(effect.entries)}`;
     case 'install-snapshot':
       return `installs snapshot ${formatPosition(effect.snapshot.meta)}`;
+    case 'take-snapshot':
+      return `requests snapshot ${effect.index}`;
     case 'compact':
       return `compacts through ${effect.through}`;
     case 'set-timer':
@@ -69,6 +71,8 @@ function formatBody(body: MessageBody): string {
       return ` ${formatPosition(body.snapshot)}, ${body.bytes.length} bytes from ${body.offset} of ${body.snapshot.size}`;
     case 'snapshot-reply':
       return ` ${formatPosition(body.snapshot)}, has ${body.received} bytes`;
+    case 'rejoin':
+      return ` in term ${body.rejoinTerm}`;
     case 'timeout-now':
       return '';
   }

@@ -18,7 +18,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/peer/v1/peer.proto.
  */
 export const file_weir_peer_v1_peer: GenFile = /*@__PURE__*/
-  fileDesc("Chd3ZWlyL3BlZXIvdjEvcGVlci5wcm90bxIMd2Vpci5wZWVyLnYxIlIKBkNhbGxlchISCgpjbHVzdGVyX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkSEwoLaW5jYXJuYXRpb24YAyABKAQSDgoGdm90ZXJzGAQgAygJIi4KCkh5YnJpZFRpbWUSDwoHd2FsbF9tcxgBIAEoARIPCgdjb3VudGVyGAIgASgNIsgBCg9FeGNoYW5nZVJlcXVlc3QSJAoGY2FsbGVyGAEgASgLMhQud2Vpci5wZWVyLnYxLkNhbGxlchINCgVwcm9iZRgCIAEoBBIqCgdtZXNzYWdlGAMgASgLMhkud2Vpci5wZWVyLnYxLlJhZnRNZXNzYWdlEiwKCmNoZWNrcG9pbnQYBCABKAsyGC53ZWlyLnBlZXIudjEuQ2hlY2twb2ludBImCgR0aW1lGAUgASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUimwEKEEV4Y2hhbmdlUmVzcG9uc2USDQoFcHJvYmUYASABKAQSDwoHd2FsbF9tcxgCIAEoARImCgR0aW1lGAMgASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUSKAoIc3RhbmRpbmcYBCABKA4yFi53ZWlyLnBlZXIudjEuU3RhbmRpbmcSFQoNY29tbWFuZF9raW5kcxgFIAEoDSIwCgpDaGVja3BvaW50Eg0KBWluZGV4GAEgASgEEhMKC2ZpbmdlcnByaW50GAIgASgJIqUECgtSYWZ0TWVzc2FnZRIPCgd2ZXJzaW9uGAEgASgNEhIKCmNsdXN0ZXJfaWQYAiABKAkSDAoEZnJvbRgDIAEoCRIKCgJ0bxgEIAEoCRITCgtpbmNhcm5hdGlvbhgFIAEoBBIMCgR0ZXJtGAYgASgEEikKCHByZV92b3RlGAogASgLMhUud2Vpci5wZWVyLnYxLlByZVZvdGVIABI0Cg5wcmVfdm90ZV9yZXBseRgLIAEoCzIaLndlaXIucGVlci52MS5QcmVWb3RlUmVwbHlIABIiCgR2b3RlGAwgASgLMhIud2Vpci5wZWVyLnYxLlZvdGVIABItCgp2b3RlX3JlcGx5GA0gASgLMhcud2Vpci5wZWVyLnYxLlZvdGVSZXBseUgAEiYKBmFwcGVuZBgOIAEoCzIULndlaXIucGVlci52MS5BcHBlbmRIABIxCgxhcHBlbmRfcmVwbHkYDyABKAsyGS53ZWlyLnBlZXIudjEuQXBwZW5kUmVwbHlIABI1Cg5zbmFwc2hvdF9jaHVuaxgQIAEoCzIbLndlaXIucGVlci52MS5TbmFwc2hvdENodW5rSAASNQoOc25hcHNob3RfcmVwbHkYESABKAsyGy53ZWlyLnBlZXIudjEuU25hcHNob3RSZXBseUgAEi8KC3RpbWVvdXRfbm93GBIgASgLMhgud2Vpci5wZWVyLnYxLlRpbWVvdXROb3dIAEIGCgRib2R5IicKCFBvc2l0aW9uEg0KBWluZGV4GAEgASgEEgwKBHRlcm0YAiABKAQiRgoHUHJlVm90ZRIVCg1jYW1wYWlnbl90ZXJtGAEgASgEEiQKBGxhc3QYAiABKAsyFi53ZWlyLnBlZXIudjEuUG9zaXRpb24iOQoMUHJlVm90ZVJlcGx5EhUKDWNhbXBhaWduX3Rlcm0YASABKAQSEgoKaXNfZ3JhbnRlZBgCIAEoCCJBCgRWb3RlEiQKBGxhc3QYASABKAsyFi53ZWlyLnBlZXIudjEuUG9zaXRpb24SEwoLaXNfdHJhbnNmZXIYAiABKAgiHwoJVm90ZVJlcGx5EhIKCmlzX2dyYW50ZWQYASABKAgicwoGQXBwZW5kEiQKBHByZXYYASABKAsyFi53ZWlyLnBlZXIudjEuUG9zaXRpb24SJAoHZW50cmllcxgCIAMoCzITLndlaXIucGVlci52MS5FbnRyeRIOCgZjb21taXQYAyABKAQSDQoFcm91bmQYBCABKAQiNwoFRW50cnkSDAoEdGVybRgBIAEoBBIUCgdwYXlsb2FkGAIgASgMSACIAQFCCgoIX3BheWxvYWQihAIKC0FwcGVuZFJlcGx5Eg0KBXJvdW5kGAEgASgEEjAKBW1hdGNoGAIgASgLMh8ud2Vpci5wZWVyLnYxLkFwcGVuZFJlcGx5Lk1hdGNoSAASNgoIY29uZmxpY3QYAyABKAsyIi53ZWlyLnBlZXIudjEuQXBwZW5kUmVwbHkuQ29uZmxpY3RIABonCgVNYXRjaBINCgVpbmRleBgBIAEoBBIPCgdpc19mdWxsGAIgASgIGkkKCENvbmZsaWN0EhIKCnByZXZfaW5kZXgYASABKAQSDQoFaW5kZXgYAiABKAQSEQoEdGVybRgDIAEoBEgAiAEBQgcKBV90ZXJtQggKBnJlc3VsdCJLCgxTbmFwc2hvdE1ldGESDQoFaW5kZXgYASABKAQSDAoEdGVybRgCIAEoBBIMCgRzaXplGAMgASgEEhAKCGNoZWNrc3VtGAQgASgHImsKDVNuYXBzaG90Q2h1bmsSLAoIc25hcHNob3QYASABKAsyGi53ZWlyLnBlZXIudjEuU25hcHNob3RNZXRhEg4KBm9mZnNldBgCIAEoBBINCgVieXRlcxgDIAEoDBINCgVyb3VuZBgEIAEoBCJeCg1TbmFwc2hvdFJlcGx5EiwKCHNuYXBzaG90GAEgASgLMhoud2Vpci5wZWVyLnYxLlNuYXBzaG90TWV0YRIQCghyZWNlaXZlZBgCIAEoBBINCgVyb3VuZBgDIAEoBCIMCgpUaW1lb3V0Tm93IjEKDUxlZGdlclZlcnNpb24SDAoEdGVybRgBIAEoBBISCgpnZW5lcmF0aW9uGAIgASgEIsECCgxMZWFzZVJlcXVlc3QSJAoGY2FsbGVyGAEgASgLMhQud2Vpci5wZWVyLnYxLkNhbGxlchIPCgd2ZXJzaW9uGAIgASgNEgoKAmlkGAMgASgEEg8KB3Nlc3Npb24YBCABKAQSKQoEc2VlbhgFIAEoCzIbLndlaXIucGVlci52MS5MZWRnZXJWZXJzaW9uEg4KBmhlYWx0aBgGIAEoARIkCgZyZXBvcnQYByABKAsyFC53ZWlyLnBlZXIudjEuUmVwb3J0EiEKBXdhbnRzGAggAygLMhIud2Vpci5wZWVyLnYxLldhbnQSEgoKaXNfbGVhdmluZxgJIAEoCBImCgR0aW1lGAogASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUSDAoEYmFzZRgLIAEoBBIPCgdkcm9wcGVkGAwgAygJIkMKBlJlcG9ydBIQCghzZXF1ZW5jZRgBIAEoBBInCgVpdGVtcxgCIAMoCzIYLndlaXIucGVlci52MS5SZXBvcnRJdGVtIk4KClJlcG9ydEl0ZW0SEAoIcmVzb3VyY2UYASABKAkSDgoGd2luZG93GAIgASgEEgwKBHVzZWQYAyABKAQSEAoIcmV0dXJuZWQYBCABKAQiYAoFUXVvdGESDQoFbGltaXQYASABKAQSKgoEdW5pdBgCIAEoDjIcLmVudm95LnR5cGUudjMuUmF0ZUxpbWl0VW5pdBISCgVidXJzdBgDIAEoBEgAiAEBQggKBl9idXJzdCJsCgRXYW50EhAKCHJlc291cmNlGAEgASgJEiIKBXF1b3RhGAIgASgLMhMud2Vpci5wZWVyLnYxLlF1b3RhEhIKCnBlcl9zZWNvbmQYAyABKAESDAoEbGVmdBgEIAEoBBIMCgRuZWVkGAUgASgEIrsECg1MZWFzZVJlc3BvbnNlEg8KB3dhbGxfbXMYASABKAESNgoHZ3JhbnRlZBgCIAEoCzIjLndlaXIucGVlci52MS5MZWFzZVJlc3BvbnNlLkdyYW50ZWRIABI2CgdyZWZ1c2VkGAMgASgLMiMud2Vpci5wZWVyLnYxLkxlYXNlUmVzcG9uc2UuUmVmdXNlZEgAEi0KCm5vdF9sZWFkZXIYBCABKAsyFy53ZWlyLnBlZXIudjEuTm90TGVhZGVySAASJgoEdGltZRgFIAEoCzIYLndlaXIucGVlci52MS5IeWJyaWRUaW1lGtQBCgdHcmFudGVkEgoKAmlkGAEgASgEEg8KB3Nlc3Npb24YAiABKAQSLAoHdmVyc2lvbhgDIAEoCzIbLndlaXIucGVlci52MS5MZWRnZXJWZXJzaW9uEhIKCmdyYW50ZWRfbXMYBCABKAESEAoIc2VxdWVuY2UYBSABKAQSIwoGZ3JhbnRzGAYgAygLMhMud2Vpci5wZWVyLnYxLkdyYW50Eg4KBnNlcmlhbBgHIAEoBBISCgppc19wYXJ0aWFsGAggASgIEg8KB3BvbGxfbXMYCSABKAEacAoHUmVmdXNlZBIKCgJpZBgBIAEoBBIsCgd2ZXJzaW9uGAIgASgLMhsud2Vpci5wZWVyLnYxLkxlZGdlclZlcnNpb24SKwoGcmVhc29uGAMgASgOMhsud2Vpci5wZWVyLnYxLlJlZnVzYWxSZWFzb25CCQoHb3V0Y29tZSIbCglOb3RMZWFkZXISDgoGbGVhZGVyGAEgASgJIpwBCgVHcmFudBIQCghyZXNvdXJjZRgBIAEoCRIkCgZiZXlvbmQYAiABKA4yFC53ZWlyLnBlZXIudjEuQmV5b25kEikKBWNvdW50GAMgASgLMhgud2Vpci5wZWVyLnYxLkNvdW50U2hhcmVIABInCgRyYXRlGAQgASgLMhcud2Vpci5wZWVyLnYxLlJhdGVTaGFyZUgAQgcKBXNoYXJlIoMBCgpDb3VudFNoYXJlEg4KBndpbmRvdxgBIAEoBBISCgplbmRzX2luX21zGAIgASgBEg8KB2dyYW50ZWQYAyABKAQSDAoEdXNlZBgEIAEoBBIQCghyZXR1cm5lZBgFIAEoBBISCgppc19yZXZva2VkGAYgASgIEgwKBGZyZWUYByABKAQiOAoJUmF0ZVNoYXJlEgwKBHJhdGUYASABKAQSDQoFYnVyc3QYAiABKAQSDgoGdG9rZW5zGAMgASgEItMBCgxTcGVuZFJlcXVlc3QSJAoGY2FsbGVyGAEgASgLMhQud2Vpci5wZWVyLnYxLkNhbGxlchIPCgd2ZXJzaW9uGAIgASgNEhAKCHJlc291cmNlGAMgASgJEiIKBXF1b3RhGAQgASgLMhMud2Vpci5wZWVyLnYxLlF1b3RhEgwKBGhpdHMYBSABKAQSDQoFbGVhc3QYBiABKAQSEQoJd2l0aGluX21zGAcgASgBEiYKBHRpbWUYCCABKAsyGC53ZWlyLnBlZXIudjEuSHlicmlkVGltZSKyAQoNU3BlbmRSZXNwb25zZRItCgd2ZXJkaWN0GAEgASgOMhoud2Vpci5wZWVyLnYxLlNwZW5kVmVyZGljdEgAEi0KCm5vdF9sZWFkZXIYAiABKAsyFy53ZWlyLnBlZXIudjEuTm90TGVhZGVySAASEAoIYWRtaXR0ZWQYAyABKAQSJgoEdGltZRgEIAEoCzIYLndlaXIucGVlci52MS5IeWJyaWRUaW1lQgkKB291dGNvbWUqYQoIU3RhbmRpbmcSGAoUU1RBTkRJTkdfVU5TUEVDSUZJRUQQABIQCgxTVEFORElOR19ORVcQARIUChBTVEFORElOR19GT1VOREVSEAISEwoPU1RBTkRJTkdfTUVNQkVSEAMqiAEKDVJlZnVzYWxSZWFzb24SHgoaUkVGVVNBTF9SRUFTT05fVU5TUEVDSUZJRUQQABIdChlSRUZVU0FMX1JFQVNPTl9OT19TRVNTSU9OEAESGQoVUkVGVVNBTF9SRUFTT05fRU5ESU5HEAISHQoZUkVGVVNBTF9SRUFTT05fTk9UX09QRU5FRBADKlQKBkJleW9uZBIWChJCRVlPTkRfVU5TUEVDSUZJRUQQABIOCgpCRVlPTkRfQVNLEAESEQoNQkVZT05EX0xFQURFUhACEg8KC0JFWU9ORF9PVkVSEAMqfgoMU3BlbmRWZXJkaWN0Eh0KGVNQRU5EX1ZFUkRJQ1RfVU5TUEVDSUZJRUQQABIaChZTUEVORF9WRVJESUNUX0FETUlUVEVEEAESFgoSU1BFTkRfVkVSRElDVF9PVkVSEAISGwoXU1BFTkRfVkVSRElDVF9VTkRFQ0lERUQQAzLgAQoLUGVlclNlcnZpY2USTQoIRXhjaGFuZ2USHS53ZWlyLnBlZXIudjEuRXhjaGFuZ2VSZXF1ZXN0Gh4ud2Vpci5wZWVyLnYxLkV4Y2hhbmdlUmVzcG9uc2UoATABEkAKBUxlYXNlEhoud2Vpci5wZWVyLnYxLkxlYXNlUmVxdWVzdBobLndlaXIucGVlci52MS5MZWFzZVJlc3BvbnNlEkAKBVNwZW5kEhoud2Vpci5wZWVyLnYxLlNwZW5kUmVxdWVzdBobLndlaXIucGVlci52MS5TcGVuZFJlc3BvbnNlYgZwcm90bzM", [file_envoy_type_v3_ratelimit_unit]);
+  fileDesc("Chd3ZWlyL3BlZXIvdjEvcGVlci5wcm90bxIMd2Vpci5wZWVyLnYxIlIKBkNhbGxlchISCgpjbHVzdGVyX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkSEwoLaW5jYXJuYXRpb24YAyABKAQSDgoGdm90ZXJzGAQgAygJIi4KCkh5YnJpZFRpbWUSDwoHd2FsbF9tcxgBIAEoARIPCgdjb3VudGVyGAIgASgNIsgBCg9FeGNoYW5nZVJlcXVlc3QSJAoGY2FsbGVyGAEgASgLMhQud2Vpci5wZWVyLnYxLkNhbGxlchINCgVwcm9iZRgCIAEoBBIqCgdtZXNzYWdlGAMgASgLMhkud2Vpci5wZWVyLnYxLlJhZnRNZXNzYWdlEiwKCmNoZWNrcG9pbnQYBCABKAsyGC53ZWlyLnBlZXIudjEuQ2hlY2twb2ludBImCgR0aW1lGAUgASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUitwEKEEV4Y2hhbmdlUmVzcG9uc2USDQoFcHJvYmUYASABKAQSDwoHd2FsbF9tcxgCIAEoARImCgR0aW1lGAMgASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUSKAoIc3RhbmRpbmcYBCABKA4yFi53ZWlyLnBlZXIudjEuU3RhbmRpbmcSFQoNY29tbWFuZF9raW5kcxgFIAEoDRIRCgR0ZXJtGAYgASgESACIAQFCBwoFX3Rlcm0iMAoKQ2hlY2twb2ludBINCgVpbmRleBgBIAEoBBITCgtmaW5nZXJwcmludBgCIAEoCSLNBAoLUmFmdE1lc3NhZ2USDwoHdmVyc2lvbhgBIAEoDRISCgpjbHVzdGVyX2lkGAIgASgJEgwKBGZyb20YAyABKAkSCgoCdG8YBCABKAkSEwoLaW5jYXJuYXRpb24YBSABKAQSDAoEdGVybRgGIAEoBBIpCghwcmVfdm90ZRgKIAEoCzIVLndlaXIucGVlci52MS5QcmVWb3RlSAASNAoOcHJlX3ZvdGVfcmVwbHkYCyABKAsyGi53ZWlyLnBlZXIudjEuUHJlVm90ZVJlcGx5SAASIgoEdm90ZRgMIAEoCzISLndlaXIucGVlci52MS5Wb3RlSAASLQoKdm90ZV9yZXBseRgNIAEoCzIXLndlaXIucGVlci52MS5Wb3RlUmVwbHlIABImCgZhcHBlbmQYDiABKAsyFC53ZWlyLnBlZXIudjEuQXBwZW5kSAASMQoMYXBwZW5kX3JlcGx5GA8gASgLMhkud2Vpci5wZWVyLnYxLkFwcGVuZFJlcGx5SAASNQoOc25hcHNob3RfY2h1bmsYECABKAsyGy53ZWlyLnBlZXIudjEuU25hcHNob3RDaHVua0gAEjUKDnNuYXBzaG90X3JlcGx5GBEgASgLMhsud2Vpci5wZWVyLnYxLlNuYXBzaG90UmVwbHlIABIvCgt0aW1lb3V0X25vdxgSIAEoCzIYLndlaXIucGVlci52MS5UaW1lb3V0Tm93SAASJgoGcmVqb2luGBMgASgLMhQud2Vpci5wZWVyLnYxLlJlam9pbkgAQgYKBGJvZHkiJwoIUG9zaXRpb24SDQoFaW5kZXgYASABKAQSDAoEdGVybRgCIAEoBCJGCgdQcmVWb3RlEhUKDWNhbXBhaWduX3Rlcm0YASABKAQSJAoEbGFzdBgCIAEoCzIWLndlaXIucGVlci52MS5Qb3NpdGlvbiI5CgxQcmVWb3RlUmVwbHkSFQoNY2FtcGFpZ25fdGVybRgBIAEoBBISCgppc19ncmFudGVkGAIgASgIIkEKBFZvdGUSJAoEbGFzdBgBIAEoCzIWLndlaXIucGVlci52MS5Qb3NpdGlvbhITCgtpc190cmFuc2ZlchgCIAEoCCIfCglWb3RlUmVwbHkSEgoKaXNfZ3JhbnRlZBgBIAEoCCJzCgZBcHBlbmQSJAoEcHJldhgBIAEoCzIWLndlaXIucGVlci52MS5Qb3NpdGlvbhIkCgdlbnRyaWVzGAIgAygLMhMud2Vpci5wZWVyLnYxLkVudHJ5Eg4KBmNvbW1pdBgDIAEoBBINCgVyb3VuZBgEIAEoBCI3CgVFbnRyeRIMCgR0ZXJtGAEgASgEEhQKB3BheWxvYWQYAiABKAxIAIgBAUIKCghfcGF5bG9hZCKEAgoLQXBwZW5kUmVwbHkSDQoFcm91bmQYASABKAQSMAoFbWF0Y2gYAiABKAsyHy53ZWlyLnBlZXIudjEuQXBwZW5kUmVwbHkuTWF0Y2hIABI2Cghjb25mbGljdBgDIAEoCzIiLndlaXIucGVlci52MS5BcHBlbmRSZXBseS5Db25mbGljdEgAGicKBU1hdGNoEg0KBWluZGV4GAEgASgEEg8KB2lzX2Z1bGwYAiABKAgaSQoIQ29uZmxpY3QSEgoKcHJldl9pbmRleBgBIAEoBBINCgVpbmRleBgCIAEoBBIRCgR0ZXJtGAMgASgESACIAQFCBwoFX3Rlcm1CCAoGcmVzdWx0IksKDFNuYXBzaG90TWV0YRINCgVpbmRleBgBIAEoBBIMCgR0ZXJtGAIgASgEEgwKBHNpemUYAyABKAQSEAoIY2hlY2tzdW0YBCABKAciawoNU25hcHNob3RDaHVuaxIsCghzbmFwc2hvdBgBIAEoCzIaLndlaXIucGVlci52MS5TbmFwc2hvdE1ldGESDgoGb2Zmc2V0GAIgASgEEg0KBWJ5dGVzGAMgASgMEg0KBXJvdW5kGAQgASgEIl4KDVNuYXBzaG90UmVwbHkSLAoIc25hcHNob3QYASABKAsyGi53ZWlyLnBlZXIudjEuU25hcHNob3RNZXRhEhAKCHJlY2VpdmVkGAIgASgEEg0KBXJvdW5kGAMgASgEIgwKClRpbWVvdXROb3ciHQoGUmVqb2luEhMKC3Jlam9pbl90ZXJtGAEgASgEIjEKDUxlZGdlclZlcnNpb24SDAoEdGVybRgBIAEoBBISCgpnZW5lcmF0aW9uGAIgASgEIsECCgxMZWFzZVJlcXVlc3QSJAoGY2FsbGVyGAEgASgLMhQud2Vpci5wZWVyLnYxLkNhbGxlchIPCgd2ZXJzaW9uGAIgASgNEgoKAmlkGAMgASgEEg8KB3Nlc3Npb24YBCABKAQSKQoEc2VlbhgFIAEoCzIbLndlaXIucGVlci52MS5MZWRnZXJWZXJzaW9uEg4KBmhlYWx0aBgGIAEoARIkCgZyZXBvcnQYByABKAsyFC53ZWlyLnBlZXIudjEuUmVwb3J0EiEKBXdhbnRzGAggAygLMhIud2Vpci5wZWVyLnYxLldhbnQSEgoKaXNfbGVhdmluZxgJIAEoCBImCgR0aW1lGAogASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUSDAoEYmFzZRgLIAEoBBIPCgdkcm9wcGVkGAwgAygJIkMKBlJlcG9ydBIQCghzZXF1ZW5jZRgBIAEoBBInCgVpdGVtcxgCIAMoCzIYLndlaXIucGVlci52MS5SZXBvcnRJdGVtIk4KClJlcG9ydEl0ZW0SEAoIcmVzb3VyY2UYASABKAkSDgoGd2luZG93GAIgASgEEgwKBHVzZWQYAyABKAQSEAoIcmV0dXJuZWQYBCABKAQiYAoFUXVvdGESDQoFbGltaXQYASABKAQSKgoEdW5pdBgCIAEoDjIcLmVudm95LnR5cGUudjMuUmF0ZUxpbWl0VW5pdBISCgVidXJzdBgDIAEoBEgAiAEBQggKBl9idXJzdCJsCgRXYW50EhAKCHJlc291cmNlGAEgASgJEiIKBXF1b3RhGAIgASgLMhMud2Vpci5wZWVyLnYxLlF1b3RhEhIKCnBlcl9zZWNvbmQYAyABKAESDAoEbGVmdBgEIAEoBBIMCgRuZWVkGAUgASgEIrsECg1MZWFzZVJlc3BvbnNlEg8KB3dhbGxfbXMYASABKAESNgoHZ3JhbnRlZBgCIAEoCzIjLndlaXIucGVlci52MS5MZWFzZVJlc3BvbnNlLkdyYW50ZWRIABI2CgdyZWZ1c2VkGAMgASgLMiMud2Vpci5wZWVyLnYxLkxlYXNlUmVzcG9uc2UuUmVmdXNlZEgAEi0KCm5vdF9sZWFkZXIYBCABKAsyFy53ZWlyLnBlZXIudjEuTm90TGVhZGVySAASJgoEdGltZRgFIAEoCzIYLndlaXIucGVlci52MS5IeWJyaWRUaW1lGtQBCgdHcmFudGVkEgoKAmlkGAEgASgEEg8KB3Nlc3Npb24YAiABKAQSLAoHdmVyc2lvbhgDIAEoCzIbLndlaXIucGVlci52MS5MZWRnZXJWZXJzaW9uEhIKCmdyYW50ZWRfbXMYBCABKAESEAoIc2VxdWVuY2UYBSABKAQSIwoGZ3JhbnRzGAYgAygLMhMud2Vpci5wZWVyLnYxLkdyYW50Eg4KBnNlcmlhbBgHIAEoBBISCgppc19wYXJ0aWFsGAggASgIEg8KB3BvbGxfbXMYCSABKAEacAoHUmVmdXNlZBIKCgJpZBgBIAEoBBIsCgd2ZXJzaW9uGAIgASgLMhsud2Vpci5wZWVyLnYxLkxlZGdlclZlcnNpb24SKwoGcmVhc29uGAMgASgOMhsud2Vpci5wZWVyLnYxLlJlZnVzYWxSZWFzb25CCQoHb3V0Y29tZSIbCglOb3RMZWFkZXISDgoGbGVhZGVyGAEgASgJIpwBCgVHcmFudBIQCghyZXNvdXJjZRgBIAEoCRIkCgZiZXlvbmQYAiABKA4yFC53ZWlyLnBlZXIudjEuQmV5b25kEikKBWNvdW50GAMgASgLMhgud2Vpci5wZWVyLnYxLkNvdW50U2hhcmVIABInCgRyYXRlGAQgASgLMhcud2Vpci5wZWVyLnYxLlJhdGVTaGFyZUgAQgcKBXNoYXJlIoMBCgpDb3VudFNoYXJlEg4KBndpbmRvdxgBIAEoBBISCgplbmRzX2luX21zGAIgASgBEg8KB2dyYW50ZWQYAyABKAQSDAoEdXNlZBgEIAEoBBIQCghyZXR1cm5lZBgFIAEoBBISCgppc19yZXZva2VkGAYgASgIEgwKBGZyZWUYByABKAQiOAoJUmF0ZVNoYXJlEgwKBHJhdGUYASABKAQSDQoFYnVyc3QYAiABKAQSDgoGdG9rZW5zGAMgASgEItMBCgxTcGVuZFJlcXVlc3QSJAoGY2FsbGVyGAEgASgLMhQud2Vpci5wZWVyLnYxLkNhbGxlchIPCgd2ZXJzaW9uGAIgASgNEhAKCHJlc291cmNlGAMgASgJEiIKBXF1b3RhGAQgASgLMhMud2Vpci5wZWVyLnYxLlF1b3RhEgwKBGhpdHMYBSABKAQSDQoFbGVhc3QYBiABKAQSEQoJd2l0aGluX21zGAcgASgBEiYKBHRpbWUYCCABKAsyGC53ZWlyLnBlZXIudjEuSHlicmlkVGltZSKyAQoNU3BlbmRSZXNwb25zZRItCgd2ZXJkaWN0GAEgASgOMhoud2Vpci5wZWVyLnYxLlNwZW5kVmVyZGljdEgAEi0KCm5vdF9sZWFkZXIYAiABKAsyFy53ZWlyLnBlZXIudjEuTm90TGVhZGVySAASEAoIYWRtaXR0ZWQYAyABKAQSJgoEdGltZRgEIAEoCzIYLndlaXIucGVlci52MS5IeWJyaWRUaW1lQgkKB291dGNvbWUqYQoIU3RhbmRpbmcSGAoUU1RBTkRJTkdfVU5TUEVDSUZJRUQQABIQCgxTVEFORElOR19ORVcQARIUChBTVEFORElOR19GT1VOREVSEAISEwoPU1RBTkRJTkdfTUVNQkVSEAMqiAEKDVJlZnVzYWxSZWFzb24SHgoaUkVGVVNBTF9SRUFTT05fVU5TUEVDSUZJRUQQABIdChlSRUZVU0FMX1JFQVNPTl9OT19TRVNTSU9OEAESGQoVUkVGVVNBTF9SRUFTT05fRU5ESU5HEAISHQoZUkVGVVNBTF9SRUFTT05fTk9UX09QRU5FRBADKlQKBkJleW9uZBIWChJCRVlPTkRfVU5TUEVDSUZJRUQQABIOCgpCRVlPTkRfQVNLEAESEQoNQkVZT05EX0xFQURFUhACEg8KC0JFWU9ORF9PVkVSEAMqfgoMU3BlbmRWZXJkaWN0Eh0KGVNQRU5EX1ZFUkRJQ1RfVU5TUEVDSUZJRUQQABIaChZTUEVORF9WRVJESUNUX0FETUlUVEVEEAESFgoSU1BFTkRfVkVSRElDVF9PVkVSEAISGwoXU1BFTkRfVkVSRElDVF9VTkRFQ0lERUQQAzLgAQoLUGVlclNlcnZpY2USTQoIRXhjaGFuZ2USHS53ZWlyLnBlZXIudjEuRXhjaGFuZ2VSZXF1ZXN0Gh4ud2Vpci5wZWVyLnYxLkV4Y2hhbmdlUmVzcG9uc2UoATABEkAKBUxlYXNlEhoud2Vpci5wZWVyLnYxLkxlYXNlUmVxdWVzdBobLndlaXIucGVlci52MS5MZWFzZVJlc3BvbnNlEkAKBVNwZW5kEhoud2Vpci5wZWVyLnYxLlNwZW5kUmVxdWVzdBobLndlaXIucGVlci52MS5TcGVuZFJlc3BvbnNlYgZwcm90bzM", [file_envoy_type_v3_ratelimit_unit]);
 
 /**
  * Identifies the sender. It is the same in every request.
@@ -165,6 +165,13 @@ export type ExchangeResponse = Message<"weir.peer.v1.ExchangeResponse"> & {
    * @generated from field: uint32 command_kinds = 5;
    */
   commandKinds: number;
+
+  /**
+   * The receiver's Raft term. Absent from versions that do not support `Rejoin`.
+   *
+   * @generated from field: optional uint64 term = 6;
+   */
+  term?: bigint | undefined;
 };
 
 /**
@@ -289,6 +296,12 @@ export type RaftMessage = Message<"weir.peer.v1.RaftMessage"> & {
      */
     value: TimeoutNow;
     case: "timeoutNow";
+  } | {
+    /**
+     * @generated from field: weir.peer.v1.Rejoin rejoin = 19;
+     */
+    value: Rejoin;
+    case: "rejoin";
   } | { case: undefined; value?: undefined };
 };
 
@@ -650,6 +663,25 @@ export const TimeoutNowSchema: GenMessage<TimeoutNow> = /*@__PURE__*/
   messageDesc(file_weir_peer_v1_peer, 17);
 
 /**
+ * A voter that lost its disk asks the leader for a snapshot that ends in this term or later.
+ *
+ * @generated from message weir.peer.v1.Rejoin
+ */
+export type Rejoin = Message<"weir.peer.v1.Rejoin"> & {
+  /**
+   * @generated from field: uint64 rejoin_term = 1;
+   */
+  rejoinTerm: bigint;
+};
+
+/**
+ * Describes the message weir.peer.v1.Rejoin.
+ * Use `create(RejoinSchema)` to create a new message.
+ */
+export const RejoinSchema: GenMessage<Rejoin> = /*@__PURE__*/
+  messageDesc(file_weir_peer_v1_peer, 18);
+
+/**
  * @generated from message weir.peer.v1.LedgerVersion
  */
 export type LedgerVersion = Message<"weir.peer.v1.LedgerVersion"> & {
@@ -669,7 +701,7 @@ export type LedgerVersion = Message<"weir.peer.v1.LedgerVersion"> & {
  * Use `create(LedgerVersionSchema)` to create a new message.
  */
 export const LedgerVersionSchema: GenMessage<LedgerVersion> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 18);
+  messageDesc(file_weir_peer_v1_peer, 19);
 
 /**
  * @generated from message weir.peer.v1.LeaseRequest
@@ -752,7 +784,7 @@ export type LeaseRequest = Message<"weir.peer.v1.LeaseRequest"> & {
  * Use `create(LeaseRequestSchema)` to create a new message.
  */
 export const LeaseRequestSchema: GenMessage<LeaseRequest> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 19);
+  messageDesc(file_weir_peer_v1_peer, 20);
 
 /**
  * @generated from message weir.peer.v1.Report
@@ -774,7 +806,7 @@ export type Report = Message<"weir.peer.v1.Report"> & {
  * Use `create(ReportSchema)` to create a new message.
  */
 export const ReportSchema: GenMessage<Report> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 20);
+  messageDesc(file_weir_peer_v1_peer, 21);
 
 /**
  * @generated from message weir.peer.v1.ReportItem
@@ -806,7 +838,7 @@ export type ReportItem = Message<"weir.peer.v1.ReportItem"> & {
  * Use `create(ReportItemSchema)` to create a new message.
  */
 export const ReportItemSchema: GenMessage<ReportItem> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 21);
+  messageDesc(file_weir_peer_v1_peer, 22);
 
 /**
  * @generated from message weir.peer.v1.Quota
@@ -835,7 +867,7 @@ export type Quota = Message<"weir.peer.v1.Quota"> & {
  * Use `create(QuotaSchema)` to create a new message.
  */
 export const QuotaSchema: GenMessage<Quota> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 22);
+  messageDesc(file_weir_peer_v1_peer, 23);
 
 /**
  * @generated from message weir.peer.v1.Want
@@ -876,7 +908,7 @@ export type Want = Message<"weir.peer.v1.Want"> & {
  * Use `create(WantSchema)` to create a new message.
  */
 export const WantSchema: GenMessage<Want> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 23);
+  messageDesc(file_weir_peer_v1_peer, 24);
 
 /**
  * @generated from message weir.peer.v1.LeaseResponse
@@ -925,7 +957,7 @@ export type LeaseResponse = Message<"weir.peer.v1.LeaseResponse"> & {
  * Use `create(LeaseResponseSchema)` to create a new message.
  */
 export const LeaseResponseSchema: GenMessage<LeaseResponse> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 24);
+  messageDesc(file_weir_peer_v1_peer, 25);
 
 /**
  * @generated from message weir.peer.v1.LeaseResponse.Granted
@@ -990,7 +1022,7 @@ export type LeaseResponse_Granted = Message<"weir.peer.v1.LeaseResponse.Granted"
  * Use `create(LeaseResponse_GrantedSchema)` to create a new message.
  */
 export const LeaseResponse_GrantedSchema: GenMessage<LeaseResponse_Granted> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 24, 0);
+  messageDesc(file_weir_peer_v1_peer, 25, 0);
 
 /**
  * @generated from message weir.peer.v1.LeaseResponse.Refused
@@ -1017,7 +1049,7 @@ export type LeaseResponse_Refused = Message<"weir.peer.v1.LeaseResponse.Refused"
  * Use `create(LeaseResponse_RefusedSchema)` to create a new message.
  */
 export const LeaseResponse_RefusedSchema: GenMessage<LeaseResponse_Refused> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 24, 1);
+  messageDesc(file_weir_peer_v1_peer, 25, 1);
 
 /**
  * @generated from message weir.peer.v1.NotLeader
@@ -1036,7 +1068,7 @@ export type NotLeader = Message<"weir.peer.v1.NotLeader"> & {
  * Use `create(NotLeaderSchema)` to create a new message.
  */
 export const NotLeaderSchema: GenMessage<NotLeader> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 25);
+  messageDesc(file_weir_peer_v1_peer, 26);
 
 /**
  * @generated from message weir.peer.v1.Grant
@@ -1075,7 +1107,7 @@ export type Grant = Message<"weir.peer.v1.Grant"> & {
  * Use `create(GrantSchema)` to create a new message.
  */
 export const GrantSchema: GenMessage<Grant> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 26);
+  messageDesc(file_weir_peer_v1_peer, 27);
 
 /**
  * @generated from message weir.peer.v1.CountShare
@@ -1126,7 +1158,7 @@ export type CountShare = Message<"weir.peer.v1.CountShare"> & {
  * Use `create(CountShareSchema)` to create a new message.
  */
 export const CountShareSchema: GenMessage<CountShare> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 27);
+  messageDesc(file_weir_peer_v1_peer, 28);
 
 /**
  * @generated from message weir.peer.v1.RateShare
@@ -1155,7 +1187,7 @@ export type RateShare = Message<"weir.peer.v1.RateShare"> & {
  * Use `create(RateShareSchema)` to create a new message.
  */
 export const RateShareSchema: GenMessage<RateShare> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 28);
+  messageDesc(file_weir_peer_v1_peer, 29);
 
 /**
  * @generated from message weir.peer.v1.SpendRequest
@@ -1215,7 +1247,7 @@ export type SpendRequest = Message<"weir.peer.v1.SpendRequest"> & {
  * Use `create(SpendRequestSchema)` to create a new message.
  */
 export const SpendRequestSchema: GenMessage<SpendRequest> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 29);
+  messageDesc(file_weir_peer_v1_peer, 30);
 
 /**
  * @generated from message weir.peer.v1.SpendResponse
@@ -1258,7 +1290,7 @@ export type SpendResponse = Message<"weir.peer.v1.SpendResponse"> & {
  * Use `create(SpendResponseSchema)` to create a new message.
  */
 export const SpendResponseSchema: GenMessage<SpendResponse> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 30);
+  messageDesc(file_weir_peer_v1_peer, 31);
 
 /**
  * A voter's membership state.
