@@ -48,7 +48,7 @@ extraEnv: []               # Additional EnvVar objects, such as those that use v
 extraEnvFrom: []
 
 # Voters grant leases for limits with `quota: leased` (docs/guides/global-quotas.md). They run as separate pods, each with a
-# persistent volume. Their number can't change for the lifetime of the group.
+# persistent volume. A voter that loses its volume rejoins by itself. Their number can't change for the lifetime of the group.
 quota:
   voters:
     enabled: false

@@ -27,7 +27,7 @@ spec:
   replicas: {{ .Values.quota.voters.replicas }}
   serviceName: {{ include "weir.voters" . }}
   podManagementPolicy: Parallel
-  # Retain the volumes: a voter that has lost its disk must never rejoin under the same name.
+  # Retain the volumes: a voter with an empty volume rejoins only while a majority still has its data.
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
   selector:
     matchLabels:

@@ -29,7 +29,7 @@ spec:
   replicas: 3
   serviceName: weir-voter
   podManagementPolicy: Parallel
-  # Retain the volumes: a voter that has lost its disk must never rejoin under the same name.
+  # Retain the volumes: a voter with an empty volume rejoins only while a majority still has its data.
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
   selector:
     matchLabels: { app.kubernetes.io/component: voter }
