@@ -2,7 +2,7 @@
  * Reports a gateway that sends a domain or a sequence of keys that no limits file has. A descriptor that misses only by
  * its values is not reported, because that is how a blocklist allows everyone else.
  */
-import { editDistance } from '../../core/edit-distance.ts';
+import { findNearestKeys } from '../../core/nearest-keys.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
@@ -14,9 +14,6 @@ import type { ReplicaReport, UnmatchedKeys } from '../../replica/live.ts';
 import { pace } from '../../runtime/pacer.ts';
 
 const NOTICES_MAX = 5;
-/** Edit distance is quadratic, so the search for the nearest name is bounded. */
-const CANDIDATES_MAX = 100;
-const COMPARED_LENGTH_MAX = 80;
 const SHOWN_LENGTH_MAX = 200;
 const NODES_PER_STEP = 1000;
 
@@ -61,7 +58,7 @@ export async function buildUnmatchedNotices(
 }
 
 function describeUnknownDomain(domain: string, known: readonly string[]): string {
-  const nearest = findNearest(domain, known, (name) => name);
+  const nearest = findNearestKeys(domain, known);
   const hint = nearest === null ? '' : `; the nearest domain is ${quote(nearest)}`;
   return `requests for the domain ${quote(domain)} are not limited, because no limits file defines it${hint}`;
 }
@@ -77,8 +74,7 @@ async function describeUnknownKeys(
   const sent = keys.join();
   if (!sequences || sequences.has(sent)) return null;
   return () => {
-    // Sorting makes the same keys in another order the nearest rule.
-    const nearest = findNearest(sent, [...sequences], (text) => text.split(',').toSorted().join());
+    const nearest = findNearestKeys(sent, [...sequences]);
     const hint = nearest === null ? '' : `; the nearest rule has ${quote(nearest)}`;
     return `${rules.domain}: descriptors with the keys ${quote(sent)} are not limited, because no rule has those keys${hint}`;
   };
@@ -100,20 +96,6 @@ async function listKeySequences(root: RuleNode): Promise<KeySequences> {
     }
   }
   return sequences;
-}
-
-function findNearest(
-  name: string,
-  candidates: readonly string[],
-  normalize: (name: string) => string,
-): string | null {
-  // Generated names share their beginning, so their ends are compared.
-  const toCompared = (text: string): string => normalize(text).slice(-COMPARED_LENGTH_MAX);
-  const ranked = candidates
-    .slice(0, CANDIDATES_MAX)
-    .map((text) => ({ text, distance: editDistance(toCompared(name), toCompared(text)) }))
-    .toSorted((a, b) => a.distance - b.distance);
-  return ranked[0]?.text ?? null;
 }
 
 /** A long name loses its middle, because generated names differ at their ends. */

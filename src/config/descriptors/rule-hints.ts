@@ -5,6 +5,8 @@ import type { LimitConfig } from '../../core/rules/limits-file.ts';
 import { parseNetwork } from '../../core/rules/networks.ts';
 import { UNIT_NAMES } from '../../core/rules/unit.ts';
 import type { TreeMap } from '../yaml/tree.ts';
+import { DeadValues } from './dead-values.ts';
+import { asString } from './matchers.ts';
 
 const RESERVED_KEY_WARNING = "keys that start with 'weir_' are reserved: choose another name";
 const KEY_ONLY_WARNING =
@@ -66,6 +68,7 @@ interface DescriptorName {
 export class RuleHints {
   /** The metric names of the limits checked so far. */
   readonly #metricNames = new Set<string>();
+  readonly #deadValues = new DeadValues();
 
   /**
    * Returns `[key, warning]` pairs. The key is '' if the warning concerns the whole descriptor. Call it once per
@@ -79,10 +82,13 @@ export class RuleHints {
     const hints: [string, string][] = [];
     if (name.startsWith('weir_')) hints.push(['key', RESERVED_KEY_WARNING]);
     // A descriptor with a value and no limit gets no warning, because it exempts that value from limits.
-    if (Object.keys(item).every((field) => field === 'key')) hints.push(['', KEY_ONLY_WARNING]);
-    const { value } = item;
+    if (Object.keys(item).every((own) => own === 'key')) hints.push(['', KEY_ONLY_WARNING]);
+    const { key, value, values } = item;
     const hint = typeof value === 'string' ? findValueHint(value, name) : null;
     if (hint !== null) hints.push(['value', hint]);
+    const [field, listed] = Array.isArray(values) ? ['values', values] : ['value', [value]];
+    for (const warning of this.#deadValues.check(prefix, asString(key), listed.map(asString)))
+      hints.push([field, warning]);
     for (const { label } of limits) {
       const path = label === undefined ? `${prefix}${name}` : `${prefix}${name}.${label}`;
       if (this.#metricNames.has(path)) {
