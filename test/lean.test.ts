@@ -48,6 +48,7 @@ test('a start loads no more code and packages than it needs', async () => {
       'yaml',
     ].toSorted(),
   );
+  expect(loaded.flatMap(({ moduleIds }) => moduleIds).join()).not.toContain('/envoy-check/');
   const bytes = loaded.reduce((sum, { code }) => sum + code.length, 0);
   expect(bytes / 1024).toBeLessThan(CODE_KIB * TOLERANCE);
 });

@@ -17,6 +17,7 @@ const HIGHLIGHTS: readonly (readonly [RegExp, keyof typeof ANSI_CODES])[] = [
   [/(?<=^[\d:.]{12} {2})\w+/, 'yellow'],
   // Problems and totals of `weir check`.
   [/^\S+:(?:\d+:\d+)? (?:\S+ )?warning:/, 'yellow'],
+  [/^\S+:\d+:\d+ note:/, 'dim'],
   [/^[^\s:]+:\d+:\d+(?= )/, 'red'],
   [/(?<=: )0 errors(?=, \d+ warning)/, 'green'],
   [/(?<=: )\d+ errors?(?=, \d+ warning)/, 'red'],

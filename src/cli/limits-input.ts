@@ -11,6 +11,7 @@ export function withLimitsInput(
   paths: readonly (string | undefined)[],
   { openInput }: Context,
   run: (input: LimitsFile | undefined) => CommandResult,
+  bytesMax = FILE_BYTES_MAX,
 ): CommandResult {
   const uses = paths.filter((path) => path === STANDARD_INPUT).length;
   if (uses === 0) return run(undefined);
@@ -19,20 +20,30 @@ export function withLimitsInput(
     throw new UsageError(
       "'-' reads standard input, which is a terminal: pipe a file to the command",
     );
-  return readInput(openInput()).then(run);
+  return readInput(openInput(), bytesMax).then(run);
 }
 
-async function readInput(stream: AsyncIterable<Buffer>): Promise<LimitsFile> {
+/** Returns null as soon as the stream exceeds `bytesMax`. */
+export async function readAtMost(
+  stream: AsyncIterable<Buffer>,
+  bytesMax: number,
+): Promise<Buffer | null> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of stream) {
     bytes += chunk.length;
-    if (bytes > FILE_BYTES_MAX)
-      throw new CommandError(`standard input exceeds the size limit of ${FILE_BYTES_MAX} bytes`);
+    if (bytes > bytesMax) return null;
     chunks.push(chunk);
   }
+  return Buffer.concat(chunks);
+}
+
+async function readInput(stream: AsyncIterable<Buffer>, bytesMax: number): Promise<LimitsFile> {
+  const content = await readAtMost(stream, bytesMax);
+  if (content === null)
+    throw new CommandError(`standard input exceeds the size limit of ${bytesMax} bytes`);
   // Empty input usually means that the command before the pipe failed, so it must not count as a valid file.
-  if (bytes === 0)
-    throw new CommandError('standard input is empty: pipe a limits file to the command');
-  return decodeFile('<stdin>', Buffer.concat(chunks));
+  if (content.length === 0)
+    throw new CommandError('standard input is empty: pipe a file to the command');
+  return decodeFile('<stdin>', content);
 }

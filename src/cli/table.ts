@@ -16,7 +16,7 @@ export function formatTable(
     row.map(escapeInvisible),
   );
   const widths = headers.map((_, column) =>
-    Math.max(...allRows.map((row) => row[column]?.length ?? 0)),
+    allRows.reduce((widest, row) => Math.max(widest, row[column]?.length ?? 0), 0),
   );
   const gaps = GAP.length * (widths.length - 1);
   for (;;) {

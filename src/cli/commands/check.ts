@@ -6,6 +6,7 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { CheckedLimits } from '../../config/check-limits.ts';
 import { CALENDAR_SETTINGS } from '../../config/descriptors/simple-keys.ts';
+import { ManifestLimits } from '../../config/files/config-maps.ts';
 import {
   type DirectoryContents,
   readLimitsDirectory,
@@ -21,10 +22,12 @@ import {
 import { DIRECTORY_BYTES_MAX } from '../../config/size-limits.ts';
 import type { Unit } from '../../core/rules/unit.ts';
 import { Calendar } from '../../core/rules/window.ts';
+import type { EnvoyReport } from '../../envoy-check/check-envoy.ts';
 import { runTests, type TestResults } from '../../limit-tests/run-tests.ts';
 import { type Environment, readSettings } from '../../settings/read-settings.ts';
-import { defineCommand, type OptionValues } from '../command.ts';
+import { type CommandResult, defineCommand, type OptionValues } from '../command.ts';
 import { COMPATIBILITY_TARGETS, findUnsupportedKeys } from '../compatibility.ts';
+import { checkEnvoyFiles, ENVOY_BYTES_MAX, formatRoutes } from '../envoy-report.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import { STANDARD_INPUT, withLimitsInput } from '../limits-input.ts';
 import { FILE_OPTIONS, JSON_OPTION } from '../options.ts';
@@ -47,41 +50,81 @@ const EXIT_CODES = {
 
 export const checkCommand = defineCommand({
   name: 'check',
-  summary: 'Validate limits files',
+  summary: 'Validate limits files, and compare them with an Envoy configuration',
   details:
     'Prints every problem as `file:line:column path message`. Settings that align windows to the calendar, such as ' +
     'USE_CALENDAR_MONTH_RATE_LIMIT, can make a file invalid, so set them as you do for the service.',
   arguments: {
     paths: {
-      help: 'one directory, or several files to check together; use - for standard input',
+      help: 'one directory, or several limits files or Kubernetes manifests to check together; use - for standard input',
       variadic: true,
     },
   },
-  options: { ...OPTIONS, ...JSON_OPTION },
-  exitCodes: EXIT_CODES,
-  run: ({ paths, json, ...options }, context) =>
-    withLimitsInput([...paths, options.tests], context, (input) => {
-      const result = checkLimits(paths, options, context.env, input);
-      const { contents, testCount } = result;
-      if (
-        contents.problem === null &&
-        contents.files.every(wasSkippedWithWarning) &&
-        testCount === null
-      ) {
-        const problem = createFileProblem(
-          paths.join(' '),
-          'no limits files found, so nothing is limited',
-        );
-        const problems = [{ ...problem, severity: 'warning' } as const];
-        if (json) printJson(toJson({ ...result, problems }), context.output);
-        else printLines(problems.map(formatProblem), context.output);
-        return ExitCode.OK;
-      }
+  options: {
+    envoy: {
+      value: 'file',
+      repeatable: true,
+      help: 'also check that this Envoy bootstrap, config dump, EnvoyFilter or EnvoyPatchPolicy reaches the limits; repeatable; use - for standard input',
+    },
+    strict: { help: 'exit with 1 on any warning' },
+    ...OPTIONS,
+    ...JSON_OPTION,
+  },
+  exitCodes: { ...EXIT_CODES, 1: 'a file has errors, a test failed, or --strict found a warning' },
+  run({ paths, json, strict, envoy = [], ...options }, context) {
+    const print = (result: CheckResult, format = formatResult): ExitCode => {
       if (json) printJson(toJson(result), context.output);
-      else printLines(formatResult(result), context.output);
-      return result.problems.some(isError) ? ExitCode.FAILED : ExitCode.OK;
-    }),
+      else printLines(format(result), context.output);
+      return result.problems.some((problem) => strict || isError(problem))
+        ? ExitCode.FAILED
+        : ExitCode.OK;
+    };
+    const check = (input: LimitsFile | undefined): CommandResult => {
+      const limits = readLimits(paths, options, context.env, input);
+      const result = checkLimits(limits, options, input);
+      const { contents, checked, manifests } = limits;
+      if (envoy.length > 0) {
+        if (checked?.outcomes.every(({ isValid }) => isValid))
+          return checkEnvoyFiles(envoy, checked, input).then((report) =>
+            print(addEnvoyReport(result, report, manifests)),
+          );
+        context.output.printError(
+          'The Envoy configuration was not checked, because the limits have errors.',
+        );
+      }
+      if (
+        checked === null ||
+        !contents.files.every(wasSkippedWithWarning) ||
+        result.testCount !== null
+      )
+        return print(result);
+      const problem = createFileProblem(
+        paths.join(' '),
+        'no limits files found, so nothing is limited',
+      );
+      const problems = [{ ...problem, severity: 'warning' } as const];
+      return print({ ...result, problems }, () => problems.map(formatProblem));
+    };
+    // One manifest on standard input can hold both the limits and the Envoy configuration.
+    return envoy.includes(STANDARD_INPUT) && !paths.includes(STANDARD_INPUT)
+      ? withLimitsInput([...envoy, options.tests], context, check, ENVOY_BYTES_MAX)
+      : withLimitsInput([...paths, options.tests], context, check);
+  },
 });
+
+function addEnvoyReport(
+  result: CheckResult,
+  { routes, findings }: EnvoyReport,
+  manifests: ManifestLimits,
+): CheckResult {
+  const problems = findings.flatMap(({ severity, ...finding }): CodedProblem[] =>
+    severity === 'note'
+      ? []
+      : [manifests.relocate({ ...createFileProblem(finding.file, ''), ...finding, severity })],
+  );
+  const notes = findings.filter(({ severity }) => severity === 'note');
+  return { ...result, problems: [...result.problems, ...problems], envoy: { routes, notes } };
+}
 
 function formatResult({
   contents,
@@ -89,18 +132,31 @@ function formatResult({
   ruleCount,
   leasedCount,
   testCount,
+  envoy,
 }: CheckResult): string[] {
   const errors = problems.filter(isError).length;
   const files = pluralize(contents.files.length, 'file');
   const rules = `${pluralize(ruleCount, 'rule')}${leasedCount === 0 ? '' : ` (${leasedCount} leased)`}`;
   const tests = testCount === null ? '' : `, ${pluralize(testCount, 'test')}`;
+  const routes = envoy === undefined ? '' : `, ${pluralize(envoy.routes.length, 'route')}`;
   return [
+    ...formatRoutes(envoy?.routes ?? []),
+    ...(envoy?.notes ?? []).map(
+      ({ file, line, column, message }) => `${file}:${line}:${column} note: ${message}`,
+    ),
     ...sortByPosition(problems).map(formatProblem),
-    `${files}, ${rules}${tests}: ${pluralize(errors, 'error')}, ${pluralize(problems.length - errors, 'warning')}`,
+    `${files}, ${rules}${tests}${routes}: ${pluralize(errors, 'error')}, ${pluralize(problems.length - errors, 'warning')}`,
   ];
 }
 
-function toJson({ contents, problems, ruleCount, leasedCount, testCount }: CheckResult): object {
+function toJson({
+  contents,
+  problems,
+  ruleCount,
+  leasedCount,
+  testCount,
+  envoy,
+}: CheckResult): object {
   const errors = problems.filter(isError).length;
   return {
     files: contents.files.length,
@@ -109,14 +165,18 @@ function toJson({ contents, problems, ruleCount, leasedCount, testCount }: Check
     tests: testCount,
     errors,
     warnings: problems.length - errors,
-    problems: sortByPosition(problems).map(({ file, line, column, path, severity, message }) => ({
-      file,
-      line,
-      column,
-      path,
-      severity,
-      message,
-    })),
+    problems: sortByPosition(problems).map(
+      ({ file, line, column, path, severity, message, code }: CodedProblem) => ({
+        file,
+        line,
+        column,
+        path,
+        severity,
+        message,
+        code,
+      }),
+    ),
+    ...envoy,
   };
 }
 
@@ -142,7 +202,7 @@ export const referenceCheckCommand = defineCommand({
     output.print('checking rate limit configs...');
     output.print(`loading config directory: ${directory}`);
     const options = { mergeDomains, ignoreDotFiles: false, tests: undefined, for: undefined };
-    const { contents, problems } = checkLimits([directory], options, {});
+    const { contents, problems } = checkLimits(readLimits([directory], options, {}), options);
     for (const { file } of contents.files) output.print(`opening config file: ${file}`);
     // `problem.reference` is envoyproxy/ratelimit's message for the problem, or empty if there is no such message.
     const errors = problems.filter((problem) => isError(problem) && problem.reference !== '');
@@ -182,16 +242,25 @@ function parseReferenceFlags(flags: readonly string[]): {
   return options;
 }
 
-/** `checked` is null if the directory is unreadable. */
+interface Limits {
+  readonly contents: DirectoryContents;
+  /** Null if the directory is unreadable. */
+  readonly checked: CheckedLimits | null;
+  readonly manifests: ManifestLimits;
+}
+
+/** A directory is read as the service reads it, so a manifest in a directory is an error. */
 export function readLimits(
   paths: readonly string[],
   { mergeDomains, ignoreDotFiles }: OptionValues<typeof FILE_OPTIONS>,
   env: Environment,
   input?: LimitsFile,
-): { readonly contents: DirectoryContents; readonly checked: CheckedLimits | null } {
-  const contents = readPaths(paths, ignoreDotFiles, input);
+): Limits {
+  const manifests = new ManifestLimits();
+  const contents = readPaths(paths, ignoreDotFiles, input, manifests);
   return {
     contents,
+    manifests,
     checked:
       contents.problem === null
         ? new CheckedLimits(contents.files, mergeDomains, new Map(), readCalendarUnits(env))
@@ -208,24 +277,29 @@ function readCalendarUnits(env: Environment): readonly Unit[] {
   return new Calendar(result.settings.counters.calendar).calendarUnits;
 }
 
+/** Only the problems that `--envoy` finds have a code. */
+type CodedProblem = Problem & { readonly code?: string };
+
 interface CheckResult {
   readonly contents: DirectoryContents;
   /** Grouped by file. Within a file, they are in the order in which envoyproxy/ratelimit finds them. */
-  readonly problems: readonly Problem[];
+  readonly problems: readonly CodedProblem[];
   /** Excludes the rules in files with errors. */
   readonly ruleCount: number;
   readonly leasedCount: number;
   /** Null without `--tests`. */
   readonly testCount: number | null;
+  readonly envoy?: {
+    readonly routes: EnvoyReport['routes'];
+    readonly notes: EnvoyReport['findings'];
+  };
 }
 
 function checkLimits(
-  paths: readonly string[],
+  { contents, checked, manifests }: Limits,
   options: OptionValues<typeof OPTIONS>,
-  env: Environment,
   input?: LimitsFile,
 ): CheckResult {
-  const { contents, checked } = readLimits(paths, options, env, input);
   if (checked === null) {
     return {
       contents,
@@ -254,7 +328,7 @@ function checkLimits(
   const leasedCount = limits.filter(({ isLeased }) => isLeased).length;
   return {
     contents,
-    problems,
+    problems: problems.map((problem) => manifests.relocate(problem)),
     ruleCount: limits.length,
     leasedCount,
     testCount: testRun?.count ?? null,
@@ -274,6 +348,7 @@ function readPaths(
   paths: readonly string[],
   ignoreDotFiles: boolean,
   input?: LimitsFile,
+  manifests?: ManifestLimits,
 ): DirectoryContents {
   const [path = ''] = paths;
   const isInput = (file: string): boolean => input !== undefined && file === STANDARD_INPUT;
@@ -287,7 +362,7 @@ function readPaths(
     const isDirectory = 'problem' in content && tryStat(file)?.isDirectory();
     return isDirectory ? { ...content, problem: createFileProblem(file, message) } : content;
   });
-  return { files, problem: null };
+  return { files: files.flatMap((file) => manifests?.expand(file) ?? file), problem: null };
 }
 
 function tryStat(path: string) {

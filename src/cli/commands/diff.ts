@@ -45,7 +45,7 @@ export const diffCommand = defineCommand({
   usage: '[options] [old] <new>',
   arguments: {
     paths: {
-      help: 'old and new limits; each path is a directory, a file, or - for standard input',
+      help: 'old and new limits; each path is a directory, a limits file, a Kubernetes manifest, or - for standard input',
       variadic: true,
     },
   },
@@ -179,7 +179,7 @@ function compilePaths(
 ): Domains[] {
   const failures: string[] = [];
   const all = paths.flatMap((path) => {
-    const { contents, checked } = readLimits([path], options, env, options.input);
+    const { contents, checked, manifests } = readLimits([path], options, env, options.input);
     const errors = checked?.outcomes.flatMap(({ problems }) => problems).filter(isError) ?? [
       contents.problem as Problem,
     ];
@@ -187,7 +187,8 @@ function compilePaths(
       const files = checked.outcomes.filter(({ domains }) => domains.length > 0);
       return [compileDomains(files.map(({ file }) => checked.parse(file)))];
     }
-    for (const problem of sortByPosition(errors)) output.printError(formatProblem(problem));
+    for (const problem of sortByPosition(errors))
+      output.printError(formatProblem(manifests.relocate(problem)));
     failures.push(`cannot compare: ${path} has ${pluralize(errors.length, 'error')}`);
     return [];
   });

@@ -113,9 +113,12 @@ async function runExample(
   );
   if (result.includes('at once')) return await measureConcurrency(client);
   if (result === 'not found') return (await client.status()) === 404 ? result : 'found';
+  const isSuccessfulLogin = /^\/login .*x-answer: 200/.test(request);
   const isPaid = recipe.envoy.includes('response.code >= 500')
     ? request.includes('x-answer: 5')
-    : recipe.envoy.includes('apply_on_stream_done') && result.endsWith('then refused');
+    : recipe.envoy.includes('apply_on_stream_done') &&
+      result.endsWith('then refused') &&
+      !isSuccessfulLogin;
   return await runRecipe(recipe, result, async () => {
     const callsBefore = isPaid ? await envoy.stat(CALLS) : 0;
     const status = await client.status();

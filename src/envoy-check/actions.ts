@@ -1,0 +1,140 @@
+/** Predicts the descriptor that the actions of a `rate_limits` item produce. */
+import type { Findings } from './findings.ts';
+import { Message, toSnakeCase } from './message.ts';
+
+export interface PredictedEntry {
+  readonly key: string;
+  /** Null if the value depends on the request. */
+  readonly value: string | null;
+  /** Envoy may omit the entry and still send the rest of the descriptor. */
+  readonly isOptional: boolean;
+  readonly action: string;
+  /** The request header that supplies the value, in lowercase, or ''. */
+  readonly header: string;
+}
+
+/** The actions that send their `descriptor_value`, with their default keys. */
+const CONSTANT_ACTIONS: ReadonlyMap<string, string> = new Map([
+  ['generic_key', 'generic_key'],
+  ['header_value_match', 'header_match'],
+  ['query_parameter_value_match', 'query_match'],
+  ['remote_address_match', 'remote_address_match'],
+]);
+const SELF_NAMED_ACTIONS = new Set([
+  'remote_address',
+  'masked_remote_address',
+  'source_cluster',
+  'destination_cluster',
+]);
+const KEYED_ACTIONS = new Set([
+  'request_headers',
+  'query_parameters',
+  'metadata',
+  'dynamic_metadata',
+]);
+const FORMAT_STRING = /%[A-Z_]{3,}(?:%|\()/;
+
+/** Returns null, and reports why, if the descriptor is unknown. `cluster` is the route's cluster, or ''. */
+export function predictEntries(
+  item: Message,
+  cluster: string,
+  findings: Findings,
+): PredictedEntry[] | null {
+  const entries = item.getList('actions').map((action) => predictEntry(action, cluster, findings));
+  if (!entries.every((entry) => entry !== null)) return null;
+  if (entries.length > 0) return entries;
+  findings.add(
+    'invalid',
+    item,
+    'Envoy rejects a rate_limits item without actions. Add actions, or check the indentation',
+  );
+  return null;
+}
+
+function predictEntry(
+  message: Message,
+  cluster: string,
+  findings: Findings,
+): PredictedEntry | null {
+  const [[name, options] = ['', null], ...others] = Object.entries(message.fields);
+  if (!(options instanceof Message) || others.length > 0) {
+    findings.add(
+      'invalid',
+      message,
+      "Envoy rejects this action, which must have one key and a map, as in '- remote_address: {}'. Check the dashes and the indentation",
+    );
+    return null;
+  }
+  const action = toSnakeCase(name);
+  const settings = options.getChild('typed_config') ?? options;
+  const key = findKey(action, options, settings);
+  if (key === undefined) {
+    findings.add(
+      'unverified',
+      message,
+      `cannot verify the unknown action '${options.getText('name') || action}'. Check its spelling, or test its limit with requests`,
+    );
+    return null;
+  }
+  let value = CONSTANT_ACTIONS.has(action) ? options.getText('descriptor_value') : null;
+  if (key === '' || value === '') {
+    findings.add(
+      'invalid',
+      message,
+      `Envoy rejects this ${action} action. Set its descriptor_${key === '' ? 'key' : 'value'}`,
+    );
+    return null;
+  }
+  if (FORMAT_STRING.test(value ?? '')) {
+    if (action === 'remote_address_match') value = null;
+    else
+      findings.add(
+        'assumed',
+        message,
+        'by default, Envoy sends this format string literally, so all requests share one counter. Use request_headers or a CEL expression',
+      );
+  }
+  if (action === 'destination_cluster' && cluster !== '') value = cluster;
+  const isOptional =
+    (settings.isTrue('skip_if_absent') || settings.isTrue('skip_if_error')) &&
+    settings.getText('default_value') === '';
+  return { key, value, isOptional, action, header: settings.getText('header_name').toLowerCase() };
+}
+
+/** Returns undefined for an unknown action. */
+function findKey(action: string, options: Message, settings: Message): string | undefined {
+  const key = settings.getText('descriptor_key');
+  if (SELF_NAMED_ACTIONS.has(action)) return action;
+  if (CONSTANT_ACTIONS.has(action)) return key || CONSTANT_ACTIONS.get(action);
+  if (KEYED_ACTIONS.has(action) || settings.type.endsWith('.expr.v3.Descriptor')) return key;
+  return settings.type.endsWith('Input') ? options.getText('name') : undefined;
+}
+
+/** Reads a descriptor of the network filter, which has no actions. */
+export function readStaticEntries(descriptor: Message): PredictedEntry[] {
+  return descriptor.getList('entries').map((entry) => {
+    const text = entry.getText('value');
+    const value = FORMAT_STRING.test(text) ? null : text;
+    return { key: entry.getText('key'), value, isOptional: false, action: '', header: '' };
+  });
+}
+
+/** Whether one action requires the headers that another forbids. */
+export function hasContradiction(item: Message): boolean {
+  const tests = item
+    .getList('actions')
+    .flatMap((action) => action.getChild('header_value_match') ?? []);
+  const list = (isInverted: boolean): string[] =>
+    tests
+      .filter((test) => (test.getText('expect_match') === 'false') === isInverted)
+      .map((test) => JSON.stringify(test.get('headers')));
+  const forbidden = new Set(list(true));
+  return list(false).some((headers) => forbidden.has(headers));
+}
+
+/** Returns text such as `route=login,[team=*],user=*`. Brackets mark an optional entry. */
+export function formatEntries(entries: readonly PredictedEntry[]): string {
+  return entries
+    .map(({ key, value, isOptional }) => (isOptional ? `[${key}=*]` : `${key}=${value ?? '*'}`))
+    .join();
+}

@@ -1,0 +1,124 @@
+/** Filter chains, and the checks of a rate limit filter that don't depend on routes. */
+import { DUMP_ADVICE, type Findings } from './findings.ts';
+import { Message } from './message.ts';
+
+export interface Clusters {
+  readonly byName: Map<string, Message>;
+  /** False if the proxy has other clusters that the input doesn't show. */
+  isComplete: boolean;
+}
+
+/** The filters that a request passes, and its possible routes. Every kind of input is reduced to chains. */
+export interface Chain {
+  readonly name: string;
+  /** The HTTP connection manager. Absent for patches and network filters. */
+  readonly manager?: Message;
+  readonly filters: readonly Message[];
+  /** Absent if `filters` are network filters. */
+  readonly routeConfig?: Message;
+  readonly clusters: Clusters;
+}
+
+export interface RateLimitFilter {
+  readonly name: string;
+  readonly config: Message;
+  readonly isDisabled: boolean;
+  /** The cluster or address that the filter calls. */
+  readonly service: string;
+}
+
+export const FILTER_TYPE = /\.rate_?limit\.v\d\w*\.RateLimit$/;
+
+/** Returns null for any other kind of filter. Before Envoy's v3 API, only the name identified a filter. */
+export function readFilter(filter: Message): RateLimitFilter | null {
+  const name = filter.getText('name');
+  const config = filter.getChild('typed_config') ?? filter.getChild('config');
+  if (config === undefined) return null;
+  if (!(config.type === '' ? /\.rate_?limit$/.test(name) : FILTER_TYPE.test(config.type)))
+    return null;
+  const grpc = config.getChild('rate_limit_service', 'grpc_service');
+  const service =
+    grpc?.getChild('envoy_grpc')?.getText('cluster_name') ??
+    grpc?.getChild('google_grpc')?.getText('target_uri');
+  return { name, config, isDisabled: filter.isTrue('disabled'), service: service ?? '' };
+}
+
+export function checkFilter(filter: RateLimitFilter, chain: Chain, findings: Findings): void {
+  const { config, service } = filter;
+  if (service === '' || config.getText('domain') === '')
+    findings.add(
+      'invalid',
+      config,
+      'Envoy rejects this filter, so it limits nothing. Set both domain and rate_limit_service.grpc_service',
+    );
+  else checkCluster(filter, chain, findings);
+  const last = chain.manager && chain.filters.at(-1);
+  if (last !== undefined && readFilter(last)?.config === config)
+    findings.add(
+      'invalid',
+      last,
+      'the rate limit filter is last, so Envoy rejects the listener. Move the filter before the router',
+    );
+  const type = config.getText('request_type');
+  if (type === 'internal' || type === 'external')
+    findings.add(
+      'evasion',
+      config,
+      `the filter limits only ${type} requests. To limit all requests, remove request_type`,
+    );
+  for (const field of ['filter_enabled', 'filter_enforced'].filter((name) => config.has(name)))
+    findings.add(
+      'assumed',
+      config,
+      `${field} is assumed to be 100%. With a lower value, some requests are not limited`,
+    );
+}
+
+function checkCluster(
+  { config, service }: RateLimitFilter,
+  { clusters, manager }: Chain,
+  findings: Findings,
+): void {
+  const reference = config.getChild('rate_limit_service', 'grpc_service', 'envoy_grpc');
+  if (reference === undefined) return;
+  const cluster = clusters.byName.get(service);
+  const effect = `so every call fails and ${config.isTrue('failure_mode_deny') ? 'clients get an error' : 'nothing is limited'}`;
+  const isFromIstio = service.startsWith('outbound|');
+  if (cluster !== undefined) {
+    const fix = isFromIstio
+      ? "Set appProtocol: grpc on the Service's port"
+      : 'Set explicit_http_config.http2_protocol_options in its HttpProtocolOptions';
+    if (!usesHttp2(cluster))
+      findings.add(
+        'cluster',
+        cluster,
+        `the cluster '${service}' does not use HTTP/2, ${effect}. ${fix}`,
+      );
+  } else if (clusters.isComplete)
+    findings.add(
+      'cluster',
+      reference,
+      `the cluster '${service}' does not exist, ${effect}. Add the cluster, or correct cluster_name`,
+    );
+  else if (manager !== undefined || !isFromIstio)
+    findings.add(
+      'unverified',
+      reference,
+      `cannot verify the cluster '${service}', which is not in the input. Without it, every call fails. ${DUMP_ADVICE}`,
+    );
+}
+
+/** Following the downstream protocol is not enough, because Envoy's own calls count as HTTP/1.1. */
+function usesHttp2(cluster: Message): boolean {
+  const extensions = cluster.getChild('typed_extension_protocol_options');
+  const options = extensions?.get('envoy.extensions.upstreams.http.v3.HttpProtocolOptions');
+  if (options instanceof Message)
+    return (
+      options.has('auto_config') ||
+      options.getChild('explicit_http_config', 'http2_protocol_options') !== undefined
+    );
+  return (
+    cluster.has('http2_protocol_options') &&
+    cluster.getText('protocol_selection') !== 'USE_DOWNSTREAM_PROTOCOL'
+  );
+}

@@ -1,0 +1,214 @@
+/**
+ * Finds Envoy's resources in the input. They are recognized by their fields, because bootstraps, dumps, xDS files,
+ * istioctl and egctl all wrap them differently.
+ */
+import { readConfigMaps } from '../config/files/config-maps.ts';
+import { indexLines, normalizeLineBreaks } from '../config/yaml/yaml-text.ts';
+import { type Chain, type Clusters, FILTER_TYPE, readFilter } from './filters.ts';
+import { DUMP_ADVICE, type Findings } from './findings.ts';
+import { InputError, type Locate, type Location, Message, type Value } from './message.ts';
+import { parseDocuments } from './parse-documents.ts';
+import { buildPatchChains, type Patch } from './patch-chains.ts';
+import { readEnvoyFilter, readPatchPolicy } from './read-patches.ts';
+
+/** The resources that can refer to each other by name. */
+class Scope {
+  readonly listeners: Message[] = [];
+  readonly routeConfigs = new Map<string, Message>();
+  readonly discoveredFilters = new Map<string, Message>();
+  readonly clusters: Clusters = { byName: new Map(), isComplete: false };
+}
+
+/** These parts of a dump repeat other parts, or serve no traffic. */
+const SKIPPED_FIELD =
+  /^(?:bootstrap|static_?route_?configs|(?:warming|draining|error)_?state|dynamic_?warming_?\w+)$/i;
+const CLUSTER_FIELDS = [
+  'connect_timeout',
+  'load_assignment',
+  'eds_cluster_config',
+  'cluster_type',
+  'lb_policy',
+];
+/** The API groups of control planes that generate rate limit actions from their own resources. */
+const GATEWAY_GROUP =
+  /envoyproxy\.io|projectcontour\.io|getambassador\.io|kgateway\.dev|solo\.io|kuadrant\.io|cilium\.io/;
+
+export class Inventory {
+  /** Every rate limit filter's configuration and `rate_limits` item, wherever it is, so that none is overlooked. */
+  readonly filterConfigs: Message[] = [];
+  readonly items: Message[] = [];
+  /** The key sequences that the local rate limit filter expects. That filter reads the routes' lists too. */
+  readonly localKeys = new Set<string>();
+  readonly #findings: Findings;
+  /** Holds the resources that are not part of a whole proxy's configuration. They may span files. */
+  readonly #shared = new Scope();
+  readonly #scopes = [this.#shared];
+  readonly #patches: Patch[] = [];
+  #resourceCount = 0;
+
+  constructor(findings: Findings) {
+    this.#findings = findings;
+  }
+
+  /** Throws an InputError if the file has nothing to check. */
+  addFile(file: string, text: string): void {
+    const countBefore = this.#resourceCount;
+    this.#addText(normalizeLineBreaks(text), (position) => ({ file, ...position }));
+    const hasConfigMap = /\bkind"?: *["']?ConfigMap\b/.test(text);
+    for (const entry of hasConfigMap ? readConfigMaps(file, text).entries : []) {
+      if (
+        /\b(?:static_?resources|filter_?chains|virtual_?hosts|load_?assignment)"?:/i.test(
+          entry.text,
+        ) &&
+        !/\.(?:sh|md|tm?pl)$/.test(entry.key)
+      )
+        this.#addText(entry.text, entry.relocate);
+    }
+    if (this.#resourceCount > countBefore) return;
+    const message = `the file has no Envoy listener, route, cluster, EnvoyFilter or EnvoyPatchPolicy. ${DUMP_ADVICE}`;
+    throw new InputError({ file, line: 1, column: 1 }, message);
+  }
+
+  #addText(text: string, relocate: (position: Omit<Location, 'file'>) => Location): void {
+    let lines: ReturnType<typeof indexLines> | undefined;
+    const locate: Locate = (offset) => {
+      lines ??= indexLines(text);
+      const { line, col } = lines.linePos(offset);
+      return relocate({ line, column: col });
+    };
+    this.#visit(parseDocuments(text, locate), this.#shared);
+  }
+
+  #visit(value: Value, outer: Scope): void {
+    if (Array.isArray(value)) for (const item of value) this.#visit(item, outer);
+    if (!(value instanceof Message)) return;
+    if (value.has('kind')) {
+      this.#addObject(value);
+      return;
+    }
+    if (this.#addResource(value, outer)) {
+      this.#resourceCount++;
+      this.#collect(value);
+      return;
+    }
+    const isProxy =
+      value.has('configs') || (value.has('static_resources') && !value.has('dynamic_resources'));
+    const scope = isProxy ? new Scope() : outer;
+    if (isProxy) this.#scopes.push(scope);
+    const wasComplete = scope.clusters.isComplete;
+    for (const [name, child] of Object.entries(value.fields))
+      if (!SKIPPED_FIELD.test(name)) this.#visit(child, scope);
+    if (value.has('static_resources') || value.has('dynamic_resources')) {
+      this.#resourceCount++;
+      scope.clusters.isComplete =
+        wasComplete || value.getChild('dynamic_resources', 'cds_config') === undefined;
+    }
+    if (value.has('error_state'))
+      this.#findings.add(
+        'unverified',
+        value,
+        'Envoy rejected the latest version of this resource, so that version does not apply. See error_state.details',
+      );
+  }
+
+  #addResource(resource: Message, scope: Scope): boolean {
+    const name = resource.getText('name');
+    if (resource.has('filter_chains') || resource.has('default_filter_chain'))
+      scope.listeners.push(resource);
+    else if (resource.has('virtual_hosts') || resource.type.endsWith('.RouteConfiguration'))
+      scope.routeConfigs.set(name, resource);
+    else if (resource.type.endsWith('.TypedExtensionConfig'))
+      scope.discoveredFilters.set(name, resource);
+    else if (name !== '' && CLUSTER_FIELDS.some((field) => resource.has(field))) {
+      scope.clusters.byName.set(name, resource);
+      scope.clusters.isComplete = true;
+    } else return false;
+    return true;
+  }
+
+  #addObject(object: Message): void {
+    const kind = object.getText('kind');
+    if (kind.endsWith('List')) this.#visit(object.get('items'), this.#shared);
+    else if (kind === 'EnvoyFilter' || kind === 'EnvoyPatchPolicy') {
+      this.#resourceCount++;
+      const read = kind === 'EnvoyFilter' ? readEnvoyFilter : readPatchPolicy;
+      for (const patch of read(object, this.#findings)) {
+        this.#patches.push(patch);
+        this.#collect(patch.value);
+      }
+    } else if (
+      GATEWAY_GROUP.test(object.getText('api_version')) &&
+      /rate_?limit/i.test(kind + JSON.stringify(object.get('spec')))
+    )
+      this.#findings.add(
+        'unverified',
+        object,
+        `cannot verify the descriptors that a gateway generates from this ${kind}. ${DUMP_ADVICE}`,
+      );
+  }
+
+  #collect(value: Value): void {
+    if (Array.isArray(value)) for (const item of value) this.#collect(item);
+    if (!(value instanceof Message)) return;
+    if (value.type.endsWith('.LocalRateLimit')) {
+      for (const descriptor of value.getList('descriptors'))
+        this.localKeys.add(
+          descriptor
+            .getList('entries')
+            .map((entry) => entry.getText('key'))
+            .join(),
+        );
+      return;
+    }
+    if (FILTER_TYPE.test(value.type)) this.filterConfigs.push(value);
+    for (const [name, child] of Object.entries(value.fields)) {
+      if (name === 'rate_limits' || name === 'rateLimits')
+        for (const item of value.getList('rate_limits')) this.items.push(item);
+      else if (name !== 'metadata') this.#collect(child);
+    }
+  }
+
+  *listChains(): Generator<Chain> {
+    for (const scope of this.#scopes)
+      for (const listener of scope.listeners) yield* this.#readListener(listener, scope);
+    yield* buildPatchChains(this.#patches);
+  }
+
+  *#readListener(listener: Message, scope: Scope): Generator<Chain> {
+    const { clusters } = scope;
+    const port = listener.getChild('address', 'socket_address')?.getText('port_value');
+    const name = listener.getText('name') || `port ${port ?? 'unknown'}`;
+    const chains = [
+      ...listener.getList('filter_chains'),
+      ...listener.getList('default_filter_chain'),
+    ];
+    for (const filter of chains.flatMap((chain) => chain.getList('filters'))) {
+      if (readFilter(filter) !== null) yield { name, filters: [filter], clusters };
+      const manager = filter.getChild('typed_config') ?? filter.getChild('config');
+      if (manager?.has('http_filters') !== true) continue;
+      const filters = manager.getList('http_filters').map((own) => {
+        const discovered =
+          own.has('config_discovery') && scope.discoveredFilters.get(own.getText('name'));
+        return discovered ? own.derive({ ...own.fields, ...discovered.fields }) : own;
+      });
+      const routesName = manager.getChild('rds')?.getText('route_config_name') ?? '';
+      const routeConfig =
+        manager.getChild('route_config') ??
+        scope.routeConfigs.get(routesName) ??
+        this.#shared.routeConfigs.get(routesName);
+      if (manager.has('scoped_routes') || routeConfig?.has('vhds'))
+        this.#findings.add(
+          'unverified',
+          manager,
+          'cannot verify scoped or on-demand routes. Test their limits with requests',
+        );
+      else if (routeConfig === undefined && filters.some(readFilter))
+        this.#findings.add(
+          'unverified',
+          manager,
+          `cannot verify the routes of the listener '${name}', which are not in the input. ${DUMP_ADVICE}`,
+        );
+      yield { name, manager, filters, routeConfig: routeConfig ?? manager.derive({}), clusters };
+    }
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * Builds chains from patches, without the configuration that they patch. Each distinct selector stands for one route,
+ * which gets every patch that certainly selects it, and is paired with every filter that may run on the same proxy.
+ */
+import { type Chain, type Clusters, readFilter } from './filters.ts';
+import { InputError, Message, toSnakeCase, type Value } from './message.ts';
+
+/** Conditions by name, such as `context` or `host`. An absent condition selects everything. */
+export type Selector = ReadonlyMap<string, string>;
+
+export interface Patch {
+  /** The name of the Kubernetes object. */
+  readonly owner: string;
+  readonly target:
+    | 'cluster'
+    | 'filters'
+    | 'http_filters'
+    | 'route_config'
+    | 'virtual_hosts'
+    | 'routes';
+  readonly selector: Selector;
+  readonly value: Message;
+  /** Whether the lists in `value` extend earlier lists instead of replacing them. */
+  readonly appends: boolean;
+}
+
+/** Every patch is compared with every other. */
+const PATCHES_MAX = 2000;
+const ROUTE_CONDITIONS = ['routeConfig', 'host', 'route'];
+
+const covers = (a: Selector, b: Selector): boolean =>
+  [...a].every(([name, value]) => b.get(name) === value);
+/** Selectors with different labels overlap, because one pod can have both. */
+const overlaps = (a: Selector, b: Selector): boolean =>
+  [...a].every(([name, value]) => (b.get(name) ?? value) === value);
+
+/** For each distinct selector, returns one of its patches, and all the patches that apply wherever it does. */
+function groupBySelector(patches: readonly Patch[]): [Patch, Patch[]][] {
+  const distinct = new Map(patches.map((patch) => [JSON.stringify([...patch.selector]), patch]));
+  return [...distinct.values()].map((own) => [
+    own,
+    patches.filter(({ selector }) => covers(selector, own.selector)),
+  ]);
+}
+
+export function* buildPatchChains(patches: readonly Patch[]): Generator<Chain> {
+  const excess = patches[PATCHES_MAX];
+  if (excess !== undefined)
+    throw new InputError(
+      excess.value.location,
+      `the input has more than ${PATCHES_MAX} patches: check a dump instead`,
+    );
+  const select = (...targets: Patch['target'][]): Patch[] =>
+    patches.filter(({ target }) => targets.includes(target));
+  const byName = new Map(select('cluster').map(({ value }) => [value.getText('name'), value]));
+  const clusters: Clusters = { byName, isComplete: false };
+  for (const { owner, value } of select('filters'))
+    yield { name: owner, filters: [value], clusters };
+
+  const routes = groupBySelector(select('route_config', 'virtual_hosts', 'routes')).map(
+    ([own, applied]) => ({ ...own, routeConfig: buildRouteConfig(own, applied) }),
+  );
+  const unpaired = new Set(routes);
+  for (const [own, applied] of groupBySelector(
+    select('http_filters').filter(({ value }) => readFilter(value)),
+  )) {
+    const chain = { name: own.owner, filters: applied.map(({ value }) => value), clusters };
+    const paired = routes.filter(({ selector }) => overlaps(selector, own.selector));
+    for (const route of paired) {
+      unpaired.delete(route);
+      yield { ...chain, routeConfig: route.routeConfig };
+    }
+    if (paired.every(({ selector }) => ROUTE_CONDITIONS.some((name) => selector.has(name))))
+      yield {
+        ...chain,
+        routeConfig: buildRouteConfig(own, [], paired.length > 0 ? '(other)' : '(any)'),
+      };
+  }
+  for (const { owner, routeConfig } of unpaired)
+    yield { name: owner, filters: [], routeConfig, clusters };
+}
+
+function buildRouteConfig(
+  { selector, value: origin }: Patch,
+  applied: readonly Patch[],
+  defaultName = '(any)',
+): Message {
+  const build = (target: Patch['target'], fields: Message['fields']): Message =>
+    applied
+      .filter((patch) => patch.target === target)
+      .reduce(
+        (base, { value, appends }) => merge(base, value, appends) as Message,
+        origin.derive(fields),
+      );
+  const route = build('routes', {
+    name: selector.get('route') ?? defaultName,
+    route: origin.derive({}),
+  });
+  const name = [selector.get('routeConfig'), selector.get('host')].filter(Boolean).join(' ');
+  return build('route_config', {
+    virtual_hosts: [build('virtual_hosts', { name: name || '(any)', routes: [route] })],
+  });
+}
+
+/** As in protobuf, a typed configuration replaces an earlier one as a whole. */
+function merge(base: Value | undefined, patch: Value, appends: boolean): Value {
+  if (appends && Array.isArray(base) && Array.isArray(patch)) return [...base, ...patch];
+  if (!(base instanceof Message && patch instanceof Message) || patch.type !== '') return patch;
+  const fields = new Map(Object.entries(base.fields));
+  const spellings = new Map([...fields.keys()].map((name) => [toSnakeCase(name), name]));
+  for (const [written, value] of Object.entries(patch.fields)) {
+    const name = spellings.get(toSnakeCase(written)) ?? written;
+    fields.set(name, merge(fields.get(name), value, appends));
+  }
+  return base.derive(Object.fromEntries(fields));
+}

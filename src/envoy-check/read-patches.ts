@@ -1,0 +1,170 @@
+/** Translates Istio's EnvoyFilters and Envoy Gateway's EnvoyPatchPolicies into one form. */
+import { DUMP_COMMANDS, type Findings } from './findings.ts';
+import { Message, toSnakeCase, type Value } from './message.ts';
+import type { Patch, Selector } from './patch-chains.ts';
+
+const ISTIO_TARGETS: ReadonlyMap<string, Patch['target']> = new Map([
+  ['HTTP_FILTER', 'http_filters'],
+  ['NETWORK_FILTER', 'filters'],
+  ['CLUSTER', 'cluster'],
+  ['ROUTE_CONFIGURATION', 'route_config'],
+  ['VIRTUAL_HOST', 'virtual_hosts'],
+  ['HTTP_ROUTE', 'routes'],
+]);
+/** By default, an EnvoyFilter in this namespace applies to every namespace. */
+const ROOT_NAMESPACE = 'istio-system';
+const RATE_LIMIT = /(?<!local_)rate_?limit/i;
+
+function createSelector(conditions: Record<string, string | undefined>): Selector {
+  return new Map(
+    Object.entries(conditions).flatMap(([name, value]) =>
+      value && value !== 'ANY' ? [[name, value]] : [],
+    ),
+  );
+}
+
+const describeAssumption = (command: string): string =>
+  `cannot verify what the patches select, or the clusters that the gateway generates. A patch that selects nothing limits nothing. After deploying, check the output of: ${command}`;
+const describeUnsupported = (command: string): string =>
+  `cannot verify how this patch changes rate limiting. After deploying, check the output of: ${command}`;
+
+export function* readEnvoyFilter(object: Message, findings: Findings): Generator<Patch> {
+  findings.add('assumed', object, describeAssumption(DUMP_COMMANDS.istio));
+  const owner = object.getChild('metadata')?.getText('name') ?? '';
+  for (const patch of object.getChild('spec')?.getList('config_patches') ?? []) {
+    const operation = patch.getChild('patch')?.getText('operation');
+    const value = patch.getChild('patch', 'value');
+    const target = ISTIO_TARGETS.get(patch.getText('apply_to'));
+    const isMerge = operation === 'MERGE';
+    if (target === 'cluster' && operation !== 'ADD') continue;
+    if (
+      value === undefined ||
+      target === undefined ||
+      operation === 'REMOVE' ||
+      (isMerge && target.endsWith('filters'))
+    ) {
+      if (RATE_LIMIT.test(JSON.stringify(patch)))
+        findings.add('unverified', patch, describeUnsupported(DUMP_COMMANDS.istio));
+      continue;
+    }
+    const host = patch.getChild('match', 'route_configuration', 'vhost');
+    if (host !== undefined && RATE_LIMIT.test(JSON.stringify(value))) checkHostName(host, findings);
+    const conditions = readIstioConditions(object, patch);
+    // Istio ignores the route condition of a patch for a virtual host.
+    if (target === 'routes')
+      conditions['route'] = isMerge
+        ? host?.getChild('route')?.getText('name')
+        : value.getText('name') || `line ${value.location.line}`;
+    if (target === 'virtual_hosts' && !isMerge) conditions['host'] = value.getText('name');
+    yield { owner, target, selector: createSelector(conditions), value, appends: true };
+  }
+}
+
+function readIstioConditions(object: Message, patch: Message): Record<string, string | undefined> {
+  const namespace = object.getChild('metadata')?.getText('namespace');
+  const labels = Object.entries(
+    object.getChild('spec', 'workload_selector', 'labels')?.fields ?? {},
+  );
+  const listener = patch.getChild('match', 'listener');
+  const routes = patch.getChild('match', 'route_configuration');
+  return {
+    ...Object.fromEntries(labels.map(([name, value]) => [`label ${name}`, JSON.stringify(value)])),
+    namespace: namespace === ROOT_NAMESPACE ? '' : namespace,
+    targets: object
+      .getChild('spec')
+      ?.getList('target_refs')
+      .map((target) => target.getText('name'))
+      .join(),
+    context: patch.getChild('match')?.getText('context'),
+    version: patch.getChild('match', 'proxy')?.getText('proxy_version'),
+    listener: listener?.getText('name') || listener?.getText('port_number'),
+    sni: listener?.getChild('filter_chain')?.getText('sni'),
+    routeConfig: ['name', 'gateway', 'port_name', 'port_number']
+      .flatMap((name) => routes?.getText(name) || [])
+      .join(' '),
+    host:
+      routes?.getChild('vhost')?.getText('name') ||
+      routes?.getChild('vhost')?.getText('domain_name'),
+  };
+}
+
+function checkHostName(host: Message, findings: Findings): void {
+  const name = host.getText('name');
+  if (!/^$|:\d+$|\||^allow_any$/.test(name))
+    findings.add(
+      'never-sent',
+      host,
+      `Istio names virtual hosts HOST:PORT, so '${name}' selects nothing and the patch limits nothing. Add the port, or remove the name`,
+    );
+  else if (name.startsWith('*:'))
+    findings.add(
+      'assumed',
+      host,
+      `'${name}' is a literal name, so hosts other than * are not limited. To select every host, remove the name`,
+    );
+}
+
+export function* readPatchPolicy(object: Message, findings: Findings): Generator<Patch> {
+  findings.add('assumed', object, describeAssumption(DUMP_COMMANDS.envoyGateway));
+  const owner = object.getChild('metadata')?.getText('name') ?? '';
+  const gateway = object.getChild('spec', 'target_ref')?.getText('name');
+  const namespace = object.getChild('metadata')?.getText('namespace');
+  for (const patch of object.getChild('spec')?.getList('json_patches') ?? []) {
+    const read = readJsonPatch(patch);
+    if (read !== null) {
+      const { conditions, ...rest } = read;
+      yield { ...rest, owner, selector: createSelector({ gateway, namespace, ...conditions }) };
+    } else if (RATE_LIMIT.test(JSON.stringify(patch)))
+      findings.add('unverified', patch, describeUnsupported(DUMP_COMMANDS.envoyGateway));
+  }
+}
+
+const isIndex = (step: string): boolean => /^(?:\d+$|-$|\*$|\[)/.test(step);
+
+/** Splits `jsonPath` and `path` into field names and list indexes. A JSONPath filter counts as an index. */
+function listSteps(operation: Message): string[] {
+  const selected = operation.getText('json_path').match(/\[\?\(.*?\)\]|\[[^\]]*\]|[\w*]+/g) ?? [];
+  const pointer = operation.getText('path').split('/').filter(Boolean);
+  return [
+    ...selected.map((step) => step.replace(/^\[(?:["'](.*)["']|(\d+|\*))\]$/, '$1$2')),
+    ...pointer.map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~')),
+  ];
+}
+
+type JsonPatch = Omit<Patch, 'owner' | 'selector'> & {
+  readonly conditions: Record<string, string>;
+};
+
+/** Returns null unless the patch adds a cluster, a filter or something in a route configuration. */
+function readJsonPatch(patch: Message): JsonPatch | null {
+  const operation = patch.getChild('operation');
+  if (operation === undefined || !/^(?:add|replace)$/.test(operation.getText('op'))) return null;
+  const steps = listSteps(operation);
+  const names = steps.map(toSnakeCase);
+  const list = names.findLastIndex((step) =>
+    /^(?:(?:http_)?filters|virtual_hosts|routes)$/.test(step),
+  );
+  const inner = list < 0 ? steps : steps.slice(list + 2);
+  const value = inner.reduceRight<Value>(
+    (child, step) => (isIndex(step) ? [child] : operation.derive({ [step]: child })),
+    operation.get('value'),
+  );
+  if (!(value instanceof Message)) return null;
+  const type = patch.getText('type').split('.').at(-1);
+  const name = patch.getText('name');
+  const target = (names[list] ??
+    (type === 'Cluster' ? 'cluster' : 'route_config')) as Patch['target'];
+  const common = { target, value, appends: inner.some(isIndex) };
+  if (type !== 'RouteConfiguration') {
+    const conditions = { listener: name, chain: steps.slice(0, list).join('/') };
+    return inner.length === 0 && target !== 'route_config' ? { ...common, conditions } : null;
+  }
+  const select = (field: string): string => {
+    const index = names.includes(field) ? (steps[names.indexOf(field) + 1] ?? '*') : '*';
+    return index === '*' ? '' : index;
+  };
+  return {
+    ...common,
+    conditions: { routeConfig: name, host: select('virtual_hosts'), route: select('routes') },
+  };
+}

@@ -1,0 +1,105 @@
+/** Finds the `rate_limits` items that no route sends, and explains why. */
+import { formatEntries, predictEntries } from './actions.ts';
+import type { RateLimitFilter } from './filters.ts';
+import type { Findings } from './findings.ts';
+import type { Inventory } from './inventory.ts';
+import type { Message } from './message.ts';
+import { type Candidate, getStage, listCandidates, type Route, selectItems } from './routes.ts';
+
+const REPLACED =
+  "a more specific configuration replaces this list. Put all of a route's items in its typed_per_filter_config";
+const NOT_FORWARDED =
+  'Envoy limits only routes to a cluster, not direct responses or redirects. Route the requests to a cluster';
+const MISPLACED =
+  "no listener's route reads this list. Put it in the typed_per_filter_config of a route or virtual host";
+
+export class UnsentItems {
+  readonly #findings: Findings;
+  readonly #sent = new Set<Message>();
+  readonly #reasons = new Map<Message, string>();
+  /** For each item, the first route that replaces it. */
+  readonly #replacingRoutes = new Map<Message, Route>();
+
+  constructor(findings: Findings) {
+    this.#findings = findings;
+  }
+
+  /** Istio patches even virtual hosts that have no routes. */
+  addEmptyHost(host: Message): void {
+    const overrides = host.getList('typed_per_filter_config');
+    for (const { item } of listCandidates({ route: host, host, overrides }, []))
+      this.#reasons.set(item, NOT_FORWARDED);
+  }
+
+  /** Returns the number of items that it examined. */
+  addRoute(route: Route, filters: readonly RateLimitFilter[], sent: ReadonlySet<Message>): number {
+    const candidates = listCandidates(route, filters);
+    let copies: ReadonlySet<string> | undefined;
+    const isRepeated = (item: Message): boolean => {
+      copies ??= new Set([...sent].map((other) => JSON.stringify(other)));
+      return copies.has(JSON.stringify(item));
+    };
+    for (const candidate of candidates) {
+      const { item } = candidate;
+      if (sent.has(item) || isRepeated(item)) {
+        this.#sent.add(item);
+        continue;
+      }
+      const reason = explain(candidate, route, filters);
+      if (reason !== NOT_FORWARDED || !this.#reasons.has(item)) this.#reasons.set(item, reason);
+      if (reason === REPLACED && !this.#replacingRoutes.has(item))
+        this.#replacingRoutes.set(item, route);
+    }
+    return candidates.length;
+  }
+
+  /** `sentDescriptors` has the text of every descriptor that some route sends. */
+  report({ items, localKeys }: Inventory, sentDescriptors: ReadonlySet<string>): void {
+    const findings = this.#findings;
+    for (const item of items) {
+      const replacing = this.#replacingRoutes.get(item);
+      if (this.#sent.has(item) && replacing === undefined) continue;
+      const entries = predictEntries(item, '', findings);
+      if (entries === null || localKeys.has(entries.map(({ key }) => key).join())) continue;
+      const text = formatEntries(entries);
+      const reason = this.#reasons.get(item) ?? MISPLACED;
+      if (replacing !== undefined && this.#sent.has(item))
+        findings.add(
+          'evasion',
+          replacing.route,
+          `this route replaces the list that sends '${text}', so that limit does not apply here. If it should, repeat the item`,
+        );
+      // A gateway copies its list to virtual hosts that only redirect, which is harmless.
+      else if (reason !== NOT_FORWARDED || !sentDescriptors.has(text))
+        findings.add(
+          'never-sent',
+          item,
+          `'${text}' is never sent, so it limits nothing: ${reason}`,
+        );
+    }
+  }
+}
+
+function explain(
+  { item, filterName }: Candidate,
+  route: Route,
+  filters: readonly RateLimitFilter[],
+): string {
+  if (route.shadowedBy !== undefined)
+    return `the route on line ${route.shadowedBy.location.line} matches first. Merge or reorder the routes`;
+  if (!route.route.has('route')) return NOT_FORWARDED;
+  const [first] = filters;
+  if (first === undefined)
+    return "no rate limit filter runs here. Add the filter, or correct a patch's context and selectors";
+  const readers = filters.filter(({ name, config }) =>
+    filterName === null ? getStage(config) === getStage(item) : name === filterName,
+  );
+  if (readers.length === 0) {
+    return filterName === null
+      ? `no filter has stage ${getStage(item)}. Give the item and the filter the same stage`
+      : `no filter is named '${filterName}'. Use '${first.name}' as the key in typed_per_filter_config`;
+  }
+  return readers.every((filter) => selectItems(filter, route).isDisabled)
+    ? 'the filter is disabled. Enable it for the route'
+    : REPLACED;
+}

@@ -1,0 +1,96 @@
+import { expect, test } from 'vitest';
+import {
+  buildBootstrap,
+  buildFilter,
+  callCluster,
+  check,
+  FILTER,
+  plainList,
+  rule,
+  shop,
+  TENANT,
+  typedList,
+  USER,
+} from './support.ts';
+
+const LIMITS = shop(rule('user'));
+const NOT_SENT = ['never-sent', 'unreached'];
+
+function envoyFilter(patch: object, labels: object = {}): object {
+  return { kind: 'EnvoyFilter', spec: { workloadSelector: { labels }, configPatches: [patch] } };
+}
+const insertFilter = (match: object = {}, cluster = 'outbound|8081||weir'): object =>
+  envoyFilter(
+    {
+      applyTo: 'HTTP_FILTER',
+      match: { context: 'GATEWAY', ...match },
+      patch: { operation: 'INSERT_BEFORE', value: buildFilter(callCluster(cluster)) },
+    },
+    { app: 'gateway' },
+  );
+const merge = (applyTo: string, value: object, match: object = {}, labels: object = {}): object =>
+  envoyFilter({ applyTo, match, patch: { operation: 'MERGE', value } }, labels);
+const limitHost = (match: object = {}, labels: object = {}): object =>
+  merge('VIRTUAL_HOST', { rate_limits: [USER] }, match, labels);
+const onHost = (name: string): object => ({ routeConfiguration: { vhost: { name } } });
+const onSni = (sni: string): object => ({ listener: { filterChain: { sni } } });
+
+test.each<[string, object[], string[]]>([
+  ['labels that one pod can have', [insertFilter(), limitHost({}, { istio: 'ingress' })], []],
+  [
+    'filters on two SNI chains',
+    [insertFilter(onSni('a')), insertFilter(onSni('b')), limitHost()],
+    [],
+  ],
+  [
+    'one list on two hosts',
+    [insertFilter(), limitHost(onHost('a:80')), limitHost(onHost('b:80'))],
+    [],
+  ],
+  ['conflicting labels', [insertFilter(), limitHost({}, { app: 'shop' })], NOT_SENT],
+  ['another context', [insertFilter(), limitHost({ context: 'SIDECAR_INBOUND' })], NOT_SENT],
+  ['a host without a port', [insertFilter(), limitHost(onHost('a'))], ['never-sent']],
+  ['a list beside route', [insertFilter(), merge('HTTP_ROUTE', { rate_limits: [USER] })], NOT_SENT],
+  ['a repeated filter', [insertFilter(), insertFilter(), limitHost()], ['counted-twice']],
+  ['appended lists', [insertFilter(), limitHost(), limitHost(onHost('a:80'))], ['counted-twice']],
+  [
+    'a replaced typed list',
+    [insertFilter(), merge('HTTP_ROUTE', typedList(TENANT)), merge('HTTP_ROUTE', typedList(USER))],
+    ['never-sent'],
+  ],
+  ['a cluster that no patch adds', [insertFilter({}, 'weir'), limitHost()], ['unverified']],
+  [
+    'a change to the filter',
+    [insertFilter(), limitHost(), merge('HTTP_FILTER', { name: FILTER })],
+    ['unverified'],
+  ],
+])('EnvoyFilters with %s', async (_, items, codes) => {
+  const report = await check(LIMITS, { kind: 'List', items });
+  expect(report.codes).toEqual(codes);
+  expect(report.notes[0]?.message).toContain('istioctl proxy-config all');
+});
+
+test.each<[object, string[]]>([
+  [{ path: '/virtual_hosts/0/rate_limits', value: [USER] }, []],
+  [{ path: '/virtual_hosts/0/routes/1/route/rate_limits/-', value: USER }, []],
+  [{ path: '/virtual_hosts/0/routes/0', value: plainList(USER) }, []],
+  [{ jsonPath: '$.virtual_hosts[*].routes[*].route', path: 'rate_limits', value: [USER] }, []],
+  [{ path: '/virtual_hosts/0/routes/0/rate_limits', value: [USER] }, NOT_SENT],
+  [{ op: 'remove', path: '/virtual_hosts/0/rate_limits' }, ['unreached', 'unverified']],
+])('an EnvoyPatchPolicy with %j', async (operation, codes) => {
+  const jsonPatches = Object.entries({
+    Cluster: { path: '', value: buildBootstrap({}).static_resources.clusters[1] },
+    Listener: {
+      path: '/default_filter_chain/filters/0/typed_config/http_filters/0',
+      value: buildFilter(),
+    },
+    RouteConfiguration: operation,
+  }).map(([type, fields]) => ({
+    type: `v3.${type}`,
+    name: 'a',
+    operation: { op: 'add', ...fields },
+  }));
+  expect((await check(LIMITS, { kind: 'EnvoyPatchPolicy', spec: { jsonPatches } })).codes).toEqual(
+    codes,
+  );
+});
