@@ -82,9 +82,10 @@ describeWithEnvoy('connections with default settings', (envoyPath) => {
   test('a CA file with only the issuing CA works for Envoy, Redis and xDS', async () => {
     const port = String(await freePort());
     const files = ['--tls-cert-file', CERT, '--tls-key-file', KEY];
-    await using _redis = await startRedis({
+    const redis = await startRedis({
       args: ['--tls-port', port, '--tls-auth-clients', 'no', ...files],
     });
+    onTestFinished(() => redis[Symbol.asyncDispose]());
     using plane = new ControlPlane();
     const pair = { cert_chain: readPems('issuing-leaf'), private_key: readPems('leaf.key') };
     await plane.listen(0, ServerCredentials.createSsl(null, [pair]));
