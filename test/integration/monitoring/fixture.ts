@@ -20,7 +20,7 @@ descriptors:
   - key: path
     value: /search
     shadow_mode: true
-    rate_limit: { unit: second, requests_per_unit: 20 }
+    rate_limit: { unit: minute, requests_per_unit: 15 }
   - key: tenant
     rate_limit: { unit: second, requests_per_unit: 50, quota: leased }
 `,
@@ -86,7 +86,7 @@ export async function startMonitoringFixture(
   const application = started.use(await Upstream.start());
   const env = {
     ...redisEnv('127.0.0.1', redis.port),
-    REDIS_TIMEOUT: '50ms',
+    REDIS_TIMEOUT: 'auto',
     EVENTS_STREAM: 'weir:events',
     METRICS_LIMITED_KEYS_MAX: '10',
   };
