@@ -5,7 +5,7 @@
 import type { ParsedLimits } from '../config/parsed-limits.ts';
 import type { Problem } from '../config/problem.ts';
 import { findField } from '../config/schema/fields.ts';
-import { UNLIMITED_PLAN } from '../config/yaml/tree-reader.ts';
+import { CONCURRENT_PLANS, UNLIMITED_PLAN } from '../config/yaml/tree-reader.ts';
 
 const RELEASES = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const;
 export const COMPATIBILITY_TARGETS = [...RELEASES, 'envoyproxy/ratelimit'] as const;
@@ -21,8 +21,8 @@ export function findUnsupportedKeys(
     (RELEASES as readonly string[]).indexOf(target) + 1,
   );
   const unsupported = weirOnlyKeys.filter(({ name, path }) => {
-    // `weirOnlyKeys` also has entries for values: unlimited plans, and numbers that exceed 32 bits.
-    const valueSince = name === UNLIMITED_PLAN ? '0.5.0' : '0.3.0';
+    // `weirOnlyKeys` also has entries for later uses of a key, such as numbers that exceed 32 bits.
+    const valueSince = { [UNLIMITED_PLAN]: '0.5.0', [CONCURRENT_PLANS]: '0.6.0' }[name] ?? '0.3.0';
     const { since = '0.1.0', sinceAtTop = since } = findField(name) ?? { since: valueSince };
     return !supported.includes(path === name ? sinceAtTop : since);
   });

@@ -1,12 +1,14 @@
 /** Reads a descriptor's `concurrent` key, which limits the number of requests in flight. */
 
 import { parseDuration } from '../../core/duration.ts';
+import { COUNT_MAX } from '../../core/rules/limit.ts';
 import type { LimitConfig } from '../../core/rules/limits-file.ts';
 import { Unit } from '../../core/rules/unit.ts';
 import { WINDOW_SECONDS_MAX } from '../../core/rules/window.ts';
 import { formatShownFields } from '../schema/shown-fields.ts';
 import { isTreeMap, type TreeMap } from '../yaml/tree.ts';
 import { asString, type DescriptorProblems } from './matchers.ts';
+import { readPlans } from './plans.ts';
 
 /** Also the suffix of the limit's metric name. */
 const KEY = 'concurrent';
@@ -38,8 +40,10 @@ export function readConcurrent(
     replaces: [],
     expiresMs,
     label: KEY,
+    ...readPlans(tree, { error: (path, text) => problems.error([KEY, ...path], text) }, COUNT_MAX),
     displayLines: [
       `${KEY}: {requests: ${requests}, expires: ${asString(tree['expires'])}}`,
+      ...formatShownFields(tree, KEY),
       ...formatShownFields(item, 'descriptor'),
     ],
   };

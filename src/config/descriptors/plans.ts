@@ -1,4 +1,4 @@
-/** Reads a limit's `plans`, which maps each customer plan to its own number of requests per unit. */
+/** Reads a limit's `plans`, which maps each customer plan to its own number of requests. */
 
 import { isPlanName } from '../../core/rules/customer-limit.ts';
 import { UNLIMITED } from '../../core/rules/limit.ts';
@@ -12,11 +12,11 @@ const PLANS_MAX = 100;
 
 export function readPlans(
   limit: TreeMap,
-  problems: DescriptorProblems,
+  problems: Pick<DescriptorProblems, 'error'>,
+  requestsMax = getRequestsMax(limit),
 ): { readonly plans?: Plans } {
   const { plans: tree } = limit;
   if (!isTreeMap(tree)) return {};
-  const requestsMax = getRequestsMax(limit);
   const plans: [name: string, requests: number][] = [];
   for (const [name, value] of Object.entries(tree)) {
     const text = asString(value);

@@ -31,6 +31,8 @@ export const LIMIT_FIELDS: readonly Field[] = [
     docs: {
       rate_limit:
         'The limit for each plan, such as { business: 5000, enterprise: unlimited }. An unlimited plan is still counted. Assign customers to plans with `weir customer set`.',
+      concurrent:
+        'The maximum number of requests in flight for each plan, such as { business: 10 }.',
     },
   },
   {

@@ -66,6 +66,7 @@ export interface WeirOnlyKey extends Position {
 
 /** The name under which a plan with the value `unlimited` is listed as a WeirOnlyKey. */
 export const UNLIMITED_PLAN = 'unlimited in plans';
+export const CONCURRENT_PLANS = 'plans in concurrent';
 
 export class TreeReader {
   /** If a large file is parsed in chunks, the file-wide index of the current chunk's first descriptor. */
@@ -155,6 +156,8 @@ export class TreeReader {
         if (exceeds32Bits) this.#recordWeirOnlyKey(`${name} above ${COUNT_MAX}`, entry);
         if (name === 'plans' && Object.values(value ?? {}).includes('unlimited'))
           this.#recordWeirOnlyKey(UNLIMITED_PLAN, entry);
+        if (name === 'plans' && level === 'concurrent')
+          this.#recordWeirOnlyKey(CONCURRENT_PLANS, entry);
       }
       this.#walk.path.pop();
     }
