@@ -16,15 +16,24 @@ import {
   type CustomerAmount,
   type CustomerRecord,
   type CustomerRule,
+  EMPTY_RECORD,
   findPlanRequests,
   formatCustomerAmount,
   formatCustomerRecord,
+  isEmptyRecord,
   isJsonRecord,
   parseBillingDay,
   parseCustomerAmount,
   parseCustomerRecord,
   sortAmounts,
 } from './customer-record.ts';
+import {
+  type DatedValue,
+  formatDatedValues,
+  parseDatedValues,
+  TIME_EXAMPLE,
+} from './dated-value.ts';
+import { overlay } from './record-timeline.ts';
 
 /** A partial update, shaped like the API's `CustomerChange`. An absent field keeps its value, and '' removes it. */
 export interface CustomerChange {
@@ -34,6 +43,13 @@ export interface CustomerChange {
   readonly clearLimits?: boolean | undefined;
   readonly billingDay?: string | undefined;
   readonly blocked?: boolean | undefined;
+  /** If either is set, `plan` and `limits` are dated values. */
+  readonly from?: string | undefined;
+  readonly until?: string | undefined;
+  /** Removes dated values. Each is `plan` or the name of a limit. */
+  readonly cancel?: readonly string[] | undefined;
+  /** Replaces all dated values, in the syntax of dated-value.ts. */
+  readonly datedValues?: string | undefined;
 }
 
 export const REMOVE_ALL_FIELDS: CustomerChange = {
@@ -41,7 +57,12 @@ export const REMOVE_ALL_FIELDS: CustomerChange = {
   clearLimits: true,
   billingDay: '',
   blocked: false,
+  datedValues: '',
 };
+
+export function isTopUp({ amount }: { readonly amount: string }): boolean {
+  return amount.startsWith('+');
+}
 
 /** The maximum number of amounts in one record. */
 const AMOUNTS_MAX = 32;
@@ -62,8 +83,8 @@ export function findCustomerRules(
 }
 
 /**
- * Returns the changed record. `rules` comes from `findCustomerRules`. Throws an OperationError if a value that the
- * change sets is invalid or would have no effect. Fields that the change omits are not validated.
+ * Returns the changed undated fields. `rules` comes from `findCustomerRules`. Throws an OperationError if a value that
+ * the change sets is invalid or would have no effect. Fields that the change omits are not validated.
  */
 export function applyCustomerChange(
   record: CustomerRecord,
@@ -96,15 +117,30 @@ export function applyCustomerChange(
   };
 }
 
-/** Converts the API's `Customer` message. Throws an OperationError if an amount is invalid. */
+/** Converts the API's `Customer` message, or an exported row. Throws an OperationError if a value is invalid. */
 export function toCustomerRecord(customer: {
   readonly plan: string;
   readonly limits: NonNullable<CustomerChange['limits']>;
   readonly billingDay: string;
   readonly blocked: boolean;
+  readonly datedValues?: string | readonly { readonly summary: string }[] | undefined;
 }): CustomerRecord {
-  const { plan, limits, billingDay, blocked } = customer;
-  return { plan, amounts: sortAmounts(limits.map(parseAmount)), billingDay, isBlocked: blocked };
+  const { plan, limits, billingDay, blocked: isBlocked, datedValues = '' } = customer;
+  const dated = requireDatedValues(
+    typeof datedValues === 'string'
+      ? datedValues
+      : datedValues.map(({ summary }) => summary).join('; '),
+  );
+  const amounts = sortAmounts(limits.map(parseAmount));
+  return { plan, amounts, billingDay, isBlocked, ...(dated.length > 0 && { dated }) };
+}
+
+export function requireDatedValues(text: string): DatedValue[] {
+  const values = parseDatedValues(text);
+  if (values !== null) return values;
+  throw createInvalidError(
+    `invalid dated values '${text}': expected at most one plan and one value per limit, as in plan pro until ${TIME_EXAMPLE}; monthly=+500 until ${TIME_EXAMPLE}`,
+  );
 }
 
 /**
@@ -128,7 +164,8 @@ export function parseStandingLimit(text: string): CustomerChange {
     amount: `${requests}${per}`,
   }));
   if (text === '') return REMOVE_ALL_FIELDS;
-  if (isJson) return { plan, limits, clearLimits: true, billingDay, blocked: isBlocked };
+  const dated = record.dated && { datedValues: formatDatedValues(record.dated) };
+  if (isJson) return { plan, limits, clearLimits: true, billingDay, blocked: isBlocked, ...dated };
   return {
     plan: plan || undefined,
     limits: plan === '' ? limits : [{ name: '', amount: '' }],
@@ -141,19 +178,19 @@ export function findIneffectiveParts(
   record: CustomerRecord,
   rules: readonly CustomerRule[],
 ): string[] {
-  const { plan, amounts, billingDay, isBlocked } = record;
+  const { plan, amounts, billingDay, dated = [], topUps = [] } = record;
   if (rules.length === 0)
-    return plan !== '' || amounts.length > 0 || billingDay !== '' || isBlocked
-      ? [NO_MATCHING_LIMIT_TEXT]
-      : [];
-  const problems: string[] = [];
+    return isEmptyRecord(record) && topUps.length === 0 ? [] : [NO_MATCHING_LIMIT_TEXT];
+  const problems = dated.flatMap((value) =>
+    findIneffectiveParts(overlay(EMPTY_RECORD, value), rules),
+  );
   if (plan !== '' && rules.every((rule) => findPlanRequests(plan, rule) === null)) {
     const plans = listPlans(rules);
     const advice =
       plans.length === 0 ? 'the limit has no plans' : `expected one of ${plans.join(', ')}`;
     problems.push(`unknown plan '${plan}': ${advice}`);
   }
-  for (const amount of amounts) {
+  for (const amount of [...amounts, ...topUps]) {
     if (rules.some((rule) => amountAppliesTo(amount, rule))) continue;
     const needsName = amount.name === '' && rules.some((rule) => rule.longerDescriptor);
     const advice = needsName ? '; to set the limit of a longer descriptor, give its name' : '';
@@ -175,7 +212,10 @@ export function listPlans(rules: readonly Rule[]): string[] {
 }
 
 /** Returns the day on which the rule's window starts for this customer, or 0 if the billing day has no effect. */
-export function resolveBillingDay({ billingDay }: CustomerRecord, rule: Rule): number {
+export function resolveBillingDay(
+  { billingDay }: Pick<CustomerRecord, 'billingDay'>,
+  rule: Rule,
+): number {
   if (rule.startsOn === null) return 0;
   return normalizeStartDay(rule.limit.window.unit, parseStartDay(billingDay));
 }
@@ -188,7 +228,7 @@ function listLimits(rules: readonly CustomerRule[]): string {
   return texts.join(', ') + (rules.length > texts.length ? ' and more' : '');
 }
 
-function parseAmount({ name, amount }: { name: string; amount: string }): CustomerAmount {
+export function parseAmount({ name, amount }: { name: string; amount: string }): CustomerAmount {
   const parsed = parseCustomerAmount(name === '' ? amount : `${name}=${amount}`);
   if (parsed?.name === name) return parsed;
   throw createInvalidError(
@@ -204,7 +244,7 @@ function parseDay(text: string): string {
   );
 }
 
-function validateRequestedFields(requested: CustomerRecord, rules: readonly Rule[]): void {
+export function validateRequestedFields(requested: CustomerRecord, rules: readonly Rule[]): void {
   const { amounts } = requested;
   const [problem] = findIneffectiveParts(requested, rules);
   if (problem !== undefined) throw createInvalidError(problem);

@@ -1,7 +1,7 @@
 /**
  * A customer's permanent record, and its stored text. The text uses the syntax of version 0.3.0 (see
- * rules/customer-limit.ts) if the record is simple: not blocked, and with at most one plan or one amount. Any other
- * record is stored as a JSON object.
+ * rules/customer-limit.ts) if the record is simple: undated, not blocked, and with at most one plan or one amount. Any
+ * other record is stored as a JSON object.
  */
 import { parseCustomerLimitSpec } from '../core/rules/customer-limit.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
@@ -10,6 +10,8 @@ import type { Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import type { RuleNode } from '../core/rules/rule-node.ts';
 import { parseStartDay } from '../core/rules/start-day.ts';
+import type { WallMs } from '../core/time.ts';
+import { type DatedValue, formatDatedValues, parseDatedValues } from './dated-value.ts';
 
 /** A request count that replaces the one in the limits file, for some or all of a customer's limits. */
 export interface CustomerAmount {
@@ -31,6 +33,18 @@ export interface CustomerRecord {
   /** `15`, `2026-03-15`, or '' if the customer has none. */
   readonly billingDay: string;
   readonly isBlocked: boolean;
+  /** While a dated value is active, it lies over the undated one (see record-timeline.ts). */
+  readonly dated?: readonly DatedValue[];
+  /** Oldest first. */
+  readonly receipts?: readonly Receipt[];
+  /** The active top-ups. Only `resolveRecord` sets them. */
+  readonly topUps?: readonly CustomerAmount[];
+}
+
+/** Shows that a top-up has been added. A receipt is part of the record, so it survives whatever the top-up survives. */
+interface Receipt {
+  readonly id: string;
+  readonly until: WallMs;
 }
 
 /** A limit that a record applies to. */
@@ -67,6 +81,11 @@ export function isJsonRecord(text: string): boolean {
   return text.startsWith('{"');
 }
 
+/** Whether the text may have dated values or receipts. This is much cheaper than parsing. */
+export function hasDates(text: string): boolean {
+  return isJsonRecord(text) && /"(?:dated|receipts)":/.test(text);
+}
+
 function parseJsonRecord(text: string): CustomerRecord | null {
   let fields: Record<string, unknown>;
   try {
@@ -74,26 +93,55 @@ function parseJsonRecord(text: string): CustomerRecord | null {
   } catch {
     return null;
   }
-  const { plan = '', limits = [], billingDay = '', blocked = false } = fields;
+  const { limits = [], billingDay = '', blocked = false } = fields;
+  const plan = fields['plan'] ?? '';
   if (typeof plan !== 'string' || typeof billingDay !== 'string') return null;
   if (typeof blocked !== 'boolean' || !Array.isArray(limits)) return null;
   const amounts = limits.flatMap((limit) => parseCustomerAmount(String(limit)) ?? []);
   const day = billingDay === '' ? '' : parseBillingDay(billingDay);
   if (amounts.length < limits.length || day === null) return null;
-  return { plan, amounts: sortAmounts(amounts), billingDay: day, isBlocked: blocked };
+  const record = { plan, amounts: sortAmounts(amounts), billingDay: day, isBlocked: blocked };
+  return (fields['dated'] ?? fields['receipts']) === undefined ? record : addDates(record, fields);
+}
+
+function addDates(
+  record: CustomerRecord,
+  { dated: text = '', receipts: stored = [] }: Record<string, unknown>,
+): CustomerRecord | null {
+  const dated = typeof text === 'string' ? parseDatedValues(text) : null;
+  if (dated === null || !Array.isArray(stored)) return null;
+  const receipts = stored.map((receipt) => {
+    const [id = '', seconds] = String(receipt).split(' ');
+    return { id, until: Number(seconds) * 1000 };
+  });
+  return { ...record, dated, receipts };
+}
+
+/** Whether the record sets no value. It may still hold receipts. */
+export function isEmptyRecord(record: CustomerRecord): boolean {
+  const { plan, amounts, billingDay, isBlocked, dated } = record;
+  return plan === '' && amounts.length === 0 && billingDay === '' && !isBlocked && !dated?.length;
 }
 
 /** Returns the stored text. Equal records have equal texts. */
 export function formatCustomerRecord(record: CustomerRecord): string {
-  const { plan, amounts, billingDay, isBlocked } = record;
+  const { plan, amounts, billingDay, isBlocked, dated = [], receipts = [] } = record;
   const limits = amounts.map(formatStoredAmount);
-  if (!isBlocked && limits.length + (plan === '' ? 0 : 1) <= 1)
+  const isUndated = dated.length + receipts.length === 0;
+  if (isUndated && !isBlocked && limits.length + (plan === '' ? 0 : 1) <= 1)
     return formatLegacyText(limits[0] ?? plan, billingDay);
   return JSON.stringify({
-    plan: plan || undefined,
+    // Release 0.5.0 would drop a valid record without undated values whenever it loads or restores the records. A null
+    // plan makes the text invalid for that release, which then keeps it and applies the limits file.
+    plan: isEmptyRecord({ ...record, dated: [] }) ? null : plan || undefined,
     limits: limits.length > 0 ? limits : undefined,
     billingDay: billingDay || undefined,
     blocked: isBlocked || undefined,
+    dated: formatDatedValues(dated) || undefined,
+    receipts:
+      receipts.length > 0
+        ? receipts.map(({ id, until }) => `${id} ${Math.ceil(until / 1000)}`)
+        : undefined,
   });
 }
 
@@ -101,6 +149,7 @@ export function formatCustomerRecord(record: CustomerRecord): string {
  * Converts a record to the closest text that version 0.3.0 can parse. That syntax has room for one amount or plan. A
  * blocked customer becomes a limit of 0. Otherwise the first of these is kept: an amount of 0, an amount for all
  * limits, the plan, the first amount. The billing day is always kept, so that both versions use the same counters.
+ * Dated values are left out. Every release must compute the same result, because each verifies the others' texts.
  */
 export function toLegacyText(text: string): string {
   const record = isJsonRecord(text) ? parseJsonRecord(text) : null;
@@ -111,7 +160,9 @@ export function toLegacyText(text: string): string {
     amounts.find(({ requests }) => requests === 0) ??
     amounts.find(({ name, per }) => name === '' && per === '') ??
     (plan === '' ? amounts[0] : undefined);
-  return formatLegacyText(amount === undefined ? plan : formatStoredAmount(amount), billingDay);
+  return (
+    formatLegacyText(amount === undefined ? plan : formatStoredAmount(amount), billingDay) || text
+  );
 }
 
 function formatLegacyText(amountOrPlan: string, billingDay: string): string {
@@ -123,12 +174,13 @@ function formatLegacyText(amountOrPlan: string, billingDay: string): string {
 
 /** Formats a record for people, such as `plan pro, monthly=25000, billing day 15`. The empty record gives ''. */
 export function describeCustomerRecord(record: CustomerRecord): string {
-  const { plan, amounts, billingDay, isBlocked } = record;
+  const { plan, amounts, billingDay, isBlocked, dated = [] } = record;
   return [
     ...(isBlocked ? ['blocked'] : []),
     ...(plan === '' ? [] : [`plan ${plan}`]),
     ...amounts.map(formatCustomerAmount),
     ...(billingDay === '' ? [] : [`billing day ${billingDay}`]),
+    ...(dated.length === 0 ? [] : [formatDatedValues(dated, ', ')]),
   ].join(', ');
 }
 
@@ -191,6 +243,7 @@ export function findCustomerEntry(entries: readonly Entry[], customerKey: string
 /**
  * Fills the fields that a longer descriptor's record does not set from the customer's record. The customer's unnamed
  * amounts are left out, because a number of requests must not become a number of tokens. The result is never stored.
+ * Both records must come from `resolveRecord`.
  */
 export function inheritRecord(own: CustomerRecord, customer: CustomerRecord): CustomerRecord {
   return {
@@ -198,6 +251,9 @@ export function inheritRecord(own: CustomerRecord, customer: CustomerRecord): Cu
     amounts: [...own.amounts, ...customer.amounts.filter(({ name }) => name !== '')],
     billingDay: own.billingDay || customer.billingDay,
     isBlocked: own.isBlocked || customer.isBlocked,
+    ...((own.topUps ?? customer.topUps) && {
+      topUps: [...(own.topUps ?? []), ...(customer.topUps ?? [])],
+    }),
   };
 }
 
@@ -208,6 +264,19 @@ export function findPlanRequests(plan: string, { plans, unlimited }: Rule): numb
 
 /** Returns the customer's request count for the rule, or null if the limits file applies. Ignores `isBlocked`. */
 export function resolveRecordRequests(record: CustomerRecord, rule: Rule): number | null {
+  const [requests, topUp] = [resolveBaseRequests(record, rule), sumTopUps(record, rule)];
+  return topUp === 0 ? requests : Math.min(UNLIMITED, (requests ?? rule.requestsPerUnit) + topUp);
+}
+
+export function sumTopUps({ topUps = [] }: CustomerRecord, rule: Rule): number {
+  return topUps.reduce(
+    (sum, topUp) => sum + (amountAppliesTo(topUp, rule) ? topUp.requests : 0),
+    0,
+  );
+}
+
+/** Like `resolveRecordRequests`, without top-ups. */
+export function resolveBaseRequests(record: CustomerRecord, rule: Rule): number | null {
   const amount = record.amounts.find((candidate) => amountAppliesTo(candidate, rule));
   return amount?.requests ?? findPlanRequests(record.plan, rule);
 }

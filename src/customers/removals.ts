@@ -22,3 +22,16 @@ export function describeSkippedUndo(count: number, sample: readonly string[]): s
   const names = sample.join('; ') + (count > sample.length ? '; …' : '');
   return `skipped ${formatCount(count, 'customer')} that changed after the import: ${names}`;
 }
+
+/** Explains where the records differ from the imported file. */
+export function describeKeptValues(
+  response: Record<'keptNewer' | 'keptUnlisted', number>,
+): string[] {
+  const { keptNewer, keptUnlisted } = response;
+  return [
+    keptNewer > 0 &&
+      `kept changes that are newer than the file for ${formatCount(keptNewer, 'customer')}`,
+    keptUnlisted > 0 &&
+      `kept the trials, top-ups or newer changes of ${formatCount(keptUnlisted, 'customer')} not in the file`,
+  ].filter((line) => line !== false);
+}

@@ -21,6 +21,7 @@ import {
   EMPTY_RECORD,
   resolveRecordRequests,
 } from '../customers/customer-record.ts';
+import { overlay } from '../customers/record-timeline.ts';
 import { type PlanChange, pairLimits } from './compare-plans.ts';
 import { NEAR_LIMIT_RATIO } from './compile-checked.ts';
 
@@ -66,21 +67,24 @@ export class CustomerImpact {
     const entries = parseDescriptor(descriptor)?.entries ?? [];
     const old = findCustomerRules(this.#old, entries);
     const next = findCustomerRules(this.#next, entries);
-    for (const [before, after] of record.plan === '' ? [] : pairLimits(old, next)) {
+    const parts = splitRecord(record);
+    const plans = new Set(parts.flatMap(({ plan }) => plan || []));
+    for (const [before, after] of plans.size === 0 ? [] : pairLimits(old, next)) {
       const hasOwnAmount = (rule: Rule | undefined): boolean =>
         rule === undefined || record.amounts.some((amount) => amountAppliesTo(amount, rule));
       if (hasOwnAmount(before) && hasOwnAmount(after)) continue;
-      const key = { plan: record.plan, path: (before ?? after)?.path ?? '' };
-      this.#planCustomers.set(`${key.plan} ${key.path}`, this.countCustomers(key) + 1);
+      const path = (before ?? after)?.path ?? '';
+      for (const plan of plans)
+        this.#planCustomers.set(`${plan} ${path}`, this.countCustomers({ plan, path }) + 1);
     }
-    const findings = splitRecord(record).flatMap((part) => {
+    const findings = parts.flatMap((part) => {
       const [cause] = findIneffectiveParts(part, next);
       if (cause === undefined || findIneffectiveParts(part, old).length > 0) return [];
-      const name = part.isBlocked ? 'a block' : describeCustomerRecord(part);
+      const name = part.isBlocked ? 'a block' : describeCustomerRecord(part) || 'a top-up';
       return `${name} would lose its effect (${cause})`;
     });
     if (this.#old?.customerKey !== this.#next?.customerKey)
-      findings.push(...describeCoverageChange(record, old, next));
+      findings.push(...parts.flatMap((part) => describeCoverageChange(part, old, next)));
     const isListed = (text: string): boolean =>
       this.#voided.has(text) || this.#voided.size < VOIDED_TEXTS_MAX;
     const texts = findings.map((text) =>
@@ -130,11 +134,18 @@ export function applyRecord(record: CustomerRecord, rule: Rule): Rule {
 }
 
 /** Returns one record for each field that is set. */
-function splitRecord({ plan, amounts, billingDay, isBlocked }: CustomerRecord): CustomerRecord[] {
+function splitRecord({
+  plan,
+  amounts,
+  billingDay,
+  isBlocked,
+  dated = [],
+}: CustomerRecord): CustomerRecord[] {
   return [
     ...(isBlocked ? [{ isBlocked }] : []),
     ...(plan === '' ? [] : [{ plan }]),
     ...amounts.map((amount) => ({ amounts: [amount] })),
     ...(billingDay === '' ? [] : [{ billingDay }]),
+    ...dated.map((value) => overlay(EMPTY_RECORD, value)),
   ].map((part) => ({ ...EMPTY_RECORD, ...part }));
 }

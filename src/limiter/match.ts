@@ -99,6 +99,7 @@ function matchDomain(
   decision.hasThresholds = domain.hasThresholds;
   decision.keepsUsage = domain.keepsUsage;
   decision.hasBlocks = domain.hasBlocks;
+  decision.customerKey = domain.customerKey;
   if (domain.hasReplaces) applyReplaces(decision.checks);
   if (domain.hasConcurrencyLimits) resolveSlotReleases(decision);
   decision.policy = choosePolicy(decision, domain, options.stopsIncrementWhenOver);

@@ -46,7 +46,9 @@ export class NearMarkers {
     const middle = counter.isBlocked ? now : now + counter.resetMs - window.lengthMs / 2;
     const start = window.isMetered ? 0 : window.findStart(middle);
     const name = counter.key.slice(this.#keyPrefix.length);
-    const key = `${this.#keyPrefix}near,${kind},${window.id},${start},${name}`;
+    // Each size of a customer's limit has its own markers, so the warning comes again after an upgrade or a top-up.
+    const size = counter.rule?.customerCapacity ?? '';
+    const key = `${this.#keyPrefix}near,${kind}${size},${window.id},${start},${name}`;
     if (now < (this.#current.get(key) ?? this.#previous.get(key) ?? 0)) return null;
     this.#remember(key, now + window.lengthMs);
     return createMarkerCharge({ key, limit: this.#getMarkerLimit(window), hits: 1 });

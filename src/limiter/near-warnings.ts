@@ -27,7 +27,7 @@ import type { CounterStore } from './counter-store.ts';
 import type { Decision } from './decision.ts';
 import { MarkerCall } from './markers.ts';
 import { type MarkerKind, NearMarkers } from './near-markers.ts';
-import { hasSharedReading } from './thresholds.ts';
+import { hasSharedReading, type NearReading } from './thresholds.ts';
 
 const NEAR_HEADER = 'x-ratelimit-near';
 
@@ -36,7 +36,7 @@ export interface NearWarningOptions {
   readonly keyPrefix: string;
   readonly wallNow: () => WallMs;
   /** Records the event and the metric. */
-  readonly onNear: (domain: string, check: Check) => void;
+  readonly onNear: (domain: string, check: Check, reading: NearReading) => void;
 }
 
 /** A marker to claim, and whether a successful claim adds the header. */
@@ -130,7 +130,12 @@ export class NearWarnings {
     for (const { step, counter, marker } of claims) {
       if (this.#markers.complete(marker, claimedAt)) {
         const rule = counter.rule as Rule;
-        if (step.kind === 'first') this.#options.onNear(decision.request.domain, counter);
+        if (step.kind === 'first')
+          this.#options.onNear(
+            decision.request.domain,
+            counter,
+            buildReading(counter, decision, claimedAt),
+          );
         if (step.addsHeader && !rule.options.isHidden) names.add(formatPolicyName(rule));
       } else {
         const claim = this.#claim(step.otherwise, counter);
@@ -151,13 +156,27 @@ export class NearWarnings {
   }
 }
 
-function isNear(check: Check, { isAllOrNothing }: Decision): boolean {
+function isNear(check: Check, decision: Decision): boolean {
   const { rule, limit } = check;
   if (rule?.thresholds?.warnsNear !== true || limit.capacity === 0 || !hasSharedReading(check))
     return false;
+  return getCount(check, decision) >= Math.max(1, rule.nearThreshold);
+}
+
+function getCount(check: Check, { isAllOrNothing }: Decision): number {
   // If the store rejected a charge without counting it, `after` still includes its hits, so `before` is the real count.
-  const isDropped = isOver(check) && !check.isPayment && (isAllOrNothing || limit.window.isMetered);
-  return (isDropped ? check.before : check.after) >= Math.max(1, rule.nearThreshold);
+  const isDropped =
+    isOver(check) && !check.isPayment && (isAllOrNothing || check.limit.window.isMetered);
+  return isDropped ? check.before : check.after;
+}
+
+function buildReading(check: Check, decision: Decision, now: WallMs): NearReading {
+  const { window } = check.limit;
+  return {
+    entries: decision.descriptors[decision.checks.indexOf(check)]?.entries ?? [],
+    count: getCount(check, decision),
+    resetsAt: window.isMetered ? now + check.resetMs : window.findEnd(now),
+  };
 }
 
 /** Uses the cost in the request, because `Check.hits` is also 0 when the over-limit cache rejects the request. */

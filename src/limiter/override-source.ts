@@ -39,9 +39,9 @@ export interface DomainOverride {
   findAppliedPlan(check: Check, rules: DomainRules, entries: readonly Entry[]): string | null;
   /**
    * `check` has a request-supplied limit, and `counterpart` has the corresponding limit from the limits file. If
-   * `counterpart` has a `--scale` override, this scales the limit of `check`.
+   * `counterpart` has a `--scale` override, or the same window and a top-up, this applies them to `check`.
    */
-  scaleSuppliedLimit(
+  adjustSuppliedLimit(
     check: Check,
     counterpart: Check,
     rules: DomainRules,

@@ -43,7 +43,7 @@ export function applyOverrides(
     return fileChecks;
   }
   const counterpart = findCounterpart(fileChecks, descriptor.limit as LimitOverride);
-  override.scaleSuppliedLimit(supplied, counterpart as Check, rules, entries);
+  override.adjustSuppliedLimit(supplied, counterpart as Check, rules, entries);
   return [supplied];
 }
 

@@ -5,13 +5,21 @@
  */
 
 import type { CandidateCounts } from '../core/counting/candidate-counts.ts';
+import type { Entry } from '../core/rules/request.ts';
+import type { WallMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
 import { Code } from '../core/verdict/response.ts';
 import type { Decision } from './decision.ts';
 
+export interface NearReading {
+  readonly entries: readonly Entry[];
+  readonly count: number;
+  readonly resetsAt: WallMs;
+}
+
 export interface ThresholdMonitor {
   /** Called when a counter has used most of its limit. */
-  readonly recordNearLimit: (domain: string, check: Check) => void;
+  readonly recordNearLimit: (domain: string, check: Check, reading: NearReading) => void;
   /** Called when a counter has moved from `check.before` to `check.after`. */
   counted(domain: string, check: Check): void;
   listCandidateCounts(): CandidateCounts[];

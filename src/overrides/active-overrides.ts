@@ -14,11 +14,12 @@ import {
 } from '../core/rules/overridden-limits.ts';
 import type { Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
+import { isConcurrencyWindow } from '../core/rules/window.ts';
 import type { MonotonicMs, WallMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
 import type { ForcedOutcome } from '../core/verdict/failure-mode.ts';
 import { writeForcedReading } from '../core/verdict/reading.ts';
-import { amountAppliesTo, findPlanRequests } from '../customers/customer-record.ts';
+import { amountAppliesTo, findPlanRequests, sumTopUps } from '../customers/customer-record.ts';
 import { toBlockedRule } from '../customers/store/blocked-rule.ts';
 import { CustomerLimits, type KeyCounts } from '../customers/store/customer-limits.ts';
 import type { Bucket } from '../customers/store/record-bucket.ts';
@@ -185,7 +186,8 @@ export class ActiveOverrides implements OverrideSource {
 
   #ensureCustomerLimits(domain: string): CustomerLimits {
     const limits =
-      this.#customerLimits.get(domain) ?? new CustomerLimits(domain, this.#options.nearLimitRatio);
+      this.#customerLimits.get(domain) ??
+      new CustomerLimits(domain, this.#options.nearLimitRatio, this.#options.wallNow);
     this.#customerLimits.set(domain, limits);
     return limits;
   }
@@ -311,9 +313,11 @@ class ActiveDomain implements DomainOverride {
     const adjuster = this.#hasLimitOverrides
       ? this.#findOverride(check, rules, entries)
       : undefined;
-    const skipsOverride =
-      adjuster === undefined || (adjuster.skipsCustomerLimits && customerRule !== rule);
-    const adjusted = skipsOverride ? customerRule : adjuster.apply(customerRule);
+    // A `--limit` override of a whole rule stands in for the limits file. Other overrides apply last.
+    const replacesFile = adjuster?.skipsCustomerLimits === true;
+    const base = replacesFile && customerRule === rule ? adjuster.apply(rule) : customerRule;
+    const toppedUp = customer?.topUp(base) ?? base;
+    const adjusted = adjuster === undefined || replacesFile ? toppedUp : adjuster.apply(toppedUp);
     const changed = customer?.record.isBlocked === true ? toBlockedRule(adjusted) : adjusted;
     if (changed === rule) return;
     check.rule = changed;
@@ -340,22 +344,32 @@ class ActiveDomain implements DomainOverride {
     const { rule } = check;
     const record = this.customerLimits?.find(entries, rules.customerKey)?.record;
     if (rule === null || record === undefined) return null;
-    if (findPlanRequests(record.plan, rule) === null) return null;
+    if (findPlanRequests(record.plan, rule) === null || sumTopUps(record, rule) > 0) return null;
     if (record.amounts.some((amount) => amountAppliesTo(amount, rule))) return null;
     const adjuster = this.#findOverride(check, rules, entries);
     return adjuster === undefined || adjuster.skipsCustomerLimits ? record.plan : null;
   }
 
-  scaleSuppliedLimit(
+  adjustSuppliedLimit(
     check: Check,
     counterpart: Check,
     rules: DomainRules,
     entries: readonly Entry[],
   ): void {
-    if (!this.#hasLimitOverrides || counterpart.rule === null || counterpart.rule.unlimited) return;
-    const adjuster = this.#findOverride(counterpart, rules, entries);
-    if (adjuster === undefined) return;
-    check.rule = adjuster.apply(check.rule as Rule);
+    const [supplied, named] = [check.rule as Rule, counterpart.rule];
+    if (named === null || named.unlimited) return;
+    const { window } = named.limit;
+    const isSameWindow =
+      window.unit === check.limit.window.unit &&
+      window.multiplier === check.limit.window.multiplier &&
+      !isConcurrencyWindow(window);
+    const customer = isSameWindow ? this.customerLimits?.find(entries, rules.customerKey) : null;
+    const toppedUp = customer?.topUp(supplied, named) ?? supplied;
+    const adjuster = this.#hasLimitOverrides
+      ? this.#findOverride(counterpart, rules, entries)
+      : undefined;
+    if (adjuster === undefined && toppedUp === supplied) return;
+    check.rule = adjuster?.apply(toppedUp) ?? toppedUp;
     check.limit = check.rule.limit;
   }
 

@@ -14,6 +14,7 @@ import { createDroppedCostMonitor } from './monitoring/dropped-cost-monitor.ts';
 import { createOverLimitMonitor } from './monitoring/over-limit-monitor.ts';
 import { createThrottledLog } from './monitoring/rejection-log.ts';
 import { createThresholdMonitor } from './monitoring/threshold-monitor.ts';
+import { getValueHasher } from './value-hasher.ts';
 
 type SharedOptionName =
   | 'stopsIncrementWhenOver'
@@ -90,7 +91,7 @@ export function buildLimiterOptions(
 ): Pick<LimiterOptions, SharedOptionName> {
   const log = createThrottledLog(logger, monotonicNow);
   const { counters, modes, response } = settings;
-  const thresholds = createThresholdMonitor(telemetry, events.abuse);
+  const thresholds = createThresholdMonitor(telemetry, events.abuse, getValueHasher(settings));
   return {
     stopsIncrementWhenOver: counters.stopIncrementWhenOver,
     isGlobalShadowMode: modes.shadow,

@@ -141,7 +141,7 @@ test('an import reaches another replica, and its export imports as unchanged', a
   let exported = '';
   const write = (text: string) => Promise.resolve(void (exported += text));
   await run('customer export shop', { output: { print: () => {}, printError: () => {}, write } });
-  expect(exported).toContain('\ncustomer=c1,pro,"burst=7; monthly=5000",15,no\n');
+  expect(exported).toContain('\ncustomer=c1,pro,"burst=7; monthly=5000",15,no,\n');
   expect((await load(exported, ' --replace')).printed).toEqual([
     '1,101 rows: 0 new, 0 changed, 1,101 unchanged, 0 removed',
   ]);
@@ -206,8 +206,8 @@ test('an import that fails or is interrupted changes nothing, and does not hold 
     errors: ['weir: interrupted: nothing was changed'],
   });
   expect(await read('customer export shop')).toEqual([
-    'descriptor,plan,limits,billing_day,blocked',
-    'customer=old,pro,,,no',
+    'descriptor,plan,limits,billing_day,blocked,dated_values',
+    'customer=old,pro,,,no,',
   ]);
   expect((await load('customer,plan\n*@corp.example,pro\n')).errors).toEqual([
     expect.stringMatching(/^standard input: row 2: /),
@@ -218,7 +218,7 @@ test('weir diff counts the customers of a changed plan, and finds records that a
   const { load, read, check, explain } = await start();
   await load(buildTable(3));
   await load(
-    'descriptor,plan,limits,blocked\ncustomer=own,pro,burst=70,\ncustomer=t,team,,\nmember=eve,,,yes\n',
+    'descriptor,plan,limits,blocked\ncustomer=own,pro,burst=70,\ncustomer=t,team,,\nmember=eve,,,yes,\n',
   );
   await until(
     () => explain('customer=own'),

@@ -37,8 +37,8 @@ test('every documented command succeeds, and the backup holds the table', async 
   }
   expect(output).toEqual(['2 rows: 0 new, 0 changed, 2 unchanged, 0 removed']);
   expect(readFileSync(join(directory, 'backup.csv'), 'utf8').split('\n').toSorted()).toEqual([
-    'customer=acme,pro,,15,no',
-    'customer=globex,pro,monthly=250000,2026-03-01,no',
-    'descriptor,plan,limits,billing_day,blocked',
+    'customer=acme,pro,,15,no,',
+    'customer=globex,pro,monthly=250000,2026-03-01,no,',
+    'descriptor,plan,limits,billing_day,blocked,dated_values',
   ]);
 });

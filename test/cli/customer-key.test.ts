@@ -99,6 +99,7 @@ test('a longer record wins for the fields that it sets, and an unnamed limit is 
     `${SMALL}: no record → per-model=3`,
     'per-model: 3/month instead of 20/month',
     'inherits from customer=ann: plan pro, searches=6, billing day 15',
+    'this affects only customer=ann,model=small, not the other limits of customer=ann',
   ]);
   const counts = [];
   for (const descriptor of ['customer=ann', SMALL, 'customer=ann,model=large', SEARCH])

@@ -20,9 +20,9 @@ descriptors:
 `;
 const THREE = 'Customer,Plan,Billing day\nglobex,pro,20\nacme,pro,15\ninitech,pro,5\n';
 const THREE_RECORDS = [
-  'customer=acme,pro,,15,no',
-  'customer=globex,pro,,20,no',
-  'customer=initech,pro,,5,no',
+  'customer=acme,pro,,15,no,',
+  'customer=globex,pro,,20,no,',
+  'customer=initech,pro,,5,no,',
 ];
 
 async function start(redisPort?: number) {
@@ -68,7 +68,7 @@ test('a sync keeps blocks and other keys, and an export restores the whole domai
   expect(await send(1, 'customer=eve')).toBe(200);
   expect(await list()).toHaveLength(3);
   await load(backup, ['--replace']);
-  expect(await list()).toEqual(['customer=acme,pro,,,no', 'customer=gone,pro,,,no']);
+  expect(await list()).toEqual(['customer=acme,pro,,,no,', 'customer=gone,pro,,,no,']);
 });
 
 test('a cut file changes nothing', async () => {
@@ -91,7 +91,7 @@ test('a cut file changes nothing', async () => {
   }
   expect(await list()).toEqual(THREE_RECORDS);
   expect((await load(`${cut},20\n`, ['--replace', '--max-removals', '2'])).code).toBe(0);
-  expect(await list()).toEqual(['customer=globex,pro,,20,no']);
+  expect(await list()).toEqual(['customer=globex,pro,,20,no,']);
 });
 
 test('a terminal asks before removing more than 10%', async () => {
@@ -149,8 +149,8 @@ test('any replica undoes an import, except for the records that have changed sin
 
 test('a backup with orphaned records can be restored', async () => {
   const { load, list } = await start();
-  const records = ['customer=a,gold,,,no', 'user=b,,,,yes'];
-  const backup = `descriptor,plan,limits,billing_day,blocked\n${records.join('\n')}\n`;
+  const records = ['customer=a,gold,,,no,', 'user=b,,,,yes,'];
+  const backup = `descriptor,plan,limits,billing_day,blocked,dated_values\n${records.join('\n')}\n`;
   expect((await load(backup)).errors[1]).toContain('--allow-orphaned');
   expect((await load(backup.replace('gold,,', 'gold,,32'), ['--allow-orphaned'])).code).toBe(1);
   expect(await load(backup, ['--allow-orphaned'])).toMatchObject({
@@ -167,11 +167,11 @@ test('a backup with orphaned records can be restored', async () => {
 test('unlimited in a limit column is an amount, unless it names a plan', async () => {
   const { load, list } = await start();
   const table = 'customer,limit\nann,Unlimited\nbob,monthly=unlimited starts_on 15\n';
-  const bob = 'customer=bob,,monthly=unlimited,15,no';
+  const bob = 'customer=bob,,monthly=unlimited,15,no,';
   await load(table, ['--plan', 'unlimited=pro']);
-  expect(await list()).toEqual(['customer=ann,pro,,,no', bob]);
+  expect(await list()).toEqual(['customer=ann,pro,,,no,', bob]);
   await load(table);
-  expect(await list()).toEqual(['customer=ann,pro,unlimited,,no', bob]);
+  expect(await list()).toEqual(['customer=ann,pro,unlimited,,no,', bob]);
   const { errors } = await load('customer,limit,unit\nann,unlimited,second\n');
   expect(errors[0]).toContain("'unlimited/second' matches none");
 });
@@ -190,8 +190,8 @@ test('files as people save them are read as meant, or rejected with the row and 
   await expectRecords(
     "Customer ID,Plan\n'00123,pro\n'7012345678901,team\n",
     [],
-    '00123,pro,,,no',
-    '7012345678901,team,,,no',
+    '00123,pro,,,no,',
+    '7012345678901,team,,,no,',
   );
   await expectErrors(
     'customer,plan,monthly,billing_day\nacme,pro,250000,15\nglobex,pro,25',
@@ -214,16 +214,16 @@ test('files as people save them are read as meant, or rejected with the row and 
     "row 4: unknown plan 'trial'",
     "--plan 'Free=default'",
   );
-  await expectRecords(plans, ['--plan', 'Free=default'], 'acme,pro,,,no');
+  await expectRecords(plans, ['--plan', 'Free=default'], 'acme,pro,,,no,');
   const shortYear = 'customer,plan,billing day\nacme,pro,26-03-15\n';
   await expectErrors(shortYear, "row 2: billing day '26-03-15' is ambiguous", '--date-order');
-  await expectRecords(shortYear, ['--date-order', 'ymd'], 'acme,pro,,2026-03-15,no');
+  await expectRecords(shortYear, ['--date-order', 'ymd'], 'acme,pro,,2026-03-15,no,');
   await expectRecords(
     'Customer,Plan,Billing day\nacme,pro,3/15/2026\nglobex,pro,3/1/2026\nhooli,pro,11/28/2026\n',
     [],
-    'acme,pro,,2026-03-15,no',
-    'globex,pro,,2026-03-01,no',
-    'hooli,pro,,2026-11-28,no',
+    'acme,pro,,2026-03-15,no,',
+    'globex,pro,,2026-03-01,no,',
+    'hooli,pro,,2026-11-28,no,',
   );
   await expectRecords(
     `customer,plan,status,monthly,billing_day,blocked
@@ -232,8 +232,8 @@ bob,Pro Plan,canceled,NULL,1773541800,f
 cy,Pro Plan,trialing,Unlimited,1773541800,t
 `,
     ['--plan', 'Pro Plan=pro', '--where', 'Status=active', '--where', 'Status=trialing'],
-    'ann,pro,monthly=1000000,2026-03-14,no',
-    'cy,pro,monthly=unlimited,2026-03-14,yes',
+    'ann,pro,monthly=1000000,2026-03-14,no,',
+    'cy,pro,monthly=unlimited,2026-03-14,yes,',
   );
   // The only cell that shows the order comes in a later batch.
   const firsts = Array.from({ length: 600 }, (_, index) => `c${index},3/1/2026\n`).join('');

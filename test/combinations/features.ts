@@ -27,6 +27,7 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   'quota mode': detectLimit(({ isQuota }) => isQuota),
   replaces: ({ plan }) => plan.hasReplaced,
   plan: detectLimit(({ customer }) => customer === 'plan'),
+  'dated value': detectLimit(({ isDated }) => isDated === true),
   customer_key: detectLimit(({ inheritsRecord }) => inheritsRecord),
   'unlimited customer': detectLimit(({ whenLimited }) => whenLimited !== undefined),
   'blocked customer': detectLimit(({ isCustomerBlocked }) => isCustomerBlocked),

@@ -66,6 +66,7 @@ export interface FileLimit {
 
 interface FileConcurrencyLimit {
   readonly requests: number;
+  readonly plans?: Readonly<Record<string, Amount>>;
   readonly expires: `${number}m`;
 }
 
@@ -145,6 +146,16 @@ export interface CustomerLimit {
   readonly plan?: string;
   readonly startsOn?: number;
   readonly isBlocked?: boolean;
+  readonly dated?: Dated;
+}
+
+/** Values that apply from `from`, and before `until`. */
+export interface Dated {
+  readonly from?: number;
+  readonly until?: number;
+  /** '' stands for no plan. */
+  readonly plan?: string;
+  readonly limit?: { readonly name: string; readonly requests: number; readonly isTopUp: boolean };
 }
 
 /** Everything that operators have set in one domain. */

@@ -6,6 +6,7 @@ import { stringify } from 'yaml';
 import { until } from '../support/waiting.ts';
 import {
   type CustomerLimit,
+  type Dated,
   formatEntries,
   type LimitsFile,
   type OperatorState,
@@ -165,11 +166,11 @@ export class ReplicaPair {
 }
 
 function formatCustomerLimit(customer: CustomerLimit): string {
-  const { name, plan, startsOn, isBlocked } = customer;
+  const { name, plan, startsOn, isBlocked, dated } = customer;
   // This is the stored syntax, in which `unlimited` is a number.
   const requests = customer.requests === 'unlimited' ? 1e15 : customer.requests;
   const number = name === undefined ? requests : `${name}=${requests}`;
-  if (isBlocked !== true && (plan === undefined || number === undefined))
+  if (isBlocked !== true && dated === undefined && (plan === undefined || number === undefined))
     return [plan ?? number, startsOn && `starts_on ${startsOn}`].filter(Boolean).join(' ');
   const limits = number === undefined ? undefined : [String(number)];
   return JSON.stringify({
@@ -177,5 +178,17 @@ function formatCustomerLimit(customer: CustomerLimit): string {
     limits,
     billingDay: startsOn?.toString(),
     blocked: isBlocked || undefined,
+    dated: dated && formatDated(dated),
   });
+}
+
+function formatDated({ from, until, plan, limit }: Dated): string {
+  const times = Object.entries({ from, until }).flatMap(([word, time]) =>
+    time === undefined ? [] : [word, new Date(time).toISOString().replace('.000', '')],
+  );
+  const values = [
+    plan !== undefined && (plan === '' ? 'no plan' : `plan ${plan}`),
+    limit !== undefined && `${limit.name}=${limit.isTopUp ? '+' : ''}${limit.requests}`,
+  ];
+  return values.flatMap((value) => (value ? [value, ...times].join(' ') : [])).join('; ');
 }

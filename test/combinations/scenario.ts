@@ -82,7 +82,7 @@ export class Scenario {
   async operate(): Promise<void> {
     const random = this.#random;
     if (random.chance(0.5)) await this.#credit();
-    const state = generateOperatorState(random, this.#domain);
+    const state = generateOperatorState(random, this.#domain, this.#now);
     const [before, { domain }] = [this.#oracle.operator, this.#domain.file];
     this.note(() => `operators replace ${JSON.stringify(before)}`);
     this.#oracle.operator = state;

@@ -342,7 +342,7 @@ describeWithChromium('the console', (executablePath) => {
       .trimEnd()
       .split('\n');
     expect(lines).toHaveLength(303);
-    expect(lines).toContain('customer=acme,pro,large=25000,,no');
+    expect(lines).toContain('customer=acme,pro,large=25000,,no,');
     await search('glob', 'customer=Globex Ünited');
     await click('Delete record');
     await confirm('Delete record', 'plan pro → no record', 'plan pro → no record');

@@ -101,7 +101,7 @@ test('near-limit events are exempt from the rate limit on abuse events', () => {
   const events: NewEvent[] = [];
   const watch = new AbuseMonitor((event) => events.push(event));
   const counter = { key: 'd4:shop', limit: { capacity: 5 }, rule: { path: 'customer' } };
-  for (let i = 0; i < 9; i += 1) watch.recordNearLimit('shop', counter);
+  for (let i = 0; i < 9; i += 1) watch.recordNearLimit('shop', counter, {});
   const details = { domain: 'shop', rule: 'customer', key: 'd4:shop', limit: 5, leftOut: 0 };
   expect(events).toEqual(
     Array.from({ length: 9 }, () => ({ kind: 'abuse', name: 'near-limit', details })),

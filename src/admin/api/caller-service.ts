@@ -12,11 +12,16 @@ export function createCallerService({
   return {
     getCaller: (_, { values }) => {
       const { name = '', role = 'change', domains } = values.get(CALLER) ?? {};
+      const names = [...(domains ?? ruleSource.current?.domains.keys() ?? [])].sort();
+      const customerKeys = names.map(
+        (domain) => [domain, ruleSource.current?.domains.get(domain)?.customerKey ?? ''] as const,
+      );
       return create(GetCallerResponseSchema, {
         name,
         role,
         isRestricted: domains !== undefined,
-        domains: [...(domains ?? ruleSource.current?.domains.keys() ?? [])].sort(),
+        domains: names,
+        customerKeys: Object.fromEntries(customerKeys.filter(([, key]) => key !== '')),
         fleet,
         hasCustomerStore: customerLimits !== null,
       });

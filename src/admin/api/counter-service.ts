@@ -31,6 +31,7 @@ import { findDomain } from '../../limiter/rule-source.ts';
 import { checkAuthor } from '../../overrides/override-set.ts';
 import type { CounterReading } from '../../replica/replica.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
+import { describeMeterScope, resolveNamedLimit } from './customers/customer-meters.ts';
 import { requireDomain } from './customers/customer-target.ts';
 import { getCallerDomains } from './domain-access.ts';
 import { isAddressKey } from './envoy-addresses.ts';
@@ -56,7 +57,8 @@ export function createCounterService(
   };
 
   return {
-    getCounters: async ({ target = create(TargetSchema) }, call) => {
+    getCounters: async (request, call) => {
+      const target = resolveTarget(context, request.target);
       const { domain, entries, rule } = target;
       const text = formatDescriptor(entries);
       if (parseDescriptor(text) === null)
@@ -79,7 +81,8 @@ export function createCounterService(
       return create(GetCountersResponseSchema, { counters, explanation, isIncomplete });
     },
 
-    creditCounters: async ({ target = create(TargetSchema), validateOnly, ...request }, call) => {
+    creditCounters: async ({ validateOnly, ...request }, call) => {
+      const target = resolveTarget(context, request.target);
       const hits = parseHits(request);
       const author = { by: resolveAuthor(call, request.by), reason: request.reason };
       checkAuthor(author);
@@ -111,6 +114,9 @@ export function createCounterService(
         describeEffect(reading),
         ...describeRefund(reading, hits),
       ]);
+      effects.push(
+        ...describeMeterScope(findDomain(context.ruleSource, target.domain), target.entries),
+      );
       if (isUnused(readings))
         effects.push(...(await warnAboutTarget(context, target)).map(formatWarning));
       if (readings.some(({ isBlockLifted }) => isBlockLifted))
@@ -121,6 +127,12 @@ export function createCounterService(
       return create(CreditCountersResponseSchema, { counters, effects });
     },
   };
+}
+
+function resolveTarget({ ruleSource }: AdminContext, target = create(TargetSchema)): Target {
+  const { domain, rule } = target;
+  const entries = [...resolveNamedLimit(findDomain(ruleSource, domain), target.entries, rule)];
+  return create(TargetSchema, { domain, rule, entries });
 }
 
 /** Explains why a call found no usage and no lockout, if the descriptor's form is the cause. */
@@ -306,7 +318,7 @@ function describeRefund(reading: CounterReading, hits: number): string[] {
   const uncredited = hits - Math.max(before, billed?.before ?? 0);
   if (uncredited > 0)
     lines.push(
-      `${uncredited} of ${hits} hits were not credited, because a count cannot go below 0. To allow more, raise the customer's limit`,
+      `${uncredited} of ${hits} hits were not credited, because a count cannot go below 0. To allow more, add a top-up with weir customer set`,
     );
   return lines.map((line) => `${formatLimitName(reading)}: ${line}`);
 }

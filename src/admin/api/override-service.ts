@@ -39,6 +39,7 @@ import { nextTurn } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import { describeReplicaCoverage } from '../live/replica-notices.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
+import { describeMeterScope, resolveNamedLimit } from './customers/customer-meters.ts';
 import { describeMissingLimit } from './customers/customer-target.ts';
 import { addSuggestions } from './descriptor-search.ts';
 import { getCallerDomains, selectDomains } from './domain-access.ts';
@@ -257,7 +258,7 @@ async function countCustomerLimits(
 
 /**
  * Drops the descriptor entry that carries the customer's billing day (`starts_on`), so that the target is the same with
- * or without that entry.
+ * or without that entry. A customer's named limit resolves to its meter.
  */
 function resolveTarget(
   { rule, entries }: Target,
@@ -265,7 +266,11 @@ function resolveTarget(
 ): LimitTarget | null {
   if (entries.length === 0) return rule === '' ? null : { rule };
   const countedEntries = rules?.extractStartDays(createDescriptor(entries), null).entries ?? [];
-  const effectiveEntries = countedEntries.length === 0 ? entries : countedEntries;
+  const effectiveEntries = resolveNamedLimit(
+    rules,
+    countedEntries.length === 0 ? entries : countedEntries,
+    rule,
+  );
   return { rule, descriptor: effectiveEntries.map(({ key, value }) => ({ key, value })) };
 }
 
@@ -344,7 +349,7 @@ function describeImpact(
   if (descriptor === undefined && effect.kind === 'limit' && customerLimits !== undefined) {
     texts.push('customer limits are not affected: use --scale to change them too');
   }
-  return texts;
+  return [...texts, ...describeMeterScope(rules, descriptor ?? [])];
 }
 
 /** Describes what else decides the requests of the override's descriptor. Never throws. */

@@ -6,15 +6,16 @@
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { RuleNode } from '../../core/rules/rule-node.ts';
-import type { MonotonicMs } from '../../core/time.ts';
+import { type MonotonicMs, type WallMs } from '../../core/time.ts';
 import { findCustomerRules, findIneffectiveParts } from '../../customers/customer-change.ts';
 import { type CustomerRecord, formatCustomerRecord } from '../../customers/customer-record.ts';
+import { listTransitions, resolveRecord } from '../../customers/record-timeline.ts';
 import {
   type CustomerLimits,
   type Entries,
   PARSED_RECORDS_MAX,
 } from '../../customers/store/customer-limits.ts';
-import { monotonicNow } from '../../runtime/clocks.ts';
+import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import { nextTurn } from '../../runtime/pacer.ts';
 
 export const GROUPS_MAX = 10_000;
@@ -61,6 +62,12 @@ interface CachedSummary {
   readonly size: number;
   readonly startedAt: MonotonicMs;
   readonly summary: Promise<CustomerSummary>;
+  readonly validity: Validity;
+}
+
+/** The scan lowers `until` to the next time at which a dated value starts or ends. */
+interface Validity {
+  until: WallMs;
 }
 
 const CACHE = new WeakMap<CustomerLimits, CachedSummary>();
@@ -78,10 +85,12 @@ export function summarizeCustomers(
     const smaller = Math.min(size, cached.size);
     const mayLag =
       smaller > alwaysCurrentSizeMax && now - cached.startedAt < smaller / customersPerMs;
-    if (cached.revision === revision || mayLag) return cached.summary;
+    const isCurrent = cached.revision === revision && wallNow() < cached.validity.until;
+    if (isCurrent || mayLag) return cached.summary;
   }
-  const summary = scan(customers, rules);
-  CACHE.set(customers, { rules, revision, size, startedAt: now, summary });
+  const validity = { until: Infinity };
+  const summary = scan(customers, rules, validity);
+  CACHE.set(customers, { rules, revision, size, startedAt: now, summary, validity });
   return summary;
 }
 
@@ -94,7 +103,9 @@ interface NodeGroups {
 async function scan(
   customers: CustomerLimits,
   rules: DomainRules | undefined,
+  validity: Validity,
 ): Promise<CustomerSummary> {
+  const now = wallNow();
   const summary: CustomerSummary = {
     customers: 0,
     blocked: 0,
@@ -120,13 +131,18 @@ async function scan(
     if (group === undefined) {
       group = ensureGroup(summary.groups, groups, entries, record);
       if (++cachedRecords <= PARSED_RECORDS_MAX) groups.byRecord.set(record, group);
+      validity.until = Math.min(
+        validity.until,
+        ...listTransitions(record).filter((time) => time > now),
+      );
       cost += UNCACHED_COST;
     }
     group.customers += 1;
     summary.customers += 1;
     if (record.isBlocked) summary.blocked += 1;
     if (group.warnings.length > 0) summary.orphaned += 1;
-    if (record.plan !== '') plans.set(record.plan, (plans.get(record.plan) ?? 0) + 1);
+    const { plan } = resolveRecord(record, now);
+    if (plan !== '') plans.set(plan, (plans.get(plan) ?? 0) + 1);
     if (++cost < COST_PER_TURN) continue;
     cost = 0;
     await nextTurn();
@@ -151,7 +167,11 @@ function ensureGroup(
 ): CustomerGroup {
   // A billing day is a day of the month or a date. Only a date affects yearly limits, so the two are grouped apart.
   const dayKind = record.billingDay.includes('-') ? 'date' : 'day';
-  const key = formatCustomerRecord({ ...record, billingDay: record.billingDay && dayKind });
+  const key = formatCustomerRecord({
+    ...record,
+    receipts: [],
+    billingDay: record.billingDay && dayKind,
+  });
   const existing = byGroupKey.get(key);
   if (existing !== undefined) return existing;
   const group = { entries, record, warnings: findIneffectiveParts(record, rules), customers: 0 };

@@ -3,8 +3,10 @@
  * got a 429 after the window has reset.
  *
  * Clients choose the values, and may send millions. The table is therefore a set-associative cache in typed arrays: it
- * takes 5 MB at most, allocates nothing per rejection, and keeps no value of a request alive. A seeded 64-bit hash
- * identifies a row.
+ * takes about 5 MB, and keeps no value of a request alive. A seeded 64-bit hash identifies a row.
+ *
+ * With `customer_key`, a limit of another descriptor, such as an API key's, also gets a row for the request's customer.
+ * That row ends with the customer's entry, and only a query for the customer finds it.
  */
 import { crc32 } from 'node:zlib';
 import type { ValueHasher } from '../../core/rules/key-format.ts';
@@ -49,8 +51,16 @@ const START_UNITS_MAX = 24;
 const SHORTENED = 0x8000;
 
 /** A slot's numbers. KIND is twice the index of the cause, plus 1 in shadow mode. */
-const Field = { REQUESTS: 0, FIRST: 1, LAST: 2, AMOUNT: 3, KIND: 4, SERIAL: 5 } as const;
-const FIELDS = 6;
+const Field = {
+  REQUESTS: 0,
+  FIRST: 1,
+  LAST: 2,
+  AMOUNT: 3,
+  KIND: 4,
+  SERIAL: 5,
+  IS_FOR_CUSTOMER: 6,
+} as const;
+const FIELDS = 7;
 
 const CAUSE = Object.fromEntries(REJECTION_CAUSES.map((name, index) => [name, index])) as Record<
   RejectionCause,
@@ -99,6 +109,18 @@ export class RejectionTable implements RejectionLog {
 
   record(decision: Decision, index: number, times: number): void {
     const { entries } = decision.descriptors[index] as Descriptor;
+    this.#add(decision, index, times, entries);
+    const { customerKey, request } = decision;
+    if (customerKey === '' || decision.isRejectedForMissingKey || findEntry(entries, customerKey))
+      return;
+    for (const other of request.descriptors) {
+      const customer = findEntry(other.entries, customerKey);
+      if (customer !== null) return this.#add(decision, index, times, [...entries, customer]);
+    }
+  }
+
+  #add(decision: Decision, index: number, times: number, entries: readonly Entry[]): void {
+    const isForCustomer = entries === decision.descriptors[index]?.entries ? 0 : 1;
     const check = decision.checks[index] as Check;
     const missingKey = decision.isRejectedForMissingKey ? decision.missingKey : null;
     const rule = missingKey === null ? check.rule : null;
@@ -116,7 +138,7 @@ export class RejectionTable implements RejectionLog {
       missingKey === null ? findCause(check, decision.isForcedLocal) : CAUSE.missing_key;
     const kind = 2 * cause + (decision.isShadowed || rule?.shadowMode === true ? 1 : 0);
     const amount = rule?.requestsPerUnit ?? 0;
-    const slot = this.#findSlot(source, entries, (amount << 5) | kind);
+    const slot = this.#findSlot(source, entries, (amount << 6) | (isForCustomer << 5) | kind);
     const numbers = this.#numbers;
     const at = FIELDS * slot;
     if (numbers[at + Field.SERIAL] === this.#serial) return;
@@ -128,6 +150,7 @@ export class RejectionTable implements RejectionLog {
     numbers[at + Field.AMOUNT] = amount;
     numbers[at + Field.KIND] = kind;
     numbers[at + Field.SERIAL] = this.#serial;
+    numbers[at + Field.IS_FOR_CUSTOMER] = isForCustomer;
     const steps = 31 - Math.clz32(requests) + (hasCustomerRecord(check) ? CUSTOMER_STEPS : 0);
     this.#ranks[slot] = now + steps * RANK_STEP_MS;
   }
@@ -148,6 +171,8 @@ export class RejectionTable implements RejectionLog {
     for (let slot = first; slot < first + SLOTS_PER_STEP; slot += 1) {
       if (this.#sources[slot]?.domain !== domain) continue;
       if (this.#read(slot, Field.LAST) <= expiredMs) continue;
+      const isForCustomer = this.#read(slot, Field.IS_FOR_CUSTOMER) === 1;
+      if (isForCustomer && entries[0]?.key !== this.#sources[slot]?.keys.at(-1)) continue;
       if (entries.every((entry) => this.#contains(slot, entry))) slots.push(slot);
     }
     slots.sort(
@@ -238,15 +263,17 @@ export class RejectionTable implements RejectionLog {
     const { keys, path, name, unitText } = this.#sources[slot] as Source;
     const text = this.#text;
     let at = TEXT_UNITS * slot;
-    const entries = keys.map((key) => {
-      const header = text[at++] as number;
-      const length = header & ~SHORTENED;
-      const value = String.fromCharCode(...text.subarray(at, at + length)).toWellFormed();
-      at += header === length ? length : length + 2;
-      return header === length
-        ? { key, value }
-        : { key, value, checksum: readChecksum(text, at - 2) };
-    });
+    const entries = keys
+      .slice(0, keys.length - this.#read(slot, Field.IS_FOR_CUSTOMER))
+      .map((key) => {
+        const header = text[at++] as number;
+        const length = header & ~SHORTENED;
+        const value = String.fromCharCode(...text.subarray(at, at + length)).toWellFormed();
+        at += header === length ? length : length + 2;
+        return header === length
+          ? { key, value }
+          : { key, value, checksum: readChecksum(text, at - 2) };
+      });
     const kind = this.#read(slot, Field.KIND);
     return {
       entries,
@@ -264,6 +291,11 @@ export class RejectionTable implements RejectionLog {
   #read(slot: number, field: number): number {
     return this.#numbers[FIELDS * slot + field] as number;
   }
+}
+
+function findEntry(entries: readonly Entry[], key: string): Entry | null {
+  for (const entry of entries) if (entry.key === key) return entry;
+  return null;
 }
 
 function hasCustomerRecord({ plan, rule }: Check): boolean {

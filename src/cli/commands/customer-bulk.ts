@@ -86,7 +86,8 @@ const importCommand = defineCommand({
   details:
     'The import applies all rows or none. Column titles are case-insensitive and can be in any order. To identify ' +
     "the customer, use a descriptor key as the title, or 'descriptor' for key=value cells. The other titles are " +
-    "'plan', 'limit', 'unit', 'limits', 'billing_day', 'blocked' and the name of any limit. A 'limits' cell replaces " +
+    "'plan', 'limit', 'unit', 'limits', 'billing_day', 'blocked', 'dated_values' and the name of any limit. " +
+    "A 'limits' cell replaces " +
     "all of the customer's own limits. An empty cell removes its field. Fields without a column keep their values.",
   arguments: { domain: DOMAIN, file: { help: 'CSV file, or - for standard input' } },
   options: {
@@ -94,6 +95,10 @@ const importCommand = defineCommand({
       help: "remove unlisted customers that have the file's keys; without a blocked column, keep blocked ones",
     },
     maxRemovals: MAX_REMOVALS,
+    asOf: {
+      value: 'time',
+      help: 'time at which the export began, such as 2027-02-01T03:00:00Z; newer changes are kept',
+    },
     column: {
       value: 'title=new',
       repeatable: true,
@@ -234,13 +239,32 @@ function formatJsonPage(
 }
 
 function formatCustomers(customers: readonly Customer[], width: number): string[] {
+  const hasDated = customers.some(({ datedValues }) => datedValues.length > 0);
   const rows = customers
     .toSorted((a, b) => a.descriptor.localeCompare(b.descriptor, 'en', { numeric: true }))
     .map((customer) => {
-      const [, plan = '', limits = '', billingDay = ''] = toExportRow(customer);
-      return [customer.descriptor, plan, limits, billingDay, customer.blocked ? 'yes' : ''];
+      const [, plan = '', limits = '', billingDay = '', , dated = ''] = toExportRow(customer);
+      return [
+        customer.descriptor,
+        plan,
+        limits,
+        billingDay,
+        customer.blocked ? 'yes' : '',
+        ...(hasDated ? [dated] : []),
+      ];
     });
-  return formatTable(['CUSTOMER', 'PLAN', 'OWN LIMITS', 'BILLING DAY', 'BLOCKED'], rows, width);
+  return formatTable(
+    [
+      'CUSTOMER',
+      'PLAN',
+      'OWN LIMITS',
+      'BILLING DAY',
+      'BLOCKED',
+      ...(hasDated ? ['DATED VALUES'] : []),
+    ],
+    rows,
+    width,
+  );
 }
 
 function parsePairs(

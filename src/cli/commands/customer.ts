@@ -1,5 +1,6 @@
 /** The `weir customer` commands that read or change one customer's record. */
 
+import { randomUUID } from 'node:crypto';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { RowChange } from '../../customers/csv/row-change.ts';
 import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
@@ -8,13 +9,14 @@ import { getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand, formatFlag, type OptionValues } from '../command.ts';
 import { connectCustomers } from '../customers/connect.ts';
 import { formatHistory, formatRecord } from '../customers/format.ts';
-import { CommandError, ExitCode, UsageError } from '../errors.ts';
+import { ApiError, CommandError, ExitCode, UsageError } from '../errors.ts';
 import {
   ADMIN_OPTIONS,
   CHANGE_EXIT_CODES,
   CHANGE_OPTIONS,
   DESCRIPTOR,
   DOMAIN,
+  rejectOptions,
   requireDescriptor,
 } from '../options.ts';
 import { listEffects, NOTHING_CHANGED, printJson, printLines, printWarnings } from '../output.ts';
@@ -36,7 +38,7 @@ const FIELD_OPTIONS = {
   limit: {
     value: 'limit',
     repeatable: true,
-    help: 'limit for this customer only, such as 5000/hour, monthly=25000 or monthly=unlimited; repeatable',
+    help: 'limit for this customer only, such as 5000/hour, monthly=25000, monthly=unlimited or the top-up monthly=+500; repeatable',
   },
   billingDay: {
     value: 'day',
@@ -47,7 +49,20 @@ const FIELD_OPTIONS = {
     repeatable: true,
     help: "field to remove: 'plan', 'billing-day', a limit's name, or 'limits' for all of the customer's own limits; repeatable",
   },
+  from: { value: 'time', help: 'start the plan or limit at this time' },
+  until: { value: 'time', help: 'end the plan or limit at this time' },
+  cancel: {
+    value: 'field',
+    repeatable: true,
+    help: "dated value to remove: 'plan' or a limit's name; repeatable",
+  },
+  requestId: {
+    value: 'id',
+    help: 'ID of a top-up, such as that of its payment, so that a retry adds nothing',
+  },
 } as const;
+
+type Change = RowChange & { from?: string; until?: string; cancel?: string[] };
 
 const getCommand = defineCommand({
   name: 'customer get',
@@ -71,9 +86,11 @@ const getCommand = defineCommand({
 
 const setCommand = defineCommand({
   name: 'customer set',
-  summary: "Change a customer's plan, limits or billing day",
+  summary: "Change a customer's plan, limits or billing day, now or for a span of time",
   details:
-    'Fields that you omit keep their values. A limit set with --limit takes precedence over the plan.',
+    'Fields that you omit keep their values. A limit set with --limit takes precedence over the plan. With --from or ' +
+    '--until, the plan or limit is a dated value, which lies over the undated one. A time is period-end, a date ' +
+    '(midnight UTC) or RFC 3339, such as 2027-02-01T00:00:00Z.',
   arguments: ARGUMENTS,
   options: { ...FIELD_OPTIONS, ...CHANGE_OPTIONS },
   exitCodes: CHANGE_EXIT_CODES,
@@ -128,12 +145,23 @@ export const customerCommands = [
 ];
 
 async function updateCustomer(
-  change: RowChange,
-  values: ChangeValues,
+  change: Change,
+  values: ChangeValues & { readonly requestId?: string | undefined },
   context: Context,
 ): Promise<ExitCode> {
-  const request = { ...buildRequest(values, context), change };
-  const response = await (await connectCustomers(values, context)).updateCustomer(request);
+  const hasTopUp = change.limits.some(({ amount }) => amount.startsWith('+'));
+  if (!hasTopUp) rejectOptions({ requestId: values.requestId }, 'without a top-up');
+  const requestId = hasTopUp ? (values.requestId ?? randomUUID()) : '';
+  const request = { ...buildRequest(values, context), change, requestId };
+  const client = await connectCustomers(values, context);
+  const response = await client.updateCustomer(request).catch((error: unknown) => {
+    const isRejected = error instanceof ApiError && error.code !== 'unavailable';
+    if (hasTopUp && !isRejected && values.requestId === undefined)
+      context.output.printError(
+        `to retry without adding the top-up twice, add --request-id ${requestId}`,
+      );
+    throw error;
+  });
   const [before, after] = [formatRecord(response.before), formatRecord(response.after)];
   if (values.json) printJson(getReceivedJson(response), context.output);
   else printLines(formatChange(before, after, listEffects(response), values), context.output);
@@ -147,20 +175,26 @@ function buildRequest(values: ChangeValues, { user }: Context) {
   return { domain, descriptor, by, reason, validateOnly };
 }
 
-function parseChange(values: OptionValues<typeof FIELD_OPTIONS>): RowChange {
-  const { plan, billingDay, limit = [], unset = [] } = values;
-  const given = Object.entries({ plan, billingDay, limit, unset }).flatMap(([name, texts]) =>
-    [texts ?? []].flat().map((text) => ({ name, text })),
+function parseChange(values: OptionValues<typeof FIELD_OPTIONS>): Change {
+  const { plan, billingDay, limit = [], unset = [], cancel = [], from, until, requestId } = values;
+  if (requestId === '') throw new UsageError('--request-id has an empty value');
+  const given = Object.entries({ plan, billingDay, limit, unset, cancel }).flatMap(
+    ([name, texts]) => [texts ?? []].flat().map((text) => ({ name, text })),
   );
   if (given.length === 0)
-    throw new UsageError('specify at least one of --plan, --limit, --billing-day and --unset');
+    throw new UsageError(
+      'specify at least one of --plan, --limit, --billing-day, --unset and --cancel',
+    );
   // The API removes a field whose value is empty. `--plan "$PLAN"` must not do that by accident if PLAN is unset.
   const empty = given.find(({ text }) => text === '' || text.endsWith('='));
   if (empty !== undefined)
     throw new UsageError(
       `${formatFlag(empty.name)} has an empty value: to remove a field, use --unset`,
     );
-  const change: RowChange = {
+  const change: Change = {
+    ...(from !== undefined && { from }),
+    ...(until !== undefined && { until }),
+    cancel: [...cancel],
     ...(plan !== undefined && { plan }),
     ...(billingDay !== undefined && { billingDay }),
     limits: limit.map((text) => {

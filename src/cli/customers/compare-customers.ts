@@ -6,6 +6,7 @@
 import { formatCount } from '../../core/format-count.ts';
 import { toCustomerRecord } from '../../customers/customer-change.ts';
 import { type CustomerRecord, EMPTY_RECORD } from '../../customers/customer-record.ts';
+import { resolveRecord } from '../../customers/record-timeline.ts';
 import type { LimitsChange } from '../../limit-tests/compare-limits.ts';
 import { hasSameLimits } from '../../limit-tests/compile-checked.ts';
 import { CustomerImpact, type VoidedCustomerLimit } from '../../limit-tests/customer-impact.ts';
@@ -72,7 +73,9 @@ export async function compareCustomers(
     async fetchRecord(domain, descriptor) {
       if (count === 0 || !impacts.has(domain)) return EMPTY_RECORD;
       const { customer } = await client.getCustomer({ domain, descriptor });
-      return customer === undefined ? EMPTY_RECORD : toCustomerRecord(customer);
+      return customer === undefined
+        ? EMPTY_RECORD
+        : resolveRecord(toCustomerRecord(customer), Date.now());
     },
   };
 }

@@ -3,6 +3,7 @@
 import { timestampDate } from '@bufbuild/protobuf/wkt';
 import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
+import { describeKeptValues } from '../../customers/removals.ts';
 import type {
   CommitImportResponse,
   Customer,
@@ -40,6 +41,7 @@ export function formatImportDetails(
   const lines = formatRemoved(response);
   if (dryRun) lines.push(...sample.filter(({ after }) => after !== undefined).map(formatChange));
   if (newCounters > 0) lines.push(describeNewCounters(newCounters));
+  lines.push(...describeKeptValues(response));
   if (keptBlocked > 0)
     lines.push(
       `kept ${formatCount(keptBlocked, 'blocked customer')} not in the file, which has no blocked column`,

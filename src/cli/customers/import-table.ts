@@ -1,9 +1,12 @@
 /** Streams a CSV table of customers to the server, which applies all of the rows or none. */
 
+import { type Timestamp, timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { formatCount } from '../../core/format-count.ts';
 import type { TableErrorCode } from '../../customers/csv/cell-values.ts';
 import type { TableOptions } from '../../customers/csv/layout.ts';
+import type { CustomerRow } from '../../customers/csv/table-reader.ts';
 import { type Upload, uploadTable } from '../../customers/csv/upload-table.ts';
+import { parseExportTime, TIME_EXAMPLE } from '../../customers/dated-value.ts';
 import { describeRemovals, needsConfirmation } from '../../customers/removals.ts';
 import type {
   BeginImportResponse,
@@ -40,6 +43,7 @@ export interface ImportOptions
   readonly replace: boolean;
   readonly maxRemovals: string | undefined;
   readonly allowOrphaned?: boolean;
+  readonly asOf?: string | undefined;
 }
 
 export interface ImportResult {
@@ -61,11 +65,12 @@ type RemovalLimit = { maxRemovals?: number; maxRemovalPercent?: number };
 export async function importTable(options: ImportOptions, context: Context): Promise<ImportResult> {
   const { domain, replace, by = context.user, reason, dryRun } = options;
   const limit = parseRemovalLimit(options.maxRemovals);
+  const asOf = options.asOf === undefined ? {} : { asOf: parseAsOf(options.asOf) };
   const client = await connectCustomers(options, context);
   const table = await openTableFile(options.file, context);
   let openImportId: string | null = null;
   try {
-    const begun = await client.beginImport({ domain, by, reason, replace });
+    const begun = await client.beginImport({ domain, by, reason, replace, ...asOf });
     openImportId = begun.importId;
     const session = { client, table, begun, options };
     const upload = await uploadAndReport(session, context);
@@ -80,6 +85,22 @@ export async function importTable(options: ImportOptions, context: Context): Pro
     table.close();
     if (openImportId !== null) await abortImport(client, openImportId);
   }
+}
+
+function parseAsOf(text: string): Timestamp {
+  const time = parseExportTime(text);
+  if (time !== null) return timestampFromMs(time);
+  throw new UsageError(
+    `invalid --as-of '${text}': expected a time with a zone, such as ${TIME_EXAMPLE}`,
+  );
+}
+
+/** Lets a replica before 0.6.0 restore an export, as long as no customer has dated values. */
+function dropDatedValues({ change: { datedValues, ...change }, ...row }: CustomerRow): CustomerRow {
+  if (!datedValues) return { ...row, change };
+  throw new UnsupportedMethodError(
+    `row ${row.row} has dated values: use a replica with Weir 0.6.0 or later, or ignore them with --column dated_values=`,
+  );
 }
 
 function parseRemovalLimit(text: string | undefined): RemovalLimit | null {
@@ -104,7 +125,12 @@ async function uploadAndReport(
       table,
       { ...options, isReplace, keys, limitNames, plans },
       {
-        send: (rows) => client.addImportRows({ importId, rows, allowOrphaned }),
+        send: (rows) =>
+          client.addImportRows({
+            importId,
+            rows: begun.acceptsDatedValues ? rows : rows.map(dropDatedValues),
+            allowOrphaned,
+          }),
         report: (rows) => report(`checked ${formatCount(rows, 'row')}`),
       },
     ),

@@ -7,7 +7,7 @@
  */
 import type { Limit } from '../rules/limit.ts';
 import type { DurationMs, MonotonicMs } from '../time.ts';
-import type { NewEvent } from './event.ts';
+import { type Details, type NewEvent } from './event.ts';
 import { truncateWellFormed } from './event-codec.ts';
 
 export interface AbuseMonitorOptions {
@@ -120,6 +120,7 @@ export class AbuseMonitor {
   recordNearLimit(
     domain: string,
     { key, limit, rule }: Omit<OverLimit, 'hits' | 'requests'>,
+    reading: Details,
   ): void {
     const details = {
       domain,
@@ -129,7 +130,12 @@ export class AbuseMonitor {
     this.#emit({
       kind: 'abuse',
       name: 'near-limit',
-      details: { ...details, limit: limit.capacity, leftOut: this.#droppedSinceLastEvent },
+      details: {
+        ...details,
+        limit: limit.capacity,
+        ...reading,
+        leftOut: this.#droppedSinceLastEvent,
+      },
     });
     this.#droppedSinceLastEvent = 0;
   }

@@ -106,6 +106,7 @@ export function applyLimitChange(
     limit: Object.freeze({ ...rule.limit, capacity, window }),
     nearThreshold: computeNearThreshold(capacity, nearLimitRatio),
     changedBy,
+    ...(changedBy === 'customer' && { customerCapacity: capacity }),
     isKeyOverride: change.descriptor !== undefined,
   });
 }

@@ -70,6 +70,8 @@ export interface Rule {
   readonly tally: RuleTally | null;
   /** Set if the number of requests is not that of the limits file or the request. */
   readonly changedBy?: 'customer' | 'override';
+  /** The capacity that the customer's record gives, even if an override then changes it. */
+  readonly customerCapacity?: number;
   /** True when an operator's override for a single descriptor changed the limit. */
   readonly isKeyOverride?: boolean;
   /** Set only while an operator has blocked the customer. It holds the rule that applies without the block. */

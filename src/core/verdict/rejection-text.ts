@@ -27,6 +27,7 @@ export interface RejectionContext {
 /** Limit names are truncated to keep the responses to rejected requests small. */
 const NAME_LENGTH_MAX = 100;
 
+const BLOCKED_DETAIL = 'This client is blocked. Retrying does not help.';
 const MISSING_KEY_DETAIL =
   'The request lacks a value that rate limiting requires. Retrying does not help.';
 
@@ -129,10 +130,8 @@ function buildProblem(
   const exceededRules = checks.flatMap(({ code, rule, degraded, isBlocked }) =>
     code === Code.OVER_LIMIT && rule !== null && (degraded === null || isBlocked) ? [rule] : [],
   );
-  if (exceededRules.some(({ limit }) => limit.capacity === 0)) {
-    const cause = checks.some(disclosesBlock) ? 'This client is blocked. ' : '';
-    return createNonRetryableProblem(customDetail || `${cause}Retrying does not help.`);
-  }
+  if (exceededRules.some(({ limit }) => limit.capacity === 0))
+    return createNonRetryableProblem(customDetail || 'Retrying does not help.');
   const retrySentence = `Retry in ${seconds} ${seconds === 1 ? 'second' : 'seconds'}.`;
   const name = reportedRule.name && getPublicName(reportedRule);
   const limit = formatRuleLimit(reportedRule);
@@ -170,4 +169,19 @@ export function buildMissingKeyRejection(onLimit: OnLimit): Rejection {
   if (onLimit.isProblem !== true) return { headers, body };
   const problem = createNonRetryableProblem(body || MISSING_KEY_DETAIL);
   return { headers: [...headers, ...problem.headers], body: JSON.stringify(problem.body) };
+}
+
+/** The body of `on_limit` describes an exhausted limit, which is not the cause. Weir's own text keeps its format. */
+export function buildBlockRejection({ headers: all, body, isProblem }: OnLimit): Rejection {
+  const headers = all.filter(({ value }) => !hasPlaceholder(value));
+  if (isProblem === true) {
+    const problem = createNonRetryableProblem(BLOCKED_DETAIL);
+    return {
+      headers: [...headers, ...problem.headers],
+      body: JSON.stringify(problem.body),
+      isFinal: true,
+    };
+  }
+  if (!/^\s*\{\s*"/.test(body)) return { headers, body: body && BLOCKED_DETAIL };
+  return { headers, body: JSON.stringify({ error: { message: BLOCKED_DETAIL, code: 'blocked' } }) };
 }

@@ -3,7 +3,12 @@ import type { Rule } from '../rules/rule.ts';
 import type { WallMs } from '../time.ts';
 import type { Check } from './check.ts';
 import { isInQuotaMode } from './quota-groups.ts';
-import { disclosesBlock, RETRY_AFTER, renderRejection } from './rejection-text.ts';
+import {
+  buildBlockRejection,
+  disclosesBlock,
+  RETRY_AFTER,
+  renderRejection,
+} from './rejection-text.ts';
 import { Code, type Rejection } from './response.ts';
 import { computeRetryDelayMs, type EvaluatedRequest, findDecidingLimits } from './retry-delay.ts';
 
@@ -20,19 +25,22 @@ export function buildRejection(
   evaluated: EvaluatedRequest,
   options: RejectionOptions,
 ): Rejection | null {
-  const rejection = buildLimitRejection(evaluated, options);
-  if (!evaluated.checks.some(disclosesBlock)) return rejection;
+  const isBlocked = evaluated.checks.some(disclosesBlock);
+  const rejection = buildLimitRejection(evaluated, options, isBlocked);
+  if (!isBlocked) return rejection;
   return { headers: [...(rejection?.headers ?? []), BLOCKED_HEADER], body: rejection?.body ?? '' };
 }
 
 function buildLimitRejection(
   evaluated: EvaluatedRequest,
   options: RejectionOptions,
+  isBlocked: boolean,
 ): Rejection | null {
   const { isGlobalQuotaMode, addsRetryAfter, wallNow } = options;
   const rule = selectOnLimitRule(evaluated.checks, isGlobalQuotaMode);
   let rejection: Rejection | null = rule?.onLimit ?? null;
-  if (rule !== null && (rule.onLimit?.hasPlaceholders || rule.onLimit?.isProblem)) {
+  if (isBlocked && rule?.onLimit) rejection = buildBlockRejection(rule.onLimit);
+  else if (rule !== null && (rule.onLimit?.hasPlaceholders || rule.onLimit?.isProblem)) {
     const seconds = computeRetrySeconds(evaluated, isGlobalQuotaMode);
     const checks = [...findDecidingLimits(evaluated, isGlobalQuotaMode).keys()];
     rejection = renderRejection(rule, { checks, seconds, now: wallNow() });

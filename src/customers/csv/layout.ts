@@ -33,7 +33,15 @@ export interface TableOptions {
   readonly isPositional?: boolean;
 }
 
-type Field = 'descriptor' | 'plan' | 'limit' | 'limits' | 'unit' | 'billing_day' | 'blocked';
+type Field =
+  | 'descriptor'
+  | 'plan'
+  | 'limit'
+  | 'limits'
+  | 'unit'
+  | 'billing_day'
+  | 'blocked'
+  | 'dated_values';
 
 export interface Column {
   /** As written in the file. */
@@ -71,6 +79,7 @@ const FIELDS = new Map<string, Field>([
   ['startson', 'billing_day'],
   ['starton', 'billing_day'],
   ['blocked', 'blocked'],
+  ['datedvalues', 'dated_values'],
 ]);
 const VALUE_TITLES = ['plan', 'limit', 'billing_day', 'blocked'];
 const HEADERLESS_COLUMNS: readonly Column[] = [

@@ -16,6 +16,7 @@ export interface RowChange {
   clearLimits?: boolean;
   billingDay?: string;
   blocked?: boolean;
+  datedValues?: string;
 }
 
 /** What the cells of one table have in common. */
@@ -49,6 +50,7 @@ export function readChange(
     if (role === 'plan') change.plan = cell;
     else if (role === 'billing_day') change.billingDay = dates.read(cell);
     else if (role === 'blocked') change.blocked = readBlocked(cell);
+    else if (role === 'dated_values') change.datedValues = cell;
     else if (role === 'number') change.limits.push(toLimit(name, cell));
     else if (role === 'limit') limitCell = cell;
     else if (role === 'limits') {
@@ -100,7 +102,7 @@ function readLimitCell(
 }
 
 function merge(change: RowChange, other: CustomerChange): void {
-  for (const field of ['plan', 'billingDay'] as const) {
+  for (const field of ['plan', 'billingDay', 'datedValues'] as const) {
     const [existing, value] = [change[field], other[field]];
     if (value === undefined) continue;
     if (existing && existing !== value)

@@ -18,14 +18,15 @@ const SAMPLE_MAX = 100;
 /** Returns the records after an import. Rejects if the import would undo a write that was made after it began. */
 export async function applyImport(
   { records: current, vector, lost }: Copy,
-  { domain, base, rows }: StagedImport,
-  { isReplace, scope = WHOLE_DOMAIN, review }: ImportOptions,
+  { domain, base, rows, fields }: StagedImport,
+  { isReplace, scope = WHOLE_DOMAIN, review, reduceUnlisted, toVisible = String }: ImportOptions,
   writeId: WriteId,
 ): Promise<{ records: RecordSet; counts: ChangeCounts }> {
   const counts = { added: 0, changed: 0, unchanged: 0, removed: 0 };
   const [removals, others]: [RecordChange[], RecordChange[]] = [[], []];
   const undo = new UndoCollector();
   const kept = { otherKeys: 0, blocked: 0 };
+  const reduced = { all: 0, changed: 0 };
   let covered = 0;
   const prefix = formatRecordName(domain, '');
   // `base` lists the writes from before the import, and `vector` lists the current ones. A record recovered from
@@ -38,33 +39,40 @@ export async function applyImport(
     if (reason !== null) kept[reason] += 1;
     return reason === null;
   };
+  const tally = ({ before, after }: RecordChange, isListed: boolean): void => {
+    if (before !== '') covered += 1;
+    if (!isListed && after !== '') {
+      reduced.all += 1;
+      if (before !== after) reduced.changed += 1;
+    }
+    if (before === after) counts.unchanged += Number(isListed);
+    else if (after === '') counts.removed += 1;
+    else counts[before === '' ? 'added' : 'changed'] += 1;
+  };
   const resolve = (record: StoredRecord | undefined, row: StoredRecord | undefined) => {
     const { name } = (record ?? row) as StoredRecord;
-    const [before, text] = [record?.text ?? '', row?.text ?? ''];
-    if (row === undefined && !isInScope(name, before)) return record;
-    if (before !== '') covered += 1;
-    if (text === before) {
-      counts.unchanged += 1;
-      // A record from before a data loss may be outdated. A new write ID shows that the import has confirmed it.
-      return record !== undefined && predatesLoss(record, lost) ? { ...record, writeId } : record;
-    }
+    const stored = record?.text ?? '';
+    if (row === undefined && !isInScope(name, stored)) return record;
+    const descriptor = name.slice(prefix.length);
+    const text = row?.text ?? reduceUnlisted?.(descriptor, stored, fields) ?? '';
+    const change = { descriptor, before: toVisible(stored), after: toVisible(text) };
+    tally(change, row !== undefined);
+    // A record from before a data loss may be outdated. A new write ID shows that the import has confirmed it.
+    if (text === stored)
+      return record && predatesLoss(record, lost) ? { ...record, writeId } : record;
     // A record that was removed during the import has no write ID to compare. Only MERGED_FLAG reveals the removal: it
     // means that the record still existed when the row was staged.
     if (record === undefined ? row?.writeId === MERGED_FLAG : isWrittenDuringImport(record))
       throw createConflict(name);
-    const change = { descriptor: name.slice(prefix.length), before, after: text };
-    const sample = text === '' ? removals : others;
-    if (sample.length < SAMPLE_MAX) sample.push(change);
-    undo.add(change);
-    if (text === '') {
-      counts.removed += 1;
-      return undefined;
+    if (change.before !== change.after) {
+      const sample = change.after === '' ? removals : others;
+      if (sample.length < SAMPLE_MAX) sample.push(change);
+      undo.add({ descriptor, before: stored, after: text });
     }
-    counts[record === undefined ? 'added' : 'changed'] += 1;
-    return { name, text, writeId };
+    return text === '' ? undefined : { name, text, writeId };
   };
   const records = await current.combine(rows, resolve, (_, { count }) => count === 0 && !isReplace);
-  review?.({ counts, covered, kept, sample: [...removals, ...others], undo });
+  review?.({ counts, covered, kept, reduced, sample: [...removals, ...others], undo });
   return { records, counts };
 }
 

@@ -4,19 +4,25 @@
  * size.
  */
 
+import { UNLIMITED } from '../../core/rules/limit.ts';
 import { applyCustomerLimit } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { parseStartDay, type StartDay } from '../../core/rules/start-day.ts';
+import type { WallMs } from '../../core/time.ts';
+import { wallNow } from '../../runtime/clocks.ts';
 import {
   type CustomerRecord,
   EMPTY_RECORD,
   findCustomerEntry,
   inheritRecord,
+  isEmptyRecord,
   parseCustomerRecord,
-  resolveRecordRequests,
+  resolveBaseRequests,
+  sumTopUps,
 } from '../customer-record.ts';
+import { listTransitions, resolveRecord, settleRecord } from '../record-timeline.ts';
 import {
   type Bucket,
   changeRecord,
@@ -60,6 +66,7 @@ export class CustomerLimits {
   size = 0;
   readonly #domain: string;
   readonly #nearLimitRatio: number;
+  readonly #wallNow: () => WallMs;
   /** The records of all domains. After `set`, the array may have holes. */
   #buckets: readonly (Bucket | undefined)[] = [];
   /** Keys without records are removed, so a descriptor whose key is absent needs no search. */
@@ -72,7 +79,8 @@ export class CustomerLimits {
   /** Parsed records, by their stored text. */
   readonly #parsed = new Map<string, SharedRecord>();
 
-  constructor(domain: string, nearLimitRatio: number) {
+  constructor(domain: string, nearLimitRatio: number, now: () => WallMs = wallNow) {
+    this.#wallNow = now;
     this.#domain = copyText(domain);
     this.#nearLimitRatio = nearLimitRatio;
   }
@@ -112,10 +120,21 @@ export class CustomerLimits {
       if (bucket.count === 0) continue;
       for (const { name, text } of listDomainRecords(bucket, this.#domain)) {
         const entries = parseDescriptor(parseRecordName(name).descriptor)?.entries;
-        const shared = this.#parse(text);
-        if (entries !== undefined && shared !== null) yield [entries, shared.record];
+        const record = this.#toVisible(this.#parse(text));
+        if (entries !== undefined && record !== null) yield [entries, record];
       }
     }
+  }
+
+  /** Returns the descriptor's own record as `all` yields it, with its dated values. */
+  findVisible(entries: Entries): CustomerRecord | null {
+    return this.#toVisible(this.#findExact(entries));
+  }
+
+  #toVisible(shared: SharedRecord | null): CustomerRecord | null {
+    if (shared === null || shared.timeline === null) return shared?.record ?? null;
+    const record = settleRecord(shared.record, this.#wallNow());
+    return isEmptyRecord(record) ? null : record;
   }
 
   /** Returns the keys of the descriptors that have one entry. */
@@ -130,7 +149,8 @@ export class CustomerLimits {
 
   /** Returns the rule with the customer's limit, if any, applied. It does not apply a customer's block. */
   apply(entries: Entries, rule: Rule, customerKey = ''): Rule {
-    return this.find(entries, customerKey)?.apply(rule) ?? rule;
+    const customer = this.find(entries, customerKey);
+    return customer?.topUp(customer.apply(rule)) ?? rule;
   }
 
   /** Returns the descriptor's billing day, or 0 if it has none. */
@@ -138,10 +158,10 @@ export class CustomerLimits {
     return this.find(entries, customerKey)?.startDay ?? 0;
   }
 
-  /** Returns the descriptor's record, combined with the record of its entry for `customerKey` if that is not ''. */
+  /** Returns the descriptor's current values, combined with those of its entry for `customerKey` if that is not ''. */
   find(entries: Entries, customerKey = ''): SharedRecord | null {
     if (entries.length === 1) return this.#findEntry(entries[0] as Entry);
-    const own = this.hasLongerDescriptors ? this.#findExact(entries) : null;
+    const own = this.hasLongerDescriptors ? this.#resolve(this.#findExact(entries)) : null;
     const entry = findCustomerEntry(entries, customerKey);
     if (entry === null) return own;
     return this.#findEntry(entry)?.inheritInto(own) ?? own;
@@ -153,7 +173,14 @@ export class CustomerLimits {
       this.#lastFound = this.#findExact([entry]);
       this.#lastEntry = entry;
     }
-    return this.#lastFound;
+    return this.#resolve(this.#lastFound);
+  }
+
+  /** Only a record with dated values reads the clock. */
+  #resolve(shared: SharedRecord | null): SharedRecord | null {
+    return shared === null || shared.timeline === null
+      ? shared
+      : shared.timeline.at(this.#wallNow());
   }
 
   #findExact(entries: Entries): SharedRecord | null {
@@ -200,9 +227,12 @@ export class CustomerLimits {
 class SharedRecord {
   readonly record: CustomerRecord;
   readonly startDay: StartDay;
+  /** Null if the record has no dated values. */
+  readonly timeline: Timeline | null;
   readonly #nearLimitRatio: number;
   /** Allocated on first use, because every customer may have a distinct record. */
   #changedRules: WeakMap<Rule, Rule> | null = null;
+  #toppedUpRules: WeakMap<Rule, Rule> | null = null;
   /** The results of `inheritInto`, without and with a record of the longer descriptor. */
   #inherited: SharedRecord | null = null;
   #combined: WeakMap<SharedRecord, SharedRecord> | null = null;
@@ -210,6 +240,7 @@ class SharedRecord {
   constructor(record: CustomerRecord, nearLimitRatio: number) {
     this.record = record;
     this.startDay = parseStartDay(record.billingDay);
+    this.timeline = record.dated === undefined ? null : new Timeline(record, nearLimitRatio);
     this.#nearLimitRatio = nearLimitRatio;
   }
 
@@ -234,15 +265,54 @@ class SharedRecord {
     return new SharedRecord(inheritRecord(own, this.record), this.#nearLimitRatio);
   }
 
+  /** Applies the plan or the customer's own limit. */
   apply(rule: Rule): Rule {
     this.#changedRules ??= new WeakMap();
     const cached = this.#changedRules.get(rule);
     if (cached !== undefined) return cached;
-    const requests = resolveRecordRequests(this.record, rule);
+    const requests = resolveBaseRequests(this.record, rule);
     const changed =
       requests === null ? rule : applyCustomerLimit(rule, requests, this.#nearLimitRatio);
     this.#changedRules.set(rule, changed);
     return changed;
+  }
+
+  /** Adds the top-ups for `named` to the limit of `rule`. The two differ only for a request-supplied limit. */
+  topUp(rule: Rule, named = rule): Rule {
+    if (this.record.topUps === undefined || rule.whenLimited !== undefined) return rule;
+    this.#toppedUpRules ??= new WeakMap();
+    const cached = this.#toppedUpRules.get(rule);
+    if (cached !== undefined) return cached;
+    const added = sumTopUps(this.record, named);
+    const requests = Math.min(UNLIMITED, rule.requestsPerUnit + added);
+    const changed = added === 0 ? rule : applyCustomerLimit(rule, requests, this.#nearLimitRatio);
+    this.#toppedUpRules.set(rule, changed);
+    return changed;
+  }
+}
+
+/** The states of a record with dated values, each built on first use. */
+class Timeline {
+  readonly #record: CustomerRecord;
+  readonly #nearLimitRatio: number;
+  readonly #transitions: readonly WallMs[];
+  /** By the number of transitions that have passed. */
+  readonly #states: (SharedRecord | undefined)[] = [];
+
+  constructor(record: CustomerRecord, nearLimitRatio: number) {
+    this.#record = record;
+    this.#nearLimitRatio = nearLimitRatio;
+    this.#transitions = listTransitions(record);
+  }
+
+  at(now: WallMs): SharedRecord {
+    const transitions = this.#transitions;
+    let passed = 0;
+    while (passed < transitions.length && (transitions[passed] as WallMs) <= now) passed += 1;
+    return (this.#states[passed] ??= new SharedRecord(
+      resolveRecord(this.#record, now),
+      this.#nearLimitRatio,
+    ));
   }
 }
 

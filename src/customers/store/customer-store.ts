@@ -102,6 +102,8 @@ export interface ImportOutcome {
   readonly covered: number;
   /** The numbers of unlisted records that `ImportOptions.scope` protects. */
   readonly kept: { readonly otherKeys: number; readonly blocked: number };
+  /** The unlisted records of which `reduceUnlisted` has left something, and those of them that have lost a value. */
+  readonly reduced: { readonly all: number; readonly changed: number };
   /** Up to 100 removals and 100 other changes, in no particular order. */
   readonly sample: readonly RecordChange[];
   readonly undo: UndoData;
@@ -114,6 +116,10 @@ export interface ImportOptions {
   readonly isReplace: boolean;
   /** Restricts `isReplace`. The default is the whole domain. */
   readonly scope?: ReplaceScope;
+  /** Returns what remains of an unlisted record in the scope. `fields` are those that any row sets. The default is ''. */
+  readonly reduceUnlisted?: (descriptor: string, text: string, fields: readonly string[]) => string;
+  /** Returns a record as operators see it. A write that changes nothing visible is not reported as a change. */
+  readonly toVisible?: (text: string) => string;
   /** True if the caller has access to only some domains. */
   readonly isRestricted?: boolean;
   /** Counts the changes without applying them, and leaves the import open. */

@@ -16,7 +16,7 @@ import {
   type VersionVector,
   type WriteId,
 } from '../../replication/version-vector.ts';
-import { combineRecords, includesField } from '../record-fields.ts';
+import { combineRecords, includesField, UNDATED_FIELDS } from '../record-fields.ts';
 import { findKeepReason } from '../replace-scope.ts';
 import type { Copy } from './copy.ts';
 import type { Intent } from './intent-log.ts';
@@ -66,10 +66,10 @@ export async function mergeCopies(
     const winnerIndex = winner === a ? 0 : 1;
     if (claims[winnerIndex === 0 ? 1 : 0].length === 0) return winner;
     const merged =
-      combineRecords(texts, (field, hasValue) => {
+      combineRecords(texts, (fields, hasValue) => {
         const lead =
-          findLatestClaim(claims[0], field, hasValue[0]) -
-          findLatestClaim(claims[1], field, hasValue[1]);
+          findLatestClaim(claims[0], fields, hasValue[0]) -
+          findLatestClaim(claims[1], fields, hasValue[1]);
         return lead === 0 ? winnerIndex : lead > 0 ? 0 : 1;
       }) ?? texts[winnerIndex];
     const { name } = (a ?? b) as StoredRecord;
@@ -88,13 +88,24 @@ export async function mergeCopies(
   return { records, vector, lost: includesAll(vector, lost) ? null : lost };
 }
 
-function findLatestClaim(claims: readonly Claim[], field: string, hasValue: boolean): number {
+function findLatestClaim(
+  claims: readonly Claim[],
+  wanted: readonly string[],
+  hasValue: boolean,
+): number {
   let latest = -1;
   for (const { version, fields, needsValue = false } of claims) {
-    const isCovered = needsValue ? hasValue : fields === undefined || includesField(fields, field);
+    const isCovered = needsValue
+      ? hasValue
+      : fields === undefined || wanted.some((field) => includesField(fields, field));
     if (isCovered) latest = Math.max(latest, version);
   }
   return latest;
+}
+
+/** An import that says nothing about dated values would have kept the trial of a customer that it did not list. */
+function toRemoval({ id, fields }: Intent): Intent {
+  return fields?.includes('dated') === false ? { id, fields: UNDATED_FIELDS } : { id };
 }
 
 /** The writes that one copy has and the other lacks. */
@@ -137,7 +148,7 @@ class Side {
       // The import has removed an absent record. It has listed an existing one, unless that was out of its scope.
       const { text } = (record ?? other) as StoredRecord;
       if (findKeepReason(intent.replaced.scope, descriptor, text) === null)
-        intents.push(record === undefined ? { id: intent.id } : intent);
+        intents.push(record === undefined ? toRemoval(intent) : intent);
     }
     const imported = record && this.#importsById.get(record.writeId);
     if (imported !== undefined) intents.push(imported);

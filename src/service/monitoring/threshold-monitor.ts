@@ -7,7 +7,11 @@ import {
   mergeCandidateCounts,
 } from '../../core/counting/candidate-counts.ts';
 import type { AbuseMonitor } from '../../core/events/abuse-monitor.ts';
+import { formatInstant } from '../../core/rules/civil-month.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import type { ValueHasher } from '../../core/rules/key-format.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import { getPrintableValue } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { ThresholdMonitor } from '../../limiter/thresholds.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
@@ -24,6 +28,7 @@ interface ThresholdCounts extends CandidateCounts {
 export function createThresholdMonitor(
   telemetry: Pick<Telemetry, 'register'>,
   abuse: Pick<AbuseMonitor, 'recordNearLimit'> | null,
+  hashValue: ValueHasher | null = null,
 ): ThresholdMonitor {
   const byRule = new WeakMap<Rule, ThresholdCounts | null>();
   /** Keyed by domain, rule path and limit, so that the counts survive a reload. */
@@ -60,10 +65,19 @@ export function createThresholdMonitor(
   return {
     listCandidateCounts: () =>
       mergeCandidateCounts([...byName.values()].filter(({ candidates }) => candidates.length > 0)),
-    recordNearLimit: (domain, check) => {
+    recordNearLimit: (domain, check, { entries, count, resetsAt }) => {
       const counts = getOrCreateCounts(domain, check.rule as Rule);
       if (counts !== null) counts.near += 1;
-      abuse?.recordNearLimit(domain, check);
+      const shown = entries.map((entry) => ({
+        key: entry.key,
+        value: (hashValue ?? String)(getPrintableValue(entry)),
+      }));
+      abuse?.recordNearLimit(domain, check, {
+        descriptor: formatDescriptor(shown),
+        limitName: check.rule?.name ?? '',
+        count,
+        resetsAt: formatInstant(resetsAt),
+      });
     },
     counted: (domain, { rule, before, after }) => {
       const { candidates = [], exceeded = [] } = getOrCreateCounts(domain, rule as Rule) ?? {};

@@ -3,6 +3,7 @@ import {
   BILLING_DAY_KEY,
   type Call,
   type CustomerLimit,
+  type Dated,
   type Descriptor,
   type Entry,
   formatOverrideName,
@@ -131,20 +132,30 @@ function generateDescriptor(random: Random, route: Route, cost: Cost): Descripto
   return cost === 'zero' && paysAfterwards ? { ...descriptor, hits: 0 } : descriptor;
 }
 
-export function generateOperatorState(random: Random, { file, routes }: Domain): OperatorState {
+export function generateOperatorState(
+  random: Random,
+  { file, routes }: Domain,
+  now: number,
+): OperatorState {
   const limited = routes.filter(({ rule }) => rule.rate_limit?.unlimited !== true);
   return {
     mode: random.chance(0.06) ? random.pick(['open', 'closed']) : null,
     overrides: limited.flatMap((route) => generateOverrides(random, route)),
-    customers: limited.flatMap((route) => generateRecords(random, route, file.customer_key)),
+    customers: limited.flatMap((route) => generateRecords(random, route, now, file.customer_key)),
   };
 }
 
 /** The first client may get a record of its own, and one for its entry with the customer key. */
-function generateRecords(random: Random, route: Route, customerKey?: string): CustomerLimit[] {
+function generateRecords(
+  random: Random,
+  route: Route,
+  now: number,
+  customerKey?: string,
+): CustomerLimit[] {
   const generate = () => ({
     ...generateCustomerLimit(random, route),
     isBlocked: random.chance(0.25),
+    ...random.maybe(0.6, { dated: generateDated(random, route, now) }),
   });
   const entry = route.clients[0]?.find(({ key }) => key === customerKey);
   const own = random.chance(entry === undefined ? 0.6 : 0.4) ? [generate()] : [];
@@ -173,14 +184,35 @@ function generateOverrides(random: Random, { rule, path, clients }: Route): Limi
 
 function generateCustomerLimit(random: Random, { rule, path, clients }: Route): CustomerLimit {
   const limits = listRateLimits(rule);
-  const hasPlan = limits.some(({ plans }) => plans !== undefined);
   const hasDay = limits.some(({ starts_on }) => starts_on !== undefined);
   const names = listLimitNames(rule, path);
   const entries = clients[0] ?? [];
   const day = random.maybe(hasDay ? 0.5 : 0, { startsOn: random.pick([15, 29]) });
-  const plan = random.maybe(hasPlan ? 0.8 : 0, { plan: 'business' });
+  const plan = random.maybe(hasPlans(rule) ? 0.8 : 0, { plan: 'business' });
   if (plan.plan !== undefined && random.chance(0.75)) return { entries, ...plan, ...day };
   if (day.startsOn !== undefined && random.chance(0.5)) return { entries, ...day };
   const name = random.maybe(names.length > 1 ? 1 : 0.3, { name: random.pick(names) });
   return { entries, requests: generateAmount(random), ...name, ...plan, ...day };
+}
+
+function hasPlans(rule: Route['rule']): boolean {
+  return [...listRateLimits(rule), rule.concurrent].some((limit) => limit?.plans !== undefined);
+}
+
+/** The next step of the clock often crosses a start or an end. */
+function generateDated(random: Random, { rule, path }: Route, now: number): Dated {
+  const soon = Math.floor(now / 1000) * 1000 + random.pick([1000, 60_000, 86_400_000]);
+  const span = random.pick<Dated>([
+    { until: soon },
+    { until: soon },
+    { from: soon },
+    { from: soon, until: soon + 86_400_000 },
+  ]);
+  const plan = random.maybe(hasPlans(rule) ? 0.6 : 0, { plan: random.pick(['business', '']) });
+  const limit = {
+    name: random.pick(listLimitNames(rule, path)),
+    requests: random.integer(1, 9),
+    isTopUp: span.until !== undefined && random.chance(0.7),
+  };
+  return { ...span, ...plan, ...random.maybe(plan.plan === undefined ? 1 : 0.5, { limit }) };
 }

@@ -143,7 +143,11 @@ function generateRuleBody(random: Random, key: string, names: string[]): Partial
   return {
     ...(count > 1 ? { rate_limits: limits } : first && { rate_limit: first }),
     ...(isConcurrent && {
-      concurrent: { requests: random.integer(1, 4), expires: random.pick(['2m', '60m']) },
+      concurrent: {
+        requests: random.integer(1, 4),
+        expires: random.pick(['2m', '60m']),
+        ...random.maybe(0.45, { plans: { business: generateAmount(random) } }),
+      },
     }),
     ...random.maybe(0.15, { shadow_mode: true }),
     ...random.maybe(0.25, { quota_mode: true }),

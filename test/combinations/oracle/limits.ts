@@ -62,6 +62,9 @@ export interface Limit {
   readonly onLimit: OnLimit | null;
   /** What operators have changed about this limit. */
   readonly customer: 'plan' | 'number' | null;
+  /** A record has an active dated value. */
+  readonly isDated?: boolean;
+  readonly topUp?: number;
   /** A record applies through `customer_key`. */
   readonly inheritsRecord: boolean;
   /** Set if the customer is `unlimited`. It holds the file's limit. */
@@ -219,7 +222,14 @@ function listLimits(
   const names = listLimitNames(rule, path);
   const levels = [file, ...rules];
   const { concurrent } = rule;
-  const slots: FileLimit[] = concurrent ? [{ requests_per_unit: concurrent.requests }] : [];
+  const slots: FileLimit[] = concurrent
+    ? [
+        {
+          requests_per_unit: concurrent.requests,
+          ...(concurrent.plans && { plans: concurrent.plans }),
+        },
+      ]
+    : [];
   return [...listRateLimits(rule), ...slots].map((source, index) => {
     const { requests_per_unit: requests = 0 } = source;
     const { multiplier, ...shape } = readShape(source, rule);
@@ -245,6 +255,8 @@ function listLimits(
       customer: null,
       inheritsRecord: records.some((record) => record.entries.length < entries.length),
       isCustomerBlocked: records.some(({ isBlocked }) => isBlocked),
+      isDated: records.some(({ dated }) => dated),
+      topUp: sumTopUps(records, names[index]),
       override: null,
       hasBillingDay: source.starts_on !== undefined,
       usageName: source.keep_periods ? formatOverrideName(names[index] ?? '', path) : null,
@@ -259,11 +271,36 @@ function listLimits(
 }
 
 /** Returns the descriptor's own record, and then the record of its entry with the customer key. */
-function findRecords({ file, operator }: MatchContext, entries: readonly Entry[]): CustomerLimit[] {
+function findRecords(
+  { file, operator, now }: MatchContext,
+  entries: readonly Entry[],
+): CustomerLimit[] {
   const customer = entries.filter(({ key }) => key === file.customer_key);
   return [...new Set([entries, customer].map(formatEntries))].flatMap((text) =>
-    operator.customers.filter((record) => formatEntries(record.entries) === text),
+    operator.customers
+      .filter((record) => formatEntries(record.entries) === text)
+      .flatMap((record) => applyDates(record, now)),
   );
+}
+
+/** Drops inactive dated values. An active dated limit becomes a record that comes first. */
+function applyDates({ dated, ...record }: CustomerLimit, now: number): CustomerLimit[] {
+  const { from = 0, until = Infinity, plan, limit } = dated ?? {};
+  if (dated === undefined || now < from || now >= until) return [record];
+  const first = limit?.isTopUp === false ? [{ entries: record.entries, ...limit }] : [];
+  return [...first, { ...record, dated, ...(plan !== undefined && { plan }) }];
+}
+
+function sumTopUps(records: readonly CustomerLimit[], name: string | undefined): number {
+  return records
+    .flatMap(({ dated }) => dated?.limit ?? [])
+    .reduce((sum, limit) => sum + (limit.isTopUp && limit.name === name ? limit.requests : 0), 0);
+}
+
+function addTopUp(limit: Limit): Limit {
+  return limit.topUp && !limit.whenLimited
+    ? setRequests(limit, limit.requests + limit.topUp)
+    : limit;
 }
 
 /** A limit without a unit stands for the rule's `concurrent`. */
@@ -359,8 +396,9 @@ function setAmount(limit: Limit, amount: Amount): Limit {
   };
 }
 
-/** `--limit` on a rule leaves customer limits alone; `--scale` changes them too. */
-function applyOverride(limit: Limit, override: LimitOverride | undefined): Limit {
+/** `--limit` on a rule leaves customer limits and top-ups alone; `--scale` changes them too. */
+function applyOverride(base: Limit, override: LimitOverride | undefined): Limit {
+  const limit = addTopUp(base);
   if (override === undefined) return limit;
   const { target, effect } = override;
   if ('scale' in effect) {
@@ -370,6 +408,8 @@ function applyOverride(limit: Limit, override: LimitOverride | undefined): Limit
     return { ...limit, requests, capacity, override: effect };
   }
   if (target.entries === undefined && limit.customer !== null) return limit;
+  if (target.entries === undefined)
+    return { ...addTopUp(setRequests(base, effect.limit)), override: effect };
   return { ...setRequests(limit.whenLimited ?? limit, effect.limit), override: effect };
 }
 
@@ -400,8 +440,8 @@ function buildRequestLimit(
   );
   const counterpart = sameWindow ?? fileLimits[0];
   const override = counterpart?.override ?? null;
-  const requests =
-    override && 'scale' in override ? Math.floor(supplied * override.scale) : supplied;
+  const total = supplied + (sameWindow?.topUp ?? 0);
+  const requests = override && 'scale' in override ? Math.floor(total * override.scale) : total;
   const lengthMs = UNIT_MS[unit] * multiplier;
   const calendar = sameWindow?.calendar ?? null;
   const usageName = sameWindow?.usageName ?? null;

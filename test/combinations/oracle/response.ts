@@ -64,13 +64,13 @@ export function buildResponse(
   ];
   if (headers.length > 0 && operator.mode !== null)
     headers.push(['x-ratelimit-degraded', 'override']);
-  const rejection = isRejected
-    ? buildRejection(context, reports, deciding)
-    : { headers: [], body: '' };
   const isBlockShown =
     isRejected &&
     operator.mode === null &&
     reports.some(({ limit }) => limit.isCustomerBlocked && !limit.isHidden);
+  const rejection = isRejected
+    ? buildRejection(context, reports, deciding, isBlockShown)
+    : { headers: [], body: '' };
   return {
     code,
     statuses: reported.map((report, index) => ({
@@ -237,20 +237,22 @@ function buildRejection(
   { settings, operator }: ResponseContext,
   reports: readonly Report[],
   deciding: readonly Report[],
+  isBlockShown: boolean,
 ): Rejection {
   const seconds = formatRange(longest(deciding.map(({ delay }) => delay)));
   const retryAfter: Header = ['retry-after', seconds];
   const rejecting = keepLowest(reports.filter(isViolated), ({ limit }) => isQuota(limit, settings));
   const source = rejecting.findLast(({ limit }) => limit.onLimit !== null)?.limit;
   const own = source?.onLimit
-    ? fillOnLimit(source.onLimit, source, seconds)
+    ? fillOnLimit(isBlockShown ? describeBlock(source.onLimit) : source.onLimit, source, seconds)
     : { headers: [], body: '' };
   if (source?.onLimit?.problem !== true) {
     return settings.LIMIT_RETRY_AFTER ? { ...own, headers: [...own.headers, retryAfter] } : own;
   }
   const violated =
     operator.mode === null ? deciding.filter(isViolated).map(({ limit }) => limit) : [];
-  if (violated.some(({ capacity }) => capacity === 0)) return buildFinalProblem(own);
+  if (isBlockShown || violated.some(({ capacity }) => capacity === 0))
+    return buildFinalProblem(own);
   const policies = violated.filter(({ isHidden }) => !isHidden).map(formatPolicyName);
   const body = JSON.stringify({
     type: 'https://iana.org/assignments/http-problem-types#quota-exceeded',
@@ -261,6 +263,14 @@ function buildRejection(
   return {
     headers: [...own.headers, PROBLEM_TYPE, retryAfter],
     body: `${body.slice(0, -1)},"retry_after":${seconds}}`,
+  };
+}
+
+/** A blocked customer gets no text about a limit. */
+function describeBlock({ headers = {}, body }: OnLimit): OnLimit {
+  return {
+    headers: Object.fromEntries(Object.entries(headers).filter(([, text]) => !text.includes('{'))),
+    ...(body && { body: 'This client is blocked. Retrying does not help.' }),
   };
 }
 

@@ -351,9 +351,12 @@ test('an export is read back to the same records, and has no cell that starts a 
     ),
     billingDay: fc.constantFrom('', '15', '2026-03-15'),
     blocked: fc.boolean(),
+    datedValues: fc.constantFrom('', '@a=+5 until 2027-02-01T00:00:00Z'),
   });
   const property = fc.asyncProperty(customer, async ({ descriptor, ...fields }) => {
-    const line = formatCsvRow(toExportRow({ descriptor, ...fields }));
+    const line = formatCsvRow(
+      toExportRow({ descriptor, ...fields, datedValues: [{ summary: fields.datedValues }] }),
+    );
     const keys = ['customer', '@id', ' x', '#k', 'total'];
     const { customers, errors } = await readTable(`${EXPORT_TITLES}\n${line}\n`, { keys });
     expect(errors).toEqual([]);
@@ -371,7 +374,7 @@ test.each(['1,001', '1001.0', '1.00E+06', "'00123", 'Average', 'NULL', '#1001'])
   async (value) => {
     const descriptor = formatDescriptor([{ key: 'customer', value }]);
     const customer = { descriptor, plan: 'pro', limits: [], billingDay: '', blocked: false };
-    const table = `${EXPORT_TITLES}\n${formatCsvRow(toExportRow(customer))}\n`;
+    const table = `${EXPORT_TITLES}\n${formatCsvRow(toExportRow({ ...customer, datedValues: [] }))}\n`;
     expect(await readTable(table, {})).toMatchObject({ customers: [{ descriptor }], errors: [] });
   },
 );

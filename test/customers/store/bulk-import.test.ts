@@ -16,6 +16,7 @@ function importLimits(domain: string, limits: { descriptor: string; limit: strin
     replica: { counters: async () => [] },
     sampleKeys: async () => [],
     hashValue: null,
+    wallNow: Date.now,
     logger: { announce: () => {} },
     audit: () => {},
   });

@@ -3,7 +3,9 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { SnapshotFile } from '../../../src/runtime/snapshot-file.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { until } from '../../support/waiting.ts';
 import { connect } from './connect.ts';
 import { createStore, KEYS, listRecords, setRecords, type Table } from './rig.ts';
 
@@ -87,11 +89,11 @@ test('a snapshot is merged with what 0.3.0 wrote to an empty Redis', async () =>
   });
 });
 
-test('the records and history of 0.4.0 open whole', async () => {
+test.each(['0.4.0', '0.5.0'])('the records and history of %s open whole', async (release) => {
   const { port: redisPort } = await startOwnRedis();
   const { redis, caller } = connect(redisPort);
   const fixture = JSON.parse(
-    readFileSync(new URL('./fixtures/redis-0.4.0.json', import.meta.url), 'utf8'),
+    readFileSync(new URL(`./fixtures/redis-${release}.json`, import.meta.url), 'utf8'),
   ) as Record<'records' | 'details', Table> & Record<'stream' | 'history', typeof FIXTURE.stream>;
   for (const key of ['records', 'details'] as const) await redis.hset(KEYS[key], fixture[key]);
   for (const key of ['stream', 'history'] as const)
@@ -119,4 +121,25 @@ test('a snapshot in which 0.4.0 wrote U+2028 opens whole', async () => {
   const file = new SnapshotFile(directory, 'line-separator-0.4.0.jsonl');
   expect(await file.read((text) => texts.push(text))).toMatchObject({ count: 3 });
   expect(texts.join('')).toContain('user=a\u2028b\tmonthly=77');
+});
+
+test('a snapshot of 0.5.0 restores an empty Redis', async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const snapshot = readFileSync(
+    new URL('./fixtures/customer-limits-0.5.0.jsonl', import.meta.url),
+    'utf8',
+  );
+  const env = { SNAPSHOT_DIR: createLimitsDirectory({ 'customer-limits.jsonl': snapshot }) };
+  await startAdminReplica({
+    files: { 'shop.yaml': 'domain: shop\ndescriptors: []\n' },
+    redisPort,
+    env,
+  });
+  const { redis, caller } = connect(redisPort);
+  await until(() => redis.exists(KEYS.records), Boolean);
+  expect(await listRecords(createStore(caller))).toEqual({
+    'user=acme': 'pro starts_on 15',
+    'user=globex': BLOCKED,
+    'user=a\u2028b': 'monthly=77',
+  });
 });

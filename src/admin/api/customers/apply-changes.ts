@@ -1,6 +1,8 @@
 /** Applies changes to customer records atomically, together with their history entries. */
+
+import type { ChangeContext } from '../../../customers/change-record.ts';
 import type { CustomerChange } from '../../../customers/customer-change.ts';
-import { listSetFields } from '../../../customers/record-fields.ts';
+import { toVisibleText } from '../../../customers/record-timeline.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
 import type { AdminContext } from '../context.ts';
 import { type CustomerTarget, changeRecordText, requireStore } from './customer-target.ts';
@@ -11,19 +13,19 @@ import {
   type ChangeOrigin,
   countChanges,
 } from './describe-change.ts';
-import { findNewerFields, omitFields } from './late-events.ts';
+import { NewerChanges } from './late-events.ts';
 
 /** Customers handled per event loop turn. With the longest descriptors, a turn takes a few milliseconds. */
 export const CUSTOMERS_PER_TURN = 10;
 
-export interface TargetedChange {
+export interface TargetedChange extends Pick<ChangeContext, 'receiptId' | 'inheritedBillingDay'> {
   readonly target: CustomerTarget;
   readonly change: CustomerChange;
 }
 
 /** Returns one result for each requested change. Changes to the same customer apply in order. */
 export async function applyChanges(
-  context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit'>,
+  context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit' | 'wallNow'>,
   origin: ChangeOrigin,
   requested: readonly TargetedChange[],
   isDryRun: boolean,
@@ -37,21 +39,21 @@ export async function applyChanges(
     );
     const setFields = new Map<string, string[]>();
     results = [];
-    for (const { target, change: wholeChange } of requested) {
+    for (const { target, change, ...options } of requested) {
       const { descriptor, rules } = target;
-      const before = texts.get(descriptor) ?? '';
+      const stored = texts.get(descriptor) ?? '';
       const { domain, eventAtMs } = origin;
       const newer =
         eventAtMs === undefined
           ? []
-          : await findNewerFields(store, { domain, descriptor }, eventAtMs);
-      const change = omitFields(wholeChange, newer);
-      const fields = listSetFields(change);
-      const isSkipped = fields.join() !== listSetFields(wholeChange).join();
-      const after = changeRecordText(before, change, rules);
-      texts.set(descriptor, after);
+          : (await new NewerChanges(store, domain, eventAtMs).refresh(descriptor)).find(descriptor);
+      const now = context.wallNow();
+      const changeContext = { ...options, rules, now, eventAtMs, newer };
+      const { text, fields, skipped } = changeRecordText(stored, change, changeContext);
+      texts.set(descriptor, text);
       setFields.set(descriptor, [...(setFields.get(descriptor) ?? []), ...fields]);
-      if (results.push({ descriptor, before, after, fields, isSkipped }) % CUSTOMERS_PER_TURN === 0)
+      const [before, after] = [toVisibleText(stored, now), toVisibleText(text, now)];
+      if (results.push({ descriptor, before, after, fields, skipped }) % CUSTOMERS_PER_TURN === 0)
         await nextTurn();
     }
     return {

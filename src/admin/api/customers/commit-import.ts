@@ -4,6 +4,7 @@ import { create } from '@bufbuild/protobuf';
 import { getErrorMessage } from '../../../core/error-text.ts';
 import { OperationError } from '../../../core/operation-error.ts';
 import { truncate } from '../../../core/visible-text.ts';
+import { toVisibleText } from '../../../customers/record-timeline.ts';
 import { describeRemovals, exceedsPercent } from '../../../customers/removals.ts';
 import type {
   ImportOptions,
@@ -36,18 +37,20 @@ interface CommitOptions extends Omit<ImportOptions, 'review' | 'describe'> {
 }
 
 export async function commitImport(
-  context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit'>,
+  context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit' | 'wallNow'>,
   { id, domain, by, reason }: ImportTarget & ChangeOrigin,
   options: CommitOptions,
 ): Promise<CommitImportResponse> {
   const store = requireStore(context);
   const origin = { domain, by, reason };
+  const now = context.wallNow();
   let outcome!: ImportOutcome;
   let undoId = '';
   await store.commitImport(
     { id, domain },
     {
       ...options,
+      toVisible: (text) => toVisibleText(text, now),
       review: (reviewed) => {
         checkRemovals(reviewed, options);
         outcome = reviewed;
@@ -71,7 +74,8 @@ export async function commitImport(
     covered,
     kept: kept.otherKeys + kept.blocked,
     keptBlocked: kept.blocked,
-    sample: selectSample(sample).map((change) => toBeforeAndAfter(domain, change)),
+    keptUnlisted: outcome.reduced.all,
+    sample: selectSample(sample).map((change) => toBeforeAndAfter(domain, change, now)),
     ...(undoFailure === null
       ? { undoId }
       : { warnings: [`this import cannot be undone: ${undoFailure}`] }),
@@ -79,9 +83,11 @@ export async function commitImport(
 }
 
 function checkRemovals(
-  { counts: { removed }, covered, sample }: ImportOutcome,
+  { counts, reduced, covered, sample }: ImportOutcome,
   { maxRemovals = Infinity, maxRemovalPercent = 100 }: CommitOptions,
 ): void {
+  // A customer who keeps only a top-up has lost their plan, like one who is removed.
+  const removed = counts.removed + reduced.changed;
   if (removed <= maxRemovals && !exceedsPercent(removed, covered, maxRemovalPercent)) return;
   const maximum = removed > maxRemovals ? maxRemovals : `${maxRemovalPercent}%`;
   const example = truncate(selectSample(sample)[0]?.descriptor ?? '', EXAMPLE_LENGTH_MAX);

@@ -11,11 +11,15 @@ import {
   formatDescriptor,
   parseDescriptor,
 } from '../../../core/rules/parse-descriptor.ts';
-import type { Rule } from '../../../core/rules/rule.ts';
 import {
-  applyCustomerChange,
+  type ChangeContext,
+  type ChangeResult,
+  changeRecord,
+} from '../../../customers/change-record.ts';
+import {
   type CustomerChange,
   findCustomerRules,
+  REMOVE_ALL_FIELDS,
 } from '../../../customers/customer-change.ts';
 import {
   type CustomerRecord,
@@ -106,21 +110,36 @@ export function describeMissingLimit(descriptor: string, domain: string): string
   return `'${descriptor}' has no limit in the domain '${domain}'`;
 }
 
-export function setsAnyValue({ plan, limits = [], billingDay, blocked }: CustomerChange): boolean {
-  return Boolean(plan || billingDay || blocked) || limits.some(({ amount }) => amount !== '');
+export function setsAnyValue({
+  plan,
+  limits = [],
+  billingDay,
+  blocked,
+  datedValues,
+}: CustomerChange): boolean {
+  return (
+    Boolean(plan || billingDay || blocked || datedValues) ||
+    limits.some(({ amount }) => amount !== '')
+  );
 }
 
 /** Returns the stored text after the change. Throws an OperationError if the change is invalid. */
 export function changeRecordText(
   text: string,
   change: CustomerChange,
-  rules: readonly Rule[],
-): string {
-  const changed = formatCustomerRecord(applyCustomerChange(readRecord(text), change, rules));
-  if (changed.length > RECORD_LENGTH_MAX)
+  context: ChangeContext,
+): Omit<ChangeResult, 'record'> & { readonly text: string } {
+  const stored = readRecord(text);
+  const { record, fields, skipped } = changeRecord(stored, change, context);
+  const changed = formatCustomerRecord(record);
+  const values = record.receipts ? formatCustomerRecord({ ...record, receipts: [] }) : changed;
+  if (values.length > RECORD_LENGTH_MAX)
     throw createInvalidError(`the record is longer than ${RECORD_LENGTH_MAX} characters`);
   // Release 0.3.0 stored records as they were typed. If only the formatting would change, keep the stored text.
-  return changed !== '' && changed === formatCustomerRecord(readRecord(text)) ? text : changed;
+  const isSame = changed !== '' && changed === formatCustomerRecord(stored);
+  // A deletion also removes the receipts, so that no trace of the customer's record remains.
+  const isDeleted = change === REMOVE_ALL_FIELDS && values === '';
+  return { text: isDeleted ? '' : isSame ? text : changed, fields, skipped };
 }
 
 /** Returns an empty record if the text is invalid, because the limiter ignores invalid records too. */

@@ -1,11 +1,13 @@
 /** Describes records and their changes to callers, the log, the event stream and the history. */
 
 import { create } from '@bufbuild/protobuf';
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
 import { COUNT_MAX, getCapacityMax, UNLIMITED } from '../../../core/rules/limit.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import { formatStartDay } from '../../../core/rules/start-day.ts';
 import type { WallMs } from '../../../core/time.ts';
+import type { ChangeResult } from '../../../customers/change-record.ts';
 import {
   findIneffectiveParts,
   LIMITS_SHOWN_MAX,
@@ -18,8 +20,17 @@ import {
   findPlanRequests,
   formatAmountValue,
   inheritRecord,
+  resolveBaseRequests,
   resolveRecordRequests,
 } from '../../../customers/customer-record.ts';
+import {
+  type DatedValue,
+  formatDatedAmount,
+  formatDatedValue,
+  formatSpan,
+  isActive,
+} from '../../../customers/dated-value.ts';
+import { listTransitions, resolveRecord } from '../../../customers/record-timeline.ts';
 import type {
   ChangeCounts,
   HistoryNote,
@@ -46,8 +57,9 @@ export function toCustomerMessage(
   domain: string,
   descriptor: string,
   record: CustomerRecord,
+  now: WallMs,
 ): Customer {
-  const { plan, amounts, billingDay, isBlocked } = record;
+  const { plan, amounts, billingDay, isBlocked, dated = [] } = record;
   return create(CustomerSchema, {
     domain,
     descriptor,
@@ -56,17 +68,34 @@ export function toCustomerMessage(
     billingDay,
     blocked: isBlocked,
     summary: describeCustomerRecord(record),
+    datedValues: dated.map((value) => toDatedMessage(value, now)),
   });
+}
+
+function toDatedMessage(value: DatedValue, now: WallMs) {
+  return {
+    value:
+      value.kind === 'plan'
+        ? { case: 'plan' as const, value: value.plan }
+        : { case: 'limit' as const, value: { name: value.name, amount: formatDatedAmount(value) } },
+    ...(value.from > 0 && { from: timestampFromMs(value.from) }),
+    ...(value.until < Infinity && { until: timestampFromMs(value.until) }),
+    active: isActive(value, now),
+    summary: formatDatedValue(value),
+  };
 }
 
 /** Omits `before` if the change creates the record, and `after` if it deletes the record. */
 export function toBeforeAndAfter(
   domain: string,
   { descriptor, before, after }: RecordChange,
+  now: WallMs,
 ): { before?: Customer; after?: Customer } {
   return {
-    ...(before !== '' && { before: toCustomerMessage(domain, descriptor, readRecord(before)) }),
-    ...(after !== '' && { after: toCustomerMessage(domain, descriptor, readRecord(after)) }),
+    ...(before !== '' && {
+      before: toCustomerMessage(domain, descriptor, readRecord(before), now),
+    }),
+    ...(after !== '' && { after: toCustomerMessage(domain, descriptor, readRecord(after), now) }),
   };
 }
 
@@ -76,26 +105,34 @@ export interface RecordPair {
   readonly after: CustomerRecord;
 }
 
-/** `inherited` holds the fields that the descriptor inherits through `customer_key`. */
+/** Returns the values at `time`. `inherited` is the record that the descriptor inherits through `customer_key`. */
 export function readRecordPair(
   { before, after }: RecordChange,
+  time: WallMs,
   inherited = EMPTY_RECORD,
 ): RecordPair {
-  return {
-    before: inheritRecord(readRecord(before), inherited),
-    after: inheritRecord(readRecord(after), inherited),
-  };
+  const read = (text: string): CustomerRecord =>
+    inheritRecord(resolveRecord(readRecord(text), time), resolveRecord(inherited, time));
+  return { before: read(before), after: read(after) };
 }
 
 /** Returns one sentence per effect, or none if the record is unchanged. */
 export function describeEffects(
   { rules, entries }: CustomerTarget,
   change: RecordChange,
-  { before, after } = readRecordPair(change),
+  now: WallMs,
+  inherited = EMPTY_RECORD,
 ): string[] {
   if (change.before === change.after) return [];
+  const { before, after } = readRecordPair(change, now, inherited);
+  const transitions = [change.before, change.after].map(readRecord).flatMap(listTransitions);
+  const later = [...new Set(transitions)].filter((time) => time > now).sort((a, b) => a - b);
+  const phases = [0, ...later].map((from) => ({
+    from,
+    ...readRecordPair(change, from || now, inherited),
+  }));
   const all = rules.flatMap((rule) => [
-    ...describeLimitEffect(rule, before, after),
+    ...describePhases(rule, phases),
     ...(switchesCounter(rule, before, after) ? [describeNewCounter(rule, before, after)] : []),
   ]);
   const effects = all.slice(0, LIMITS_SHOWN_MAX);
@@ -121,6 +158,21 @@ export function warnAboutZeroLimits({ rules }: CustomerTarget, { after }: Record
     );
 }
 
+/** Describes the effect on a limit once for each span of time in which the effect stays the same. */
+function describePhases(
+  rule: Rule,
+  phases: readonly (RecordPair & { readonly from: WallMs })[],
+): string[] {
+  return phases
+    .map(({ from, before, after }) => ({ from, text: describeLimitEffect(rule, before, after)[0] }))
+    .filter(({ text }, index, all) => text !== all[index - 1]?.text)
+    .flatMap(({ from, text }, index, all) =>
+      text === undefined
+        ? []
+        : text + formatSpan({ from, until: all[index + 1]?.from ?? Infinity }),
+    );
+}
+
 function describeLimitEffect(rule: Rule, before: CustomerRecord, after: CustomerRecord): string[] {
   const [from, to] = [before, after].map((record) =>
     formatRuleLimit(rule, resolveRecordRequests(record, rule) ?? undefined),
@@ -133,7 +185,7 @@ function describeLimitEffect(rule: Rule, before: CustomerRecord, after: Customer
   const planRequests = findPlanRequests(after.plan, rule);
   if (before.plan === after.plan || planRequests === null) return [];
   const planLimit = formatRuleLimit(rule, planRequests);
-  return planLimit === to
+  return planRequests === resolveBaseRequests(after, rule)
     ? []
     : [`${name}: the customer's own ${to} applies, not the plan's ${planLimit}`];
 }
@@ -145,7 +197,8 @@ export function startsNewCounter(
 ): boolean {
   if (change.before === change.after || rules.every(({ startsOn }) => startsOn === null))
     return false;
-  const { before, after } = readRecordPair(change, inherited);
+  // A billing day has no dates, so any time gives the same result.
+  const { before, after } = readRecordPair(change, 0, inherited);
   return rules.some((rule) => switchesCounter(rule, before, after));
 }
 
@@ -186,7 +239,7 @@ export function countChanges(changes: readonly RecordChange[]): ChangeCounts {
 export interface AppliedChange extends RecordChange {
   /** The fields that the change named and did not skip. */
   readonly fields: readonly string[];
-  readonly isSkipped: boolean;
+  readonly skipped: ChangeResult['skipped'];
 }
 
 export function buildHistoryNotes(
@@ -204,7 +257,11 @@ export function buildHistoryNotes(
     toHistoryNote({
       ...origin,
       ...summarizeChange(change),
-      fields: change.fields,
+      // A new plan would have ended a dated plan whose event has not arrived yet.
+      fields:
+        readRecord(change.before).plan === readRecord(change.after).plan
+          ? change.fields
+          : [...new Set([...change.fields, 'dated plan'])],
       action: change.after === '' ? 'customer-deleted' : 'customer-set',
     }),
   );

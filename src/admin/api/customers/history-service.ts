@@ -2,6 +2,8 @@
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../../core/operation-error.ts';
+import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import { findCustomerEntry } from '../../../customers/customer-record.ts';
 import type {
   HistoryEntry,
   HistoryQuery,
@@ -26,7 +28,11 @@ const CACHED_CHANGES_MAX = 2000;
 
 type Changes = NonNullable<ChangeDetails['changes']>;
 
-/** By import and descriptor. The console polls a customer's history, and decoding an import takes up to 100 ms. */
+interface Subject extends Pick<HistoryEntry, 'domain' | 'descriptor'> {
+  readonly customerKey: string | undefined;
+}
+
+/** By import and subject. The console polls a customer's history, and decoding an import takes up to 100 ms. */
 const CACHED_CHANGES = new Map<string, Changes>();
 
 export function createHistoryService({
@@ -39,8 +45,13 @@ export function createHistoryService({
         throw createInvalidError('domain: is required if descriptor is set');
       const query = { countMax: Math.min(pageSize || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX), pageToken };
       if (text !== '') {
-        const { descriptor } = resolveCustomer(findDomain(ruleSource, domain), text);
-        return readCustomerHistory(history, { domain, descriptor }, query);
+        const rules = findDomain(ruleSource, domain);
+        const { descriptor } = resolveCustomer(rules, text);
+        return readCustomerHistory(
+          history,
+          { domain, descriptor, customerKey: rules?.customerKey },
+          query,
+        );
       }
       const isSelected = selectDomains(call, domain);
       // A recovery belongs to no domain, but explains why a domain's earlier history is missing.
@@ -60,16 +71,24 @@ export function createHistoryService({
  */
 export async function readCustomerHistory(
   history: History,
-  { domain, descriptor }: Pick<HistoryEntry, 'domain' | 'descriptor'>,
+  subject: Subject,
   { countMax, pageToken }: Omit<HistoryQuery, 'matches'>,
 ): Promise<{ entries: HistoryMessage[]; nextPageToken: string }> {
+  const { domain } = subject;
   const describe = (entry: HistoryEntry, undone?: Changes): HistoryMessage | null => {
     if (entry.domain !== domain) return null;
-    if (entry.descriptor === descriptor) return toHistoryMessage(entry);
+    if (concerns(entry.descriptor, subject)) return toHistoryMessage(entry);
     const details = entry.descriptor === '' ? parseHistoryText(entry.text) : null;
     if (details?.action !== 'customers-imported') return null;
     const { action, by, reason, changes = undone } = details;
     if (changes === undefined) return toHistoryMessage(entry);
+    // An import is one entry, which shows the customer's own record if that has changed.
+    const related = changes
+      .map(([changed]) => changed)
+      .filter((changed) => concerns(changed, subject));
+    const descriptor = related.includes(subject.descriptor)
+      ? subject.descriptor
+      : (related[0] ?? '');
     // One request can change a customer more than once.
     const customerChanges = changes.filter(([changed]) => changed === descriptor);
     const [first, last] = [customerChanges.at(0), customerChanges.at(-1)];
@@ -89,7 +108,7 @@ export async function readCustomerHistory(
     });
     for (const entry of entries) {
       const id = describe(entry)?.undoId ?? '';
-      const undone = id === '' ? undefined : await readUndone(history, { id, domain }, descriptor);
+      const undone = id === '' ? undefined : await readUndone(history, { id, domain }, subject);
       const message = describe(entry, undone);
       if (message !== null) found.push(message);
     }
@@ -99,18 +118,26 @@ export async function readCustomerHistory(
   return { entries: found, nextPageToken };
 }
 
+/** Whether `changed` is the subject's descriptor, or a longer descriptor of that customer. */
+function concerns(changed: string, { descriptor, customerKey = '' }: Subject): boolean {
+  if (changed === descriptor) return true;
+  if (!changed.includes(descriptor)) return false;
+  const entry = findCustomerEntry(parseDescriptor(changed)?.entries ?? [], customerKey);
+  return entry !== null && formatDescriptor([entry]) === descriptor;
+}
+
 /** Returns an import's changes to one customer, or undefined if its undo data is gone. */
 async function readUndone(
   history: History,
   target: ImportTarget,
-  descriptor: string,
+  subject: Subject,
 ): Promise<Changes | undefined> {
-  const key = JSON.stringify([target, descriptor]);
+  const key = JSON.stringify([target, subject]);
   const changes =
     CACHED_CHANGES.get(key) ??
     (await history.readUndo?.(target))
-      ?.filter((change) => change.descriptor === descriptor)
-      .map(({ before, after }) => [descriptor, before, after] as const);
+      ?.filter(({ descriptor }) => concerns(descriptor, subject))
+      .map(({ descriptor, before, after }) => [descriptor, before, after] as const);
   if (CACHED_CHANGES.size >= CACHED_CHANGES_MAX) CACHED_CHANGES.clear();
   if (changes !== undefined) CACHED_CHANGES.set(key, changes);
   return changes;

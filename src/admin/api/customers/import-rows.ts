@@ -1,9 +1,12 @@
 /** Validates import rows, merges each with the customer's record, and stages (stores) them until the commit. */
 import { createInvalidError, OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import type { WallMs } from '../../../core/time.ts';
+import type { ChangeContext } from '../../../customers/change-record.ts';
 import { type CustomerChange, toCustomerRecord } from '../../../customers/customer-change.ts';
-import { formatCustomerRecord } from '../../../customers/customer-record.ts';
-import { listSetFields } from '../../../customers/record-fields.ts';
+import { formatCustomerRecord, hasDates } from '../../../customers/customer-record.ts';
+import { combineRecords, includesField, listSetFields } from '../../../customers/record-fields.ts';
+import { keepTemporaryValues, toVisibleText } from '../../../customers/record-timeline.ts';
 import type {
   CustomerStore,
   ImportTarget,
@@ -20,6 +23,7 @@ import {
   resolveChangedCustomer,
   resolveCustomer,
 } from './customer-target.ts';
+import type { NewerChanges } from './late-events.ts';
 
 export interface MergedRow {
   readonly row: number;
@@ -27,6 +31,14 @@ export interface MergedRow {
   readonly change: RecordChange;
   readonly fields: readonly string[];
   readonly warnings: readonly string[];
+  readonly keepsNewer: boolean;
+}
+
+export interface ImportTime {
+  readonly now: WallMs;
+  /** The time of the export, and the changes since then. Both are undefined without `asOf`. */
+  readonly eventAtMs: WallMs | undefined;
+  readonly newer: NewerChanges | undefined;
 }
 
 interface RowError {
@@ -38,7 +50,7 @@ export async function mergeRows(
   store: CustomerStore,
   rules: DomainRules,
   rows: readonly ImportRow[],
-  allowOrphaned: boolean,
+  { allowOrphaned, now, eventAtMs, newer }: ImportTime & { readonly allowOrphaned: boolean },
 ): Promise<{ merged: MergedRow[]; errors: RowError[] }> {
   const errors: RowError[] = [];
   const domain = { name: rules.domain, rules };
@@ -53,16 +65,55 @@ export async function mergeRows(
   );
   const merged = await mapRows(resolved, errors, ({ row, target, change }, index) => {
     const before = texts[index] ?? '';
-    const { after, warnings } = mergeRow(before, change, target, allowOrphaned);
+    const context = {
+      rules: target.rules,
+      now,
+      eventAtMs,
+      newer: newer?.find(target.descriptor) ?? [],
+    };
+    const {
+      after,
+      warnings,
+      keepsNewer = false,
+    } = mergeRow(before, change, context, allowOrphaned);
     return {
       row,
       target,
       change: { descriptor: target.descriptor, before, after },
-      fields: listSetFields(change),
+      fields: listRowFields(change),
+      keepsNewer,
       warnings,
     };
   });
   return { merged, errors };
+}
+
+function listRowFields(change: CustomerChange): string[] {
+  if (change.from || change.until || change.cancel?.length)
+    throw createInvalidError('an import cannot have from, until or cancel: use datedValues');
+  return [...listSetFields(change), ...(change.datedValues === undefined ? [] : ['dated'])];
+}
+
+/** Returns what a replacing import leaves of a record that it does not list. `fields` are those that its rows set. */
+export function reduceUnlisted(
+  { now, newer }: ImportTime,
+  descriptor: string,
+  text: string,
+  fields: readonly string[],
+): string {
+  const keepsDated = hasDates(text) && !fields.includes('dated');
+  const rest = keepsDated ? formatCustomerRecord(keepTemporaryValues(readRecord(text), now)) : '';
+  return keepNewer(text, rest, newer?.find(descriptor));
+}
+
+/** Returns `after`, with the `newer` fields of `before`. */
+function keepNewer(before: string, after: string, newer: readonly string[] = []): string {
+  if (newer.length === 0) return after;
+  return (
+    combineRecords([before, after], (fields) =>
+      fields.some((field) => includesField(newer, field)) ? 0 : 1,
+    ) ?? after
+  );
 }
 
 /** An exported record can have a descriptor that no longer has a limit. `mergeRow` decides about such a row. */
@@ -81,29 +132,41 @@ function resolveRow(
 function mergeRow(
   before: string,
   change: CustomerChange,
-  { rules }: CustomerTarget,
+  context: ChangeContext,
   allowOrphaned: boolean,
-): { after: string; warnings: readonly string[] } {
+): { after: string; warnings: readonly string[]; keepsNewer?: boolean } {
   try {
-    return { after: changeRecordText(before, change, rules), warnings: [] };
+    const { text, fields, skipped } = changeRecordText(before, change, context);
+    const endsDatedPlan = fields.includes('dated plan') && change.datedValues === undefined;
+    const warnings = endsDatedPlan ? ["the new plan ends the customer's dated plan"] : [];
+    return { after: text, warnings, keepsNewer: skipped !== null };
   } catch (error) {
     if (!(error instanceof OperationError) || !isWholeRecord(change)) throw error;
-    const after = formatCustomerRecord(toCustomerRecord(change));
+    const { dated = [], receipts = [] } = readRecord(before);
+    const record = {
+      ...(change.datedValues === undefined && { dated }),
+      ...toCustomerRecord(change),
+    };
+    const after = formatCustomerRecord(record);
     const isWellFormed =
       after.length <= RECORD_LENGTH_MAX &&
       readRecord(after).plan === change.plan &&
       formatCustomerRecord(readRecord(after)) === after;
     if (!isWellFormed) throw error;
-    if (after === formatCustomerRecord(readRecord(before)))
+    if (after === formatCustomerRecord(readRecord(toVisibleText(before, context.now))))
       return { after: before, warnings: [error.message] };
-    if (allowOrphaned) return { after, warnings: [error.message] };
+    const restored = formatCustomerRecord({ ...record, receipts });
+    if (allowOrphaned)
+      return { after: keepNewer(before, restored, context.newer), warnings: [error.message] };
     throw createInvalidError(
       `${error.message}. To restore it anyway, allow orphaned records (--allow-orphaned)`,
     );
   }
 }
 
-function isWholeRecord(change: CustomerChange): change is Parameters<typeof toCustomerRecord>[0] {
+function isWholeRecord(
+  change: CustomerChange,
+): change is CustomerChange & Parameters<typeof toCustomerRecord>[0] {
   const { plan, clearLimits, billingDay, blocked } = change;
   return clearLimits === true && ![plan, billingDay, blocked].includes(undefined);
 }

@@ -4,11 +4,13 @@
  */
 import { create } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
-import { createInvalidError } from '../../../core/operation-error.ts';
+import { createInvalidError, OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { listPlans } from '../../../customers/customer-change.ts';
 import {
   AbortImportResponseSchema,
+  type AddImportRowsRequest,
+  type AddImportRowsResponse,
   AddImportRowsResponseSchema,
   BeginImportResponseSchema,
   type CommitImportRequest,
@@ -20,7 +22,14 @@ import { warnAboutValues } from '../match-warnings.ts';
 import { commitImport } from './commit-import.ts';
 import { requireDomain, requireStore } from './customer-target.ts';
 import { type ChangeOrigin, startsNewCounter } from './describe-change.ts';
-import { type MergedRow, mergeRows, stageRows } from './import-rows.ts';
+import {
+  type ImportTime,
+  type MergedRow,
+  mergeRows,
+  reduceUnlisted,
+  stageRows,
+} from './import-rows.ts';
+import { NewerChanges, parseEventTime } from './late-events.ts';
 
 const ROWS_PER_REQUEST_MAX = 1000;
 /** A replica tracks the progress of this many imports, and drops the oldest. The store allows fewer open imports. */
@@ -38,8 +47,15 @@ class ImportProgress {
   rows = 0;
   invalidRows = 0;
   newCounters = 0;
+  keptNewer = 0;
   namesBlocks = false;
+  newer: NewerChanges | undefined;
 }
+
+type ImportContext = Pick<
+  AdminContext,
+  'customerLimits' | 'ruleSource' | 'overrides' | 'logger' | 'audit' | 'wallNow'
+>;
 
 /** A caller can edit `importId`. With the domain in the key, an edited ID cannot reach another domain's import. */
 function formatProgressKey({ id, domain }: OpenImport): string {
@@ -57,14 +73,15 @@ function ensureProgress(byId: Map<string, ImportProgress>, openImport: OpenImpor
 
 function listWarnings(staged: readonly MergedRow[]): { row: number; text: string }[] {
   return staged.flatMap(({ row, target, change, warnings }) =>
-    change.after === ''
-      ? []
-      : [...warnings, ...warnAboutValues(target.entries)].map((text) => ({ row, text })),
+    [...warnings, ...(change.after === '' ? [] : warnAboutValues(target.entries))].map((text) => ({
+      row,
+      text,
+    })),
   );
 }
 
 export function createImportService(
-  context: Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'overrides' | 'logger' | 'audit'>,
+  context: ImportContext,
 ): CustomerMethods<'beginImport' | 'addImportRows' | 'commitImport' | 'abortImport'> {
   const { ruleSource, overrides } = context;
   const progressById = new Map<string, ImportProgress>();
@@ -72,39 +89,30 @@ export function createImportService(
     overrides.active.customerLimits.get(domain)?.size ?? 0;
 
   return {
-    beginImport: async ({ domain, by, reason, replace }, call) => {
+    beginImport: async ({ domain, by, reason, replace, asOf }, call) => {
       const store = requireStore(context);
       const rules = requireDomain(ruleSource, domain);
       const origin = { domain, by: resolveAuthor(call, by), reason };
       checkAuthor(origin);
+      const eventAtMs = parseEventTime(asOf, context.wallNow(), 'asOf');
       const openImport: OpenImport = {
         ...origin,
+        ...(eventAtMs !== undefined && { eventAtMs }),
         isReplace: replace,
         id: await store.beginImport(domain),
       };
       const importId = Buffer.from(JSON.stringify(openImport)).toString('base64url');
-      return create(BeginImportResponseSchema, { importId, ...listColumnNames(rules) });
+      return create(BeginImportResponseSchema, {
+        importId,
+        ...listColumnNames(rules),
+        acceptsDatedValues: true,
+      });
     },
 
-    addImportRows: async ({ importId, rows, allowOrphaned }, call) => {
-      const [store, openImport] = [requireStore(context), parseImportId(importId, call)];
-      if (rows.length > ROWS_PER_REQUEST_MAX)
-        throw createInvalidError(
-          `rows: too many; send at most ${ROWS_PER_REQUEST_MAX} per request`,
-        );
-      const rules = requireDomain(ruleSource, openImport.domain);
-      const { merged, errors } = await mergeRows(store, rules, rows, allowOrphaned);
-      const staged = await stageRows(store, openImport, merged, errors);
-      const progress = ensureProgress(progressById, openImport);
-      progress.rows += rows.length;
-      progress.namesBlocks ||= rows.some(({ change }) => change?.blocked !== undefined);
-      progress.invalidRows += errors.length;
-      for (const { target, change } of staged)
-        if (startsNewCounter(target.rules, change)) progress.newCounters += 1;
-      return create(AddImportRowsResponseSchema, {
-        errors: errors.sort((a, b) => a.row - b.row),
-        warnings: listWarnings(staged),
-      });
+    addImportRows: async (request, call) => {
+      requireStore(context);
+      const openImport = parseImportId(request.importId, call);
+      return await addRows(context, openImport, ensureProgress(progressById, openImport), request);
     },
 
     commitImport: async (request, call) => {
@@ -117,7 +125,9 @@ export function createImportService(
         throw createInvalidError(
           'the import has invalid rows, so nothing was changed: correct them and start again',
         );
+      const time = await readTime(context, openImport, progress);
       const response = await commitImport(context, openImport, {
+        reduceUnlisted: (...record) => reduceUnlisted(time, ...record),
         rowCount: rowCount || progress.rows,
         isReplace,
         ...readRemovalOptions(request, progress),
@@ -126,6 +136,7 @@ export function createImportService(
       });
       if (!validateOnly) progressById.delete(formatProgressKey(openImport));
       response.newCounters = progress.newCounters;
+      response.keptNewer = progress.keptNewer;
       if (!isReplace) {
         const { added = 0, removed = 0 } = validateOnly ? {} : (response.counts ?? {});
         response.kept = Math.max(0, countRecords(domain) - added + removed - response.covered);
@@ -140,6 +151,47 @@ export function createImportService(
       return create(AbortImportResponseSchema);
     },
   };
+}
+
+async function addRows(
+  context: ImportContext,
+  openImport: OpenImport,
+  progress: ImportProgress,
+  { rows, allowOrphaned }: AddImportRowsRequest,
+): Promise<AddImportRowsResponse> {
+  const store = requireStore(context);
+  if (rows.length > ROWS_PER_REQUEST_MAX)
+    throw createInvalidError(`rows: too many; send at most ${ROWS_PER_REQUEST_MAX} per request`);
+  const rules = requireDomain(context.ruleSource, openImport.domain);
+  const time = await readTime(context, openImport, progress);
+  const { merged, errors } = await mergeRows(store, rules, rows, { ...time, allowOrphaned });
+  const staged = await stageRows(store, openImport, merged, errors);
+  progress.keptNewer += staged.filter(({ keepsNewer }) => keepsNewer).length;
+  progress.rows += rows.length;
+  progress.namesBlocks ||= rows.some(({ change }) => change?.blocked !== undefined);
+  progress.invalidRows += errors.length;
+  for (const { target, change } of staged)
+    if (startsNewCounter(target.rules, change)) progress.newCounters += 1;
+  return create(AddImportRowsResponseSchema, {
+    errors: errors.sort((a, b) => a.row - b.row),
+    warnings: listWarnings(staged),
+  });
+}
+
+/** Every call reads the latest history, so that a change during the upload counts as newer too. */
+async function readTime(
+  context: ImportContext,
+  { domain, eventAtMs }: OpenImport,
+  progress: ImportProgress,
+): Promise<ImportTime> {
+  if (eventAtMs !== undefined)
+    progress.newer ??= new NewerChanges(requireStore(context), domain, eventAtMs);
+  const newer = await progress.newer?.refresh();
+  if (newer?.isComplete !== false) return { now: context.wallNow(), eventAtMs, newer };
+  throw new OperationError(
+    'conflict',
+    'newer changes cannot be kept, because the history since --as-of was trimmed or lost: export the file again',
+  );
 }
 
 function readRemovalOptions(request: CommitImportRequest, progress: ImportProgress) {
@@ -161,13 +213,19 @@ function parseImportId(importId: string, call: HandlerContext): OpenImport {
   } catch {
     // The missing fields are reported below.
   }
-  const { id, domain, by, reason, isReplace } = fields ?? {};
+  const { id, domain, by, reason, isReplace, eventAtMs } = fields ?? {};
   if (typeof id !== 'string' || typeof domain !== 'string')
     throw createInvalidError('importId: invalid ID; use the importId that BeginImport returned');
   checkDomainAccess(call, domain);
   const author = { by: resolveAuthor(call, by as string), reason: reason as string };
   checkAuthor(author);
-  return { id, domain, ...author, isReplace: isReplace === true };
+  return {
+    id,
+    domain,
+    ...author,
+    isReplace: isReplace === true,
+    ...(typeof eventAtMs === 'number' && { eventAtMs }),
+  };
 }
 
 function listColumnNames({

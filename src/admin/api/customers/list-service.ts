@@ -9,8 +9,8 @@ import {
   listPlans,
 } from '../../../customers/customer-change.ts';
 import type { CustomerRecord } from '../../../customers/customer-record.ts';
+import { resolveRecord, toVisibleText } from '../../../customers/record-timeline.ts';
 import { CustomerLimits, type Entries } from '../../../customers/store/customer-limits.ts';
-import type { CustomerStore } from '../../../customers/store/customer-store.ts';
 import { type Counter } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import {
   type Customer,
@@ -68,14 +68,13 @@ export function createListService(
         throw createInvalidError('domain: is required with sorted or withUsage');
       if (withUsage && pageSize > PAGE_SIZE_DEFAULT)
         throw createInvalidError(`pageSize: the maximum with withUsage is ${PAGE_SIZE_DEFAULT}`);
-      const requiredStore = requireStore(context);
       // This empty read refreshes the replica's copy of the records. It throws if the copy is incomplete.
-      await requiredStore.read(domain, []);
+      await requireStore(context).read(domain, []);
       if (domain !== '') checkDomain(domain);
       const filter = buildFilter(request, selectDomains(call, domain), context);
       const page = await (sorted || request.search.trim() !== ''
         ? scanPage(context, { ...request, pageSize }, filter, call.signal)
-        : readPage(requiredStore, request, filter, pageSize));
+        : readPage(context, request, filter, pageSize));
       const usage = withUsage ? await readUsage(context, page.customers) : {};
       return create(ListCustomersResponseSchema, { ...page, usage });
     },
@@ -97,7 +96,7 @@ export function createListService(
         definedPlans: listPlans(findDomain(ruleSource, domain)?.rules ?? []).slice(0, PLANS_MAX),
         groups: groups.slice(offset, end).map(({ entries, record, ...group }) => ({
           ...group,
-          example: toCustomerMessage(domain, formatDescriptor(entries), record),
+          example: toCustomerMessage(domain, formatDescriptor(entries), record, context.wallNow()),
         })),
         nextPageToken: end < groups.length ? String(end) : '',
       });
@@ -107,7 +106,7 @@ export function createListService(
 
 /** Scans this replica's records. A search's page token is an offset, and a sorted listing's is its last descriptor. */
 async function scanPage(
-  { overrides }: ListContext,
+  { overrides, wallNow }: ListContext,
   { domain, search, pageSize, pageToken }: ListCustomersRequest,
   filter: CustomerFilter,
   signal: AbortSignal,
@@ -120,7 +119,9 @@ async function scanPage(
     : searchCustomers(domains, search, filter, { ...options, offset }));
   const customers = found
     .slice(0, pageSize)
-    .map((match) => toCustomerMessage(match.domain, formatDescriptor(match.entries), match.record));
+    .map((match) =>
+      toCustomerMessage(match.domain, formatDescriptor(match.entries), match.record, wallNow()),
+    );
   const next = offset === null ? (customers.at(-1)?.descriptor ?? '') : String(offset + pageSize);
   return { customers, nextPageToken: found.length > pageSize ? next : '' };
 }
@@ -144,7 +145,7 @@ async function readUsage(
   return Object.fromEntries((await Promise.all(lookups)).flat());
 }
 
-/** A customer without a limit of their own gets the counters of their longer descriptors, where those are known. */
+/** Includes the counters of a customer's longer descriptors, where those are known. */
 async function readCustomerCounters(
   context: ListContext,
   domain: string,
@@ -152,11 +153,11 @@ async function readCustomerCounters(
 ): Promise<Counter[]> {
   const own = await readCounters(context, domain, parseDescriptor(descriptor)?.entries ?? []);
   const rules = findDomain(context.ruleSource, domain);
-  if (own.length > 0 || rules === undefined) return own;
+  if (rules === undefined) return own;
   const target = resolveCustomer(rules, descriptor);
-  if (target.rules.length > COVERED_LIMITS_MAX) return [];
+  if (target.rules.length > COVERED_LIMITS_MAX) return own;
   const { counters } = await readCoveredCounters(context, rules, target);
-  return counters.filter(({ used, unknown }) => used !== undefined || unknown !== '');
+  return [...own, ...counters.filter(({ used, unknown }) => used !== undefined || unknown !== '')];
 }
 
 function parseOffset(token: string): number {
@@ -167,15 +168,16 @@ function parseOffset(token: string): number {
 function buildFilter(
   { plan, blocked, orphaned }: ListCustomersRequest,
   matchesDomain: (domain: string) => boolean,
-  { ruleSource }: ListContext,
+  { ruleSource, wallNow }: ListContext,
 ): CustomerFilter {
+  const now = wallNow();
   const isOrphaned = (domain: string, entries: Entries, record: CustomerRecord): boolean =>
     findIneffectiveParts(record, findCustomerRules(findDomain(ruleSource, domain), entries))
       .length > 0;
   return {
     matchesDomain,
     matchesRecord: (domain, record, getEntries) =>
-      (plan ?? record.plan) === record.plan &&
+      (plan === undefined || plan === resolveRecord(record, now).plan) &&
       (blocked ?? record.isBlocked) === record.isBlocked &&
       (!orphaned || isOrphaned(domain, getEntries(), record)),
   };
@@ -183,13 +185,14 @@ function buildFilter(
 
 /** The page token is `SKIPPED.STORE_TOKEN`. The listing resumes in that store page, after SKIPPED records. */
 async function readPage(
-  store: CustomerStore,
+  context: ListContext,
   { domain, pageToken }: ListCustomersRequest,
   filter: CustomerFilter,
   pageSize: number,
 ): Promise<Page> {
   const [, skipped, firstToken] = /^(\d{1,9})\.(.*)$/.exec(pageToken || '0.') ?? [];
   if (firstToken === undefined) throw createPageTokenError();
+  const [store, now] = [requireStore(context), context.wallNow()];
   const customers: Customer[] = [];
   let [token, start] = [firstToken, Number(skipped)];
   for (let pages = 1; ; pages += 1) {
@@ -197,12 +200,13 @@ async function readPage(
     for (const [index, stored] of records.entries()) {
       if (index < start || !filter.matchesDomain(stored.domain)) continue;
       if (index % RECORDS_PER_TURN === 0) await nextTurn();
-      const record = readRecord(stored.text);
+      const text = toVisibleText(stored.text, now);
+      const record = readRecord(text);
       const getEntries = (): Entries => parseDescriptor(stored.descriptor)?.entries ?? [];
-      if (!filter.matchesRecord(stored.domain, record, getEntries)) continue;
+      if (text === '' || !filter.matchesRecord(stored.domain, record, getEntries)) continue;
       if (customers.length >= pageSize && pageSize < PAGE_SIZE_MAX)
         return { customers, nextPageToken: `${index}.${token}` };
-      customers.push(toCustomerMessage(stored.domain, stored.descriptor, record));
+      customers.push(toCustomerMessage(stored.domain, stored.descriptor, record, now));
     }
     if (next === '') return { customers, nextPageToken: '' };
     // Stop at half the maximum, because one more store page could double the size of the response.

@@ -2,11 +2,9 @@
 import { create } from '@bufbuild/protobuf';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
-import { listPathNodes } from '../../../core/rules/node-compiler.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../../core/rules/request.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
-import { NodeKind } from '../../../core/rules/rule-node.ts';
 import { Check } from '../../../core/verdict/check.ts';
 import { findCoveredRules } from '../../../customers/covered-rules.ts';
 import { type CustomerChange, LIMITS_SHOWN_MAX } from '../../../customers/customer-change.ts';
@@ -19,10 +17,12 @@ import {
   findPlanRequests,
   inheritRecord,
 } from '../../../customers/customer-record.ts';
+import { toVisibleText } from '../../../customers/record-timeline.ts';
 import { type Counter, CounterSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import { isCustomerBlocked, liftCustomerBlock } from '../../../limiter/blocked-customers.ts';
 import type { AdminContext } from '../context.ts';
 import { readCounters } from '../counter-service.ts';
+import { describeMeterScope, locateMeter } from './customer-meters.ts';
 import { type CustomerTarget, readRecord } from './customer-target.ts';
 
 export type CounterContext = Pick<AdminContext, 'replica' | 'overrides' | 'wallNow'>;
@@ -35,7 +35,7 @@ interface Inheritance {
 }
 
 export async function readInheritance(
-  { customerLimits }: Pick<AdminContext, 'customerLimits'>,
+  { customerLimits, wallNow }: Pick<AdminContext, 'customerLimits' | 'wallNow'>,
   rules: DomainRules | undefined,
   { entries }: CustomerTarget,
 ): Promise<Inheritance> {
@@ -43,12 +43,13 @@ export async function readInheritance(
   if (rules === undefined || entry === null) return { record: EMPTY_RECORD, notes: [] };
   const descriptor = formatDescriptor([entry]);
   const [text = ''] = (await customerLimits?.read(rules.domain, [descriptor])) ?? [];
-  const record = inheritRecord(EMPTY_RECORD, readRecord(text));
+  const customer = readRecord(toVisibleText(text, wallNow()));
+  const record = { ...customer, amounts: inheritRecord(EMPTY_RECORD, customer).amounts };
   const fields = describeCustomerRecord(record);
   return { record, notes: fields === '' ? [] : [`inherits from ${descriptor}: ${fields}`] };
 }
 
-/** Names the longer descriptors that a change to a one-entry descriptor may not reach. */
+/** Names the parts of a customer that a change may not reach. */
 export function describeCoverage(
   { overrides }: Pick<AdminContext, 'overrides'>,
   rules: DomainRules | undefined,
@@ -56,7 +57,8 @@ export function describeCoverage(
   { plan = '', blocked = false }: CustomerChange,
 ): string[] {
   const [entry, second] = entries;
-  if (rules === undefined || entry === undefined || second !== undefined) return [];
+  if (rules === undefined || entry === undefined) return [];
+  if (second !== undefined) return describeMeterScope(rules, entries);
   if (entry.key === rules.customerKey) {
     return overrides.active.customerLimits.get(rules.domain)?.hasLongerDescriptors
       ? [
@@ -102,18 +104,15 @@ export async function readRuleCounters(
   target: CustomerTarget,
   rule: CustomerRule,
 ): Promise<Counter[]> {
-  const { domain, customerKey } = rules;
-  let entries = target.entries.map(({ key, value }) => ({ key, value }));
-  if (rule.longerDescriptor !== undefined) {
-    const levels = listPathNodes(rule.longerDescriptor).map(({ spec }) => spec);
-    const customer = entries[0] as Entry;
-    entries = levels.map(({ key, value }) =>
-      key === customerKey ? customer : { key, value: value || '*' },
-    );
-    if (levels.some(({ key, kind }) => key !== customerKey && kind !== NodeKind.LITERAL))
-      return [describeLimit(context, rules, rule, entries)];
-  }
-  return await readCounters(context, domain, entries, rule.name || rule.path);
+  const meter =
+    rule.longerDescriptor && locateMeter(rule.longerDescriptor, target.entries[0] as Entry);
+  if (meter?.isPattern) return [describeLimit(context, rules, rule, meter.entries)];
+  return await readCounters(
+    context,
+    rules.domain,
+    (meter ?? target).entries,
+    rule.name || rule.path,
+  );
 }
 
 function describeLimit(

@@ -1,10 +1,13 @@
 /** The admin API methods that read, update and delete one customer's record. */
+
+import { createHash } from 'node:crypto';
 import { create } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
 import { createInvalidError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { listLimitNames } from '../../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import type { WallMs } from '../../../core/time.ts';
 import {
   type CustomerChange,
   findIneffectiveParts,
@@ -12,6 +15,7 @@ import {
   REMOVE_ALL_FIELDS,
 } from '../../../customers/customer-change.ts';
 import { findCustomerEntry } from '../../../customers/customer-record.ts';
+import { toVisibleText } from '../../../customers/record-timeline.ts';
 import {
   type DeleteCustomerRequest,
   DeleteCustomerResponseSchema,
@@ -39,6 +43,7 @@ import {
   resolveCustomer,
   setsAnyValue,
 } from './customer-target.ts';
+import { describeDatedValues, describeSkip, warnAboutTopUps } from './dated-notes.ts';
 import {
   type AppliedChange,
   describeEffects,
@@ -54,84 +59,110 @@ import { describeCoverage, readCoveredCounters, readInheritance } from './longer
 import { describeRemainingQuotas } from './remaining-quota.ts';
 
 const LATEST_CHANGES_MAX = 10;
+/** 48 bits tell the few receipts of one record apart. */
+const RECEIPT_ID_LENGTH = 8;
 
 export function createRecordService(
   context: AdminContext,
 ): CustomerMethods<'getCustomer' | 'updateCustomer' | 'deleteCustomer'> {
-  const { ruleSource, overrides } = context;
-
-  /** A domain whose limits file is gone can still have records, which must stay visible and removable. */
-  const findRules = (domain: string): DomainRules | undefined =>
-    overrides.active.customerLimits.has(domain)
-      ? findDomain(ruleSource, domain)
-      : requireDomain(ruleSource, domain);
-
-  const apply = async (
-    {
-      domain,
-      descriptor,
-      by,
-      reason,
-      validateOnly,
-      eventTime,
-    }: Omit<DeleteCustomerRequest, '$typeName'>,
-    change: CustomerChange,
-    call: HandlerContext,
-  ) => {
-    requireStore(context);
-    const rules = setsAnyValue(change) ? requireDomain(ruleSource, domain) : findRules(domain);
-    const eventAtMs = parseEventTime(eventTime, context.wallNow());
-    const origin = {
-      domain,
-      by: resolveAuthor(call, by),
-      reason,
-      ...(eventAtMs !== undefined && { eventAtMs }),
-    };
-    checkAuthor(origin);
-    const requested = resolveCustomer(rules, descriptor);
-    if (rules !== undefined && requested.rules.length === 0 && setsAnyValue(change)) {
-      const error = createInvalidError(describeMissingLimit(descriptor, domain));
-      throw await addSuggestions(context, rules, requested.entries, error);
-    }
-    const target = resolveChangedCustomer({ name: domain, rules }, descriptor, change);
-    const inherited = await readInheritance(context, rules, target);
-    // The check is only advice, so the change does not wait for it.
-    const [match, results] = await Promise.all([
-      checkMatch(context, rules, setsAnyValue(change) ? target.entries : []),
-      applyChanges(context, origin, [{ target, change }], validateOnly),
-    ]);
-    const [result] = results as [AppliedChange];
-    const records = readRecordPair(result, inherited.record);
-    return {
-      ...toBeforeAndAfter(domain, result),
-      skipped: result.isSkipped,
-      effects: [
-        ...(result.isSkipped ? [describeSkip(result)] : []),
-        ...describeEffects(target, result, records),
-        ...(await describeRemainingQuotas(context, rules, target, records)),
-        ...match.notes,
-        ...inherited.notes,
-        ...describeCoverage(context, rules, target, change),
-        ...(change.blocked === false ? warnAboutZeroLimits(target, result) : []),
-        ...(change.blocked === true ? [] : await describeCustomerLockouts(context, domain, target)),
-      ],
-      warnings: [...match.warnings, ...(change.blocked ? warnAboutModes(context, domain) : [])],
-      startsNewCounter: startsNewCounter(target.rules, result, inherited.record),
-    };
-  };
-
   return {
-    getCustomer: async (request) => await readCustomer(context, findRules(request.domain), request),
+    getCustomer: async (request) =>
+      await readCustomer(context, findRules(context, request.domain), request),
 
     updateCustomer: async ({ change, ...request }, call) => {
       if (change === undefined || !specifiesAnyField(change))
         throw createInvalidError('change: names no field; set plan, limits, billingDay or blocked');
-      return create(UpdateCustomerResponseSchema, await apply(request, change, call));
+      return create(UpdateCustomerResponseSchema, await apply(context, request, change, call));
     },
 
     deleteCustomer: async (request, call) =>
-      create(DeleteCustomerResponseSchema, await apply(request, REMOVE_ALL_FIELDS, call)),
+      create(DeleteCustomerResponseSchema, await apply(context, request, REMOVE_ALL_FIELDS, call)),
   };
+}
+
+/** A domain whose limits file is gone can still have records, which must stay visible and removable. */
+function findRules(
+  { ruleSource, overrides }: AdminContext,
+  domain: string,
+): DomainRules | undefined {
+  return overrides.active.customerLimits.has(domain)
+    ? findDomain(ruleSource, domain)
+    : requireDomain(ruleSource, domain);
+}
+
+async function apply(
+  context: AdminContext,
+  request: Omit<DeleteCustomerRequest, '$typeName'> & { readonly requestId?: string },
+  change: CustomerChange,
+  call: HandlerContext,
+) {
+  const { domain, descriptor, by, reason, validateOnly, eventTime, requestId = '' } = request;
+  requireStore(context);
+  const rules = setsAnyValue(change)
+    ? requireDomain(context.ruleSource, domain)
+    : findRules(context, domain);
+  const now = context.wallNow();
+  const eventAtMs = parseEventTime(eventTime, now);
+  const origin = {
+    domain,
+    by: resolveAuthor(call, by),
+    reason,
+    ...(eventAtMs !== undefined && { eventAtMs }),
+  };
+  checkAuthor(origin);
+  const requested = resolveCustomer(rules, descriptor);
+  if (rules !== undefined && requested.rules.length === 0 && setsAnyValue(change)) {
+    const error = createInvalidError(describeMissingLimit(descriptor, domain));
+    throw await addSuggestions(context, rules, requested.entries, error);
+  }
+  const target = resolveChangedCustomer({ name: domain, rules }, descriptor, change);
+  const inherited = await readInheritance(context, rules, target);
+  const targeted = {
+    target,
+    change,
+    receiptId: identifyTopUp(change, requestId, eventAtMs),
+    inheritedBillingDay: inherited.record.billingDay,
+  };
+  // The check is only advice, so the change does not wait for it.
+  const [match, results] = await Promise.all([
+    checkMatch(context, rules, setsAnyValue(change) ? target.entries : []),
+    applyChanges(context, origin, [targeted], validateOnly),
+  ]);
+  const [result] = results as [AppliedChange];
+  const records = readRecordPair(result, now, inherited.record);
+  return {
+    ...toBeforeAndAfter(domain, result, now),
+    skipped: result.skipped !== null,
+    effects: [
+      ...describeSkip(result),
+      ...describeDatedValues(result),
+      ...describeEffects(target, result, now, inherited.record),
+      ...(await describeRemainingQuotas(context, rules, target, records)),
+      ...match.notes,
+      ...inherited.notes,
+      ...describeCoverage(context, rules, target, change),
+      ...(change.blocked === false ? warnAboutZeroLimits(target, result) : []),
+      ...(change.blocked === true ? [] : await describeCustomerLockouts(context, domain, target)),
+    ],
+    warnings: [
+      ...match.warnings,
+      ...warnAboutTopUps(result, target.rules, records.after.billingDay, now),
+      ...(change.blocked ? warnAboutModes(context, domain) : []),
+    ],
+    startsNewCounter: startsNewCounter(target.rules, result, inherited.record),
+  };
+}
+
+/** Returns undefined if nothing tells a retry from a new top-up. One payment can top up several limits in turn. */
+function identifyTopUp(
+  { limits = [] }: CustomerChange,
+  requestId: string,
+  eventAtMs: WallMs | undefined,
+): string | undefined {
+  if (requestId === '' && eventAtMs === undefined) return undefined;
+  const amounts = limits.map(({ name, amount }) => (requestId === '' ? `${name}=${amount}` : name));
+  const identity = JSON.stringify([requestId || eventAtMs, amounts.sort()]);
+  return createHash('sha256').update(identity).digest('base64url').slice(0, RECEIPT_ID_LENGTH);
 }
 
 async function readCustomer(
@@ -143,7 +174,9 @@ async function readCustomer(
   const target = resolveCustomer(rules, requested);
   const { descriptor } = target;
   // Read the record first. The read refreshes this replica's records, so the counters report current limits.
-  const [text = ''] = (await customerLimits?.read(domain, [descriptor])) ?? [];
+  const [stored = ''] = (await customerLimits?.read(domain, [descriptor])) ?? [];
+  const now = context.wallNow();
+  const text = toVisibleText(stored, now);
   const [match, inherited, covered, counters, changes] = await Promise.all([
     checkMatch(context, rules, target.rules.length === 0 ? [] : target.entries),
     readInheritance(context, rules, target),
@@ -151,7 +184,7 @@ async function readCustomer(
     readCounters(context, domain, target.requestedEntries),
     readCustomerHistory(
       history,
-      { domain, descriptor },
+      { domain, descriptor, customerKey: rules?.customerKey },
       {
         countMax: LATEST_CHANGES_MAX,
         pageToken: '',
@@ -160,7 +193,7 @@ async function readCustomer(
   ]);
   const record = readRecord(text);
   return create(GetCustomerResponseSchema, {
-    customer: toCustomerMessage(domain, descriptor, record),
+    customer: toCustomerMessage(domain, descriptor, record, now),
     hasRecord: text !== '',
     counters,
     coveredCounters: covered.counters,
@@ -181,20 +214,20 @@ async function readCustomer(
   });
 }
 
-function describeSkip({ fields }: AppliedChange): string {
-  return fields.length === 0
-    ? 'skipped the event, because the customer has a newer change'
-    : `skipped part of the event, because the customer has a newer change. Applied only: ${fields.join(', ')}`;
-}
-
 function specifiesAnyField({
   plan,
   limits = [],
   clearLimits,
   billingDay,
   blocked,
+  cancel = [],
+  datedValues,
 }: CustomerChange): boolean {
-  return (plan ?? billingDay ?? blocked) !== undefined || limits.length > 0 || clearLimits === true;
+  return (
+    (plan ?? billingDay ?? blocked ?? datedValues) !== undefined ||
+    limits.length + cancel.length > 0 ||
+    clearLimits === true
+  );
 }
 
 function affectsCustomer(

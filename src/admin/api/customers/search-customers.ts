@@ -122,8 +122,8 @@ function findExact(domain: string, customers: CustomerLimits, text: string): Cus
       ...customers.listKeys().map((key) => [{ key, value }]),
     ])
     .flatMap((entries) => {
-      const record = customers.find(entries)?.record;
-      return record === undefined ? [] : [{ domain, entries, record }];
+      const record = customers.findVisible(entries);
+      return record === null ? [] : [{ domain, entries, record }];
     });
 }
 

@@ -2,7 +2,9 @@
 import { create } from '@bufbuild/protobuf';
 import { createInvalidError, OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import type { WallMs } from '../../../core/time.ts';
 import { parseStandingLimit } from '../../../customers/customer-change.ts';
+import { toVisibleText } from '../../../customers/record-timeline.ts';
 import {
   ListStandingLimitsResponseSchema,
   SetStandingLimitsResponseSchema,
@@ -15,6 +17,7 @@ import { type AdminContext, type Methods, resolveAuthor } from '../context.ts';
 import { mayUseDomain } from '../domain-access.ts';
 import { checkMatch, type MatchContext } from '../match-warnings.ts';
 import { applyChanges, CUSTOMERS_PER_TURN, type TargetedChange } from './apply-changes.ts';
+import { describeMeterScope } from './customer-meters.ts';
 import {
   changeRecordText,
   checkDomainName,
@@ -24,14 +27,16 @@ import {
   resolveChangedCustomer,
   resolveCustomer,
 } from './customer-target.ts';
+import { describeDatedValues } from './dated-notes.ts';
 import { countChanges, describeEffects } from './describe-change.ts';
 
 const LIMITS_PER_REQUEST_MAX = 1000;
 
 export function createStandingLimitService(
-  context: Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'logger' | 'audit'> & MatchContext,
+  context: Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'logger' | 'audit' | 'wallNow'> &
+    MatchContext,
 ): Methods<'setStandingLimits' | 'listStandingLimits'> {
-  const { ruleSource } = context;
+  const { ruleSource, wallNow } = context;
   return {
     setStandingLimits: async ({ domain, limits, reason, validateOnly, ...request }, call) => {
       requireStore(context);
@@ -46,12 +51,18 @@ export function createStandingLimitService(
         );
       const origin = { domain, by: resolveAuthor(call, request.by), reason };
       checkAuthor(origin);
-      const { changes, faults } = await validateLimits({ name: domain, rules }, limits);
+      const { changes, faults } = await validateLimits({ name: domain, rules }, limits, wallNow());
       if (faults.length > 0) return create(SetStandingLimitsResponseSchema, { faults });
       const results = await applyChanges(context, origin, changes, validateOnly);
       const [[first], [result]] = [changes, results];
       const effects =
-        first && result && results.length === 1 ? describeEffects(first.target, result) : [];
+        first && result && results.length === 1
+          ? [
+              ...describeDatedValues(result),
+              ...describeEffects(first.target, result, wallNow()),
+              ...describeMeterScope(rules, first.target.entries),
+            ]
+          : [];
       const entries = first && results.length === 1 && result?.after ? first.target.entries : [];
       const { warnings, notes } = await checkMatch(context, rules, entries);
       return create(SetStandingLimitsResponseSchema, {
@@ -67,14 +78,19 @@ export function createStandingLimitService(
         const { records, next } = await store.readPage(domain, pageToken);
         const limits = records
           .filter((record) => mayUseDomain(call, record.domain))
-          .map((record) => ({ descriptor: record.descriptor, limit: record.text }));
+          .map((record) => ({
+            descriptor: record.descriptor,
+            limit: toVisibleText(record.text, wallNow()),
+          }))
+          .filter(({ limit }) => limit !== '');
         return create(ListStandingLimitsResponseSchema, { limits, nextPageToken: next });
       }
       if (domain === '') throw createInvalidError('domain: is required if descriptor is set');
       if (pageToken !== '')
         throw createInvalidError('pageToken: cannot be combined with descriptor');
       const { descriptor } = resolveCustomer(findDomain(ruleSource, domain), text);
-      const [limit = ''] = await store.read(domain, [descriptor]);
+      const [stored = ''] = await store.read(domain, [descriptor]);
+      const limit = toVisibleText(stored, wallNow());
       const limits = limit === '' ? [] : [{ descriptor, limit }];
       return create(ListStandingLimitsResponseSchema, { limits });
     },
@@ -84,6 +100,7 @@ export function createStandingLimitService(
 async function validateLimits(
   domain: { readonly name: string; readonly rules: DomainRules | undefined },
   limits: readonly StandingLimit[],
+  now: WallMs,
 ): Promise<{ changes: TargetedChange[]; faults: { index: number; text: string }[] }> {
   const changes: TargetedChange[] = [];
   const faults: { index: number; text: string }[] = [];
@@ -94,7 +111,7 @@ async function validateLimits(
       const change = parseStandingLimit(limit);
       const target = resolveChangedCustomer(domain, descriptor, change);
       // Applying the change to an empty record validates it without Redis.
-      changeRecordText('', change, target.rules);
+      changeRecordText('', change, { rules: target.rules, now });
       changes.push({ target, change });
     } catch (error) {
       if (!(error instanceof OperationError)) throw error;

@@ -16,7 +16,7 @@ const ROWS_PER_STEP = 1000;
 const SKIPPED_SHOWN_MAX = 20;
 
 export function createUndoService(
-  context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit'>,
+  context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit' | 'wallNow'>,
 ): CustomerMethods<'undoImport'> {
   return {
     undoImport: async ({ domain, undoId, by, reason, validateOnly }, call) => {

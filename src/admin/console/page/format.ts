@@ -38,9 +38,10 @@ export function groupDigits(text: string): string {
 
 /** Adds thousands separators to a customer record, such as `plan pro, monthly=25000`. */
 export function formatRecord(summary: string): string {
-  return groupDigits(summary).replace(/(?<==|^|, )\d{4,}(?=$|[,/ ])/g, (digits) =>
+  const grouped = groupDigits(summary).replace(/(?<==\+?|^|, )\d{4,}(?=$|[,/ ])/g, (digits) =>
     INTEGER.format(BigInt(digits)),
   );
+  return localizeTimes(grouped);
 }
 
 export function capitalize(text: string): string {

@@ -14,6 +14,7 @@ import {
   parseCustomerRecord,
   sortAmounts,
 } from '../../../../src/customers/customer-record.ts';
+import { type DatedValue, getDatedField } from '../../../../src/customers/dated-value.ts';
 import { listSetFields } from '../../../../src/customers/record-fields.ts';
 import type { RedisCustomerStore } from '../../../../src/customers/store/redis-customer-store.ts';
 import { createDice, type Dice } from '../../../support/dice.ts';
@@ -23,7 +24,10 @@ import { Violation } from './oracle.ts';
 
 const DESCRIPTORS = Array.from({ length: 5 }, (_, index) => `user=u${index}`);
 const DAY_MS = 86_400_000;
+const SPAN = { from: 0, until: Date.UTC(2100, 0) };
 const ALL_HISTORY = { matches: () => true, countMax: 1000, pageToken: '' };
+
+type Change = CustomerChange & { readonly dated?: DatedValue };
 
 /** Rejects with a Violation. */
 export async function simulateDoubleFault(connection: Redis, seed: number): Promise<void> {
@@ -91,7 +95,7 @@ class Clients {
       this.#model.set(descriptor, applyChange(this.#model.get(descriptor) ?? '', change));
       await store.update('shop', [descriptor], ([text = '']) => ({
         texts: [applyChange(text, change)],
-        fields: [listSetFields(change)],
+        fields: [listFields(change)],
         history: [],
       }));
     }
@@ -111,29 +115,42 @@ class Clients {
     await store.commitImport(target, options);
   }
 
-  #createChange(): CustomerChange {
+  #createChange(): Change {
     this.#values += 1;
     const amount = String(this.#values);
-    const changes: CustomerChange[] = [
+    const changes: Change[] = [
       { plan: `p${amount}` },
       { plan: `p${amount}`, billingDay: String(1 + (this.#values % 28)) },
       { limits: [{ name: 'daily', amount }] },
       { limits: [{ name: 'monthly', amount }] },
+      { dated: { kind: 'plan', plan: `t${amount}`, ...SPAN } },
+      { dated: { kind: 'top-up', name: 'daily', requests: this.#values, ...SPAN } },
       { blocked: true },
       { blocked: false },
       REMOVE_ALL_FIELDS,
     ];
-    return changes[this.#dice(changes.length)] as CustomerChange;
+    return changes[this.#dice(changes.length)] as Change;
   }
 }
 
-function applyChange(text: string, { limits = [], ...change }: CustomerChange): string {
+function listFields(change: Change): string[] {
+  if (change.dated !== undefined) return [getDatedField(change.dated)];
+  return [...listSetFields(change), ...(change.datedValues === '' ? ['dated'] : [])];
+}
+
+/** Every new plan differs from the previous one, so it ends a dated plan. */
+function applyChange(text: string, { limits = [], ...change }: Change): string {
   const record = parseCustomerRecord(text) as CustomerRecord;
   const kept = record.amounts.filter(
     (amount) => change.clearLimits !== true && limits.every(({ name }) => name !== amount.name),
   );
   const added = limits.map(({ name, amount }) => ({ name, requests: Number(amount), per: '' }));
+  const ended = change.plan === undefined ? change.dated?.kind : 'plan';
+  const dated = (record.dated ?? []).filter(
+    ({ kind }) => change.datedValues !== '' && kind !== ended,
+  );
   return formatCustomerRecord({
+    dated: change.dated === undefined ? dated : [...dated, change.dated],
     plan: change.plan ?? record.plan,
     amounts: sortAmounts([...kept, ...added]),
     billingDay: change.billingDay ?? record.billingDay,

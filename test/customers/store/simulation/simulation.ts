@@ -158,7 +158,10 @@ class Simulation {
     const createText = (): string => {
       this.#texts += 1;
       if (this.#dice(10) < removals) return '';
-      return this.#dice(2) === 0 ? `p${this.#texts}` : `{"plan":"p${this.#texts}","blocked":true}`;
+      if (this.#dice(2) === 0) return `p${this.#texts}`;
+      if (this.#texts % 2 === 0)
+        return `{"plan":null,"dated":"plan p${this.#texts} until 2100-01-01T00:00:00Z"}`;
+      return `{"plan":"p${this.#texts}","blocked":true}`;
     };
     return Object.fromEntries(
       Array.from({ length: count }, () => [this.#pick(DESCRIPTORS), createText()]),

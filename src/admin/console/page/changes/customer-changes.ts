@@ -8,7 +8,13 @@ import type {
   HistoryEntry,
 } from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import { adminApi, customerApi } from '../api.ts';
-import { formatImportCounts, formatRecord, getLimitName, groupDigits } from '../format.ts';
+import {
+  formatImportCounts,
+  formatRecord,
+  getLimitName,
+  groupDigits,
+  localizeTimes,
+} from '../format.ts';
 import {
   addWarnings,
   type Change,
@@ -29,12 +35,15 @@ export interface DomainDescriptor {
   readonly entries: { key: string; value: string }[];
 }
 
-interface RecordChange {
+export interface RecordChange {
   plan?: string;
   billingDay?: string;
   blocked?: boolean;
   clearLimits?: boolean;
   limits?: { name: string; amount: string }[];
+  from?: string;
+  until?: string;
+  cancel?: string[];
 }
 
 /** `counters` must not be empty, and the first one is preselected. */
@@ -221,7 +230,8 @@ export function buildRecordChange(
   };
 }
 
-function toCliOptions({ plan, billingDay, clearLimits, limits = [] }: RecordChange): string[] {
+export function toCliOptions(change: RecordChange): string[] {
+  const { plan, billingDay, clearLimits, limits = [], from, until, cancel = [] } = change;
   return [
     ...toCliOption('plan', plan),
     ...toCliOption('billing-day', billingDay),
@@ -229,13 +239,16 @@ function toCliOptions({ plan, billingDay, clearLimits, limits = [] }: RecordChan
     ...limits.flatMap(({ name, amount }) =>
       amount === '' ? ['--unset', name] : ['--limit', name === '' ? amount : `${name}=${amount}`],
     ),
+    ...toCliOption('from', from),
+    ...toCliOption('until', until),
+    ...cancel.flatMap((name) => ['--cancel', name]),
   ];
 }
 
-async function updateCustomer(
+export async function updateCustomer(
   { domain, descriptor }: DomainDescriptor,
   change: RecordChange,
-  metadata: ChangeMetadata,
+  metadata: ChangeMetadata & { readonly requestId?: string },
 ): Promise<Effect[]> {
   const { before, after, effects, warnings } = await customerApi.updateCustomer({
     domain,
@@ -243,7 +256,7 @@ async function updateCustomer(
     change,
     ...metadata,
   });
-  return addWarnings(describeUpdate(before, after, effects), warnings);
+  return addWarnings(describeUpdate(before, after, effects.map(localizeTimes)), warnings);
 }
 
 export function describeRecord(customer: Customer | undefined): string {

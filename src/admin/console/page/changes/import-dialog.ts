@@ -4,13 +4,17 @@ import { h, type JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { formatCount } from '../../../../core/format-count.ts';
 import type { Upload } from '../../../../customers/csv/upload-table.ts';
-import { describeRemovals, needsConfirmation } from '../../../../customers/removals.ts';
+import {
+  describeKeptValues,
+  describeRemovals,
+  needsConfirmation,
+} from '../../../../customers/removals.ts';
 import type { CommitImportResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi, describeChangeError, describeError } from '../api.ts';
 import { renderNote } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatImportCounts, formatNumber } from '../format.ts';
+import { capitalize, formatImportCounts, formatNumber } from '../format.ts';
 import { useSession } from '../session.ts';
 import { formatCommand } from './change.ts';
 import { COMMIT_TIMEOUT_MS, describeRecord } from './customer-changes.ts';
@@ -19,6 +23,7 @@ import {
   EMPTY_FORM,
   type ImportForm,
   renderImportForm,
+  toBeginOptions,
   toFlags,
   toUploadOptions,
 } from './import-form.ts';
@@ -132,7 +137,7 @@ function useImport(): {
     report(0);
     try {
       const options = toUploadOptions(form);
-      const begun = await customerApi.beginImport({ ...request, replace: form.replace });
+      const begun = await customerApi.beginImport({ ...request, ...toBeginOptions(form) });
       const { importId } = begun;
       openImportId.current = importId;
       const upload = await uploadFile(file, begun, options, { signal, report });
@@ -187,6 +192,7 @@ function renderStage(stage: Stage): Content {
     renderNote(
       'accent',
       el('p', el('strong', formatImportCounts(counts))),
+      renderLines(describeKeptValues(stage.preview).map(capitalize)),
       kept > 0 &&
         el(
           'p',

@@ -1,7 +1,10 @@
 /** The options of the import dialog, which are those of `weir customer import`. */
+
+import { type Timestamp, timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../../../core/operation-error.ts';
 import { DATE_ORDER_NAMES, DATE_ORDERS } from '../../../../customers/csv/billing-dates.ts';
 import { type OptionPair, parsePair } from '../../../../customers/csv/option-pair.ts';
+import { parseExportTime, TIME_EXAMPLE } from '../../../../customers/dated-value.ts';
 import { type Content, el } from '../element.ts';
 import { renderField } from './modal.ts';
 
@@ -18,6 +21,7 @@ export const EMPTY_FORM = {
   column: '',
   plan: '',
   where: '',
+  asOf: '',
   dateOrder: '',
   replace: false,
   allowOrphaned: false,
@@ -29,15 +33,18 @@ export function renderImportForm(
   isLocked: boolean,
   change: (form: ImportForm) => void,
 ): Content {
-  const renderList = (name: ListName): Content =>
+  const renderText = (
+    name: ListName | 'asOf',
+    [label, example]: readonly [string, string],
+  ): Content =>
     renderField(
       name,
-      LIST_FIELDS[name][0],
+      label,
       el('input', {
         id: name,
         type: 'text',
         disabled: isLocked,
-        placeholder: `Optional, such as ${LIST_FIELDS[name][1]}`,
+        placeholder: `Optional, such as ${example}`,
         value: form[name],
         onInput: (event) => change({ ...form, [name]: event.currentTarget.value }),
       }),
@@ -54,7 +61,8 @@ export function renderImportForm(
       label,
     );
   return [
-    LIST_NAMES.map(renderList),
+    LIST_NAMES.map((name) => renderText(name, LIST_FIELDS[name])),
+    renderText('asOf', ['Keep changes made after', TIME_EXAMPLE]),
     renderField(
       'date-order',
       'Date order',
@@ -79,6 +87,7 @@ export function toFlags(form: ImportForm): string[] {
   return [
     ...(form.replace ? ['--replace'] : []),
     ...(form.allowOrphaned ? ['--allow-orphaned'] : []),
+    ...(form.asOf === '' ? [] : ['--as-of', form.asOf]),
     ...(form.dateOrder === '' ? [] : ['--date-order', form.dateOrder]),
     ...LIST_NAMES.flatMap((name) => splitList(form[name]).flatMap((text) => [`--${name}`, text])),
   ];
@@ -102,6 +111,17 @@ export function toUploadOptions(form: ImportForm) {
     isReplace: form.replace,
     allowOrphaned: form.allowOrphaned,
   };
+}
+
+/** Throws an OperationError if the time is invalid. */
+export function toBeginOptions({ replace, asOf }: ImportForm): {
+  replace: boolean;
+  asOf?: Timestamp;
+} {
+  if (asOf === '') return { replace };
+  const time = parseExportTime(asOf.trim());
+  if (time !== null) return { replace, asOf: timestampFromMs(time) };
+  throw createInvalidError(`Invalid time '${asOf}': expected a time such as ${TIME_EXAMPLE}.`);
 }
 
 function splitList(text: string): string[] {

@@ -1,12 +1,13 @@
 /** Small building blocks that the views share. */
 import { type Timestamp, timestampDate } from '@bufbuild/protobuf/wkt';
-import type { JSX } from 'preact';
+import { h, type JSX } from 'preact';
 import { describeError } from '../api.ts';
 import { type Content, el } from '../element.ts';
 import type { Fleet } from '../fleet.ts';
 import { formatDateTime, formatDistance, formatNumber } from '../format.ts';
 import type { Paged, Polled } from '../polling.ts';
 import { formatLink, type Params } from '../route.ts';
+import { useCustomerDescriptor } from '../session.ts';
 
 export interface ViewProps {
   readonly params: Params;
@@ -98,6 +99,22 @@ export function renderTime(time: Timestamp | undefined, pattern: string): Conten
 
 export function renderClientLink(domain: string, descriptor: string): JSX.Element {
   const href = formatLink('customer', { domain, descriptor });
+  return el('a.name', { href }, renderDescriptorText(descriptor));
+}
+
+/** Like `renderClientLink`, but one meter of a customer leads to the whole customer. */
+export function renderCustomerLink(domain: string, descriptor: string): JSX.Element {
+  return h(CustomerLink, { domain, descriptor });
+}
+
+function CustomerLink({
+  domain,
+  descriptor,
+}: Record<'domain' | 'descriptor', string>): JSX.Element {
+  const href = formatLink('customer', {
+    domain,
+    descriptor: useCustomerDescriptor(domain, descriptor),
+  });
   return el('a.name', { href }, renderDescriptorText(descriptor));
 }
 

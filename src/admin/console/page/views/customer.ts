@@ -17,6 +17,7 @@ import {
   buildRecordChange,
   type DomainDescriptor,
 } from '../changes/customer-changes.ts';
+import { buildCancel, buildDatedPlan, buildTopUp } from '../changes/dated-changes.ts';
 import { buildLift } from '../changes/lockout-changes.ts';
 import {
   buildClear,
@@ -41,14 +42,15 @@ import { type Content, el } from '../element.ts';
 import {
   formatDateTime,
   formatNumber,
+  formatRecord,
   getLimitName,
   groupDigits,
   isBlockingOverride,
 } from '../format.ts';
 import { type Polled, SLOW_REFRESH_MS, usePoll } from '../polling.ts';
 import { formatLink } from '../route.ts';
-import { useSession } from '../session.ts';
-import { formatOwnLimits } from './customers.ts';
+import { useCustomerDescriptor, useSession } from '../session.ts';
+import { formatOwnLimits, renderPlan } from './customers.ts';
 import { renderHistory } from './history.ts';
 import { renderOverrides } from './overrides.ts';
 import { addLatestRejection, renderRejections } from './rejections.ts';
@@ -56,11 +58,8 @@ import { describeVerdict } from './verdict.ts';
 
 export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewProps): JSX.Element {
   const { caller, canChange } = useSession();
-  const entries = (parseDescriptor(descriptor)?.entries ?? []).map(({ key, value }) => ({
-    key,
-    value,
-  }));
-  const shownDescriptor = { domain, descriptor, entries };
+  const shownDescriptor = toDomainDescriptor(domain, descriptor);
+  const { entries } = shownDescriptor;
   const usage = usePoll(
     (signal) => adminApi.getCounters({ target: { domain, entries } }, { signal }),
     [domain, descriptor],
@@ -76,6 +75,7 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
     SLOW_REFRESH_MS,
   );
   const record = polledRecord.data;
+  const owner = useOwner(shownDescriptor, polledRecord);
   const { hasCustomerStore } = caller;
   const { covered, hasOnlyCovered } = findCoveredCounters(usage.data, record);
   const heading = renderHeading(
@@ -86,14 +86,22 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
       ' · ',
       el('a', { href: formatLink('live', { domain, descriptor }) }, 'Watch live'),
     ],
-    renderActions(shownDescriptor, usage.data?.counters ?? [], record, hasCustomerStore),
+    renderLimitActions(shownDescriptor, usage.data?.counters ?? [], record),
+    hasCustomerStore && renderPlanActions(owner),
+    renderBlockButton(
+      shownDescriptor,
+      usage.data?.counters ?? [],
+      record,
+      hasCustomerStore ? owner : null,
+    ),
   );
   if (entries.length === 0)
     return el('div.stack', heading, renderNote('bad', describeInvalidDescriptor(descriptor)));
   return el(
     'div.stack',
     heading,
-    renderVerdict(usage, polledRecord, rejections),
+    renderOwner(owner),
+    renderVerdict(usage, polledRecord, rejections, owner.polled),
     renderRejections(domain, rejections),
     el(
       `div.${hasCustomerStore ? 'columns.wide-first' : 'stack'}`,
@@ -102,31 +110,113 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
         null,
         renderPolled(usage, ({ counters }) =>
           hasOnlyCovered
-            ? renderCoveredCounters(covered)
+            ? renderCoveredCounters(covered, canChange)
             : renderCounters(shownDescriptor, counters, canChange),
         ),
       ),
       hasCustomerStore &&
         renderCard(
           'Record',
-          record?.hasRecord === true &&
-            renderChangeButton('Delete record', () => buildDelete(shownDescriptor), 'small'),
+          renderRecordActions(shownDescriptor, record, owner),
           renderPolled(polledRecord, renderRecord),
         ),
     ),
-    !hasOnlyCovered && renderOtherLimits(covered),
+    renderDatedValues(shownDescriptor, record, canChange),
+    !hasOnlyCovered && renderOtherLimits(covered, canChange),
     record !== undefined &&
       record.overrides.length > 0 &&
       renderCard('Overrides', null, renderOverrides(record.overrides, canChange)),
-    record !== undefined &&
-      renderCard(
-        'History',
-        el('a', { href: formatLink('history', { domain, descriptor }) }, 'All changes'),
-        renderHistory(record.history, false),
-      ),
+    record !== undefined && renderLatestChanges(shownDescriptor, record),
     usage.data !== undefined &&
       el('details.card', el('summary', 'How the rule matched'), renderCode(usage.data.explanation)),
   );
+}
+
+function toDomainDescriptor(domain: string, descriptor: string): DomainDescriptor {
+  const entries = parseDescriptor(descriptor)?.entries ?? [];
+  return { domain, descriptor, entries: entries.map(({ key, value }) => ({ key, value })) };
+}
+
+/** The customer that plans, top-ups and blocks apply to. */
+interface Owner {
+  readonly target: DomainDescriptor;
+  readonly polled: Polled<GetCustomerResponse | undefined>;
+  /** The page shows only one of the customer's longer descriptors. */
+  readonly isMeterPage: boolean;
+}
+
+function useOwner(shown: DomainDescriptor, own: Polled<GetCustomerResponse>): Owner {
+  const { domain } = shown;
+  const descriptor = useCustomerDescriptor(domain, shown.descriptor);
+  const isMeterPage = descriptor !== shown.descriptor;
+  const polled = usePoll(
+    async (signal) =>
+      isMeterPage ? customerApi.getCustomer({ domain, descriptor }, { signal }) : undefined,
+    [domain, descriptor, isMeterPage],
+    SLOW_REFRESH_MS,
+  );
+  return {
+    target: toDomainDescriptor(domain, descriptor),
+    polled: isMeterPage ? polled : own,
+    isMeterPage,
+  };
+}
+
+function renderOwner({ target, isMeterPage }: Owner): Content {
+  const link = renderClientLink(target.domain, target.descriptor);
+  return (
+    isMeterPage &&
+    renderNote(
+      'neutral',
+      el(
+        'p',
+        'This is one meter of ',
+        link,
+        '. Plans, top-ups and blocks apply to the whole customer.',
+      ),
+    )
+  );
+}
+
+function renderLatestChanges(
+  { domain, descriptor }: DomainDescriptor,
+  { history, customer }: GetCustomerResponse,
+): Content {
+  const hasMeters = history.some((entry) => ![customer?.descriptor, ''].includes(entry.descriptor));
+  const link = el('a', { href: formatLink('history', { domain, descriptor }) }, 'All changes');
+  return renderCard('History', link, renderHistory(history, hasMeters));
+}
+
+function renderDatedValues(
+  shown: DomainDescriptor,
+  record: GetCustomerResponse | undefined,
+  canChange: boolean,
+): Content {
+  const rows = record?.customer?.datedValues ?? [];
+  if (rows.length === 0) return null;
+  const table = renderTable({
+    rows,
+    empty: null,
+    columns: [
+      { title: 'Value', render: ({ summary }) => formatRecord(summary) },
+      {
+        title: 'Status',
+        kind: 'short',
+        render: ({ active }) =>
+          active ? renderBadge('Active', 'accent') : renderBadge('Scheduled'),
+      },
+      canChange && {
+        title: 'Actions',
+        kind: 'buttons',
+        render: (value) =>
+          el(
+            'div.actions.end',
+            renderChangeButton('Remove', () => buildCancel(shown, value), 'small'),
+          ),
+      },
+    ],
+  });
+  return renderCard('Trials, top-ups and scheduled changes', null, table);
 }
 
 function findCoveredCounters(usage?: GetCountersResponse, record?: GetCustomerResponse) {
@@ -134,10 +224,10 @@ function findCoveredCounters(usage?: GetCountersResponse, record?: GetCustomerRe
   return { covered, hasOnlyCovered: covered.length > 0 && usage?.counters.length === 0 };
 }
 
-function renderOtherLimits(covered: readonly Counter[]): Content {
+function renderOtherLimits(covered: readonly Counter[], canChange: boolean): Content {
   return (
     covered.length > 0 &&
-    renderCard('Other limits of this customer', null, renderCoveredCounters(covered))
+    renderCard('Other limits of this customer', null, renderCoveredCounters(covered, canChange))
   );
 }
 
@@ -146,9 +236,14 @@ function renderVerdict(
   { data: usage }: Polled<GetCountersResponse>,
   record: Polled<GetCustomerResponse>,
   rejections: Polled<ListRejectionsResponse>,
+  owner: Owner['polled'],
 ): Content {
-  if (usage === undefined || (record.data ?? record.error) === undefined) return null;
-  const current = describeVerdict(usage, record.data);
+  if (
+    usage === undefined ||
+    [record, owner].some(({ data, error }) => (data ?? error) === undefined)
+  )
+    return null;
+  const current = describeVerdict(usage, record.data, owner.data);
   if (current.tone === 'good' && (rejections.data ?? rejections.error) === undefined) return null;
   const { tone, title, text } = addLatestRejection(current, rejections.data);
   return el(`div.note.verdict.${tone}`, el('strong', title), el('p', text));
@@ -159,52 +254,94 @@ function sortExhaustedFirst(counters: readonly Counter[]): Counter[] {
   return counters.toSorted((a, b) => Number(b.isOver) - Number(a.isOver));
 }
 
-function renderActions(
-  shownDescriptor: DomainDescriptor,
-  counters: readonly Counter[],
+function renderLimitActions(
+  shown: DomainDescriptor,
+  own: readonly Counter[],
   record: GetCustomerResponse | undefined,
-  hasCustomerStore: boolean,
 ): Content {
-  const limits = sortExhaustedFirst(counters).map((counter) => ({
+  const covered = record?.coveredCounters.filter((counter) => !isPattern(counter)) ?? [];
+  const counters = sortExhaustedFirst([...own, ...covered]);
+  const limits = counters.map((counter) => ({
     rule: counter.target?.rule ?? '',
     name: getLimitName(counter),
     allows: counter.allows,
   }));
-  const blockingOverride = record?.overrides.find(
-    (override) => isBlockingOverride(override) && override.target?.entries.length !== 0,
-  );
-  const hasLimits = limits.length + (record?.coveredCounters.length ?? 0) > 0;
-  const isBlocked = record?.customer?.blocked === true;
-  const renderBlockButton = (): Content => {
-    if (isBlocked)
-      return renderChangeButton('Unblock', () => buildBlock(shownDescriptor, false), 'primary');
-    if (blockingOverride !== undefined)
-      return renderChangeButton('Unblock', () => buildClear(blockingOverride));
-    if (!hasLimits) return null;
-    return renderChangeButton(
-      'Block',
-      () =>
-        hasCustomerStore ? buildBlock(shownDescriptor, true) : buildTemporaryBlock(shownDescriptor),
-      'caution',
-    );
-  };
-  const isLockedOut = counters.some(({ blockedUntil }) => blockedUntil !== undefined);
-  const { domain, descriptor } = shownDescriptor;
+  const lockedOut = counters.find(({ blockedUntil }) => blockedUntil !== undefined);
   return [
-    isLockedOut &&
-      renderChangeButton('Lift lockout', () => buildLift(domain, descriptor), 'primary'),
+    lockedOut !== undefined &&
+      renderChangeButton(
+        'Lift lockout',
+        () => buildLift(shown.domain, locateCounter(lockedOut).descriptor),
+        'primary',
+      ),
     limits.length > 0 &&
       renderChangeButton(
         'Override limit',
-        () => buildLimitOverride(shownDescriptor, limits),
-        isBlocked || isLockedOut ? '' : 'primary',
+        () => buildLimitOverride(shown, limits),
+        record?.customer?.blocked || lockedOut ? '' : 'primary',
       ),
-    hasLimits &&
-      record !== undefined &&
-      hasCustomerStore &&
-      renderChangeButton('Change plan', () => buildRecordChange(shownDescriptor, record)),
-    renderBlockButton(),
   ];
+}
+
+function renderPlanActions({ target, polled: { data: record } }: Owner): Content {
+  if (record === undefined) return null;
+  const counters = [...record.counters, ...record.coveredCounters];
+  const named = sortExhaustedFirst(counters).filter(({ fromRequest }) => !fromRequest);
+  return [
+    counters.length > 0 &&
+      renderChangeButton('Change plan', () => buildRecordChange(target, record)),
+    record.plans.length > 0 &&
+      renderChangeButton('Schedule plan', () => buildDatedPlan(target, record.plans)),
+    named.length > 0 && renderChangeButton('Top up', () => buildTopUp(target, named)),
+  ];
+}
+
+/** `owner` is null if there is no store for customer records. */
+function renderBlockButton(
+  shown: DomainDescriptor,
+  counters: readonly Counter[],
+  record: GetCustomerResponse | undefined,
+  owner: Owner | null,
+): Content {
+  const blocked = record?.customer?.blocked
+    ? shown
+    : owner?.polled.data?.customer?.blocked && owner.target;
+  if (blocked) return renderChangeButton('Unblock', () => buildBlock(blocked, false), 'primary');
+  const override = record?.overrides.find(
+    (other) => isBlockingOverride(other) && other.target?.entries.length !== 0,
+  );
+  if (override !== undefined) return renderChangeButton('Unblock', () => buildClear(override));
+  if (counters.length + (record?.coveredCounters.length ?? 0) === 0) return null;
+  return renderChangeButton(
+    'Block',
+    () => (owner === null ? buildTemporaryBlock(shown) : buildBlock(owner.target, true)),
+    'caution',
+  );
+}
+
+function renderRecordActions(
+  shown: DomainDescriptor,
+  record: GetCustomerResponse | undefined,
+  { isMeterPage }: Owner,
+): Content {
+  if (record?.hasRecord !== true) return null;
+  return el(
+    'div.actions',
+    isMeterPage && renderChangeButton('Edit', () => buildRecordChange(shown, record), 'small'),
+    renderChangeButton('Delete record', () => buildDelete(shown), 'small'),
+  );
+}
+
+function locateCounter({ target }: Counter): DomainDescriptor {
+  return toDomainDescriptor(target?.domain ?? '', formatDescriptor(target?.entries ?? []));
+}
+
+function renderCreditButtons(target: DomainDescriptor, counters: readonly Counter[]): Content {
+  return el(
+    'div.actions.end',
+    renderChangeButton('Refund', () => buildCredit(target, counters, 'credit'), 'small'),
+    renderChangeButton('Reset', () => buildCredit(target, counters, 'reset'), 'small'),
+  );
 }
 
 function renderCounters(
@@ -212,14 +349,11 @@ function renderCounters(
   counters: readonly Counter[],
   canChange: boolean,
 ): JSX.Element {
-  const renderButtons = (counter: Counter): Content => {
-    const ordered = [counter, ...counters.filter((other) => other !== counter)];
-    return el(
-      'div.actions.end',
-      renderChangeButton('Refund', () => buildCredit(shownDescriptor, ordered, 'credit'), 'small'),
-      renderChangeButton('Reset', () => buildCredit(shownDescriptor, ordered, 'reset'), 'small'),
-    );
-  };
+  const renderButtons = (counter: Counter): Content =>
+    renderCreditButtons(shownDescriptor, [
+      counter,
+      ...counters.filter((other) => other !== counter),
+    ]);
   return renderTable({
     rows: counters,
     empty: renderEmpty('No counters', 'This descriptor matches no limit.'),
@@ -237,12 +371,11 @@ function isPattern({ used, unknown }: Counter): boolean {
 }
 
 function renderDescriptor(counter: Counter): Content {
-  const { domain = '', entries = [] } = counter.target ?? {};
-  const descriptor = formatDescriptor(entries);
+  const { domain, descriptor } = locateCounter(counter);
   return isPattern(counter) ? descriptor : renderClientLink(domain, descriptor);
 }
 
-function renderCoveredCounters(counters: readonly Counter[]): JSX.Element {
+function renderCoveredCounters(counters: readonly Counter[], canChange: boolean): JSX.Element {
   return renderTable({
     rows: counters,
     empty: null,
@@ -252,6 +385,12 @@ function renderCoveredCounters(counters: readonly Counter[]): JSX.Element {
       {
         title: 'Used',
         render: (counter) => (isPattern(counter) ? 'Counted per value' : renderUsage(counter)),
+      },
+      canChange && {
+        title: 'Actions',
+        kind: 'buttons',
+        render: (counter) =>
+          !isPattern(counter) && renderCreditButtons(locateCounter(counter), [counter]),
       },
     ],
   });
@@ -263,7 +402,7 @@ function renderRecord(record: GetCustomerResponse): Content {
   if (!hasRecord || customer === undefined)
     return renderEmpty('No record', notes.join('; ') || 'The limits file applies to this client.');
   const facts: readonly (readonly [string, Content])[] = [
-    ['Plan', customer.plan === '' ? 'None' : renderBadge(customer.plan, 'accent')],
+    ['Plan', renderPlan(customer, 'None')],
     ['Own limits', formatOwnLimits(customer) || 'None'],
     ['Billing day', customer.billingDay || 'Default'],
     ['Status', customer.blocked ? renderBadge('Blocked', 'bad') : 'Active'],

@@ -28,7 +28,7 @@ import {
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatNumber, getLimitName, groupDigits } from '../format.ts';
+import { formatNumber, formatRecord, getLimitName, groupDigits } from '../format.ts';
 import { useDebounced, usePages, usePoll } from '../polling.ts';
 import { type Params, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
@@ -189,6 +189,14 @@ function renderSummary(summary: GetCustomerSummaryResponse | undefined): JSX.Ele
   );
 }
 
+/** Shows the plan that applies now. */
+export function renderPlan({ plan, datedValues }: Customer, none: string): Content {
+  const dated = datedValues.find(({ value, active }) => active && value.case === 'plan')?.value;
+  const current = dated?.case === 'plan' ? dated.value : plan;
+  const badge = current === '' ? none : renderBadge(current, 'accent');
+  return current === plan ? badge : [badge, ` then ${plan || 'no plan'}`];
+}
+
 export function formatOwnLimits({ limits }: Customer): string {
   return limits.map(({ name, amount }) => `${name} ${groupDigits(amount)}`.trim()).join(' · ');
 }
@@ -225,7 +233,10 @@ function renderCustomers(
       {
         title: 'Plan',
         kind: 'short',
-        render: ({ plan }) => (plan === '' ? '–' : renderBadge(plan, 'accent')),
+        render: (customer) => [
+          renderPlan(customer, '–'),
+          customer.datedValues.map(({ summary }) => el('small.secondary', formatRecord(summary))),
+        ],
       },
       { title: 'Usage', render: ({ usage }) => renderUsage(usage) },
       {

@@ -11,7 +11,7 @@ import type { Decision } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import { adminApi } from '../api.ts';
 import {
   renderBadge,
-  renderClientLink,
+  renderCustomerLink,
   renderDomainSelect,
   renderEmpty,
   renderFilter,
@@ -203,7 +203,7 @@ function renderDescriptors({ counters }: Decision): Content {
   );
   return [...descriptors]
     .filter(Boolean)
-    .map((descriptor) => el('div', renderClientLink(domain, descriptor)));
+    .map((descriptor) => el('div', renderCustomerLink(domain, descriptor)));
 }
 
 function describeDecidingLimit({ counters }: Decision): string {

@@ -7,7 +7,7 @@ import { RateChart } from '../components/chart.ts';
 import {
   renderBadge,
   renderCard,
-  renderClientLink,
+  renderCustomerLink,
   renderEmpty,
   renderHeading,
   renderLoading,
@@ -149,7 +149,7 @@ function renderRejectedClients(keys: readonly RefusedKey[]): JSX.Element {
       {
         title: 'Client',
         render: ({ target }) => [
-          renderClientLink(target.domain, formatDescriptor(target.entries)),
+          renderCustomerLink(target.domain, formatDescriptor(target.entries)),
           el('small', `${target.domain} · ${target.rule}`),
         ],
       },

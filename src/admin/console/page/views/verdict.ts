@@ -25,27 +25,44 @@ export interface Verdict {
   readonly text: string;
 }
 
+/** `customer` differs from `record` on the page of one meter. */
 export function describeVerdict(
   usage: GetCountersResponse,
   record: GetCustomerResponse | undefined,
+  customer: GetCustomerResponse | undefined,
 ): Verdict {
   const warnings = record?.matchWarnings ?? [];
-  return warnings.length === 0
-    ? describeCounters(usage, record)
-    : { tone: 'warning', title: 'Check this descriptor', text: warnings.map(toSentence).join(' ') };
+  if (warnings.length > 0)
+    return {
+      tone: 'warning',
+      title: 'Check this descriptor',
+      text: warnings.map(toSentence).join(' '),
+    };
+  const verdict = describeCounters(usage, record);
+  if (verdict.tone !== 'good' || customer === undefined) return verdict;
+  const others = [...(customer === record ? [] : customer.counters), ...customer.coveredCounters];
+  const exhausted = others.find(({ isOver, isTrial }) => isOver && !isTrial);
+  if (exhausted !== undefined) {
+    const { text } = describeRejection(exhausted, customer.overrides);
+    return { tone: 'warning', title: 'Another limit rejects this customer', text };
+  }
+  const unread = others.find(({ used }) => used === undefined);
+  if (unread === undefined) return verdict;
+  return {
+    ...verdict,
+    text: `The usage of ${getLimitName(unread)} is not shown here, and may be at its limit.`,
+  };
 }
 
 function describeCounters(
   { counters: own, explanation }: GetCountersResponse,
   record: GetCustomerResponse | undefined,
 ): Verdict {
-  // Without a limit of its own, a customer is rejected if one of their longer descriptors is.
-  const counters =
-    own.length > 0
-      ? own
-      : (record?.coveredCounters ?? []).filter(
-          ({ isOver, blockedUntil, isTrial }) => !isTrial && (isOver || blockedUntil !== undefined),
-        );
+  // A customer is rejected if one of their longer descriptors is.
+  const counters = [
+    ...own,
+    ...(record?.coveredCounters ?? []).filter(({ isOver, isTrial }) => isOver && !isTrial),
+  ];
   if (counters.length === 0) return describeNoCounters(record);
   // SHADOW_MODE and a domain's mode take precedence over the counters. If `explanation` has both, the later line wins.
   const modeLine = explanation.findLast((line) =>

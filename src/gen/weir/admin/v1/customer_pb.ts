@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/customer.proto.
  */
 export const file_weir_admin_v1_customer: GenFile = /*@__PURE__*/
-  fileDesc("Chx3ZWlyL2FkbWluL3YxL2N1c3RvbWVyLnByb3RvEg13ZWlyLmFkbWluLnYxIqEBCghDdXN0b21lchIOCgZkb21haW4YASABKAkSEgoKZGVzY3JpcHRvchgCIAEoCRIMCgRwbGFuGAMgASgJEiwKBmxpbWl0cxgEIAMoCzIcLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJMaW1pdBITCgtiaWxsaW5nX2RheRgFIAEoCRIPCgdibG9ja2VkGAYgASgIEg8KB3N1bW1hcnkYByABKAkiLQoNQ3VzdG9tZXJMaW1pdBIMCgRuYW1lGAEgASgJEg4KBmFtb3VudBgCIAEoCSK8AQoOQ3VzdG9tZXJDaGFuZ2USEQoEcGxhbhgBIAEoCUgAiAEBEiwKBmxpbWl0cxgCIAMoCzIcLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJMaW1pdBIUCgxjbGVhcl9saW1pdHMYAyABKAgSGAoLYmlsbGluZ19kYXkYBCABKAlIAYgBARIUCgdibG9ja2VkGAUgASgISAKIAQFCBwoFX3BsYW5CDgoMX2JpbGxpbmdfZGF5QgoKCF9ibG9ja2VkIjgKEkdldEN1c3RvbWVyUmVxdWVzdBIOCgZkb21haW4YASABKAkSEgoKZGVzY3JpcHRvchgCIAEoCSLSAgoTR2V0Q3VzdG9tZXJSZXNwb25zZRIpCghjdXN0b21lchgBIAEoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXISEgoKaGFzX3JlY29yZBgCIAEoCBIoCghjb3VudGVycxgDIAMoCzIWLndlaXIuYWRtaW4udjEuQ291bnRlchIqCglvdmVycmlkZXMYBCADKAsyFy53ZWlyLmFkbWluLnYxLk92ZXJyaWRlEiwKB2hpc3RvcnkYBSADKAsyGy53ZWlyLmFkbWluLnYxLkhpc3RvcnlFbnRyeRINCgVwbGFucxgGIAMoCRIQCgh3YXJuaW5ncxgHIAMoCRIwChBjb3ZlcmVkX2NvdW50ZXJzGAggAygLMhYud2Vpci5hZG1pbi52MS5Db3VudGVyEg0KBW5vdGVzGAkgAygJEhYKDm1hdGNoX3dhcm5pbmdzGAsgAygJIs0BChVVcGRhdGVDdXN0b21lclJlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCmRlc2NyaXB0b3IYAiABKAkSLQoGY2hhbmdlGAMgASgLMh0ud2Vpci5hZG1pbi52MS5DdXN0b21lckNoYW5nZRIKCgJieRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFQoNdmFsaWRhdGVfb25seRgGIAEoCBIuCgpldmVudF90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCK5AQoWVXBkYXRlQ3VzdG9tZXJSZXNwb25zZRInCgZiZWZvcmUYASABKAsyFy53ZWlyLmFkbWluLnYxLkN1c3RvbWVyEiYKBWFmdGVyGAIgASgLMhcud2Vpci5hZG1pbi52MS5DdXN0b21lchIPCgdlZmZlY3RzGAMgAygJEhoKEnN0YXJ0c19uZXdfY291bnRlchgEIAEoCBIPCgdza2lwcGVkGAUgASgIEhAKCHdhcm5pbmdzGAYgAygJIp4BChVEZWxldGVDdXN0b21lclJlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCmRlc2NyaXB0b3IYAiABKAkSCgoCYnkYAyABKAkSDgoGcmVhc29uGAQgASgJEhUKDXZhbGlkYXRlX29ubHkYBSABKAgSLgoKZXZlbnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAifwoWRGVsZXRlQ3VzdG9tZXJSZXNwb25zZRInCgZiZWZvcmUYASABKAsyFy53ZWlyLmFkbWluLnYxLkN1c3RvbWVyEg8KB2VmZmVjdHMYAiADKAkSGgoSc3RhcnRzX25ld19jb3VudGVyGAMgASgIEg8KB3NraXBwZWQYBCABKAgi0QEKFExpc3RDdXN0b21lcnNSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRIOCgZzZWFyY2gYAiABKAkSEQoEcGxhbhgDIAEoCUgAiAEBEhQKB2Jsb2NrZWQYBCABKAhIAYgBARIQCghvcnBoYW5lZBgFIAEoCBIRCglwYWdlX3NpemUYBiABKA0SEgoKcGFnZV90b2tlbhgHIAEoCRIOCgZzb3J0ZWQYCCABKAgSEgoKd2l0aF91c2FnZRgJIAEoCEIHCgVfcGxhbkIKCghfYmxvY2tlZCLiAQoVTGlzdEN1c3RvbWVyc1Jlc3BvbnNlEioKCWN1c3RvbWVycxgBIAMoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXISFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEj4KBXVzYWdlGAMgAygLMi8ud2Vpci5hZG1pbi52MS5MaXN0Q3VzdG9tZXJzUmVzcG9uc2UuVXNhZ2VFbnRyeRpECgpVc2FnZUVudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoCzIWLndlaXIuYWRtaW4udjEuQ291bnRlcjoCOAEiPwoZR2V0Q3VzdG9tZXJTdW1tYXJ5UmVxdWVzdBIOCgZkb21haW4YASABKAkSEgoKcGFnZV90b2tlbhgCIAEoCSLsAQoaR2V0Q3VzdG9tZXJTdW1tYXJ5UmVzcG9uc2USEQoJY3VzdG9tZXJzGAEgASgBEg8KB2Jsb2NrZWQYAiABKAESEAoIb3JwaGFuZWQYAyABKAESJwoFcGxhbnMYBCADKAsyGC53ZWlyLmFkbWluLnYxLlBsYW5Db3VudBIsCgZncm91cHMYBSADKAsyHC53ZWlyLmFkbWluLnYxLkN1c3RvbWVyR3JvdXASEQoJdW5ncm91cGVkGAYgASgBEhcKD25leHRfcGFnZV90b2tlbhgHIAEoCRIVCg1kZWZpbmVkX3BsYW5zGAggAygJIiwKCVBsYW5Db3VudBIMCgRwbGFuGAEgASgJEhEKCWN1c3RvbWVycxgCIAEoASJeCg1DdXN0b21lckdyb3VwEigKB2V4YW1wbGUYASABKAsyFy53ZWlyLmFkbWluLnYxLkN1c3RvbWVyEhEKCWN1c3RvbWVycxgCIAEoARIQCgh3YXJuaW5ncxgDIAMoCSJRChJCZWdpbkltcG9ydFJlcXVlc3QSDgoGZG9tYWluGAEgASgJEgoKAmJ5GAIgASgJEg4KBnJlYXNvbhgDIAEoCRIPCgdyZXBsYWNlGAQgASgIIloKE0JlZ2luSW1wb3J0UmVzcG9uc2USEQoJaW1wb3J0X2lkGAEgASgJEgwKBGtleXMYAiADKAkSEwoLbGltaXRfbmFtZXMYAyADKAkSDQoFcGxhbnMYBCADKAkiWwoJSW1wb3J0Um93EgsKA3JvdxgBIAEoDRISCgpkZXNjcmlwdG9yGAIgASgJEi0KBmNoYW5nZRgDIAEoCzIdLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJDaGFuZ2UiaQoUQWRkSW1wb3J0Um93c1JlcXVlc3QSEQoJaW1wb3J0X2lkGAEgASgJEiYKBHJvd3MYAiADKAsyGC53ZWlyLmFkbWluLnYxLkltcG9ydFJvdxIWCg5hbGxvd19vcnBoYW5lZBgDIAEoCCJxChVBZGRJbXBvcnRSb3dzUmVzcG9uc2USKgoGZXJyb3JzGAEgAygLMhoud2Vpci5hZG1pbi52MS5JbXBvcnRFcnJvchIsCgh3YXJuaW5ncxgCIAMoCzIaLndlaXIuYWRtaW4udjEuSW1wb3J0RXJyb3IiKAoLSW1wb3J0RXJyb3ISCwoDcm93GAEgASgNEgwKBHRleHQYAiABKAki5AEKE0NvbW1pdEltcG9ydFJlcXVlc3QSEQoJaW1wb3J0X2lkGAEgASgJEhUKDXZhbGlkYXRlX29ubHkYAiABKAgSEQoJcm93X2NvdW50GAMgASgNEhQKDHJlcGxhY2Vfa2V5cxgEIAMoCRIUCgxrZWVwX2Jsb2NrZWQYBSABKAgSGQoMbWF4X3JlbW92YWxzGAYgASgNSACIAQESIAoTbWF4X3JlbW92YWxfcGVyY2VudBgHIAEoAUgBiAEBQg8KDV9tYXhfcmVtb3ZhbHNCFgoUX21heF9yZW1vdmFsX3BlcmNlbnQi4AEKFENvbW1pdEltcG9ydFJlc3BvbnNlEisKBmNvdW50cxgBIAEoCzIbLndlaXIuYWRtaW4udjEuSW1wb3J0Q291bnRzEi0KBnNhbXBsZRgCIAMoCzIdLndlaXIuYWRtaW4udjEuSW1wb3J0ZWRDaGFuZ2USFAoMbmV3X2NvdW50ZXJzGAMgASgBEgwKBGtlcHQYBCABKAESFAoMa2VwdF9ibG9ja2VkGAUgASgBEg8KB2NvdmVyZWQYBiABKAESDwoHdW5kb19pZBgHIAEoCRIQCgh3YXJuaW5ncxgIIAMoCSJSCgxJbXBvcnRDb3VudHMSDQoFYWRkZWQYASABKAESDwoHY2hhbmdlZBgCIAEoARIRCgl1bmNoYW5nZWQYAyABKAESDwoHcmVtb3ZlZBgEIAEoASJhCg5JbXBvcnRlZENoYW5nZRInCgZiZWZvcmUYASABKAsyFy53ZWlyLmFkbWluLnYxLkN1c3RvbWVyEiYKBWFmdGVyGAIgASgLMhcud2Vpci5hZG1pbi52MS5DdXN0b21lciInChJBYm9ydEltcG9ydFJlcXVlc3QSEQoJaW1wb3J0X2lkGAEgASgJIhUKE0Fib3J0SW1wb3J0UmVzcG9uc2UiZwoRVW5kb0ltcG9ydFJlcXVlc3QSDgoGZG9tYWluGAEgASgJEg8KB3VuZG9faWQYAiABKAkSCgoCYnkYAyABKAkSDgoGcmVhc29uGAQgASgJEhUKDXZhbGlkYXRlX29ubHkYBSABKAgicgoSVW5kb0ltcG9ydFJlc3BvbnNlEjMKBnJlc3VsdBgBIAEoCzIjLndlaXIuYWRtaW4udjEuQ29tbWl0SW1wb3J0UmVzcG9uc2USDwoHc2tpcHBlZBgCIAEoARIWCg5za2lwcGVkX3NhbXBsZRgDIAMoCSJfChJMaXN0SGlzdG9yeVJlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCmRlc2NyaXB0b3IYAiABKAkSEQoJcGFnZV9zaXplGAMgASgNEhIKCnBhZ2VfdG9rZW4YBCABKAkiXAoTTGlzdEhpc3RvcnlSZXNwb25zZRIsCgdlbnRyaWVzGAEgAygLMhsud2Vpci5hZG1pbi52MS5IaXN0b3J5RW50cnkSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIvEBCgxIaXN0b3J5RW50cnkSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgoKAmJ5GAIgASgJEg4KBnJlYXNvbhgDIAEoCRIOCgZhY3Rpb24YBCABKAkSDgoGZG9tYWluGAUgASgJEhIKCmRlc2NyaXB0b3IYBiABKAkSDAoEcnVsZRgHIAEoCRIOCgZiZWZvcmUYCCABKAkSDQoFYWZ0ZXIYCSABKAkSKwoGY291bnRzGAogASgLMhsud2Vpci5hZG1pbi52MS5JbXBvcnRDb3VudHMSDwoHdW5kb19pZBgLIAEoCTL2BwoPQ3VzdG9tZXJTZXJ2aWNlElQKC0dldEN1c3RvbWVyEiEud2Vpci5hZG1pbi52MS5HZXRDdXN0b21lclJlcXVlc3QaIi53ZWlyLmFkbWluLnYxLkdldEN1c3RvbWVyUmVzcG9uc2USXQoOVXBkYXRlQ3VzdG9tZXISJC53ZWlyLmFkbWluLnYxLlVwZGF0ZUN1c3RvbWVyUmVxdWVzdBolLndlaXIuYWRtaW4udjEuVXBkYXRlQ3VzdG9tZXJSZXNwb25zZRJdCg5EZWxldGVDdXN0b21lchIkLndlaXIuYWRtaW4udjEuRGVsZXRlQ3VzdG9tZXJSZXF1ZXN0GiUud2Vpci5hZG1pbi52MS5EZWxldGVDdXN0b21lclJlc3BvbnNlEloKDUxpc3RDdXN0b21lcnMSIy53ZWlyLmFkbWluLnYxLkxpc3RDdXN0b21lcnNSZXF1ZXN0GiQud2Vpci5hZG1pbi52MS5MaXN0Q3VzdG9tZXJzUmVzcG9uc2USaQoSR2V0Q3VzdG9tZXJTdW1tYXJ5Eigud2Vpci5hZG1pbi52MS5HZXRDdXN0b21lclN1bW1hcnlSZXF1ZXN0Gikud2Vpci5hZG1pbi52MS5HZXRDdXN0b21lclN1bW1hcnlSZXNwb25zZRJUCgtCZWdpbkltcG9ydBIhLndlaXIuYWRtaW4udjEuQmVnaW5JbXBvcnRSZXF1ZXN0GiIud2Vpci5hZG1pbi52MS5CZWdpbkltcG9ydFJlc3BvbnNlEloKDUFkZEltcG9ydFJvd3MSIy53ZWlyLmFkbWluLnYxLkFkZEltcG9ydFJvd3NSZXF1ZXN0GiQud2Vpci5hZG1pbi52MS5BZGRJbXBvcnRSb3dzUmVzcG9uc2USVwoMQ29tbWl0SW1wb3J0EiIud2Vpci5hZG1pbi52MS5Db21taXRJbXBvcnRSZXF1ZXN0GiMud2Vpci5hZG1pbi52MS5Db21taXRJbXBvcnRSZXNwb25zZRJUCgtBYm9ydEltcG9ydBIhLndlaXIuYWRtaW4udjEuQWJvcnRJbXBvcnRSZXF1ZXN0GiIud2Vpci5hZG1pbi52MS5BYm9ydEltcG9ydFJlc3BvbnNlElEKClVuZG9JbXBvcnQSIC53ZWlyLmFkbWluLnYxLlVuZG9JbXBvcnRSZXF1ZXN0GiEud2Vpci5hZG1pbi52MS5VbmRvSW1wb3J0UmVzcG9uc2USVAoLTGlzdEhpc3RvcnkSIS53ZWlyLmFkbWluLnYxLkxpc3RIaXN0b3J5UmVxdWVzdBoiLndlaXIuYWRtaW4udjEuTGlzdEhpc3RvcnlSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_admin_v1_admin]);
+  fileDesc("Chx3ZWlyL2FkbWluL3YxL2N1c3RvbWVyLnByb3RvEg13ZWlyLmFkbWluLnYxItIBCghDdXN0b21lchIOCgZkb21haW4YASABKAkSEgoKZGVzY3JpcHRvchgCIAEoCRIMCgRwbGFuGAMgASgJEiwKBmxpbWl0cxgEIAMoCzIcLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJMaW1pdBITCgtiaWxsaW5nX2RheRgFIAEoCRIPCgdibG9ja2VkGAYgASgIEg8KB3N1bW1hcnkYByABKAkSLwoMZGF0ZWRfdmFsdWVzGAggAygLMhkud2Vpci5hZG1pbi52MS5EYXRlZFZhbHVlIsoBCgpEYXRlZFZhbHVlEg4KBHBsYW4YASABKAlIABItCgVsaW1pdBgCIAEoCzIcLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJMaW1pdEgAEigKBGZyb20YAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZhY3RpdmUYBSABKAgSDwoHc3VtbWFyeRgGIAEoCUIHCgV2YWx1ZSItCg1DdXN0b21lckxpbWl0EgwKBG5hbWUYASABKAkSDgoGYW1vdW50GAIgASgJIrICCg5DdXN0b21lckNoYW5nZRIRCgRwbGFuGAEgASgJSACIAQESLAoGbGltaXRzGAIgAygLMhwud2Vpci5hZG1pbi52MS5DdXN0b21lckxpbWl0EhQKDGNsZWFyX2xpbWl0cxgDIAEoCBIYCgtiaWxsaW5nX2RheRgEIAEoCUgBiAEBEhQKB2Jsb2NrZWQYBSABKAhIAogBARIRCgRmcm9tGAYgASgJSAOIAQESEgoFdW50aWwYByABKAlIBIgBARIOCgZjYW5jZWwYCCADKAkSGQoMZGF0ZWRfdmFsdWVzGAkgASgJSAWIAQFCBwoFX3BsYW5CDgoMX2JpbGxpbmdfZGF5QgoKCF9ibG9ja2VkQgcKBV9mcm9tQggKBl91bnRpbEIPCg1fZGF0ZWRfdmFsdWVzIjgKEkdldEN1c3RvbWVyUmVxdWVzdBIOCgZkb21haW4YASABKAkSEgoKZGVzY3JpcHRvchgCIAEoCSLSAgoTR2V0Q3VzdG9tZXJSZXNwb25zZRIpCghjdXN0b21lchgBIAEoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXISEgoKaGFzX3JlY29yZBgCIAEoCBIoCghjb3VudGVycxgDIAMoCzIWLndlaXIuYWRtaW4udjEuQ291bnRlchIqCglvdmVycmlkZXMYBCADKAsyFy53ZWlyLmFkbWluLnYxLk92ZXJyaWRlEiwKB2hpc3RvcnkYBSADKAsyGy53ZWlyLmFkbWluLnYxLkhpc3RvcnlFbnRyeRINCgVwbGFucxgGIAMoCRIQCgh3YXJuaW5ncxgHIAMoCRIwChBjb3ZlcmVkX2NvdW50ZXJzGAggAygLMhYud2Vpci5hZG1pbi52MS5Db3VudGVyEg0KBW5vdGVzGAkgAygJEhYKDm1hdGNoX3dhcm5pbmdzGAsgAygJIuEBChVVcGRhdGVDdXN0b21lclJlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCmRlc2NyaXB0b3IYAiABKAkSLQoGY2hhbmdlGAMgASgLMh0ud2Vpci5hZG1pbi52MS5DdXN0b21lckNoYW5nZRIKCgJieRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFQoNdmFsaWRhdGVfb25seRgGIAEoCBIuCgpldmVudF90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpyZXF1ZXN0X2lkGAggASgJIrkBChZVcGRhdGVDdXN0b21lclJlc3BvbnNlEicKBmJlZm9yZRgBIAEoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXISJgoFYWZ0ZXIYAiABKAsyFy53ZWlyLmFkbWluLnYxLkN1c3RvbWVyEg8KB2VmZmVjdHMYAyADKAkSGgoSc3RhcnRzX25ld19jb3VudGVyGAQgASgIEg8KB3NraXBwZWQYBSABKAgSEAoId2FybmluZ3MYBiADKAkingEKFURlbGV0ZUN1c3RvbWVyUmVxdWVzdBIOCgZkb21haW4YASABKAkSEgoKZGVzY3JpcHRvchgCIAEoCRIKCgJieRgDIAEoCRIOCgZyZWFzb24YBCABKAkSFQoNdmFsaWRhdGVfb25seRgFIAEoCBIuCgpldmVudF90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJ/ChZEZWxldGVDdXN0b21lclJlc3BvbnNlEicKBmJlZm9yZRgBIAEoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXISDwoHZWZmZWN0cxgCIAMoCRIaChJzdGFydHNfbmV3X2NvdW50ZXIYAyABKAgSDwoHc2tpcHBlZBgEIAEoCCLRAQoUTGlzdEN1c3RvbWVyc1JlcXVlc3QSDgoGZG9tYWluGAEgASgJEg4KBnNlYXJjaBgCIAEoCRIRCgRwbGFuGAMgASgJSACIAQESFAoHYmxvY2tlZBgEIAEoCEgBiAEBEhAKCG9ycGhhbmVkGAUgASgIEhEKCXBhZ2Vfc2l6ZRgGIAEoDRISCgpwYWdlX3Rva2VuGAcgASgJEg4KBnNvcnRlZBgIIAEoCBISCgp3aXRoX3VzYWdlGAkgASgIQgcKBV9wbGFuQgoKCF9ibG9ja2VkIuIBChVMaXN0Q3VzdG9tZXJzUmVzcG9uc2USKgoJY3VzdG9tZXJzGAEgAygLMhcud2Vpci5hZG1pbi52MS5DdXN0b21lchIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSPgoFdXNhZ2UYAyADKAsyLy53ZWlyLmFkbWluLnYxLkxpc3RDdXN0b21lcnNSZXNwb25zZS5Vc2FnZUVudHJ5GkQKClVzYWdlRW50cnkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgLMhYud2Vpci5hZG1pbi52MS5Db3VudGVyOgI4ASI/ChlHZXRDdXN0b21lclN1bW1hcnlSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRISCgpwYWdlX3Rva2VuGAIgASgJIuwBChpHZXRDdXN0b21lclN1bW1hcnlSZXNwb25zZRIRCgljdXN0b21lcnMYASABKAESDwoHYmxvY2tlZBgCIAEoARIQCghvcnBoYW5lZBgDIAEoARInCgVwbGFucxgEIAMoCzIYLndlaXIuYWRtaW4udjEuUGxhbkNvdW50EiwKBmdyb3VwcxgFIAMoCzIcLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJHcm91cBIRCgl1bmdyb3VwZWQYBiABKAESFwoPbmV4dF9wYWdlX3Rva2VuGAcgASgJEhUKDWRlZmluZWRfcGxhbnMYCCADKAkiLAoJUGxhbkNvdW50EgwKBHBsYW4YASABKAkSEQoJY3VzdG9tZXJzGAIgASgBIl4KDUN1c3RvbWVyR3JvdXASKAoHZXhhbXBsZRgBIAEoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXISEQoJY3VzdG9tZXJzGAIgASgBEhAKCHdhcm5pbmdzGAMgAygJInwKEkJlZ2luSW1wb3J0UmVxdWVzdBIOCgZkb21haW4YASABKAkSCgoCYnkYAiABKAkSDgoGcmVhc29uGAMgASgJEg8KB3JlcGxhY2UYBCABKAgSKQoFYXNfb2YYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIngKE0JlZ2luSW1wb3J0UmVzcG9uc2USEQoJaW1wb3J0X2lkGAEgASgJEgwKBGtleXMYAiADKAkSEwoLbGltaXRfbmFtZXMYAyADKAkSDQoFcGxhbnMYBCADKAkSHAoUYWNjZXB0c19kYXRlZF92YWx1ZXMYBSABKAgiWwoJSW1wb3J0Um93EgsKA3JvdxgBIAEoDRISCgpkZXNjcmlwdG9yGAIgASgJEi0KBmNoYW5nZRgDIAEoCzIdLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJDaGFuZ2UiaQoUQWRkSW1wb3J0Um93c1JlcXVlc3QSEQoJaW1wb3J0X2lkGAEgASgJEiYKBHJvd3MYAiADKAsyGC53ZWlyLmFkbWluLnYxLkltcG9ydFJvdxIWCg5hbGxvd19vcnBoYW5lZBgDIAEoCCJxChVBZGRJbXBvcnRSb3dzUmVzcG9uc2USKgoGZXJyb3JzGAEgAygLMhoud2Vpci5hZG1pbi52MS5JbXBvcnRFcnJvchIsCgh3YXJuaW5ncxgCIAMoCzIaLndlaXIuYWRtaW4udjEuSW1wb3J0RXJyb3IiKAoLSW1wb3J0RXJyb3ISCwoDcm93GAEgASgNEgwKBHRleHQYAiABKAki5AEKE0NvbW1pdEltcG9ydFJlcXVlc3QSEQoJaW1wb3J0X2lkGAEgASgJEhUKDXZhbGlkYXRlX29ubHkYAiABKAgSEQoJcm93X2NvdW50GAMgASgNEhQKDHJlcGxhY2Vfa2V5cxgEIAMoCRIUCgxrZWVwX2Jsb2NrZWQYBSABKAgSGQoMbWF4X3JlbW92YWxzGAYgASgNSACIAQESIAoTbWF4X3JlbW92YWxfcGVyY2VudBgHIAEoAUgBiAEBQg8KDV9tYXhfcmVtb3ZhbHNCFgoUX21heF9yZW1vdmFsX3BlcmNlbnQiiwIKFENvbW1pdEltcG9ydFJlc3BvbnNlEisKBmNvdW50cxgBIAEoCzIbLndlaXIuYWRtaW4udjEuSW1wb3J0Q291bnRzEi0KBnNhbXBsZRgCIAMoCzIdLndlaXIuYWRtaW4udjEuSW1wb3J0ZWRDaGFuZ2USFAoMbmV3X2NvdW50ZXJzGAMgASgBEgwKBGtlcHQYBCABKAESFAoMa2VwdF9ibG9ja2VkGAUgASgBEg8KB2NvdmVyZWQYBiABKAESDwoHdW5kb19pZBgHIAEoCRIQCgh3YXJuaW5ncxgIIAMoCRISCgprZXB0X25ld2VyGAkgASgBEhUKDWtlcHRfdW5saXN0ZWQYCiABKAEiUgoMSW1wb3J0Q291bnRzEg0KBWFkZGVkGAEgASgBEg8KB2NoYW5nZWQYAiABKAESEQoJdW5jaGFuZ2VkGAMgASgBEg8KB3JlbW92ZWQYBCABKAEiYQoOSW1wb3J0ZWRDaGFuZ2USJwoGYmVmb3JlGAEgASgLMhcud2Vpci5hZG1pbi52MS5DdXN0b21lchImCgVhZnRlchgCIAEoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXIiJwoSQWJvcnRJbXBvcnRSZXF1ZXN0EhEKCWltcG9ydF9pZBgBIAEoCSIVChNBYm9ydEltcG9ydFJlc3BvbnNlImcKEVVuZG9JbXBvcnRSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRIPCgd1bmRvX2lkGAIgASgJEgoKAmJ5GAMgASgJEg4KBnJlYXNvbhgEIAEoCRIVCg12YWxpZGF0ZV9vbmx5GAUgASgIInIKElVuZG9JbXBvcnRSZXNwb25zZRIzCgZyZXN1bHQYASABKAsyIy53ZWlyLmFkbWluLnYxLkNvbW1pdEltcG9ydFJlc3BvbnNlEg8KB3NraXBwZWQYAiABKAESFgoOc2tpcHBlZF9zYW1wbGUYAyADKAkiXwoSTGlzdEhpc3RvcnlSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRISCgpkZXNjcmlwdG9yGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoDRISCgpwYWdlX3Rva2VuGAQgASgJIlwKE0xpc3RIaXN0b3J5UmVzcG9uc2USLAoHZW50cmllcxgBIAMoCzIbLndlaXIuYWRtaW4udjEuSGlzdG9yeUVudHJ5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSLxAQoMSGlzdG9yeUVudHJ5EiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIKCgJieRgCIAEoCRIOCgZyZWFzb24YAyABKAkSDgoGYWN0aW9uGAQgASgJEg4KBmRvbWFpbhgFIAEoCRISCgpkZXNjcmlwdG9yGAYgASgJEgwKBHJ1bGUYByABKAkSDgoGYmVmb3JlGAggASgJEg0KBWFmdGVyGAkgASgJEisKBmNvdW50cxgKIAEoCzIbLndlaXIuYWRtaW4udjEuSW1wb3J0Q291bnRzEg8KB3VuZG9faWQYCyABKAky9gcKD0N1c3RvbWVyU2VydmljZRJUCgtHZXRDdXN0b21lchIhLndlaXIuYWRtaW4udjEuR2V0Q3VzdG9tZXJSZXF1ZXN0GiIud2Vpci5hZG1pbi52MS5HZXRDdXN0b21lclJlc3BvbnNlEl0KDlVwZGF0ZUN1c3RvbWVyEiQud2Vpci5hZG1pbi52MS5VcGRhdGVDdXN0b21lclJlcXVlc3QaJS53ZWlyLmFkbWluLnYxLlVwZGF0ZUN1c3RvbWVyUmVzcG9uc2USXQoORGVsZXRlQ3VzdG9tZXISJC53ZWlyLmFkbWluLnYxLkRlbGV0ZUN1c3RvbWVyUmVxdWVzdBolLndlaXIuYWRtaW4udjEuRGVsZXRlQ3VzdG9tZXJSZXNwb25zZRJaCg1MaXN0Q3VzdG9tZXJzEiMud2Vpci5hZG1pbi52MS5MaXN0Q3VzdG9tZXJzUmVxdWVzdBokLndlaXIuYWRtaW4udjEuTGlzdEN1c3RvbWVyc1Jlc3BvbnNlEmkKEkdldEN1c3RvbWVyU3VtbWFyeRIoLndlaXIuYWRtaW4udjEuR2V0Q3VzdG9tZXJTdW1tYXJ5UmVxdWVzdBopLndlaXIuYWRtaW4udjEuR2V0Q3VzdG9tZXJTdW1tYXJ5UmVzcG9uc2USVAoLQmVnaW5JbXBvcnQSIS53ZWlyLmFkbWluLnYxLkJlZ2luSW1wb3J0UmVxdWVzdBoiLndlaXIuYWRtaW4udjEuQmVnaW5JbXBvcnRSZXNwb25zZRJaCg1BZGRJbXBvcnRSb3dzEiMud2Vpci5hZG1pbi52MS5BZGRJbXBvcnRSb3dzUmVxdWVzdBokLndlaXIuYWRtaW4udjEuQWRkSW1wb3J0Um93c1Jlc3BvbnNlElcKDENvbW1pdEltcG9ydBIiLndlaXIuYWRtaW4udjEuQ29tbWl0SW1wb3J0UmVxdWVzdBojLndlaXIuYWRtaW4udjEuQ29tbWl0SW1wb3J0UmVzcG9uc2USVAoLQWJvcnRJbXBvcnQSIS53ZWlyLmFkbWluLnYxLkFib3J0SW1wb3J0UmVxdWVzdBoiLndlaXIuYWRtaW4udjEuQWJvcnRJbXBvcnRSZXNwb25zZRJRCgpVbmRvSW1wb3J0EiAud2Vpci5hZG1pbi52MS5VbmRvSW1wb3J0UmVxdWVzdBohLndlaXIuYWRtaW4udjEuVW5kb0ltcG9ydFJlc3BvbnNlElQKC0xpc3RIaXN0b3J5EiEud2Vpci5hZG1pbi52MS5MaXN0SGlzdG9yeVJlcXVlc3QaIi53ZWlyLmFkbWluLnYxLkxpc3RIaXN0b3J5UmVzcG9uc2ViBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_admin_v1_admin]);
 
 /**
  * The permanent record of one descriptor.
@@ -37,7 +37,7 @@ export type Customer = Message<"weir.admin.v1.Customer"> & {
   descriptor: string;
 
   /**
-   * A plan from the limits file, or empty.
+   * The undated plan from the limits file, or empty.
    *
    * @generated from field: string plan = 3;
    */
@@ -70,6 +70,14 @@ export type Customer = Message<"weir.admin.v1.Customer"> & {
    * @generated from field: string summary = 7;
    */
   summary: string;
+
+  /**
+   * The trials, top-ups and scheduled changes that have not ended. A value without an end moves to `plan` or `limits`
+   * when it starts.
+   *
+   * @generated from field: repeated weir.admin.v1.DatedValue dated_values = 8;
+   */
+  datedValues: DatedValue[];
 };
 
 /**
@@ -78,6 +86,69 @@ export type Customer = Message<"weir.admin.v1.Customer"> & {
  */
 export const CustomerSchema: GenMessage<Customer> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_customer, 0);
+
+/**
+ * A plan or limit that lies over the undated one for a span of time.
+ *
+ * @generated from message weir.admin.v1.DatedValue
+ */
+export type DatedValue = Message<"weir.admin.v1.DatedValue"> & {
+  /**
+   * @generated from oneof weir.admin.v1.DatedValue.value
+   */
+  value: {
+    /**
+     * Empty stands for the default limits.
+     *
+     * @generated from field: string plan = 1;
+     */
+    value: string;
+    case: "plan";
+  } | {
+    /**
+     * An amount such as `+500` is a top-up.
+     *
+     * @generated from field: weir.admin.v1.CustomerLimit limit = 2;
+     */
+    value: CustomerLimit;
+    case: "limit";
+  } | { case: undefined; value?: undefined };
+
+  /**
+   * Absent if the value applied at once.
+   *
+   * @generated from field: google.protobuf.Timestamp from = 3;
+   */
+  from?: Timestamp | undefined;
+
+  /**
+   * Absent if the value never ends.
+   *
+   * @generated from field: google.protobuf.Timestamp until = 4;
+   */
+  until?: Timestamp | undefined;
+
+  /**
+   * The value applies now.
+   *
+   * @generated from field: bool active = 5;
+   */
+  active: boolean;
+
+  /**
+   * For display and for `CustomerChange.dated_values`, such as `plan pro until 2027-02-01T00:00:00Z`.
+   *
+   * @generated from field: string summary = 6;
+   */
+  summary: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.DatedValue.
+ * Use `create(DatedValueSchema)` to create a new message.
+ */
+export const DatedValueSchema: GenMessage<DatedValue> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_customer, 1);
 
 /**
  * @generated from message weir.admin.v1.CustomerLimit
@@ -92,6 +163,7 @@ export type CustomerLimit = Message<"weir.admin.v1.CustomerLimit"> & {
 
   /**
    * `25000`, `25000/month`, `20 at once` or `unlimited`. In a change, empty removes the own limits with this name.
+   * With `until`, `+500` is a top-up, which adds to the limit that applies and to an earlier top-up.
    *
    * @generated from field: string amount = 2;
    */
@@ -103,7 +175,7 @@ export type CustomerLimit = Message<"weir.admin.v1.CustomerLimit"> & {
  * Use `create(CustomerLimitSchema)` to create a new message.
  */
 export const CustomerLimitSchema: GenMessage<CustomerLimit> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 1);
+  messageDesc(file_weir_admin_v1_customer, 2);
 
 /**
  * A partial update. Absent fields keep their values.
@@ -112,7 +184,7 @@ export const CustomerLimitSchema: GenMessage<CustomerLimit> = /*@__PURE__*/
  */
 export type CustomerChange = Message<"weir.admin.v1.CustomerChange"> & {
   /**
-   * Empty removes the plan.
+   * Empty removes the plan. A change of the undated plan ends the dated plan.
    *
    * @generated from field: optional string plan = 1;
    */
@@ -143,6 +215,34 @@ export type CustomerChange = Message<"weir.admin.v1.CustomerChange"> & {
    * @generated from field: optional bool blocked = 5;
    */
   blocked?: boolean | undefined;
+
+  /**
+   * Makes `plan` and `limits` dated values that start at this time: RFC 3339, a date (midnight UTC) or `period-end`.
+   *
+   * @generated from field: optional string from = 6;
+   */
+  from?: string | undefined;
+
+  /**
+   * Makes `plan` and `limits` dated values that end at this time, in the same formats.
+   *
+   * @generated from field: optional string until = 7;
+   */
+  until?: string | undefined;
+
+  /**
+   * The dated values to remove: `plan`, or the name of a limit.
+   *
+   * @generated from field: repeated string cancel = 8;
+   */
+  cancel: string[];
+
+  /**
+   * Replaces all dated values with these summaries, separated by semicolons, as in an export.
+   *
+   * @generated from field: optional string dated_values = 9;
+   */
+  datedValues?: string | undefined;
 };
 
 /**
@@ -150,7 +250,7 @@ export type CustomerChange = Message<"weir.admin.v1.CustomerChange"> & {
  * Use `create(CustomerChangeSchema)` to create a new message.
  */
 export const CustomerChangeSchema: GenMessage<CustomerChange> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 2);
+  messageDesc(file_weir_admin_v1_customer, 3);
 
 /**
  * @generated from message weir.admin.v1.GetCustomerRequest
@@ -172,7 +272,7 @@ export type GetCustomerRequest = Message<"weir.admin.v1.GetCustomerRequest"> & {
  * Use `create(GetCustomerRequestSchema)` to create a new message.
  */
 export const GetCustomerRequestSchema: GenMessage<GetCustomerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 3);
+  messageDesc(file_weir_admin_v1_customer, 4);
 
 /**
  * @generated from message weir.admin.v1.GetCustomerResponse
@@ -253,7 +353,7 @@ export type GetCustomerResponse = Message<"weir.admin.v1.GetCustomerResponse"> &
  * Use `create(GetCustomerResponseSchema)` to create a new message.
  */
 export const GetCustomerResponseSchema: GenMessage<GetCustomerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 4);
+  messageDesc(file_weir_admin_v1_customer, 5);
 
 /**
  * @generated from message weir.admin.v1.UpdateCustomerRequest
@@ -301,6 +401,14 @@ export type UpdateCustomerRequest = Message<"weir.admin.v1.UpdateCustomerRequest
    * @generated from field: google.protobuf.Timestamp event_time = 7;
    */
   eventTime?: Timestamp | undefined;
+
+  /**
+   * Identifies a top-up, such as the ID of its payment, so that a retry adds nothing. A top-up requires this field or
+   * `event_time`. Without it, top-ups with the same `event_time` and amounts count as one.
+   *
+   * @generated from field: string request_id = 8;
+   */
+  requestId: string;
 };
 
 /**
@@ -308,7 +416,7 @@ export type UpdateCustomerRequest = Message<"weir.admin.v1.UpdateCustomerRequest
  * Use `create(UpdateCustomerRequestSchema)` to create a new message.
  */
 export const UpdateCustomerRequestSchema: GenMessage<UpdateCustomerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 5);
+  messageDesc(file_weir_admin_v1_customer, 6);
 
 /**
  * @generated from message weir.admin.v1.UpdateCustomerResponse
@@ -343,7 +451,8 @@ export type UpdateCustomerResponse = Message<"weir.admin.v1.UpdateCustomerRespon
   startsNewCounter: boolean;
 
   /**
-   * Some or all of the change was skipped, because `event_time` is older than another change.
+   * Some or all of the change was skipped, because `event_time` is older than another change, its dated value has
+   * already ended, or it repeats a top-up.
    *
    * @generated from field: bool skipped = 5;
    */
@@ -362,7 +471,7 @@ export type UpdateCustomerResponse = Message<"weir.admin.v1.UpdateCustomerRespon
  * Use `create(UpdateCustomerResponseSchema)` to create a new message.
  */
 export const UpdateCustomerResponseSchema: GenMessage<UpdateCustomerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 6);
+  messageDesc(file_weir_admin_v1_customer, 7);
 
 /**
  * @generated from message weir.admin.v1.DeleteCustomerRequest
@@ -412,7 +521,7 @@ export type DeleteCustomerRequest = Message<"weir.admin.v1.DeleteCustomerRequest
  * Use `create(DeleteCustomerRequestSchema)` to create a new message.
  */
 export const DeleteCustomerRequestSchema: GenMessage<DeleteCustomerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 7);
+  messageDesc(file_weir_admin_v1_customer, 8);
 
 /**
  * @generated from message weir.admin.v1.DeleteCustomerResponse
@@ -452,7 +561,7 @@ export type DeleteCustomerResponse = Message<"weir.admin.v1.DeleteCustomerRespon
  * Use `create(DeleteCustomerResponseSchema)` to create a new message.
  */
 export const DeleteCustomerResponseSchema: GenMessage<DeleteCustomerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 8);
+  messageDesc(file_weir_admin_v1_customer, 9);
 
 /**
  * @generated from message weir.admin.v1.ListCustomersRequest
@@ -473,7 +582,7 @@ export type ListCustomersRequest = Message<"weir.admin.v1.ListCustomersRequest">
   search: string;
 
   /**
-   * Empty selects customers without a plan.
+   * The plan that applies now, which may be a dated one. Empty selects customers without a plan.
    *
    * @generated from field: optional string plan = 3;
    */
@@ -525,7 +634,7 @@ export type ListCustomersRequest = Message<"weir.admin.v1.ListCustomersRequest">
  * Use `create(ListCustomersRequestSchema)` to create a new message.
  */
 export const ListCustomersRequestSchema: GenMessage<ListCustomersRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 9);
+  messageDesc(file_weir_admin_v1_customer, 10);
 
 /**
  * @generated from message weir.admin.v1.ListCustomersResponse
@@ -558,7 +667,7 @@ export type ListCustomersResponse = Message<"weir.admin.v1.ListCustomersResponse
  * Use `create(ListCustomersResponseSchema)` to create a new message.
  */
 export const ListCustomersResponseSchema: GenMessage<ListCustomersResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 10);
+  messageDesc(file_weir_admin_v1_customer, 11);
 
 /**
  * @generated from message weir.admin.v1.GetCustomerSummaryRequest
@@ -582,7 +691,7 @@ export type GetCustomerSummaryRequest = Message<"weir.admin.v1.GetCustomerSummar
  * Use `create(GetCustomerSummaryRequestSchema)` to create a new message.
  */
 export const GetCustomerSummaryRequestSchema: GenMessage<GetCustomerSummaryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 11);
+  messageDesc(file_weir_admin_v1_customer, 12);
 
 /**
  * @generated from message weir.admin.v1.GetCustomerSummaryResponse
@@ -648,7 +757,7 @@ export type GetCustomerSummaryResponse = Message<"weir.admin.v1.GetCustomerSumma
  * Use `create(GetCustomerSummaryResponseSchema)` to create a new message.
  */
 export const GetCustomerSummaryResponseSchema: GenMessage<GetCustomerSummaryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 12);
+  messageDesc(file_weir_admin_v1_customer, 13);
 
 /**
  * @generated from message weir.admin.v1.PlanCount
@@ -670,7 +779,7 @@ export type PlanCount = Message<"weir.admin.v1.PlanCount"> & {
  * Use `create(PlanCountSchema)` to create a new message.
  */
 export const PlanCountSchema: GenMessage<PlanCount> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 13);
+  messageDesc(file_weir_admin_v1_customer, 14);
 
 /**
  * Customers that match the same rule, and whose records differ at most in the value of the billing day.
@@ -701,7 +810,7 @@ export type CustomerGroup = Message<"weir.admin.v1.CustomerGroup"> & {
  * Use `create(CustomerGroupSchema)` to create a new message.
  */
 export const CustomerGroupSchema: GenMessage<CustomerGroup> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 14);
+  messageDesc(file_weir_admin_v1_customer, 15);
 
 /**
  * @generated from message weir.admin.v1.BeginImportRequest
@@ -732,6 +841,13 @@ export type BeginImportRequest = Message<"weir.admin.v1.BeginImportRequest"> & {
    * @generated from field: bool replace = 4;
    */
   replace: boolean;
+
+  /**
+   * When the rows were exported. Newer changes are kept, as with `event_time` in UpdateCustomerRequest.
+   *
+   * @generated from field: google.protobuf.Timestamp as_of = 5;
+   */
+  asOf?: Timestamp | undefined;
 };
 
 /**
@@ -739,7 +855,7 @@ export type BeginImportRequest = Message<"weir.admin.v1.BeginImportRequest"> & {
  * Use `create(BeginImportRequestSchema)` to create a new message.
  */
 export const BeginImportRequestSchema: GenMessage<BeginImportRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 15);
+  messageDesc(file_weir_admin_v1_customer, 16);
 
 /**
  * @generated from message weir.admin.v1.BeginImportResponse
@@ -770,6 +886,13 @@ export type BeginImportResponse = Message<"weir.admin.v1.BeginImportResponse"> &
    * @generated from field: repeated string plans = 4;
    */
   plans: string[];
+
+  /**
+   * Rows may have `dated_values`, which replicas before 0.6.0 reject.
+   *
+   * @generated from field: bool accepts_dated_values = 5;
+   */
+  acceptsDatedValues: boolean;
 };
 
 /**
@@ -777,7 +900,7 @@ export type BeginImportResponse = Message<"weir.admin.v1.BeginImportResponse"> &
  * Use `create(BeginImportResponseSchema)` to create a new message.
  */
 export const BeginImportResponseSchema: GenMessage<BeginImportResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 16);
+  messageDesc(file_weir_admin_v1_customer, 17);
 
 /**
  * @generated from message weir.admin.v1.ImportRow
@@ -806,7 +929,7 @@ export type ImportRow = Message<"weir.admin.v1.ImportRow"> & {
  * Use `create(ImportRowSchema)` to create a new message.
  */
 export const ImportRowSchema: GenMessage<ImportRow> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 17);
+  messageDesc(file_weir_admin_v1_customer, 18);
 
 /**
  * @generated from message weir.admin.v1.AddImportRowsRequest
@@ -837,7 +960,7 @@ export type AddImportRowsRequest = Message<"weir.admin.v1.AddImportRowsRequest">
  * Use `create(AddImportRowsRequestSchema)` to create a new message.
  */
 export const AddImportRowsRequestSchema: GenMessage<AddImportRowsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 18);
+  messageDesc(file_weir_admin_v1_customer, 19);
 
 /**
  * @generated from message weir.admin.v1.AddImportRowsResponse
@@ -863,7 +986,7 @@ export type AddImportRowsResponse = Message<"weir.admin.v1.AddImportRowsResponse
  * Use `create(AddImportRowsResponseSchema)` to create a new message.
  */
 export const AddImportRowsResponseSchema: GenMessage<AddImportRowsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 19);
+  messageDesc(file_weir_admin_v1_customer, 20);
 
 /**
  * @generated from message weir.admin.v1.ImportError
@@ -885,7 +1008,7 @@ export type ImportError = Message<"weir.admin.v1.ImportError"> & {
  * Use `create(ImportErrorSchema)` to create a new message.
  */
 export const ImportErrorSchema: GenMessage<ImportError> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 20);
+  messageDesc(file_weir_admin_v1_customer, 21);
 
 /**
  * @generated from message weir.admin.v1.CommitImportRequest
@@ -944,7 +1067,7 @@ export type CommitImportRequest = Message<"weir.admin.v1.CommitImportRequest"> &
  * Use `create(CommitImportRequestSchema)` to create a new message.
  */
 export const CommitImportRequestSchema: GenMessage<CommitImportRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 21);
+  messageDesc(file_weir_admin_v1_customer, 22);
 
 /**
  * @generated from message weir.admin.v1.CommitImportResponse
@@ -1001,6 +1124,20 @@ export type CommitImportResponse = Message<"weir.admin.v1.CommitImportResponse">
    * @generated from field: repeated string warnings = 8;
    */
   warnings: string[];
+
+  /**
+   * The number of rows of which `as_of` skipped a field, among the rows that this replica received.
+   *
+   * @generated from field: double kept_newer = 9;
+   */
+  keptNewer: number;
+
+  /**
+   * The number of unlisted records that `replace` reduced to their newer changes and their dated values with an end.
+   *
+   * @generated from field: double kept_unlisted = 10;
+   */
+  keptUnlisted: number;
 };
 
 /**
@@ -1008,7 +1145,7 @@ export type CommitImportResponse = Message<"weir.admin.v1.CommitImportResponse">
  * Use `create(CommitImportResponseSchema)` to create a new message.
  */
 export const CommitImportResponseSchema: GenMessage<CommitImportResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 22);
+  messageDesc(file_weir_admin_v1_customer, 23);
 
 /**
  * @generated from message weir.admin.v1.ImportCounts
@@ -1040,7 +1177,7 @@ export type ImportCounts = Message<"weir.admin.v1.ImportCounts"> & {
  * Use `create(ImportCountsSchema)` to create a new message.
  */
 export const ImportCountsSchema: GenMessage<ImportCounts> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 23);
+  messageDesc(file_weir_admin_v1_customer, 24);
 
 /**
  * @generated from message weir.admin.v1.ImportedChange
@@ -1066,7 +1203,7 @@ export type ImportedChange = Message<"weir.admin.v1.ImportedChange"> & {
  * Use `create(ImportedChangeSchema)` to create a new message.
  */
 export const ImportedChangeSchema: GenMessage<ImportedChange> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 24);
+  messageDesc(file_weir_admin_v1_customer, 25);
 
 /**
  * @generated from message weir.admin.v1.AbortImportRequest
@@ -1083,7 +1220,7 @@ export type AbortImportRequest = Message<"weir.admin.v1.AbortImportRequest"> & {
  * Use `create(AbortImportRequestSchema)` to create a new message.
  */
 export const AbortImportRequestSchema: GenMessage<AbortImportRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 25);
+  messageDesc(file_weir_admin_v1_customer, 26);
 
 /**
  * @generated from message weir.admin.v1.AbortImportResponse
@@ -1096,7 +1233,7 @@ export type AbortImportResponse = Message<"weir.admin.v1.AbortImportResponse"> &
  * Use `create(AbortImportResponseSchema)` to create a new message.
  */
 export const AbortImportResponseSchema: GenMessage<AbortImportResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 26);
+  messageDesc(file_weir_admin_v1_customer, 27);
 
 /**
  * @generated from message weir.admin.v1.UndoImportRequest
@@ -1141,7 +1278,7 @@ export type UndoImportRequest = Message<"weir.admin.v1.UndoImportRequest"> & {
  * Use `create(UndoImportRequestSchema)` to create a new message.
  */
 export const UndoImportRequestSchema: GenMessage<UndoImportRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 27);
+  messageDesc(file_weir_admin_v1_customer, 28);
 
 /**
  * @generated from message weir.admin.v1.UndoImportResponse
@@ -1174,7 +1311,7 @@ export type UndoImportResponse = Message<"weir.admin.v1.UndoImportResponse"> & {
  * Use `create(UndoImportResponseSchema)` to create a new message.
  */
 export const UndoImportResponseSchema: GenMessage<UndoImportResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 28);
+  messageDesc(file_weir_admin_v1_customer, 29);
 
 /**
  * @generated from message weir.admin.v1.ListHistoryRequest
@@ -1189,6 +1326,7 @@ export type ListHistoryRequest = Message<"weir.admin.v1.ListHistoryRequest"> & {
 
   /**
    * Selects the changes to one descriptor, and large imports whose changes are no longer known. Requires `domain`.
+   * With `customer_key`, a customer's history includes their longer descriptors.
    *
    * @generated from field: string descriptor = 2;
    */
@@ -1214,7 +1352,7 @@ export type ListHistoryRequest = Message<"weir.admin.v1.ListHistoryRequest"> & {
  * Use `create(ListHistoryRequestSchema)` to create a new message.
  */
 export const ListHistoryRequestSchema: GenMessage<ListHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 29);
+  messageDesc(file_weir_admin_v1_customer, 30);
 
 /**
  * @generated from message weir.admin.v1.ListHistoryResponse
@@ -1238,7 +1376,7 @@ export type ListHistoryResponse = Message<"weir.admin.v1.ListHistoryResponse"> &
  * Use `create(ListHistoryResponseSchema)` to create a new message.
  */
 export const ListHistoryResponseSchema: GenMessage<ListHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 30);
+  messageDesc(file_weir_admin_v1_customer, 31);
 
 /**
  * @generated from message weir.admin.v1.HistoryEntry
@@ -1324,7 +1462,7 @@ export type HistoryEntry = Message<"weir.admin.v1.HistoryEntry"> & {
  * Use `create(HistoryEntrySchema)` to create a new message.
  */
 export const HistoryEntrySchema: GenMessage<HistoryEntry> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 31);
+  messageDesc(file_weir_admin_v1_customer, 32);
 
 /**
  * @generated from service weir.admin.v1.CustomerService

@@ -27,7 +27,7 @@ export type ListRejectionsRequest = Message<"weir.admin.v1.ListRejectionsRequest
 
   /**
    * Selects every descriptor that contains these entries, such as `customer=acme`. If one entry has the domain's
-   * `customer_key`, only that entry is compared.
+   * `customer_key`, only that entry is compared, and the other descriptors of the customer's requests are selected too.
    *
    * @generated from field: string descriptor = 2;
    */

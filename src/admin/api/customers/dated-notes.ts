@@ -1,0 +1,59 @@
+/** Tells the caller what a change means for the record's dated values, where that could be a surprise. */
+import { formatInstant } from '../../../core/rules/civil-month.ts';
+import type { Rule } from '../../../core/rules/rule.ts';
+import type { WallMs } from '../../../core/time.ts';
+import { quoteForShell } from '../../../core/visible-text.ts';
+import { selectRules } from '../../../customers/change-record.ts';
+import {
+  type DatedValue,
+  formatDatedValue,
+  getDatedField,
+} from '../../../customers/dated-value.ts';
+import { includesField } from '../../../customers/record-fields.ts';
+import { findPeriodEnd } from '../../../customers/resolve-span.ts';
+import { readRecord } from './customer-target.ts';
+import type { AppliedChange } from './describe-change.ts';
+
+/** Names the dated values that the change has ended, and those that still lie over a field that it has set. */
+export function describeDatedValues({ before, after, fields }: AppliedChange): string[] {
+  const remaining = new Set(readRecord(after).dated?.map(formatDatedValue));
+  return (readRecord(before).dated ?? []).flatMap((value) => {
+    const [text, field] = [formatDatedValue(value), getDatedField(value)];
+    if (!remaining.has(text))
+      return fields.includes(`top-up ${field}`) ? [] : `this ends '${text}'`;
+    const [name, undated] =
+      value.kind === 'plan' ? ['plan', 'plan'] : [value.name, `limits ${value.name}`];
+    return includesField(fields, undated) || fields.includes('billingDay')
+      ? `'${text}' stays: to end it, use --cancel ${quoteForShell(name)}`
+      : [];
+  });
+}
+
+/** A top-up raises a limit, and is no balance. If it outlasts its period, the customer gets the amount again. */
+export function warnAboutTopUps(
+  { before, after }: AppliedChange,
+  rules: readonly Rule[],
+  billingDay: string,
+  now: WallMs,
+): string[] {
+  const describe = (value: DatedValue): string[] => {
+    const [rule] = value.kind === 'top-up' ? selectRules(value.name, rules) : [];
+    const end = rule && findPeriodEnd(rule, billingDay, Math.max(now, value.from));
+    if (!end || value.until <= end) return [];
+    return [
+      `'${formatDatedValue(value)}' is granted again in the period that starts at ${formatInstant(end)}: to grant it once, cancel it and use --until period-end`,
+    ];
+  };
+  return before === after ? [] : (readRecord(after).dated ?? []).flatMap(describe);
+}
+
+export function describeSkip({ fields, skipped }: AppliedChange): string[] {
+  if (skipped === null) return [];
+  if (skipped === 'repeated') return ['skipped the top-up, because it has already been added'];
+  if (skipped === 'ended') return ['skipped the event, because its dated value has already ended'];
+  return [
+    fields.length === 0
+      ? 'skipped the event, because the customer has a newer change'
+      : `skipped part of the event, because the customer has a newer change. Applied only: ${fields.join(', ')}`,
+  ];
+}

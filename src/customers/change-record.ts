@@ -1,0 +1,262 @@
+/** Applies a change to a whole record, including its dated values. customer-change.ts handles the undated fields. */
+import { createInvalidError } from '../core/operation-error.ts';
+import { UNLIMITED } from '../core/rules/limit.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import type { DurationMs, WallMs } from '../core/time.ts';
+import {
+  applyCustomerChange,
+  type CustomerChange,
+  isTopUp,
+  parseAmount,
+  requireDatedValues,
+  validateRequestedFields,
+} from './customer-change.ts';
+import {
+  amountAppliesTo,
+  type CustomerAmount,
+  type CustomerRecord,
+  EMPTY_RECORD,
+  formatCustomerAmount,
+} from './customer-record.ts';
+import {
+  type DatedLimit,
+  type DatedValue,
+  formatDatedValue,
+  getDatedField,
+  isActive,
+} from './dated-value.ts';
+import { includesField, listSetFields, omitFields } from './record-fields.ts';
+import { overlay, settleRecord } from './record-timeline.ts';
+import { resolveSpan } from './resolve-span.ts';
+
+/** A record keeps the receipts of this many top-ups, for much longer than billing systems retry a webhook. */
+const RECEIPTS_MAX = 32;
+const RECEIPT_MS: DurationMs = 30 * 86_400_000;
+
+export interface ChangeContext {
+  /** From `findCustomerRules`. */
+  readonly rules: readonly Rule[];
+  readonly now: WallMs;
+  /** When the change happened in the caller's system. Times are resolved as of then. */
+  readonly eventAtMs?: WallMs | undefined;
+  /** The fields that changes after `eventAtMs` have set. They keep their values. */
+  readonly newer?: readonly string[];
+  /** Identifies a top-up and its retries. */
+  readonly receiptId?: string | undefined;
+  /** The billing day that a longer descriptor inherits through `customer_key`. */
+  readonly inheritedBillingDay?: string;
+}
+
+export interface ChangeResult {
+  record: CustomerRecord;
+  /** The fields that the change has set, even to their previous values. */
+  readonly fields: string[];
+  /** Why some or all of the change was left out, or null. */
+  skipped: 'newer' | 'repeated' | 'ended' | null;
+}
+
+/** Throws an OperationError if the change is invalid. */
+export function changeRecord(
+  stored: CustomerRecord,
+  change: CustomerChange,
+  context: ChangeContext,
+): ChangeResult {
+  const { now, eventAtMs = now, receiptId } = context;
+  // A scheduled plan keeps its start until the plan is written, so that an older export or event cannot undo it.
+  const writesPlan = (change.plan ?? change.datedValues) !== undefined;
+  const record = settleRecord(
+    stored,
+    now,
+    ({ kind, from }) => from <= eventAtMs && (kind !== 'plan' || writesPlan),
+  );
+  const addsTopUp = change.limits?.some(isTopUp) === true;
+  if (addsTopUp) validateTopUp(change, context);
+  if (addsTopUp && record.receipts?.some(({ id }) => id === receiptId))
+    return { record, fields: [], skipped: 'repeated' };
+  const result: ChangeResult = { record, fields: [], skipped: null };
+  for (const name of change.cancel ?? []) cancel(result, name, context);
+  if ((change.from ?? change.until) !== undefined)
+    for (const value of buildDatedValues(record, change, context)) add(result, value, context);
+  else changeUndated(result, change, context);
+  if (change.datedValues !== undefined) restore(result, change.datedValues, context);
+  if (addsTopUp && receiptId !== undefined) {
+    const receipts = [...(record.receipts ?? []), { id: receiptId, until: now + RECEIPT_MS }];
+    result.record = { ...result.record, receipts: receipts.slice(-RECEIPTS_MAX) };
+  }
+  return result;
+}
+
+function validateTopUp({ until }: CustomerChange, { receiptId }: ChangeContext): void {
+  if (!until)
+    throw createInvalidError(
+      'a top-up needs an end: add --until period-end, or give the new total without a plus sign',
+    );
+  if (receiptId === undefined)
+    throw createInvalidError(
+      'a retry would add this top-up twice: call UpdateCustomer with requestId, such as the ID of the payment',
+    );
+}
+
+function changeUndated(
+  result: ChangeResult,
+  whole: CustomerChange,
+  { rules, newer = [] }: ChangeContext,
+): void {
+  const { record } = result;
+  const change = omitFields(whole, newer);
+  const fields = listSetFields(change);
+  if (fields.join() !== listSetFields(whole).join()) result.skipped = 'newer';
+  result.fields.push(...fields);
+  result.record = { ...record, ...applyCustomerChange(record, change, rules) };
+  const datedPlan = record.dated?.find(({ kind }) => kind === 'plan');
+  if (datedPlan && result.record.plan !== record.plan && !includesField(newer, 'dated plan'))
+    write(result, 'dated plan', null, newer);
+}
+
+/** Sets or removes one dated value, unless a newer change has set it. */
+function write(
+  result: ChangeResult,
+  field: string,
+  value: DatedValue | null,
+  newer: readonly string[] = [],
+): void {
+  if (includesField(newer, field)) {
+    result.skipped = 'newer';
+    return;
+  }
+  const others = (result.record.dated ?? []).filter((other) => getDatedField(other) !== field);
+  result.record = { ...result.record, dated: value === null ? others : [...others, value] };
+  result.fields.push(field);
+}
+
+function cancel(result: ChangeResult, name: string, context: ChangeContext): void {
+  const { rules, newer, now, eventAtMs = now } = context;
+  const { dated = [] } = result.record;
+  const value =
+    name === 'plan' ? dated.find(({ kind }) => kind === 'plan') : findLimit(dated, name, rules);
+  if (value?.until === Infinity && value.from <= eventAtMs)
+    throw createInvalidError(
+      `'${formatDatedValue(value)}' has already taken effect: set the plan instead`,
+    );
+  if (value === undefined && name !== 'plan' && selectRules(name, rules).length === 0)
+    throw createInvalidError(`cannot cancel '${name}': expected plan, or the name of a limit`);
+  const field = name === 'plan' ? 'dated plan' : `dated limit ${name}`;
+  write(result, value === undefined ? field : getDatedField(value), null, newer);
+}
+
+/** Replaces all dated values with those of an export. */
+function restore(result: ChangeResult, text: string, context: ChangeContext): void {
+  const { rules, now, newer = [] } = context;
+  const values = requireDatedValues(text).filter(({ until }) => until > now);
+  validateRequestedFields(values.reduce(overlay, EMPTY_RECORD), rules);
+  const isNewer = (value: DatedValue): boolean => includesField(newer, getDatedField(value));
+  const kept = result.record.dated?.filter(isNewer) ?? [];
+  if (kept.length > 0 || values.some(isNewer)) result.skipped = 'newer';
+  const dated = [...kept, ...values.filter((value) => !isNewer(value))];
+  result.record = { ...result.record, dated };
+  if (!newer.includes('dated')) result.fields.push('dated');
+}
+
+function add(result: ChangeResult, value: DatedValue, context: ChangeContext): void {
+  const { now, newer = [] } = context;
+  const field = getDatedField(value);
+  if (value.until <= now) result.skipped = 'ended';
+  else if (value.kind !== 'top-up') write(result, field, value, newer);
+  // Top-ups add up in any order, so a newer top-up does not supersede this one.
+  else if (newer.includes(field) || newer.includes('dated')) result.skipped = 'newer';
+  else {
+    const { dated = [] } = result.record;
+    const earlier = dated.find((other) => getDatedField(other) === field);
+    const sum = earlier && earlier.kind !== 'plan' ? addTopUp(earlier, value, now) : value;
+    result.record = {
+      ...result.record,
+      dated: [...dated.filter((other) => other !== earlier), sum],
+    };
+    result.fields.push(`top-up ${field}`);
+  }
+}
+
+function addTopUp(earlier: DatedLimit, topUp: DatedLimit, now: WallMs): DatedLimit {
+  const haveStarted = isActive(earlier, now) && isActive(topUp, now);
+  if (earlier.until === topUp.until && (haveStarted || earlier.from === topUp.from))
+    return { ...earlier, requests: Math.min(UNLIMITED, earlier.requests + topUp.requests) };
+  throw createInvalidError(
+    `a limit can have only one dated value, and the customer has '${formatDatedValue(earlier)}': give the same times, or add --cancel ${earlier.name}`,
+  );
+}
+
+function buildDatedValues(
+  record: CustomerRecord,
+  change: CustomerChange,
+  { rules, now, eventAtMs = now, inheritedBillingDay = '' }: ChangeContext,
+): DatedValue[] {
+  const { plan, limits = [], clearLimits, billingDay, blocked, datedValues } = change;
+  const removesLimit = clearLimits === true || limits.some(({ amount }) => amount === '');
+  const hasOthers = removesLimit || (billingDay ?? blocked ?? datedValues) !== undefined;
+  if (hasOthers || (plan === undefined && limits.length === 0))
+    throw createInvalidError(
+      '--from and --until apply only to the plan and to new values of limits: make other changes separately',
+    );
+  const unsigned = limits.map(({ name, amount }) => ({
+    name,
+    amount: amount.replace(/^\+(?=\d)/, ''),
+  }));
+  validateRequestedFields(
+    { ...EMPTY_RECORD, plan: plan ?? '', amounts: unsigned.map(parseAmount) },
+    rules,
+  );
+  const amounts = unsigned.map(parseAmount).map((amount, index) => ({
+    kind:
+      unsigned[index]?.amount === limits[index]?.amount ? ('limit' as const) : ('top-up' as const),
+    name: chooseName(amount, record, rules),
+    requests: amount.requests,
+  }));
+  const periods = {
+    rules: plan === undefined ? amounts.flatMap(({ name }) => selectRules(name, rules)) : rules,
+    billingDay: record.billingDay || inheritedBillingDay,
+  };
+  const span = resolveSpan(change, periods, eventAtMs);
+  const plans = plan === undefined ? [] : [{ kind: 'plan' as const, plan }];
+  return [...plans, ...amounts].map((value) => ({ ...value, ...span }));
+}
+
+/** A limit can be addressed by name, path or unit. The name that the record already uses keeps its values together. */
+function chooseName(
+  amount: CustomerAmount,
+  record: CustomerRecord,
+  rules: readonly Rule[],
+): string {
+  const targets = rules.filter((rule) => amountAppliesTo(amount, rule));
+  const used = [
+    ...(record.dated ?? []).filter((value) => value.kind !== 'plan'),
+    ...record.amounts,
+  ];
+  const names = [...used.map(({ name }) => name), targets[0]?.name ?? '', targets[0]?.path ?? ''];
+  const chosen = names.find((name) => {
+    const selected = selectRules(name, rules);
+    const isExact =
+      selected.length === targets.length && selected.every((rule) => targets.includes(rule));
+    // The syntax of a record has no room for a name with an equals sign.
+    return isExact && !name.includes('=');
+  });
+  if (chosen !== undefined) return chosen;
+  throw createInvalidError(
+    `'${formatCustomerAmount(amount)}' does not name one limit: write NAME=VALUE, with the limit's name in the limits file`,
+  );
+}
+
+function findLimit(
+  dated: readonly DatedValue[],
+  name: string,
+  rules: readonly Rule[],
+): DatedLimit | undefined {
+  const limits = dated.filter((value) => value.kind !== 'plan');
+  return (
+    limits.find((value) => value.name === name) ??
+    limits.find((value) => selectRules(value.name, selectRules(name, rules)).length > 0)
+  );
+}
+
+export function selectRules(name: string, rules: readonly Rule[]): Rule[] {
+  return rules.filter((rule) => name !== '' && (rule.name === name || rule.path === name));
+}
