@@ -99,7 +99,11 @@ const ACTIONS: Readonly<Record<FaultKind, FaultAction>> = {
   rot: (simulation, fault) => corruptDisk(simulation, fault),
   'lost-disk': (simulation, fault) => loseDisk(simulation, fault),
   wipe: ({ wipes, voters }, fault) => wipes.wipeSoon(voters[fault.target], fault),
-  'wipe-leader': ({ wipes, voters }, fault) => wipes.wipeSoon(voters.find(({ leading }) => leading !== null), fault),
+  'wipe-leader': ({ wipes, voters }, fault) =>
+    wipes.wipeSoon(
+      voters.find(({ leading }) => leading !== null),
+      fault,
+    ),
   'wipe-in-election': (simulation, fault) => {
     simulation.wipes.wipeInElection(fault);
     return ACTIONS.transfer(simulation, fault);
@@ -108,6 +112,8 @@ const ACTIONS: Readonly<Record<FaultKind, FaultAction>> = {
   'other-list': (simulation, fault) => {
     const voter = simulation.voters[fault.target];
     if (voter === undefined || simulation.voters.length === 1) return;
+    // A new disk that failed to open has no voter list to compare with.
+    if (voter.hasLostDisk && voter.node === null) return;
     const downMs = Math.min(fault.ms, DOWN_MS_MAX);
     return simulation.crash(
       voter.machine,

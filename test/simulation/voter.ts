@@ -143,6 +143,8 @@ export class Voter implements DiskOwner {
     this.disk.wipe();
     this.isLost = false;
     this.isCorrupted = false;
+    // With an empty disk and no peers, the process would be a new group, which nothing can detect.
+    this.hasWrongVoterList = false;
     this.hasLostDisk = true;
     this.#context.raftChecks.lost(this);
   }
