@@ -60,7 +60,7 @@ const BUGS: readonly (SourceBug & { name: string; seed: number; finding: string 
     file: 'store/merge-copies.ts',
     right: 'const intents = [...(this.#updatesByRecord.get(hashText(name)) ?? [])];',
     wrong: 'const intents = [...((record && this.#updatesByRecord.get(hashText(name))) ?? [])];',
-    seed: 28,
+    seed: 5,
     finding: 'outdated intent',
   },
   {
