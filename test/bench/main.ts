@@ -3,7 +3,8 @@
  * Linux and an idle machine. After each row, it saves the report in .cache/bench-results.md.
  *
  * - `--peer-command PATH` starts envoyproxy/ratelimit. Without it, the peer's columns stay empty.
- * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `customers` runs only if named.
+ * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `customers` and `cpu-limit`, which
+ *   needs root, run only if named.
  * - `--report` measures nothing, and formats the saved results again.
  * - `--quick` is short for `--rows 2000,saturation --rounds 1`, and `--customers` for `--rows customers`.
  * - `--leased [--control MAIN]` measures leased limits instead, beside another build's `main.js`.
@@ -18,6 +19,7 @@ import { parseArgs } from 'node:util';
 import { build } from '../../scripts/build.mjs';
 import { parseInteger } from '../../src/cli/options.ts';
 import { findRedisProgram } from '../support/parts.ts';
+import { measureCpuLimit } from './cpu-limit.ts';
 import { measureCustomers } from './customers.ts';
 import { measureIdle } from './idle.ts';
 import { MAIN } from './lean.ts';
@@ -32,7 +34,7 @@ import { LOAD_ROWS, type Results } from './rows.ts';
 const SAVED = fileURLToPath(new URL('../../.cache/bench-results', import.meta.url));
 const DEFAULT_ROWS = ['idle', ...LOAD_ROWS.map(({ id }) => id)];
 const QUICK_ROWS = ['2000', 'saturation'];
-const ALL_ROWS = [...DEFAULT_ROWS, 'customers'];
+const ALL_ROWS = [...DEFAULT_ROWS, 'customers', 'cpu-limit'];
 /** The benchmark warns if other processes use more cores than this. */
 const BUSY_CORES_MAX = 0.3;
 
@@ -101,6 +103,7 @@ async function measure(): Promise<void> {
   if (rows.includes('idle')) await measureIdle(session).catch(fail('idle'));
   const loadRows = LOAD_ROWS.filter(({ id }) => rows.includes(id));
   await measureLoads(loadRows, session);
+  if (rows.includes('cpu-limit')) await measureCpuLimit(session).catch(fail('cpu-limit'));
   if (rows.includes('customers'))
     await measureCustomers(customers, session).catch(fail('customers'));
 }

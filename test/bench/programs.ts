@@ -34,7 +34,9 @@ export function buildPrograms(peerCommand: readonly string[] | undefined): Progr
 
 function buildWeir(root: string): Program {
   execFileSync(process.execPath, [join(root, 'scripts/build.mjs')], { stdio: 'inherit' });
-  return { command: [process.execPath, join(root, 'dist/cli/weir.js'), 'serve'] };
+  // An empty value selects each release's own default.
+  const env = { REDIS_TIMEOUT: '' };
+  return { command: [process.execPath, join(root, 'dist/cli/weir.js'), 'serve'], env };
 }
 
 /** The fetched release has no bundler, so the copy uses this tree's packages. */
@@ -49,8 +51,11 @@ function copyPrevious(): string {
   return copy;
 }
 
-export function withNodeOption({ command: [node, ...args] }: Program, option: string): Program {
-  return { command: [node as string, option, ...args] };
+export function withNodeOption(
+  { command: [node, ...args], ...rest }: Program,
+  option: string,
+): Program {
+  return { ...rest, command: [node as string, option, ...args] };
 }
 
 /** Restores the defaults that `startService` relaxes for tests. The timeout also sets how often Weir's timers run. */

@@ -31,6 +31,13 @@ const TABLES: Readonly<Record<string, readonly Line[]>> = {
     ['Saturation (MiB)', 'saturation', 'privateBytes', MIB],
     ['Startup CPU (ms)', 'idle', 'startMs', 1],
   ],
+  'New replica, 250m CPU limit': [
+    ['Late responses (%)', 'cpu-limit', 'latePercent', 1],
+    ['Throttled periods, of 300', 'cpu-limit', 'throttledPeriods', 1],
+    ['CPU (µs/request)', 'cpu-limit', 'serviceUs', 1],
+    ['Memory (MiB)', 'cpu-limit', 'privateBytes', MIB],
+    ['Startup (s)', 'cpu-limit', 'seconds', 1],
+  ],
 };
 
 export function formatReport(results: Results): string {
@@ -60,7 +67,8 @@ export function formatProgress(results: Results): string {
   const lines = Object.entries(results).flatMap(([row, columns]) =>
     Object.entries(columns).map(([column, rounds]) => {
       const values = rounds.map(
-        ({ serviceUs, startMs, seconds }) => serviceUs ?? startMs ?? seconds,
+        ({ latePercent, serviceUs, startMs, seconds }) =>
+          latePercent ?? serviceUs ?? startMs ?? seconds,
       );
       return `${row}, ${column}: ${values.map(formatNumber).join(' ')}`;
     }),

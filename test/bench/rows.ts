@@ -85,6 +85,9 @@ export interface Figures {
   readonly connectionBytes?: number;
   readonly seconds?: number;
   readonly peakBytes?: number;
+  /** Calls without a successful response within Envoy's default timeout. */
+  readonly latePercent?: number;
+  readonly throttledPeriods?: number;
 }
 export type Figure = keyof Figures;
 
