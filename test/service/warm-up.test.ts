@@ -90,7 +90,7 @@ describe('under a CPU limit', () => {
     const { read } = await readRedisUsage(redis.port);
     expectTiming(() => {
       expect(status).not.toBe(200);
-      expect(read).toBeLessThan(2000);
+      expect(read).toBeLessThan(1000);
     });
   });
 });
