@@ -8,7 +8,7 @@ import { CommandError } from './errors.ts';
 import { readAtMost, STANDARD_INPUT } from './limits-input.ts';
 import { formatTable } from './table.ts';
 
-/** The total for all files: about 200,000 routes of a dump. */
+/** The total for all files: about 300,000 routes of a dump. */
 export const ENVOY_BYTES_MAX = 256 * 2 ** 20;
 /** Every row is padded to the longest cell, so one huge name would otherwise multiply the output. */
 const TABLE_WIDTH_MAX = 400;

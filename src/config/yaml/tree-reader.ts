@@ -125,7 +125,7 @@ export class TreeReader {
     if (!root.has('apiVersion') || typeof kind !== 'string') return false;
     const message =
       `this is a Kubernetes ${kind} manifest, not a limits file: use only the file under its 'data' key, or mount it as a ` +
-      'directory';
+      'directory. To check a manifest, pass it to weir check as a file';
     this.#walk.error(root, message, "config error, unknown key 'apiVersion'");
     return true;
   }
