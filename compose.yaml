@@ -7,7 +7,8 @@
 services:
   redis:
     image: redis:7
-    command: [redis-server, --save, "", --maxmemory, 200mb, --maxmemory-policy, volatile-ttl]
+    command: [redis-server, --save, "", --appendonly, "yes", --maxmemory, 200mb, --maxmemory-policy, volatile-ttl]
+    volumes: ["redis:/data"]
 
   weir:
     image: weir
@@ -17,7 +18,7 @@ services:
       REDIS_URL: redis:6379
       LIMITS_DIRECTORY: /limits
       ADMIN_PORT: 6071
-      SNAPSHOT_DIR: /var/lib/weir/snapshot # Keeps customer limits and overrides when Redis and Weir restart together.
+      SNAPSHOT_DIR: /var/lib/weir/snapshot # Keeps customer limits and overrides even if Redis loses its data.
     volumes: ["./envoy/limits:/limits:ro", "snapshot:/var/lib/weir/snapshot"]
     mem_limit: 512m
     # Envoy's listener, and Weir's HTTP and debug ports. The containers share a network namespace.
@@ -41,4 +42,5 @@ services:
     depends_on: [weir]
 
 volumes:
+  redis:
   snapshot:

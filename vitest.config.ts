@@ -38,6 +38,8 @@ const EXTENDED = [
   'test/integration/monitoring/dashboards.test.ts',
   // Covered by faults/cluster-failover and released/one-redis.
   'test/integration/released/cluster-faults.test.ts',
+  // usage/journal and usage/invoices check the notes without restarting processes.
+  'test/usage/completeness.test.ts',
   // Covered by the other tests in config/reload, with fewer rules.
   'test/config/reload/reload-stall.test.ts',
   // Tests of the load generator and of the simulation's command line.

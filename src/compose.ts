@@ -44,6 +44,7 @@ import {
   openStatsdReporter,
   registerMetrics,
 } from './service/monitoring/metrics.ts';
+import { addDurabilitySources } from './service/monitoring/problem-sources.ts';
 import { RejectedClients } from './service/monitoring/rejected-clients.ts';
 import { createThrottledLog } from './service/monitoring/rejection-log.ts';
 import { createTracer } from './service/monitoring/tracer.ts';
@@ -185,6 +186,7 @@ async function composeLimiter(
     { leasing, blockCode, usage },
     observability,
   );
+  addDurabilitySources(telemetry, stores, rules, usage);
   const overLimitCache = createOverLimitCache(settings);
   const rejectedClients = new RejectedClients(telemetry, monotonicNow);
   const onLockoutsLifted = (): void => {

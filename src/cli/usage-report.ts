@@ -42,7 +42,7 @@ interface Printer {
   /** `keys` is present with the first page, and lists the descriptor keys. */
   addPage(rows: readonly Row[], keys: readonly string[] | null): Promise<void> | void;
   /** `notes` are those of the listing as a whole. */
-  finish(total: number, notes: readonly string[]): Promise<void> | void;
+  finish(total: number, notes: readonly string[], gaps: readonly JsonValue[]): Promise<void> | void;
 }
 
 const PRINTERS = { table: createTablePrinter, csv: createCsvPrinter, json: createJsonPrinter };
@@ -50,22 +50,25 @@ const PRINTERS = { table: createTablePrinter, csv: createCsvPrinter, json: creat
 interface PrintOptions extends Connection {
   readonly format: keyof typeof PRINTERS;
   readonly strict: boolean | undefined;
+  readonly accepted: readonly string[];
 }
 
-/** Resolves to true if any usage may be wrong or missing. */
+/** Resolves to true if any usage may be wrong or missing, apart from the accepted notes. */
 export async function printUsage(
   query: UsageQuery,
-  { format, strict, ...connection }: PrintOptions,
+  { format, strict, accepted, ...connection }: PrintOptions,
   context: Context,
 ): Promise<boolean> {
   const client = await connectService(UsageService, connection, context);
   const printer = PRINTERS[format](context, query);
   const summary = new UsageSummary(() => new DigestSet());
+  const allGaps: JsonValue[] = [];
   await withProgress(context.terminal, async (report) => {
     let pageToken = '';
     do {
       const page = await client.listUsage({ ...query, pageToken });
-      const { usages, notes } = getReceivedJson(page);
+      const { usages, notes, gaps = [] } = getReceivedJson(page);
+      allGaps.push(...(gaps as JsonValue[]));
       // A 0.4.0 server would ignore the month and the customer, and has no notes.
       if (notes === undefined && (strict || query.month !== '' || query.customer !== ''))
         throw new CommandError(
@@ -83,19 +86,16 @@ export async function printUsage(
       report(`listed ${pluralize(summary.total, 'row')}`);
     } while (pageToken !== '');
   });
-  await printer.finish(summary.total, [...summary.notes]);
+  await printer.finish(summary.total, [...summary.notes], allGaps);
   for (const line of listWarnings(summary, query)) context.output.printError(`weir: ${line}`);
-  return summary.skipped + summary.notes.size + summary.rowNotes.size > 0;
+  return summary.skipped > 0 || summary.listNotes().some((note) => !accepted.includes(note));
 }
 
-function listWarnings(
-  { notes, rowNotes, total, skipped }: UsageSummary,
-  query: UsageQuery,
-): string[] {
-  const lines = [...new Set([...notes, ...rowNotes.keys()])].map((note) => {
-    const extent = notes.has(note) ? 'this period' : pluralize(rowNotes.get(note) ?? 0, 'row');
-    return `note ${note} (${extent}): ${explainUsageNote(note)}`;
-  });
+function listWarnings(summary: UsageSummary, query: UsageQuery): string[] {
+  const { total, skipped } = summary;
+  const lines = summary
+    .listNotes()
+    .map((note) => `note ${note} (${summary.formatExtent(note)}): ${explainUsageNote(note)}`);
   if (skipped > 0)
     lines.push(
       `skipped ${pluralize(skipped, 'counter')} with a value that is too long or is not UTF-8`,
@@ -134,7 +134,11 @@ function createJsonPrinter({ output }: Context): Printer {
         output,
       );
     },
-    finish: (_, notes) => printPage([...pending, `], "notes": ${JSON.stringify(notes)}}`], output),
+    finish: (_, notes, gaps) =>
+      printPage(
+        [...pending, `], "notes": ${JSON.stringify(notes)}, "gaps": ${JSON.stringify(gaps)}}`],
+        output,
+      ),
   };
 }
 

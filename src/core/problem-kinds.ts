@@ -40,6 +40,8 @@ export const PROBLEM_KINDS = {
   orphaned_records: warning('orphaned-records', 'Customer records no longer match the limits'),
   replication: warning('replication', 'Customer limits or overrides are at risk'),
   evictions: warning('evictions', 'Counters are being evicted, which resets them'),
+  eviction_policy: warning('evictions', 'The eviction policy endangers usage or long windows'),
+  usage_unverified: warning('lost-usage', 'Redis rejects writes to the usage journal'),
   costs_dropped: info('dropped-costs', 'Costs above the remaining quota are not counted'),
   cpu_throttled: warning('cpu-throttling', 'The CPU limit delays responses'),
   shadow_mode: info('shadow-mode', 'SHADOW_MODE is on, so no limit is enforced'),

@@ -1,6 +1,16 @@
 /** The reasons why Weir doubts recorded usage. The admin API returns the codes, and its clients add the explanations. */
 export const USAGE_NOTES = {
   data_loss: 'the store lost recorded hits, so usage may be too low',
+  partial_period:
+    'Redis has no usage from the start of the period, because recording began later or Redis was emptied',
+  redis_restarted:
+    'Redis restarted or failed over, and no running replica could confirm that it kept all usage',
+  unflushed_hits:
+    'a replica crashed or lost its connection to Redis, so its last hits may be missing',
+  unverified:
+    'Weir cannot tell whether usage is complete, because Redis denies access to the usage journal, or the journal is full',
+  unread_responses:
+    'allowed includes requests whose caller had stopped waiting. With failure_mode_deny, Envoy did not serve them',
   not_durable:
     'usage may be too low, because it is kept in the per-second Redis, or in the memory of a replica that started after the period began',
   unrecorded_hits:

@@ -7,7 +7,7 @@ import type { Limit } from '../core/rules/limit.ts';
 import { Unit } from '../core/rules/unit.ts';
 import { createRetentionWindow, EPOCH_CALENDAR, type LimitWindow } from '../core/rules/window.ts';
 import type { WallMs } from '../core/time.ts';
-import type { Check } from '../core/verdict/check.ts';
+import { Check } from '../core/verdict/check.ts';
 import { type ChargeGroup, ChargePolicy, COUNT_MAX } from './counter-store.ts';
 import { createMarkerCharge, createMarkerLimit } from './markers.ts';
 
@@ -28,9 +28,20 @@ export const TOTAL_KINDS = [
   'excess',
   // Refunded hits that the limit's own counter did not have. They are added in both periods that they may concern.
   'late',
+  // The part of `allowed` whose caller had given up before the response arrived.
+  'unread',
+  // How often a request had another plan than the one before it.
+  'replanned',
 ] as const;
 export type TotalKind = (typeof TOTAL_KINDS)[number];
 export type Totals = Readonly<Record<TotalKind, number>>;
+
+/** The kinds that count each hit once. The usage journal keeps their sum for each period. */
+export const SUMMED_KINDS: ReadonlySet<string> = new Set<TotalKind>([
+  'allowed',
+  'rejected',
+  'refunded',
+]);
 
 /** `counts` is in the order of TOTAL_KINDS. */
 export function toTotals(counts: readonly number[]): Totals {
@@ -62,17 +73,31 @@ export function formatUsageScope(
   return `${keyPrefix}usage,${kind},${periodStart / 1000},${scope.slice(keyPrefix.length)}`;
 }
 
-/** Returns the key of the counter that holds the last time, in seconds, at which Redis had lost all its data. */
+/** Returns the key of the counter in which release 0.5.0 stores when Redis last lost all its data, in seconds. */
 export function formatWipeKey(keyPrefix: string): string {
   return `${keyPrefix}weir:usage-wiped`;
 }
 
-/** The note of a wipe lasts 10 to 20 years, because the longest window is 10 years. */
-export function createWipeWrite(keyPrefix: string, now: WallMs): Check[] {
+/** Enough to reach more than one primary of a cluster. */
+const WITNESS_COUNT = 8;
+
+/**
+ * Returns markers that precede all usage that the journal covers. If the journal is lost, they keep the remaining usage
+ * from passing for that of an upgrade. They last 10 to 20 years, because the longest window is 10 years.
+ */
+export function createWitnesses(keyPrefix: string, now: WallMs): Check[] {
   const decade = EPOCH_CALENDAR.getWindow(Unit.YEAR, 10);
-  const window = createRetentionWindow(decade, decade.findStart(now), 1, 'value');
-  const fields = { key: formatWipeKey(keyPrefix), limit: createLimit(window) };
-  return createValueWrite((hits) => createMarkerCharge({ ...fields, hits }), Math.ceil(now / 1000));
+  const limit = createLimit(createRetentionWindow(decade, decade.findStart(now), 1, 'value'));
+  return Array.from({ length: WITNESS_COUNT }, (_, index) => {
+    const key = `${keyPrefix}weir:usage-witness:${index}`;
+    return Object.assign(createMarkerCharge({ key, limit, hits: 1 }), { isPayment: true });
+  });
+}
+
+/** Returns a group that adds `nonce` to a scratch counter. The store takes it for a retry whenever it takes `group` for one. */
+export function createNonceGroup({ charges, requestId }: ChargeGroup, nonce: number): ChargeGroup {
+  const charge = (charges[0] as UsageCharge).period.createCharge('text', 'nonce', nonce);
+  return createUsageGroup([charge], JSON.stringify([requestId, ...charges.map(({ key }) => key)]));
 }
 
 /** Returns the charges that set a counter to `value`. They must be sent in one group. */
@@ -95,6 +120,17 @@ function createLimit(window: LimitWindow): Limit {
   return createMarkerLimit({ capacity: COUNT_MAX, window, failureMode: 'open' });
 }
 
+export class UsageCharge extends Check {
+  readonly period: UsagePeriod;
+  readonly kind: UsageKind;
+
+  constructor(period: UsagePeriod, kind: UsageKind) {
+    super();
+    this.period = period;
+    this.kind = kind;
+  }
+}
+
 export interface UsagePeriodOptions {
   readonly keyPrefix: string;
   /** The scope and window of the limit's own counters. */
@@ -108,6 +144,9 @@ export interface UsagePeriodOptions {
 export class UsagePeriod {
   readonly start: WallMs;
   readonly end: WallMs;
+  readonly expiresAt: WallMs;
+  /** Identifies the period in the usage journal. */
+  readonly name: string;
   readonly #options: UsagePeriodOptions;
   readonly #totalLimit: Limit;
   readonly #valueLimit: Limit;
@@ -121,6 +160,8 @@ export class UsagePeriod {
     this.#options = options;
     this.#totalLimit = createLimit(createRetentionWindow(window, start, keptPeriods, 'kept'));
     this.#valueLimit = createLimit(createRetentionWindow(window, start, keptPeriods, 'value'));
+    this.expiresAt = this.#totalLimit.window.findEnd(start);
+    this.name = formatUsageScope(options.keyPrefix, 'allowed', start, options.scope);
   }
 
   get previous(): UsagePeriod {
@@ -128,13 +169,13 @@ export class UsagePeriod {
     return (this.#previous ??= new UsagePeriod({ ...this.#options, start }));
   }
 
-  createCharge(kind: UsageKind, suffix: string, hits: number): Check {
+  createCharge(kind: UsageKind, suffix: string, hits: number): UsageCharge {
     const { keyPrefix, scope: ownScope } = this.#options;
     const scope = (this.#scopes[kind] ??= formatUsageScope(keyPrefix, kind, this.start, ownScope));
     const isValue = kind === 'terms' || kind === 'text';
     const limit = isValue ? this.#valueLimit : this.#totalLimit;
     const fields = { key: scope + suffix, scope, suffix, limit, hits: Math.min(hits, COUNT_MAX) };
-    const charge = createMarkerCharge(fields);
+    const charge = Object.assign(new UsageCharge(this, kind), fields);
     // Totals are sent as payments, because after an outage the store replays the payments that it missed.
     charge.isPayment = !isValue && hits > 0;
     return charge;

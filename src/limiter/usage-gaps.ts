@@ -1,32 +1,27 @@
 /**
- * Notices that recorded usage is incomplete, and writes that into the store. Every replica then shows a note, even after
- * this process has ended. The work is done by `poll`, not by requests.
+ * Notices hits that were never recorded, or that the memory store evicted, and flags their period in the store. The work
+ * is done by `poll`, not by requests. Losses in Redis are the subject of the usage journal (usage/journal.ts).
  */
 import type { Rule } from '../core/rules/rule.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
 import type { ChargeListener, CounterStore } from './counter-store.ts';
-import { createUsageGroup, createWipeWrite, type UsagePeriod } from './usage-counters.ts';
-
-/** Totals since the process started. Only their growth matters. */
-export interface StoreLosses {
-  /** How often a server lost all its data. That affects every period that had begun. */
-  readonly wipes: number;
-  /** Recent hits or counters that were lost. That affects the running periods. */
-  readonly recent: number;
-}
+import { createUsageGroup, type UsagePeriod } from './usage-counters.ts';
 
 export interface UsageGapsOptions {
   readonly store: Pick<CounterStore, 'charge'>;
   /** CACHE_KEY_PREFIX */
   readonly keyPrefix: string;
   readonly wallNow: () => WallMs;
-  readonly readLosses: () => StoreLosses;
+  /** How many counters the memory store has evicted. Absent with Redis. */
+  readonly countEvictions?: () => number;
+  /** Reports a gap that lasted from `from` until now. `hits` is 0 if its size is unknown. */
+  readonly onUnrecorded?: (period: UsagePeriod, from: WallMs, hits: number) => void;
 }
 
-/** A loss is noticed only after Redis has recovered, so it may concern a period that ended up to this long ago. */
-const LOSS_DELAY_MS_MAX: DurationMs = 60_000;
+/** The next poll notices an eviction, so it may concern a period that ended up to this long ago. */
+const LOSS_DELAY_MS_MAX: DurationMs = 2000;
 /** Other replicas have recorded their share of a count after this time, even if they had to replay it. */
 const SETTLE_MS: DurationMs = 2000;
 
@@ -42,9 +37,7 @@ interface Suspect {
 
 export class UsageGaps {
   readonly #options: UsageGapsOptions;
-  #losses: StoreLosses = { wipes: 0, recent: 0 };
-  /** When the last wipe was noticed, until that time has been written. Otherwise 0. */
-  #wipedAt: WallMs = 0;
+  #evictions = 0;
   /** While the store is available, both collections are emptied within seconds. They have at most one entry for each period in use. */
   readonly #unrecorded = new Set<UsagePeriod>();
   readonly #suspects = new Map<UsagePeriod, Suspect>();
@@ -74,7 +67,9 @@ export class UsageGaps {
     if ((this.#keptSince.get(stats) ?? 0) > period.start) this.addUnrecorded(period);
   }
 
-  addUnrecorded(period: UsagePeriod): void {
+  /** `hits` were omitted just now. Without them, the gap began with the period. */
+  addUnrecorded(period: UsagePeriod, hits = 0): void {
+    this.#options.onUnrecorded?.(period, hits > 0 ? this.#options.wallNow() : period.start, hits);
     this.#unrecorded.add(period);
   }
 
@@ -89,34 +84,22 @@ export class UsageGaps {
   }
 
   poll(periods: Iterable<UsagePeriod>): void {
-    const { store, wallNow, readLosses } = this.#options;
-    const [now, losses] = [wallNow(), readLosses()];
+    const { store, wallNow, countEvictions } = this.#options;
+    const [now, evictions] = [wallNow(), countEvictions?.() ?? 0];
     const flags = [...this.#unrecorded].map((period) => period.createCharge('unrecorded', '', 1));
     this.#unrecorded.clear();
-    if (losses.recent > this.#losses.recent) {
+    if (evictions > this.#evictions) {
       for (const period of periods) {
         if (period.end > now - LOSS_DELAY_MS_MAX) flags.push(period.createCharge('lost', '', 1));
       }
     }
-    if (losses.wipes > this.#losses.wipes) this.#wipedAt = now;
-    this.#losses = losses;
+    this.#evictions = evictions;
     for (const flag of flags) store.charge([createUsageGroup([flag])], IGNORE_RESULT);
-    if (this.#wipedAt > 0) this.#writeWipe(this.#wipedAt);
     for (const [period, suspect] of this.#suspects) {
       if (suspect.dueAt > now) continue;
       this.#suspects.delete(period);
       this.#verify(period, suspect);
     }
-  }
-
-  #writeWipe(time: WallMs): void {
-    const { store, keyPrefix } = this.#options;
-    const charges = createWipeWrite(keyPrefix, time);
-    const onComplete = (): void => {
-      if (this.#wipedAt === time && charges.every(({ degraded }) => degraded === null))
-        this.#wipedAt = 0;
-    };
-    store.charge([createUsageGroup(charges)], { onComplete });
   }
 
   #verify(period: UsagePeriod, suspect: Suspect): void {

@@ -22,15 +22,11 @@ import {
   TOTAL_KINDS,
   type TotalKind,
   toTotals,
+  type UsageCharge,
   UsagePeriod,
 } from './usage-counters.ts';
 import { IGNORE_RESULT, UsageGaps, type UsageGapsOptions } from './usage-gaps.ts';
-import { type EncodedTerms, encodeTerms, listPartSuffixes } from './usage-terms.ts';
-
-export interface UsageRecorderOptions extends UsageGapsOptions {
-  /** Called before anything is recorded. From then on, the owner must call `poll` about twice a second. */
-  readonly onActive: () => void;
-}
+import { decodeTerms, type EncodedTerms, encodeTerms, listPartSuffixes } from './usage-terms.ts';
 
 /** A refund can belong to a request of the previous period only this long after that period has ended. */
 const LATE_REFUND_MS_MAX: DurationMs = 3_600_000;
@@ -53,7 +49,7 @@ interface Recorded {
 
 export class UsageRecorder {
   /** `store` must not include a PrepaidCounterStore, which charges hits in advance. */
-  readonly #options: UsageRecorderOptions;
+  readonly #options: UsageGapsOptions;
   readonly #gaps: UsageGaps;
   /** The latest period of each scope, indexed by `keep_periods`. */
   readonly #periods = new Map<string, UsagePeriod[]>();
@@ -66,7 +62,7 @@ export class UsageRecorder {
   #verifiedCount = 0;
   #verifiedUntil: WallMs = 0;
 
-  constructor(options: UsageRecorderOptions) {
+  constructor(options: UsageGapsOptions) {
     this.#options = options;
     this.#gaps = new UsageGaps(options);
   }
@@ -85,7 +81,7 @@ export class UsageRecorder {
       const period = this.#getPeriod(check);
       // While an override forces the domain's mode, its requests must not use the shared store.
       if (check.degraded === 'override') {
-        this.#gaps.addUnrecorded(period);
+        this.#gaps.addUnrecorded(period, totals[1] * times);
         continue;
       }
       charges ??= [];
@@ -97,7 +93,9 @@ export class UsageRecorder {
         charges.push(...this.#createRefund(check, period, hits));
         continue;
       }
-      charges.push(period.createCharge(kind, suffix, hits * times));
+      const charge = period.createCharge(kind, suffix, hits * times);
+      charges.push(charge);
+      if (kind === 'allowed' && !isWorkDone(check)) this.#watchDelivery(decision, charge);
       if (subtotal !== null) charges.push(period.createCharge(subtotal, suffix, hits * times));
       const terms = this.#getTerms(check);
       if (this.#verified.get(period)?.get(suffix) === terms.id) continue;
@@ -120,7 +118,8 @@ export class UsageRecorder {
     for (const [index, check] of decision.checks.entries()) {
       if (check.rule?.options.keptPeriods === undefined) continue;
       if (check.cost === 'reported' || check.isRefund) continue;
-      if (getRequestedHits(decision, index) > 0) this.#gaps.addUnrecorded(this.#getPeriod(check));
+      const hits = getRequestedHits(decision, index);
+      if (hits > 0) this.#gaps.addUnrecorded(this.#getPeriod(check), hits);
       check.drop();
     }
     this.record(decision, 1);
@@ -152,6 +151,7 @@ export class UsageRecorder {
     this.#gaps.onRulesLoaded(set);
   }
 
+  /** Call this about twice a second. */
   poll(): void {
     this.#writtenTexts.clear();
     const now = this.#options.wallNow();
@@ -160,6 +160,19 @@ export class UsageRecorder {
       [this.#verifiedCount, this.#verifiedUntil] = [0, now + VERIFIED_MS];
     }
     this.#gaps.poll([...this.#periods.values()].flat());
+  }
+
+  /** If Envoy has given up, its own failure mode decides whether the request is served, which Weir cannot see. */
+  #watchDelivery(decision: Decision, { period, suffix, hits }: UsageCharge): void {
+    const { onUndelivered, requestId } = decision;
+    decision.onUndelivered = () => {
+      onUndelivered?.();
+      const charges = [period.createCharge('unread', suffix, hits)];
+      this.#options.store.charge(
+        [createUsageGroup(charges, requestId && `${requestId} unread`)],
+        IGNORE_RESULT,
+      );
+    };
   }
 
   /**
@@ -216,6 +229,7 @@ export class UsageRecorder {
     if (termsRead.degraded !== null) return unmark();
     if (termsRead.after === id) return;
     if (termsRead.after === 0) this.#gaps.checkFirstRequest(period, check, hits);
+    else this.#notePlanChange(period, check, termsRead.after);
     const charges = createValueWrite(
       (value) => period.createCharge('terms', check.suffix, value),
       id,
@@ -234,6 +248,20 @@ export class UsageRecorder {
     this.#options.store.charge([createUsageGroup(charges)], { onComplete });
   }
 
+  #notePlanChange(period: UsagePeriod, { suffix, plan }: Check, oldId: number): void {
+    const { store } = this.#options;
+    const reads = listPartSuffixes(oldId).map((part) => period.createCharge('text', part, 0));
+    const onComplete = (): void => {
+      const old = decodeTerms({ id: oldId, parts: reads.map(({ after }) => after) });
+      if (old === null || old.plan === plan) return;
+      store.charge(
+        [createUsageGroup([period.createCharge('replanned', suffix, 1)])],
+        IGNORE_RESULT,
+      );
+    };
+    store.charge([createUsageGroup(reads)], { onComplete });
+  }
+
   /** A block is not part of the terms, because it would make all earlier usage look like overage. */
   #getTerms({ rule: matched, plan }: Check): EncodedTerms {
     const rule = matched?.whenUnblocked ?? (matched as Rule);
@@ -246,7 +274,7 @@ export class UsageRecorder {
   }
 
   #getPeriod(check: Check): UsagePeriod {
-    const { keyPrefix, wallNow, onActive } = this.#options;
+    const { keyPrefix, wallNow } = this.#options;
     const { scope, limit, rule } = check;
     const { window } = limit;
     // `resetMs` must be the end of the window as the store reported it. A result from the over-limit cache has no such
@@ -259,7 +287,6 @@ export class UsageRecorder {
     const periods = this.#periods.get(scope) ?? [];
     const cached = periods[keptPeriods];
     if (cached?.start === start) return cached;
-    onActive();
     if (this.#periods.size >= CACHED_MAX) this.#periods.clear();
     this.#periods.set(scope, periods);
     const period = new UsagePeriod({ keyPrefix, scope, window, start, keptPeriods });

@@ -7,6 +7,7 @@ import type { MemoryCounterStore } from '../counters/memory/memory-counter-store
 import { wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { CounterSource } from '../usage/counter-source.ts';
+import { UsageJournal } from '../usage/journal.ts';
 import { LockoutScanner } from '../usage/lockout-scanner.ts';
 import { MemorySource } from '../usage/memory-source.ts';
 import { RedisSource } from '../usage/redis-source.ts';
@@ -20,13 +21,14 @@ export function createUsageLister(settings: Settings, context: ReplicaContext): 
   const { rules, overrides } = context;
   const obstacle = findUsageObstacle(settings);
   if (obstacle !== null) throw new OperationError('unsupported', `cannot list usage: ${obstacle}`);
-  const { redisPerSecond } = settings;
+  const { redis, redisPerSecond } = settings;
   const { keyPrefix } = settings.counters;
   return new UsageLister({
     rules,
     overrides: overrides.active,
     keyPrefix,
     main: createKeySource(settings, context),
+    openJournal: redis === null ? undefined : () => new UsageJournal(redis, keyPrefix),
     perSecond: redisPerSecond && new RedisSource(redisPerSecond, keyPrefix),
   });
 }

@@ -1,16 +1,19 @@
 /** Builds the recorder behind `keep_periods`, and runs its background work. */
 import type { RuleSet } from '../core/rules/rule-set.ts';
-import type { StoreLosses } from '../limiter/usage-gaps.ts';
 import type { UsageRecorder } from '../limiter/usage-recorder.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import { Poller } from '../runtime/poller.ts';
+import { awaitWithin } from '../runtime/waits.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
+import type { JournalWriter } from '../usage/journal-writer.ts';
 import type { CounterStores } from './counter-stores.ts';
 import { createThrottledLog } from './monitoring/rejection-log.ts';
 
 /** How long it can take until `weir usage` shows a gap that this process has noticed. */
 const POLL_INTERVAL_MS = 500;
+/** How long startup and shutdown wait for the usage journal. */
+const JOURNAL_WAIT_MS_MAX = 2000;
 
 export interface UsageRecording {
   readonly recorder: Pick<UsageRecorder, 'record' | 'recordFailure' | 'onRulesLoaded'>;
@@ -18,7 +21,9 @@ export interface UsageRecording {
   readonly billing: Pick<UsageRecorder, 'credit'> | null;
   /** Loads the recorder if a limit needs it. Must be awaited before the rules become active. */
   prepare(set: RuleSet): Promise<void>;
-  /** Writes the gaps that are still pending, so the store must be open. */
+  /** Returns why Redis rejects this process's reports to the usage journal, or null. */
+  getJournalFailure(): string | null;
+  /** Call this after the store has written what is pending, and before it closes. */
   close(): Promise<void>;
 }
 
@@ -44,19 +49,44 @@ export function createUsageRecording(
     recorder: { record: warn, recordFailure: warn, onRulesLoaded: () => {} },
     billing: null,
     prepare: async () => {},
+    getJournalFailure: () => null,
     close: async () => {},
   };
 }
 
 function createLazyRecording(settings: Settings, stores: CounterStores): UsageRecording {
   let recorder: UsageRecorder | null = null;
+  let writer: JournalWriter | null = null;
+  let loading: Promise<void> | null = null;
+  let isClosed = false;
   let activeRules: RuleSet | null = null;
   const getRecorder = (): UsageRecorder => {
     if (recorder === null)
       throw new Error('a limit with keep_periods became active before its code was loaded');
     return recorder;
   };
-  const poller = new Poller(() => getRecorder().poll());
+  const poller = new Poller(() => {
+    getRecorder().poll();
+    void writer?.report();
+  });
+  const load = async (set: RuleSet): Promise<void> => {
+    const code = await import('../limiter/usage-recorder.ts');
+    writer = await createJournalWriter(settings, stores);
+    recorder = new code.UsageRecorder({
+      keyPrefix: settings.counters.keyPrefix,
+      wallNow,
+      ...(writer === null
+        ? { store: stores.backingStore, countEvictions: () => stores.memory.evictions }
+        : { store: writer, onUnrecorded: writer.addUnrecorded.bind(writer) }),
+    });
+    // The recorder needs the previous rules to notice that a reload adds `keep_periods`.
+    if (activeRules !== null) recorder.onRulesLoaded(activeRules);
+    if (isClosed) return writer?.close();
+    poller.start(POLL_INTERVAL_MS);
+    writer?.extendRetention(set);
+    // The journal must know the process before its first request, or a crash would leave no trace.
+    if (writer !== null) await awaitWithin(writer.report(), JOURNAL_WAIT_MS_MAX);
+  };
   return {
     recorder: {
       record: (decision, times) => getRecorder().record(decision, times),
@@ -67,33 +97,28 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
       },
     },
     billing: { credit: (check, hits) => getRecorder().credit(check, hits) },
-    prepare: async ({ domains }) => {
-      if (![...domains.values()].some(({ keepsUsage }) => keepsUsage)) return;
-      const code = await import('../limiter/usage-recorder.ts');
-      if (recorder !== null) return;
-      recorder = new code.UsageRecorder({
-        store: stores.backingStore,
-        keyPrefix: settings.counters.keyPrefix,
-        wallNow,
-        readLosses: () => readLosses(stores),
-        onActive: () => poller.start(POLL_INTERVAL_MS),
-      });
-      // The recorder needs the previous rules to notice that a reload adds `keep_periods`.
-      if (activeRules !== null) recorder.onRulesLoaded(activeRules);
+    prepare: async (set) => {
+      if (![...set.domains.values()].some(({ keepsUsage }) => keepsUsage)) return;
+      writer?.extendRetention(set);
+      await (loading ??= load(set));
     },
+    getJournalFailure: () => writer?.failure ?? null,
     close: async () => {
-      if (poller.isRunning) getRecorder().poll();
+      isClosed = true;
       poller.stop();
+      if (writer !== null) await awaitWithin(writer.leave(), JOURNAL_WAIT_MS_MAX);
+      writer?.close();
+      recorder?.poll();
     },
   };
 }
 
-function readLosses({ redis, memory }: CounterStores): StoreLosses {
-  if (redis === null) return { wipes: 0, recent: memory.evictions };
-  // Losses of a per-second Redis must not cast doubt on the billing periods in the main one.
-  const lost = redis.backends[0]?.lost;
-  return {
-    wipes: lost?.historyLosses ?? 0,
-    recent: (lost?.lostHits ?? 0) + redis.guard.replay.missingHits,
-  };
+async function createJournalWriter(
+  { redis, counters: { keyPrefix } }: Settings,
+  stores: CounterStores,
+): Promise<JournalWriter | null> {
+  if (redis === null) return null;
+  const code = await import('../usage/journal-writer.ts');
+  const isReplaying = (): boolean => (stores.redis?.guard.replay.entries ?? 0) > 0;
+  return new code.JournalWriter({ redis, keyPrefix, store: stores.backingStore, isReplaying });
 }

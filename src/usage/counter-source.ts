@@ -21,6 +21,13 @@ export interface CounterAddress {
   readonly isInWindow: (windowId: string) => boolean;
   /** The counter holds a value instead of a total, so its copies in several tables must not be added up. */
   readonly holdsValue?: boolean;
+  /** The key comes from a scan, and must not be shortened again. */
+  readonly isShortened?: boolean;
+}
+
+/** Only the Redis source can read the result. */
+export function toAddress({ key, isShortened }: ScannedKey): CounterAddress {
+  return { scope: key, suffix: '', isShortened, isInWindow: () => false };
 }
 
 /** Narrows a scan whose prefixes match many keys, so that the unwanted keys do not fill its pages. */
@@ -44,6 +51,8 @@ export interface CounterSource {
    * once, provided that it exists during the whole scan. Other keys may be returned too.
    */
   scan(prefixes: readonly string[], cursor: string, filter?: KeyFilter): Promise<ScanPage>;
+  /** Finds the servers. Call this before a `read` that does not follow a `scan`. */
+  prepare?(): Promise<void>;
   /** Returns the counts in order, with 0 for a missing counter. */
   read(counters: readonly CounterAddress[]): Promise<number[]>;
   close(): void;

@@ -4,7 +4,7 @@ import type { Rule } from '../core/rules/rule.ts';
 import { normalizeStartDay } from '../core/rules/start-day.ts';
 import { TimeZone } from '../core/rules/time-zone.ts';
 import { Unit } from '../core/rules/unit.ts';
-import type { LimitWindow } from '../core/rules/window.ts';
+import { EPOCH_ALIGNED, EPOCH_CALENDAR, type LimitWindow } from '../core/rules/window.ts';
 import type { WallMs } from '../core/time.ts';
 import { type ParsedWindow, parseWindowId } from './usage-keys.ts';
 
@@ -16,6 +16,11 @@ export interface PeriodQuery {
   readonly periodsAgo: number;
   /** Such as `2026-11`, or '' to select by `periodsAgo`. */
   readonly month: string;
+}
+
+export interface TimeRange {
+  readonly start: WallMs;
+  readonly end: WallMs;
 }
 
 export class PeriodSelector {
@@ -39,6 +44,24 @@ export class PeriodSelector {
     const { month, periodsAgo } = this.#query;
     if (month !== '') return formatMonth(start, timeZone) === month;
     return periodsAgo <= PERIODS_AGO_MAX && start === stepBack(window, this.#now, periodsAgo);
+  }
+
+  /** Returns the time that the selected periods of a window cover, or null if the window is unknown. */
+  findRange(windowId: string): TimeRange | null {
+    const parsed = parseWindowId(windowId);
+    if (parsed === null) return null;
+    const { window, timeZone } = parsed;
+    const { month, periodsAgo } = this.#query;
+    if (month === '') {
+      const start = stepBack(window, this.#now, Math.min(periodsAgo, PERIODS_AGO_MAX));
+      return { start, end: window.findEnd(start) };
+    }
+    const months = EPOCH_CALENDAR.getLocalWindow(Unit.MONTH, { ...EPOCH_ALIGNED, timeZone }, 1);
+    const middle = Date.parse(`${month}-15`);
+    const whole = { start: months.findStart(middle), end: months.findEnd(middle) };
+    const start = window.findEnd(whole.start - 1);
+    // If no year of this window starts in the month, that of a customer with another billing day may.
+    return start < whole.end ? { start, end: window.findEnd(whole.end - 1) } : whole;
   }
 
   /** Returns a time that is not after the start of any selected period of the rule. */

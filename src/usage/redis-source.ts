@@ -74,9 +74,13 @@ export class RedisSource implements CounterSource {
     }
   }
 
+  async prepare(): Promise<void> {
+    if (this.#bins === null) await this.#throwIfProxy();
+    else this.#layout = await this.#readLayout(this.#bins);
+  }
+
   async scan(prefixes: readonly string[], cursor: string, filter?: KeyFilter): Promise<ScanPage> {
-    if (this.#bins !== null) this.#layout = await this.#readLayout(this.#bins);
-    else if (cursor === '') await this.#throwIfProxy();
+    if (this.#bins !== null || cursor === '') await this.prepare();
     const layout = this.#layout;
     const layoutHash = hash('sha256', JSON.stringify(layout)).slice(0, 16);
     const position = CURSOR.exec(cursor || `${layoutHash}:0::0`);
@@ -113,13 +117,14 @@ export class RedisSource implements CounterSource {
   /** Sends one MGET for each bin, because a command cannot span the slots of a cluster. */
   async read(counters: readonly CounterAddress[]): Promise<number[]> {
     const batches = new Map<number, { indexes: number[]; keys: string[] }>();
-    for (const [index, { scope, suffix }] of counters.entries()) {
+    for (const [index, { scope, suffix, isShortened }] of counters.entries()) {
       const key = scope + suffix;
       const bin = this.#bins?.getBin({ key }) ?? 0;
       const batch = batches.get(bin) ?? { indexes: [], keys: [] };
       batches.set(bin, batch);
       batch.indexes.push(index);
-      batch.keys.push(this.#toRedisKey(bin, shortenKey(key).slice(this.#keyPrefix.length)));
+      const storedKey = isShortened ? key : shortenKey(key);
+      batch.keys.push(this.#toRedisKey(bin, storedKey.slice(this.#keyPrefix.length)));
     }
     const counts = counters.map(() => 0);
     const reads = [...batches].map(async ([bin, { indexes, keys }]) => {

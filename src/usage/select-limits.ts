@@ -36,6 +36,8 @@ export class SelectedLimits {
   readonly #nodes = new Set<RuleNode>();
   /** `identifyLimit` of every limit in the domain. */
   readonly #identities = new Set<string>();
+  /** The scope of every limit in the domain, with its default billing day. */
+  readonly #scopes = new Set<string>();
   /** Why the file has no limit that can be listed. It is reported only if no recorded usage is found either. */
   problem: OperationError | null = null;
 
@@ -57,8 +59,11 @@ export class SelectedLimits {
     for (const [index, node] of pending.entries()) {
       if (index % NODES_PER_TURN === NODES_PER_TURN - 1) await nextTurn();
       for (const child of new Set(node.children())) pending.push(child);
-      for (const { rule } of [node, ...node.additionalNodes])
-        if (rule !== null) limits.#identities.add(identifyLimit(rule));
+      for (const { rule, keyScope } of [node, ...node.additionalNodes]) {
+        if (rule === null) continue;
+        limits.#identities.add(identifyLimit(rule));
+        limits.#scopes.add(keyScope);
+      }
       for (const found of name === ''
         ? listCustomerLimits(node, rules?.customerKey)
         : findNamedLimit(node, name)) {
@@ -95,6 +100,18 @@ export class SelectedLimits {
   /** Whether a selected limit uses the counters of the period. */
   usesScope(period: Period): boolean {
     return this.samples.some((node) => this.#resolve(node, period).keyScope === period.scope);
+  }
+
+  /** Like `usesScope`, but includes counters that an edit may have taken from a selected limit. */
+  mayHaveUsed(period: Period): boolean {
+    if (this.usesScope(period)) return true;
+    const { descriptorKeys } = period;
+    const isSimilar = (node: RuleNode): boolean => listKeys(node).join() === descriptorKeys.join();
+    if (this.#samples.size > 0 && !this.samples.some(isSimilar)) return false;
+    const entries = descriptorKeys.map((key) => ({ key, value: '' }));
+    return (
+      this.findOwner({ entries, period, suffix: '' }) === null && !this.#scopes.has(period.scope)
+    );
   }
 
   /** Returns the limit that uses the customer's counter today, or null if an edit has left that counter behind. */

@@ -32,8 +32,8 @@ export interface ParsedKey {
 const WINDOW_ID = /^(\d*)([smhdoyw])(?:(\d*)([a-z]{3}))?(?:\[([^\]]+)\])?/;
 const USAGE_HEAD = /^usage,([a-z]+),(\d+),/;
 
-/** `key` is without CACHE_KEY_PREFIX. Returns null unless it belongs to a fixed-window limit of the domain. */
-export function parseCounterKey(key: string, domain: string): ParsedKey | null {
+/** `key` is without CACHE_KEY_PREFIX. Returns null unless it belongs to a fixed-window limit of `domain`, if given. */
+export function parseCounterKey(key: string, domain?: string): ParsedKey | null {
   const [head = '', kind = 'used', start] = USAGE_HEAD.exec(key) ?? [];
   const text = key.slice(head.length);
   const windowId = WINDOW_ID.exec(text)?.[0];
@@ -48,7 +48,11 @@ export function parseCounterKey(key: string, domain: string): ParsedKey | null {
     parts.push(text.slice(at - Number(length), at));
   } while (text[at] === ',');
   const [keyDomain, ...descriptorKeys] = parts;
-  if (keyDomain !== domain || descriptorKeys.length === 0 || !/[=.%]/.test(text.charAt(at)))
+  if (
+    keyDomain !== (domain ?? keyDomain) ||
+    descriptorKeys.length === 0 ||
+    !/[=.%]/.test(text.charAt(at))
+  )
     return null;
   return {
     kind,

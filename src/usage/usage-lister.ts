@@ -15,14 +15,15 @@ import type { WallMs } from '../core/time.ts';
 import type { OverrideSource } from '../limiter/override-source.ts';
 import { RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
 import { formatWipeKey } from '../limiter/usage-counters.ts';
-import type { CounterSource } from './counter-source.ts';
+import { type CounterSource, toAddress } from './counter-source.ts';
+import type { JournalEntry, UsageJournal } from './journal.ts';
 import { SelectedLimits } from './select-limits.ts';
 import { type ListedPage, type ListingOptions, UsageListing } from './usage-listing.ts';
 
 /** `pageToken` is '' for the first page. */
 export type UsageQuery = ListingOptions['query'] & { readonly pageToken: string };
 
-export interface UsagePage extends Omit<ListedPage, 'cursor'> {
+export interface UsagePage extends Omit<ListedPage, 'cursor' | 'missingHits'> {
   readonly descriptorKeys: string[];
   readonly nextPageToken: string;
 }
@@ -32,15 +33,17 @@ export interface UsageListerOptions {
   readonly overrides: OverrideSource;
   readonly keyPrefix: string;
   readonly main: CounterSource;
+  /** Absent without Redis. */
+  readonly openJournal?: (() => UsageJournal) | undefined;
   /** Null without a per-second Redis. */
   readonly perSecond: CounterSource | null;
 }
 
 /**
- * A page token holds the listing's start time, its fingerprint, whether it has had rows, and the source's cursor. Any
- * replica can continue from it.
+ * A page token holds the listing's start time, its fingerprint, whether it has had rows, the source's cursor and the
+ * missing hits, if any. Any replica can continue from it.
  */
-const PAGE_TOKEN = /^(\d{1,14})\.(\w+)\.([01])\.(.+)$/;
+const PAGE_TOKEN = /^(\d{1,14})\.(\w+)\.([01])\.([^~]+)(?:~(\d{1,21}))?$/;
 
 export class UsageLister {
   readonly #options: UsageListerOptions;
@@ -73,9 +76,8 @@ export class UsageLister {
     const fingerprint = hash('sha256', JSON.stringify([id, scopes])).slice(0, 16);
     if (token !== null && token[2] !== fingerprint)
       throw new OperationError('conflict', 'the limit changed during the listing: start it again');
-    const { cursor, ...page } = await listing.readPage(token?.[4] ?? '', () =>
-      this.#readWipeTime(),
-    );
+    const position = { cursor: token?.[4] ?? '', missingHits: Number(token?.[5] ?? 0) };
+    const { cursor, missingHits, ...page } = await listing.readPage(position);
     if ((await source.now()) >= listing.expiresAt) {
       throw new OperationError(
         'conflict',
@@ -90,11 +92,12 @@ export class UsageLister {
         ? createNotFoundError(`${message}. The per-second Redis is not searched for removed limits`)
         : limits.problem;
     }
+    const next =
+      missingHits > 0 ? `${cursor}~${Math.min(missingHits, Number.MAX_SAFE_INTEGER)}` : cursor;
     return {
       ...page,
       descriptorKeys: listing.descriptorKeys,
-      nextPageToken:
-        cursor === '' ? '' : `${startedAt}.${fingerprint}.${Number(hasRows)}.${cursor}`,
+      nextPageToken: cursor === '' ? '' : `${startedAt}.${fingerprint}.${Number(hasRows)}.${next}`,
     };
   }
 
@@ -123,13 +126,14 @@ export class UsageLister {
     const limits = await SelectedLimits.select(rules, query);
     const source = this.#selectSource(limits.samples.map(({ rule }) => rule?.limit.window.unit));
     const startedAt = tokenStartedAt ?? (await source.now());
-    // Nothing watches the per-second Redis for losses (usage-recording.ts).
+    // The per-second Redis has no journal.
     const completeSince = source === perSecond ? Infinity : (source.createdAt ?? 0);
     const listing = new UsageListing({
       query,
       limits,
       overrides,
       source,
+      entries: source === perSecond ? [] : await this.#readJournal(startedAt),
       completeSince,
       keyPrefix,
       startedAt,
@@ -147,10 +151,17 @@ export class UsageLister {
     );
   }
 
-  async #readWipeTime(): Promise<WallMs> {
-    const { main, keyPrefix } = this.#options;
-    const address = { scope: formatWipeKey(keyPrefix), suffix: '', isInWindow: () => false };
-    const [seconds = 0] = await main.read([address]);
-    return seconds * 1000;
+  async #readJournal(now: WallMs): Promise<JournalEntry[]> {
+    const { main, keyPrefix, openJournal } = this.#options;
+    if (openJournal === undefined) return [];
+    await main.prepare?.();
+    const journal = openJournal();
+    const entries = await journal.read(now).finally(() => journal.close());
+    const [wipedAt = 0] = await main.read([
+      toAddress({ key: formatWipeKey(keyPrefix), isShortened: false }),
+    ]);
+    if (wipedAt > 0)
+      entries.push({ kind: 'data_loss', id: '', from: 0, to: wipedAt * 1000, hits: 0 });
+    return entries;
   }
 }

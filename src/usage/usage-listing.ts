@@ -5,9 +5,11 @@ import type { WallMs } from '../core/time.ts';
 import type { UsageNote } from '../core/usage-notes.ts';
 import { Check } from '../core/verdict/check.ts';
 import type { OverrideSource } from '../limiter/override-source.ts';
-import { computeAllowed, type Totals } from '../limiter/usage-counters.ts';
+import { computeAllowed, SUMMED_KINDS, type Totals } from '../limiter/usage-counters.ts';
 import { identifyLimit, type Terms } from '../limiter/usage-terms.ts';
-import type { CounterSource, ScannedKey } from './counter-source.ts';
+import { Completeness, type UsageGap } from './completeness.ts';
+import { type CounterSource, type ScannedKey, toAddress } from './counter-source.ts';
+import type { JournalEntry } from './journal.ts';
 import { type PeriodQuery, PeriodSelector } from './period-selector.ts';
 import { listKeys, type Owner, type SelectedLimits } from './select-limits.ts';
 import { type ParsedKey, parseCounterKey, parseEntries, parseWindowId } from './usage-keys.ts';
@@ -30,17 +32,26 @@ export interface UsageRow {
   readonly allowed?: number;
   readonly rejected?: number;
   readonly refunded?: number;
+  readonly unread?: number;
+  readonly planChanged?: boolean;
   readonly limit: number;
   readonly plan: string;
   readonly notes: UsageNote[];
 }
 
-export interface ListedPage {
+export interface ListingPosition {
+  /** The source's cursor. It is '' before the first page and after the last. */
+  readonly cursor: string;
+  /** The hits that the journal had when the listing began, less those found since. Ignored before the first page. */
+  readonly missingHits: number;
+}
+
+export interface ListedPage extends ListingPosition {
   readonly rows: readonly UsageRow[];
   /** The notes that concern the listing as a whole. */
   readonly notes: UsageNote[];
+  readonly gaps: UsageGap[];
   readonly skipped: number;
-  readonly cursor: string;
 }
 
 export interface ListingOptions {
@@ -48,6 +59,8 @@ export interface ListingOptions {
   readonly limits: SelectedLimits;
   readonly overrides: OverrideSource;
   readonly source: CounterSource;
+  /** Must be read before the scan begins, so that later hits cannot count as missing. */
+  readonly entries: readonly JournalEntry[];
   /** The source may lack earlier hits without having noticed a loss. */
   readonly completeSince: WallMs;
   readonly keyPrefix: string;
@@ -55,7 +68,7 @@ export interface ListingOptions {
 }
 
 /** The kinds of key that reveal a customer. Each row has at least one of them. */
-const ROW_KINDS: ReadonlySet<string> = new Set(['used', 'allowed', 'rejected', 'refunded']);
+const ROW_KINDS: ReadonlySet<string> = new Set(['used', ...SUMMED_KINDS]);
 /** The size at which the cache of periods is emptied. It fits 366 billing days with 100 periods each. */
 const PERIODS_CACHED_MAX = 40_000;
 
@@ -66,7 +79,8 @@ export class UsageListing {
   readonly #periods = new Map<string, Period | null>();
   /** The notes that every page has. */
   readonly #notes: UsageNote[] = [];
-  readonly #earliestStart: WallMs;
+  readonly #completeness: Completeness;
+  readonly #gaps: UsageGap[];
   /** When the first of the listed counters expires. */
   readonly expiresAt: WallMs;
   readonly descriptorKeys: string[];
@@ -86,21 +100,35 @@ export class UsageListing {
     const kept = rules.filter((rule) => rule.options.keptPeriods !== undefined);
     if (kept.some((rule) => selector.findEarliestStart(rule) < options.completeSince))
       this.#notes.push('not_durable');
-    this.#earliestStart = Math.min(...rules.map((rule) => selector.findEarliestStart(rule)));
+    this.#completeness = new Completeness({
+      entries: options.entries,
+      selector,
+      rules: kept,
+      parsePeriod: (id) => {
+        const key = parseCounterKey(id.slice(options.keyPrefix.length), options.query.domain);
+        const period = key && this.#buildPeriod(key);
+        return period && options.limits.mayHaveUsed(period) ? period : null;
+      },
+    });
+    this.#gaps = this.#completeness.listGaps();
     this.expiresAt = Math.min(...rules.map((rule) => selector.findExpiry(rule)));
     this.descriptorKeys = [...new Set(samples.flatMap(listKeys))];
   }
 
-  /** `readWipeTime` resolves to the last time at which Redis had lost all its data, or 0. */
-  async readPage(cursor: string, readWipeTime: () => Promise<WallMs>): Promise<ListedPage> {
+  async readPage(position: ListingPosition): Promise<ListedPage> {
+    const { cursor } = position;
     const { source, keyPrefix, query, limits } = this.options;
     const page = await source.scan([keyPrefix + (query.periodsAgo > 0 ? 'usage,' : '')], cursor, {
       infix: `${query.domain.length}:${query.domain},`,
       accepts: (key) => this.#parse({ key, isShortened: false }) !== null,
     });
-    const wipedAt = await readWipeTime();
-    const notes = new Set(this.#notes);
-    if (wipedAt > this.#earliestStart) notes.add('data_loss');
+    const expectedHits = cursor === '' ? this.#completeness.expectedHits : position.missingHits;
+    const missingHits =
+      expectedHits > 0 ? Math.max(0, expectedHits - (await this.#sumHits(page.keys))) : 0;
+    const gaps = cursor === '' ? [...this.#gaps] : [];
+    if (page.cursor === '' && missingHits > 0)
+      gaps.push({ note: 'data_loss', from: 0, to: 0, hits: missingHits });
+    const notes = new Set([...this.#notes, ...gaps.map(({ note }) => note)]);
     const customers = new Map<string, Customer>();
     let skipped = 0;
     for (const key of page.keys) {
@@ -115,11 +143,21 @@ export class UsageListing {
     const rows: UsageRow[] = [];
     const wanted = [...customers.values()].filter((customer) => this.#mayHaveRow(customer));
     for (const usage of await readUsage(source, wanted)) {
-      const row = this.#buildRow(usage, wipedAt);
+      const row = this.#buildRow(usage);
       if (typeof row === 'string') notes.add(row);
       else if (row !== null) rows.push(row);
     }
-    return { rows, notes: [...notes], skipped, cursor: page.cursor };
+    return { rows, notes: [...notes], gaps, skipped, cursor: page.cursor, missingHits };
+  }
+
+  /** Includes the counters that yield no row, because the journal's totals include them too. */
+  async #sumHits(keys: readonly ScannedKey[]): Promise<number> {
+    const summed = [...new Map(keys.map((key) => [key.key, key])).values()].filter((key) => {
+      const { kind, period } = this.#parse(key) as ParsedKey & { period: Period };
+      return SUMMED_KINDS.has(kind) && this.#completeness.hasTotal(period);
+    });
+    const counts = await this.options.source.read(summed.map(toAddress));
+    return counts.reduce((sum, count) => sum + count, 0);
   }
 
   /** Saves the reads for other customers, and for a running period that another limit records. */
@@ -146,21 +184,25 @@ export class UsageListing {
     return period && { ...parsed, period, ...(isShortened && { suffix: null }) };
   }
 
-  #selectPeriod({ windowId, descriptorKeys, ...key }: ParsedKey): Period | null {
-    const { keyPrefix, startedAt, limits } = this.options;
+  #selectPeriod(key: ParsedKey): Period | null {
+    const period = this.#buildPeriod(key);
+    if (period === null || !this.#selector.includes(period, period.start)) return null;
+    // Only recorded usage outlives an edit. The counter that enforces a limit is listed while the limit uses it.
+    return key.kind !== 'used' || this.options.limits.usesScope(period) ? period : null;
+  }
+
+  #buildPeriod({ windowId, descriptorKeys, ...key }: ParsedKey): Period | null {
+    const { keyPrefix, startedAt } = this.options;
     const parsed = parseWindowId(windowId);
     if (parsed === null) return null;
     const start = key.start ?? parsed.window.findStart(startedAt);
-    if (!this.#selector.includes(parsed, start)) return null;
     const end = parsed.window.findEnd(start);
     const names = { keyPrefix, windowId, descriptorKeys, scope: keyPrefix + key.scope };
-    const period = { ...parsed, ...names, start, end, isOpen: end > startedAt };
-    // Only recorded usage outlives an edit. The counter that enforces a limit is listed while the limit uses it.
-    return key.kind !== 'used' || limits.usesScope(period) ? period : null;
+    return { ...parsed, ...names, start, end, isOpen: end > startedAt };
   }
 
   /** Returns null if the usage belongs to another limit, and a note for the listing if that is uncertain. */
-  #buildRow(usage: CustomerUsage, wipedAt: WallMs): UsageRow | UsageNote | null {
+  #buildRow(usage: CustomerUsage): UsageRow | UsageNote | null {
     const { query, limits, keyPrefix } = this.options;
     const { entries, period, used, totals, terms } = usage;
     const owner = limits.findOwner(usage);
@@ -171,11 +213,11 @@ export class UsageListing {
     const isRecording = isSelected && owner.rule.options.keptPeriods !== undefined;
     const notes = listNotes(usage, isRecording);
     if (isSelected && isFromOtherLimit(terms, owner.rule)) notes.push('limit_changed');
-    if (wipedAt > period.start) notes.push('data_loss');
+    if (isRecorded(totals) || isRecording) notes.push(...this.#completeness.listNotes(period));
     if (query.month !== '' && period.isOpen) notes.push('period_open');
     const { limit, plan } =
       'plan' in source ? source : period.isOpen || !terms ? this.#findTerms(usage, source) : terms;
-    const { rejected, refunded } = totals;
+    const { rejected, refunded, unread, replanned } = totals;
     const allowed = Math.max(0, computeAllowed(totals));
     return {
       entries,
@@ -185,6 +227,8 @@ export class UsageListing {
       periodEnd: period.end,
       ...(period.isOpen && { used }),
       ...((isRecorded(totals) || isRecording) && { allowed, rejected, refunded }),
+      ...(unread > 0 && { unread }),
+      ...(replanned > 0 && { planChanged: true }),
       limit,
       plan,
       notes: [...new Set(notes)],

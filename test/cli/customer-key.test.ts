@@ -60,6 +60,7 @@ test("a customer's plan and block reach every descriptor with the entry, on ever
   );
   const [, header, ...rows] = await shop.run('usage shop --customer ann --format csv');
   expect(header).toMatch(/,notes,limit_name,key_customer,key_model$/);
+  expect(rows.pop()).toContain('note partial_period');
   expect(rows.map((row) => row.split(',').slice(-3).join()).toSorted()).toEqual([
     'monthly,ann,',
     'per-model,ann,small',

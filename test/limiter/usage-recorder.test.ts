@@ -38,8 +38,6 @@ function setUp(options: Partial<LimiterOptions> = {}, hostMs = WORLD_START_MS) {
     store: { charge },
     keyPrefix: '',
     wallNow: () => hostMs,
-    readLosses: () => ({ wipes: 0, recent: 0 }),
-    onActive: () => {},
   });
   return { counts, store, usageRecorder, world: createWorld(RULES, { usageRecorder, ...options }) };
 }

@@ -17,8 +17,8 @@ const ANN_UNLIMITED = '  - { key: customer, value: ann, rate_limit: { unlimited:
 
 async function setUp(faketime: string | undefined, rules = formatRule()) {
   const clock = await startClock(faketime);
-  // The memory store must be older than the periods, or they have a note.
-  if (faketime === undefined) clock.moveTo('2027-01-01T00:00:00Z');
+  // The store must be older than the periods, or they have a note.
+  clock.moveTo('2026-01-01T00:00:00Z');
   const replica = await startUsageReplica(rules, { redisPort: clock.redisPort });
   clock.moveTo(START);
   const change = (command: string) => replica.weir(...command.split(' '), '--reason', 'test');
@@ -36,6 +36,7 @@ async function setUp(faketime: string | undefined, rules = formatRule()) {
     clock.moveTo(time);
     await replica.flush();
   };
+  await replica.flush();
   return { ...clock, ...replica, moveTo, change, setPlan, runStrict };
 }
 
@@ -78,7 +79,7 @@ function defineInvoiceTests(faketime?: string): void {
   });
 
   test('an estimated cost is billed in full, and it or an estimated refund adds a note', async () => {
-    const { spend, listRows } = await setUp(faketime);
+    const { spend, listRows, runStrict } = await setUp(faketime);
     await spend('customer=ann,weir_cost=estimated', 8, 8);
     await spend('customer=bob', 8);
     await spend('customer=bob,weir_cost=estimated', -3);
@@ -86,6 +87,11 @@ function defineInvoiceTests(faketime?: string): void {
       'ann allowed=16 rejected=0 refunded=0 limit=10 estimated_costs',
       'bob allowed=5 rejected=0 refunded=3 limit=10 estimated_costs',
     ]);
+    expect((await runStrict('--accept', 'late_refund'))[0]).toBe(1);
+    expect((await runStrict('--accept', 'late_refund,estimated_costs'))[0]).toBe(0);
+    expect((await runStrict('--accept', 'estimates')).join(' ')).toMatch(
+      /^2 .*invalid --accept 'estimates'/,
+    );
   });
 
   test("an operator's refund lowers the bill, and says what it could not credit", async () => {
@@ -193,6 +199,8 @@ describeWithMovedClock('in Redis', (faketime) => {
     expect(await listRows('previous')).toEqual([
       'ann allowed=26 rejected=0 refunded=0 limit=30 pro',
     ]);
+    const [code, , row] = await runStrict('--format', 'csv', '--period', 'previous');
+    expect([code, row]).toEqual([0, expect.stringContaining(',pro,0,plan_changed,ann')]);
     expect((await runStrict('--format', 'csv'))[2]).toContain(',50,50,0,unlimited,top,0,,ann');
   });
 
@@ -204,7 +212,7 @@ describeWithMovedClock('in Redis', (faketime) => {
     const other = await startUsageReplica(formatRule(), { redisPort });
     const rows = await until(
       () => other.listRows('current'),
-      ({ length }) => length > 1,
+      (lines) => lines.includes('listing: data_loss'),
     );
     expect(rows).toEqual([
       'ann allowed=3 rejected=0 refunded=0 limit=10 data_loss',
@@ -216,14 +224,28 @@ describeWithMovedClock('in Redis', (faketime) => {
     expect(await listRows('2028-03')).toEqual(['ann allowed=2 rejected=0 refunded=0 limit=10']);
   });
 
+  test('lists the usage that release 0.5.0 recorded without a note, until some of it is lost', async () => {
+    const { recordedAt, limits, keys } = readRecording('0.5.0');
+    const { moveTo, redisPort } = await startClock(faketime);
+    moveTo(recordedAt);
+    const redis = connect(redisPort);
+    for (const { key, value, expiresAt } of keys) await redis.set(key, value, 'PXAT', expiresAt);
+    moveTo('2027-01-20T00:00:00Z');
+    const { listRows } = await startUsageReplica(limits.split('descriptors:\n')[1] as string, {
+      redisPort,
+    });
+    await until(() => redis.exists('weir:usage-journal'), Boolean);
+    const ann = 'ann allowed=10 rejected=2 refunded=0 limit=10';
+    expect(await listRows('2026-12')).toEqual([
+      ann,
+      'bob allowed=4 rejected=0 refunded=3 limit=10',
+    ]);
+    await redis.del(await redis.keys('*=bob'));
+    expect(await listRows('2026-12')).toEqual([ann, 'listing: data_loss']);
+  });
+
   test('lists the usage that release 0.4.0 recorded, even after an edit', async () => {
-    const { recordedAt, limits, keys } = JSON.parse(
-      readFileSync('test/usage/recordings/0.4.0.json', 'utf8'),
-    ) as {
-      recordedAt: string;
-      limits: string;
-      keys: Record<'key' | 'value' | 'expiresAt', string>[];
-    };
+    const { recordedAt, limits, keys } = readRecording('0.4.0');
     const rules = `${limits.split('descriptors:\n')[1]}timezone: Asia/Calcutta\n`;
     const { moveTo, listRows, edit, redisPort } = await setUp(faketime, rules);
     await moveTo(recordedAt);
@@ -242,6 +264,14 @@ describeWithMovedClock('in Redis', (faketime) => {
     );
   });
 });
+
+function readRecording(release: string): {
+  recordedAt: string;
+  limits: string;
+  keys: Record<'key' | 'value' | 'expiresAt', string>[];
+} {
+  return JSON.parse(readFileSync(`test/usage/recordings/${release}.json`, 'utf8'));
+}
 
 function connect(port: number | undefined): Redis {
   const redis = new Redis({ host: '127.0.0.1', port: port as number });

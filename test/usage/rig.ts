@@ -133,9 +133,9 @@ export async function startUsageReplica(
       expect([code, header]).toEqual([0, expect.stringContaining(`${COLUMNS},key_`)]);
       // The columns from `refunded` on have their own tests.
       const added = String(header).split(',').length - 8;
-      // Each test's memory store is younger than its periods.
+      // Each test's store is younger than its periods.
       return rows
-        .filter((row) => options.redisPort !== undefined || !row.includes('note not_durable'))
+        .filter((row) => !row.includes(options.redisPort === undefined ? 'note not_durable' : 'note partial_period'))
         .map((row) =>
           row.replace(new RegExp(`(?<!^weir: .*)(?:,(?:"[^"]*"|[^,"]*)){${added}}$`), ''),
         )

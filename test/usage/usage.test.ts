@@ -132,7 +132,9 @@ function defineListingTests(faketime?: string): void {
     expect(omitPeriods(await replica.listCsv('customer'))).toEqual([
       'customer=acme,0,3,0,5,',
       'customer=early,1,0,0,5,',
-      expect.stringContaining('note unrecorded_hits (this period)'),
+      expect.stringContaining(
+        `note unrecorded_hits (${faketime ? 'from 2019-12-20T00:00:00Z until 2028-02-20T12:00:00Z' : 'this period'})`,
+      ),
     ]);
   });
 }
@@ -174,9 +176,10 @@ describeWithMovedClock('in Redis', (faketime) => {
     }
     expect(await first.weir('usage', 'shop', '--limit', 'monthly')).toEqual([
       0,
-      'CUSTOMER       PERIOD START          PERIOD END            USED  ALLOWED  REJECTED  LIMIT  PLAN  REFUNDED',
-      'customer=acme  2028-02-09T23:00:00Z  2028-03-09T23:00:00Z    12       12         0     50  pro          0',
-      'customer=bits  2028-01-31T23:00:00Z  2028-02-29T23:00:00Z     2        2         0      7               0',
+      'CUSTOMER       PERIOD START          PERIOD END            USED  ALLOWED  REJECTED  LIMIT  PLAN  REFUNDED  NOTES',
+      'customer=acme  2028-02-09T23:00:00Z  2028-03-09T23:00:00Z    12       12         0     50  pro          0  partial_period',
+      'customer=bits  2028-01-31T23:00:00Z  2028-02-29T23:00:00Z     2        2         0      7               0  partial_period',
+expect.stringContaining('note partial_period (until 2028-02-20T12:00:00Z)'),
     ]);
   });
 

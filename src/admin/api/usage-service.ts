@@ -16,7 +16,13 @@ export function createUsageService(context: AdminContext): ServiceImpl<typeof Us
         periodEnd: timestampFromMs(periodEnd),
         ...fields,
       }));
-      return { usages, ...page };
+      const gaps = page.gaps.map(({ note, from, to, hits }) => ({
+        note,
+        ...(from > 0 && { startTime: timestampFromMs(from) }),
+        ...(to > 0 && { endTime: timestampFromMs(to) }),
+        ...(hits > 0 && { hits }),
+      }));
+      return { ...page, usages, gaps };
     },
   };
 }

@@ -1,3 +1,4 @@
+import { USAGE_NOTES } from '../../core/usage-notes.ts';
 import { parsePeriod } from '../../customers/csv/usage-table.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode, UsageError } from '../errors.ts';
@@ -26,11 +27,16 @@ export const usageCommand = defineCommand({
       help: 'output format (default: table)',
     },
     strict: { help: 'exit with 1 if there is any note' },
+    accept: {
+      value: 'notes',
+      repeatable: true,
+      help: 'comma-separated notes that do not fail --strict, such as estimated_costs',
+    },
     ...ADMIN_OPTIONS,
   },
   exitCodes: {
     0: 'success',
-    1: 'the listing failed, and any output is incomplete; or, with --strict, there is a note',
+    1: 'the listing failed, and any output is incomplete; or, with --strict, there is a note that is not accepted',
   },
   async run(
     {
@@ -39,6 +45,7 @@ export const usageCommand = defineCommand({
       customer = '',
       period,
       strict,
+      accept = [],
       json,
       format = json ? 'json' : 'table',
       ...connection
@@ -48,6 +55,13 @@ export const usageCommand = defineCommand({
     if (json && format !== 'json')
       throw new UsageError(`--json cannot be used with --format ${format}`);
     if (limit === '' && customer === '') throw new UsageError('--limit or --customer is required');
+    const accepted = accept.flatMap((notes) => notes.split(','));
+    if (accepted.length > 0 && !strict) throw new UsageError('--accept needs --strict');
+    const unknown = accepted.find((note) => !Object.hasOwn(USAGE_NOTES, note));
+    if (unknown !== undefined)
+      throw new UsageError(
+        `invalid --accept '${unknown}': expected one of ${Object.keys(USAGE_NOTES).join(', ')}`,
+      );
     const selection = parsePeriod(period);
     if (selection === null)
       throw new UsageError(
@@ -55,7 +69,11 @@ export const usageCommand = defineCommand({
       );
     const query = { domain, limit, customer, ...selection };
     const { printUsage } = await import('../usage-report.ts');
-    const isDoubtful = await printUsage(query, { ...connection, format, strict }, context);
+    const isDoubtful = await printUsage(
+      query,
+      { ...connection, format, strict, accepted },
+      context,
+    );
     return strict && isDoubtful ? ExitCode.FAILED : ExitCode.OK;
   },
 });

@@ -1,4 +1,5 @@
 /** Turns the pages of ListUsage into a table. `weir usage` and the console share this code, so their CSV is identical. */
+import { formatCount } from '../../core/format-count.ts';
 import { UNLIMITED } from '../../core/rules/limit.ts';
 import type { UsageNote } from '../../core/usage-notes.ts';
 import type { CsvRow } from './csv-row.ts';
@@ -20,10 +21,10 @@ export const USAGE_COLUMNS = [
 
 type Time = { readonly seconds: bigint } | undefined;
 
-/** usage.proto documents the fields of these two types. */
+/** usage.proto documents the fields of these types. */
 interface Usage
   extends Readonly<
-    Partial<Record<'used' | 'allowed' | 'rejected' | 'refunded', number | undefined>>
+    Partial<Record<'used' | 'allowed' | 'rejected' | 'refunded' | 'unread', number | undefined>>
   > {
   readonly descriptor: string;
   readonly entries: Readonly<Record<string, string>>;
@@ -33,10 +34,19 @@ interface Usage
   readonly periodEnd?: Time;
   readonly limit: number;
   readonly plan: string;
+  readonly planChanged?: boolean | undefined;
   readonly notes: readonly string[];
 }
 
+interface Gap {
+  readonly note: string;
+  readonly startTime?: Time;
+  readonly endTime?: Time;
+  readonly hits?: number | undefined;
+}
+
 interface UsagePage {
+  readonly gaps: readonly Gap[];
   readonly usages: readonly Usage[];
   readonly nextPageToken: string;
   readonly skipped: number;
@@ -53,8 +63,10 @@ interface TextSet {
 export class UsageSummary {
   readonly #seenRows: TextSet;
   readonly #seenPeriods: TextSet;
+  readonly #gaps: Gap[] = [];
+  #unread = 0;
   /** The number of rows that have each note. */
-  readonly rowNotes = new Map<string, number>();
+  readonly #rowNotes = new Map<string, number>();
   readonly notes = new Set<string>();
   total = 0;
   skipped = 0;
@@ -72,6 +84,7 @@ export class UsageSummary {
     const isFirst = this.total === 0;
     const indexes = page.usages.flatMap((usage, index) => (this.#addRow(usage) ? index : []));
     for (const note of page.notes) this.notes.add(note);
+    this.#gaps.push(...page.gaps);
     this.skipped += page.skipped;
     if (this.total === 0 && page.nextPageToken !== '') return null;
     if (!isFirst) return { indexes, keys: null };
@@ -79,15 +92,44 @@ export class UsageSummary {
     return { indexes, keys: [...new Set([...page.descriptorKeys, ...rowKeys])] };
   }
 
-  #addRow({ periodStart, periodEnd, descriptor, counter, limitName, notes }: Usage): boolean {
+  /** Returns the notes of the listing and of its rows. */
+  listNotes(): string[] {
+    return [...new Set([...this.notes, ...this.#rowNotes.keys()])];
+  }
+
+  /** Says what a note concerns, with the time and size where they are known. */
+  formatExtent(note: string): string {
+    const gaps = this.#gaps.filter((gap) => gap.note === note).map(formatGap);
+    if (this.notes.has(note)) return [...new Set(gaps)].join('; ') || 'this period';
+    const rows = formatCount(this.#rowNotes.get(note) ?? 0, 'row');
+    return note === 'unread_responses' ? `${formatCount(this.#unread, 'hit')} in ${rows}` : rows;
+  }
+
+  #addRow(usage: Usage): boolean {
+    const { periodStart, periodEnd, descriptor, counter, limitName, notes } = usage;
     const period = `${periodStart?.seconds} ${periodEnd?.seconds} ${descriptor} ${limitName}`;
     if (!this.#seenRows.add(JSON.stringify([counter, period]))) return false;
     // A billing system may keep only one of two rows for the same customer and period.
     if (!this.#seenPeriods.add(period)) this.notes.add('limit_changed' satisfies UsageNote);
-    for (const note of notes) this.rowNotes.set(note, (this.rowNotes.get(note) ?? 0) + 1);
+    for (const note of notes) this.#rowNotes.set(note, (this.#rowNotes.get(note) ?? 0) + 1);
+    this.#unread += usage.unread ?? 0;
     this.total += 1;
     return true;
   }
+}
+
+function formatGap({ startTime, endTime, hits }: Gap): string {
+  const parts = [
+    hits && formatCount(hits, 'hit'),
+    startTime && `from ${formatPeriodTime(startTime)}`,
+    endTime && `until ${formatPeriodTime(endTime)}`,
+  ];
+  return parts.filter(Boolean).join(' ');
+}
+
+/** Returns what the `notes` column shows. */
+export function listRowMarks({ notes, planChanged }: Usage): readonly string[] {
+  return planChanged ? [...notes, 'plan_changed'] : notes;
 }
 
 /** Parses `current`, `previous`, a number of periods ago, or a month such as `2026-11`. Returns null if it is invalid. */
@@ -138,7 +180,7 @@ export function listUsageCells(usage: Usage): CsvRow {
     usage.limit === UNLIMITED ? 'unlimited' : usage.limit,
     usage.plan,
     usage.refunded ?? '',
-    usage.notes.join(' '),
+    listRowMarks(usage).join(' '),
     usage.limitName ?? '',
   ];
 }

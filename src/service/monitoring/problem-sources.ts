@@ -1,13 +1,16 @@
 /** Finds the problems that only a process which serves requests can see. */
 import type { ProblemSource, ServiceProblem } from '../../core/problem-kinds.ts';
 import { RecentIncrease } from '../../core/recent-increase.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs } from '../../core/time.ts';
+import type { RuleSource } from '../../limiter/rule-source.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import type { Settings } from '../../settings/settings.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import type { NativeServer } from '../../wire/native/native-server.ts';
 import type { CounterStores } from '../counter-stores.ts';
 import type { RedisStore } from '../redis-store.ts';
+import type { UsageRecording } from '../usage-recording.ts';
 
 /** How much a total must grow within how long to be a problem. */
 interface Threshold {
@@ -18,6 +21,8 @@ interface Threshold {
 const ANY_LOSS: Threshold = { countMin: 1, windowMs: 600_000 };
 /** Ignores a stray `curl`. The window is shorter than the delay of the alert WeirProblem, so a port scan opens no ticket. */
 export const RECURRING: Threshold = { countMin: 5, windowMs: 300_000 };
+/** A day that changes to daylight saving time has 23 hours. */
+const LONG_WINDOW_MS: DurationMs = 23 * 3_600_000;
 
 export function watchTotal(
   read: () => number,
@@ -72,6 +77,44 @@ function addLossSources(telemetry: Telemetry, { guard, backends, evictions }: Re
     'hits_lost',
     () => guard.replay.missingHits,
     'some hits or costs from a Redis outage could not be written to Redis',
+  );
+}
+
+/** Warns before usage or long-lived counters are lost. */
+export function addDurabilitySources(
+  telemetry: Telemetry,
+  { redis }: CounterStores,
+  rules: Pick<RuleSource, 'current'>,
+  usage: Pick<UsageRecording, 'getJournalFailure'>,
+): void {
+  if (redis === null) return;
+  const isEndangered = new WeakMap<RuleSet, boolean>();
+  telemetry.addProblemSource(() => {
+    const [policy, set] = [redis.evictions.findUnsafePolicy(), rules.current];
+    if (policy === undefined || set === null) return [];
+    if (!isEndangered.has(set)) isEndangered.set(set, hasLastingCounters(set));
+    const text = `when Redis is full, its maxmemory-policy ${policy} can evict usage and the counters of long windows. Set it to volatile-ttl`;
+    return isEndangered.get(set) ? [{ kind: 'eviction_policy', text }] : [];
+  });
+  telemetry.addProblemSource(() => {
+    const failure = usage.getJournalFailure();
+    return failure === null
+      ? []
+      : [{ kind: 'usage_unverified', text: `cannot write the usage journal: ${failure}` }];
+  });
+}
+
+function hasLastingCounters({ domains }: RuleSet): boolean {
+  return [...domains.values()].some(
+    ({ keepsUsage, rules }) =>
+      keepsUsage ||
+      rules.some(
+        ({ unlimited, limit }) =>
+          !unlimited &&
+          !limit.isLeased &&
+          limit.capacity > 0 &&
+          limit.window.lengthMs >= LONG_WINDOW_MS,
+      ),
   );
 }
 

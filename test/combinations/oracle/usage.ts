@@ -22,7 +22,12 @@ export class UsageModel {
   readonly #periods = new Map<string, Totals & { readonly limit: Limit }>();
 
   /** The notes that a row with hits may have. Any other note is a false alarm. */
-  readonly possibleNotes = new Set(['inferred_payments', 'refunded_rejections', 'late_refund']);
+  readonly possibleNotes = new Set([
+    'inferred_payments',
+    'refunded_rejections',
+    'late_refund',
+    'partial_period',
+  ]);
 
   /** The names of the limits that have usage. */
   get names(): ReadonlySet<string> {

@@ -179,21 +179,28 @@ describeWithEnvoy('a billing period', (envoyPath) => {
       hasty: 2 * TOKENS,
       refunded: 3 * TOKENS,
     });
+    // The deployment is younger than the period.
+    const notes = 'partial_period';
     // Replicas write usage in the background.
     await expect
       .poll(() => readUsage(deployment, LIST_TOKENS))
       .toMatchObject({
-        acme: { allowed: delivered['acme'], rejected: 2, plan: 'pro', notes: '' },
-        unpaid: { allowed: delivered['unpaid'], notes: '' },
-        concurrent: { allowed: delivered['concurrent'], rejected: 1, notes: '' },
-        disconnected: { notes: 'estimated_costs' },
-        hasty: { allowed: delivered['hasty'], notes: '' },
-        refunded: { allowed: 3 * TOKENS - REFUND, refunded: REFUND, notes: '' },
+        acme: {
+          allowed: delivered['acme'],
+          rejected: 2,
+          plan: 'pro',
+          notes: `${notes} plan_changed`,
+        },
+        unpaid: { allowed: delivered['unpaid'], notes },
+        concurrent: { allowed: delivered['concurrent'], rejected: 1, notes },
+        disconnected: { notes: `estimated_costs ${notes}` },
+        hasty: { allowed: delivered['hasty'], notes },
+        refunded: { allowed: 3 * TOKENS - REFUND, refunded: REFUND, notes },
       });
     const billed = (await readUsage(deployment, LIST_TOKENS))['disconnected']?.['allowed'];
     expect(billed).toBeGreaterThan(2 * TOKENS + TOKENS_BEFORE_PAUSE);
     expect(billed).toBeLessThanOrEqual(delivered['disconnected'] as number);
-    expect(await deployment.weir(`${LIST_TOKENS} --strict`, 1)).toContain(
+    expect(await deployment.weir(`${LIST_TOKENS} --strict --accept ${notes}`, 1)).toContain(
       'note estimated_costs (1 row)',
     );
   });

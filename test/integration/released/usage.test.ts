@@ -25,13 +25,19 @@ describeWithReleased('0.4.0', 'usage', (main) => {
     ];
     const options = { files, redisPort: redis.port };
     await using old = await startService({ ...options, main, env: oldEnv });
-    await using current = await startService({ ...options, env: { ...newEnv, WORKERS: '2' } });
-    for (const { ports } of [old, current, old, current]) {
+    const send = async ({ ports }: typeof old): Promise<void> => {
       const descriptors = [{ entries: [{ key: 'customer', value: 'ann' }] }];
       const body = JSON.stringify({ domain: 'shop', descriptors, hitsAddend: 3 });
       await (await fetch(`http://127.0.0.1:${ports.http}/json`, { method: 'POST', body })).text();
-    }
+    };
     const list = ['usage', 'shop', '--limit', 'kept', '--format', 'csv'];
+    await send(old);
+    await until(
+      () => runAdminCli(oldEnv, list),
+      ([, , row = '']) => row.includes(',3,3,0,10,'),
+    );
+    await using current = await startService({ ...options, env: { ...newEnv, WORKERS: '2' } });
+    for (const service of [current, old, current]) await send(service);
     await until(
       () => runAdminCli(newEnv, list),
       ([, , row = '']) => row.includes(',12,9,3,10,'),

@@ -9,7 +9,9 @@ export interface Script {
 }
 
 /** Throws if the file is missing, which means that the installation is broken. */
-export function loadScript(name: 'charge' | 'add' | 'probe' | 'append-events'): Script {
+export function loadScript(
+  name: 'charge' | 'add' | 'probe' | 'append-events' | 'usage-journal',
+): Script {
   const text = readSource(name);
   if (name !== 'charge') return createScript(text);
   const meters = `local meters = ${loadAsExpression('meters')}meters.concurrent = ${loadAsExpression('in-flight')}`;

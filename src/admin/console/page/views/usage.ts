@@ -5,7 +5,11 @@ import { formatCount } from '../../../../core/format-count.ts';
 import { UNLIMITED } from '../../../../core/rules/limit.ts';
 import { explainUsageNote } from '../../../../core/usage-notes.ts';
 import { quoteForShell } from '../../../../core/visible-text.ts';
-import { formatPeriodTime, type UsageSummary } from '../../../../customers/csv/usage-table.ts';
+import {
+  formatPeriodTime,
+  listRowMarks,
+  type UsageSummary,
+} from '../../../../customers/csv/usage-table.ts';
 import type { Rule } from '../../../../gen/weir/admin/v1/rule_pb.ts';
 import type { Usage } from '../../../../gen/weir/admin/v1/usage_pb.ts';
 import { ruleApi } from '../api.ts';
@@ -14,8 +18,8 @@ import {
   type Choices,
   renderBadge,
   renderCard,
-  renderClientLink,
   renderCode,
+  renderCustomerLink,
   renderDomainSelect,
   renderEmpty,
   renderFilter,
@@ -150,11 +154,13 @@ function listPeriods(rule: Rule | undefined, selected: string): Choices {
   return [...choices.set(selected, choices.get(selected) ?? selected)];
 }
 
-function renderNotes({ notes, rowNotes, skipped }: UsageSummary): Content {
-  const lines = [...new Set([...notes, ...rowNotes.keys()])].map((note) => {
-    const extent = notes.has(note) ? 'this period' : formatCount(rowNotes.get(note) ?? 0, 'row');
-    return el('p', el('code', note), ` (${extent}): ${explainUsageNote(note)}.`);
-  });
+function renderNotes(summary: UsageSummary): Content {
+  const { skipped } = summary;
+  const lines = summary
+    .listNotes()
+    .map((note) =>
+      el('p', el('code', note), ` (${summary.formatExtent(note)}): ${explainUsageNote(note)}.`),
+    );
   if (skipped > 0)
     lines.push(
       el(
@@ -220,8 +226,8 @@ function UsageTable({
           render: (row) => [
             el(
               'div.actions',
-              renderClientLink(domain, row.descriptor),
-              row.notes.map((note) => renderBadge(note, 'warning')),
+              renderCustomerLink(domain, row.descriptor),
+              listRowMarks(row).map((note) => renderBadge(note, 'warning')),
             ),
             el('small.phone', formatPeriod(row)),
           ],

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/usage.proto.
  */
 export const file_weir_admin_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("Chl3ZWlyL2FkbWluL3YxL3VzYWdlLnByb3RvEg13ZWlyLmFkbWluLnYxInsKEExpc3RVc2FnZVJlcXVlc3QSDgoGZG9tYWluGAEgASgJEg0KBWxpbWl0GAIgASgJEhMKC3BlcmlvZHNfYWdvGAMgASgNEhIKCnBhZ2VfdG9rZW4YBCABKAkSDQoFbW9udGgYBSABKAkSEAoIY3VzdG9tZXIYBiABKAkiiwEKEUxpc3RVc2FnZVJlc3BvbnNlEiQKBnVzYWdlcxgBIAMoCzIULndlaXIuYWRtaW4udjEuVXNhZ2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEg8KB3NraXBwZWQYAyABKA0SDQoFbm90ZXMYBCADKAkSFwoPZGVzY3JpcHRvcl9rZXlzGAUgAygJIswDCgVVc2FnZRISCgpkZXNjcmlwdG9yGAEgASgJEjAKDHBlcmlvZF9zdGFydBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKcGVyaW9kX2VuZBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoEdXNlZBgEIAEoAUgAiAEBEhQKB2FsbG93ZWQYBSABKAFIAYgBARIVCghyZWplY3RlZBgGIAEoAUgCiAEBEg0KBWxpbWl0GAcgASgBEgwKBHBsYW4YCCABKAkSFQoIcmVmdW5kZWQYCSABKAFIA4gBARINCgVub3RlcxgKIAMoCRIyCgdlbnRyaWVzGAsgAygLMiEud2Vpci5hZG1pbi52MS5Vc2FnZS5FbnRyaWVzRW50cnkSDwoHY291bnRlchgMIAEoCRIXCgpsaW1pdF9uYW1lGA0gASgJSASIAQEaLgoMRW50cmllc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCBwoFX3VzZWRCCgoIX2FsbG93ZWRCCwoJX3JlamVjdGVkQgsKCV9yZWZ1bmRlZEINCgtfbGltaXRfbmFtZTJeCgxVc2FnZVNlcnZpY2USTgoJTGlzdFVzYWdlEh8ud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXF1ZXN0GiAud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp]);
+  fileDesc("Chl3ZWlyL2FkbWluL3YxL3VzYWdlLnByb3RvEg13ZWlyLmFkbWluLnYxInsKEExpc3RVc2FnZVJlcXVlc3QSDgoGZG9tYWluGAEgASgJEg0KBWxpbWl0GAIgASgJEhMKC3BlcmlvZHNfYWdvGAMgASgNEhIKCnBhZ2VfdG9rZW4YBCABKAkSDQoFbW9udGgYBSABKAkSEAoIY3VzdG9tZXIYBiABKAkisgEKEUxpc3RVc2FnZVJlc3BvbnNlEiQKBnVzYWdlcxgBIAMoCzIULndlaXIuYWRtaW4udjEuVXNhZ2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEg8KB3NraXBwZWQYAyABKA0SDQoFbm90ZXMYBCADKAkSFwoPZGVzY3JpcHRvcl9rZXlzGAUgAygJEiUKBGdhcHMYBiADKAsyFy53ZWlyLmFkbWluLnYxLlVzYWdlR2FwIpIBCghVc2FnZUdhcBIMCgRub3RlGAEgASgJEi4KCnN0YXJ0X3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgRoaXRzGAQgASgBSACIAQFCBwoFX2hpdHMimAQKBVVzYWdlEhIKCmRlc2NyaXB0b3IYASABKAkSMAoMcGVyaW9kX3N0YXJ0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpwZXJpb2RfZW5kGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgR1c2VkGAQgASgBSACIAQESFAoHYWxsb3dlZBgFIAEoAUgBiAEBEhUKCHJlamVjdGVkGAYgASgBSAKIAQESDQoFbGltaXQYByABKAESDAoEcGxhbhgIIAEoCRIVCghyZWZ1bmRlZBgJIAEoAUgDiAEBEg0KBW5vdGVzGAogAygJEjIKB2VudHJpZXMYCyADKAsyIS53ZWlyLmFkbWluLnYxLlVzYWdlLkVudHJpZXNFbnRyeRIPCgdjb3VudGVyGAwgASgJEhcKCmxpbWl0X25hbWUYDSABKAlIBIgBARITCgZ1bnJlYWQYDiABKAFIBYgBARIZCgxwbGFuX2NoYW5nZWQYDyABKAhIBogBARouCgxFbnRyaWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIHCgVfdXNlZEIKCghfYWxsb3dlZEILCglfcmVqZWN0ZWRCCwoJX3JlZnVuZGVkQg0KC19saW1pdF9uYW1lQgkKB191bnJlYWRCDwoNX3BsYW5fY2hhbmdlZDJeCgxVc2FnZVNlcnZpY2USTgoJTGlzdFVzYWdlEh8ud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXF1ZXN0GiAud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp]);
 
 /**
  * @generated from message weir.admin.v1.ListUsageRequest
@@ -105,6 +105,13 @@ export type ListUsageResponse = Message<"weir.admin.v1.ListUsageResponse"> & {
    * @generated from field: repeated string descriptor_keys = 5;
    */
   descriptorKeys: string[];
+
+  /**
+   * The time and size of the gaps behind `notes`, for the latest 20 of each note. Collect them from all pages.
+   *
+   * @generated from field: repeated weir.admin.v1.UsageGap gaps = 6;
+   */
+  gaps: UsageGap[];
 };
 
 /**
@@ -113,6 +120,49 @@ export type ListUsageResponse = Message<"weir.admin.v1.ListUsageResponse"> & {
  */
 export const ListUsageResponseSchema: GenMessage<ListUsageResponse> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_usage, 1);
+
+/**
+ * Usage that is or may be missing.
+ *
+ * @generated from message weir.admin.v1.UsageGap
+ */
+export type UsageGap = Message<"weir.admin.v1.UsageGap"> & {
+  /**
+   * One of the codes of `Usage.notes`.
+   *
+   * @generated from field: string note = 1;
+   */
+  note: string;
+
+  /**
+   * Absent if the gap has no known beginning.
+   *
+   * @generated from field: google.protobuf.Timestamp start_time = 2;
+   */
+  startTime?: Timestamp | undefined;
+
+  /**
+   * Absent if the time is unknown, as after an eviction.
+   *
+   * @generated from field: google.protobuf.Timestamp end_time = 3;
+   */
+  endTime?: Timestamp | undefined;
+
+  /**
+   * The allowed, rejected and refunded hits of all customers. Absent if unknown. For a `data_loss` with a time, this is
+   * an estimate for all limits together.
+   *
+   * @generated from field: optional double hits = 4;
+   */
+  hits?: number | undefined;
+};
+
+/**
+ * Describes the message weir.admin.v1.UsageGap.
+ * Use `create(UsageGapSchema)` to create a new message.
+ */
+export const UsageGapSchema: GenMessage<UsageGap> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_usage, 2);
 
 /**
  * The hits of one descriptor in one period.
@@ -209,6 +259,20 @@ export type Usage = Message<"weir.admin.v1.Usage"> & {
    * @generated from field: optional string limit_name = 13;
    */
   limitName?: string | undefined;
+
+  /**
+   * The part of `allowed` whose caller had stopped waiting for the response. Absent if there is none.
+   *
+   * @generated from field: optional double unread = 14;
+   */
+  unread?: number | undefined;
+
+  /**
+   * Present if the customer's requests in the period had different plans. The counts are right, so this is not a note.
+   *
+   * @generated from field: optional bool plan_changed = 15;
+   */
+  planChanged?: boolean | undefined;
 };
 
 /**
@@ -216,7 +280,7 @@ export type Usage = Message<"weir.admin.v1.Usage"> & {
  * Use `create(UsageSchema)` to create a new message.
  */
 export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_usage, 2);
+  messageDesc(file_weir_admin_v1_usage, 3);
 
 /**
  * @generated from service weir.admin.v1.UsageService

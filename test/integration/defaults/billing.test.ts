@@ -1,0 +1,96 @@
+/** What is billed for calls that Envoy abandons or repeats, and the warning about a Redis that would evict the bill. */
+import { Redis } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
+import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { describeWithEnvoy } from '../../support/parts.ts';
+import { listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import { until } from '../../support/waiting.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+import { startDeployment } from './deployment.ts';
+
+const formatLimits = (keys: string): string =>
+  `domain: shop\ndescriptors:\n  - { key: customer, rate_limit: { name: billed, requests_per_unit: 1000000, ${keys} } }\n`;
+const ACME = { 'x-customer': 'acme' };
+
+describeWithEnvoy('usage through Envoy', (envoyPath) => {
+  async function deploy(filter: object) {
+    await ensureTimeInWindow(86_400, 120);
+    const redis = await startOwnRedis();
+    const admin = { ADMIN_PORT: String(await freePort()) };
+    const deployment = await startDeployment({
+      envoyPath,
+      limits: formatLimits('unit: month, starts_on: 1, keep_periods: 3'),
+      redisUrl: `127.0.0.1:${redis.port}`,
+      replicas: 2,
+      env: (index) => (index === 0 ? admin : {}),
+      adapt: ({ static_resources }) => {
+        const [rateLimit] = static_resources.listeners
+          .flatMap(listHttpFilters)
+          .filter(({ name }) => name.endsWith('.ratelimit'));
+        Object.assign(rateLimit?.typed_config ?? {}, filter);
+      },
+    });
+    onTestFinished(async () => await deployment[Symbol.asyncDispose]());
+    /** Stops both replicas first, so that nothing is pending. */
+    const list = async () => {
+      await deployment.replicas[1]?.stop();
+      await deployment.restart(0);
+      const [code, ...lines] = await runAdminCli(
+        admin,
+        'usage shop --limit billed --json --strict --accept partial_period'.split(' '),
+      );
+      const [row] = JSON.parse(lines.filter((line) => !line.startsWith('weir:')).join('')).usages;
+      return { code, row, text: lines.join('\n') };
+    };
+    return { ...deployment, list, redisPort: redis.port };
+  }
+
+  test('requests that failed while a replica was paused are shown as unread', async () => {
+    const { envoy, replicas, application, list } = await deploy({
+      failure_mode_deny: true,
+      timeout: '1s',
+    });
+    await envoy.statuses(20, '/', ACME);
+    replicas[1]?.child.signal('SIGSTOP');
+    await Promise.all(Array.from({ length: 64 }, () => envoy.get('/', ACME)));
+    replicas[1]?.child.signal('SIGCONT');
+    await envoy.statuses(20, '/', ACME);
+    const { code, row, text } = await list();
+    expect([code, row.allowed - row.unread]).toEqual([1, application.served]);
+    expect(text).toContain(`note unread_responses (${row.unread} hits in 1 row)`);
+  });
+
+  test('a retry with an idempotency key is billed once, and adds to the total once', async () => {
+    const initial_metadata = [{ key: 'idempotency-key', value: 'always-the-same' }];
+    const grpc_service = { envoy_grpc: { cluster_name: 'weir' }, initial_metadata };
+    const { envoy, list, redisPort } = await deploy({
+      rate_limit_service: { transport_api_version: 'V3', grpc_service },
+    });
+    await envoy.statuses(6, '/', ACME);
+    expect(await list()).toMatchObject({ code: 0, row: { allowed: 1 } });
+    const redis = new Redis({ host: '127.0.0.1', port: redisPort });
+    await redis.del(await redis.keys('usage,allowed,*')).finally(() => redis.disconnect());
+    expect((await list()).text).toContain('note data_loss (1 hit)');
+  });
+});
+
+test('an eviction policy is a problem only while it endangers usage or long windows', async () => {
+  const { port } = await startOwnRedis();
+  const redis = new Redis({ host: '127.0.0.1', port });
+  onTestFinished(() => redis.disconnect());
+  await redis.config('SET', 'maxmemory', '100mb', 'maxmemory-policy', 'volatile-lru');
+  const start = async (keys: string) => {
+    const { metrics } = await startAdminReplica({
+      files: { 'shop.yaml': formatLimits(keys) },
+      redisPort: port,
+    });
+    return async () => /^weir_problem\{.*eviction_policy.* 1$/m.test(await metrics());
+  };
+  const hourly = await start('unit: hour');
+  const endangered = [await start('unit: day'), await start('unit: hour, keep_periods: 1')];
+  for (const hasProblem of endangered) await until(hasProblem, Boolean);
+  expect(await hourly()).toBe(false);
+  await redis.config('SET', 'maxmemory-policy', 'volatile-ttl');
+  for (const hasProblem of endangered) await until(hasProblem, (isReported) => !isReported);
+});

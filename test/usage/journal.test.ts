@@ -1,0 +1,78 @@
+/** The usage journal over many periods, and the writes that must not distort its totals. */
+import { Redis } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
+import { describeWithMovedClock } from '../support/parts.ts';
+import { until } from '../support/waiting.ts';
+import { JOURNAL_KEY } from './faulty-redis.ts';
+import { startClock, startUsageReplica } from './rig.ts';
+
+const RULES = `
+  - { key: customer, rate_limit: { name: monthly, unit: month, starts_on: day, requests_per_unit: 10, keep_periods: 2 } }
+  - { key: team, rate_limit: { name: teams, unit: month, starts_on: 1, requests_per_unit: 10, keep_periods: 2 } }
+`;
+const ANN = 'ann allowed=1 rejected=0 refunded=0 limit=10';
+
+describeWithMovedClock('the usage journal', (faketime) => {
+  async function setUp() {
+    const clock = await startClock(faketime);
+    const replica = await startUsageReplica(RULES, { redisPort: clock.redisPort });
+    const redis = new Redis({ host: '127.0.0.1', port: clock.redisPort as number });
+    onTestFinished(() => redis.disconnect());
+    /** Waits until the journal has everything that was recorded before. */
+    const moveTo = async (time: string): Promise<void> => {
+      clock.moveTo(time);
+      await replica.flush();
+      await until(() => redis.hget(JOURNAL_KEY, 'state'), (text) => JSON.parse(text ?? '{}').at === Date.parse(time));
+    };
+    /** Leaves what a process leaves that crashes at this time. */
+    const crash = (time: string) => redis.hset(JOURNAL_KEY, `process ${time}`, JSON.stringify([Date.parse(time), Date.parse(time), 1, 0]));
+    return { ...replica, redis, moveTo, crash };
+  }
+
+  test('a gap marks only the periods that it overlaps, by billing day', async () => {
+    const { spend, moveTo, crash, listRows, weir } = await setUp();
+    await moveTo('2028-03-20');
+    await spend('customer=ann,day=1', 1);
+    await spend('customer=bob,day=15', 1);
+    await moveTo('2028-04-10');
+    await crash('2028-04-10');
+    await moveTo('2028-04-10T00:00:05Z');
+    await moveTo('2028-04-20');
+    expect(await listRows('2028-03')).toEqual([ANN, `${ANN.replace('ann', 'bob')} unflushed_hits`, 'listing: unflushed_hits']);
+    expect(await listRows('2028-02', 'teams')).toEqual(['listing: partial_period']);
+    expect(await listRows('2028-03', 'teams')).toEqual([]);
+    expect((await weir('usage', 'shop', '--limit', 'teams')).join()).toContain('note unflushed_hits (from 2028-04-09T23:59:57Z until 2028-04-10T00:00:05Z)');
+  });
+
+  test('a missing counter marks only its own limit and period, and a long value is not missing', async () => {
+    const { spend, moveTo, listRows, weir, redis } = await setUp();
+    await moveTo('2028-03-20');
+    await spend('customer=ann', 1);
+    await spend(`customer=${'x'.repeat(2000)}`, 1);
+    await spend('team=red', 7);
+    await moveTo('2028-04-20');
+    await redis.del(await redis.keys('usage,allowed,*=red'));
+    expect([await listRows('previous'), await listRows('current', 'teams')]).toEqual([[ANN], []]);
+    expect((await weir(...'usage shop --limit teams --period previous --strict'.split(' '))).join()).toMatch(/^1,.*note data_loss \(7 hits\)/);
+  });
+
+  test('Redis stops growing after the kept periods, even with a crash in each', async () => {
+    const { spend, moveTo, crash, redis } = await setUp();
+    for (let month = 0; month < 18; month += 1) {
+      const time = new Date(Date.UTC(2028, 2 + month, 20)).toISOString();
+      await moveTo(time);
+      await spend('customer=ann', 1);
+      await crash(time);
+    }
+    // The state, this process, 3 totals and the crashes of 5 months.
+    expect(await redis.hlen(JOURNAL_KEY)).toBeLessThanOrEqual(10);
+    expect(await redis.keys('usage,allowed,*')).toHaveLength(3);
+  });
+
+  test('a Redis user without access to the journal gets a note and a problem', async () => {
+    const { listRows, redis, metrics } = await setUp();
+    await redis.acl('SETUSER', 'default', '-@hash');
+    expect(await listRows('current')).toEqual(['listing: unverified']);
+    await until(metrics, (text) => /^weir_problem\{.*usage_unverified.* 1$/m.test(text));
+  });
+});
