@@ -9,6 +9,13 @@ import { Poller } from './poller.ts';
 const TICK_MS = 5;
 /** The timer outlasts the longest possible store call by this much, so that it does not restart for every call. */
 const IDLE_AFTER_MS = 1000;
+/**
+ * A stall excuses only a call that took at most this many times as long. Otherwise, garbage collection would excuse
+ * every 250 ms timeout of a busy replica, and its circuit breakers would never open.
+ */
+const CALL_TO_STALL_RATIO_MAX = 8;
+/** More stalls than this cannot fit into the longest automatic timeout. */
+const STALLS_KEPT = 40;
 
 export class LoopStallMonitor {
   readonly #now: () => MonotonicMs;
@@ -18,7 +25,8 @@ export class LoopStallMonitor {
   readonly #ticksAfterCall: number;
   readonly #poller = new Poller(() => this.#tick());
   #lastTick: MonotonicMs = 0;
-  #lastStallEnd: MonotonicMs = -1;
+  /** Oldest first. */
+  readonly #stalls: { readonly endedAt: MonotonicMs; readonly ms: DurationMs }[] = [];
   #ticksLeft = 0;
   stallCount = 0;
 
@@ -47,18 +55,23 @@ export class LoopStallMonitor {
   }
 
   /**
-   * Whether the loop stalled after `since`. Pass the start time of a store call, because the timer may be stopped
-   * between calls.
+   * Whether the loop stalled for a significant part of the time after `since`. Pass the start time of a store call,
+   * because the timer may be stopped between calls.
    */
   wasStalledSince(since: MonotonicMs): boolean {
+    const now = this.#now();
+    const msMin = Math.max(this.#stallMs, (now - since) / CALL_TO_STALL_RATIO_MAX);
     // After a stall, this method may run before the overdue tick, so it also checks the time since the last tick.
-    return this.#lastStallEnd >= since || this.#now() - this.#lastTick > TICK_MS + this.#stallMs;
+    if (now - this.#lastTick - TICK_MS > msMin) return true;
+    for (const { endedAt, ms } of this.#stalls) if (endedAt >= since && ms > msMin) return true;
+    return false;
   }
 
   #tick(): void {
     const now = this.#now();
-    if (now - this.#lastTick > TICK_MS + this.#stallMs) {
-      this.#lastStallEnd = now;
+    const ms = now - this.#lastTick - TICK_MS;
+    if (ms > this.#stallMs) {
+      if (this.#stalls.push({ endedAt: now, ms }) > STALLS_KEPT) this.#stalls.shift();
       this.stallCount += 1;
     }
     this.#lastTick = now;

@@ -165,7 +165,7 @@ export const WEIR_METRICS = [
     help: 'Times that a Redis circuit breaker opened.',
   }),
   counter('weir_event_loop_stalls_total', [], {
-    help: 'Times that the event loop was blocked for more than a quarter of REDIS_TIMEOUT.',
+    help: 'Times that the event loop was blocked for more than 2.5 ms, or a quarter of an explicit REDIS_TIMEOUT.',
   }),
   gauge('weir_overloaded', [], {
     workerAggregation: 'max',

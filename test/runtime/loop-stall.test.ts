@@ -31,6 +31,25 @@ test('reports a late tick as a stall to the calls that were in flight', () => {
   expect(vi.getTimerCount()).toBe(0);
 });
 
+test.each([
+  [10, [3], true],
+  [250, [3], false],
+  [250, [3, 4, 3, 5], false],
+  [250, [80], true],
+  [250, [80, 3, 3], true],
+])('a %i ms call with pauses of %j ms counts as stalled: %s', (callMs, pausesMs, expected) => {
+  const monitor = new LoopStallMonitor(() => now, 2.5, 250);
+  const startedAt = now;
+  monitor.onCallStart();
+  for (const pauseMs of pausesMs) {
+    now += pauseMs;
+    advance(5);
+  }
+  advance(startedAt + callMs - now);
+  expect(monitor.wasStalledSince(startedAt)).toBe(expected);
+  monitor.stop();
+});
+
 test('ignores a short delay', () => {
   const monitor = new LoopStallMonitor(() => now, 20, 100);
   monitor.onCallStart();
