@@ -25,7 +25,7 @@ export function createReplayEntry(
     return { key, limit, hits, slot, windowEnd: computeSlotExpiry(window, slot) };
   if (!changesRateCounter(charge)) return null;
   const isReplayed = charge.isRefund
-    ? group.retriesRefunds === true
+    ? mayReplayRefund(charge, group)
     : wouldStoreCount(charge, group);
   return isReplayed ? createEntry(charge, local) : null;
 }
@@ -68,6 +68,11 @@ function createEntry(charge: Charge, { now, replicas }: LocalFallback): ReplayEn
   const before = isRefund ? countAfterRefund : charge.before;
   const batch = createHitBatch(window, { hits, before }, { now: time, replicas });
   return { key, limit, hits, isRefund, windowEnd: batch.until, batches: [batch] };
+}
+
+/** Only the local fallback recognizes a retry. In the other failure modes, every attempt would be replayed. */
+function mayReplayRefund({ limit }: Charge, { retriesRefunds, requestId }: ChargeGroup): boolean {
+  return retriesRefunds === true && (requestId === '' || limit.failureMode === 'local');
 }
 
 /** Whether the store would have counted these hits, had it been available. */

@@ -36,10 +36,10 @@ function createPair(fields: Partial<TestCharge>) {
     const local = { store: new MemoryCounterStore({ now }), replicas: 2, now };
     const guard = new GuardedCounterStore({ inner, local, monotonic: now });
     /** Negative hits are a refund. */
-    const send = (hits: number, retriesRefunds = true) => {
+    const send = (hits: number, retriesRefunds = true, requestId = '') => {
       const amount = { hits: Math.abs(hits), isRefund: hits < 0 };
       const sent = charge({ key: 'k', limit: 1000, failureMode: 'local', ...amount, ...fields });
-      guard.charge([{ ...buildGroup([sent]), retriesRefunds }], IGNORE_RESULT);
+      guard.charge([{ ...buildGroup([sent]), retriesRefunds, requestId }], IGNORE_RESULT);
       return sent;
     };
     return { inner, guard, send };
@@ -125,6 +125,22 @@ describe.each(Object.entries(WINDOWS))('a refund to a %s', (_, window) => {
     b.send(400);
     expect(recover()).toBe(400);
   });
+
+  test.each([
+    ['local', 300],
+    ['open', 400],
+    ['closed', 400],
+    ['error', 400],
+  ] as const)(
+    'with an idempotency key counts at most once in the mode %s',
+    (failureMode, count) => {
+      const { a, fail, recover } = createPair({ window, failureMode });
+      a.send(400);
+      fail();
+      for (let attempt = 0; attempt < 3; attempt++) a.send(-100, true, 'id');
+      expect(recover()).toBe(count);
+    },
+  );
 
   test('by an operator is not replayed', () => {
     const { a, fail, recover } = createPair({ window, failureMode: 'error' });
