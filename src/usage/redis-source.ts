@@ -17,6 +17,7 @@ import { parseClusterView } from '../counters/redis/cluster/cluster-view.ts';
 import { KEY_CHARACTERS_MAX, shortenKey } from '../counters/redis/counter-key.ts';
 import { RedisCommandError, RedisCommands } from '../counters/redis/redis-commands.ts';
 import { resolveRedisOptions } from '../counters/redis/redis-options.ts';
+import { type SharedCommands, shareCommands } from '../counters/redis/shared-commands.ts';
 import { resolveRedisForKey } from '../events/event-redis.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import type { RedisSettings } from '../settings/settings.ts';
@@ -50,7 +51,7 @@ export class RedisSource implements CounterSource {
   /** Null outside a cluster, where all keys count as bin 0. */
   readonly #bins: Bins | null;
   /** Keyed by the first bin of each primary. */
-  readonly #connections = new Map<number, RedisCommands>();
+  readonly #connections = new Map<number, SharedCommands>();
   #layout: Layout = [[0]];
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -228,12 +229,16 @@ export class RedisSource implements CounterSource {
     }
   }
 
-  #getConnection(firstBin: number): RedisCommands {
+  #getConnection(firstBin: number): SharedCommands {
     let connection = this.#connections.get(firstBin);
     if (connection === undefined) {
       const target = resolveRedisForKey(this.#settings, this.#toRedisKey(firstBin, ''));
       const timeouts = { startMaxMs: CONNECT_MS_MAX, connectTimeoutMs: CONNECT_MS_MAX };
-      connection = new RedisCommands(resolveRedisOptions({ ...target, ...timeouts }));
+      // The shared connection follows a failover. In a cluster, it would also follow redirections, which a scan must not.
+      connection =
+        this.#bins === null
+          ? shareCommands(this.#settings, target)
+          : new RedisCommands(resolveRedisOptions({ ...target, ...timeouts }));
       this.#connections.set(firstBin, connection);
     }
     return connection;

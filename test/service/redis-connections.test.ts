@@ -86,6 +86,7 @@ test('a replica has as many connections as weir plan says', async () => {
   const replica = await startReplica(LIMITS, { redisPort: redis.port });
   await replica.send('customer=acme + customer=bob~5/HOUR');
   await block(replica, 'eve');
+  expect((await replica.weir('usage', 'shop', '--limit', 'monthly'))[0]).toBe(0);
   const plan = await runAdminCli({}, [
     'plan',
     '--requests',
