@@ -55,7 +55,7 @@ export class Replay {
   readonly #ledger: ReplayLedger;
   /** Refunds that return to the ledger at the next poll. At most `pendingCountersMax`. */
   readonly #earlyRefunds: ReplayEntry[] = [];
-  /** Infinity from a failed write until the store next responds, and 0 once the recovery is over. */
+  /** Infinity from a failed write or a lost connection until the store next responds, and 0 once the recovery is over. */
   #recoveryEndsAt: MonotonicMs = 0;
   /**
    * Entries of unanswered calls, which the store may have applied. The store caps such calls, which bounds this set.
@@ -77,6 +77,11 @@ export class Replay {
     this.#options = options;
     this.#missed = new MissedWrites(options.pendingCountersMax);
     this.#ledger = this.#missed.ledger;
+    // A replica that was idle during an outage can still receive the refunds of another replica's hits.
+    options.inner.onHealth((isHealthy) => {
+      if (!isHealthy) this.#recoveryEndsAt = Infinity;
+      else this.trackRecovery();
+    });
   }
 
   /** The number of counters that await replay, plus the entries of unanswered calls. */

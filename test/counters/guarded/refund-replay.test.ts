@@ -96,6 +96,15 @@ describe.each(Object.entries(WINDOWS))('a refund to a %s', (_, window) => {
     expect(recover()).toBe(count);
   });
 
+  test('waits at a replica that was idle during the outage', () => {
+    const { a, b, recover } = createPair({ window });
+    for (const { inner } of [a, b]) inner.setFailure(DOWN);
+    a.send(400);
+    b.inner.setFailure(null);
+    b.send(-350);
+    expect(recover()).toBe(50);
+  });
+
   test('of hits that failed open erases no other hits', () => {
     const { a, fail, recover } = createPair({ window, failureMode: 'open' });
     a.send(500);
