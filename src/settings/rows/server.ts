@@ -86,7 +86,7 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
     doc: 'PEM file with the root or intermediate CA certificates for clients. Setting it enables mTLS: every client needs a certificate.',
   }),
   text('GRPC_CLIENT_TLS_SAN', '', {
-    doc: 'Subject alternative name (DNS, URI, IP or email) required in every client certificate. A wildcard certificate matches the DNS names that it covers.',
+    doc: 'Subject alternative name (DNS, URI, IP or email) required in every client certificate. To accept a wildcard certificate, name the wildcard.',
   }),
   bool('HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED', 'false', {
     doc: 'Fails `/healthcheck` until limits are loaded. See [Health checks](../guides/high-availability.md#health-checks).',

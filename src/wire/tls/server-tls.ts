@@ -2,7 +2,6 @@
  * The TLS configuration of a port: its certificate and key, and optional requirements for client certificates. A client
  * certificate can be required to come from certain CAs and to have a certain subject alternative name (SAN).
  */
-import { isIP } from 'node:net';
 import { assertKeyPair, parseCertificates } from './pem.ts';
 import { Revocations } from './revocations.ts';
 
@@ -63,9 +62,10 @@ export function hasSubjectAltName(peer: PeerIdentity, name: string): boolean {
   return false;
 }
 
-/** As in Go, case and a trailing dot don't matter, and a leading `*` stands for one label. */
-function matchesHostName(pattern: string, name: string): boolean {
-  const host = name.toLowerCase().replace(/\.$/, '');
-  if (isIP(host) !== 0 || !/^[\w.-]+$/.test(host)) return false;
-  return [host, host.replace(/^[^.]+\./, '*.')].includes(pattern.toLowerCase());
+/**
+ * As in Go, case and a trailing dot don't matter. Unlike in Go, a wildcard matches only itself, because a wildcard
+ * certificate is usually shared by many services.
+ */
+function matchesHostName(entry: string, name: string): boolean {
+  return entry.toLowerCase() === name.toLowerCase().replace(/\.$/, '');
 }

@@ -2,6 +2,8 @@
 # Generates a root CA, several intermediate CAs, and leaves for localhost. The keys are not secret.
 set -eu
 cd "$(dirname "$0")/intermediate"
+# The certificates must also be valid on a host whose clock is behind.
+openssl() { faketime 2020-01-01 openssl "$@"; }
 key() { openssl ecparam -name prime256v1 -genkey -noout -out "$1"; }
 # Arguments: name, key, issuer, days, extensions.
 sign() {

@@ -11,11 +11,8 @@ describe('matching a subject alternative name', () => {
     ['inside a quoted value', 'DNS:"x, DNS:envoy.test"', 'envoy.test', false],
     ['in another case', 'DNS:Envoy.test', 'envoy.TEST.', true],
     ['a URI in another case', 'URI:spiffe://a/B', 'spiffe://a/b', false],
-    ['covered by a wildcard', 'DNS:*.mesh.test', 'envoy.mesh.test', true],
-    ['two labels below a wildcard', 'DNS:*.mesh.test', 'a.envoy.mesh.test', false],
-    ['the parent of a wildcard', 'DNS:*.mesh.test', 'mesh.test', false],
-    ['an email address below a wildcard', 'DNS:*.test', 'envoy@mesh.test', false],
-    ['an IP address below a wildcard', 'DNS:*.0.0.1', '10.0.0.1', false],
+    ['only covered by a wildcard', 'DNS:*.mesh.test', 'envoy.mesh.test', false],
+    ['the wildcard itself', 'DNS:*.mesh.test', '*.mesh.test', true],
     ['absent', undefined, 'envoy.test', false],
   ])('handles a name that is %s', (_name, names, wanted, isMatch) => {
     const certificate = names === undefined ? {} : { subjectaltname: names };
