@@ -66,6 +66,7 @@ export async function startUsageReplica(
     Promise.all(
       Array.from({ length: 16 }, (_, index) => replica.explain(`customer=flush${index}`)),
     );
+  const hasRedis = options.redisPort !== undefined || 'REDIS_URL' in env;
   let edits = 0;
   return {
     ...replica,
@@ -135,7 +136,7 @@ export async function startUsageReplica(
       const added = String(header).split(',').length - 8;
       // Each test's store is younger than its periods.
       return rows
-        .filter((row) => !row.includes(options.redisPort === undefined ? 'note not_durable' : 'note partial_period'))
+        .filter((row) => !row.includes(hasRedis ? 'note partial_period' : 'note not_durable'))
         .map((row) =>
           row.replace(new RegExp(`(?<!^weir: .*)(?:,(?:"[^"]*"|[^,"]*)){${added}}$`), ''),
         )
