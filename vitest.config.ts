@@ -26,7 +26,7 @@ const FAULTS = 'test/faults/*.test.ts';
  */
 const EXTENDED = [
   // The simulation injects the same faults. quota-failover and released/one-group still run real voters.
-  'test/faults/quota-{cut-off,disk-full,frozen-leader,lost-disk,rollout}.test.ts',
+  'test/faults/quota-{cut-off,disk-full,frozen-leader,rollout}.test.ts',
   'test/integration/wrong-hosts.test.ts',
   // Measures the throughput of the overload control that wire/grpc/overload tests. It needs both cores.
   'test/faults/flood.test.ts',

@@ -276,7 +276,9 @@ export class Voter implements DiskOwner {
         this.#accepted = effect;
         return;
       case 'dropped':
-        if (effect.reason === 'second-leader' || effect.reason === 'conflicts-with-committed') {
+        if (
+          ['second-leader', 'conflicts-with-committed', 'outdated-disk'].includes(effect.reason)
+        ) {
           violated('raft', `${this.id} dropped a message from ${effect.from}: ${effect.reason}`);
         }
         return;

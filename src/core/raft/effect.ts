@@ -103,6 +103,8 @@ export type MessageDropReason =
   | 'second-leader'
   /** The leader lacks a committed entry, so a voter must have lost its log. */
   | 'conflicts-with-committed'
+  /** A follower lacks entries that it acknowledged, so it runs on a backup or a previous directory. */
+  | 'outdated-disk'
   | 'snapshot-too-large'
   | 'snapshot-corrupt';
 

@@ -18,8 +18,10 @@ export type ProgressState =
 
 export class FollowerProgress {
   readonly peer: NodeId;
-  /** The highest index known to be durable on the follower. Never decreases. */
+  /** The highest index known to be durable on the follower. Decreases only if its disk turns out to be outdated. */
   match: LogIndex = 0;
+  /** The leader's heartbeat round when `match` last grew. Appends of later rounds reach a follower that has `match`. */
+  matchRound = 0;
   /** The next index to send. Always greater than `match`. */
   next: LogIndex;
   state: ProgressState = { kind: 'probe', isWaiting: false };

@@ -8,7 +8,7 @@ import { computeEntryBytes } from './log-entry.ts';
 import type { AppendReply } from './message.ts';
 import type { RaftNode } from './raft-node.ts';
 import type { Leader } from './role.ts';
-import { sendNow } from './sending.ts';
+import { dropMessage, sendNow } from './sending.ts';
 import { tryFinishTransfer } from './transfer.ts';
 
 /**
@@ -44,6 +44,7 @@ export function handleAppendReply(
 ): void {
   leader.rounds.recordAck(progress.peer, reply.round);
   if (reply.isMatch) {
+    if (reply.match > progress.match) progress.matchRound = leader.rounds.latest;
     progress.recordMatch(Math.min(reply.match, node.log.last.index));
     if (reply.isFull) progress.probeFrom(progress.match + 1, true);
     advanceCommit(node, leader);
@@ -52,6 +53,16 @@ export function handleAppendReply(
   } else if (progress.isCurrentRejection(reply.prevIndex)) {
     progress.probeFrom(Math.min(node.log.findNextIndex(reply.conflict), reply.prevIndex));
     replicate(node, leader, progress);
+  } else if (
+    reply.prevIndex > 0 &&
+    reply.prevIndex <= progress.match &&
+    reply.round > progress.matchRound
+  ) {
+    // The rejection cannot be a delayed one. Without a reset, the follower would confirm heartbeats but never
+    // accept an entry.
+    dropMessage(node, progress.peer, 'outdated-disk');
+    progress.match = 0;
+    progress.probeFrom(reply.prevIndex);
   }
 }
 

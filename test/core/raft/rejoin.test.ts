@@ -76,6 +76,24 @@ test('the voter grants no vote and accepts no snapshot of an earlier term', () =
   expect(cluster.host('3').disk).toMatchObject(EMPTY_DISK);
 });
 
+test('the leader reports and repairs a follower that returns with an outdated disk', () => {
+  const cluster = new TestCluster(3);
+  cluster.elect('1');
+  const outdated = structuredClone(cluster.host('3').disk);
+  cluster.propose('1', 'x');
+  cluster.heartbeat('1');
+  cluster.crash('2');
+  cluster.crash('3');
+  Object.assign(cluster.host('3').disk, outdated);
+  cluster.restart('3');
+  cluster.propose('1', 'y');
+  cluster.heartbeat('1', HEARTBEATS);
+  expect(cluster.host('1').stateMachine).toEqual(['x', 'y']);
+  expect(cluster.effects.filter(({ effect }) => effect.kind === 'dropped')).toEqual([
+    { id: '1', effect: { kind: 'dropped', from: '3', reason: 'outdated-disk' } },
+  ]);
+});
+
 test('a delayed message of the old process does not shut out the rejoined voter', () => {
   const cluster = new WipedCluster();
   cluster.heartbeat('1', HEARTBEATS);
