@@ -27,6 +27,12 @@ export interface RateLimitFilter {
   readonly service: string;
 }
 
+/** The denominators of a FractionalPercent other than the default, HUNDRED. */
+const UNITS_PER_PERCENT: ReadonlyMap<string, number> = new Map([
+  ['TEN_THOUSAND', 100],
+  ['MILLION', 10_000],
+]);
+
 export const FILTER_TYPE = /\.rate_?limit\.v\d\w*\.RateLimit$/;
 
 /** Returns null for any other kind of filter. Before Envoy's v3 API, only the name identified a filter. */
@@ -66,12 +72,19 @@ export function checkFilter(filter: RateLimitFilter, chain: Chain, findings: Fin
       config,
       `the filter limits only ${type} requests. To limit all requests, remove request_type`,
     );
-  for (const field of ['filter_enabled', 'filter_enforced'].filter((name) => config.has(name)))
+  for (const field of ['filter_enabled', 'filter_enforced']) {
+    const fraction = config.getChild(field, 'default_value');
+    if (fraction === undefined) continue;
+    const percent =
+      Number(fraction.getText('numerator')) /
+      (UNITS_PER_PERCENT.get(fraction.getText('denominator').toUpperCase()) ?? 1);
+    if (percent >= 100) continue;
     findings.add(
-      'assumed',
-      config,
-      `${field} is assumed to be 100%. With a lower value, some requests are not limited`,
+      'unverified',
+      fraction,
+      `${field} is ${percent}% unless a runtime setting overrides it, so the other requests are not limited. To limit all requests, remove ${field}`,
     );
+  }
 }
 
 function checkCluster(

@@ -4,7 +4,7 @@
  */
 import { readConfigMaps } from '../config/files/config-maps.ts';
 import { indexLines, normalizeLineBreaks } from '../config/yaml/yaml-text.ts';
-import { type Chain, type Clusters, FILTER_TYPE, readFilter } from './filters.ts';
+import { type Chain, FILTER_TYPE, readFilter } from './filters.ts';
 import { DUMP_ADVICE, type Findings } from './findings.ts';
 import { InputError, type Locate, type Location, Message, type Value } from './message.ts';
 import { parseDocuments } from './parse-documents.ts';
@@ -16,12 +16,16 @@ class Scope {
   readonly listeners: Message[] = [];
   readonly routeConfigs = new Map<string, Message>();
   readonly discoveredFilters = new Map<string, Message>();
-  readonly clusters: Clusters = { byName: new Map(), isComplete: false };
+  readonly clusters = new Map<string, Message>();
+  /** A cluster is certainly missing only if the input shows both kinds of clusters. */
+  knowsStaticClusters = false;
+  knowsDynamicClusters = false;
 }
 
 /** These parts of a dump repeat other parts, or serve no traffic. */
 const SKIPPED_FIELD =
   /^(?:bootstrap|static_?route_?configs|(?:warming|draining|error)_?state|dynamic_?warming_?\w+)$/i;
+const ENVOY_TEXT = /\b(?:static_?resources|filter_?chains|virtual_?hosts|load_?assignment)"?:/i;
 const CLUSTER_FIELDS = [
   'connect_timeout',
   'load_assignment',
@@ -56,13 +60,14 @@ export class Inventory {
     this.#addText(normalizeLineBreaks(text), (position) => ({ file, ...position }));
     const hasConfigMap = /\bkind"?: *["']?ConfigMap\b/.test(text);
     for (const entry of hasConfigMap ? readConfigMaps(file, text).entries : []) {
-      if (
-        /\b(?:static_?resources|filter_?chains|virtual_?hosts|load_?assignment)"?:/i.test(
-          entry.text,
-        ) &&
-        !/\.(?:sh|md|tm?pl)$/.test(entry.key)
-      )
-        this.#addText(entry.text, entry.relocate);
+      if (!ENVOY_TEXT.test(entry.text) || entry.key.endsWith('.md')) continue;
+      if (/\.(?:sh|tm?pl)$/.test(entry.key))
+        this.#findings.add(
+          'unverified',
+          { location: entry.relocate({ line: 0, column: 0 }) },
+          `cannot verify the configuration that '${entry.key}' generates. ${DUMP_ADVICE}`,
+        );
+      else this.#addText(entry.text, entry.relocate);
     }
     if (this.#resourceCount > countBefore) return;
     const message = `the file has no Envoy listener, route, cluster, EnvoyFilter or EnvoyPatchPolicy. ${DUMP_ADVICE}`;
@@ -95,13 +100,15 @@ export class Inventory {
       value.has('configs') || (value.has('static_resources') && !value.has('dynamic_resources'));
     const scope = isProxy ? new Scope() : outer;
     if (isProxy) this.#scopes.push(scope);
-    const wasComplete = scope.clusters.isComplete;
+    const { knowsDynamicClusters } = scope;
+    scope.knowsStaticClusters ||= isProxy;
     for (const [name, child] of Object.entries(value.fields))
       if (!SKIPPED_FIELD.test(name)) this.#visit(child, scope);
     if (value.has('static_resources') || value.has('dynamic_resources')) {
       this.#resourceCount++;
-      scope.clusters.isComplete =
-        wasComplete || value.getChild('dynamic_resources', 'cds_config') === undefined;
+      scope.knowsStaticClusters = true;
+      scope.knowsDynamicClusters =
+        knowsDynamicClusters || value.getChild('dynamic_resources', 'cds_config') === undefined;
     }
     if (value.has('error_state'))
       this.#findings.add(
@@ -120,8 +127,8 @@ export class Inventory {
     else if (resource.type.endsWith('.TypedExtensionConfig'))
       scope.discoveredFilters.set(name, resource);
     else if (name !== '' && CLUSTER_FIELDS.some((field) => resource.has(field))) {
-      scope.clusters.byName.set(name, resource);
-      scope.clusters.isComplete = true;
+      scope.clusters.set(name, resource);
+      scope.knowsDynamicClusters = true;
     } else return false;
     return true;
   }
@@ -175,7 +182,8 @@ export class Inventory {
   }
 
   *#readListener(listener: Message, scope: Scope): Generator<Chain> {
-    const { clusters } = scope;
+    const isComplete = scope.knowsStaticClusters && scope.knowsDynamicClusters;
+    const clusters = { byName: scope.clusters, isComplete };
     const port = listener.getChild('address', 'socket_address')?.getText('port_value');
     const name = listener.getText('name') || `port ${port ?? 'unknown'}`;
     const chains = [

@@ -1,4 +1,5 @@
 /** Translates Istio's EnvoyFilters and Envoy Gateway's EnvoyPatchPolicies into one form. */
+import { readFilter } from './filters.ts';
 import { DUMP_COMMANDS, type Findings } from './findings.ts';
 import { Message, toSnakeCase, type Value } from './message.ts';
 import type { Patch, Selector } from './patch-chains.ts';
@@ -11,6 +12,7 @@ const ISTIO_TARGETS: ReadonlyMap<string, Patch['target']> = new Map([
   ['VIRTUAL_HOST', 'virtual_hosts'],
   ['HTTP_ROUTE', 'routes'],
 ]);
+const KNOWN_OPERATION = /^(?:ADD|MERGE|REPLACE|INSERT_(?:BEFORE|AFTER|FIRST))$/;
 /** By default, an EnvoyFilter in this namespace applies to every namespace. */
 const ROOT_NAMESPACE = 'istio-system';
 const RATE_LIMIT = /(?<!local_)rate_?limit/i;
@@ -28,11 +30,22 @@ const describeAssumption = (command: string): string =>
 const describeUnsupported = (command: string): string =>
   `cannot verify how this patch changes rate limiting. After deploying, check the output of: ${command}`;
 
+function listPatches(object: Message, field: string, findings: Findings): readonly Message[] {
+  const patches = object.getChild('spec')?.getList(field) ?? [];
+  if (patches.length === 0)
+    findings.add(
+      'unverified',
+      object,
+      'found no patches under spec, so this resource limits nothing. Check the spelling and the indentation',
+    );
+  return patches;
+}
+
 export function* readEnvoyFilter(object: Message, findings: Findings): Generator<Patch> {
   findings.add('assumed', object, describeAssumption(DUMP_COMMANDS.istio));
   const owner = object.getChild('metadata')?.getText('name') ?? '';
-  for (const patch of object.getChild('spec')?.getList('config_patches') ?? []) {
-    const operation = patch.getChild('patch')?.getText('operation');
+  for (const patch of listPatches(object, 'config_patches', findings)) {
+    const operation = patch.getChild('patch')?.getText('operation') ?? '';
     const value = patch.getChild('patch', 'value');
     const target = ISTIO_TARGETS.get(patch.getText('apply_to'));
     const isMerge = operation === 'MERGE';
@@ -40,13 +53,14 @@ export function* readEnvoyFilter(object: Message, findings: Findings): Generator
     if (
       value === undefined ||
       target === undefined ||
-      operation === 'REMOVE' ||
+      !KNOWN_OPERATION.test(operation) ||
       (isMerge && target.endsWith('filters'))
     ) {
       if (RATE_LIMIT.test(JSON.stringify(patch)))
         findings.add('unverified', patch, describeUnsupported(DUMP_COMMANDS.istio));
       continue;
     }
+    if (target === 'http_filters' && readFilter(value)) checkPosition(patch, operation, findings);
     const host = patch.getChild('match', 'route_configuration', 'vhost');
     if (host !== undefined && RATE_LIMIT.test(JSON.stringify(value))) checkHostName(host, findings);
     const conditions = readIstioConditions(object, patch);
@@ -88,6 +102,22 @@ function readIstioConditions(object: Message, patch: Message): Record<string, st
   };
 }
 
+function checkPosition(patch: Message, operation: string, findings: Findings): void {
+  const previous = patch
+    .getChild('match', 'listener', 'filter_chain', 'filter', 'sub_filter')
+    ?.getText('name');
+  const isLast =
+    operation === 'INSERT_AFTER'
+      ? !previous || previous.endsWith('.router')
+      : operation === 'ADD' && !patch.getChild('patch')?.has('filter_class');
+  if (isLast)
+    findings.add(
+      'invalid',
+      patch,
+      `${operation} puts the rate limit filter after the router, so Envoy rejects the listener. Use INSERT_BEFORE`,
+    );
+}
+
 function checkHostName(host: Message, findings: Findings): void {
   const name = host.getText('name');
   if (!/^$|:\d+$|\||^allow_any$/.test(name))
@@ -109,7 +139,7 @@ export function* readPatchPolicy(object: Message, findings: Findings): Generator
   const owner = object.getChild('metadata')?.getText('name') ?? '';
   const gateway = object.getChild('spec', 'target_ref')?.getText('name');
   const namespace = object.getChild('metadata')?.getText('namespace');
-  for (const patch of object.getChild('spec')?.getList('json_patches') ?? []) {
+  for (const patch of listPatches(object, 'json_patches', findings)) {
     const read = readJsonPatch(patch);
     if (read !== null) {
       const { conditions, ...rest } = read;

@@ -29,6 +29,10 @@ import {
 const LIMITS = shop(rule('user'));
 const routes = [plainList(USER)];
 const send = (...actions: object[]): Setup => ({ routes: [typedList(item(...actions))] });
+const sample = (field: string, default_value: object): Setup => ({
+  routes,
+  filters: [buildFilter({ [field]: { default_value } })],
+});
 const mentioning = (text: string): unknown =>
   expect.objectContaining({ message: expect.stringContaining(text) });
 
@@ -61,6 +65,7 @@ test.each<[string, object, Setup]>([
     send(header('user'), header('day')),
   ],
   ['a wildcard key', shop(rule('us*')), { routes }],
+  ['a fully enforced filter', LIMITS, sample('filter_enforced', { numerator: 100 })],
   ['an exempt value', shop({ key: 'user', value: 'ann' }), { routes }],
   ['a limit from Envoy', LIMITS, { routes: [plainList(USER, { ...TENANT, limit: {} })] }],
   ['actions as a map', LIMITS, { routes: [plainList({ actions: header('user') })] }],
@@ -117,6 +122,11 @@ test.each<[string, Setup]>([
   ["unknown action 'cookie'", send({ cookie: {} })],
   ['one key and a map', send({ ...header('user'), remote_address: {} })],
   ['Set its descriptor_value', send({ generic_key: {} })],
+  ['filter_enforced is 0%', sample('filter_enforced', {})],
+  [
+    'filter_enabled is 1%',
+    sample('filter_enabled', { numerator: 100, denominator: 'TEN_THOUSAND' }),
+  ],
   ['without actions', send()],
   ['requires and forbids', send(condition(true), condition(false))],
   ['Remove stage', { routes: [typedList({ ...USER, stage: 1 })] }],
@@ -212,6 +222,28 @@ describe('input', () => {
       ...CLEAN,
       routes: [{ descriptors: [{ descriptor: 'user=*', limits: [{ limit: '3/day' }] }] }],
     });
+  });
+
+  test('a cluster is certainly missing only if the input has the static clusters too', async () => {
+    const xds = { resources: [listener, buildRoutes(USER), clusters[0]] };
+    expect((await check(LIMITS, xds)).codes).toEqual(['unverified']);
+    const dynamic = { dynamic_resources: { cds_config: {} } };
+    expect((await check(LIMITS, xds, dynamic)).codes).toEqual(['cluster']);
+  });
+
+  test('reports a bootstrap template in a ConfigMap', async () => {
+    const template = {
+      kind: 'ConfigMap',
+      data: { 'envoy.yaml.tmpl': 'static_resources: {{ . }}' },
+    };
+    const manifest = [bootstrap, template].map((document) => stringify(document)).join('---\n');
+    expect((await check(LIMITS, manifest)).codes).toEqual(['unverified']);
+  });
+
+  test("prints no secret from a manifest's syntax error", async () => {
+    const report = await check('apiVersion: v1\nkind: Secret\nstringData:\n  a: >SECRET\n');
+    expect(report.problems).toEqual([mentioning('invalid manifest')]);
+    expect(JSON.stringify(report)).not.toContain('SECRET');
   });
 
   test("keeps the pods of egctl's output apart", async () => {

@@ -19,14 +19,24 @@ const NOT_SENT = ['never-sent', 'unreached'];
 function envoyFilter(patch: object, labels: object = {}): object {
   return { kind: 'EnvoyFilter', spec: { workloadSelector: { labels }, configPatches: [patch] } };
 }
-const insertFilter = (match: object = {}, cluster = 'outbound|8081||weir'): object =>
+const insertFilter = (
+  match: object = {},
+  cluster = 'outbound|8081||weir',
+  operation = 'INSERT_BEFORE',
+): object =>
   envoyFilter(
     {
       applyTo: 'HTTP_FILTER',
       match: { context: 'GATEWAY', ...match },
-      patch: { operation: 'INSERT_BEFORE', value: buildFilter(callCluster(cluster)) },
+      patch: { operation, value: buildFilter(callCluster(cluster)) },
     },
     { app: 'gateway' },
+  );
+const insertAfter = (name: string): object =>
+  insertFilter(
+    { listener: { filterChain: { filter: { subFilter: { name } } } } },
+    undefined,
+    'INSERT_AFTER',
   );
 const merge = (applyTo: string, value: object, match: object = {}, labels: object = {}): object =>
   envoyFilter({ applyTo, match, patch: { operation: 'MERGE', value } }, labels);
@@ -46,6 +56,24 @@ test.each<[string, object[], string[]]>([
     'one list on two hosts',
     [insertFilter(), limitHost(onHost('a:80')), limitHost(onHost('b:80'))],
     [],
+  ],
+  ['an appended filter', [insertFilter({}, undefined, 'ADD'), limitHost()], ['invalid']],
+  ['a filter after all others', [insertAfter(''), limitHost()], ['invalid']],
+  [
+    'a filter after the router',
+    [insertAfter('envoy.filters.http.router'), limitHost()],
+    ['invalid'],
+  ],
+  ['a filter after another', [insertAfter('envoy.filters.http.cors'), limitHost()], []],
+  [
+    'an unknown operation',
+    [insertFilter({}, undefined, 'INSERT'), limitHost()],
+    ['no-filter', 'unverified'],
+  ],
+  [
+    'misplaced patches',
+    [insertFilter(), limitHost(), { kind: 'EnvoyFilter', configPatches: [{}] }],
+    ['unverified'],
   ],
   ['conflicting labels', [insertFilter(), limitHost({}, { app: 'shop' })], NOT_SENT],
   ['another context', [insertFilter(), limitHost({ context: 'SIDECAR_INBOUND' })], NOT_SENT],

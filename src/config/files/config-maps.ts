@@ -45,7 +45,9 @@ export function readConfigMaps(
   for (const document of parseAllDocuments(text, { ...YAML_OPTIONS, lineCounter })) {
     const [error] = document.errors;
     if (error !== undefined) {
-      const message = `invalid manifest: ${error.message}. If the file is a template, render it first`;
+      // The parser's own message can quote the text, which may be in a Secret.
+      const cause = error.code.toLowerCase().replaceAll('_', ' ');
+      const message = `invalid manifest: ${cause}. If the file is a template, render it first`;
       return {
         entries: [],
         problem: { ...createFileProblem(file, message), ...locate(error.pos[0]) },
