@@ -27,7 +27,7 @@ import {
 } from './dated-value.ts';
 import { includesField, listSetFields, omitFields } from './record-fields.ts';
 import { overlay, settleRecord } from './record-timeline.ts';
-import { resolveSpan } from './resolve-span.ts';
+import { hasSoldPeriod, resolveSpan } from './resolve-span.ts';
 
 /** A record keeps the receipts of this many top-ups, for much longer than billing systems retry a webhook. */
 const RECEIPTS_MAX = 32;
@@ -41,8 +41,8 @@ export interface ChangeContext {
   readonly eventAtMs?: WallMs | undefined;
   /** The fields that changes after `eventAtMs` have set. They keep their values. */
   readonly newer?: readonly string[];
-  /** Identifies a top-up and its retries. */
-  readonly receiptId?: string | undefined;
+  /** One ID for each top-up of the change, by the name of its limit. A retry has the same IDs. */
+  readonly receiptIds?: ReadonlyMap<string, string> | undefined;
   /** The billing day that a longer descriptor inherits through `customer_key`. */
   readonly inheritedBillingDay?: string;
 }
@@ -61,7 +61,7 @@ export function changeRecord(
   change: CustomerChange,
   context: ChangeContext,
 ): ChangeResult {
-  const { now, eventAtMs = now, receiptId } = context;
+  const { now, eventAtMs = now, receiptIds } = context;
   // A scheduled plan keeps its start until the plan is written, so that an older export or event cannot undo it.
   const writesPlan = (change.plan ?? change.datedValues) !== undefined;
   const record = settleRecord(
@@ -69,29 +69,35 @@ export function changeRecord(
     now,
     ({ kind, from }) => from <= eventAtMs && (kind !== 'plan' || writesPlan),
   );
-  const addsTopUp = change.limits?.some(isTopUp) === true;
-  if (addsTopUp) validateTopUp(change, context);
-  if (addsTopUp && record.receipts?.some(({ id }) => id === receiptId))
-    return { record, fields: [], skipped: 'repeated' };
-  const result: ChangeResult = { record, fields: [], skipped: null };
-  for (const name of change.cancel ?? []) cancel(result, name, context);
-  if ((change.from ?? change.until) !== undefined)
-    for (const value of buildDatedValues(record, change, context)) add(result, value, context);
-  else changeUndated(result, change, context);
+  if (change.limits?.some(isTopUp)) validateTopUp(change, context);
+  const ids = [...(receiptIds?.values() ?? [])];
+  const isNew = (id?: string): boolean => !record.receipts?.some((receipt) => receipt.id === id);
+  const added = ids.filter(isNew).map((id) => ({ id, until: now + RECEIPT_MS }));
+  const isRepeated = added.length < ids.length;
+  const result: ChangeResult = { record, fields: [], skipped: isRepeated ? 'repeated' : null };
+  if (isRepeated && added.length === 0) return result;
+  // A repeated cancellation would remove the top-up that the first attempt has added.
+  if (!isRepeated) for (const name of change.cancel ?? []) cancel(result, name, context);
+  if ((change.from ?? change.until) === undefined) changeUndated(result, change, context);
+  else {
+    const limits = change.limits?.filter(({ name }) => isNew(receiptIds?.get(name)));
+    for (const value of buildDatedValues(record, { ...change, limits }, context))
+      add(result, value, context);
+  }
   if (change.datedValues !== undefined) restore(result, change.datedValues, context);
-  if (addsTopUp && receiptId !== undefined) {
-    const receipts = [...(record.receipts ?? []), { id: receiptId, until: now + RECEIPT_MS }];
+  if (added.length > 0) {
+    const receipts = [...(record.receipts ?? []), ...added];
     result.record = { ...result.record, receipts: receipts.slice(-RECEIPTS_MAX) };
   }
   return result;
 }
 
-function validateTopUp({ until }: CustomerChange, { receiptId }: ChangeContext): void {
+function validateTopUp({ until }: CustomerChange, { receiptIds }: ChangeContext): void {
   if (!until)
     throw createInvalidError(
       'a top-up needs an end: add --until period-end, or give the new total without a plus sign',
     );
-  if (receiptId === undefined)
+  if (receiptIds === undefined)
     throw createInvalidError(
       'a retry would add this top-up twice: call UpdateCustomer with requestId, such as the ID of the payment',
     );
@@ -211,13 +217,19 @@ function buildDatedValues(
     name: chooseName(amount, record, rules),
     requests: amount.requests,
   }));
-  const periods = {
-    rules: plan === undefined ? amounts.flatMap(({ name }) => selectRules(name, rules)) : rules,
-    billingDay: record.billingDay || inheritedBillingDay,
-  };
-  const span = resolveSpan(change, periods, eventAtMs);
   const plans = plan === undefined ? [] : [{ kind: 'plan' as const, plan }];
-  return [...plans, ...amounts].map((value) => ({ ...value, ...span }));
+  const named = amounts.flatMap(({ name }) => selectRules(name, rules));
+  // The end of a burst limit's window is not what `period-end` means, if the customer has a longer period.
+  const hasOwnPeriod = named.some(hasSoldPeriod) || !rules.some(hasSoldPeriod);
+  const sharedRules = plan === undefined && hasOwnPeriod ? named : rules;
+  return [...plans, ...amounts].map((value) => {
+    const periods = {
+      // A top-up that outlasted its own window would be granted again.
+      rules: value.kind === 'top-up' ? selectRules(value.name, rules) : sharedRules,
+      billingDay: record.billingDay || inheritedBillingDay,
+    };
+    return { ...value, ...resolveSpan(change, periods, eventAtMs) };
+  });
 }
 
 /** A limit can be addressed by name, path or unit. The name that the record already uses keeps its values together. */

@@ -46,12 +46,16 @@ export function findPeriodEnd(rule: Rule, billingDay: string, at: WallMs): WallM
   return limit.window.isMetered || startsOn?.key ? null : limit.window.findEnd(at);
 }
 
+export function hasSoldPeriod({ limit: { window } }: Rule): boolean {
+  return !window.isMetered && window.lengthMs >= PERIOD_MS_MIN;
+}
+
 /** Prefers billing periods (`starts_on`), and then windows of a day or more. */
 function selectPeriodEnd({ rules, billingDay }: Periods, at: WallMs): WallMs {
   const fixed = rules.filter(({ limit }) => !limit.window.isMetered);
   const candidates = [
     fixed.filter(({ startsOn }) => startsOn !== null),
-    fixed.filter(({ limit }) => limit.window.lengthMs >= PERIOD_MS_MIN),
+    fixed.filter(hasSoldPeriod),
   ];
   const names = new Map<WallMs, string>();
   for (const rule of candidates.find(({ length }) => length > 0) ?? fixed) {

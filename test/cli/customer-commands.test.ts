@@ -218,7 +218,7 @@ test('weir diff counts the customers of a changed plan, and finds records that a
   const { load, read, check, explain } = await start();
   await load(buildTable(3));
   await load(
-    'descriptor,plan,limits,blocked\ncustomer=own,pro,burst=70,\ncustomer=t,team,,\nmember=eve,,,yes,\n',
+    'descriptor,plan,limits,blocked\ncustomer=own,pro,burst=70,\ncustomer=t,team,,\nmember=eve,,,yes\n',
   );
   await until(
     () => explain('customer=own'),

@@ -147,22 +147,26 @@ test('any replica undoes an import, except for the records that have changed sin
   expect(await list()).toEqual(original.map((line) => line.replace('c7,pro', 'c7,team')));
 });
 
-test('a backup with orphaned records can be restored', async () => {
-  const { load, list } = await start();
-  const records = ['customer=a,gold,,,no,', 'user=b,,,,yes,'];
-  const backup = `descriptor,plan,limits,billing_day,blocked,dated_values\n${records.join('\n')}\n`;
-  expect((await load(backup)).errors[1]).toContain('--allow-orphaned');
-  expect((await load(backup.replace('gold,,', 'gold,,32'), ['--allow-orphaned'])).code).toBe(1);
-  expect(await load(backup, ['--allow-orphaned'])).toMatchObject({
-    code: 0,
-    errors: [
-      expect.stringContaining("row 2: unknown plan 'gold'"),
-      expect.stringContaining('row 3'),
-    ],
-  });
-  expect((await load(backup, ['--replace'])).code).toBe(0);
-  expect(await list()).toEqual(records);
-});
+test.each(['0.5.0', '0.6.0'])(
+  'a %s backup with orphaned records can be restored',
+  async (release) => {
+    const { load, list } = await start();
+    const records = ['customer=a,gold,,,no,', 'user=b,,,,yes,'];
+    const table = `descriptor,plan,limits,billing_day,blocked,dated_values\n${records.join('\n')}\n`;
+    const backup = release === '0.5.0' ? table.replace(/,\w*$/gm, '') : table;
+    expect((await load(backup)).errors[1]).toContain('--allow-orphaned');
+    expect((await load(backup.replace('gold,,', 'gold,,32'), ['--allow-orphaned'])).code).toBe(1);
+    expect(await load(backup, ['--allow-orphaned'])).toMatchObject({
+      code: 0,
+      errors: [
+        expect.stringContaining("row 2: unknown plan 'gold'"),
+        expect.stringContaining('row 3'),
+      ],
+    });
+    expect((await load(backup, ['--replace'])).code).toBe(0);
+    expect(await list()).toEqual(records);
+  },
+);
 
 test('unlimited in a limit column is an amount, unless it names a plan', async () => {
   const { load, list } = await start();

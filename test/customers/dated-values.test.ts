@@ -139,6 +139,25 @@ describeWithMovedClock('dated values', (faketime) => {
     expect(await shop.get('customer=acme')).toMatchObject({ hasRecord: false });
   });
 
+  test('a retry that names another limit adds only the new top-up', async () => {
+    const shop = await start();
+    const first = '--limit tokens=+5 --until period-end --request-id a';
+    await shop.set(first);
+    const output = await shop.set(`${first} --limit requests=+7`);
+    expect(await shop.readLimit()).toBe(105);
+    expect(output).toMatch(/already been added.*requests: 67\/day/s);
+  });
+
+  test("period-end is each top-up's own period, and the billing period for a burst limit", async () => {
+    const shop = await start(
+      `${METERED}      - { key: a, rate_limit: { name: burst, unit: second, requests_per_unit: 5 } }\n`,
+    );
+    expect
+      .soft(await shop.set('--limit tokens=+5 --limit requests=+7 --until period-end'))
+      .toContain(`→ requests=+7 until 2028-02-21T00:00:00Z, tokens=+5 until ${END}`);
+    expect(await shop.set('--limit burst=2 --from period-end')).toContain(`burst=2 from ${END}`);
+  });
+
   test('a new plan ends the dated plan, a repeated one does not, and either says so', async () => {
     const shop = await start();
     const trial = `plan pro until ${END}`;

@@ -49,7 +49,12 @@ export function warnAboutTopUps(
 
 export function describeSkip({ fields, skipped }: AppliedChange): string[] {
   if (skipped === null) return [];
-  if (skipped === 'repeated') return ['skipped the top-up, because it has already been added'];
+  if (skipped === 'repeated')
+    return [
+      fields.length === 0
+        ? 'skipped the whole change, because its top-up has already been added'
+        : `skipped part of the change, because a top-up has already been added. Applied only: ${fields.join(', ')}`,
+    ];
   if (skipped === 'ended') return ['skipped the event, because its dated value has already ended'];
   return [
     fields.length === 0

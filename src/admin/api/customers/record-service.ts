@@ -11,6 +11,7 @@ import type { WallMs } from '../../../core/time.ts';
 import {
   type CustomerChange,
   findIneffectiveParts,
+  isTopUp,
   listPlans,
   REMOVE_ALL_FIELDS,
 } from '../../../customers/customer-change.ts';
@@ -120,7 +121,7 @@ async function apply(
   const targeted = {
     target,
     change,
-    receiptId: identifyTopUp(change, requestId, eventAtMs),
+    receiptIds: identifyTopUps(change, requestId, eventAtMs),
     inheritedBillingDay: inherited.record.billingDay,
   };
   // The check is only advice, so the change does not wait for it.
@@ -154,15 +155,19 @@ async function apply(
 }
 
 /** Returns undefined if nothing tells a retry from a new top-up. One payment can top up several limits in turn. */
-function identifyTopUp(
+function identifyTopUps(
   { limits = [] }: CustomerChange,
   requestId: string,
   eventAtMs: WallMs | undefined,
-): string | undefined {
+): Map<string, string> | undefined {
   if (requestId === '' && eventAtMs === undefined) return undefined;
-  const amounts = limits.map(({ name, amount }) => (requestId === '' ? `${name}=${amount}` : name));
-  const identity = JSON.stringify([requestId || eventAtMs, amounts.sort()]);
-  return createHash('sha256').update(identity).digest('base64url').slice(0, RECEIPT_ID_LENGTH);
+  return new Map(
+    limits.filter(isTopUp).map(({ name, amount }) => {
+      const identity = JSON.stringify([name, requestId || [eventAtMs, amount]]);
+      const hash = createHash('sha256').update(identity).digest('base64url');
+      return [name, hash.slice(0, RECEIPT_ID_LENGTH)];
+    }),
+  );
 }
 
 async function readCustomer(
