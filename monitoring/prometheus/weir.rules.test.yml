@@ -395,6 +395,22 @@ tests:
           - { labels: '{alertname="WeirEnvoyStatsAbsent"}', value: 1 }
       - { eval_time: 190m, expr: 'ALERTS{rule="stops"}', exp_samples: [] }
 
+  - name: steady traffic is judged by time, whatever the scrape interval and the number of replicas
+    interval: 1m
+    input_series:
+      - { series: 'weir_rule_hits_total{job="weir",rule="stops"}', values: "0+90x50 4500x30" }
+      - { series: 'weir_rule_hits_total{job="weir",rule="burst",instance="a"}', values: "0x38 0+900x12 10800x30" }
+      - { series: 'weir_rule_hits_total{job="weir",rule="burst",instance="b"}', values: "0x38 0+900x12 10800x30" }
+      - { series: 'weir_rule_hits_total{job="weir",rule="burst",instance="c"}', values: "0x38 0+900x12 10800x30" }
+      - { series: 'weir_rule_hits_total{job="weir",rule="burst",instance="d"}', values: "0x38 0+900x12 10800x30" }
+      - { series: 'weir_rule_hits_total{job="weir",rule="burst",instance="e"}', values: "0x38 0+900x12 10800x30" }
+      - { series: 'weir_rule_limit{job="weir",rule="stops"}', values: "1x80" }
+      - { series: 'weir_rule_limit{job="weir",rule="burst"}', values: "1x80" }
+    promql_expr_test:
+      - eval_time: 75m
+        expr: group by (rule) (ALERTS{alertname="WeirRuleQuiet"})
+        exp_samples: [{ labels: '{rule="stops"}', value: 1 }]
+
   # Metrics and events.
   - name: metrics reached a cardinality cap, and events were dropped
     interval: 1m

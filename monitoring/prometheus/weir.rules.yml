@@ -381,14 +381,15 @@ groups:
   - name: weir-quiet-rules
     interval: 1m
     rules:
-      # Steady traffic has stopped abruptly, unlike traffic that fades at night. The alert refers to itself, so that it
-      # lasts until the rule gets a hit or is removed.
+      # Half an hour of steady traffic has stopped abruptly, unlike traffic that fades at night. The alert refers to
+      # itself, so that it lasts until the rule gets a hit or is removed.
       - alert: WeirRuleQuiet
         expr: |
           sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[15m])) == 0
           and on (job, namespace, domain, rule) (
             sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[10m] offset 15m)) > 0.5
-              and sum by (job, namespace, domain, rule) (changes(weir_rule_hits_total{job="weir"}[1h] offset 15m)) >= 60
+              and sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[10m] offset 30m)) > 0.5
+              and sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[10m] offset 45m)) > 0.5
             or ALERTS{job="weir",alertname="WeirRuleQuiet"}
           )
           and on (job, namespace, domain, rule) weir_rule_limit{job="weir",mode!~"open|closed"}
