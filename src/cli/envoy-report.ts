@@ -72,12 +72,14 @@ function formatDescriptor({
   suppliesLimit,
   limits,
   limitCount,
+  partial,
 }: DescriptorReport): string[] {
   const texts = limits.map(
     ({ rule, limit, shadowMode }) =>
-      `${limit}${shadowMode ? ' in shadow mode' : ''}${limitCount > 1 ? ` (${rule})` : ''}`,
+      `${limit}${shadowMode ? ' in shadow mode' : ''}${limitCount > 1 || partial ? ` (${rule})` : ''}`,
   );
   if (limitCount > limits.length) texts.push(`and ${limitCount - limits.length} more`);
+  if (partial) texts.push('otherwise no limit');
   if (suppliesLimit) texts.unshift('supplied by Envoy');
   return [
     domain,

@@ -27,6 +27,8 @@ export interface DescriptorReport {
     readonly shadowMode: boolean;
   }[];
   readonly limitCount: number;
+  /** The limits cover only the values that their rules list, so other requests have no limit. */
+  readonly partial: boolean;
 }
 
 export interface RouteReport extends Location {
@@ -212,7 +214,7 @@ class RouteWalk {
   }
 
   #describe(sent: SentDescriptor, { manager }: Chain): DescriptorReport {
-    const rules = this.#sent.match(sent, manager);
+    const { rules, isPartial } = this.#sent.match(sent, manager);
     return {
       domain: sent.domain,
       descriptor: formatEntries(sent.entries),
@@ -224,6 +226,7 @@ class RouteWalk {
         shadowMode: rule.shadowMode,
       })),
       limitCount: rules.length,
+      partial: isPartial,
     };
   }
 

@@ -13,11 +13,15 @@ export interface Reach {
   readonly rules: readonly Rule[];
   /** True if the descriptor can match a limit, or a leaf without a limit, which exempts it on purpose. */
   readonly isExpected: boolean;
+  /** True if `rules` cover only the values that they list. */
+  readonly isPartial: boolean;
 }
 
 /** Each hint searches all rules. */
 const HINTS_MAX = 50;
 const ANY_KEY = '*';
+/** Stands for a value from the request that no rule lists. */
+const UNLISTED_VALUE = '\0';
 
 export class DomainReach {
   readonly rules: DomainRules;
@@ -41,7 +45,9 @@ export class DomainReach {
     const id = JSON.stringify([isRefund, entries]);
     const known = this.#results.get(id);
     if (known !== undefined) return known;
-    const nodes = this.#findNodes(this.#strip(entries, isRefund));
+    const stripped = this.#strip(entries, isRefund);
+    const nodes = this.#findNodes(stripped);
+    const unlisted = stripped.map((entry) => ({ ...entry, value: entry.value ?? UNLISTED_VALUE }));
     const rules = nodes
       .flatMap((node) => [node, ...node.additionalNodes])
       .flatMap(({ rule }) => rule ?? []);
@@ -49,6 +55,7 @@ export class DomainReach {
     const result = {
       rules,
       isExpected: rules.length > 0 || nodes.some((node) => node.children().next().done),
+      isPartial: rules.length > 0 && this.#findNodes(unlisted).every(({ rule }) => rule === null),
     };
     this.#results.set(id, result);
     return result;

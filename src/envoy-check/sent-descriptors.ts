@@ -1,8 +1,7 @@
 /** Compares the descriptors that routes send with the limits. */
 import { findNearestKeys } from '../core/nearest-keys.ts';
-import type { Rule } from '../core/rules/rule.ts';
 import { formatEntries, type PredictedEntry } from './actions.ts';
-import type { DomainReach } from './domain-reach.ts';
+import type { DomainReach, Reach } from './domain-reach.ts';
 import { findEvasion } from './evasions.ts';
 import type { RateLimitFilter } from './filters.ts';
 import type { Findings } from './findings.ts';
@@ -39,17 +38,17 @@ export class SentDescriptors {
   }
 
   /** Returns the rules that the descriptor can match. */
-  match(sent: SentDescriptor, manager: Message | undefined): readonly Rule[] {
+  match(sent: SentDescriptor, manager: Message | undefined): Pick<Reach, 'rules' | 'isPartial'> {
     const { item, filter, domain, entries } = sent;
     this.texts.add(formatEntries(entries));
     const reach = this.#domains.get(domain);
     if (reach === undefined) {
       const id = JSON.stringify([item.location.file, filter.service, domain]);
       if (!this.#unknownDomains.has(id)) this.#unknownDomains.set(id, sent);
-      return [];
+      return { rules: [], isPartial: false };
     }
     this.#servicesWithLimits.add(filter.service);
-    const { rules, isExpected } = reach.match(entries, isRefund(item));
+    const { rules, isExpected, isPartial } = reach.match(entries, isRefund(item));
     if (reach.steps > STEPS_MAX)
       throw new InputError(
         item.location,
@@ -64,7 +63,7 @@ export class SentDescriptors {
       const evasion = findEvasion(entry, manager, reach.rules);
       if (evasion !== undefined) this.#findings.add('evasion', item, evasion);
     }
-    return rules;
+    return { rules, isPartial };
   }
 
   /** Checks the descriptors of one request together. */
