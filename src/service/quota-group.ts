@@ -4,6 +4,7 @@
  */
 import type { Audit } from '../core/events/event.ts';
 import type { HybridClock } from '../core/hlc/hybrid-clock.ts';
+import type { ServiceProblem } from '../core/problem-kinds.ts';
 import { QUOTA_DEFAULTS } from '../core/quota/options.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
 import { SystemResolver } from '../peers/discovery/resolver.ts';
@@ -34,7 +35,7 @@ export interface QuotaGroupDependencies {
 
 /** Throws if a PEM file cannot be read. The group opens no connections before `start`. */
 export function createQuotaGroup(
-  { quota }: Settings,
+  { quota, redis }: Settings,
   { store, telemetry, logger, audit, hybridClock }: QuotaGroupDependencies,
 ): QuotaGroup {
   const { peers: voters, tls: tlsFiles, peerNames, directory, listen, nodeId, clusterId } = quota;
@@ -61,5 +62,14 @@ export function createQuotaGroup(
     onEvent: reporter.report,
   });
   group.lessee.onResponse(() => reporter.reportSession(group.lessee.session));
+  // With Redis, `weir status` finds missing voters in the reports of all replicas.
+  if (isVoter && redis === null) telemetry.addProblemSource(() => findMissingVoters(group));
   return group;
+}
+
+function findMissingVoters({ status }: QuotaGroup): ServiceProblem[] {
+  const reached = status.connectedPeers + 1;
+  if (!status.isStarted || reached === status.voters) return [];
+  const text = `only ${reached} of ${status.voters} quota voters can be reached`;
+  return [{ kind: 'voter_missing', text }];
 }

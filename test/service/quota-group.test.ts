@@ -41,7 +41,7 @@ function createGroup(env: Record<string, string>) {
   });
   registerQuotaGroupMetrics(telemetry, () => group);
   toStop.push(() => group.stop());
-  return { group, lines, log: log.lines, events };
+  return { group, lines, log: log.lines, events, telemetry };
 }
 
 describe('a service without peers', () => {
@@ -157,6 +157,28 @@ describe('a service with peers', () => {
     });
     const { group: twin } = createGroup({ ...env, QUOTA_DATA_DIR: join(folder, 'other') });
     await expect(twin.start()).rejects.toThrow(`QUOTA_LISTEN=127.0.0.1:${ports[0]}`);
+  });
+
+  it('reports missing voters without Redis, until they start', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'weir-quota-'));
+    toStop.push(() => rmSync(folder, { recursive: true, force: true }));
+    const ports = [await freePort(), await freePort(), await freePort()];
+    const createVoter = (id: string) =>
+      createGroup({
+        QUOTA_PEERS: ports.map((port, index) => `v${index}=127.0.0.1:${port}`).join(','),
+        QUOTA_NODE_ID: id,
+        QUOTA_DATA_DIR: join(folder, id),
+      });
+    const { group, telemetry } = createVoter('v0');
+    await group.start();
+    expect(telemetry.findProblems()).toEqual([
+      { kind: 'voter_missing', text: 'only 1 of 3 quota voters can be reached' },
+    ]);
+    for (const id of ['v1', 'v2']) await createVoter(id).group.start();
+    await until(
+      () => telemetry.findProblems(),
+      (problems) => problems.length === 0,
+    );
   });
 
   it('records the leader, the term and its own session', async () => {

@@ -88,7 +88,7 @@ export function assertUsable(
   throw firstProblem.file === IDENTITY_FILE
     ? new StorageError(
         'other-identity',
-        `${description}. Restore the file, or check QUOTA_DATA_DIR.`,
+        `${description}. If QUOTA_DATA_DIR is correct and no newer release wrote it, the data is damaged. ${LOST_DISK_ADVICE}`,
       )
     : new StorageError('corrupt', `${description}. ${LOST_DISK_ADVICE}`);
 }

@@ -251,6 +251,7 @@ describe('opening fails', () => {
     expect(error.code).toBe(code);
     expect(error.message).toMatch(/^cannot open the Raft storage in \/voter: /);
     expect(error.message).toContain(message);
+    expect(error.message).toContain('#replace-a-voters-disk');
     // The files are unchanged and the lock is released.
     expect(disk.names.map((name) => [name, disk.readBytes(name)])).toEqual(before);
     expect((await expectStorageError(openStorage(disk))).code).toBe(code);
