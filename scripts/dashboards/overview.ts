@@ -42,7 +42,7 @@ function buildQuantileQueries(
  */
 function buildEnvoyRateExpr(outcomes: string): string {
   const series = `label_replace({__name__=~"envoy_cluster_(.+_)?ratelimit_(${outcomes})"}, "stat", "$1", "__name__", "(.+)")`;
-  return `(sum(rate(${series}[$__rate_interval:])) or vector(0))`;
+  return `(sum(rate(${series}[$__rate_interval:15s])) or vector(0))`;
 }
 
 /** Shows the row "None" while `proof` has data, so that "No data" never means that all is well. */

@@ -3,7 +3,7 @@ import { chromium } from 'playwright-core';
 
 const WIDTH = 1400;
 /* Panels render only when they are visible, so the viewport must fit them all. */
-const HEIGHT = 3200;
+const HEIGHT = 3400;
 const TITLE = 52;
 const MARGIN = 8;
 /* This allows for a busy machine. */

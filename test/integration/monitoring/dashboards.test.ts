@@ -78,7 +78,10 @@ describeWithEnvoy('with a real Envoy', (envoy) => {
       const queries = listPanelQueries(RANGE).map(({ source, expression }) => ({
         source,
         // The fixture has no data from a week ago, and panels hide the series that are 0.
-        expression: expression.replaceAll(' offset 1w', '').replace(/ > 0$/, ''),
+        expression: expression
+          .replaceAll(' offset 1w', '')
+          .replaceAll(':15s]', ':1s]')
+          .replace(/ > 0$/, ''),
       }));
       expect(queries.length).toBeGreaterThan(50);
       await expect.poll(() => findEmptyQueries(queries), POLLING).toEqual([]);

@@ -63,8 +63,8 @@ export interface MonitoringFixture extends AsyncDisposable {
   readonly prometheus: Prometheus;
   /** Sends traffic to the replicas and to Envoy. */
   sendTraffic(durationMs: number): Promise<void>;
-  /** Makes the traffic through Envoy come from 40 users, who are soon locked out. */
-  startMassLockout(): void;
+  /** Makes the traffic through Envoy come from 40 users, and locks them out. */
+  startMassLockout(): Promise<void>;
   /** Freezes all replicas until Envoy fails open. */
   hang(): Promise<void>;
 }
@@ -136,8 +136,12 @@ export async function startMonitoringFixture(
       clearInterval(timer);
       isFirstLoad = false;
     },
-    startMassLockout() {
+    async startMassLockout() {
       userCount = 40;
+      for (let user = 0; user < userCount; user += 1) {
+        for (let turn = 0; turn < OVER_LIMIT_TURNS; turn += 1)
+          await clients[0]?.shouldRateLimit(buildRequest('basic', 'user', `user${user}`));
+      }
     },
     async hang() {
       for (const replica of fleet.replicas) replica.freeze();

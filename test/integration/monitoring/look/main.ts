@@ -34,14 +34,17 @@ await using fixture = await startMonitoringFixture({
   prometheus: requirePath(prometheus),
   interval: '2s',
 });
-console.error('weir: sending traffic for 14 minutes');
+console.error('weir: sending traffic for about 12 minutes');
 const prometheusUrl = fixture.prometheus.url;
 // The load is continuous, because a gap would look like an outage.
-const load = fixture.sendTraffic(14 * MINUTE_MS);
-await pause(2 * MINUTE_MS);
-fixture.startMassLockout();
+const rendered = new AbortController();
+const load = (async () => {
+  while (!rendered.signal.aborted) await fixture.sendTraffic(MINUTE_MS / 6);
+})();
+await pause(MINUTE_MS);
+await fixture.startMassLockout();
 // Long enough for the page to fire.
-await pause(8 * MINUTE_MS);
+await pause(6.5 * MINUTE_MS);
 await draw({ files, prometheusUrl, duration: '10m' });
 fixture.redis.freeze();
 await pause(0.7 * MINUTE_MS);
@@ -52,5 +55,6 @@ const outageFiles = new Map(
 );
 await draw({ files: outageFiles, prometheusUrl, duration: '10m' });
 fixture.redis.thaw();
+rendered.abort();
 await load;
 for (const file of [...files.values(), ...outageFiles.values()]) console.log(file);
