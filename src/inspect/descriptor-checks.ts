@@ -22,8 +22,8 @@ export interface DescriptorChecks {
    * matches, the list holds one check without a rule.
    */
   readonly fromFile: readonly Check[];
-  /** Maps a check in `fromFile` to the name of the customer's plan, if that plan sets the check's limit. */
-  readonly plans: ReadonlyMap<Check, string>;
+  /** Maps a check in `fromFile` to the values of the customer's record that set its limit, if any do. */
+  readonly customerValues: ReadonlyMap<Check, string>;
   /** The limits that recent requests supplied, scaled by any `--scale` override. */
   readonly fromRequests: readonly Check[];
   /** True if an override or customer limit takes precedence over `fromRequests`. */
@@ -41,15 +41,15 @@ export async function findDescriptorChecks(
   requestLimits: Pick<RequestLimitLog, 'find'>,
 ): Promise<DescriptorChecks> {
   const fromFile = rules.matchEach(descriptor);
-  const plans = new Map<Check, string>();
+  const customerValues = new Map<Check, string>();
   for (const check of fromFile) {
-    const plan = override?.findAppliedPlan(check, rules, descriptor.entries) ?? null;
-    if (plan !== null) plans.set(check, plan);
+    const values = override?.describeCustomerValues(check, rules, descriptor.entries) ?? [];
+    if (values.length > 0) customerValues.set(check, values.join(' and '));
     override?.applyLimits(check, rules, descriptor.entries);
   }
   const found = {
     fromFile,
-    plans,
+    customerValues,
     fromRequests: [],
     areRequestLimitsIgnored: false,
     isCustomerBlocked: fromFile.some(isCustomerBlocked),

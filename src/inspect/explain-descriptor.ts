@@ -133,11 +133,9 @@ function describeChange(
 }
 
 /** Names what changed the check's limit, or returns '' if it is that of the limits file. */
-function formatChangeSource(check: Check, { plans }: DescriptorChecks): string {
-  if (plans.has(check)) return `customer's plan '${plans.get(check)}'`;
-  return check.rule?.changedBy === 'customer'
-    ? "customer's own limit"
-    : (check.rule?.changedBy ?? '');
+function formatChangeSource(check: Check, { customerValues }: DescriptorChecks): string {
+  const values = customerValues.get(check);
+  return values === undefined ? (check.rule?.changedBy ?? '') : `customer's ${values}`;
 }
 
 /**

@@ -33,10 +33,10 @@ export interface DomainOverride {
     ignoresBlock: boolean,
   ): boolean;
   /**
-   * Returns the customer's plan if the limit of `check` comes from that plan. Returns null if the limits file, the
-   * customer's own limit or an override applies instead. Call this before `applyLimits`.
+   * Names the values of the customer's record that set the limit of `check`, such as a plan and a top-up. The list is
+   * empty if the limits file or an override applies instead. Call this before `applyLimits`.
    */
-  findAppliedPlan(check: Check, rules: DomainRules, entries: readonly Entry[]): string | null;
+  describeCustomerValues(check: Check, rules: DomainRules, entries: readonly Entry[]): string[];
   /**
    * `check` has a request-supplied limit, and `counterpart` has the corresponding limit from the limits file. If
    * `counterpart` has a `--scale` override, or the same window and a top-up, this applies them to `check`.

@@ -340,14 +340,17 @@ class ActiveDomain implements DomainOverride {
     );
   }
 
-  findAppliedPlan(check: Check, rules: DomainRules, entries: readonly Entry[]): string | null {
+  describeCustomerValues(check: Check, rules: DomainRules, entries: readonly Entry[]): string[] {
     const { rule } = check;
     const record = this.customerLimits?.find(entries, rules.customerKey)?.record;
-    if (rule === null || record === undefined) return null;
-    if (findPlanRequests(record.plan, rule) === null || sumTopUps(record, rule) > 0) return null;
-    if (record.amounts.some((amount) => amountAppliesTo(amount, rule))) return null;
+    if (rule === null || record === undefined) return [];
     const adjuster = this.#findOverride(check, rules, entries);
-    return adjuster === undefined || adjuster.skipsCustomerLimits ? record.plan : null;
+    if (adjuster !== undefined && !adjuster.skipsCustomerLimits) return [];
+    const topUp = sumTopUps(record, rule) > 0 ? ['top-up'] : [];
+    if (record.amounts.some((amount) => amountAppliesTo(amount, rule)))
+      return ['own limit', ...topUp];
+    if (findPlanRequests(record.plan, rule) !== null) return [`plan '${record.plan}'`, ...topUp];
+    return topUp;
   }
 
   adjustSuppliedLimit(

@@ -108,3 +108,32 @@ test.each([false, true])(
     );
   },
 );
+
+test('counter commands name the meters of a customer who has no other limit', async () => {
+  const shop = await startSeller();
+  const advice = /customer=acme is limited by its meters: .*customer=acme,meter=tokens/;
+  const credit = await shop.run('counter credit shop customer=acme --hits 5 --reason r');
+  expect(credit).toMatch(/^exit 1/);
+  expect(credit).toMatch(advice);
+  expect(await shop.run('counter get shop customer=acme')).toMatch(advice);
+  expect(await shop.run('explain shop customer=acme')).toMatch(advice);
+  expect(await shop.run('counter reset shop other=acme --reason r')).toContain('has no limit');
+});
+
+test('explain names a top-up and what it adds to', async () => {
+  const shop = await startSeller();
+  for (const [flags, expected] of [
+    ['--limit tokens=+5 --until 2099-01-01', "105/month (customer's top-up)"],
+    ['--plan pro', "1005/month (customer's plan 'pro' and top-up)"],
+    ['--limit tokens=7', "12/month (customer's own limit and top-up)"],
+  ] as const) {
+    await shop.set(flags);
+    expect(await shop.run(`explain shop ${TOKENS}`)).toContain(`effective limit: ${expected}`);
+  }
+});
+
+test('the limit that a canceled trial restores is not described as temporary', async () => {
+  const shop = await startSeller();
+  await shop.set('--plan pro --until 2099-01-01');
+  expect(await shop.set('--cancel plan')).toMatch(/^tokens: 100\/month instead of 1000\/month$/m);
+});

@@ -31,7 +31,11 @@ import { findDomain } from '../../limiter/rule-source.ts';
 import { checkAuthor } from '../../overrides/override-set.ts';
 import type { CounterReading } from '../../replica/replica.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
-import { describeMeterScope, resolveNamedLimit } from './customers/customer-meters.ts';
+import {
+  describeMeterScope,
+  resolveNamedLimit,
+  suggestMeters,
+} from './customers/customer-meters.ts';
 import { requireDomain } from './customers/customer-target.ts';
 import { getCallerDomains } from './domain-access.ts';
 import { isAddressKey } from './envoy-addresses.ts';
@@ -53,6 +57,11 @@ export function createCounterService(
     const descriptor = entries.map(({ key, value }) => ({ key, value }));
     return await replica
       .counters({ domain, entries: descriptor, limit, credit, billingCredit })
+      .catch((error: unknown) => {
+        if (!(error instanceof OperationError) || error.code !== 'not-found') throw error;
+        const [advice] = suggestMeters(findDomain(context.ruleSource, domain), descriptor);
+        throw advice === undefined ? error : createNotFoundError(advice);
+      })
       .catch(rethrowAsUnavailable);
   };
 
@@ -77,7 +86,9 @@ export function createCounterService(
       const warnings = isUnused(readings)
         ? warnAboutValues(entries.filter(({ key }) => isAddressKey(key)))
         : [];
-      const explanation = [...lines, ...warnings.map(formatWarning)];
+      const advice =
+        readings.length === 0 ? suggestMeters(findDomain(context.ruleSource, domain), entries) : [];
+      const explanation = [...lines, ...advice, ...warnings.map(formatWarning)];
       return create(GetCountersResponseSchema, { counters, explanation, isIncomplete });
     },
 

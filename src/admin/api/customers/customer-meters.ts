@@ -6,6 +6,7 @@ import { listLimitNames } from '../../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../../core/rules/request.ts';
 import { NodeKind, type RuleNode } from '../../../core/rules/rule-node.ts';
+import { escapeInvisible } from '../../../core/visible-text.ts';
 import { findCoveredRules } from '../../../customers/covered-rules.ts';
 import { findCustomerEntry } from '../../../customers/customer-record.ts';
 
@@ -47,6 +48,24 @@ export function resolveNamedLimit(
   throw createInvalidError(
     `the customer has several counters for '${name}': give the descriptor of one (${meters.map((meter) => formatDescriptor(meter.entries)).join(' or ')}), or change them all with weir customer set --limit`,
   );
+}
+
+/** Returns a sentence if the descriptor is a customer whose limits are all on meters. */
+export function suggestMeters(rules: DomainRules | undefined, entries: readonly Entry[]): string[] {
+  const [customer, second] = entries;
+  if (second || !customer || customer.key !== rules?.customerKey) return [];
+  const nodes = [
+    ...new Set(findCoveredRules(rules, customer).map((rule) => rule.longerDescriptor)),
+  ];
+  if (nodes.length === 0 || !nodes.every((node) => node !== undefined)) return [];
+  const meters = nodes
+    .slice(0, METERS_NAMED_MAX)
+    .map((node) => formatDescriptor(locateMeter(node, customer).entries));
+  return [
+    escapeInvisible(
+      `${formatDescriptor(entries)} is limited by its meters: give the descriptor of one, such as ${meters.join(' or ')}`,
+    ),
+  ];
 }
 
 /** Returns a sentence if the descriptor is only one meter of a customer. */

@@ -163,14 +163,17 @@ function describePhases(
   rule: Rule,
   phases: readonly (RecordPair & { readonly from: WallMs })[],
 ): string[] {
+  const limits = phases.map(({ after }) => resolveRecordRequests(after, rule));
+  // The final limit has no end, even if it replaces a value that had one, such as a canceled trial.
+  const finalPhase = phases[limits.findLastIndex((limit) => limit !== limits.at(-1)) + 1];
+  const finalFrom = finalPhase?.from ?? 0;
   return phases
     .map(({ from, before, after }) => ({ from, text: describeLimitEffect(rule, before, after)[0] }))
     .filter(({ text }, index, all) => text !== all[index - 1]?.text)
-    .flatMap(({ from, text }, index, all) =>
-      text === undefined
-        ? []
-        : text + formatSpan({ from, until: all[index + 1]?.from ?? Infinity }),
-    );
+    .flatMap(({ from, text }, index, all) => {
+      const next = from < finalFrom ? all[index + 1] : undefined;
+      return text === undefined ? [] : text + formatSpan({ from, until: next?.from ?? Infinity });
+    });
 }
 
 function describeLimitEffect(rule: Rule, before: CustomerRecord, after: CustomerRecord): string[] {
