@@ -118,9 +118,9 @@ export class UsageSummary {
   }
 }
 
-function formatGap({ startTime, endTime, hits }: Gap): string {
+function formatGap({ note, startTime, endTime, hits }: Gap): string {
   const parts = [
-    hits && formatCount(hits, 'hit'),
+    hits ? formatCount(hits, 'hit') : note === 'data_loss' && 'an unknown number of hits',
     startTime && `from ${formatPeriodTime(startTime)}`,
     endTime && `until ${formatPeriodTime(endTime)}`,
   ];
