@@ -29,8 +29,11 @@ import { includesField, listSetFields, omitFields } from './record-fields.ts';
 import { overlay, settleRecord } from './record-timeline.ts';
 import { hasSoldPeriod, resolveSpan } from './resolve-span.ts';
 
-/** A record keeps the receipts of this many top-ups, for much longer than billing systems retry a webhook. */
-const RECEIPTS_MAX = 32;
+/**
+ * A record keeps the receipts of this many top-ups (22 bytes each), for much longer than billing systems retry a
+ * webhook. If more top-ups are resent in order, each pushes out a receipt that is still needed, and all count twice.
+ */
+const RECEIPTS_MAX = 256;
 const RECEIPT_MS: DurationMs = 30 * 86_400_000;
 
 export interface ChangeContext {
@@ -95,7 +98,7 @@ export function changeRecord(
 function validateTopUp({ until }: CustomerChange, { receiptIds }: ChangeContext): void {
   if (!until)
     throw createInvalidError(
-      'a top-up needs an end: add --until period-end, or give the new total without a plus sign',
+      'a top-up needs an end: add --until period-end (in a file, use the column dated_values), or give the new total without a plus sign',
     );
   if (receiptIds === undefined)
     throw createInvalidError(

@@ -34,7 +34,7 @@ export type DatedValue = DatedPlan | DatedLimit;
 
 const TIME = /^(\d{4}-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d))?$/;
 /** Later times have five-digit years, which TIME could not read back. */
-const TIME_END: WallMs = Date.UTC(10_000, 0);
+export const TIME_END: WallMs = Date.UTC(10_000, 0);
 /** Names may contain semicolons, so an entry ends only after a time. */
 const LIST_ENTRY =
   /(?:no plan|plan ([^\s=]+)|([^=]+)=(\+?)(\d{1,16}|unlimited))(?: from ([^\s;]+))?(?: until ([^\s;]+))?(?:; ?|$)/gy;

@@ -4,7 +4,7 @@ import { formatInstant } from '../core/rules/civil-month.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
 import { type CustomerChange, LIMITS_SHOWN_MAX, resolveBillingDay } from './customer-change.ts';
-import { parseTime, type Span, TIME_EXAMPLE } from './dated-value.ts';
+import { parseTime, type Span, TIME_END, TIME_EXAMPLE } from './dated-value.ts';
 
 /** A shorter window is a burst limit, not a period that is sold. A local day can have 23 hours. */
 const PERIOD_MS_MIN: DurationMs = 23 * 3_600_000;
@@ -19,6 +19,10 @@ interface Periods {
 export function resolveSpan(change: CustomerChange, periods: Periods, at: WallMs): Span {
   const resolve = (text: string, start: WallMs): WallMs => {
     const time = text === 'period-end' ? selectPeriodEnd(periods, start) : parseTime(text);
+    if (time !== null && time >= TIME_END)
+      throw createInvalidError(
+        'period-end is after the year 9999: give an earlier time for --from',
+      );
     if (time !== null) return time;
     throw createInvalidError(
       `invalid time '${text}': expected period-end, a date, or a time with a zone such as ${TIME_EXAMPLE}`,

@@ -139,6 +139,18 @@ describeWithMovedClock('dated values', (faketime) => {
     expect(await shop.get('customer=acme')).toMatchObject({ hasRecord: false });
   });
 
+  test('a resent month of top-ups, two a day, adds nothing', async () => {
+    const shop = await start();
+    for (let sent = 0; sent < 120; sent += 1)
+      await shop.hook(TOP_UP, { requestId: `${sent % 60}` });
+    expect(await shop.readLimit()).toBe(100 + 60 * 500);
+  });
+
+  test('a top-up in a limit column names the column to use', async () => {
+    const shop = await start();
+    expect(await shop.sync('customer,tokens\nacme,+5')).toMatch(/^exit 1.*dated_values/s);
+  });
+
   test('a retry that names another limit adds only the new top-up', async () => {
     const shop = await start();
     const first = '--limit tokens=+5 --until period-end --request-id a';
@@ -275,6 +287,7 @@ describeWithMovedClock('dated values', (faketime) => {
       '--plan pro --until=': "invalid time ''",
       '--plan pro --from period-end': `${END} (tokens) or 2029-01-01T00:00:00Z (yearly)`,
       [`--plan gold --until ${END}`]: 'expected one of',
+      '--limit tokens=+5 --from 9999-12-31 --until period-end': 'give an earlier time',
       '--limit tokens=+5': 'add --until period-end',
       '--limit tokens=+x --until period-end': 'expected a whole number',
       '--limit bucket=+5 --until period-end': 'needs a fixed-window limit',
