@@ -43,11 +43,14 @@ local MEDIA_KEYS = set_of("url image_url data file_data")
 
 local function decode_byte(hex) return string.char(tonumber(hex, 16)) end
 
--- Removes what some servers ignore: case, extra slashes, dot segments, path parameters and trailing whitespace.
-local function normalize_path(path)
+-- Some servers ignore path parameters and trailing whitespace. Others allow both characters in the name of a model.
+local SEGMENT_PATTERNS = { "^[^;%s%c]*", ".*" }
+
+-- Removes what some servers ignore: case, extra slashes and dot segments.
+local function normalize_path(path, segment_pattern)
   local segments = {}
   for segment in path:lower():gmatch("[^/\\]+") do
-    local name = segment:match("^[^;%s%c]*")
+    local name = segment:match(segment_pattern)
     if name == ".." then
       table.remove(segments)
     elseif name ~= "." and name ~= "" then
@@ -61,9 +64,11 @@ end
 local function find_metered_path(url)
   for _ = 1, URL_DECODINGS_MAX do
     url = url:match("^[^?#]*"):gsub("%%(%x%x)", decode_byte)
-    local path = normalize_path(url)
-    for _, ending in ipairs(METERED_PATHS) do
-      if path:sub(-#ending) == ending:lower() then return path end
+    for _, segment_pattern in ipairs(SEGMENT_PATTERNS) do
+      local path = normalize_path(url, segment_pattern)
+      for _, ending in ipairs(METERED_PATHS) do
+        if path:sub(-#ending) == ending:lower() then return path end
+      end
     end
   end
 end
@@ -194,8 +199,7 @@ local function read_reported(seen)
   -- Anthropic's top-level counts omit some iterations, such as a compaction.
   local function get(key) return math.max(seen.usage[key] or 0, seen.iterations[key] or 0) end
   if seen.usage.totalTokenCount then
-    -- Until Gemini reports the candidates, its total omits them.
-    local output = seen.usage.candidatesTokenCount and get("candidatesTokenCount") + get("thoughtsTokenCount") or 0
+    local output = get("candidatesTokenCount") + get("thoughtsTokenCount")
     return get("totalTokenCount") - output, output
   end
   local cached = get("cache_creation_input_tokens") + get("cache_read_input_tokens")

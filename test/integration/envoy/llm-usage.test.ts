@@ -88,6 +88,9 @@ const COMPLETE_RESPONSES = {
     ANTHROPIC_START + toEvents({ usage: ITERATIONS_USAGE }).repeat(2),
   'a Gemini stream': toEvents(GEMINI_START, GEMINI_END),
   'a Gemini array': JSON.stringify([GEMINI_START, GEMINI_END]),
+  'a Gemini response that ends while thinking': JSON.stringify({
+    usageMetadata: { promptTokenCount: 123, totalTokenCount: 4690, thoughtsTokenCount: 4567 },
+  }),
   'a failure that reports usage': toEvents({
     type: 'response.failed',
     response: { usage: RESPONSES_USAGE },
@@ -334,6 +337,8 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     ['/v1;a\\messages;b', REPORTED],
     ['/openai/deployments/a%3Fb/chat/completions', REPORTED],
     ['/v1beta/models/gemini%3AstreamGenerateContent?alt=sse', REPORTED],
+    ['/v1beta/models/My%20Gemini:generateContent/', REPORTED],
+    ['/v1beta/models/Gemini;a:generateContent', REPORTED],
     ['/v1beta/models/gemini:countTokens', FREE],
     ['/v1/threads/1/messages', FREE],
     ['/v1/responses/input_tokens?/responses', FREE],
