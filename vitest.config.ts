@@ -38,7 +38,7 @@ const EXTENDED = [
   'test/integration/monitoring/dashboards.test.ts',
   // Covered by faults/cluster-failover and released/one-redis.
   'test/integration/released/cluster-faults.test.ts',
-  // usage/journal and usage/invoices check the notes without restarting processes.
+  // Covered by usage/journal and integration/usage-restarts, with one Redis.
   'test/usage/completeness.test.ts',
   // Covered by the other tests in config/reload, with fewer rules.
   'test/config/reload/reload-stall.test.ts',

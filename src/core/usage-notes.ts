@@ -10,7 +10,7 @@ export const USAGE_NOTES = {
   unverified:
     'Weir cannot tell whether usage is complete, because Redis denies access to the usage journal, or the journal is full',
   unread_responses:
-    'allowed includes requests whose caller had stopped waiting. With failure_mode_deny, Envoy did not serve them',
+    'allowed includes requests whose caller had stopped waiting. With failure_mode_deny, Envoy did not serve them. If Envoy fails open, accept this note',
   not_durable:
     'usage may be too low, because it is kept in the per-second Redis, or in the memory of a replica that started after the period began',
   unrecorded_hits:

@@ -29,7 +29,7 @@ import { IGNORE_RESULT, UsageGaps, type UsageGapsOptions } from './usage-gaps.ts
 import { decodeTerms, type EncodedTerms, encodeTerms, listPartSuffixes } from './usage-terms.ts';
 
 /** A refund can belong to a request of the previous period only this long after that period has ended. */
-const LATE_REFUND_MS_MAX: DurationMs = 3_600_000;
+export const LATE_REFUND_MS_MAX: DurationMs = 3_600_000;
 /** The size at which a cache is emptied. Clients can create scopes if a rule accepts any entry key. */
 const CACHED_MAX = 4096;
 /** A customer's stored terms are read again after this time, which repairs them if another replica replaced them. */

@@ -128,7 +128,11 @@ export class Service {
 
   /** Rejects if a port cannot be bound. */
   start(): Promise<void> {
-    this.#started ??= this.#start();
+    this.#started ??= this.#start().catch(async (error: unknown) => {
+      // The process is about to exit, which the usage journal would take for a crash.
+      await this.#deps.usage?.close();
+      throw error;
+    });
     return this.#started;
   }
 

@@ -1,10 +1,11 @@
 /** Finds the usage that releases without a journal have recorded. Any such usage tells an upgrade from an empty Redis. */
 import { OperationError } from '../core/operation-error.ts';
+import type { WallMs } from '../core/time.ts';
 import { createWitnesses, formatUsageScope, SUMMED_KINDS } from '../limiter/usage-counters.ts';
-import { wallNow } from '../runtime/clocks.ts';
+import { LATE_REFUND_MS_MAX } from '../limiter/usage-recorder.ts';
 import type { RedisSettings } from '../settings/settings.ts';
 import { toAddress } from './counter-source.ts';
-import { addRecord, type Records } from './journal.ts';
+import { addTotal, type Records } from './journal.ts';
 import { RedisSource } from './redis-source.ts';
 import { parseCounterKey, parseWindowId } from './usage-keys.ts';
 
@@ -12,16 +13,17 @@ import { parseCounterKey, parseWindowId } from './usage-keys.ts';
 const KEYS_MAX = 200_000;
 
 /**
- * Returns a lower bound of each period's total. The scan ends when a witness appears, because the counters may then have
- * hits that a process will report itself.
+ * Returns a lower bound of each period's total. Once a witness appears, recent counters may have hits that a process will
+ * report itself. The scan then looks only for a period that was final when this process started.
  */
 export async function sumInheritedUsage(
   redis: RedisSettings,
   keyPrefix: string,
+  startedAt: WallMs,
   signal: AbortSignal,
 ): Promise<Records> {
   const source = new RedisSource(redis, keyPrefix);
-  const witnesses = createWitnesses(keyPrefix, wallNow()).map(({ key }) =>
+  const witnesses = createWitnesses(keyPrefix, startedAt).map(({ key }) =>
     toAddress({ key, isShortened: false }),
   );
   const totals: Records = new Map();
@@ -30,14 +32,20 @@ export async function sumInheritedUsage(
   const seen = new Set<string>();
   const accepts = (key: string): boolean =>
     prefixes.some((prefix) => key.startsWith(prefix)) && seen.size < seen.add(key).size;
+  const hasWitness = async (): Promise<boolean> =>
+    (await source.read(witnesses)).some((count) => count > 0);
   let cursor = '';
   try {
+    await source.prepare();
+    if (await hasWitness()) return totals;
     do {
       const page = await source.scan(prefixes, cursor, { infix: '', accepts });
       const counts = await source.read(page.keys.map(toAddress));
-      if ((await source.read(witnesses)).some((count) => count > 0)) break;
+      const isRecording = await hasWitness();
+      const endMax = isRecording ? startedAt - LATE_REFUND_MS_MAX : Infinity;
       for (const [at, { key }] of page.keys.entries())
-        addCounter(totals, keyPrefix, key, counts[at] as number);
+        addCounter(totals, keyPrefix, { key, hits: counts[at] as number }, endMax);
+      if (isRecording && totals.size > 0) break;
       cursor = page.cursor;
     } while (cursor !== '' && seen.size < KEYS_MAX && !signal.aborted);
   } catch (error) {
@@ -49,12 +57,18 @@ export async function sumInheritedUsage(
   return totals;
 }
 
-function addCounter(totals: Records, keyPrefix: string, key: string, hits: number): void {
+function addCounter(
+  totals: Records,
+  keyPrefix: string,
+  { key, hits }: { key: string; hits: number },
+  endMax: WallMs,
+): void {
   const parsed = parseCounterKey(key.slice(keyPrefix.length));
   const window = parsed && parseWindowId(parsed.windowId)?.window;
   if (!window || parsed.start === null) return;
   const name = formatUsageScope(keyPrefix, 'allowed', parsed.start, keyPrefix + parsed.scope);
   const end = window.findEnd(parsed.start);
+  if (end > endMax) return;
   // Every limit keeps at least one period.
-  addRecord(totals, `total ${name}`, [parsed.start, end, hits, window.findEnd(end)]);
+  addTotal(totals, name, [parsed.start, end, hits, window.findEnd(end)]);
 }

@@ -19,6 +19,7 @@ import type { RedisSettings } from '../settings/settings.ts';
 import { sumInheritedUsage } from './inherited-usage.ts';
 import {
   addRecord,
+  addTotal,
   type JournalState,
   type Records,
   SILENCE_MS_MAX,
@@ -45,11 +46,13 @@ export class JournalWriter {
   readonly #options: JournalWriterOptions;
   readonly #journal: UsageJournal;
   readonly #process = randomBytes(8).toString('hex');
+  readonly #startedAt: WallMs = wallNow();
   #pending: Records = new Map();
   /** The records of the report `#sequence`, until Redis has confirmed it. */
   #unconfirmed: Records | null = null;
   #sequence = 0;
   #known: JournalState | undefined;
+  /** The totals of an earlier release, until Redis has confirmed them. */
   #inherited: Records | undefined;
   #reporting: Promise<void> | null = null;
   #writesInFlight = 0;
@@ -141,7 +144,7 @@ export class JournalWriter {
         continue;
       if (charge.hits === 0) continue;
       const { name, start, end, expiresAt } = charge.period;
-      addRecord(this.#pending, `total ${name}`, [start, end, charge.hits, expiresAt]);
+      addTotal(this.#pending, name, [start, end, charge.hits, expiresAt]);
     }
   }
 
@@ -168,15 +171,15 @@ export class JournalWriter {
       retentionMs: this.#retentionMs,
       silenceMsMax: SILENCE_MS_MAX,
     };
-    let state = await this.#journal.write(report);
+    const write = (): Promise<JournalState | null> =>
+      this.#journal.write({ ...report, inherited: this.#inherited && [...this.#inherited] });
+    let state = await write();
     if (state === null) {
-      this.#inherited ??= await sumInheritedUsage(redis, keyPrefix, signal);
+      this.#inherited = await sumInheritedUsage(redis, keyPrefix, this.#startedAt, signal);
       if (signal.aborted) return;
-      state = (await this.#journal.write({
-        ...report,
-        inherited: [...this.#inherited],
-      })) as JournalState;
+      state = (await write()) as JournalState;
     }
+    this.#inherited = undefined;
     if (state.epoch !== this.#known?.epoch) this.#needsWitnesses = true;
     [this.#known, this.#unconfirmed, this.failure] = [state, null, null];
   }

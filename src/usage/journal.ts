@@ -9,7 +9,7 @@
  *                    the number of its last report. A clean stop removes the field, and silence makes it expire
  *   NOTE ID          a gap. ID is a PERIOD if the gap concerns only that period
  *
- * PERIOD is the scope of the period's `allowed` counters.
+ * PERIOD is the scope of the period's `allowed` counters. In a total, the expiry follows it.
  */
 import { rethrowAsUnavailable } from '../core/operation-error.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
@@ -69,6 +69,11 @@ export function addRecord(
     old[2] + hits,
     Math.max(old[3], expiresAt),
   ]);
+}
+
+/** Limits with different `keep_periods` can share a scope, and each total must expire with its own counters. */
+export function addTotal(records: Records, period: string, record: JournalRecord): void {
+  addRecord(records, `total ${period}${record[3]}`, record);
 }
 
 export class UsageJournal {

@@ -76,6 +76,7 @@ export async function startAdminReplica(options: AdminReplicaOptions) {
     directory,
     url: `http://127.0.0.1:${admin}/weir.admin.v1.AdminService/`,
     httpPort: http,
+    stop: () => service.stop(),
     debugAddress: `127.0.0.1:${debug}`,
     weir: (...args: string[]) => runAdminCli({ ADMIN_PORT: admin }, args),
     /** Appends to `lines` while the command runs, and resolves with the exit code. */

@@ -1,6 +1,7 @@
 /** The usage journal over many periods, and the writes that must not distort its totals. */
 import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { RedisSource } from '../../src/usage/redis-source.ts';
 import { describeWithMovedClock } from '../support/parts.ts';
 import { until } from '../support/waiting.ts';
 import { JOURNAL_KEY } from './faulty-redis.ts';
@@ -13,20 +14,28 @@ const RULES = `
 const ANN = 'ann allowed=1 rejected=0 refunded=0 limit=10';
 
 describeWithMovedClock('the usage journal', (faketime) => {
-  async function setUp() {
+  async function setUp(rules = RULES) {
     const clock = await startClock(faketime);
-    const replica = await startUsageReplica(RULES, { redisPort: clock.redisPort });
+    const replica = await startUsageReplica(rules, { redisPort: clock.redisPort });
     const redis = new Redis({ host: '127.0.0.1', port: clock.redisPort as number });
     onTestFinished(() => redis.disconnect());
     /** Waits until the journal has everything that was recorded before. */
     const moveTo = async (time: string): Promise<void> => {
       clock.moveTo(time);
       await replica.flush();
-      await until(() => redis.hget(JOURNAL_KEY, 'state'), (text) => JSON.parse(text ?? '{}').at === Date.parse(time));
+      await until(
+        () => redis.hget(JOURNAL_KEY, 'state'),
+        (text) => JSON.parse(text ?? '{}').at === Date.parse(time),
+      );
     };
     /** Leaves what a process leaves that crashes at this time. */
-    const crash = (time: string) => redis.hset(JOURNAL_KEY, `process ${time}`, JSON.stringify([Date.parse(time), Date.parse(time), 1, 0]));
-    return { ...replica, redis, moveTo, crash };
+    const crash = (time: string) =>
+      redis.hset(
+        JOURNAL_KEY,
+        `process ${time}`,
+        JSON.stringify([Date.parse(time), Date.parse(time), 1, 0]),
+      );
+    return { ...replica, redis, moveTo, crash, redisPort: clock.redisPort };
   }
 
   test('a gap marks only the periods that it overlaps, by billing day', async () => {
@@ -38,10 +47,16 @@ describeWithMovedClock('the usage journal', (faketime) => {
     await crash('2028-04-10');
     await moveTo('2028-04-10T00:00:05Z');
     await moveTo('2028-04-20');
-    expect(await listRows('2028-03')).toEqual([ANN, `${ANN.replace('ann', 'bob')} unflushed_hits`, 'listing: unflushed_hits']);
+    expect(await listRows('2028-03')).toEqual([
+      ANN,
+      `${ANN.replace('ann', 'bob')} unflushed_hits`,
+      'listing: unflushed_hits',
+    ]);
     expect(await listRows('2028-02', 'teams')).toEqual(['listing: partial_period']);
     expect(await listRows('2028-03', 'teams')).toEqual([]);
-    expect((await weir('usage', 'shop', '--limit', 'teams')).join()).toContain('note unflushed_hits (from 2028-04-09T23:59:57Z until 2028-04-10T00:00:05Z)');
+    expect((await weir('usage', 'shop', '--limit', 'teams')).join()).toContain(
+      'note unflushed_hits (from 2028-04-09T23:59:57Z until 2028-04-10T00:00:05Z)',
+    );
   });
 
   test('a missing counter marks only its own limit and period, and a long value is not missing', async () => {
@@ -53,7 +68,9 @@ describeWithMovedClock('the usage journal', (faketime) => {
     await moveTo('2028-04-20');
     await redis.del(await redis.keys('usage,allowed,*=red'));
     expect([await listRows('previous'), await listRows('current', 'teams')]).toEqual([[ANN], []]);
-    expect((await weir(...'usage shop --limit teams --period previous --strict'.split(' '))).join()).toMatch(/^1,.*note data_loss \(7 hits\)/);
+    expect(
+      (await weir(...'usage shop --limit teams --period previous --strict'.split(' '))).join(),
+    ).toMatch(/^1,.*note data_loss \(7 hits\)/);
   });
 
   test('Redis stops growing after the kept periods, even with a crash in each', async () => {
@@ -68,6 +85,77 @@ describeWithMovedClock('the usage journal', (faketime) => {
     expect(await redis.hlen(JOURNAL_KEY)).toBeLessThanOrEqual(10);
     expect(await redis.keys('usage,allowed,*')).toHaveLength(3);
   });
+
+  test('the expired rows of a limit that keeps fewer periods are not missing', async () => {
+    const { spend, moveTo, listRows, redis } = await setUp(`${RULES}
+  - { key: customer, value: ann, rate_limit: { name: longer, unit: month, starts_on: day, requests_per_unit: 10, keep_periods: 6 } }`);
+    await moveTo('2028-03-20');
+    await spend('customer=ann', 1);
+    await spend('customer=bob', 1);
+    await moveTo('2028-07-20');
+    expect(await listRows('2028-03', 'longer')).toEqual([ANN]);
+    await redis.del(await redis.keys('usage,allowed,*'));
+    expect(await listRows('2028-03', 'longer')).toEqual(['listing: data_loss']);
+  });
+
+  test("a deployment with short periods keeps the gaps of another deployment's periods", async () => {
+    const { moveTo, crash, redisPort } = await setUp(
+      '  - { key: ip, rate_limit: { unit: hour, requests_per_unit: 10, keep_periods: 1 } }',
+    );
+    await (await startUsageReplica(RULES, { redisPort })).stop();
+    await crash('2028-03-10');
+    await moveTo('2028-03-11');
+    await moveTo('2028-04-02');
+    const { listRows } = await startUsageReplica(RULES, { redisPort });
+    expect(await listRows('2028-03')).toEqual(['listing: unflushed_hits']);
+  });
+
+  test('crashes do not grow a full journal', async () => {
+    const { moveTo, redis } = await setUp();
+    await redis.eval(
+      "for n = 1, 51000 do redis.call('HSET', KEYS[1], 'process ' .. n, '[1,1,1,0]') end",
+      1,
+      JOURNAL_KEY,
+    );
+    await moveTo('2028-03-11');
+    expect(await redis.hlen(JOURNAL_KEY)).toBeLessThan(51_000);
+    expect(await redis.hexists(JOURNAL_KEY, 'unverified full')).toBe(1);
+  });
+
+  test.each([
+    { name: 'an upgrade', deleted: 'weir:usage-*', march: [ANN] },
+    { name: 'an emptied Redis', deleted: '*', march: ['listing: partial_period'] },
+  ])(
+    'recognizes $name although requests and another replica overtake the scan',
+    async ({ deleted, march }) => {
+      const { spend, moveTo, stop, redis, redisPort } = await setUp();
+      await moveTo('2028-03-20');
+      await spend('customer=ann', 1);
+      await moveTo('2028-04-20');
+      await stop();
+      await redis.del(await redis.keys(deleted));
+      const overtaken = Promise.withResolvers<void>();
+      const scan = vi.spyOn(RedisSource.prototype, 'scan').mockImplementationOnce(async function (
+        this: RedisSource,
+        ...args
+      ) {
+        await overtaken.promise;
+        return this.scan(...args);
+      });
+      onTestFinished(() => scan.mockRestore());
+      const first = await startUsageReplica(RULES, { redisPort });
+      await until(() => scan.mock.calls.length, Boolean);
+      await first.spend('customer=ann', 1);
+      await startUsageReplica(RULES, { redisPort });
+      overtaken.resolve();
+      await until(
+        () => redis.hkeys(JOURNAL_KEY),
+        (fields) => fields.filter((field) => field.startsWith('process')).length === 2,
+      );
+      expect(await first.listRows('2028-03')).toEqual(march);
+      expect(await first.listRows('current')).not.toContain('listing: data_loss');
+    },
+  );
 
   test('a Redis user without access to the journal gets a note and a problem', async () => {
     const { listRows, redis, metrics } = await setUp();

@@ -47,18 +47,22 @@ end
 -- `known` is the state that the process received last. It shows what a restart or a failover has lost.
 local state, known = read('state'), report.known
 local newEpoch = report.process .. '/' .. report.sequence
-local retainedUntil = now + report.retentionMs
+-- Processes with different limits can share the journal, so a gap is kept for the longest retention of any of them.
+local retentionMs = math.max(report.retentionMs, state and state.retentionMs or 0)
+local retainedUntil = now + retentionMs
 if not state then
   if not known and not report.inherited then return nil end
   state = { origin = newEpoch, epoch = newEpoch, startedAt = now, since = now, at = now, hits = 0, cursor = '0' }
-  if not known and #report.inherited > 0 then
-    state.since = 0
-    mergeAll(state, report.inherited)
-  end
 elseif state.runId ~= runId or known and known.epoch == state.epoch and known.hits > state.hits then
   state.restored = { epoch = state.epoch, at = state.at, hits = state.hits }
   state.epoch, state.startedAt, state.cursor = newEpoch, now, '0'
   merge('redis_restarted ' .. newEpoch, state.at, now, 0, retainedUntil)
+end
+
+-- Another process may have created the journal while this one was looking for the usage of an earlier release.
+if state.since > 0 and #(report.inherited or {}) > 0 then
+  state.since = 0
+  mergeAll(state, report.inherited)
 end
 
 if known and known.epoch ~= state.epoch then
@@ -89,14 +93,18 @@ if math.floor(now / 1000) ~= math.floor(state.at / 1000) then
     local field = page[2][index]
     local from, to, count, expiresAt = unpack(cjson.decode(page[2][index + 1]))
     if expiresAt == 0 then
-      if now - to > report.silenceMsMax then write(field, { from, now, count, retainedUntil }) end
+      if now - to > report.silenceMsMax then
+        -- Adding the field again subjects it to FIELDS_MAX.
+        redis.call('HDEL', key, field)
+        merge(field, from, now, count, retainedUntil)
+      end
     elseif field ~= 'state' and expiresAt <= now then
       redis.call('HDEL', key, field)
     end
   end
 end
 
-state.runId, state.at = runId, now
+state.runId, state.at, state.retentionMs = runId, now, retentionMs
 local text = cjson.encode(state)
 redis.call('HSET', key, 'state', text)
 return text
