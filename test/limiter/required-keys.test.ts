@@ -46,8 +46,8 @@ test('with on_missing_key: open, applies the other limits and still counts the r
 test('with on_missing_key: open, only a possible payment reads payment markers', async () => {
   const { port } = await startOwnRedis();
   const limits = file('required_keys: [tenant]\non_missing_key: open')['shop.yaml'];
-  const { send } = await startReplica(limits, { redisPort: port });
   const client = new Redis(port);
+  // ioredis fails if another client's command arrives together with the reply to MONITOR, so the replica starts later.
   const monitor = await client.monitor();
   onTestFinished(() => {
     monitor.disconnect();
@@ -59,6 +59,7 @@ test('with on_missing_key: open, only a possible payment reads payment markers',
       if (key !== undefined) resolve(key);
     });
   });
+  const { send } = await startReplica(limits, { redisPort: port });
   await send('user=ann + unlisted=a');
   await send('site=a@5');
   expect(await firstRead).toBe('d#payments,4:shop=site');
