@@ -73,8 +73,16 @@ export const BUGS: Readonly<Record<string, SourceBug>> = {
     "return this.#standing === 'new' && arePeersNew;",
     "return this.#standing === 'new';",
   ),
-  'vote-while-rejoining': bug(`${RAFT}receiving`, 'if (rejoinTerm !== undefined)', "if (rejoinTerm !== undefined && body.kind !== 'vote')"),
-  'old-acknowledgment-counted': bug(`${RAFT}cluster-bootstrap`, 'REJOIN_TERM_GAP = 2;', 'REJOIN_TERM_GAP = 0;'),
+  'vote-while-rejoining': bug(
+    `${RAFT}receiving`,
+    'if (rejoinTerm !== undefined)',
+    "if (rejoinTerm !== undefined && body.kind !== 'vote')",
+  ),
+  'old-acknowledgment-counted': bug(
+    `${RAFT}cluster-bootstrap`,
+    'REJOIN_TERM_GAP = 2;',
+    'REJOIN_TERM_GAP = 0;',
+  ),
   'no-drift-margin': bug(`${QUOTA}options`, 'drift: 0.1,', 'drift: 0,'),
   'new-leader-does-not-wait': bug(
     `${QUOTA}lease-deadlines`,

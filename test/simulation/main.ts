@@ -18,12 +18,23 @@ const REGRESSIONS = new URL('./seeds/regressions.txt', import.meta.url);
 const SHRUNK_MAX = 3;
 const PROGRESS_MS = 60_000;
 
-type Sums = Record<'events' | 'faults' | 'crashes' | 'rejoins' | 'terms' | 'committed' | 'admitted', number>;
+type Sums = Record<
+  'events' | 'faults' | 'crashes' | 'rejoins' | 'terms' | 'committed' | 'admitted',
+  number
+>;
 
 class Report {
   readonly #args: Arguments;
   readonly #startedAt = performance.now();
-  readonly #sums: Sums = { events: 0, faults: 0, crashes: 0, rejoins: 0, terms: 0, committed: 0, admitted: 0 };
+  readonly #sums: Sums = {
+    events: 0,
+    faults: 0,
+    crashes: 0,
+    rejoins: 0,
+    terms: 0,
+    committed: 0,
+    admitted: 0,
+  };
   #reportedAt = 0;
   #seeds = 0;
   #failed = 0;

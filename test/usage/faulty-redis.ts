@@ -26,8 +26,13 @@ async function startServer(isCluster: boolean) {
     const client = new Redis({ host: '127.0.0.1', port });
     return String(await client.call(command, rest).finally(() => client.disconnect()));
   };
-  const waitFor = (line: string, text: string) => until(() => call(line).catch(String), (reply) => reply.includes(text));
-  const waitUntilReady = () => waitFor(isCluster ? 'CLUSTER INFO' : 'PING', isCluster ? 'cluster_state:ok' : 'PONG');
+  const waitFor = (line: string, text: string) =>
+    until(
+      () => call(line).catch(String),
+      (reply) => reply.includes(text),
+    );
+  const waitUntilReady = () =>
+    waitFor(isCluster ? 'CLUSTER INFO' : 'PING', isCluster ? 'cluster_state:ok' : 'PONG');
   return {
     port,
     call,
@@ -59,7 +64,10 @@ export async function startServers(isCluster: boolean): Promise<Server[]> {
 }
 
 /** Starts a replica that has the primary's current data and gets no more. The returned function fails over to it. */
-export async function startLaggingReplica(primary: Server, servers: readonly Server[]): Promise<() => Promise<void>> {
+export async function startLaggingReplica(
+  primary: Server,
+  servers: readonly Server[],
+): Promise<() => Promise<void>> {
   const isCluster = servers.length > 1;
   const replica = await startServer(isCluster);
   if (isCluster) {

@@ -179,7 +179,7 @@ describeWithMovedClock('in Redis', (faketime) => {
       'CUSTOMER       PERIOD START          PERIOD END            USED  ALLOWED  REJECTED  LIMIT  PLAN  REFUNDED  NOTES',
       'customer=acme  2028-02-09T23:00:00Z  2028-03-09T23:00:00Z    12       12         0     50  pro          0  partial_period',
       'customer=bits  2028-01-31T23:00:00Z  2028-02-29T23:00:00Z     2        2         0      7               0  partial_period',
-expect.stringContaining('note partial_period (until 2028-02-20T12:00:00Z)'),
+      expect.stringContaining('note partial_period (until 2028-02-20T12:00:00Z)'),
     ]);
   });
 

@@ -101,7 +101,9 @@ export class ClusterBootstrap {
 
   /** `disconnected` lists peers whose reports may be outdated. */
   findRejoinObstacle(disconnected: readonly NodeId[] = []): RejoinObstacle | null {
-    const unreachable = this.#peers.filter((peer) => !this.#reports.has(peer) || disconnected.includes(peer));
+    const unreachable = this.#peers.filter(
+      (peer) => !this.#reports.has(peer) || disconnected.includes(peer),
+    );
     if (unreachable.length > 0) return { kind: 'unreachable', peers: unreachable };
     const empty = this.#peers.filter((peer) => this.#reports.get(peer)?.standing === 'new');
     if (empty.length * 2 >= this.#peers.length) return { kind: 'majority-lost', peers: empty };

@@ -77,7 +77,12 @@ function isCoveredByLog(
  * Ignores out-of-order chunks. A chunk of a different snapshot or a wrong checksum restarts the transfer, so a complete
  * result is intact. Returns null if the snapshot can never be accepted.
  */
-export function addChunk(node: RaftNode, follower: Follower, from: NodeId, { snapshot: meta, offset, bytes }: SnapshotChunk): IncomingSnapshot | null {
+export function addChunk(
+  node: RaftNode,
+  follower: Follower,
+  from: NodeId,
+  { snapshot: meta, offset, bytes }: SnapshotChunk,
+): IncomingSnapshot | null {
   if (meta.size > node.options.limits.snapshotBytesMax) {
     dropMessage(node, from, 'snapshot-too-large');
     return null;
@@ -99,7 +104,12 @@ export function addChunk(node: RaftNode, follower: Follower, from: NodeId, { sna
 }
 
 /** Resets the log to the snapshot. Once that is durable, the state machine receives it and the leader gets a reply. */
-export function installSnapshot(node: RaftNode, from: NodeId, { meta, bytes }: Snapshot, round: number): void {
+export function installSnapshot(
+  node: RaftNode,
+  from: NodeId,
+  { meta, bytes }: Snapshot,
+  round: number,
+): void {
   node.durability.recordTruncation(node.log.base.index + 1);
   node.log.resetTo(meta);
   node.durability.recordSnapshot({ meta, bytes });

@@ -8,12 +8,12 @@ import {
   handleVoteReply,
 } from './election.ts';
 import { becomeFollower, followLeader, hasActiveLeader } from './following.ts';
+import type { Received } from './input.ts';
 import { handleSnapshotChunk, handleSnapshotReply } from './install-snapshot.ts';
 import type { NodeId } from './log-entry.ts';
 import type { Append, AppendReply, Message, SnapshotChunk, SnapshotReply } from './message.ts';
 import { findDropReason } from './message-check.ts';
 import type { RaftNode } from './raft-node.ts';
-import type { Received } from './input.ts';
 import { handleRejoin, receiveWhileRejoining } from './rejoin.ts';
 import { handleAppendReply } from './replication.ts';
 import { dropMessage, sendWhenDurable } from './sending.ts';

@@ -19,7 +19,11 @@ export function sendWhenDurable(node: RaftNode, to: NodeId, body: MessageBody): 
 }
 
 /** Only for a rejoining voter, which has no term of its own. The reply must promise nothing. */
-export function replyInSenderTerm(node: RaftNode, { from, term }: Message, body: MessageBody): void {
+export function replyInSenderTerm(
+  node: RaftNode,
+  { from, term }: Message,
+  body: MessageBody,
+): void {
   node.effects.push(buildSend(node, from, body, term));
 }
 

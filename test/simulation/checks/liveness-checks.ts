@@ -62,7 +62,8 @@ export class LivenessChecks {
     if (voters.some(({ isLost }) => isLost)) return;
     for (const { leading } of voters) {
       for (const { peer, match } of leading?.followers.values() ?? []) {
-        if (match === 0 || !leading?.rounds.hasAckedRecently(peer)) violated('liveness', `${peer} has not rejoined`);
+        if (match === 0 || !leading?.rounds.hasAckedRecently(peer))
+          violated('liveness', `${peer} has not rejoined`);
       }
     }
   }

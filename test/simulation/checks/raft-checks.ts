@@ -259,7 +259,8 @@ export class RaftChecks {
   /** Checks that a node votes once per term and sends only durable state. */
   #checkSent({ from, to, term, body }: Message): void {
     const shadow = this.#getShadow(from);
-    const promisesNothing = body.kind === 'rejoin' || (body.kind === 'snapshot-reply' && body.round === 0);
+    const promisesNothing =
+      body.kind === 'rejoin' || (body.kind === 'snapshot-reply' && body.round === 0);
     if (promisesNothing) return;
     if (body.kind === 'vote-reply' && body.isGranted) this.#checkCaughtUp(from);
     if (term > shadow.term)
@@ -282,7 +283,9 @@ export class RaftChecks {
   #checkCaughtUp(id: NodeId): void {
     const lost = this.#lostShadows.get(id);
     if (lost === undefined) return;
-    const entry = this.#committed.findLast((known) => lost.holds(known.entry.index, known.entry.term))?.entry;
+    const entry = this.#committed.findLast((known) =>
+      lost.holds(known.entry.index, known.entry.term),
+    )?.entry;
     if (entry !== undefined && !this.#getShadow(id).holds(entry.index, entry.term)) {
       violated('vote after catching up', `${id} votes without its lost entry ${entry.index}`);
     }
@@ -294,7 +297,10 @@ export class RaftChecks {
     for (const { peer, match } of role.followers.values()) {
       const shadow = this.#getShadow(peer);
       if (shadow.term === term && shadow.last < match) {
-        violated('no old acknowledgment', `${id} counts ${match} for ${peer}, which has ${shadow.last}`);
+        violated(
+          'no old acknowledgment',
+          `${id} counts ${match} for ${peer}, which has ${shadow.last}`,
+        );
       }
     }
   }
