@@ -6,10 +6,15 @@ import type { Context } from './command.ts';
 import { serve } from './commands/serve.ts';
 import { ExitCode } from './errors.ts';
 
-// EPIPE means that the reader has closed the pipe, as in `weir events | head`.
-process.stdout.on('error', ({ code }: NodeJS.ErrnoException) =>
-  process.exit(code === 'EPIPE' ? ExitCode.OK : ExitCode.FAILED),
-);
+/** Null until the command returns. */
+let commandExitCode: number | null = null;
+
+// EPIPE means that the reader has closed the pipe, as in `weir events | head`. A command that has just printed its
+// result gets to return first, so that a failure keeps its exit code.
+process.stdout.on('error', ({ code }: NodeJS.ErrnoException) => {
+  if (code !== 'EPIPE') process.exit(ExitCode.FAILED);
+  setImmediate(() => process.exit(commandExitCode ?? ExitCode.OK));
+});
 
 /** Containers often run with a user ID that has no name. */
 function getLoginName(): string {
@@ -117,4 +122,7 @@ async function run(args: string[]): Promise<number> {
 
 // Otherwise a command that waits for something that can no longer happen would exit with 0.
 process.exitCode = ExitCode.FAILED;
-void run(process.argv.slice(2)).then((code) => (process.exitCode = code));
+void run(process.argv.slice(2)).then((code) => {
+  commandExitCode = code;
+  process.exitCode = code;
+});
