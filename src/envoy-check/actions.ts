@@ -77,12 +77,15 @@ function predictEntry(
     return null;
   }
   let value = CONSTANT_ACTIONS.has(action) ? options.getText('descriptor_value') : null;
-  if (key === '' || value === '') {
-    findings.add(
-      'invalid',
-      message,
-      `Envoy rejects this ${action} action. Set its descriptor_${key === '' ? 'key' : 'value'}`,
-    );
+  const header = settings.getText('header_name').toLowerCase();
+  const required = {
+    descriptor_key: key,
+    descriptor_value: value,
+    header_name: action === 'request_headers' ? header : null,
+  };
+  const [missing] = Object.entries(required).find(([, text]) => text === '') ?? [];
+  if (missing !== undefined) {
+    findings.add('invalid', message, `Envoy rejects this ${action} action. Set its ${missing}`);
     return null;
   }
   if (FORMAT_STRING.test(value ?? '')) {
@@ -98,7 +101,7 @@ function predictEntry(
   const isOptional =
     (settings.isTrue('skip_if_absent') || settings.isTrue('skip_if_error')) &&
     settings.getText('default_value') === '';
-  return { key, value, isOptional, action, header: settings.getText('header_name').toLowerCase() };
+  return { key, value, isOptional, action, header };
 }
 
 /** Returns undefined for an unknown action. */
@@ -126,7 +129,7 @@ export function hasContradiction(item: Message): boolean {
     .flatMap((action) => action.getChild('header_value_match') ?? []);
   const list = (isInverted: boolean): string[] =>
     tests
-      .filter((test) => (test.getText('expect_match') === 'false') === isInverted)
+      .filter((test) => test.isFalse('expect_match') === isInverted)
       .map((test) => JSON.stringify(test.get('headers')));
   const forbidden = new Set(list(true));
   return list(false).some((headers) => forbidden.has(headers));

@@ -59,7 +59,10 @@ export class Inventory {
     const countBefore = this.#resourceCount;
     this.#addText(normalizeLineBreaks(text), (position) => ({ file, ...position }));
     const hasConfigMap = /\bkind"?: *["']?ConfigMap\b/.test(text);
-    for (const entry of hasConfigMap ? readConfigMaps(file, text).entries : []) {
+    const { entries = [], problem } = hasConfigMap ? readConfigMaps(file, text) : {};
+    if (problem !== undefined && problem.line > 0)
+      throw new InputError({ file, line: problem.line, column: problem.column }, problem.message);
+    for (const entry of entries) {
       if (!ENVOY_TEXT.test(entry.text) || entry.key.endsWith('.md')) continue;
       if (/\.(?:sh|tm?pl)$/.test(entry.key))
         this.#findings.add(

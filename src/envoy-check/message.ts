@@ -79,8 +79,13 @@ export class Message {
     return typeof value === 'object' ? '' : String(value);
   }
 
+  /** Envoy and Kubernetes accept the booleans of YAML 1.1. */
   isTrue(name: string): boolean {
-    return this.getText(name) === 'true';
+    return /^(?:true|yes|y|on)$/i.test(this.getText(name));
+  }
+
+  isFalse(name: string): boolean {
+    return /^(?:false|no|n|off)$/i.test(this.getText(name));
   }
 
   getChild(name: string, ...rest: string[]): Message | undefined {

@@ -1,6 +1,7 @@
 /** Parses YAML or JSON with any number of documents. Dumps can be huge, so JSON bypasses the much slower YAML parser. */
-import { isAlias, isScalar, isSeq, type ParsedNode, parseAllDocuments, type YAMLMap } from 'yaml';
+import { isAlias, isScalar, isSeq, type ParsedNode, type YAMLMap } from 'yaml';
 import { ALIASED_NODES_MAX } from '../config/size-limits.ts';
+import { parseYamlStream } from '../config/yaml/parse-stream.ts';
 import { type Fields, InputError, type Locate, Message, type Value } from './message.ts';
 
 /** Parsing YAML takes about 80× its size in memory. */
@@ -22,13 +23,10 @@ export function parseDocuments(text: string, locate: Locate): Value[] {
     prettyErrors: false,
     logLevel: 'silent',
   } as const;
-  return parseAllDocuments(text, options).map(({ contents, errors: [error] }) => {
-    if (error === undefined) return converter.convert(contents, 0);
-    // The parser's own message can quote the text.
-    const cause = error.code.toLowerCase().replaceAll('_', ' ');
-    const message = `invalid YAML or JSON (${cause}): correct the syntax, or render the file if it is a template`;
-    throw new InputError(locate(error.pos[0]), message);
-  });
+  const stream = parseYamlStream(text, options);
+  if (Array.isArray(stream)) return stream.map(({ contents }) => converter.convert(contents, 0));
+  const message = `invalid YAML or JSON (${stream.cause}): correct the syntax, or render the file if it is a template`;
+  throw new InputError(locate(stream.offset), message);
 }
 
 /** Returns the offset of every object, and the end of every document. */

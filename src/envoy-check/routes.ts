@@ -56,7 +56,7 @@ class EarlierPrefixes {
 
   findAndAdd(match: Message, path: string): Message | undefined {
     if (match.has('connect_matcher')) return undefined;
-    const ignoresCase = match.getText('case_sensitive') === 'false';
+    const ignoresCase = match.isFalse('case_sensitive');
     for (const length of this.#lengths) {
       const start = path.slice(0, length);
       const earlier =

@@ -43,6 +43,15 @@ test.each([
   ],
   ['no limits', 'apiVersion: v1\nkind: Service\n', 1, /no ConfigMap with a limits file/],
   ['invalid syntax', `${MANIFEST}a: b: c\n`, 1, /^DIR\/m:17:\d+ invalid manifest/],
+  ['a syntax error in a secret', `${MANIFEST}a: |SECRET\n`, 1, /^DIR\/m:17:5 (?!.*SECRET)/],
+  ['deep nesting', `${MANIFEST}a:\n${'- '.repeat(20_000)}a\n- b`, 1, /nested too deeply/],
+  ['a missing |', MANIFEST + MANIFEST.replaceAll(' |', ''), 1, /^DIR\/m:22:5 .*must be a string/],
+  [
+    'a missing ---',
+    MANIFEST + INVALID.replaceAll('---', ''),
+    1,
+    /^DIR\/m:\d+:\d+ .*kind is repeated/,
+  ],
 ])('checks a manifest with %s', (_, text, exitCode, firstLine) => {
   const { code, printed } = weir(['check', 'DIR/m'], { m: text });
   expect([code, printed[0]]).toEqual([exitCode, expect.stringMatching(firstLine)]);

@@ -285,6 +285,11 @@ describe('input', () => {
     ['a recursive alias', 'a: &a [*a]'],
     ['an alias bomb', `a0: &a0 x\n${aliasBomb}`],
     ['deep nesting', '['.repeat(100_000)],
+    ['deep YAML nesting', `${'- '.repeat(20_000)}a\n- b`],
+    [
+      'a ConfigMap that lacks a |',
+      'virtual_hosts: []\n---\nkind: ConfigMap\ndata: { a: { b: SECRET } }',
+    ],
     ['too much YAML', 'a'.repeat(2 ** 24 + 1)],
     [
       "another gateway's policy",
@@ -300,6 +305,18 @@ describe('input', () => {
       expect.objectContaining({ code: 'unreadable', severity: 'error' }),
     );
     expect(JSON.stringify(report)).not.toContain('SECRET');
+  });
+
+  test.each(['yes', 'On', 'True'])('reads %s as true, as Envoy does', async (disabled) => {
+    const filters = [{ ...buildFilter(), disabled }];
+    const report = await check(LIMITS, buildBootstrap({ routes, filters }));
+    expect(report.routes).toMatchObject([{ descriptors: [] }]);
+  });
+
+  test('reports a misspelled header_name', async () => {
+    const action = { request_headers: { header: 'x-user', descriptor_key: 'user' } };
+    const report = await check(LIMITS, buildBootstrap({ routes: [plainList(item(action))] }));
+    expect(report.codes).toContain('invalid');
   });
 
   test('prints no secret from matchers, headers or rejected updates', async () => {

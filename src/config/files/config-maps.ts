@@ -2,15 +2,16 @@
 import {
   isAlias,
   isMap,
+  isNode,
   isScalar,
   isSeq,
   LineCounter,
-  parseAllDocuments,
   type Scalar,
   type YAMLMap,
 } from 'yaml';
 import { createFileProblem, type Position, type Problem } from '../problem.ts';
 import { DIRECTORY_BYTES_MAX, UNCHUNKED_LENGTH_MAX } from '../size-limits.ts';
+import { parseYamlStream } from '../yaml/parse-stream.ts';
 import { normalizeLineBreaks, YAML_OPTIONS } from '../yaml/yaml-text.ts';
 import type { LimitsFile } from './read-limits-file.ts';
 
@@ -41,17 +42,20 @@ export function readConfigMaps(
     const { line, col } = lineCounter.linePos(offset);
     return { file, line, column: col };
   };
+  const fail = (message: string, offset = 0) => ({
+    entries: [],
+    problem: { ...createFileProblem(file, `invalid manifest: ${message}`), ...locate(offset) },
+  });
+  const stream = parseYamlStream(text, { ...YAML_OPTIONS, lineCounter });
+  if (!Array.isArray(stream))
+    return fail(`${stream.cause}. If the file is a template, render it first`, stream.offset);
   const entries: ConfigMapEntry[] = [];
-  for (const document of parseAllDocuments(text, { ...YAML_OPTIONS, lineCounter })) {
-    const [error] = document.errors;
-    if (error !== undefined) {
-      // The parser's own message can quote the text, which may be in a Secret.
-      const cause = error.code.toLowerCase().replaceAll('_', ' ');
-      const message = `invalid manifest: ${cause}. If the file is a template, render it first`;
-      return {
-        entries: [],
-        problem: { ...createFileProblem(file, message), ...locate(error.pos[0]) },
-      };
+  for (const document of stream) {
+    const keys = isMap(document.contents) ? document.contents.items.map(({ key }) => key) : [];
+    for (const name of ['kind', 'data']) {
+      const [, repeat] = keys.filter((key) => isScalar(key) && key.value === name);
+      if (repeat !== undefined)
+        return fail(`${name} is repeated. Separate objects with ---`, repeat.range[0]);
     }
     const resolve = (node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
     for (const configMap of listConfigMaps(document.contents)) {
@@ -60,6 +64,8 @@ export function readConfigMaps(
         const scalar = resolve(value);
         if (isScalar(scalar))
           entries.push({ configMap, key: String(key), ...readScalar(scalar, text, locate) });
+        else if (isNode(value))
+          return fail('a ConfigMap value must be a string. Add | after its key', value.range?.[0]);
       }
     }
   }
