@@ -14,7 +14,7 @@
 import { constants, readFileSync } from 'node:fs';
 import { link, open, readdir, readFile, rm } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { isLockFile, LOCK_PREFIX, TEMPORARY_SUFFIX } from './file-names.ts';
 import { StorageError } from './storage-error.ts';
 
@@ -26,17 +26,25 @@ interface LockHolder {
   readonly boot: string;
 }
 
+const OWN_PREFIX = `${LOCK_PREFIX}${process.pid}-`;
+/** The names of the locks that this process holds. Its other locks are stale: a failed disk prevented their removal. */
+const heldLocks = new Set<string>();
+
 /** Resolves to a function that releases the lock. Rejects with a `locked` StorageError if the lock is held. */
 export async function lockDirectory(path: string): Promise<() => Promise<void>> {
-  const lockName = `${LOCK_PREFIX}${process.pid}-${Math.random().toString(36).slice(2)}`;
-  const release = (): Promise<void> => rm(join(path, lockName), { force: true });
-  await createLockFile(path, lockName);
+  const lockName = OWN_PREFIX + Math.random().toString(36).slice(2);
+  const release = (): Promise<void> => {
+    heldLocks.delete(lockName);
+    return rm(join(path, lockName), { force: true });
+  };
+  heldLocks.add(lockName);
   try {
+    await createLockFile(path, lockName);
     const others = (await readdir(path)).filter((name) => isLockFile(name) && name !== lockName);
     for (const name of others) await assertStale(join(path, name));
     for (const name of others) await rm(join(path, name), { force: true });
   } catch (error) {
-    await release();
+    await release().catch(() => undefined);
     throw error;
   }
   return release;
@@ -72,7 +80,8 @@ async function assertStale(file: string): Promise<void> {
       `locked by process ${pid} on host '${host}' (${file}). ${advice}`,
     );
   }
-  if (isAlive(holder)) {
+  const name = basename(file);
+  if (name.startsWith(OWN_PREFIX) ? heldLocks.has(name) : isAlive(holder)) {
     const advice = 'Stop that process, or give each voter its own directory.';
     throw new StorageError('locked', `locked by process ${pid} (${file}). ${advice}`);
   }

@@ -5,6 +5,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   writeFileSync,
@@ -55,6 +56,17 @@ describe('a directory', () => {
     });
     await second.storage.close();
     expect(readdirSync(path).filter((name) => name.startsWith('lock'))).toEqual([]);
+  });
+
+  test('can be reopened by a process that could not remove its lock', async () => {
+    const path = join(createTempDirectory(), 'voter');
+    const first = await open(path);
+    renameSync(path, `${path}-detached`);
+    await first.storage.close();
+    renameSync(`${path}-detached`, path);
+    const second = await open(path);
+    await expect(open(path)).rejects.toMatchObject({ code: 'locked' });
+    await second.storage.close();
   });
 
   test('is not created if its parent is missing', async () => {
