@@ -12,14 +12,11 @@ const CANDIDATES_MAX = 2000;
  */
 export function findNearestKeys(sent: string, candidates: readonly string[]): string | null {
   if (candidates.includes(sent)) return sent;
-  const split = (text: string): string[] => text.toLowerCase().split(',').toSorted();
-  // Generated names share their beginning, so their ends are compared.
-  const toCompared = (text: string): string => split(text).join().slice(-COMPARED_LENGTH_MAX);
-  const keys = new Set(split(sent));
+  const keys = new Set(splitKeys(sent));
   const compared = toCompared(sent);
   const ranked = candidates
     .slice(0, CANDIDATES_MAX)
-    .map((text) => ({ text, shared: split(text).filter((key) => keys.has(key)).length }))
+    .map((text) => ({ text, shared: splitKeys(text).filter((key) => keys.has(key)).length }))
     .toSorted((a, b) => b.shared - a.shared)
     .slice(0, TIES_MAX)
     .map(({ text, shared }) => ({
@@ -29,4 +26,13 @@ export function findNearestKeys(sent: string, candidates: readonly string[]): st
     }))
     .toSorted((a, b) => b.shared - a.shared || a.distance - b.distance);
   return ranked[0]?.text ?? null;
+}
+
+function splitKeys(text: string): string[] {
+  return text.toLowerCase().split(',').toSorted();
+}
+
+/** Generated names share their beginning, so their ends are compared. */
+function toCompared(text: string): string {
+  return splitKeys(text).join().slice(-COMPARED_LENGTH_MAX);
 }

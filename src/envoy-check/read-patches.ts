@@ -63,15 +63,25 @@ export function* readEnvoyFilter(object: Message, findings: Findings): Generator
     if (target === 'http_filters' && readFilter(value)) checkPosition(patch, operation, findings);
     const host = patch.getChild('match', 'route_configuration', 'vhost');
     if (host !== undefined && RATE_LIMIT.test(JSON.stringify(value))) checkHostName(host, findings);
-    const conditions = readIstioConditions(object, patch);
-    // Istio ignores the route condition of a patch for a virtual host.
-    if (target === 'routes')
-      conditions['route'] = isMerge
-        ? host?.getChild('route')?.getText('name')
-        : value.getText('name') || `line ${value.location.line}`;
-    if (target === 'virtual_hosts' && !isMerge) conditions['host'] = value.getText('name');
+    const conditions = {
+      ...readIstioConditions(object, patch),
+      ...readTargetCondition(target, value, host, isMerge),
+    };
     yield { owner, target, selector: createSelector(conditions), value, appends: true };
   }
+}
+
+/** Istio ignores the route condition of a patch for a virtual host. */
+function readTargetCondition(
+  target: Patch['target'],
+  value: Message,
+  host: Message | undefined,
+  isMerge: boolean,
+): Record<string, string | undefined> {
+  if (target === 'virtual_hosts' && !isMerge) return { host: value.getText('name') };
+  if (target !== 'routes') return {};
+  if (isMerge) return { route: host?.getChild('route')?.getText('name') };
+  return { route: value.getText('name') || `line ${value.location.line}` };
 }
 
 function readIstioConditions(object: Message, patch: Message): Record<string, string | undefined> {

@@ -91,10 +91,7 @@ export function createRedisStore(
   const { logger, audit } = storeDeps;
   const { redis, redisPerSecond, counters, health } = settings;
   const configured = [redis, redisPerSecond].filter((target) => target !== null);
-  const timeouts = configured.map(({ timeoutMs }) => timeoutMs);
-  const stallMs = Math.min(...timeouts) * STALL_FRACTION;
-  const longestMs = Math.max(...configured.map((target) => computeTimeoutMs(target)));
-  const stalls = new LoopStallMonitor(monotonicNow, stallMs, longestMs);
+  const stalls = createStallMonitor(configured);
   const deps = { counters, logger, audit, stalls, onRecovery: () => guard.replay.schedule() };
   const backends = configured.map((target, index) =>
     createBackend(index === 0 ? 'main' : 'per_second', target, deps),
@@ -140,7 +137,7 @@ export function createRedisStore(
       now,
     },
     monotonic: new TurnClock(monotonicNow).now,
-    callMsMax: Math.max(...timeouts),
+    callMsMax: Math.max(...configured.map(({ timeoutMs }) => timeoutMs)),
     onUnreplayed: (pendingCounters) =>
       logger.warn('stopped before all locally counted hits were written to Redis', {
         counters: pendingCounters,
@@ -167,6 +164,12 @@ export function createRedisStore(
     register,
     close,
   };
+}
+
+function createStallMonitor(targets: readonly RedisSettings[]): LoopStallMonitor {
+  const shortestMs = Math.min(...targets.map(({ timeoutMs }) => timeoutMs));
+  const longestMs = Math.max(...targets.map((target) => computeTimeoutMs(target)));
+  return new LoopStallMonitor(monotonicNow, shortestMs * STALL_FRACTION, longestMs);
 }
 
 function createLockoutsLastStore(

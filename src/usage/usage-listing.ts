@@ -213,10 +213,10 @@ export class UsageListing {
     const isRecording = isSelected && owner.rule.options.keptPeriods !== undefined;
     const notes = listNotes(usage, isRecording);
     if (isSelected && isFromOtherLimit(terms, owner.rule)) notes.push('limit_changed');
-    if (isRecorded(totals) || isRecording) notes.push(...this.#completeness.listNotes(period));
+    const hasTotals = isRecorded(totals) || isRecording;
+    if (hasTotals) notes.push(...this.#completeness.listNotes(period));
     if (query.month !== '' && period.isOpen) notes.push('period_open');
-    const { limit, plan } =
-      'plan' in source ? source : period.isOpen || !terms ? this.#findTerms(usage, source) : terms;
+    const { limit, plan } = this.#selectTerms(usage, source);
     const { rejected, refunded, unread, replanned } = totals;
     const allowed = Math.max(0, computeAllowed(totals));
     return {
@@ -226,7 +226,7 @@ export class UsageListing {
       periodStart: period.start,
       periodEnd: period.end,
       ...(period.isOpen && { used }),
-      ...((isRecorded(totals) || isRecording) && { allowed, rejected, refunded }),
+      ...(hasTotals && { allowed, rejected, refunded }),
       ...(unread > 0 && { unread }),
       ...(replanned > 0 && { planChanged: true }),
       limit,
@@ -260,6 +260,12 @@ export class UsageListing {
   #nameLimit(source: Rule | Terms): Pick<UsageRow, 'limitName'> {
     if (this.options.query.limit !== '') return {};
     return { limitName: 'plan' in source ? (source.names[0] as string) : identifyLimit(source) };
+  }
+
+  /** A finished period keeps the terms that were recorded for it. */
+  #selectTerms(usage: CustomerUsage, source: Rule | Terms): Pick<UsageRow, 'limit' | 'plan'> {
+    if ('plan' in source) return source;
+    return usage.period.isOpen || !usage.terms ? this.#findTerms(usage, source) : usage.terms;
   }
 
   #findTerms({ entries, period, suffix }: Customer, rule: Rule): Pick<UsageRow, 'limit' | 'plan'> {

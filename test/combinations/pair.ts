@@ -182,8 +182,8 @@ function formatCustomerLimit(customer: CustomerLimit): string {
   });
 }
 
-function formatDated({ from, until, plan, limit }: Dated): string {
-  const times = Object.entries({ from, until }).flatMap(([word, time]) =>
+function formatDated({ from, until: end, plan, limit }: Dated): string {
+  const times = Object.entries({ from, until: end }).flatMap(([word, time]) =>
     time === undefined ? [] : [word, new Date(time).toISOString().replace('.000', '')],
   );
   const values = [

@@ -48,23 +48,6 @@ export function createCounterService(
 ): Methods<'getCounters' | 'creditCounters'> {
   const { replica, wallNow } = context;
 
-  const readAndCredit = async (
-    target: Target,
-    credit: number,
-    billingCredit?: number,
-  ): Promise<readonly CounterReading[]> => {
-    const { domain, entries, rule: limit } = target;
-    const descriptor = entries.map(({ key, value }) => ({ key, value }));
-    return await replica
-      .counters({ domain, entries: descriptor, limit, credit, billingCredit })
-      .catch((error: unknown) => {
-        if (!(error instanceof OperationError) || error.code !== 'not-found') throw error;
-        const [advice] = suggestMeters(findDomain(context.ruleSource, domain), descriptor);
-        throw advice === undefined ? error : createNotFoundError(advice);
-      })
-      .catch(rethrowAsUnavailable);
-  };
-
   return {
     getCounters: async (request, call) => {
       const target = resolveTarget(context, request.target);
@@ -79,8 +62,8 @@ export function createCounterService(
       if (status !== 200) throw createNotFoundError(lines.join('\n'));
       // A descriptor without a limit is not an error: the explanation says why it has none.
       const readings = await (rule === ''
-        ? readAndCredit(target, 0).catch(ignoreNotFound)
-        : readAndCredit(target, 0));
+        ? readAndCredit(context, target, 0).catch(ignoreNotFound)
+        : readAndCredit(context, target, 0));
       const counters = readings.map((reading) => toCounterMessage(target, reading, wallNow()));
       // The console polls this method, so the check must not scan Redis.
       const warnings = isUnused(readings)
@@ -106,7 +89,12 @@ export function createCounterService(
       checkCountersShared(context, target.domain);
       const credit = validateOnly ? 0 : hits;
       const lowersBill = hits !== Infinity && !request.quotaOnly;
-      const readings = await readAndCredit(target, credit, lowersBill ? credit : undefined);
+      const readings = await readAndCredit(
+        context,
+        target,
+        credit,
+        lowersBill ? credit : undefined,
+      );
       if (readings.every((reading) => reading.error !== null)) {
         if (readings.some(({ isOutcomeUnknown }) => isOutcomeUnknown))
           await recordCredit(context, target, change, readings);
@@ -138,6 +126,24 @@ export function createCounterService(
       return create(CreditCountersResponseSchema, { counters, effects });
     },
   };
+}
+
+async function readAndCredit(
+  { replica, ruleSource }: AdminContext,
+  target: Target,
+  credit: number,
+  billingCredit?: number,
+): Promise<readonly CounterReading[]> {
+  const { domain, entries, rule: limit } = target;
+  const descriptor = entries.map(({ key, value }) => ({ key, value }));
+  return await replica
+    .counters({ domain, entries: descriptor, limit, credit, billingCredit })
+    .catch((error: unknown) => {
+      if (!(error instanceof OperationError) || error.code !== 'not-found') throw error;
+      const [advice] = suggestMeters(findDomain(ruleSource, domain), descriptor);
+      throw advice === undefined ? error : createNotFoundError(advice);
+    })
+    .catch(rethrowAsUnavailable);
 }
 
 function resolveTarget({ ruleSource }: AdminContext, target = create(TargetSchema)): Target {

@@ -21,6 +21,7 @@ import {
   type Counter,
   CounterSchema,
   DecisionSchema,
+  type GetStatusResponse,
   GetStatusResponseSchema,
   GetTopResponseSchema,
   ReplicaSchema,
@@ -45,29 +46,9 @@ const TAIL_RATE_DEFAULT = 20;
 const LISTENER_LENGTH_MAX = 100;
 
 export function createLiveService(context: AdminContext): Methods<'getStatus' | 'getTop' | 'tail'> {
-  const { live, fleet } = context;
+  const { live } = context;
   return {
-    getStatus: async (_, call) => {
-      const [fleetReports, redisNotes = []] = await Promise.all([
-        live.collectReports(),
-        context.redisInspector?.inspect(),
-      ]);
-      const recoveries = fleetReports.reports.flatMap((report) => report.replicationNotes ?? []);
-      const problems = (await buildNotices(fleetReports, context, getCallerDomains(call))).map(
-        toNoticeMessage,
-      );
-      const select = (severity: ProblemKindRow['severity']) =>
-        problems.filter((problem) => problem.severity === severity);
-      return create(GetStatusResponseSchema, {
-        fleet,
-        notices: [...select('critical'), ...select('warning')],
-        advisories: select('info'),
-        notes: [...new Set(recoveries), ...redisNotes],
-        replicas: fleetReports.reports
-          .map(toReplicaMessage)
-          .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
-      });
-    },
+    getStatus: (_, call) => getStatus(context, getCallerDomains(call)),
 
     getTop: async ({ domain }, call) => {
       if (domain !== '' && findDomain(context.ruleSource, domain) === undefined) {
@@ -232,4 +213,28 @@ function toCounterMessage(
 
 function toDuration(ms: DurationMs) {
   return { seconds: BigInt(Math.floor(ms / 1000)), nanos: Math.round((ms % 1000) * 1_000_000) };
+}
+
+async function getStatus(
+  context: AdminContext,
+  domains: readonly string[] | null,
+): Promise<GetStatusResponse> {
+  const { live, fleet } = context;
+  const [fleetReports, redisNotes = []] = await Promise.all([
+    live.collectReports(),
+    context.redisInspector?.inspect(),
+  ]);
+  const recoveries = fleetReports.reports.flatMap((report) => report.replicationNotes ?? []);
+  const problems = (await buildNotices(fleetReports, context, domains)).map(toNoticeMessage);
+  const select = (severity: ProblemKindRow['severity']) =>
+    problems.filter((problem) => problem.severity === severity);
+  return create(GetStatusResponseSchema, {
+    fleet,
+    notices: [...select('critical'), ...select('warning')],
+    advisories: select('info'),
+    notes: [...new Set(recoveries), ...redisNotes],
+    replicas: fleetReports.reports
+      .map(toReplicaMessage)
+      .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
+  });
 }

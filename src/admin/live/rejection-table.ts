@@ -120,7 +120,7 @@ export class RejectionTable implements RejectionLog {
   }
 
   #add(decision: Decision, index: number, times: number, entries: readonly Entry[]): void {
-    const isForCustomer = entries === decision.descriptors[index]?.entries ? 0 : 1;
+    const isForCustomer = Number(entries !== decision.descriptors[index]?.entries);
     const check = decision.checks[index] as Check;
     const missingKey = decision.isRejectedForMissingKey ? decision.missingKey : null;
     const rule = missingKey === null ? check.rule : null;

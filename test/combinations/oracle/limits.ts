@@ -440,11 +440,10 @@ function buildRequestLimit(
   );
   const counterpart = sameWindow ?? fileLimits[0];
   const override = counterpart?.override ?? null;
-  const total = supplied + (sameWindow?.topUp ?? 0);
+  const { topUp = 0, calendar = null, usageName = null }: Partial<Limit> = sameWindow ?? {};
+  const total = supplied + topUp;
   const requests = override && 'scale' in override ? Math.floor(total * override.scale) : total;
   const lengthMs = UNIT_MS[unit] * multiplier;
-  const calendar = sameWindow?.calendar ?? null;
-  const usageName = sameWindow?.usageName ?? null;
   return {
     ...locateCounter(
       formatEntries(entries),

@@ -305,7 +305,7 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
       '5 MB of embeddings',
       (sdk) => sdk.embeddings.create({ model: 'a', input: 'Hi', encoding_format: 'float' }),
       {
-        data: Array(256).fill({ embedding: Array(1536).fill(-0.012345678) }),
+        data: Array.from({ length: 256 }, () => ({ embedding: Array(1536).fill(-0.012345678) })),
         usage: { total_tokens: 77 },
       },
       77,

@@ -29,7 +29,9 @@ interface Incident {
   readonly name: string;
   readonly options?: (
     freePort: string,
-  ) => Partial<DeploymentOptions> & { readonly env?: Record<string, string> };
+  ) => Partial<Omit<DeploymentOptions, 'env'> & { env: Record<string, string> }> & {
+    readonly env?: Record<string, string>;
+  };
   readonly redisDelayMs?: number;
   readonly begin?: (stage: Stage) => Promise<unknown>;
   /** One minute's worth of requests during the incident. */

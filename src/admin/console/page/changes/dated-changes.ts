@@ -15,11 +15,6 @@ export function buildDatedPlan(target: DomainDescriptor, plans: readonly string[
   const { domain, descriptor } = target;
   const choices = [...plans, ''].map((name) => [name, name || 'No plan'] as const);
   const time = { initial: '', isOptional: true, presets: ['period-end'] };
-  const toChange = ({ plan = '', from, until }: Values): RecordChange => ({
-    plan,
-    ...(from && { from }),
-    ...(until && { until }),
-  });
   return {
     title: 'Schedule plan',
     subject: `${domain} ${descriptor}`,
@@ -44,11 +39,13 @@ export function buildDatedPlan(target: DomainDescriptor, plans: readonly string[
       'set',
       domain,
       descriptor,
-      ...toCliOptions(toChange(values)),
+      ...toCliOptions(toPlanChange(values)),
     ],
     // Without a time, the change would be permanent.
     send: async (values, metadata) =>
-      values['from'] || values['until'] ? updateCustomer(target, toChange(values), metadata) : [],
+      values['from'] || values['until']
+        ? updateCustomer(target, toPlanChange(values), metadata)
+        : [],
   };
 }
 
@@ -61,10 +58,6 @@ export function buildTopUp(target: DomainDescriptor, counters: readonly Counter[
   );
   // One ID per dialog makes a retry after a timeout safe. `randomUUID` is unavailable on plain HTTP.
   const requestId = crypto.getRandomValues(new Uint32Array(2)).join('-');
-  const toChange = ({ name = '', amount = '', until = '' }: Values): RecordChange => ({
-    limits: [{ name, amount: `+${removeSeparators(amount.replace(/^\+/, ''))}` }],
-    ...(until && { until }),
-  });
   return {
     title: 'Top up',
     subject: `${domain} ${descriptor}`,
@@ -79,10 +72,10 @@ export function buildTopUp(target: DomainDescriptor, counters: readonly Counter[
       'set',
       domain,
       descriptor,
-      ...toCliOptions(toChange(values)),
+      ...toCliOptions(toTopUpChange(values)),
     ],
     send: (values, metadata) =>
-      updateCustomer(target, toChange(values), { ...metadata, requestId }),
+      updateCustomer(target, toTopUpChange(values), { ...metadata, requestId }),
   };
 }
 
@@ -97,5 +90,20 @@ export function buildCancel(target: DomainDescriptor, { value }: DatedValue): Ch
     fields: [],
     toCommand: () => ['customer', 'set', domain, descriptor, ...toCliOptions(change)],
     send: (_values, metadata) => updateCustomer(target, change, metadata),
+  };
+}
+
+function toPlanChange({ plan = '', from, until }: Values): RecordChange {
+  return {
+    plan,
+    ...(from && { from }),
+    ...(until && { until }),
+  };
+}
+
+function toTopUpChange({ name = '', amount = '', until = '' }: Values): RecordChange {
+  return {
+    limits: [{ name, amount: `+${removeSeparators(amount.replace(/^\+/, ''))}` }],
+    ...(until && { until }),
   };
 }
