@@ -13,6 +13,7 @@ import {
 } from '../counters/guarded/circuit-breaker-store.ts';
 import { GuardedCounterStore } from '../counters/guarded/guarded-counter-store.ts';
 import { LAST_READINGS_MAX } from '../counters/guarded/last-readings.ts';
+import type { Replay } from '../counters/guarded/replay.ts';
 import { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
 import { createClusterStore } from '../counters/redis/cluster/cluster-store.ts';
 import { PoolCounts } from '../counters/redis/connection/pool-counts.ts';
@@ -54,6 +55,8 @@ const SLOW_CALL_FRACTION = 0.8;
  * fraction of the shortest Redis timeout.
  */
 const STALL_FRACTION = 0.25;
+/** A call that is slower than the previous one by less than this shows ordinary jitter, not a stall of Redis. */
+const REDIS_STALL_MS_MIN: DurationMs = 10;
 
 /** Latency histogram buckets. They include Envoy's default timeout (20 ms) and the 10 ms that it leaves for Redis. */
 const LATENCY_BUCKETS_MS: readonly DurationMs[] = [
@@ -92,7 +95,7 @@ export function createRedisStore(
   const { redis, redisPerSecond, counters, health } = settings;
   const configured = [redis, redisPerSecond].filter((target) => target !== null);
   const stalls = createStallMonitor(configured);
-  const deps = { counters, logger, audit, stalls, onRecovery: () => guard.replay.schedule() };
+  const deps = { counters, logger, audit, stalls, getReplay: (): Replay => guard.replay };
   const backends = configured.map((target, index) =>
     createBackend(index === 0 ? 'main' : 'per_second', target, deps),
   );
@@ -193,7 +196,7 @@ interface BackendDependencies {
   readonly logger: Logger;
   readonly audit: Audit;
   readonly stalls: LoopStallMonitor;
-  readonly onRecovery: () => void;
+  readonly getReplay: () => Replay;
 }
 
 function createBackend(
@@ -204,7 +207,11 @@ function createBackend(
   const errors = new ErrorCounts();
   const pool = new PoolCounts();
   const callTimes = new DurationHistogram(false, LATENCY_BUCKETS_MS);
+  const stallMsMin = Math.max(REDIS_STALL_MS_MIN, redis.timeoutMs * STALL_FRACTION);
+  let previousMs: DurationMs = Infinity;
   const onCallEnded = (ms: DurationMs): void => {
+    if (ms - previousMs > stallMsMin) deps.getReplay().recordStall(ms);
+    previousMs = ms;
     callTimes.observe(ms);
     pool.observeLatency(ms);
   };
@@ -310,7 +317,7 @@ function buildBreakerOptions(
 
 /** `address` is the server's address, or CLUSTER_NODE_LABEL for the cluster-wide breakers. */
 function buildBreakerDependencies(address: string, deps: BackendDependencies) {
-  const { counters, stalls, onRecovery } = deps;
+  const { counters, stalls, getReplay } = deps;
   const report = createBreakerReporter(deps, address);
   return {
     keyPrefix: counters.keyPrefix,
@@ -320,7 +327,7 @@ function buildBreakerDependencies(address: string, deps: BackendDependencies) {
     onCallStart: () => stalls.onCallStart(),
     onTransition: (name, transition) => {
       report(name, transition);
-      if (transition.to === 'ramping' || transition.to === 'closed') onRecovery();
+      if (transition.to === 'ramping' || transition.to === 'closed') getReplay().schedule();
     },
   } satisfies Partial<CircuitBreakerStoreOptions>;
 }

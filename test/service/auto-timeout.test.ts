@@ -64,6 +64,25 @@ test('a short stall of a cluster fails only the calls with a close deadline', as
   expect((await send(0, true))?.before).toBe(5);
 });
 
+test("a refund that outwaits a stall is not lost by overtaking another replica's hits", async () => {
+  await using redis = await startRedis();
+  await using link = await DistantLink.start(redis.port, 0);
+  const a = await startStore({ REDIS_URL: `127.0.0.1:${link.port}` });
+  const b = await startStore({ REDIS_URL: `127.0.0.1:${redis.port}` });
+  for (const { send } of [a, b]) await send(0, true);
+  link.stall();
+  redis.freeze();
+  await Promise.all(Array.from({ length: 98 }, () => a.send(20)));
+  const refund = group({ key: 'k', unit: Unit.YEAR, limit: 1e6, hits: 85, isRefund: true });
+  const refunded = sendGroups(b.guard, [{ ...refund, retriesRefunds: true }]);
+  await pause(200);
+  redis.thaw();
+  await refunded;
+  link.restore();
+  for (const { guard } of [a, b]) await guard.flush(ENDLESS_GRACE_MS);
+  expect((await b.send(0, true))?.before).toBe(15);
+});
+
 test('a flush gives up if Redis stays down', async () => {
   await using redis = await startRedis();
   const { guard, send } = await startStore({ REDIS_URL: `127.0.0.1:${redis.port}` });

@@ -100,6 +100,11 @@ export class Replay {
     return false;
   }
 
+  /** A stall that this replica outwaited may have failed another replica's calls, which are being replayed right now. */
+  recordStall(stallMs: DurationMs): void {
+    this.#recoveryEndsAt = Math.max(this.#recoveryEndsAt, this.#options.monotonic() + stallMs);
+  }
+
   /** Hits that the store may lack for the rest of their window: the ledger was full, or their outcome is unknown. */
   get missingHits(): number {
     return this.#ledger.droppedHits + this.unknownHits;
