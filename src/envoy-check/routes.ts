@@ -127,19 +127,23 @@ export interface Candidate {
   readonly filterName: string | null;
 }
 
+function toCandidates(owner: Message | undefined, filterName: string | null): Candidate[] {
+  return owner?.getList('rate_limits').map((item) => ({ item, filterName })) ?? [];
+}
+
 /** Lists every item that the configuration's author could expect the route to send. */
 export function listCandidates(
   { route, host, overrides }: Pick<Route, 'route' | 'host' | 'overrides'>,
   filters: readonly RateLimitFilter[],
 ): Candidate[] {
-  const list = (owner: Message | undefined, filterName: string | null): Candidate[] =>
-    owner?.getList('rate_limits').map((item) => ({ item, filterName })) ?? [];
   return [
     ...overrides
       .flatMap(({ fields }) => Object.entries(fields))
-      .flatMap(([name, value]) => (value instanceof Message ? list(unwrap(value), name) : [])),
-    ...filters.flatMap(({ name, config }) => list(config, name)),
-    ...list(route.getChild('route'), null),
-    ...list(host, null),
+      .flatMap(([name, value]) =>
+        value instanceof Message ? toCandidates(unwrap(value), name) : [],
+      ),
+    ...filters.flatMap(({ name, config }) => toCandidates(config, name)),
+    ...toCandidates(route.getChild('route'), null),
+    ...toCandidates(host, null),
   ];
 }

@@ -91,13 +91,16 @@ function readScalar(
   const text = String(scalar.value);
   // The lines of a quoted or folded string don't correspond to those of the manifest.
   if (scalar.type !== 'BLOCK_LITERAL') return { text, relocate: () => start };
-  const measureIndent = (block: string): number => /\n( *)\S/.exec(block)?.[1]?.length ?? 0;
   const indent = measureIndent(manifest.slice(from, to)) - measureIndent(`\n${text}`);
   return {
     text: '\n'.repeat(start.line) + text,
     relocate: ({ line, column }) =>
       line <= start.line ? start : { ...start, line, column: column + indent },
   };
+}
+
+function measureIndent(block: string): number {
+  return /\n( *)\S/.exec(block)?.[1]?.length ?? 0;
 }
 
 /** Whether YAML text has the key at its top level, or JSON text has it anywhere. */
