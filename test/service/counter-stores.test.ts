@@ -1,18 +1,10 @@
 /** Checks the order of store layers against the table in docs/internals/architecture.md. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { HybridClock } from '../../src/core/hlc/hybrid-clock.ts';
-import { CircuitBreakerStore } from '../../src/counters/guarded/circuit-breaker-store.ts';
-import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
-import { LeasedCounterStore } from '../../src/counters/leased/leased-counter-store.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { PrepaidCounterStore } from '../../src/counters/prepaid/prepaid-counter-store.ts';
-import { RedisClusterStore } from '../../src/counters/redis/cluster/redis-cluster-store.ts';
-import { ProxiedStore } from '../../src/counters/redis/proxy/proxied-store.ts';
-import { RedisCounterStore } from '../../src/counters/redis/redis-counter-store.ts';
-import { SplitCounterStore } from '../../src/counters/split/split-counter-store.ts';
 import type { CounterStore } from '../../src/limiter/counter-store.ts';
 import { createCounterStores } from '../../src/service/counter-stores.ts';
 import { group, sendGroups } from '../contract/charges.ts';
@@ -23,17 +15,14 @@ import { parseTestSettings } from '../support/settings.ts';
 import { createTestLogger } from '../support/test-logger.ts';
 import { createTestTelemetry } from '../telemetry/test-telemetry.ts';
 
-const STORES = [
-  LeasedCounterStore,
-  PrepaidCounterStore,
-  MemoryCounterStore,
-  GuardedCounterStore,
-  SplitCounterStore,
-  CircuitBreakerStore,
-  ProxiedStore,
-  RedisClusterStore,
-  RedisCounterStore,
-];
+interface StoreClass {
+  readonly name: string;
+  readonly prototype: CounterStore;
+}
+
+const SOURCE = fileURLToPath(new URL('../../src', import.meta.url));
+const STORE_CLASS = /^(?:export )?class (\w+)\s[^{]*\bCounterStore(?:Decorator)?\b/gm;
+const STORES = await importStores();
 const ROWS = [...readPage().matchAll(/^\| (.+) \| `(\w+(?: → \w+)+)` \|$/gm)];
 
 const dataDirectory = mkdtempSync(join(tmpdir(), 'weir-stores-'));
@@ -64,6 +53,22 @@ afterAll(async () => {
   rmSync(dataDirectory, { recursive: true, force: true });
 });
 
+/** Finds the stores in the source, because a list in this file could omit the same store as the page. */
+function importStores(): Promise<StoreClass[]> {
+  const paths = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.ts'))
+    .map((path) => join(SOURCE, path));
+  return Promise.all(
+    paths.flatMap((path) =>
+      [...readFileSync(path, 'utf8').matchAll(STORE_CLASS)].map(async ([, name = '']) => {
+        const store = ((await import(path)) as Record<string, StoreClass>)[name];
+        if (store === undefined) throw new Error(`cannot trace ${name}: export it from ${path}`);
+        return store;
+      }),
+    ),
+  );
+}
+
 function readPage(): string {
   return readFileSync(new URL('../../docs/internals/architecture.md', import.meta.url), 'utf8');
 }
@@ -92,11 +97,8 @@ function buildEnv(row: string): Record<string, string> {
 function traceCharge(store: CounterStore): string[] {
   const passed: string[] = [];
   for (const { prototype, name } of STORES) {
-    const { charge } = prototype as CounterStore;
-    vi.spyOn(prototype as CounterStore, 'charge').mockImplementation(function (
-      this: CounterStore,
-      ...args
-    ) {
+    const { charge } = prototype;
+    vi.spyOn(prototype, 'charge').mockImplementation(function (this: CounterStore, ...args) {
       passed.push(name);
       charge.apply(this, args);
     });
@@ -108,6 +110,11 @@ function traceCharge(store: CounterStore): string[] {
 
 test('the page has a row for each configuration', () => {
   expect(ROWS).toHaveLength(4);
+});
+
+test('the table names every store', () => {
+  const named = ROWS.flatMap(({ 2: path = '' }) => path.split(' → '));
+  expect(new Set(named)).toEqual(new Set(STORES.map(({ name }) => name)));
 });
 
 test.each(ROWS.map(([, row = '', path = '']) => [row, path]))('%s: %s', async (row, path) => {
