@@ -1,5 +1,6 @@
 /** Generates docs/reference/settings.md from the settings table. A test checks that the file is current. */
 import { formatDuration } from '../../src/settings/go-duration.ts';
+import { parseValue } from '../../src/settings/parse-value.ts';
 import type { Row, RowGroup } from '../../src/settings/row.ts';
 import { SETTINGS_TABLE } from '../../src/settings/table.ts';
 
@@ -9,6 +10,28 @@ const INTRODUCTION = `# Settings
 
 Weir is configured with environment variables, which it reads once at startup. Rate limits are defined separately, in
 [limits files](limits.md) that Weir reloads while it runs.
+`;
+
+/** The settings that most deployments need, in the order in which a new user meets them. */
+const COMMON_SETTINGS: Readonly<Record<string, readonly [example: string, purpose: string]>> = {
+  LIMITS_DIRECTORY: ['/etc/weir/limits', 'Load your limits instead of the examples'],
+  REDIS_URL: ['redis:6379', 'Share counters. Without Redis, each replica allows the full limit'],
+  REDIS_TYPE: ['CLUSTER', 'Use Sentinel, Redis Cluster or a proxy'],
+  REDIS_AUTH_FILE: ['/run/secrets/redis', 'Log in to Redis, with a password that you can rotate'],
+  REDIS_TLS: ['true', 'Encrypt the connections to Redis'],
+  GRPC_PORT: ['9081', 'Change the port that Envoy calls'],
+  ADMIN_PORT: ['6071', 'Enable the console, `weir status`, overrides and customer commands'],
+  SHADOW_MODE: ['true', 'Try your limits on real traffic without rejecting any request'],
+  LIMIT_RESPONSE_HEADERS_ENABLED: ['true', 'Tell clients their limit and remaining quota'],
+  LIMIT_RETRY_AFTER: ['true', 'Tell rejected clients when to retry'],
+  STORE_FAILURE_MODE: ['closed', 'Choose what happens during a Redis outage'],
+  DRAIN_DELAY: ['40s', 'Keep serving at shutdown while Envoy moves to other replicas'],
+  JSON_ENDPOINT: ['loopback', "Keep other hosts from spending clients' quota through `/json`"],
+  SNAPSHOT_DIR: ['/var/lib/weir', 'Keep a copy of customer records and overrides on disk'],
+  LOG_FORMAT: ['json', 'Write structured logs'],
+};
+
+const SYNTAX_SECTION = `## Syntax
 
 - The *Values* column shows the default, followed by the other allowed values in parentheses.
 - If any value is invalid, Weir reports every invalid value and exits with status 2.
@@ -31,7 +54,23 @@ export function renderSettingsPage(): string {
   const sections = groups.map(([group, rows]) =>
     group === SECOND_REDIS_GROUP ? formatSecondRedisSection(rows) : formatSection(group, rows),
   );
-  return `${INTRODUCTION}\n${[...sections, formatIgnoredSection()].join('\n')}`;
+  const opening = [INTRODUCTION, formatCommonSection(supported), SYNTAX_SECTION];
+  return [...opening, ...sections, formatIgnoredSection()].join('\n');
+}
+
+function formatCommonSection(rows: readonly Row[]): string {
+  const lines = Object.entries(COMMON_SETTINGS).map(([name, [example, purpose]]) => {
+    const row = rows.find((candidate) => candidate.name === name);
+    if (row === undefined || !('value' in parseValue(row, example)))
+      throw new Error(`invalid example ${name}=${example}: correct COMMON_SETTINGS`);
+    const anchor = row.group.toLowerCase().replaceAll(' ', '-');
+    const defaultText = formatDefault(row) || 'Unset';
+    return `| [\`${name}\`](#${anchor}) | ${defaultText} | \`${example}\` | ${purpose} |`;
+  });
+  const introduction =
+    'Start with `LIMITS_DIRECTORY` and `REDIS_URL`. Most deployments need only a few more of these settings:';
+  const head = ['| Name | Default | Example | Purpose |', '|---|---|---|---|'];
+  return ['## Common settings', '', introduction, '', ...head, ...lines, ''].join('\n');
 }
 
 function groupRows<K extends 'group' | 'noEffectReason'>(
@@ -76,12 +115,14 @@ function formatIgnoredSection(): string {
   return ['## Ignored settings', '', introduction, '', ...lines, ''].join('\n');
 }
 
+function formatDefault(row: Row): string {
+  return row.default === '' || row.hasInferredDefault === true ? '' : `\`${row.default}\``;
+}
+
 /** Formats the default, followed by the other allowed values in parentheses. */
 function formatValues(row: Row): string {
-  const defaultText =
-    row.default === '' || row.hasInferredDefault === true ? '' : `\`${row.default}\``;
   const others = formatAllowedValues(row);
-  return [defaultText, others === '' ? '' : `(${others})`].join(' ').trim();
+  return [formatDefault(row), others === '' ? '' : `(${others})`].join(' ').trim();
 }
 
 function formatAllowedValues(row: Row): string {

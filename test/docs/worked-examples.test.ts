@@ -1,0 +1,51 @@
+/** Runs the worked examples that the manual shows as tables. */
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
+import { readCodeBlock } from '../support/docs/code-blocks.ts';
+import { sendUntilRejected } from '../support/docs/limits-page.ts';
+
+/** Returns the cells of the table that names this test, without its heading. */
+function readRows(page: string): string[][] {
+  const text = readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8');
+  const [, table = ''] = /worked-examples\.test\.ts -->\n(.*?)\n\n/s.exec(text) ?? [];
+  const rows = table.replaceAll('`', '').split('\n').slice(2);
+  expect(rows).not.toEqual([]);
+  return rows.map((row) => row.slice(2, -2).split(' | '));
+}
+
+test('upfront and reported costs leave the documented quota', async () => {
+  const page = 'reference/costs.md';
+  const files = { 'shop.yaml': readCodeBlock(page, 'costs: upfront') };
+  const replica = await startAdminReplica({ files });
+  const send = (descriptor: string, hitsAddend: string) => {
+    const pairs = descriptor.split(', ').map((entry) => entry.split('='));
+    const entries = pairs.map(([key, value]) => ({ key, value }));
+    return replica.json(JSON.stringify({ domain: 'shop', descriptors: [{ entries, hitsAddend }] }));
+  };
+  for (const [call, descriptor = '', hits = '', decision, left] of readRows(page)) {
+    const { status } = await send(descriptor, hits);
+    if (decision !== 'Envoy ignores it')
+      expect(status, call).toBe(decision === 'Allowed' ? 200 : 429);
+    const { body } = await send('user=ann', '0');
+    // Protobuf's JSON omits a field that is 0.
+    expect(/"limitRemaining": ?(\d+)/.exec(body)?.[1] ?? '0', call).toBe(left);
+  }
+});
+
+test('one of three replicas allows the documented share during a Redis outage', async () => {
+  const rows = readRows('guides/high-availability.md');
+  const [before = 0, share = 0, total] = rows.map(([, allowed]) => Number(allowed));
+  const rule = '{ key: user, rate_limit: { unit: day, requests_per_unit: 100 } }';
+  const redis = await startOwnRedis();
+  const replica = await startAdminReplica({
+    files: { 'shop.yaml': `domain: shop\ndescriptors: [${rule}]\n` },
+    redisPort: redis.port,
+    env: { LOCAL_LIMITER_REPLICAS: '3' },
+  });
+  expect(await replica.check('user', 'ann', before)).toBe(200);
+  await redis[Symbol.asyncDispose]();
+  const result = await sendUntilRejected(async () => (await replica.check('user', 'ann')) === 429);
+  expect(result).toBe(`${share} pass, then refused`);
+  expect(before + 3 * share).toBe(total);
+});
