@@ -92,7 +92,7 @@ export interface ServiceDependencies {
   readonly onServing: () => void;
   /** Null without TLS, and with the grpc-js listener. */
   readonly tlsReload: TlsReloader | null;
-  readonly usage?: { close(): Promise<void> };
+  readonly usage?: { start(): Promise<void>; close(): Promise<void> };
   readonly sideListeners: readonly SideListener[];
   readonly logger: Logger;
   /** REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: the health check fails while the store is unavailable. */
@@ -159,6 +159,7 @@ export class Service {
       if (this.#stopped !== null) return;
     }
     await quota?.start();
+    await this.#deps.usage?.start();
     for (const listener of sideListeners) {
       if (this.#stopped !== null) return;
       await listener.listen();

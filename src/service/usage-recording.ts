@@ -21,6 +21,8 @@ export interface UsageRecording {
   readonly billing: Pick<UsageRecorder, 'credit'> | null;
   /** Loads the recorder if a limit needs it. Must be awaited before the rules become active. */
   prepare(set: RuleSet): Promise<void>;
+  /** Await this just before the first request. From then on, the journal takes a kill for a loss of usage. */
+  start(): Promise<void>;
   /** Returns why Redis rejects this process's reports to the usage journal, or null. */
   getJournalFailure(): string | null;
   /** Call this after the store has written what is pending, and before it closes. */
@@ -49,6 +51,7 @@ export function createUsageRecording(
     recorder: { record: warn, recordFailure: warn, onRulesLoaded: () => {} },
     billing: null,
     prepare: async () => {},
+    start: async () => {},
     getJournalFailure: () => null,
     close: async () => {},
   };
@@ -58,6 +61,7 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
   let recorder: UsageRecorder | null = null;
   let writer: JournalWriter | null = null;
   let loading: Promise<void> | null = null;
+  let isStarted = false;
   let isClosed = false;
   let activeRules: RuleSet | null = null;
   const getRecorder = (): UsageRecorder => {
@@ -67,8 +71,12 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
   };
   const poller = new Poller(() => {
     getRecorder().poll();
-    void writer?.report();
+    if (isStarted) void writer?.report();
   });
+  // The journal must know the process before its first request, or a crash would leave no trace.
+  const joinJournal = async (): Promise<void> => {
+    if (isStarted && writer !== null) await awaitWithin(writer.report(), JOURNAL_WAIT_MS_MAX);
+  };
   const load = async (set: RuleSet): Promise<void> => {
     const code = await import('../limiter/usage-recorder.ts');
     writer = await createJournalWriter(settings, stores);
@@ -84,8 +92,7 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
     if (isClosed) return writer?.close();
     poller.start(POLL_INTERVAL_MS);
     writer?.extendRetention(set);
-    // The journal must know the process before its first request, or a crash would leave no trace.
-    if (writer !== null) await awaitWithin(writer.report(), JOURNAL_WAIT_MS_MAX);
+    await joinJournal();
   };
   return {
     recorder: {
@@ -101,6 +108,10 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
       if (![...set.domains.values()].some(({ keepsUsage }) => keepsUsage)) return;
       writer?.extendRetention(set);
       await (loading ??= load(set));
+    },
+    start: () => {
+      isStarted = true;
+      return joinJournal();
     },
     getJournalFailure: () => writer?.failure ?? null,
     close: async () => {

@@ -1,6 +1,7 @@
 /** The usage journal over many periods, and the writes that must not distort its totals. */
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import * as warmUp from '../../src/service/warm-up.ts';
 import { RedisSource } from '../../src/usage/redis-source.ts';
 import { describeWithMovedClock } from '../support/parts.ts';
 import { until } from '../support/waiting.ts';
@@ -108,6 +109,20 @@ describeWithMovedClock('the usage journal', (faketime) => {
     await moveTo('2028-04-02');
     const { listRows } = await startUsageReplica(RULES, { redisPort });
     expect(await listRows('2028-03')).toEqual(['listing: unflushed_hits']);
+  });
+
+  test('a process joins after its warm-up, so that an earlier kill leaves no gap', async () => {
+    const { stop, redis, redisPort } = await setUp();
+    await stop();
+    const hasJoined: boolean[] = [];
+    const observe = async (): Promise<void> => {
+      hasJoined.push((await redis.hkeys(JOURNAL_KEY)).some((field) => field.startsWith('process')));
+    };
+    const spy = vi.spyOn(warmUp, 'warmUpOnce').mockImplementation(observe);
+    onTestFinished(() => spy.mockRestore());
+    await startUsageReplica(RULES, { redisPort });
+    await observe();
+    expect(hasJoined).toEqual([false, true]);
   });
 
   test('crashes do not grow a full journal', async () => {
