@@ -88,7 +88,16 @@ export async function printUsage(
   });
   await printer.finish(summary.total, [...summary.notes], allGaps);
   for (const line of listWarnings(summary, query)) context.output.printError(`weir: ${line}`);
-  return summary.skipped > 0 || summary.listNotes().some((note) => !accepted.includes(note));
+  const notes = summary.listNotes().filter((note) => !accepted.includes(note));
+  if (strict && notes.length > 0)
+    context.output.printError(
+      `weir: --strict failed because of ${notes.join(', ')}. To use the listing anyway, add --accept ${notes.join()}`,
+    );
+  if (strict && summary.skipped > 0)
+    context.output.printError(
+      'weir: --strict failed because of skipped counters, which --accept does not cover',
+    );
+  return summary.skipped > 0 || notes.length > 0;
 }
 
 function listWarnings(summary: UsageSummary, query: UsageQuery): string[] {

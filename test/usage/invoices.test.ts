@@ -65,7 +65,11 @@ function defineInvoiceTests(faketime?: string): void {
       'later allowed=1 rejected=0 refunded=3 limit=10 late_refund',
     ]);
     const [code, ...lines] = await runStrict();
-    expect([code, lines.at(-1)]).toEqual([1, expect.stringContaining('note late_refund (2 rows)')]);
+    expect([code, ...lines.slice(-2)]).toEqual([
+      1,
+      expect.stringContaining('note late_refund (2 rows)'),
+      expect.stringMatching(/--strict failed because of late_refund\. .*--accept late_refund$/),
+    ]);
   });
 
   test('an inferred payment beyond the limit has a note, and a rejected zero-hit check counts once', async () => {
