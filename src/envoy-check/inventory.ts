@@ -62,6 +62,12 @@ export class Inventory {
     const { entries = [], problem } = hasConfigMap ? readConfigMaps(file, text) : {};
     if (problem !== undefined && problem.line > 0)
       throw new InputError({ file, line: problem.line, column: problem.column }, problem.message);
+    if (problem !== undefined)
+      this.#findings.add(
+        'unverified',
+        { location: { file, line: 1, column: 1 } },
+        `cannot verify the ConfigMaps, because ${problem.message}`,
+      );
     for (const entry of entries) {
       if (!ENVOY_TEXT.test(entry.text) || entry.key.endsWith('.md')) continue;
       if (/\.(?:sh|tm?pl)$/.test(entry.key))

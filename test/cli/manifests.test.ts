@@ -41,6 +41,18 @@ test.each([
     0,
     /^DIR\/m:17:10 warning: 'notes' was not checked/,
   ],
+  [
+    'an error in binaryData',
+    `${MANIFEST}binaryData:\n  b: ${btoa('domain: b\ndescriptors: 5')}\n`,
+    1,
+    /^DIR\/m:18:6 descriptors/,
+  ],
+  [
+    'binaryData that is not UTF-8',
+    `${MANIFEST}binaryData:\n  b: ${btoa('domain: \xff')}\n`,
+    0,
+    /^DIR\/m:18:6 warning: 'b' was not checked/,
+  ],
   ['no limits', 'apiVersion: v1\nkind: Service\n', 1, /no ConfigMap with a limits file/],
   ['invalid syntax', `${MANIFEST}a: b: c\n`, 1, /^DIR\/m:17:\d+ invalid manifest/],
   ['a syntax error in a secret', `${MANIFEST}a: |SECRET\n`, 1, /^DIR\/m:17:5 (?!.*SECRET)/],

@@ -4,6 +4,7 @@ import { Readable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { ENVOY_BYTES_MAX } from '../../src/cli/envoy-report.ts';
+import { UNCHUNKED_LENGTH_MAX } from '../../src/config/size-limits.ts';
 import { weirAsync } from '../cli/run-weir.ts';
 import { createLimitsDirectory } from '../config/support.ts';
 import { MISTAKES } from './mistakes.ts';
@@ -238,6 +239,12 @@ describe('input', () => {
     };
     const manifest = [bootstrap, template].map((document) => stringify(document)).join('---\n');
     expect((await check(LIMITS, manifest)).codes).toEqual(['unverified']);
+  });
+
+  test('reports the ConfigMaps of a manifest that is too large to read them', async () => {
+    const configMap = { kind: 'ConfigMap', data: { a: 'a'.repeat(UNCHUNKED_LENGTH_MAX) } };
+    const report = await check(LIMITS, JSON.stringify([bootstrap, configMap]));
+    expect(report.problems).toEqual([mentioning('cannot verify the ConfigMaps')]);
   });
 
   test("prints no secret from a manifest's syntax error", async () => {

@@ -1,4 +1,5 @@
 /** Reads the files in the ConfigMaps of a Kubernetes manifest. Only the CLI does this: the service reads mounted files. */
+import { isUtf8 } from 'node:buffer';
 import {
   isAlias,
   isMap,
@@ -59,13 +60,19 @@ export function readConfigMaps(
     }
     const resolve = (node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
     for (const configMap of listConfigMaps(document.contents)) {
-      const data = resolve(configMap.get('data'));
-      for (const { key, value } of isMap(data) ? data.items : []) {
-        const scalar = resolve(value);
-        if (isScalar(scalar))
-          entries.push({ configMap, key: String(key), ...readScalar(scalar, text, locate) });
-        else if (isNode(value))
-          return fail('a ConfigMap value must be a string. Add | after its key', value.range?.[0]);
+      for (const field of ['data', 'binaryData']) {
+        const read = field === 'data' ? readScalar : readBase64;
+        const data = resolve(configMap.get(field));
+        for (const { key, value } of isMap(data) ? data.items : []) {
+          const scalar = resolve(value);
+          if (isScalar(scalar))
+            entries.push({ configMap, key: String(key), ...read(scalar, text, locate) });
+          else if (isNode(value))
+            return fail(
+              'a ConfigMap value must be a string. Add | after its key',
+              value.range?.[0],
+            );
+        }
       }
     }
   }
@@ -97,6 +104,17 @@ function readScalar(
     relocate: ({ line, column }) =>
       line <= start.line ? start : { ...start, line, column: column + indent },
   };
+}
+
+/** Content that is not UTF-8 is read as empty, so that it is reported as not checked. */
+function readBase64(
+  scalar: Scalar,
+  _manifest: string,
+  locate: (offset: number) => Location,
+): Pick<ConfigMapEntry, 'text' | 'relocate'> {
+  const bytes = Buffer.from(String(scalar.value), 'base64');
+  const text = isUtf8(bytes) ? new TextDecoder().decode(bytes) : '';
+  return { text, relocate: () => locate(scalar.range?.[0] ?? 0) };
 }
 
 function measureIndent(block: string): number {
