@@ -30,7 +30,7 @@ import { overlay, settleRecord } from './record-timeline.ts';
 import { hasSoldPeriod, resolveSpan } from './resolve-span.ts';
 
 /**
- * A record keeps the receipts of this many top-ups (22 bytes each), for much longer than billing systems retry a
+ * A record keeps the receipts of this many top-ups (27 bytes each), for much longer than billing systems retry a
  * webhook. If more top-ups are resent in order, each pushes out a receipt that is still needed, and all count twice.
  */
 const RECEIPTS_MAX = 256;
@@ -44,7 +44,7 @@ export interface ChangeContext {
   readonly eventAtMs?: WallMs | undefined;
   /** The fields that changes after `eventAtMs` have set. They keep their values. */
   readonly newer?: readonly string[];
-  /** One ID for each top-up of the change, by the name of its limit. A retry has the same IDs. */
+  /** One ID for each top-up, by the name of its limit: two digests, as in `REQUEST.AMOUNT`. A retry has the same IDs. */
   readonly receiptIds?: ReadonlyMap<string, string> | undefined;
   /** The billing day that a longer descriptor inherits through `customer_key`. */
   readonly inheritedBillingDay?: string;
@@ -76,6 +76,7 @@ export function changeRecord(
   const ids = [...(receiptIds?.values() ?? [])];
   const isNew = (id?: string): boolean => !record.receipts?.some((receipt) => receipt.id === id);
   const added = ids.filter(isNew).map((id) => ({ id, until: now + RECEIPT_MS }));
+  for (const { id } of added) requireUnusedRequestId(record, id);
   const isRepeated = added.length < ids.length;
   const result: ChangeResult = { record, fields: [], skipped: isRepeated ? 'repeated' : null };
   if (isRepeated && added.length === 0) return result;
@@ -103,6 +104,14 @@ function validateTopUp({ until }: CustomerChange, { receiptIds }: ChangeContext)
   if (receiptIds === undefined)
     throw createInvalidError(
       'a retry would add this top-up twice: call UpdateCustomer with requestId, such as the ID of the payment',
+    );
+}
+
+function requireUnusedRequestId({ receipts = [] }: CustomerRecord, receiptId: string): void {
+  const [request] = receiptId.split('.');
+  if (receipts.some(({ id }) => id.split('.')[0] === request))
+    throw createInvalidError(
+      'the request ID has already added a top-up of another amount to this limit: to add more, use a new request ID',
     );
 }
 
@@ -158,12 +167,27 @@ function restore(result: ChangeResult, text: string, context: ChangeContext): vo
   const { rules, now, newer = [] } = context;
   const values = requireDatedValues(text).filter(({ until }) => until > now);
   validateRequestedFields(values.reduce(overlay, EMPTY_RECORD), rules);
+  requireDistinctLimits(values, rules);
   const isNewer = (value: DatedValue): boolean => includesField(newer, getDatedField(value));
   const kept = result.record.dated?.filter(isNewer) ?? [];
   if (kept.length > 0 || values.some(isNewer)) result.skipped = 'newer';
   const dated = [...kept, ...values.filter((value) => !isNewer(value))];
   result.record = { ...result.record, dated };
   if (!newer.includes('dated')) result.fields.push('dated');
+}
+
+function requireDistinctLimits(values: readonly DatedValue[], rules: readonly Rule[]): void {
+  const names = new Map<string, string>();
+  for (const { name } of values.filter((value) => value.kind !== 'plan')) {
+    const selection = selectRules(name, rules)
+      .map((rule) => rules.indexOf(rule))
+      .join();
+    if (names.has(selection))
+      throw createInvalidError(
+        `invalid dated values: '${names.get(selection)}' and '${name}' are the same limit, which can have only one dated value`,
+      );
+    names.set(selection, name);
+  }
 }
 
 function add(result: ChangeResult, value: DatedValue, context: ChangeContext): void {

@@ -78,7 +78,8 @@ function parseEntry([, plan = '', name, sign, amount, start, end]: string[]): Da
   if (name === undefined)
     return plan === '' || isPlanName(plan) ? { kind: 'plan', plan, from, until } : null;
   const requests = amount === 'unlimited' ? UNLIMITED : Number(amount);
-  if (requests > UNLIMITED || (sign === '+' && end === undefined)) return null;
+  if (requests > UNLIMITED || (sign === '+' && (end === undefined || amount === 'unlimited')))
+    return null;
   return { kind: sign === '+' ? 'top-up' : 'limit', name, requests, from, until };
 }
 
@@ -96,7 +97,8 @@ export function formatDatedValue(value: DatedValue): string {
 }
 
 export function formatDatedAmount({ kind, requests }: DatedLimit): string {
-  return `${kind === 'top-up' ? '+' : ''}${requests === UNLIMITED ? 'unlimited' : requests}`;
+  if (kind === 'top-up') return `+${requests}`;
+  return requests === UNLIMITED ? 'unlimited' : String(requests);
 }
 
 /** Each part starts with a space. */

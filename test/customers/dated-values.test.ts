@@ -3,6 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { UNLIMITED } from '../../src/core/rules/limit.ts';
 import { formatDatedValues, parseDatedValues } from '../../src/customers/dated-value.ts';
 import { createLimitsDirectory } from '../config/support.ts';
 import { describeWithMovedClock } from '../support/parts.ts';
@@ -19,6 +20,7 @@ const TOP_UP = { limits: [{ name: 'tokens', amount: '+500' }], until: 'period-en
 test.each([
   '',
   `no plan from ${END}`,
+  `a=+${UNLIMITED} until ${END}`,
   `plan a;b until ${END}; c; d=unlimited from ${START} until ${END}; plan e=+5 until ${END}`,
 ])("'%s' is read back", (text) =>
   expect(formatDatedValues(parseDatedValues(text) ?? [])).toBe(text),
@@ -31,6 +33,7 @@ test.each([
   'plan pro until 9999-12-31T23:00-05:00',
   `plan pro from ${END} until ${END}`,
   `a=+5 from ${END}`,
+  `a=+unlimited until ${END}`,
   `a=5 until ${END}; a=+5 until ${END}`,
   `plan pro until ${END}; garbage`,
 ])("'%s' is invalid", (text) => expect(parseDatedValues(text)).toBeNull());
@@ -149,6 +152,29 @@ describeWithMovedClock('dated values', (faketime) => {
   test('a top-up in a limit column names the column to use', async () => {
     const shop = await start();
     expect(await shop.sync('customer,tokens\nacme,+5')).toMatch(/^exit 1.*dated_values/s);
+  });
+
+  test('a request ID cannot be reused for another amount', async () => {
+    const shop = await start();
+    const flags = '--until period-end --request-id a';
+    await shop.set(`--limit tokens=+5 ${flags}`);
+    expect(await shop.set(`--limit tokens=+50 ${flags}`)).toMatch(/^exit 1.*another amount/s);
+    expect(await shop.readLimit()).toBe(105);
+  });
+
+  test.each(['from', 'Until'])('an import warns that it ignores the times in %s', async (title) => {
+    const shop = await start();
+    expect(await shop.sync(`customer,plan,${title}\nacme,pro,${END}`)).toMatch(
+      /^(?!exit).*permanently.*dated_values/s,
+    );
+  });
+
+  test('dated_values cannot have a limit under both its name and its path', async () => {
+    const shop = await start();
+    const values = `tokens=+5 until ${END}; customer.meter_tokens=+7 until ${END}`;
+    expect(await shop.sync(`customer,dated_values\nacme,${values}`)).toMatch(
+      /^exit 1.*the same limit/s,
+    );
   });
 
   test('a retry that names another limit adds only the new top-up', async () => {

@@ -120,6 +120,18 @@ test('counter commands name the meters of a customer who has no other limit', as
   expect(await shop.run('counter reset shop other=acme --reason r')).toContain('has no limit');
 });
 
+test('counter commands say that they skip the meters of a customer with a direct limit', async () => {
+  const shop = await startSeller(
+    {},
+    `${METERED}    rate_limit: { name: direct, unit: day, requests_per_unit: 5 }\n`,
+  );
+  for (const command of ['reset', 'credit --hits 5']) {
+    const line = `counter ${command} shop customer=acme --reason r`;
+    expect(await shop.run(line)).toMatch(/^direct: .*does not affect the meters.*meter=tokens/s);
+    expect(await shop.run(`${line} --limit direct`)).not.toContain('meters');
+  }
+});
+
 test('explain names a top-up and what it adds to', async () => {
   const shop = await startSeller();
   for (const [flags, expected] of [

@@ -33,6 +33,7 @@ import type { CounterReading } from '../../replica/replica.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import {
   describeMeterScope,
+  describeSkippedMeters,
   resolveNamedLimit,
   suggestMeters,
 } from './customers/customer-meters.ts';
@@ -113,9 +114,9 @@ export function createCounterService(
         describeEffect(reading),
         ...describeRefund(reading, hits),
       ]);
-      effects.push(
-        ...describeMeterScope(findDomain(context.ruleSource, target.domain), target.entries),
-      );
+      const rules = findDomain(context.ruleSource, target.domain);
+      effects.push(...describeMeterScope(rules, target.entries));
+      if (target.rule === '') effects.push(...describeSkippedMeters(rules, target.entries));
       if (isUnused(readings))
         effects.push(...(await warnAboutTarget(context, target)).map(formatWarning));
       if (readings.some(({ isBlockLifted }) => isBlockLifted))

@@ -1,5 +1,6 @@
 /** Finds the header row of a table, and the meaning of each column. */
 import { findClosestName } from '../../core/edit-distance.ts';
+import { TIME_EXAMPLE } from '../dated-value.ts';
 import type { DateOrder } from './billing-dates.ts';
 import { cleanCell, TableError } from './cell-values.ts';
 import type { OptionPair } from './option-pair.ts';
@@ -244,6 +245,8 @@ function findFilters(titles: readonly string[], options: TableOptions): Layout['
 }
 
 function describeIgnored(title: string, { limitNames }: TableOptions): string {
+  if (['from', 'until'].includes(normalize(title)))
+    return `ignored column '${title}', so plans and limits apply at once and permanently. For a trial or a scheduled change, use the column dated_values, as in 'plan pro until ${TIME_EXAMPLE}'`;
   const known = [...VALUE_TITLES, ...limitNames];
   const closest = findClosestName(normalize(title), known, (name) => [normalize(name)]);
   const isTypo = closest !== null && normalize(closest) !== normalize(title);

@@ -52,20 +52,39 @@ export function resolveNamedLimit(
 
 /** Returns a sentence if the descriptor is a customer whose limits are all on meters. */
 export function suggestMeters(rules: DomainRules | undefined, entries: readonly Entry[]): string[] {
-  const [customer, second] = entries;
+  const nodes = listLimitNodes(rules, entries);
+  if (nodes.includes(undefined)) return [];
+  return adviseOnMeters(`${formatDescriptor(entries)} is limited by its meters`, nodes, entries);
+}
+
+/** Returns a sentence if the descriptor is a customer who has meters. */
+export function describeSkippedMeters(
+  rules: DomainRules | undefined,
+  sent: readonly Entry[],
+): string[] {
+  const entries = rules?.extractStartDays(createDescriptor(sent), null).entries ?? sent;
+  const scope = `this does not affect the meters of ${formatDescriptor(entries)}`;
+  return adviseOnMeters(scope, listLimitNodes(rules, entries), entries);
+}
+
+/** Lists the nodes of a customer's meters. `undefined` stands for the customer's direct limits. */
+function listLimitNodes(
+  rules: DomainRules | undefined,
+  [customer, second]: readonly Entry[],
+): (RuleNode | undefined)[] {
   if (second || !customer || customer.key !== rules?.customerKey) return [];
-  const nodes = [
-    ...new Set(findCoveredRules(rules, customer).map((rule) => rule.longerDescriptor)),
-  ];
-  if (nodes.length === 0 || !nodes.every((node) => node !== undefined)) return [];
-  const meters = nodes
-    .slice(0, METERS_NAMED_MAX)
-    .map((node) => formatDescriptor(locateMeter(node, customer).entries));
-  return [
-    escapeInvisible(
-      `${formatDescriptor(entries)} is limited by its meters: give the descriptor of one, such as ${meters.join(' or ')}`,
-    ),
-  ];
+  return [...new Set(findCoveredRules(rules, customer).map((rule) => rule.longerDescriptor))];
+}
+
+function adviseOnMeters(
+  scope: string,
+  nodes: readonly (RuleNode | undefined)[],
+  [customer]: readonly Entry[],
+): string[] {
+  const named = nodes.filter((node) => node !== undefined).slice(0, METERS_NAMED_MAX);
+  if (!customer || named.length === 0) return [];
+  const meters = named.map((node) => formatDescriptor(locateMeter(node, customer).entries));
+  return [escapeInvisible(`${scope}: give the descriptor of one, such as ${meters.join(' or ')}`)];
 }
 
 /** Returns a sentence if the descriptor is only one meter of a customer. */

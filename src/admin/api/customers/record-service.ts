@@ -62,6 +62,7 @@ import { describeRemainingQuotas } from './remaining-quota.ts';
 const LATEST_CHANGES_MAX = 10;
 /** 48 bits tell the few receipts of one record apart. */
 const RECEIPT_ID_LENGTH = 8;
+const RECEIPT_AMOUNT_LENGTH = 4;
 
 export function createRecordService(
   context: AdminContext,
@@ -163,11 +164,14 @@ function identifyTopUps(
   if (requestId === '' && eventAtMs === undefined) return undefined;
   return new Map(
     limits.filter(isTopUp).map(({ name, amount }) => {
-      const identity = JSON.stringify([name, requestId || [eventAtMs, amount]]);
-      const hash = createHash('sha256').update(identity).digest('base64url');
-      return [name, hash.slice(0, RECEIPT_ID_LENGTH)];
+      const request = digest([name, requestId || [eventAtMs, amount]], RECEIPT_ID_LENGTH);
+      return [name, `${request}.${digest(amount, RECEIPT_AMOUNT_LENGTH)}`];
     }),
   );
+}
+
+function digest(value: unknown, length: number): string {
+  return createHash('sha256').update(JSON.stringify(value)).digest('base64url').slice(0, length);
 }
 
 async function readCustomer(
