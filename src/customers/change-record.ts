@@ -76,7 +76,7 @@ export function changeRecord(
   const ids = [...(receiptIds?.values() ?? [])];
   const isNew = (id?: string): boolean => !record.receipts?.some((receipt) => receipt.id === id);
   const added = ids.filter(isNew).map((id) => ({ id, until: now + RECEIPT_MS }));
-  for (const { id } of added) requireUnusedRequestId(record, id);
+  requireUnusedRequestId(record, ids.filter(isNew));
   const isRepeated = added.length < ids.length;
   const result: ChangeResult = { record, fields: [], skipped: isRepeated ? 'repeated' : null };
   if (isRepeated && added.length === 0) return result;
@@ -107,9 +107,12 @@ function validateTopUp({ until }: CustomerChange, { receiptIds }: ChangeContext)
     );
 }
 
-function requireUnusedRequestId({ receipts = [] }: CustomerRecord, receiptId: string): void {
-  const [request] = receiptId.split('.');
-  if (receipts.some(({ id }) => id.split('.')[0] === request))
+function requireUnusedRequestId(
+  { receipts = [] }: CustomerRecord,
+  newIds: readonly string[],
+): void {
+  const requests = new Set(newIds.map((id) => id.split('.')[0]));
+  if (receipts.some(({ id }) => requests.has(id.split('.')[0])))
     throw createInvalidError(
       'the request ID has already added a top-up of another amount to this limit: to add more, use a new request ID',
     );

@@ -60,19 +60,17 @@ export function readConfigMaps(
     }
     const resolve = (node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
     for (const configMap of listConfigMaps(document.contents)) {
-      for (const field of ['data', 'binaryData']) {
+      const items = ['data', 'binaryData'].flatMap((field) => {
         const read = field === 'data' ? readScalar : readBase64;
         const data = resolve(configMap.get(field));
-        for (const { key, value } of isMap(data) ? data.items : []) {
-          const scalar = resolve(value);
-          if (isScalar(scalar))
-            entries.push({ configMap, key: String(key), ...read(scalar, text, locate) });
-          else if (isNode(value))
-            return fail(
-              'a ConfigMap value must be a string. Add | after its key',
-              value.range?.[0],
-            );
-        }
+        return isMap(data) ? data.items.map(({ key, value }) => ({ key, value, read })) : [];
+      });
+      for (const { key, value, read } of items) {
+        const scalar = resolve(value);
+        if (isScalar(scalar))
+          entries.push({ configMap, key: String(key), ...read(scalar, text, locate) });
+        else if (isNode(value))
+          return fail('a ConfigMap value must be a string. Add | after its key', value.range?.[0]);
       }
     }
   }
