@@ -1,4 +1,4 @@
-/** Runs all commands in docs/guides/monitoring.md in order. */
+/** Runs the Docker Compose walkthrough in docs/guides/monitoring.md in order. */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,9 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** The files that the commands read. */
 const FILES = ['compose.yaml', 'envoy', 'monitoring'];
 const PAGE = readFileSync(join(ROOT, 'docs/guides/monitoring.md'), 'utf8');
-const BLOCKS = [...PAGE.matchAll(/^```sh\n([^]*?)^```$/gm)].map(([, block]) => block as string);
+const BLOCKS = [...PAGE.matchAll(/^<!-- tested: .*\n```sh\n([^]*?)^```$/gm)].map(
+  ([, block]) => block as string,
+);
 const QUERIES = [...PAGE.matchAll(/^query '(.*)'$/gm)].map(([, query]) => query as string);
 
 /** Adapts `docker compose` to the test, which has no health checks, no terminal, and prebuilt images. */

@@ -57,10 +57,10 @@ describeWithEachRelease('limits files and an earlier version', (main, release) =
       `domain: shop\ndescriptors:\n- {key: a, rate_limit: {unit: day, requests_per_unit: ${requests}}}\n`;
     await using old = await startService({ main, files: { 'shop.yaml': file(1) } });
     const before = await old.get('debug', '/rlconfig');
-    old.write('shop.yaml', `costs: reported\n${file(10)}`);
+    old.write('shop.yaml', `key_of_a_later_release: 1\n${file(10)}`);
     await until(
       () => old.child.output,
-      (log) => log.includes('costs'),
+      (log) => log.includes('key_of_a_later_release'),
     );
     expect(before).toContain('shop.a');
     expect(await old.get('debug', '/rlconfig')).toBe(before);
