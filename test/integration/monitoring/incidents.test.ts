@@ -27,9 +27,7 @@ interface Stage extends Deployment {
 
 interface Incident {
   readonly name: string;
-  readonly options?: (
-    freePort: string,
-  ) => Partial<Omit<DeploymentOptions, 'env'> & { env: Record<string, string> }> & {
+  readonly options?: (freePort: string) => Partial<Omit<DeploymentOptions, 'env'>> & {
     readonly env?: Record<string, string>;
   };
   readonly redisDelayMs?: number;
