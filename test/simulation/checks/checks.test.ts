@@ -153,6 +153,15 @@ describe('DurableShadow', () => {
     expect(shadow.findDifference(restored)).toBe(difference);
   });
 
+  test('accepts the log instead of a snapshot only after corruption, and only if it is complete', () => {
+    const snapshot = { meta: { index: 2, term: 2, size: 0, checksum: 0 }, bytes: new Uint8Array() };
+    const shadow = DurableShadow.from({ ...state, snapshot, entries: [] });
+    expect(shadow.findDifference(state, true)).toBeNull();
+    expect(shadow.findDifference(state)).toBe('snapshot 0 instead of 2');
+    for (const entries of [[entry(1, 1)], [entry(1, 1), entry(2, 1)]])
+      expect(shadow.findDifference({ ...state, entries }, true)).toContain('snapshot');
+  });
+
   test('accepts an interrupted write as either absent or complete', () => {
     const before = new DurableShadow();
     const [none, , complete] = before.afterCrash(persist);

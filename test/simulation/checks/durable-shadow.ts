@@ -46,11 +46,16 @@ export class DurableShadow {
     return [this, snapshotOnly, complete];
   }
 
-  /** Describes how `restored` differs, or returns null. */
-  findDifference(restored: RestoredState): string | null {
+  /**
+   * Describes how `restored` differs, or returns null. If a bit was flipped, the previous snapshot may stand in for the
+   * latest, provided that the log has every entry between the two.
+   */
+  findDifference(restored: RestoredState, isCorrupted = false): string | null {
     if (restored.term !== this.term) return `term ${restored.term} instead of ${this.term}`;
     if (restored.vote !== this.vote) return `vote ${restored.vote} instead of ${this.vote}`;
-    const { index, term } = restored.snapshot?.meta ?? START;
+    const base = restored.snapshot?.meta ?? START;
+    const replayed = isCorrupted ? Math.max(0, this.snapshot.index - base.index) : 0;
+    const { index, term } = restored.entries[replayed - 1] ?? base;
     if (index !== this.snapshot.index || term !== this.snapshot.term) {
       return `snapshot ${index} instead of ${this.snapshot.index}`;
     }
@@ -59,7 +64,9 @@ export class DurableShadow {
     const last = hasConflict ? index : this.last;
     const found = restored.entries.at(-1)?.index ?? index;
     if (found !== last) return `log up to ${found} instead of ${last}`;
-    const wrong = restored.entries.find((entry) => this.#terms.get(entry.index) !== entry.term);
+    const wrong = restored.entries
+      .slice(replayed)
+      .find((entry) => this.#terms.get(entry.index) !== entry.term);
     return wrong === undefined ? null : `entry ${wrong.index} of term ${wrong.term}`;
   }
 

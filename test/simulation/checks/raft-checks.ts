@@ -13,6 +13,7 @@ import { DurableShadow } from './durable-shadow.ts';
 
 /** A voter as the checks see it. */
 export interface WatchedVoter {
+  readonly isCorrupted?: boolean;
   readonly id: NodeId;
   readonly machine: { readonly moment: { readonly at: number } };
 }
@@ -86,10 +87,12 @@ export class RaftChecks {
   }
 
   /** Checks that the disk kept every acknowledged write and no partial one. */
-  restored({ id }: WatchedVoter, restored: RestoredState): void {
+  restored({ id, isCorrupted }: WatchedVoter, restored: RestoredState): void {
     const candidates = this.#candidates.get(id) ?? [this.#getShadow(id)];
     this.#candidates.delete(id);
-    const differences = candidates.map((candidate) => candidate.findDifference(restored));
+    const differences = candidates.map((candidate) =>
+      candidate.findDifference(restored, isCorrupted),
+    );
     if (!differences.includes(null)) {
       violated('acknowledged is durable', `${id} restarted with ${differences[0]}`);
     }
