@@ -67,9 +67,9 @@ export class Machine {
   toTrueTime(at: number): number {
     if (at === Infinity) return Infinity;
     const ms = at - this.moment.at;
-    return (
-      this.#queue.now + (ms <= 0 ? 0 : Math.ceil(this.#clock.toTrueDuration(ms, this.#queue.now)))
-    );
+    const { now } = this.#queue;
+    // A tiny duration can round to 0, and its timer would then fire forever without reaching `at`.
+    return ms <= 0 ? now : now + Math.max(1, Math.ceil(this.#clock.toTrueDuration(ms, now)));
   }
 
   /** Runs the action as soon as the process can, unless the process dies first. */
