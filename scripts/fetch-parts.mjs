@@ -197,20 +197,17 @@ const PARTS = {
   grpcurl: defineOptionalPart('grpcurl', GRPCURL),
 };
 
-/** The parts for `npm test`. That command omits tests that need other parts (test/support/runner/test-files.ts). */
+/** The parts for `npm test`. A unit test that asks for another part fails (test/support/parts.ts). */
 const QUICK_PARTS = ['redis', 'redis6', 'redis8', 'valkey', 'faketime'];
 const OLDER_RELEASES = ['weir01', 'weir02', 'weir03'];
-const DEFAULT_PARTS = Object.keys(PARTS).filter(
-  (part) => part !== 'flood' && !OLDER_RELEASES.includes(part),
-);
+const DEFAULT_PARTS = Object.keys(PARTS).filter((part) => !OLDER_RELEASES.includes(part));
 /** The parts that each command in package.json uses. */
 const GROUPS = {
   test: QUICK_PARTS,
   seeds: [...QUICK_PARTS, 'envoy', 'nutcracker'],
   releases: ['redis', ...OLDER_RELEASES, 'weir04', 'weir05'],
   system: DEFAULT_PARTS,
-  extended: [...DEFAULT_PARTS, 'flood'],
-  faults: ['redis', 'redis6', 'redis8', 'valkey', 'toxiproxy'],
+  faults: ['redis', 'redis6', 'redis8', 'valkey', 'toxiproxy', 'flood'],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],

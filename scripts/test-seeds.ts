@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
-import { classifyTestFiles } from '../test/support/runner/test-files.ts';
+import { listSeededTests } from '../test/support/runner/seeded-tests.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
@@ -16,7 +16,7 @@ await import('../test/support/seeded.ts');
 
 const args = process.argv.slice(2);
 const hasFiles = args.some((arg) => arg.startsWith('test/'));
-const files = hasFiles ? [] : classifyTestFiles(ROOT).seeded;
+const files = hasFiles ? [] : listSeededTests(ROOT);
 const reproduce = `To reproduce this run: TEST_SEED=${seed} npm run test:seeds [-- test/FILE]`;
 
 console.log(reproduce);

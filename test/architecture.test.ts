@@ -11,7 +11,6 @@ import {
 } from './support/architecture/layers.ts';
 import { FILE_RULES } from './support/architecture/rules.ts';
 import { listImports, type SourceFile } from './support/architecture/source-file.ts';
-import { classifyTestFiles } from './support/runner/test-files.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const FILES_PER_FOLDER_MAX = 32;
@@ -168,16 +167,6 @@ describe('the project', () => {
       .filter(({ path }) => appliesTo(path))
       .flatMap((file) => findViolations(file).map((found) => `${file.path}: ${found}`));
     expect(violations).toEqual([]);
-  });
-
-  test.each([
-    ['wholeService', 'test/integration/lifecycle.test.ts'],
-    ['extraPrograms', 'test/wire/native/h2spec.test.ts'],
-    ['seeded', 'test/wire/rls/fuzz.test.ts'],
-  ] as const)('the %s tests include %s', (kind, example) => {
-    const found = classifyTestFiles(ROOT)[kind];
-    expect(found).toContain(example);
-    expect(found).not.toContain('test/architecture.test.ts');
   });
 });
 

@@ -21,8 +21,6 @@ jobs:
       matrix:
         include:
           - { name: ci, command: .ci/run }
-          # Coverage slows the tests down, so it has a machine of its own.
-          - { name: coverage, command: npm run test:coverage }
           - { name: extended, command: npm run test:extended }
     runs-on: ubuntu-24.04
     timeout-minutes: 45

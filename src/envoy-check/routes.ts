@@ -1,4 +1,4 @@
-/** Envoy's rules for which `rate_limits` a route sends. test/envoy-check/prediction.test.ts compares them with Envoy. */
+/** Envoy's rules for which `rate_limits` a route sends. test/envoy-check/prediction.system.test.ts compares them with Envoy. */
 import type { RateLimitFilter } from './filters.ts';
 import { Message } from './message.ts';
 

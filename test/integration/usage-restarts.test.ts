@@ -1,4 +1,4 @@
-/** The usage notes after restarts, with one Redis. usage/completeness.test.ts adds clusters and evictions. */
+/** The usage notes after restarts, with one Redis. usage/completeness.extended.test.ts adds clusters and evictions. */
 import { expect, test } from 'vitest';
 import { JOURNAL_KEY } from '../usage/faulty-redis.ts';
 import { defineRestartTests, setUp, startWeir } from '../usage/tally.ts';

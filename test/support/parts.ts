@@ -7,6 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, test } from 'vitest';
 import { MISSING_PART } from './missing-part.ts';
+import { forbidInUnitSuite } from './runner/suites.ts';
 
 const RECORD = fileURLToPath(new URL('../../.cache/parts.json', import.meta.url));
 
@@ -84,7 +85,7 @@ export function describeWithRedis(
   body: (path: string) => void,
 ): void {
   const versions = { ...NAMES, redis: 'default Redis' };
-  describeWith(readParts()[version], `${name} (${versions[version]})`, body);
+  describeWith(version, `${name} (${versions[version]})`, body);
 }
 
 export const describeWithEnvoy = createDescribe('envoy');
@@ -124,7 +125,7 @@ export function describeWithReleased(
   name: string,
   body: (main: string) => void,
 ): void {
-  describeWith(readParts()[RELEASES[release]], `${name} (${release})`, body);
+  describeWith(RELEASES[release], `${name} (${release})`, body);
 }
 
 /** Declares the tests once for each of `TESTED_RELEASES`. */
@@ -144,7 +145,7 @@ export const describeWithFlood = createDescribe('flood');
 
 /** Third-party clients. */
 export type ClientPart = 'h2load' | 'goClient' | 'ghz' | 'grpcurl';
-/** Building these clients takes longer than all tests, so CI requires them only with INTEROP=all. */
+/** These clients take minutes to build, so their tests are declared only if they are installed, or with INTEROP=all. */
 const OPTIONAL_CLIENTS: readonly ClientPart[] = ['ghz', 'grpcurl'];
 
 export function describeWithClient(
@@ -153,27 +154,26 @@ export function describeWithClient(
   body: (path: string) => void,
 ): void {
   const isRequired = !OPTIONAL_CLIENTS.includes(client) || process.env['INTEROP'] === 'all';
-  describeWith(readParts()[client], name, body, isRequired);
+  if (isRequired || readParts()[client].kind === 'program') describeWith(client, name, body);
 }
 
 function createDescribe(key: PartKey): (name: string, body: (path: string) => void) => void {
-  return (name, body) => describeWith(readParts()[key], name, body);
+  return (name, body) => describeWith(key, name, body);
 }
 
-function describeWith(
-  part: Part,
-  name: string,
-  body: (path: string) => void,
-  isRequired = true,
-): void {
-  if (part.kind === 'absent') describeAbsent(name, part.reason, isRequired);
+/** The parts that `npm test` fetches. */
+const UNIT_PARTS: readonly PartKey[] = [...REDIS_VERSIONS, 'redis8', 'faketime'];
+
+function describeWith(key: PartKey, name: string, body: (path: string) => void): void {
+  if (!UNIT_PARTS.includes(key)) forbidInUnitSuite(`use ${NAMES[key]}`);
+  const part = readParts()[key];
+  if (part.kind === 'absent') describeAbsent(name, part.reason);
   else describe(name, () => body(part.path));
 }
 
-/** Declares a placeholder test, which fails in CI if the program is required and is skipped otherwise. */
-function describeAbsent(name: string, reason: string, isRequired: boolean): void {
-  const isFailure = isRequired && process.env['CI'] === 'true';
-  describe(name, { skip: !isFailure }, () => {
+/** Declares a placeholder test, which fails in CI and is skipped elsewhere. */
+function describeAbsent(name: string, reason: string): void {
+  describe(name, { skip: process.env['CI'] !== 'true' }, () => {
     test(MISSING_PART + reason, () => {
       throw new Error(reason);
     });

@@ -13,6 +13,7 @@ import { fileURLToPath } from 'node:url';
 import { listMissingV8Options } from '../../src/cli/commands/serve.ts';
 import { Child, type Exit } from './child.ts';
 import { freePort } from './free-ports.ts';
+import { forbidInUnitSuite } from './runner/suites.ts';
 
 const source = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
 /** The compile cache cuts startup time by a third. */
@@ -22,10 +23,7 @@ const compileCache = fileURLToPath(new URL('../../.cache/compiled', import.meta.
  * cuts a third from later starts of a service that runs from source.
  */
 const SAVE_COMPILE_CACHE = `--import=${new URL('./runner/save-compile-cache.mjs', import.meta.url)}`;
-const nodeOptions = [
-  ...listMissingV8Options(''),
-  ...(process.env['SERVICE_V8_OPTIONS']?.split(' ') ?? []),
-];
+const nodeOptions = listMissingV8Options('');
 const buildNodeCommand = (entryPoint: string): string[] => [
   process.execPath,
   ...nodeOptions,
@@ -182,6 +180,7 @@ function buildCommand({ command, main, env }: ServiceOptions): readonly string[]
 
 /** Starts the process without waiting for it to be ready. */
 export async function spawnService(options: ServiceOptions = {}): Promise<Service> {
+  forbidInUnitSuite('start a service process');
   const { ports, home: directory, env } = await prepareService(options);
   const inherited = INHERITED.map((name) => [name, process.env[name]]);
   const child = new Child({

@@ -3,7 +3,6 @@ import { EventEmitter } from 'node:events';
 import { Socket } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createNotFoundError } from '../../src/core/operation-error.ts';
-import { recordProfile } from '../../src/http/profile.ts';
 import { diffOverrides } from '../../src/overrides/override-delta.ts';
 import type { Override, OverrideSet } from '../../src/overrides/override-set.ts';
 import type { HttpResult } from '../../src/replica/replica.ts';
@@ -79,7 +78,8 @@ function startWorker(deps: Partial<WorkerDependencies> = {}) {
       counters: () => Promise.reject(createNotFoundError('no limit')),
       rejections: () => Promise.reject(new Error('not expected')),
       live: () => Promise.resolve({ decisions: {}, leftOut: {}, refused: [] }),
-      profile: recordProfile,
+      // A real profile would stop coverage collection in this process. integration/workers.test.ts records one.
+      profile: async (kind, seconds) => JSON.stringify({ kind, seconds }),
       diagnose: async () => ({ problems: [], unmatched: [], isDraining: false }),
       isStoreUnresponsive: () => false,
     },
@@ -192,7 +192,7 @@ test('returns a profile as JSON and reports a failed query', async () => {
   channel.deliver({ kind: 'query', id: 2, method: 'none' as 'json', args: [] });
   await expect.poll(() => channel.last('query-failed')).toMatchObject({ id: 2 });
   await expect.poll(() => channel.last('result')).toMatchObject({ id: 1 });
-  expect(JSON.parse(String(channel.last('result')?.result))).toHaveProperty('nodes');
+  expect(JSON.parse(String(channel.last('result')?.result))).toEqual({ kind: 'cpu', seconds: 1 });
 });
 
 test.each([

@@ -1,5 +1,5 @@
 /**
- * Run by new-key.test.ts in a copy of the source that has one extra key. Prints how each component handles the key,
+ * Run by new-key.system.test.ts in a copy of the source that has one extra key. Prints how each component handles the key,
  * including a worker that receives rules from the parser thread through the supervisor.
  */
 import { readFileSync } from 'node:fs';

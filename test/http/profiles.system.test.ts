@@ -1,4 +1,4 @@
-/** These tests need their own process, because recording a profile resets V8's coverage counters. */
+/** These are not unit tests, because recording a profile stops V8's coverage collection in the process. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createDebugServer, type DebugServerOptions } from '../../src/http/debug-server.ts';
 import type { HttpListener } from '../../src/http/http-listener.ts';

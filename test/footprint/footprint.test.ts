@@ -3,10 +3,10 @@
  * process. The measurements need an idle machine, so they have their own command: `npm run test:footprint`.
  */
 import { beforeAll, expect, test } from 'vitest';
-import { build } from '../scripts/build.mjs';
-import { type LeanName, measureFootprint } from './bench/lean.ts';
-import { measureStartCost } from './bench/start-cost.ts';
-import { expectTiming } from './support/timing.ts';
+import { build } from '../../scripts/build.mjs';
+import { type LeanName, measureFootprint } from '../bench/lean.ts';
+import { measureStartCost } from '../bench/start-cost.ts';
+import { expectTiming } from '../support/timing.ts';
 
 /**
  * The maximum of several runs on a busy machine. `ownMemory` is a multiple of the bare server's. Lower these values

@@ -1,0 +1,39 @@
+/** Checks that no test file is left out of the suites or runs in the wrong one. */
+import { execFileSync } from 'node:child_process';
+import { globSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { expect, test } from 'vitest';
+import { describeWithEnvoy } from '../support/parts.ts';
+import { listSeededTests } from '../support/runner/seeded-tests.ts';
+import { SUITES } from '../support/runner/suites.ts';
+import { startService } from '../support/service.ts';
+
+const ROOT = join(import.meta.dirname, '../..');
+const FILES = globSync('{src,scripts,test}/**/*.{test,spec}.{ts,js,mjs}', { cwd: ROOT });
+
+test('every test file belongs to exactly one suite', () => {
+  const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly'];
+  const env = { NO_COLOR: '1' };
+  const output = execFileSync(process.execPath, args, { cwd: ROOT, env, encoding: 'utf8' });
+  expect(output.match(/(?<=^\[\w+\] ).*/gm)?.toSorted()).toEqual(FILES.toSorted());
+});
+
+test('no file name has a misspelled suite', () => {
+  const name = new RegExp(
+    `^[^.]+(\\.(contract|property))?(\\.(${SUITES.join('|')}))?\\.test\\.ts$`,
+  );
+  const misspelled = FILES.filter((file) => !name.test(basename(file)));
+  expect(misspelled, `the suites are ${SUITES.join(', ')}`).toEqual([]);
+});
+
+test('a unit test that needs a service process or Envoy is told where it belongs', async () => {
+  const advice = 'rename the file to NAME.system.test.ts';
+  await expect(startService()).rejects.toThrow(advice);
+  expect(() => describeWithEnvoy('misplaced', () => {})).toThrow(advice);
+});
+
+test('`npm run test:seeds` finds the seeded tests', () => {
+  const found = listSeededTests(ROOT);
+  expect(found).toContain('test/wire/rls/fuzz.test.ts');
+  expect(found).not.toContain('test/architecture.test.ts');
+});

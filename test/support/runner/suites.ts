@@ -1,0 +1,41 @@
+/**
+ * A file named `NAME.SUITE.test.ts` belongs to that suite. Any other file belongs to the suite that lists its folder, or
+ * else to `unit`. CONTRIBUTING.md says which suite to choose.
+ */
+const FOLDERS = {
+  unit: [],
+  combinations: ['combinations'],
+  system: ['conformance', 'integration', 'interop', 'simulation'],
+  faults: ['faults'],
+  serial: [],
+  extended: [],
+  shipped: ['shipped'],
+  kubernetes: ['kubernetes'],
+  footprint: ['footprint'],
+} as const satisfies Record<string, readonly string[]>;
+
+export type Suite = keyof typeof FOLDERS;
+
+export const SUITES = Object.keys(FOLDERS) as readonly Suite[];
+
+/** Returns glob patterns, relative to the repository root. */
+export function selectFiles(suite: Suite): { include: string[]; exclude: string[] } {
+  const folders =
+    suite === 'unit'
+      ? ['test', `test/!(${Object.values(FOLDERS).flat().join('|')})/**`]
+      : FOLDERS[suite].map((folder) => `test/${folder}/**`);
+  return {
+    include: [buildSuffixPattern(suite), ...folders.map((folder) => `${folder}/*.test.ts`)],
+    exclude: SUITES.filter((other) => other !== suite).map(buildSuffixPattern),
+  };
+}
+
+function buildSuffixPattern(suite: Suite): string {
+  return `test/**/*.${suite}.test.ts`;
+}
+
+/** Fails a misplaced test, which would otherwise pass on any machine that has what the test needs. */
+export function forbidInUnitSuite(action: string): void {
+  if (process.env['TEST_SUITE'] !== 'unit') return;
+  throw new Error(`a unit test cannot ${action}: rename the file to NAME.system.test.ts`);
+}
