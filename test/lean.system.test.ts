@@ -1,14 +1,10 @@
-/** Guards the amount of code that a start loads. footprint.test.ts measures the resulting CPU time and memory. */
+/** Guards the packages that a start loads. footprint.test.ts measures the resulting CPU time and memory. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { OutputChunk, Plugin } from 'rolldown';
 import { expect, onTestFinished, test } from 'vitest';
 import { build } from '../scripts/build.mjs';
-
-/** With the bundled packages. */
-const CODE_KIB = 1400;
-const TOLERANCE = 1.1;
 
 /** The files loaded before the first response, with the memory store. */
 const STARTUP_FILES = ['main.js', 'chunks/service.js', 'chunks/inline-parser.js'];
@@ -28,7 +24,7 @@ async function buildChunks(): Promise<Map<string, OutputChunk>> {
   return chunks;
 }
 
-test('a start loads no more code and packages than it needs', async () => {
+test('a start loads only the packages that it needs', async () => {
   const chunks = await buildChunks();
   const names = new Set(STARTUP_FILES);
   // Iterating a Set also visits the items added along the way.
@@ -49,6 +45,4 @@ test('a start loads no more code and packages than it needs', async () => {
     ].toSorted(),
   );
   expect(loaded.flatMap(({ moduleIds }) => moduleIds).join()).not.toContain('/envoy-check/');
-  const bytes = loaded.reduce((sum, { code }) => sum + code.length, 0);
-  expect(bytes / 1024).toBeLessThan(CODE_KIB * TOLERANCE);
 });

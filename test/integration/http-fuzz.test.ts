@@ -8,7 +8,7 @@ import { deriveSeed } from '../support/seeded.ts';
 import { startService } from '../support/service.ts';
 import { computeFuzzTimeoutMs, getFuzzRuns } from '../wire/fuzzing.ts';
 
-const RUNS = getFuzzRuns(480);
+const RUNS = getFuzzRuns(1200);
 /** Cases that run concurrently between two rate limit checks. */
 const BATCH = 8;
 const LIMIT = 1_000_000_000;

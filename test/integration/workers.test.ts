@@ -68,19 +68,82 @@ async function waitForHealthy(service: Service): Promise<void> {
   );
 }
 
+/**
+ * Scrapes before each connection. A worker answers a scrape after it has acknowledged the previous connection, so the
+ * supervisor then knows that worker's exact count.
+ */
+async function openSixCallers(service: Service): Promise<H2Client[]> {
+  const callers: H2Client[] = [];
+  while (callers.length < 6) {
+    await expect.poll(() => service.metric('weir_grpc_connections')).toBe(callers.length);
+    callers.push(...(await openCallers(service.ports.grpc, 1)));
+  }
+  return callers;
+}
+
+test('workers balance connections and aggregate metrics, even when one is killed and replaced', async () => {
+  // The service is new, because a supervisor counts closed connections until each worker's next heartbeat.
+  await using redis = await startRedis();
+  const env = { WORKERS: '3', LOG_LEVEL: 'info' };
+  await using service = await startService({ files: FILES, redisPort: redis.port, env });
+  const countCrashes = () => service.metric('weir_worker_restarts_total{cause="crashed"}');
+  const RULE = 'domain="shop",rule="user",limit="1000000/year"';
+  const counts = [
+    HITS,
+    'ratelimit_service_response_time_seconds_count{grpc_method="ShouldRateLimit"}',
+    'weir_answers_total{answer="ok",degraded="false"}',
+    'weir_answer_duration_seconds_count',
+    `weir_rule_hits_total{${RULE},outcome="within"}`,
+    CALLS,
+  ];
+  const read = () => Promise.all(counts.map((name) => service.metric(name)));
+  const before = await read();
+  const clients = await openSixCallers(service);
+  for (const [index, client] of clients.entries()) {
+    for (let call = 0; call <= index; call += 1) await client.call(REQUEST);
+  }
+  const firstScrape = await read();
+  await expect.poll(read).toEqual(before.map((count) => count + 21));
+  // A scrape fetches the workers' latest counts, but waits at most 2 s for them.
+  const wasCurrent = firstScrape[0] === (await read())[0];
+  expectTiming(() => expect(wasCurrent, 'the first scrape was current').toBe(true));
+  const [hits] = (await read()) as [number];
+  expect(await service.metric(`weir_rule_fullest_ratio{${RULE}}`)).toBe(hits / 1_000_000);
+  expect(await service.metric('weir_grpc_connections')).toBe(6);
+  expect(await service.metric('weir_workers{state="serving"}')).toBe(3);
+  expect(await service.get('debug', '/stats')).toContain(`shop.user.total_hits: ${hits}`);
+  expect(await service.get('debug', '/rlconfig')).toMatch(/^shop\.user: [^\n]+\n$/);
+  const json = `http://127.0.0.1:${service.ports.http}/json`;
+  const answer = await fetch(json, { method: 'POST', body: JSON.stringify(REQUEST) });
+  expect(await answer.json()).toMatchObject({ overallCode: 'OK' });
+  const profile = await service.get('debug', '/debug/pprof/profile?seconds=1');
+  expect(JSON.parse(profile)).toHaveProperty('nodes');
+
+  // A killed worker is replaced and counted, and no counter decreases.
+  const readTotals = () => Promise.all([service.metric(HITS), service.metric(CALLS)]);
+  const [hitsBefore, calls] = await until(readTotals, ([total]) => total > hits);
+  const [crashed, served] = [await countCrashes(), workerPids(service).length];
+  process.kill(workerPids(service).at(-1) as number, 'SIGKILL');
+  await until(
+    () => clients.filter(({ isOpen }) => isOpen).length,
+    (open) => open === 4,
+  );
+  await until(countCrashes, (now) => now === crashed + 1);
+  expect(await readTotals()).toEqual([hitsBefore, calls]);
+  await waitForHealthy(service);
+  // The others were not disturbed.
+  expect(clients.filter(({ isOpen }) => isOpen)).toHaveLength(4);
+  for (const client of clients) if (client.isOpen) await client.call(REQUEST);
+  for (const client of await openCallers(service.ports.grpc, 3)) await client.call(REQUEST);
+  await expect.poll(readTotals).toEqual([hitsBefore + 7, calls + 7]);
+  expect(workerPids(service)).toHaveLength(served + 1);
+});
+
 /** These tests share one service, so each checks only its own increments. */
 describe('several workers', () => {
   let [redis, service]: [RedisServer?, Service?] = [];
   let adminPort = '';
   const getService = (): Service => service as Service;
-  /** Waits for earlier connections to close, so that each worker gets about two. */
-  const openSixCallers = async (): Promise<H2Client[]> => {
-    await until(
-      () => getService().metric('weir_grpc_connections'),
-      (count) => count === 0,
-    );
-    return openCallers(getService().ports.grpc, 6);
-  };
   const restarts = (cause: string): Promise<number> =>
     getService().metric(`weir_worker_restarts_total{cause="${cause}"}`);
 
@@ -92,61 +155,6 @@ describe('several workers', () => {
   });
   afterAll(async () => {
     for (const part of [service, redis]) await part?.[Symbol.asyncDispose]();
-  });
-
-  test('balance connections and aggregate metrics, even when one is killed and replaced', async () => {
-    const RULE = 'domain="shop",rule="user",limit="1000000/year"';
-    const counts = [
-      HITS,
-      'ratelimit_service_response_time_seconds_count{grpc_method="ShouldRateLimit"}',
-      'weir_answers_total{answer="ok",degraded="false"}',
-      'weir_answer_duration_seconds_count',
-      `weir_rule_hits_total{${RULE},outcome="within"}`,
-      CALLS,
-    ];
-    const read = () => Promise.all(counts.map((name) => getService().metric(name)));
-    const before = await read();
-    const clients = await openSixCallers();
-    for (const [index, client] of clients.entries()) {
-      for (let call = 0; call <= index; call += 1) await client.call(REQUEST);
-    }
-    const firstScrape = await read();
-    await expect.poll(read).toEqual(before.map((count) => count + 21));
-    // A scrape fetches the workers' latest counts, but waits at most 2 s for them.
-    const wasCurrent = firstScrape[0] === (await read())[0];
-    expectTiming(() => expect(wasCurrent, 'the first scrape was current').toBe(true));
-    const [hits] = (await read()) as [number];
-    expect(await getService().metric(`weir_rule_fullest_ratio{${RULE}}`)).toBe(hits / 1_000_000);
-    expect(await getService().metric('weir_grpc_connections')).toBe(6);
-    expect(await getService().metric('weir_workers{state="serving"}')).toBe(3);
-    expect(await getService().get('debug', '/stats')).toContain(`shop.user.total_hits: ${hits}`);
-    expect(await getService().get('debug', '/rlconfig')).toMatch(/^shop\.user: [^\n]+\n$/);
-    const json = `http://127.0.0.1:${getService().ports.http}/json`;
-    const answer = await fetch(json, { method: 'POST', body: JSON.stringify(REQUEST) });
-    expect(await answer.json()).toMatchObject({ overallCode: 'OK' });
-    const profile = await getService().get('debug', '/debug/pprof/profile?seconds=1');
-    expect(JSON.parse(profile)).toHaveProperty('nodes');
-
-    // A killed worker is replaced and counted, and no counter decreases.
-    const readTotals = () => Promise.all([getService().metric(HITS), getService().metric(CALLS)]);
-    const [hitsBefore, calls] = await until(readTotals, ([total]) => total > hits);
-    const [crashed, served] = [await restarts('crashed'), workerPids(getService()).length];
-    process.kill(workerPids(getService()).at(-1) as number, 'SIGKILL');
-    await until(
-      () => restarts('crashed'),
-      (now) => now === crashed + 1,
-    );
-    expect(await readTotals()).toEqual([hitsBefore, calls]);
-    await waitForHealthy(getService());
-    // The supervisor may still count a closed connection until the next heartbeat, so a worker's share can be off by one.
-    const outcomes = await Promise.allSettled(clients.map((client) => client.call(REQUEST)));
-    const survivors = outcomes.filter(({ status }) => status === 'fulfilled').length;
-    expect([3, 4, 5]).toContain(survivors);
-    await expect.poll(() => getService().metric('weir_grpc_connections')).toBe(survivors);
-    for (const client of await openCallers(getService().ports.grpc, 3)) await client.call(REQUEST);
-    const added = survivors + 3;
-    await expect.poll(readTotals).toEqual([hitsBefore + added, calls + added]);
-    expect(workerPids(getService())).toHaveLength(served + 1);
   });
 
   test('use customer limits when computing an override', async () => {
@@ -161,7 +169,7 @@ describe('several workers', () => {
   });
 
   test('reload rules together and give a replacement the last valid rules', async () => {
-    const clients = await openSixCallers();
+    const clients = await openSixCallers(getService());
     const [version, loads, errors] = await Promise.all(
       LOADS.map((name) => getService().metric(name)),
     );

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { createBugEnv, type SourceBug } from '../../../support/planted-bug.ts';
-import { deriveSeed, SEED } from '../../../support/seeded.ts';
+import { deriveSeed } from '../../../support/seeded.ts';
 import { connect } from '../connect.ts';
 import { simulateDoubleFault } from './double-faults.ts';
 import { simulate } from './simulation.ts';
@@ -93,10 +93,7 @@ test('replicas converge on every acknowledged write', { timeout: SEEDS * 20_000 
   expect(acknowledged).toBeGreaterThan(3 * SEEDS);
 });
 
-/** These tests check the simulation, not Weir, so only `npm run test:seeds` plants more than one bug per kind of run. */
-const PLANTED = SEED === 1 ? BUGS.slice(3, 5) : BUGS;
-
-test.each(PLANTED)('finds the planted bug: $name', async ({ seed, finding, ...bug }) => {
+test.each(BUGS)('finds the planted bug: $name', async ({ seed, finding, ...bug }) => {
   const { port } = await startOwnRedis();
   const kind = finding === 'outdated intent' ? 'double-faults' : 'faults';
   const args = [MAIN, kind, String(port), String(seed), '1'];
