@@ -7,17 +7,20 @@ import { deriveCosts, predict } from './bench/plan-model.ts';
 import { BARE, type Programs } from './bench/programs.ts';
 import { formatReport } from './bench/report.ts';
 import { LOAD_ROWS, type Results } from './bench/rows.ts';
-import { SERVICE_MAIN } from './support/service.ts';
+import { parsePeer } from './bench/running-peer.ts';
+import { formatLimits } from './bench/traffic.ts';
+import { SERVICE_MAIN, startService } from './support/service.ts';
 
 describe('a row', { skip: process.platform !== 'linux' }, () => {
   const command = [process.execPath, SERVICE_MAIN];
 
-  async function measure(id: string, programs: Programs) {
+  async function measure(id: string, programs: Programs, peer?: string) {
     const results: Results = {};
     const failures: string[] = [];
     const rows = LOAD_ROWS.filter((row) => row.id === id);
     await measureLoads(rows, {
       programs,
+      runningPeer: peer === undefined ? undefined : parsePeer(peer),
       rounds: 1,
       roundMs: 20,
       values: 100,
@@ -30,16 +33,16 @@ describe('a row', { skip: process.platform !== 'linux' }, () => {
   test('counts only what Redis counted, and survives a column that fails', async () => {
     const { columns, failures } = await measure('saturation', {
       // This copy of the bare server gets a Redis, responds to every call, and counts nothing.
-      previous: { ...BARE },
+      baseline: { ...BARE },
       weir: { command },
     });
     const [round] = columns?.['weir'] ?? [];
     expect(round?.uncounted).toBe(0);
     for (const figure of ['serviceUs', 'redisUs', 'p99Ms', 'redisNetBytes'] as const)
       expect(round?.[figure], figure).toBeGreaterThan(0);
-    expect(columns?.['previous']).toEqual([]);
+    expect(columns?.['baseline']).toEqual([]);
     expect(failures[0]).toMatch(
-      /^row saturation, column previous: .* counted none of \d+ requests/,
+      /^row saturation, column baseline: .* counted none of \d+ requests/,
     );
   });
 
@@ -48,6 +51,46 @@ describe('a row', { skip: process.platform !== 'linux' }, () => {
     expect(failures).toEqual([]);
     expect(columns?.['bare']).toMatchObject([{ uncounted: 0 }]);
   });
+
+  test('counts the requests of a token bucket', async () => {
+    const { columns, failures } = await measure('token-bucket', { weir: { command } });
+    expect(failures).toEqual([]);
+    expect(columns?.['weir']).toMatchObject([{ uncounted: 0 }]);
+  });
+
+  test('measures a running peer', async () => {
+    await using peer = await startService({ files: { 'limits.yaml': formatLimits() } });
+    const address = `127.0.0.1:${peer.ports.grpc},${peer.child.pid}`;
+    const { columns, failures } = await measure('2000', {}, address);
+    expect(failures).toEqual([]);
+    expect(columns?.['running']).toMatchObject([{ uncounted: 0 }]);
+    expect(columns?.['running']?.[0]?.serviceUs).toBeGreaterThan(0);
+  });
+
+  test('prints the limits that a running peer lacks', async () => {
+    const files = { 'limits.yaml': formatLimits().replace('checkout', 'shop') };
+    await using peer = await startService({ files });
+    const { columns, failures } = await measure('2000', {}, `127.0.0.1:${peer.ports.grpc}`);
+    expect(columns?.['running']).toEqual([]);
+    expect(failures[0]).toContain(formatLimits());
+  });
+});
+
+test.each([
+  ['8081', 'expected HOST:PORT'],
+  ['localhost:99999', 'expected HOST:PORT'],
+  ['localhost:8081,x', 'expected HOST:PORT'],
+  ['localhost:8081,999999999', 'no process has the PID 999999999'],
+])('rejects --peer %s', (text, message) => {
+  expect(() => parsePeer(text)).toThrow(message);
+});
+
+test('compares with the baseline round by round', () => {
+  const weir = [11, 40, 30].map((serviceUs) => ({ serviceUs }));
+  const baseline = [10, 20, 30].map((serviceUs) => ({ serviceUs }));
+  expect(formatReport({ saturation: { weir, baseline, twin: baseline } })).toContain(
+    '| Saturation | 1.10 (1.00 to 2.00) | 1.00 (1.00 to 1.00) |',
+  );
 });
 
 test('recovers the unit costs from rows that follow the model', () => {
@@ -69,5 +112,6 @@ test('the performance page has the tables that the benchmark prints', () => {
   const listTitles = (text: string): string[] => text.match(/^\| [^|]+/gm) ?? [];
   const steps = { Import: [], 'Start from Redis': [], 'Start from a snapshot': [] };
   const [tables = ''] = formatReport({ customers: steps }).split('Measured / estimated');
-  expect(listTitles(page)).toEqual(listTitles(tables));
+  const [benchmarked = ''] = page.split('## Other measurements');
+  expect(listTitles(benchmarked)).toEqual(listTitles(tables));
 });

@@ -15,7 +15,8 @@ import { ClosedLoad } from './closed-load.ts';
 import { readCpuMs, readIoBytes, readPrivateBytes, readResidentBytes } from './process-usage.ts';
 import { BARE, type Program, startProgram, withNodeOption } from './programs.ts';
 import type { Figures, Load, LoadRow } from './rows.ts';
-import { KEYS } from './traffic.ts';
+import { sumUsedQuota, type Target } from './running-peer.ts';
+import { formatLimits, KEYS } from './traffic.ts';
 
 /** Every request adds 1 to exactly one counter that matches ARGV[1], in the key format of either service. */
 const SUM_COUNTERS = `local sum = 0
@@ -27,6 +28,7 @@ const UNDER_OVERLOAD = { REDIS_TIMEOUT: '5s', GRPC_OVERLOAD_CONTROL: 'false' };
 const SMALL_HEAP = '--max-heap-size=259';
 /** The share of a fixed-rate round that the p99 omits, because its connections are new. */
 const LEAD_RATIO = 0.1;
+const LOOPBACK = '127.0.0.1';
 const FILL = { connections: 4, inFlight: 32 };
 export const SEQUENTIAL = { connections: 1, inFlight: 1 };
 
@@ -42,23 +44,41 @@ interface Run extends Disposable {
 }
 
 /** Rows with the same key can share a deployment. */
-export function formatSetup({ servers, load, descriptors, hasSmallHeap }: LoadRow): string {
-  return [servers, load.kind, descriptors, hasSmallHeap].join();
+export function formatSetup({
+  servers,
+  load,
+  descriptors,
+  hasSmallHeap,
+  algorithm,
+}: LoadRow): string {
+  return [servers, load.kind, descriptors, hasSmallHeap, algorithm].join();
 }
 
 export class Deployment {
   readonly #resources = new AsyncDisposableStack();
-  #service!: Service;
-  /** Empty for the bare server. */
+  #target!: Target;
+  /** Null for a running peer. */
+  #service: Service | null = null;
+  /** Returns the number of requests that were counted so far. Null for the bare server. */
+  #readCount: (() => Promise<number>) | null = null;
+  /** Empty for the bare server and a running peer. */
   #redis: readonly RedisNode[] = [];
   #redisMemory: Figures = {};
   /** Fixed-rate rounds continue with the request at which the previous round ended. */
   #nextRequest = 0;
 
   /** Resolves when every counter exists. */
-  static async start(program: Program, row: LoadRow, requests: Requests): Promise<Deployment> {
+  static async start(
+    program: Program | Target,
+    row: LoadRow,
+    requests: Requests,
+  ): Promise<Deployment> {
     const deployment = new Deployment();
     try {
+      if ('port' in program) {
+        await deployment.#attach(program, requests);
+        return deployment;
+      }
       if (program !== BARE) await deployment.#startRedis(row.servers);
       await deployment.#startService(program, row);
       await deployment.#fill(requests, row.descriptors);
@@ -71,7 +91,7 @@ export class Deployment {
 
   /** Sends one call at a time. At a low rate, V8 would need minutes to optimize the code that runs once per batch. */
   async warmUp({ messages }: Requests, durationMs: number): Promise<void> {
-    const load = await openClosedLoad(this.#service, SEQUENTIAL, messages, () => {});
+    const load = await openClosedLoad(this.#target, SEQUENTIAL, messages, () => {});
     await load.run(durationMs);
     load.close();
   }
@@ -80,7 +100,7 @@ export class Deployment {
   async trickle({ messages }: Requests, perSecond: number, durationMs: number): Promise<void> {
     const ignore = (): void => {};
     const connection = new H2cConnection(
-      { port: this.#service.ports.grpc, path: SHOULD_RATE_LIMIT, messages },
+      { ...this.#target, path: SHOULD_RATE_LIMIT, messages },
       { onMessage: ignore, onEnd: ignore, onReadComplete: ignore, onClose: ignore },
     );
     await connection.ready;
@@ -98,16 +118,16 @@ export class Deployment {
     using closed =
       load.kind === 'closed' ? await this.#openClosed(load, requests, durationMs) : null;
     const degradedBefore = await this.#countDegraded(load);
-    const countBefore = await this.#sumCounters();
+    const countBefore = (await this.#readCount?.()) ?? 0;
     using open = load.kind === 'rate' ? await this.#startAtRate(load, requests, durationMs) : null;
     const run = (closed ?? open) as Run;
     const before = this.#readUsage();
     const { sent, p99Ms } = await run.finish();
     const after = this.#readUsage();
-    const { pid } = this.#service.child;
+    const { pid } = this.#target;
     const memory = { privateBytes: readPrivateBytes(pid), residentBytes: readResidentBytes(pid) };
-    const hasRedis = this.#redis.length > 0;
-    const stored = hasRedis ? (await this.#sumCounters()) - countBefore : sent;
+    const hasRedis = this.#target.redisPids.length > 0;
+    const stored = this.#readCount === null ? sent : (await this.#readCount()) - countBefore;
     // Weir later adds the hits of degraded calls to Redis, so the stored count can be too high.
     const counted = Math.min(stored, sent - ((await this.#countDegraded(load)) - degradedBefore));
     if (counted <= 0) throw new Error(`Redis counted none of ${sent} requests`);
@@ -128,6 +148,16 @@ export class Deployment {
     return this.#resources.disposeAsync();
   }
 
+  async #attach(peer: Target, { messages }: Requests): Promise<void> {
+    this.#target = peer;
+    let ownHits = 0;
+    this.#readCount = async () => {
+      ownHits += messages.length;
+      return (await sumUsedQuota(peer, messages)) - ownHits;
+    };
+    await this.#readCount();
+  }
+
   async #startRedis(servers: number): Promise<void> {
     const resources = this.#resources;
     if (servers > 1) {
@@ -143,22 +173,32 @@ export class Deployment {
     this.#redis = [node];
   }
 
-  async #startService(program: Program, { load, servers, hasSmallHeap }: LoadRow): Promise<void> {
+  async #startService(program: Program, row: LoadRow): Promise<void> {
+    const { load, servers, hasSmallHeap, algorithm } = row;
     const addresses = this.#redis.map(({ address }) => address).join();
     const env = {
       ...(servers > 1 && { REDIS_TYPE: 'CLUSTER', REDIS_URL: addresses }),
       ...(load.kind === 'closed' && UNDER_OVERLOAD),
     };
-    const options = { redisPort: this.#redis[0]?.port, env };
+    const files = { 'limits.yaml': formatLimits(algorithm) };
+    const options = { redisPort: this.#redis[0]?.port, env, files };
     const started = hasSmallHeap ? withNodeOption(program, SMALL_HEAP) : program;
     const service = await startProgram(started, options);
     this.#service = this.#resources.use(service);
+    const redisPids = this.#redis.map(({ pid }) => pid);
+    this.#target = { host: LOOPBACK, port: service.ports.grpc, pid: service.child.pid, redisPids };
+    if (program === BARE) return;
+    // Only a fixed window stores a plain count.
+    this.#readCount =
+      algorithm === undefined
+        ? () => this.#sumCounters()
+        : () => service.metricSum('weir_answers_total', 'answer="ok"', 'degraded="false"');
   }
 
   async #fill({ messages }: Requests, descriptors: number): Promise<void> {
     const emptyBytes = this.#sumRedis(readPrivateBytes);
     const redisBytes = this.#sumRedis(readResidentBytes) / this.#redis.length;
-    const load = await openClosedLoad(this.#service, FILL, messages, () => {});
+    const load = await openClosedLoad(this.#target, FILL, messages, () => {});
     await load.run(0, messages.length);
     load.close();
     const growth = this.#sumRedis(readPrivateBytes) - emptyBytes;
@@ -173,7 +213,7 @@ export class Deployment {
     durationMs: number,
   ): Promise<Run> {
     const latenciesUs = createHistogram();
-    const load = await openClosedLoad(this.#service, shape, messages, (latencyMs) =>
+    const load = await openClosedLoad(this.#target, shape, messages, (latencyMs) =>
       latenciesUs.record(Math.max(1, Math.round(latencyMs * 1000))),
     );
     await load.run(durationMs);
@@ -195,8 +235,8 @@ export class Deployment {
     if (this.#nextRequest + count > json.length) this.#nextRequest = 0;
     const requests = json.slice(this.#nextRequest, this.#nextRequest + count);
     this.#nextRequest += count;
-    const { grpc: port } = this.#service.ports;
-    const options = { port, requests, connections, durationMs, ratePerSecond: perSecond };
+    const { host, port } = this.#target;
+    const options = { host, port, requests, connections, durationMs, ratePerSecond: perSecond };
     const load = await LoadThread.start(options);
     const finish = async () => {
       const report = await load.done;
@@ -221,12 +261,12 @@ export class Deployment {
 
   /** Only Weir has this metric, and only its default timeout lets a call degrade. */
   async #countDegraded({ kind }: Load): Promise<number> {
-    if (kind === 'closed' || this.#redis.length === 0) return 0;
+    if (kind === 'closed' || this.#service === null || this.#redis.length === 0) return 0;
     return this.#service.metricSum('weir_answers_total', 'degraded="true"');
   }
 
   #readUsage() {
-    const { pid } = this.#service.child;
+    const { pid } = this.#target;
     return {
       serviceUs: readCpuMs(pid) * 1000,
       serviceBytes: readIoBytes(pid),
@@ -237,17 +277,17 @@ export class Deployment {
   }
 
   #sumRedis(read: (pid: number) => number): number {
-    return this.#redis.reduce((sum, { pid }) => sum + read(pid), 0);
+    return this.#target.redisPids.reduce((sum, pid) => sum + read(pid), 0);
   }
 }
 
 /** The load tolerates failed calls. */
 export function openClosedLoad(
-  { ports }: Service,
+  { host = LOOPBACK, port }: { readonly host?: string; readonly port: number },
   shape: { readonly connections: number; readonly inFlight: number },
   messages: readonly Uint8Array[],
   onEnd: (latencyMs: number) => void,
 ): Promise<ClosedLoad> {
-  const target = { host: '127.0.0.1', port: ports.grpc, responseBytesMin: 0 };
+  const target = { host, port, responseBytesMin: 0 };
   return ClosedLoad.open({ ...target, ...shape, messages, onEnd });
 }

@@ -50,7 +50,7 @@ async function measureConnection(service: Service): Promise<number> {
   const before = readPrivateBytes(service.child.pid);
   using connections = new DisposableStack();
   for (let count = 0; count < CONNECTIONS; count += 1) {
-    const load = await openClosedLoad(service, SEQUENTIAL, messages, () => {});
+    const load = await openClosedLoad({ port: service.ports.grpc }, SEQUENTIAL, messages, () => {});
     connections.defer(() => load.close());
     await load.run(0, 1);
   }

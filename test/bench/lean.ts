@@ -9,11 +9,11 @@ import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';
 import { median } from './median.ts';
 import { readCpuMs, readPrivateBytes, readWakeUps } from './process-usage.ts';
-import { LIMITS } from './traffic.ts';
+import { formatLimits } from './traffic.ts';
 
 export const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const BARE = `require('node:http').createServer((_, response) => response.end()).listen(process.argv[1])`;
-const FILES = { 'limits.yaml': LIMITS };
+const FILES = { 'limits.yaml': formatLimits() };
 /** A shipped start has only its own bytecode, not the tests' compile cache. */
 const NO_CACHE = { NODE_COMPILE_CACHE: '' };
 

@@ -2,7 +2,10 @@
  * `npm run bench` measures the figures in docs/reference/performance.md and the unit costs of `weir plan`. It needs
  * Linux and an idle machine. After each row, it saves the report in .cache/bench-results.md.
  *
- * - `--peer-command PATH` starts envoyproxy/ratelimit. Without it, the peer's columns stay empty.
+ * - `--peer-command PATH` starts envoyproxy/ratelimit for comparison. `--peer` alone starts the `ratelimit` on the PATH.
+ * - `--peer HOST:PORT[,PID[,REDIS_PID]]` compares with a service that is already running (see running-peer.ts).
+ * - `--baseline DIR` compares with another checkout instead of the previous release. That checkout runs twice, to show
+ *   the noise. `--baseline none` omits the comparison.
  * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `customers` and `cpu-limit`, which
  *   needs root, run only if named.
  * - `--report` measures nothing, and formats the saved results again.
@@ -17,6 +20,7 @@ import { cpus } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { build } from '../../scripts/build.mjs';
+import { fromPath } from '../../scripts/part-sources.mjs';
 import { parseInteger } from '../../src/cli/options.ts';
 import { findRedisProgram } from '../support/parts.ts';
 import { measureCpuLimit } from './cpu-limit.ts';
@@ -27,9 +31,10 @@ import { runLeasedRates } from './leased-rates.ts';
 import { measureLoads, type Session } from './measure.ts';
 import { describePinning, pinGenerator } from './one-core.ts';
 import { measureBackgroundLoad } from './process-usage.ts';
-import { buildPrograms } from './programs.ts';
+import { buildPrograms, PREVIOUS } from './programs.ts';
 import { formatProgress, formatReport } from './report.ts';
 import { LOAD_ROWS, type Results } from './rows.ts';
+import { parsePeer } from './running-peer.ts';
 
 const SAVED = fileURLToPath(new URL('../../.cache/bench-results', import.meta.url));
 const DEFAULT_ROWS = ['idle', ...LOAD_ROWS.map(({ id }) => id)];
@@ -39,6 +44,11 @@ const ALL_ROWS = [...DEFAULT_ROWS, 'customers', 'cpu-limit'];
 const BUSY_CORES_MAX = 0.3;
 
 const { values: options } = parseArgs({
+  // parseArgs has no optional values.
+  args: process.argv.slice(2).map((arg, index, args) => {
+    const hasValue = args[index + 1]?.startsWith('--') === false;
+    return arg === '--peer' && !hasValue ? '--peer=' : arg;
+  }),
   options: {
     'peer-command': { type: 'string' },
     rows: { type: 'string' },
@@ -53,11 +63,13 @@ const { values: options } = parseArgs({
     control: { type: 'string' },
     cost: { type: 'boolean' },
     sizing: { type: 'boolean' },
-    peer: { type: 'string', default: process.env['BENCH_OTHER'] ?? '' },
+    peer: { type: 'string' },
+    baseline: { type: 'string' },
   },
 });
-if (options.peer !== '')
-  throw new Error('cannot tell which requests a running peer counts: use --peer-command instead');
+// These variables predate `--peer`.
+const { BENCH_OTHER, BENCH_OTHER_PID } = process.env;
+const peer = options.peer ?? (BENCH_OTHER && [BENCH_OTHER, BENCH_OTHER_PID].filter(Boolean).join());
 const rounds = parseInteger('--rounds', options.rounds ?? (options.quick ? '1' : '5'), 1, 99);
 const presetRows = options.customers ? ['customers'] : options.quick ? QUICK_ROWS : undefined;
 const selectedRows = options.rows?.split(',') ?? presetRows;
@@ -84,7 +96,8 @@ async function measure(): Promise<void> {
     rounds,
     roundMs: parseInteger('--round-ms', options['round-ms'], 10, 60_000),
     values: parseInteger('--values', options.values, 1, 1e6),
-    programs: buildPrograms(options['peer-command']?.split(' ')),
+    runningPeer: peer ? parsePeer(peer) : undefined,
+    programs: buildPrograms(findPeerCommand(), options.baseline),
     onResults: (finished) => {
       Object.assign(results, finished);
       save();
@@ -96,6 +109,7 @@ async function measure(): Promise<void> {
     },
   };
   console.log(await describeMachine());
+  console.log(`Baseline: ${options.baseline ?? `Weir ${PREVIOUS.version}`}`);
   pinGenerator();
   // A row that fails must not show the results of an earlier run.
   for (const row of rows) results[row] = {};
@@ -106,6 +120,18 @@ async function measure(): Promise<void> {
   if (rows.includes('cpu-limit')) await measureCpuLimit(session).catch(fail('cpu-limit'));
   if (rows.includes('customers'))
     await measureCustomers(customers, session).catch(fail('customers'));
+}
+
+function findPeerCommand(): string[] | undefined {
+  const command = options['peer-command']?.split(' ');
+  if (command !== undefined || options.peer !== '') return command;
+  try {
+    return [fromPath('ratelimit')];
+  } catch {
+    throw new Error(
+      'cannot start the peer: no ratelimit on the PATH. Pass --peer-command PATH, or --peer HOST:PORT if it is running',
+    );
+  }
 }
 
 function save(): string {

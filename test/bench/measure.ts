@@ -6,10 +6,12 @@ import { requestBytes } from '../support/clients/request-bytes.ts';
 import { Deployment, formatSetup, type Requests } from './deployment.ts';
 import type { Program, Programs } from './programs.ts';
 import type { Column, Figures, LoadRow, Results } from './rows.ts';
+import type { Target } from './running-peer.ts';
 import { buildRequests } from './traffic.ts';
 
 export interface Session {
   readonly programs: Programs;
+  readonly runningPeer?: Target | undefined;
   readonly rounds: number;
   readonly roundMs: number;
   /** The number of distinct values of each descriptor. */
@@ -31,7 +33,7 @@ const LOW_RATE_WARM_UP_ROUNDS = 14;
 interface Cell {
   readonly row: LoadRow;
   readonly column: Column;
-  readonly program: Program;
+  readonly program: Program | Target;
   /** Identifies the cell's deployment. */
   readonly key: string;
   readonly rounds: Figures[];
@@ -41,7 +43,7 @@ interface Cell {
 export async function measureLoads(rows: readonly LoadRow[], session: Session): Promise<void> {
   await using runner = new Runner(session);
   for (const together of Map.groupBy(rows, ({ id, turnsWith }) => turnsWith ?? id).values()) {
-    const cells = together.flatMap((row) => listCells(row, session.programs));
+    const cells = together.flatMap((row) => listCells(row, session));
     await runner.stopOthers(together.map(formatSetup));
     // These rounds are discarded, because V8 optimizes the code again for each kind of load.
     for (const cell of cells) await runner.tryRound(cell);
@@ -58,9 +60,9 @@ export async function measureLoads(rows: readonly LoadRow[], session: Session): 
   }
 }
 
-function listCells(row: LoadRow, programs: Programs): Cell[] {
+function listCells(row: LoadRow, { programs, runningPeer }: Session): Cell[] {
   return row.columns.flatMap((column) => {
-    const program = programs[column];
+    const program = column === 'running' ? runningPeer : programs[column];
     const key = `${formatSetup(row)} ${column}`;
     return program === undefined ? [] : [{ row, column, program, key, rounds: [], failures: 0 }];
   });

@@ -38,7 +38,8 @@ export function readPrivateBytes(pid: number | null): number {
 }
 
 /** Returns the bytes read and written. For a server under load, nearly all of them are network traffic. */
-export function readIoBytes(pid: number): number {
+export function readIoBytes(pid: number | null): number {
+  if (pid === null) return Number.NaN;
   const text = readFileSync(`/proc/${pid}/io`, 'utf8');
   return Number(/^rchar: (\d+)/m.exec(text)?.[1]) + Number(/^wchar: (\d+)/m.exec(text)?.[1]);
 }

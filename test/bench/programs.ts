@@ -1,35 +1,49 @@
 /** Builds and starts the program of each column. Weir runs as `weir serve` from its package. */
 import { execFileSync } from 'node:child_process';
-import { cpSync, rmSync, symlinkSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { cpSync, existsSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readParts } from '../support/parts.ts';
 import { type Service, type ServiceOptions, startService } from '../support/service.ts';
 import { PIN } from './one-core.ts';
 import type { Column } from './rows.ts';
-import { LIMITS } from './traffic.ts';
+import { formatLimits } from './traffic.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 export const PREVIOUS = { version: '0.5.0', part: 'weir05' } as const;
+const NOT_COPIED = new Set(['.cache', '.git', 'dist', 'node_modules', 'test', 'tools']);
 
 export interface Program {
   readonly command: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** A column without a program stays empty. */
+/** A column without a program is omitted. */
 export type Programs = Readonly<Partial<Record<Column, Program>>>;
 
 export const BARE: Program = {
   command: [process.execPath, join(ROOT, 'test/bench/bare-server.cjs')],
 };
 
-export function buildPrograms(peerCommand: readonly string[] | undefined): Programs {
-  const own = { weir: buildWeir(ROOT), previous: buildWeir(copyPrevious()), bare: BARE };
+/** `baseline` is the directory of another checkout, or `none`. It defaults to the previous release. */
+export function buildPrograms(
+  peerCommand: readonly string[] | undefined,
+  baseline: string | undefined,
+): Programs {
+  const own = { ...buildBaseline(baseline), weir: buildWeir(ROOT), bare: BARE };
   if (peerCommand === undefined) return own;
   // The peer's README recommends 150us to 500us.
   const pipelined = { command: peerCommand, env: { REDIS_PIPELINE_WINDOW: '150us' } };
   return { ...own, peer: { command: peerCommand }, pipelined };
+}
+
+function buildBaseline(directory: string | undefined): Programs {
+  if (directory === 'none') return {};
+  if (directory === undefined) return { baseline: buildWeir(copyCheckout(findPrevious())) };
+  if (!existsSync(join(directory, 'src/cli/weir.ts')))
+    throw new Error(`invalid --baseline '${directory}': expected a checkout of Weir, or 'none'`);
+  const baseline = buildWeir(copyCheckout(directory));
+  return { baseline, twin: baseline };
 }
 
 function buildWeir(root: string): Program {
@@ -39,14 +53,19 @@ function buildWeir(root: string): Program {
   return { command: [process.execPath, join(root, 'dist/cli/weir.js'), 'serve'], env };
 }
 
-/** The fetched release has no bundler, so the copy uses this tree's packages. */
-function copyPrevious(): string {
+function findPrevious(): string {
   const part = readParts()[PREVIOUS.part];
   if (part.kind === 'absent') throw new Error(part.reason);
-  const copy = join(ROOT, '.cache/bench-previous');
+  return join(part.path, '../..');
+}
+
+/** The fetched release has no bundler, so the copy uses this tree's packages. */
+function copyCheckout(directory: string): string {
+  const copy = join(ROOT, '.cache/bench-baseline');
   rmSync(copy, { recursive: true, force: true });
-  const filter = (path: string): boolean => !['node_modules', 'test'].includes(basename(path));
-  cpSync(join(part.path, '../..'), copy, { recursive: true, filter });
+  for (const name of readdirSync(directory)) {
+    if (!NOT_COPIED.has(name)) cpSync(join(directory, name), join(copy, name), { recursive: true });
+  }
   symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
   return copy;
 }
@@ -71,7 +90,7 @@ export function startProgram(
   options: Pick<ServiceOptions, 'redisPort' | 'env' | 'files'>,
 ): Promise<Service> {
   return startService({
-    files: { 'limits.yaml': LIMITS },
+    files: { 'limits.yaml': formatLimits() },
     ...options,
     env: { ...PRODUCTION, ...env, ...options.env },
     command,

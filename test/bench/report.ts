@@ -1,25 +1,40 @@
 /** Formats the results as Markdown. docs/reference/performance.md has the same tables. */
 import packageJson from '../../package.json' with { type: 'json' };
 import { MEASURED_COSTS, type UnitCosts } from '../../src/cli/measured-costs.ts';
+import { median } from './median.ts';
 import { deriveCosts, PLAN_MARGIN, PLANNED, predict, SOURCES } from './plan-model.ts';
-import { PREVIOUS } from './programs.ts';
-import { COLUMNS, type Column, type Figure, LOAD_ROWS, type Results, readMedian } from './rows.ts';
+import {
+  COLUMNS,
+  type Column,
+  type Figure,
+  type Figures,
+  LOAD_ROWS,
+  type Results,
+  readMedian,
+} from './rows.ts';
 
 const TITLES: Readonly<Record<Column, string>> = {
   weir: `Weir ${packageJson.version}`,
-  previous: `Weir ${PREVIOUS.version}`,
+  baseline: 'Baseline',
+  twin: 'Baseline again',
   bare: 'Bare Node.js',
   peer: 'ratelimit',
   pipelined: 'ratelimit, pipelined',
+  running: 'Running peer',
 };
 const MIB = 2 ** 20;
-/** The checks list every figure that exceeds the previous release's by more than this factor. */
+/** The checks list every figure that exceeds the baseline's by more than this factor. */
 const REGRESSION_MAX = 1.05;
 
 type Line = readonly [title: string, row: string, figure: Figure, unit: number];
 
 const listLoads = (figure: Figure): Line[] =>
-  LOAD_ROWS.filter(({ isForPlan }) => !isForPlan).map(({ id, title }) => [title, id, figure, 1]);
+  LOAD_ROWS.filter(({ isForPlan, algorithm }) => !isForPlan && !algorithm).map(({ id, title }) => [
+    title,
+    id,
+    figure,
+    1,
+  ]);
 
 const TABLES: Readonly<Record<string, readonly Line[]>> = {
   'Service CPU (µs/request)': listLoads('serviceUs'),
@@ -41,18 +56,23 @@ const TABLES: Readonly<Record<string, readonly Line[]>> = {
 };
 
 export function formatReport(results: Results): string {
-  const tables = Object.entries(TABLES).map(([heading, lines]) =>
-    formatTable(
-      [heading, ...COLUMNS.map((column) => TITLES[column])],
+  const tables = Object.entries(TABLES).map(([heading, lines]) => {
+    const columns = COLUMNS.filter(
+      (column) => column === 'weir' || lines.some(([, row]) => results[row]?.[column]),
+    );
+    return formatTable(
+      [heading, ...columns.map((column) => TITLES[column])],
       lines.map(([title, row, figure, unit]) => [
         title,
-        ...COLUMNS.map((column) => formatNumber(readMedian(results, row, column, figure) / unit)),
+        ...columns.map((column) => formatNumber(readMedian(results, row, column, figure) / unit)),
       ]),
-    ),
-  );
+    );
+  });
   return [
     ...tables,
+    formatAlgorithms(results),
     formatCustomers(results),
+    ...formatPairedCpu(results),
     'Measured / estimated by `weir plan`, with its current unit costs:',
     formatPlanTable(results),
     `Unit costs that fit these rows, for src/cli/measured-costs.ts:`,
@@ -76,6 +96,42 @@ export function formatProgress(results: Results): string {
   return lines.join('\n');
 }
 
+function formatAlgorithms(results: Results): string {
+  const others = LOAD_ROWS.filter(({ algorithm }) => algorithm);
+  const figures = ['serviceUs', 'redisUs', 'counterBytes'] as const;
+  const rows = [{ id: 'saturation', title: 'Fixed window' }, ...others].map(({ id, title }) => [
+    title,
+    ...figures.map((figure) => formatNumber(readMedian(results, id, 'weir', figure))),
+  ]);
+  const titles = [
+    'Weir CPU (µs/request)',
+    'Redis CPU (µs/request)',
+    'Redis memory (bytes/counter)',
+  ];
+  return formatTable(['Algorithm', ...titles], rows);
+}
+
+/** Dividing within each round cancels the machine's drift. Returns no table if there is no baseline. */
+function formatPairedCpu(results: Results): string[] {
+  const rows = LOAD_ROWS.flatMap(({ id, title }) => {
+    const { weir = [], baseline = [], twin = [] } = results[id] ?? {};
+    if (baseline.length === 0) return [];
+    return [[title, formatCpuRatios(weir, baseline), formatCpuRatios(twin, baseline)]];
+  });
+  const titles = ['Service CPU / baseline: median (range)', TITLES.weir, TITLES.twin];
+  return rows.length === 0 ? [] : [formatTable(titles, rows)];
+}
+
+function formatCpuRatios(rounds: readonly Figures[], baseline: readonly Figures[]): string {
+  // After a failed round, the others no longer pair up.
+  if (rounds.length !== baseline.length) return '';
+  const ratios = rounds.map(
+    ({ serviceUs }, index) => Number(serviceUs) / Number(baseline[index]?.serviceUs),
+  );
+  const range = [Math.min(...ratios), Math.max(...ratios)].map((ratio) => ratio.toFixed(2));
+  return `${median(ratios).toFixed(2)} (${range.join(' to ')})`;
+}
+
 function formatCustomers(results: Results): string {
   const rows = Object.keys(results['customers'] ?? {}).map((step) => [
     step,
@@ -87,7 +143,9 @@ function formatCustomers(results: Results): string {
 
 /** Returns the ratios in the order of PLANNED. A figure that is not measured or not estimated is NaN. */
 function compareWithPlan(results: Results): (readonly [row: string, ratios: number[]])[] {
-  return LOAD_ROWS.filter(({ id }) => results[id]?.['weir']?.length).map((row) => {
+  // The model covers only fixed windows.
+  const rows = LOAD_ROWS.filter(({ id, algorithm }) => !algorithm && results[id]?.['weir']?.length);
+  return rows.map((row) => {
     const planned = predict(row, results, MEASURED_COSTS);
     const compare = (figure: Figure): number =>
       readMedian(results, row.id, 'weir', figure) / (planned[figure] ?? Number.NaN);
@@ -120,8 +178,8 @@ function listFindings(results: Results): string[] {
   const regressions = Object.entries(TABLES).flatMap(([heading, lines]) =>
     lines.flatMap(([title, row, figure]) => {
       const read = (column: Column): number => readMedian(results, row, column, figure);
-      const ratio = read('weir') / read('previous');
-      const finding = `- ${heading}, ${title}: ${ratio.toFixed(2)}× that of ${PREVIOUS.version}.`;
+      const ratio = read('weir') / read('baseline');
+      const finding = `- ${heading}, ${title}: ${ratio.toFixed(2)}× that of the baseline.`;
       return ratio > REGRESSION_MAX ? [finding] : [];
     }),
   );

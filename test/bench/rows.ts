@@ -1,8 +1,14 @@
 /** What the benchmark measures: the rows and columns of the tables in docs/reference/performance.md. */
 import { median } from './median.ts';
+import type { Algorithm } from './traffic.ts';
 
-/** `bare` is the control. `peer` is envoyproxy/ratelimit, and `pipelined` is the peer with REDIS_PIPELINE_WINDOW. */
-export const COLUMNS = ['weir', 'previous', 'bare', 'peer', 'pipelined'] as const;
+/**
+ * `baseline` is another version of Weir, and `twin` is a second process of that version, which shows the noise. `bare`
+ * is the control. `peer` is envoyproxy/ratelimit, `pipelined` adds REDIS_PIPELINE_WINDOW, and `running` is a service that
+ * the user has started.
+ */
+const WEIR_COLUMNS = ['weir', 'baseline', 'twin'] as const;
+export const COLUMNS = [...WEIR_COLUMNS, 'bare', 'peer', 'pipelined', 'running'] as const;
 export type Column = (typeof COLUMNS)[number];
 
 export type Load =
@@ -16,6 +22,8 @@ export interface LoadRow {
   readonly columns: readonly Column[];
   readonly load: Load;
   readonly descriptors: number;
+  /** Defaults to a fixed window. */
+  readonly algorithm?: Algorithm;
   /** Several Redis servers form a cluster. */
   readonly servers: number;
   /** Gives Node.js the heap of a 512 MiB container. */
@@ -31,7 +39,7 @@ const CONNECTIONS = 4;
 const SATURATION: Load = { kind: 'closed', connections: CONNECTIONS, inFlight: 400 };
 const atRate = (perSecond: number): Load => ({ kind: 'rate', connections: CONNECTIONS, perSecond });
 const FOR_PLAN = { columns: ['weir'], isForPlan: true } as const;
-const ON_CLUSTER = { columns: ['weir', 'previous', 'peer', 'pipelined'], servers: 3 } as const;
+const ON_CLUSTER = { columns: [...WEIR_COLUMNS, 'peer', 'pipelined'], servers: 3 } as const;
 
 function defineRow(id: string, title: string, load: Load, rest: Partial<LoadRow> = {}): LoadRow {
   return { id, title, load, columns: COLUMNS, descriptors: 3, servers: 1, ...rest };
@@ -45,13 +53,23 @@ export const LOAD_ROWS: readonly LoadRow[] = [
   defineRow('10000', '10,000 requests/s', atRate(10_000), FOR_PLAN),
   defineRow('saturation', 'Saturation', SATURATION),
   defineRow('small-heap', 'Saturation, 512 MiB', SATURATION, {
-    columns: ['weir', 'previous'],
+    columns: WEIR_COLUMNS,
     hasSmallHeap: true,
     turnsWith: 'saturation',
   }),
   defineRow('one-descriptor', 'Saturation, 1 descriptor', SATURATION, {
     ...FOR_PLAN,
     descriptors: 1,
+    turnsWith: 'saturation',
+  }),
+  defineRow('token-bucket', 'Token bucket', SATURATION, {
+    columns: ['weir'],
+    algorithm: 'token_bucket',
+    turnsWith: 'saturation',
+  }),
+  defineRow('sliding-window', 'Sliding window', SATURATION, {
+    columns: ['weir'],
+    algorithm: 'sliding_window',
     turnsWith: 'saturation',
   }),
   defineRow('connections', '200 connections', { kind: 'closed', connections: 200, inFlight: 200 }),
