@@ -95,7 +95,7 @@ export class Message {
     return rest.length === 0 ? value : value.getChild(...(rest as [string]));
   }
 
-  /** Like Envoy, this accepts a single message in place of a list. */
+  /** Like Envoy, this treats a single message as a one-element list. */
   getList(name: string): readonly Message[] {
     const value = this.get(name) ?? [];
     const list = Array.isArray(value) ? value : [value];
