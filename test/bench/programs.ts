@@ -32,9 +32,11 @@ export function buildPrograms(
 ): Programs {
   const own = { ...buildBaseline(baseline), weir: buildWeir(ROOT), bare: BARE };
   if (peerCommand === undefined) return own;
+  // This is the peer's default.
+  const peer = { command: peerCommand, env: { REDIS_TIMEOUT: '10s' } };
   // The peer's README recommends 150us to 500us.
-  const pipelined = { command: peerCommand, env: { REDIS_PIPELINE_WINDOW: '150us' } };
-  return { ...own, peer: { command: peerCommand }, pipelined };
+  const pipelined = { ...peer, env: { ...peer.env, REDIS_PIPELINE_WINDOW: '150us' } };
+  return { ...own, peer, pipelined };
 }
 
 function buildBaseline(directory: string | undefined): Programs {
