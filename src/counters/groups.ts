@@ -114,6 +114,7 @@ export function createInternalCharge(name: CounterName, limit: Limit, hits: numb
     degraded: null,
     before: 0,
     after: 0,
+    appliedHits: 0,
     resetMs: 0,
   };
 }

@@ -55,8 +55,13 @@ export interface Charge extends CounterName {
   isGuess?: boolean;
   /** Reading: the count before this charge. */
   before: number;
-  /** Reading: the count after this charge. */
+  /** Reading: the count to compare with the limit. If the charge exceeds the limit, this includes unapplied hits too. */
   after: number;
+  /**
+   * Reading: the hits that the store added, which are negative for a refund. The stored count is `before` plus these.
+   * A retry reports the hits of its first attempt.
+   */
+  appliedHits: number;
   /** Reading: the remaining quota, from a store that holds only a share of the limit. Otherwise -1 or absent. */
   left?: number;
   /** Reading: the time until the window ends, by the store's clock. At least 1. */

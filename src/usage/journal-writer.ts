@@ -98,7 +98,7 @@ export class JournalWriter {
     const nonce = nonceGroup?.charges[0];
     const onComplete = (): void => {
       this.#writesInFlight -= 1;
-      const isRetry = nonce?.degraded === null && nonce.after - nonce.before !== nonce.hits;
+      const isRetry = nonce?.degraded === null && nonce.appliedHits !== nonce.hits;
       this.#addTotals(group, isRetry);
       listener.onComplete(groups);
     };

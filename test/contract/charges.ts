@@ -34,6 +34,7 @@ export function charge(fields: TestCharge): Charge {
     degraded: null,
     before: Number.NaN,
     after: Number.NaN,
+    appliedHits: Number.NaN,
     resetMs: Number.NaN,
     ...(Object.fromEntries(chargeFields) as { key: string }),
     limit: buildLimit(fields),

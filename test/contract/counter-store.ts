@@ -10,6 +10,7 @@ import {
   type CounterStore,
 } from '../../src/limiter/counter-store.ts';
 import { fc } from '../support/seeded.ts';
+import { appliedHitsContract } from './applied-hits.ts';
 import {
   allOrNothingGroup,
   buildGroup,
@@ -242,6 +243,7 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
       expect(readings(groups)).toEqual([[`${COUNT_MAX - 1}>${COUNT_MAX}`], [max], [max]]);
     });
 
+    appliedHitsContract(() => store, uniqueKey);
     dependentGroupsContract(() => store, uniqueKey);
     inFlightContract(() => store, uniqueKey);
 

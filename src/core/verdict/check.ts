@@ -51,6 +51,7 @@ export class Check {
   hasNoReading = false;
   before = 0;
   after = 0;
+  appliedHits = 0;
   /** The remaining quota if the store reports it directly, or -1 if it is derived from `after`. */
   left = -1;
   resetMs = 0;

@@ -17,6 +17,7 @@ export interface ForcedReading {
   readonly isRefund: boolean;
   before: number;
   after: number;
+  appliedHits: number;
   resetMs: DurationMs;
 }
 
@@ -40,5 +41,6 @@ export function writeForcedReading(
   const { limit, hits, isRefund } = reading;
   reading.before = 0;
   reading.after = outcome === 'open' || isRefund ? 0 : limit.capacity + Math.max(1, hits);
+  reading.appliedHits = 0;
   reading.resetMs = limit.window.computeRemainingMs(now);
 }

@@ -22,7 +22,6 @@ import { addHits } from '../count.ts';
 import { createInternalGroup, IGNORE_RESULT } from '../groups.ts';
 import type { MemoryCounterStore } from '../memory/memory-counter-store.ts';
 import { computeSlice } from '../memory/requests-in-flight.ts';
-import { computeStoredCount } from './last-readings.ts';
 
 export interface LocalFallback {
   /** In-memory counters of this process. */
@@ -120,11 +119,12 @@ function chargeFallback(
   if (localGroup.isRepeat) group.isRepeat = true;
   for (const [index, charge] of charges.entries()) {
     const reading = localCharges[index] as Charge;
-    const isCounted = computeStoredCount(reading, isAllOrNothing) > reading.before;
-    if (replicas > 1 && isCounted) addOtherReplicas(reading, local, localGroup.isRepeat);
-    const { before, after, resetMs, slot = 0 } = reading;
+    if (replicas > 1 && reading.appliedHits > 0)
+      addOtherReplicas(reading, local, localGroup.isRepeat);
+    const { before, after, appliedHits, resetMs, slot = 0 } = reading;
     charge.before = before;
     charge.after = after;
+    charge.appliedHits = appliedHits;
     charge.resetMs = resetMs;
     if (store.isGuess(reading)) charge.isGuess = true;
     if (slot > 0) charge.slot = -slot;
@@ -144,6 +144,7 @@ function mayHoldSlot({ limit, hits }: Charge): boolean {
 function writeUntrackedSlot(charge: Charge, isAllowed: boolean, now: WallMs): void {
   charge.before = 0;
   charge.after = isAllowed && !charge.isRefund ? charge.hits : 0;
+  charge.appliedHits = charge.after;
   charge.resetMs = CONCURRENCY_RETRY_MS;
   if (charge.after > 0) charge.slot = -computeSlice(charge.limit.window, now);
 }

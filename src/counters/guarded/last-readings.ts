@@ -2,13 +2,7 @@
  * Copies the shared store's readings to the in-memory fallback counters, so that an exceeded limit stays exceeded
  * during an outage. Each reading overwrites the fallback's count, including hits that the fallback counted itself.
  */
-import { isOver } from '../../core/verdict/reading.ts';
-import {
-  type Charge,
-  type ChargeGroup,
-  ChargePolicy,
-  IDEMPOTENCY_MS,
-} from '../../limiter/counter-store.ts';
+import { type Charge, type ChargeGroup, IDEMPOTENCY_MS } from '../../limiter/counter-store.ts';
 import { addHits } from '../count.ts';
 import type { MemoryCounterStore } from '../memory/memory-counter-store.ts';
 
@@ -22,20 +16,16 @@ const USAGE_THRESHOLD_DIVISOR = 20;
 
 /** `pendingHits` lists, per charge, the hits not yet sent to the store after an outage. Null means none. */
 export function copyReadings(
-  { charges, policy, requestId }: ChargeGroup,
+  { charges, requestId }: ChargeGroup,
   pendingHits: readonly number[] | null,
   local: MemoryCounterStore,
 ): void {
-  const isAllOrNothing = policy === ChargePolicy.ALL_OR_NOTHING;
   const mayBeRetry = requestId !== '';
   for (let index = 0; index < charges.length; index += 1) {
     const charge = charges[index] as Charge;
     if (mayBeRetry && mayBeStale(charge)) continue;
     const { limit } = charge;
-    const reading =
-      isAllOrNothing || limit.window.isMetered
-        ? computeStoredCount(charge, isAllOrNothing)
-        : charge.after;
+    const reading = charge.before + charge.appliedHits;
     const count =
       pendingHits === null ? reading : Math.max(0, addHits(reading, pendingHits[index] as number));
     const isAboveThreshold = count > 0 && count * USAGE_THRESHOLD_DIVISOR >= limit.capacity;
@@ -53,16 +43,6 @@ export function copyReadings(
 function needsFallback({ limit }: Charge): boolean {
   const { failureMode, isCritical } = limit;
   return failureMode === 'local' || (failureMode === 'error' && isCritical);
-}
-
-/**
- * Returns the stored count. A rejected charge reports `after` as if it had been applied, even if it changed nothing.
- */
-export function computeStoredCount(charge: Charge, isAllOrNothing: boolean): number {
-  const { isBinding, isPayment, requiresQuota, limit, before, after } = charge;
-  if (requiresQuota === true) return before;
-  const changesNothing = limit.window.isMetered ? isPayment !== true : isAllOrNothing && isBinding;
-  return changesNothing && isOver(charge) ? before : after;
 }
 
 /**

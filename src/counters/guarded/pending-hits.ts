@@ -77,14 +77,12 @@ function mayReplayRefund({ limit }: Charge, { retriesRefunds, requestId }: Charg
 
 /** Whether the store would have counted these hits, had it been available. */
 function wouldStoreCount(charge: Charge, group: ChargeGroup): boolean {
-  const { isPayment, before, after, limit } = charge;
-  const { window, failureMode } = limit;
+  const { isPayment, appliedHits, limit } = charge;
   // A payment counts even over the limit, because Envoy reports it only once.
   if (isPayment === true) return true;
-  // A read counts nothing, and neither does a group that was rejected as a whole.
-  if (failureMode !== 'local' || after === before) return false;
-  // Shadow mode, for example, allows hits over the limit. Only fixed windows count such hits.
-  return !isOver(charge) || (!window.isMetered && group.isAllowedOverLimit?.(charge) === true);
+  if (limit.failureMode !== 'local' || appliedHits === 0) return false;
+  // Shadow mode, for example, allows hits over the limit.
+  return !isOver(charge) || group.isAllowedOverLimit?.(charge) === true;
 }
 
 /** Adds each charge's pending hits to its reading. */

@@ -109,6 +109,7 @@ function scaleLocalReading(charge: Charge, localCharge: Charge, replicas: number
   const used = capacity - (localCharge.limit.capacity - localCharge.after) * replicas;
   charge.after = isOver(localCharge) ? addHits(capacity, hits) : clamp(used, applied, capacity);
   charge.before = Math.max(0, charge.after - applied);
+  charge.appliedHits = isOver(localCharge) ? 0 : localCharge.appliedHits;
   charge.resetMs = localCharge.resetMs;
   charge.degraded = 'lease';
   charge.isGuess = hits <= capacity;

@@ -152,6 +152,7 @@ export class LeasedDecider {
     }
     if (this.#isExhausted(charge, held, moment)) {
       this.reject(charge, held, moment.wall);
+      charge.appliedHits = charge.hits;
       return SpendResult.OVER;
     }
     this.counts.results.share += 1;

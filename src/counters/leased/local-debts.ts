@@ -17,7 +17,6 @@ import { SpendResult } from '../../core/quota/spend-result.ts';
 import type { Limit } from '../../core/rules/limit.ts';
 import { Unit } from '../../core/rules/unit.ts';
 import type { WallMs } from '../../core/time.ts';
-import { isOver } from '../../core/verdict/reading.ts';
 import type { Charge, CounterName } from '../../limiter/counter-store.ts';
 import type { LeasedShares } from './leased-shares.ts';
 
@@ -174,10 +173,8 @@ export class LocalDebts {
 }
 
 /** Whether the failure mode allowed the hits. Mode `open` allows them without changing the reading. */
-function wasAllowed(charge: Charge): boolean {
-  const { limit, isRefund, hits, before, after } = charge;
-  if (isRefund || hits === 0 || isOver(charge)) return false;
-  return limit.failureMode === 'open' || after !== before;
+function wasAllowed({ limit, isRefund, hits, appliedHits }: Charge): boolean {
+  return !isRefund && (limit.failureMode === 'open' ? hits : appliedHits) > 0;
 }
 
 /** Tracks the resource again if it was dropped for being idle. */

@@ -26,6 +26,7 @@ export function writeAllowedReading(charge: Charge, share: Share, { at: now, wal
   const after = Math.max(hits, estimateSpent(charge, share, now));
   charge.before = after - hits;
   charge.after = after;
+  charge.appliedHits = hits;
   writeResetAndRemaining(charge, share, wall);
 }
 
@@ -35,6 +36,7 @@ export function writeAllowedReading(charge: Charge, share: Share, { at: now, wal
 export function writeCurrentReading(charge: Charge, share: Share, { at: now, wall }: Moment): void {
   charge.before = estimateSpent(charge, share, now);
   charge.after = charge.before;
+  charge.appliedHits = 0;
   writeResetAndRemaining(charge, share, wall);
 }
 
@@ -48,6 +50,7 @@ export function writeRefundedReading(
   const { at: now, wall } = moment;
   charge.after = estimateSpent(charge, share, now);
   charge.before = charge.after + hits;
+  charge.appliedHits = 0 - hits;
   writeResetAndRemaining(charge, share, wall);
 }
 
@@ -55,6 +58,7 @@ export function writeRejectedReading(charge: Charge, share: Share, wall: WallMs)
   const { capacity, window } = charge.limit;
   charge.before = capacity;
   charge.after = addHits(capacity, Math.max(1, charge.hits));
+  charge.appliedHits = 0;
   charge.left = 0;
   charge.resetMs = share.kind === 'count' ? window.computeRemainingMs(wall) : RATE_RESET_MS;
 }

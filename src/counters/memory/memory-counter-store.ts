@@ -284,6 +284,7 @@ export class MemoryCounterStore implements CounterStore {
     else if (after > 0) this.#add(table, charge, after);
     charge.before = before;
     charge.after = after;
+    charge.appliedHits = after - before;
     // If the clock went back, the current window has not started yet.
     charge.resetMs = table.end - Math.max(now, table.start);
     return true;
@@ -296,6 +297,7 @@ export class MemoryCounterStore implements CounterStore {
     const metered =
       existing?.metered ?? this.#findInOlderTables(charge) ?? createMeteredCount(meter);
     metered.charge(charge, now, shouldApply);
+    charge.appliedHits = metered.count - charge.before;
     if (existing !== undefined) existing.count = metered.count;
     else if (metered.count > 0) this.#add(table, charge, metered.count).metered = metered;
     if (metered.count > meter.capacity) this.#retainOverdrawn(charge, metered, now);

@@ -13,7 +13,7 @@ const READINGS_MAX = 100_000;
 
 interface RecentRequest {
   readonly chargedAt: WallMs;
-  readonly readings: readonly Pick<Charge, 'before' | 'after' | 'slot'>[];
+  readonly readings: readonly Pick<Charge, 'before' | 'after' | 'appliedHits' | 'slot'>[];
 }
 
 export class RecentRequests {
@@ -30,20 +30,20 @@ export class RecentRequests {
     const request = this.#current.get(key) ?? this.#previous.get(key);
     if (request === undefined) return false;
     for (const [index, charge] of charges.entries()) {
-      const {
-        before,
-        after,
-        slot = 0,
-      } = request.readings[index] as RecentRequest['readings'][number];
-      charge.before = before;
-      charge.after = after;
+      const { slot = 0, ...counts } = request.readings[index] as RecentRequest['readings'][number];
+      Object.assign(charge, counts);
       if (slot !== 0) charge.slot = slot;
     }
     return true;
   }
 
   remember(requestKey: string, charges: readonly Charge[], now: WallMs): void {
-    const readings = charges.map(({ before, after, slot = 0 }) => ({ before, after, slot }));
+    const readings = charges.map(({ before, after, appliedHits, slot = 0 }) => ({
+      before,
+      after,
+      appliedHits,
+      slot,
+    }));
     this.#current.set(hashRequestKey(requestKey), { chargedAt: now, readings });
     this.#readingCount += 1 + readings.length;
   }

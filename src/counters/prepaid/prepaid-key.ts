@@ -68,6 +68,7 @@ export class PrepaidKey {
     this.#unspentHits -= hits;
     charge.before = before;
     charge.after = before + hits;
+    charge.appliedHits = hits;
     charge.resetMs = Math.max(1, Math.ceil(this.#spendableUntil - now));
     return true;
   }

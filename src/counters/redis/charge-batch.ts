@@ -324,32 +324,11 @@ export class ChargeBatch {
       }
     }
     let offset = 0;
-    for (const { charges } of this.#vectors) {
-      const runs = this.#vectorRuns.slice(offset, offset + charges.length);
-      offset += charges.length;
-      readVector(runs, reader);
-    }
-    this.#addVectorHits();
-  }
-
-  #addVectorHits(): void {
-    let offset = 0;
-    for (const { charges, policy } of this.#vectors) {
-      const runs = this.#vectorRuns.slice(offset, offset + charges.length);
-      offset += charges.length;
-      const isRejected = ({ after }: Run, index: number): boolean => {
-        const { isBinding, isRefund, limit } = charges[index] as Charge;
-        return isBinding && isOver({ isRefund, after, limit });
-      };
-      // A rejected group added nothing, although `after` includes the hits of its over-limit charges.
-      if (policy === ChargePolicy.ALL_OR_NOTHING && runs.some(isRejected)) continue;
-      for (const [index, run] of runs.entries()) {
-        // An over-limit charge to a sliding window, token bucket or concurrency limit adds nothing, unless it is a
-        // payment.
-        const isPayment = charges[index]?.isPayment === true;
-        if (run.isMetered && !isPayment && isRejected(run, index)) continue;
-        this.hitsAdded += Math.max(0, run.after - run.count);
-      }
+    for (const group of this.#vectors) {
+      const runs = this.#vectorRuns.slice(offset, offset + group.charges.length);
+      offset += runs.length;
+      readVector(runs, group, reader);
+      for (const { appliedHits } of runs) this.hitsAdded += Math.max(0, appliedHits);
     }
   }
 
@@ -365,20 +344,23 @@ export class ChargeBatch {
       const run = this.#runs[this.#distributedCount] as Run;
       this.#distributedCount += 1;
       failure ??= run.failure;
+      const { count: before } = run;
+      const isVector = run.operation === Operation.VECTOR;
       if (run.isMetered) {
         const target = isAbandoned ? { ...charge } : charge;
-        if (run.operation === Operation.VECTOR) writeVectorReading(run, run.after, target);
+        if (isVector) writeVectorReading(run, run.after, target);
         else writeRunReading(run, target, this.#redisTime);
+        target.appliedHits = isVector ? run.appliedHits : run.count - before;
         if (isAbandoned && holdsSlot(target, run))
           this.abandonedSlots = [...this.abandonedSlots, target];
         continue;
       }
-      const before = run.count;
-      const after = run.operation === Operation.VECTOR ? run.after : applyCharge(before, charge);
-      if (run.operation !== Operation.VECTOR) run.count = after;
+      const after = isVector ? run.after : applyCharge(before, charge);
+      if (!isVector) run.count = after;
       if (isAbandoned) continue;
       charge.before = before;
       charge.after = toReportedCount(after, charge);
+      charge.appliedHits = isVector ? run.appliedHits : after - before;
       charge.resetMs = charge.limit.window.computeRemainingMs(this.#windowTime);
     }
     return failure;
@@ -434,12 +416,24 @@ function splitKey({ key, scope = '', suffix = '' }: CounterName): KeyParts {
     : { scope, suffix };
 }
 
-function readVector(runs: readonly Run[], reader: ScriptReply): void {
-  for (const run of runs) {
+function readVector(
+  runs: readonly Run[],
+  { charges, policy }: Pick<ChargeGroup, 'charges' | 'policy'>,
+  reader: ScriptReply,
+): void {
+  for (let index = 0; index < runs.length; index += 1) {
+    const run = runs[index] as Run;
+    const { isBinding, isPayment, isRefund, limit } = charges[index] as Charge;
     const before = reader.readCountOrError();
     setRunResult(run, before, reader.errors);
     if (before < 0) reader.skip();
     else run.after = reader.readCount();
+    // For a charge that it declines, the script returns the count that the charge would have reached.
+    const mustFit = run.isMetered
+      ? !isPayment
+      : isBinding && policy === ChargePolicy.ALL_OR_NOTHING;
+    const isDeclined = mustFit && isOver({ isRefund, after: run.after, limit });
+    run.appliedHits = isDeclined ? 0 : run.after - run.count;
   }
   for (const run of runs) if (run.isMetered) run.detail = reader.readCount();
 }

@@ -4,7 +4,6 @@
  * It returns the count before the run, and `detail`. Each charge gets the reading it would have had if the charges were
  * sent one by one.
  */
-import { COUNT_MAX } from '../../core/rules/limit.ts';
 import { CONCURRENCY_RETRY_MS, type LimitWindow, type Meter } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { Charge } from '../../limiter/counter-store.ts';
@@ -26,7 +25,7 @@ export interface MeteredRun {
   detail: number;
 }
 
-/** Writes the reading of the run's next charge. `now` is the Redis time. */
+/** Writes the reading of the run's next charge, and advances `run.count`. `now` is the Redis time. */
 export function writeRunReading(run: MeteredRun, charge: Charge, now: WallMs): void {
   const { limit, hits, isRefund, isPayment = false } = charge;
   const { window } = limit;
@@ -38,15 +37,11 @@ export function writeRunReading(run: MeteredRun, charge: Charge, now: WallMs): v
     return;
   }
   charge.before = run.count;
-  if (isPayment) {
-    charge.after = Math.min(COUNT_MAX, run.count + hits);
-    charge.resetMs = run.detail;
-    return;
-  }
-  charge.after = toReportedCount(applyCharge(run.count, charge), charge);
-  const isAdded = !isRefund && hits > 0 && charge.after <= capacity;
+  const after = applyCharge(run.count, charge);
+  charge.after = toReportedCount(after, charge);
+  const isAdded = !(isRefund || isPayment) && hits > 0 && after <= capacity;
   charge.resetMs = isAdded ? computeHitTtlMs(window, now) : run.detail;
-  if (isAdded) run.count = charge.after;
+  if (isAdded || isRefund || isPayment) run.count = after;
 }
 
 /** Writes the reading of a charge whose group the script evaluated as a unit. `after` is the resulting count. */

@@ -32,8 +32,9 @@ export interface Run extends KeyParts, MeteredRun {
   hits: number;
   /** Set from the reply. The count before the next charge, which advances as each charge gets its reading. */
   count: number;
-  /** Set from the reply, for VECTOR only: the count after the charge. */
+  /** Set from the reply, for VECTOR only: `after` and `appliedHits` of the charge. */
   after: number;
+  appliedHits: number;
   isMetered: boolean;
   failure: StoreFailure | null;
 }
@@ -68,6 +69,7 @@ export function createRun(
     hits,
     count: 0,
     after: 0,
+    appliedHits: 0,
     detail: 0,
     times: 1,
     isMetered,

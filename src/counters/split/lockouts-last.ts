@@ -113,7 +113,7 @@ export function chargeAfter(
   const group = { ...createInternalGroup(reads), deadlineMs };
   const onComplete = (): void => {
     for (const [index, { before, after, resetMs, degraded }] of reads.entries())
-      Object.assign(charges[index] as Charge, { before, after, resetMs, degraded });
+      Object.assign(charges[index] as Charge, { before, after, appliedHits: 0, resetMs, degraded });
     part.failure = group.failure && { code: group.failure.code, text: group.failure.text };
     // A part that exceeds its own limit needs no rollback, and only the store knows its retry delay.
     if (part.failure === null && isPartOver(part, policy)) charge();

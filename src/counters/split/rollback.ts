@@ -7,7 +7,6 @@
  */
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { MonotonicMs } from '../../core/time.ts';
-import { isOver } from '../../core/verdict/reading.ts';
 import {
   type Charge,
   type ChargeGroup,
@@ -162,12 +161,9 @@ function sumHits(charges: readonly Charge[]): number {
 }
 
 function createRefund(charge: Charge): Charge {
-  const { limit, hits, isRefund, before, after, resetMs, slot = 0 } = charge;
+  const { limit, appliedHits, resetMs, slot = 0 } = charge;
   const { window } = limit;
-  // The reading alone does not show whether hits were added. A limit without fixed windows (`isMetered`) includes
-  // rejected hits in `after`, but does not store them. A zero-hit check of an exhausted counter adds 1 to `after` too.
-  const wasApplied = !isRefund && hits > 0 && (!window.isMetered || !isOver(charge));
-  const refund = createInternalCharge(charge, limit, wasApplied ? after - before : 0);
+  const refund = createInternalCharge(charge, limit, Math.max(0, appliedHits));
   // A concurrency slot can be released until it expires.
   const ttlMs = isConcurrencyWindow(window) ? window.lengthMs : resetMs;
   return { ...refund, isRefund: true, resetMs: ttlMs, slot };
@@ -179,12 +175,11 @@ function revertReadings(charges: readonly Charge[]): void {
   for (const charge of charges) {
     const before = counts.get(charge.key) as number;
     // Releasing a slot that has expired frees nothing.
-    const refunded = isConcurrencyWindow(charge.limit.window)
-      ? charge.before - charge.after
-      : charge.hits;
+    const refunded = isConcurrencyWindow(charge.limit.window) ? -charge.appliedHits : charge.hits;
     charge.before = before;
     const count = charge.isRefund ? subtractHits(before, refunded) : before;
     charge.after = toReportedCount(count, charge);
+    charge.appliedHits = count - before;
     if (charge.slot !== undefined && !charge.isRefund) charge.slot = 0;
     counts.set(charge.key, count);
   }

@@ -15,7 +15,7 @@ import { exceedsLimit } from '../../core/verdict/evaluate.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { isCustomerBlocked } from '../blocked-customers.ts';
 import { applyPolicy } from '../charge.ts';
-import { getRequestedHits, hasCounter, isFreeWhenRejected } from '../costs.ts';
+import { getRequestedHits, hasCounter } from '../costs.ts';
 import { ChargePolicy } from '../counter-store.ts';
 import type { Decision } from '../decision.ts';
 import { isConcurrencyCheck } from '../in-flight.ts';
@@ -47,7 +47,7 @@ export function findUnconfirmedCosts(
   if (!checks.some(exceedsLimit) || decision.requestId !== '' || !hasStoreReadings(decision)) {
     return null;
   }
-  const isRejected = isGroupRejected(decision);
+  const isRejected = policy !== ChargePolicy.ALL && checks.some(preventsOtherCharges);
   // A cost that exceeded its limit may have been counted anyway. Its marker still matters if the cost prevented other
   // charges, or if the over-limit cache will now drop the next costs for its counter.
   const hasSideEffects = decision.cacheReadAt > 0 || (isRejected && decision.charges.length > 1);
@@ -59,7 +59,7 @@ export function findUnconfirmedCosts(
     if (check.isPayment && markers.has(request.domain, check.rule as Rule)) continue;
     const isUnconfirmed = check.isKnownOver
       ? policy !== ChargePolicy.ALL
-      : !wasCharged(check, decision, isRejected) || (hasSideEffects && isOver(check));
+      : check.appliedHits === 0 || (hasSideEffects && isOver(check));
     if (isUnconfirmed || needsMarkerForUsage(check)) (rules ??= []).push(check.rule as Rule);
   }
   return rules;
@@ -71,7 +71,6 @@ export function findUnconfirmedCosts(
  */
 export function recoverPayments(decision: Decision, markers: PaymentMarkers): boolean {
   const { checks, charges, request, policy } = decision;
-  const isRejected = isGroupRejected(decision);
   const payments: Check[] = [];
   const unchargedChecks: Check[] = [];
   let isAnyMarked = false;
@@ -81,7 +80,7 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
     const isPayment = isPossiblePayment(decision, index) && markers.has(request.domain, check.rule);
     if (isPayment) isAnyMarked = true;
     else if (preventsOtherCharges(check)) isRejectedByNonPayment = true;
-    if (wasCharged(check, decision, isRejected)) continue;
+    if (check.isRefund || check.appliedHits > 0) continue;
     if (isPayment) payments.push(check);
     else if (!check.isKnownOver && !check.isPayment) unchargedChecks.push(check);
   }
@@ -120,14 +119,9 @@ export function reportDroppedCosts(
 ): void {
   const { checks, request } = decision;
   if (!checks.some(exceedsLimit) || !hasStoreReadings(decision)) return;
-  const isRejected = isGroupRejected(decision);
   for (const [index, check] of checks.entries()) {
     const isTooLarge = check.hits > 1 && isOver(check) && check.before < check.limit.capacity;
-    if (
-      isTooLarge &&
-      isPossiblePayment(decision, index) &&
-      !wasCharged(check, decision, isRejected)
-    ) {
+    if (isTooLarge && isPossiblePayment(decision, index) && check.appliedHits === 0) {
       report(request.domain, check.rule as Rule);
     }
   }
@@ -153,23 +147,4 @@ function isPossiblePayment(decision: Decision, index: number): boolean {
 function hasStoreReadings({ failure, payments, checks }: Decision): boolean {
   if (failure !== null || (payments !== null && payments.failure !== null)) return false;
   return checks.every(({ degraded }) => degraded === null);
-}
-
-/** Whether an exceeded limit kept the store from applying the request's other charges. */
-function isGroupRejected({ policy, charges, checks }: Decision): boolean {
-  if (policy === ChargePolicy.ALL) return false;
-  return (
-    charges.some((charge) => charge.isBinding && isOver(charge)) ||
-    checks.some((check) => check.isBinding && check.isKnownOver)
-  );
-}
-
-function wasCharged(check: Check, decision: Decision, isRejected: boolean): boolean {
-  if (check.isRefund) return true;
-  if (check.isKnownOver) return false;
-  if (check.isPayment) return true;
-  if (!isOver(check)) return !isRejected;
-  if (isRejected && (decision.isAllOrNothing || !check.isBinding)) return false;
-  // A fixed window counts the hits that exceed it.
-  return check.hits > 0 && !isFreeWhenRejected(check);
 }

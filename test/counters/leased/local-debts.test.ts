@@ -63,7 +63,10 @@ describe('hits allowed without a lease', () => {
     const { store } = b;
     expect(store.counts.degraded.get('local')).toBe(10);
     const debts = new LocalDebts();
-    debts.recordDegraded({ ...charge(rate), before: 0, after: 1 }, { at: 0, wall: 0 });
+    debts.recordDegraded(
+      { ...charge(rate), before: 0, after: 1, appliedHits: 1 },
+      { at: 0, wall: 0 },
+    );
     debts.pay(NO_SHARES, { at: 0, wall: 0 });
     expect(debts.lostHits).toBe(0);
   });
@@ -104,7 +107,7 @@ describe('hits allowed without a lease for a request that is later rejected', ()
     const debts = new LocalDebts();
     const { at, wall } = fleet.moment;
     const owed = debts.recordDegraded(
-      { ...charge({ ...local, key: 'a', hits: 3 }), after: 3 },
+      { ...charge({ ...local, key: 'a', hits: 3 }), after: 3, appliedHits: 3 },
       { at, wall },
     );
     const pay = (): void => {
@@ -144,18 +147,23 @@ test('caps the number of debts and counts the overflow as lost', () => {
   const moment = { at: 0, wall: 0 };
   for (let index = 0; index < 1030; index += 1) {
     debts.recordDegraded(
-      { ...charge({ key: `k${index}`, hits: 2, unit: Unit.HOUR }), before: 0, after: 2 },
+      {
+        ...charge({ key: `k${index}`, hits: 2, unit: Unit.HOUR }),
+        before: 0,
+        after: 2,
+        appliedHits: 2,
+      },
       moment,
     );
   }
   expect(debts.lostHits).toBe(12);
   debts.recordDegraded(
-    { ...charge({ key: 'k0', hits: 3, unit: Unit.HOUR }), before: 2, after: 5 },
+    { ...charge({ key: 'k0', hits: 3, unit: Unit.HOUR }), before: 2, after: 5, appliedHits: 3 },
     moment,
   );
   expect(debts.lostHits).toBe(12);
   debts.recordDegraded(
-    { ...charge({ key: 'k0', hits: 1, unit: Unit.HOUR }), before: 0, after: 1 },
+    { ...charge({ key: 'k0', hits: 1, unit: Unit.HOUR }), before: 0, after: 1, appliedHits: 1 },
     { at: 0, wall: 3_600_000 },
   );
   expect(debts.lostHits).toBe(17);

@@ -54,6 +54,7 @@ function measure(window: LimitWindow): { room: number; keys: number; bytes: numb
       degraded: null,
       before: 0,
       after: 0,
+      appliedHits: 0,
       resetMs: 0,
     };
     store.charge([createInternalGroup([charge])], {
