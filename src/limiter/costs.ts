@@ -47,6 +47,10 @@ export function hasAnyCost({ descriptors, hitsAddend }: RateLimitRequest): boole
   return false;
 }
 
+export function hasExplicitCost({ request, descriptors }: Decision, index: number): boolean {
+  return request.hitsAddend > 0 || descriptors[index]?.hitsAddend !== HITS_UNSET;
+}
+
 /**
  * Whether the check at `index` has an explicit cost that may be a payment. A request-level `hits_addend` of 1 does not
  * count, because many clients send that default explicitly.

@@ -24,7 +24,7 @@ import { isOver } from '../core/verdict/reading.ts';
 import { formatPolicyName } from '../core/verdict/rejection-text.ts';
 import { getRequestedHits } from './costs.ts';
 import type { CounterStore } from './counter-store.ts';
-import type { Decision } from './decision.ts';
+import { type Decision, runGuarded } from './decision.ts';
 import { MarkerCall } from './markers.ts';
 import { type MarkerKind, NearMarkers } from './near-markers.ts';
 import { hasSharedReading, type NearReading } from './thresholds.ts';
@@ -114,13 +114,8 @@ export class NearWarnings {
     const charges = claims.map(({ marker }) => marker);
     // With the request's deadline, the store gives up before Envoy does, so a slow claim cannot make Envoy fail open.
     const call = new MarkerCall(decision.request.domain, charges, decision.deadlineMs);
-    const onComplete = (): void => {
-      try {
-        this.#complete(claims, held, claimedAt);
-      } catch (error) {
-        decision.listener.crashed(error);
-      }
-    };
+    const onComplete = (): void =>
+      runGuarded(decision, () => this.#complete(claims, held, claimedAt));
     store.charge([call], { onComplete });
   }
 

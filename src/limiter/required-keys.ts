@@ -7,11 +7,11 @@
  * by imitating such a call. Envoy ignores the response to a real end-of-stream call.
  */
 import type { DomainRules } from '../core/rules/domain-rules.ts';
-import { type Descriptor, HITS_UNSET, type RateLimitRequest } from '../core/rules/request.ts';
+import type { Descriptor, RateLimitRequest } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import { Check } from '../core/verdict/check.ts';
 import { Code } from '../core/verdict/response.ts';
-import { getRequestedHits, hasCounter } from './costs.ts';
+import { getRequestedHits, hasCounter, hasExplicitCost } from './costs.ts';
 import type { Decision, MissingKey } from './decision.ts';
 import { isConcurrencyCheck } from './in-flight.ts';
 
@@ -24,8 +24,6 @@ export interface RequiredKeyOptions {
 interface KnownMarkers {
   has(domain: string, rule: Rule): boolean;
 }
-
-const NO_MARKERS: KnownMarkers = { has: () => false };
 
 /**
  * Returns the first required key that no descriptor has, preferring one with `on_missing_key: closed`. A request that
@@ -68,7 +66,7 @@ export function createRejectedChecks({ descriptors }: RateLimitRequest): Check[]
 export function reportMissingKey(
   decision: Decision,
   { onKeyMissing }: RequiredKeyOptions,
-  markers = NO_MARKERS,
+  markers: KnownMarkers,
 ): void {
   const { missingKey, request } = decision;
   if (missingKey !== null && !isExemptFromKeys(decision, markers))
@@ -97,7 +95,7 @@ export function isExemptFromKeys(decision: Decision, markers: KnownMarkers): boo
 }
 
 /** A request that is rejected for a missing key keeps only its payments, refunds and checks with `charge: all`. */
-export function keepEndOfStreamChecks(decision: Decision, markers = NO_MARKERS): void {
+export function keepEndOfStreamChecks(decision: Decision, markers: KnownMarkers): void {
   for (const [index, check] of decision.checks.entries()) {
     if (needsNoKey(check)) continue;
     const isCharged =
@@ -110,10 +108,10 @@ export function keepEndOfStreamChecks(decision: Decision, markers = NO_MARKERS):
 }
 
 function isPaymentWithoutKey(decision: Decision, index: number, markers: KnownMarkers): boolean {
-  const { checks, descriptors, request } = decision;
+  const { checks, request } = decision;
   const check = checks[index] as Check;
   if (!hasCounter(check) || check.cost === 'upfront' || getRequestedHits(decision, index) === 0)
     return false;
-  const isExplicit = request.hitsAddend > 0 || descriptors[index]?.hitsAddend !== HITS_UNSET;
+  const isExplicit = hasExplicitCost(decision, index);
   return markers.has(request.domain, check.rule) || (isExplicit && check.rule.countsRejected);
 }

@@ -8,7 +8,7 @@ import { Unit } from '../core/rules/unit.ts';
 import { createRetentionWindow, EPOCH_CALENDAR, type LimitWindow } from '../core/rules/window.ts';
 import type { WallMs } from '../core/time.ts';
 import { Check } from '../core/verdict/check.ts';
-import { type ChargeGroup, ChargePolicy, COUNT_MAX } from './counter-store.ts';
+import { type ChargeGroup, ChargePolicy, COUNT_MAX, type CounterStore } from './counter-store.ts';
 import { createMarkerCharge, createMarkerLimit } from './markers.ts';
 
 /** One customer's totals. They only grow, so the order of writes does not matter. Release 0.4.0 knows the first three. */
@@ -105,7 +105,7 @@ export function createValueWrite(createCharge: (hits: number) => Check, value: n
   return [Object.assign(createCharge(COUNT_MAX), { isRefund: true }), createCharge(value)];
 }
 
-export function createUsageGroup(charges: readonly Check[], requestId = ''): ChargeGroup {
+function createUsageGroup(charges: readonly Check[], requestId: string): ChargeGroup {
   return {
     charges,
     policy: ChargePolicy.ALL,
@@ -115,6 +115,18 @@ export function createUsageGroup(charges: readonly Check[], requestId = ''): Cha
     failure: null,
   };
 }
+
+/** During an outage, the store keeps totals and flags and replays them, so most callers need no result. */
+export function chargeUsage(
+  store: Pick<CounterStore, 'charge'>,
+  charges: readonly Check[],
+  onComplete = ignoreResult,
+  requestId = '',
+): void {
+  store.charge([createUsageGroup(charges, requestId)], { onComplete });
+}
+
+function ignoreResult(): void {}
 
 function createLimit(window: LimitWindow): Limit {
   return createMarkerLimit({ capacity: COUNT_MAX, window, failureMode: 'open' });

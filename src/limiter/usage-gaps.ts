@@ -6,8 +6,8 @@ import type { Rule } from '../core/rules/rule.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
-import type { ChargeListener, CounterStore } from './counter-store.ts';
-import { createUsageGroup, type UsagePeriod } from './usage-counters.ts';
+import type { CounterStore } from './counter-store.ts';
+import { chargeUsage, type UsagePeriod } from './usage-counters.ts';
 
 export interface UsageGapsOptions {
   readonly store: Pick<CounterStore, 'charge'>;
@@ -24,9 +24,6 @@ export interface UsageGapsOptions {
 const LOSS_DELAY_MS_MAX: DurationMs = 2000;
 /** Other replicas have recorded their share of a count after this time, even if they had to replay it. */
 const SETTLE_MS: DurationMs = 2000;
-
-/** During an outage, the store keeps totals and flags and replays them, so a failure needs no handling. */
-export const IGNORE_RESULT: ChargeListener = { onComplete: () => {} };
 
 interface Suspect {
   readonly suffix: string;
@@ -94,7 +91,7 @@ export class UsageGaps {
       }
     }
     this.#evictions = evictions;
-    for (const flag of flags) store.charge([createUsageGroup([flag])], IGNORE_RESULT);
+    for (const flag of flags) chargeUsage(store, [flag]);
     for (const [period, suspect] of this.#suspects) {
       if (suspect.dueAt > now) continue;
       this.#suspects.delete(period);
@@ -113,7 +110,7 @@ export class UsageGaps {
         this.#suspects.set(period, { ...suspect, dueAt: this.#options.wallNow() + SETTLE_MS });
       } else if (recorded < suspect.count) this.addUnrecorded(period);
     };
-    this.#options.store.charge([createUsageGroup(reads)], { onComplete });
+    chargeUsage(this.#options.store, reads, onComplete);
   }
 }
 

@@ -12,12 +12,11 @@ import type { DurationMs, WallMs } from '../core/time.ts';
 import { type Check, isWorkDone } from '../core/verdict/check.ts';
 import { Code } from '../core/verdict/response.ts';
 import { getRequestedHits } from './costs.ts';
-import type { ChargeGroup } from './counter-store.ts';
 import type { Decision } from './decision.ts';
 import { isSlotRelease } from './in-flight.ts';
 import {
+  chargeUsage,
   computeAllowed,
-  createUsageGroup,
   createValueWrite,
   TOTAL_KINDS,
   type TotalKind,
@@ -25,7 +24,7 @@ import {
   type UsageCharge,
   UsagePeriod,
 } from './usage-counters.ts';
-import { IGNORE_RESULT, UsageGaps, type UsageGapsOptions } from './usage-gaps.ts';
+import { UsageGaps, type UsageGapsOptions } from './usage-gaps.ts';
 import { decodeTerms, type EncodedTerms, encodeTerms, listPartSuffixes } from './usage-terms.ts';
 
 /** A refund can belong to a request of the previous period only this long after that period has ended. */
@@ -105,9 +104,8 @@ export class UsageRecorder {
     }
     if (charges === null) return;
     // A retry gets the decision of its first attempt, and must not be recorded again.
-    const group = createUsageGroup(charges, requestId === '' ? '' : `${requestId} usage`);
-    if (recorded === null) this.#options.store.charge([group], IGNORE_RESULT);
-    else this.#chargeAndUpdateTerms(group, recorded);
+    chargeUsage(this.#options.store, charges, undefined, requestId && `${requestId} usage`);
+    if (recorded !== null) this.#readTerms(recorded);
   }
 
   /**
@@ -134,9 +132,7 @@ export class UsageRecorder {
     const charge = (kinds: readonly TotalKind[], amount: number): Promise<Check[]> => {
       const charges = kinds.map((kind) => period.createCharge(kind, check.suffix, amount));
       return new Promise((resolve) => {
-        this.#options.store.charge([createUsageGroup(charges)], {
-          onComplete: () => resolve(charges),
-        });
+        chargeUsage(this.#options.store, charges, () => resolve(charges));
       });
     };
     const reads = await charge(TOTAL_KINDS, 0);
@@ -168,10 +164,7 @@ export class UsageRecorder {
     decision.onUndelivered = () => {
       onUndelivered?.();
       const charges = [period.createCharge('unread', suffix, hits)];
-      this.#options.store.charge(
-        [createUsageGroup(charges, requestId && `${requestId} unread`)],
-        IGNORE_RESULT,
-      );
+      chargeUsage(this.#options.store, charges, undefined, requestId && `${requestId} unread`);
     };
   }
 
@@ -213,12 +206,10 @@ export class UsageRecorder {
     this.#verified.set(period, ids.set(suffix, id));
   }
 
-  #chargeAndUpdateTerms(group: ChargeGroup, recorded: readonly Recorded[]): void {
-    const reads = createUsageGroup(recorded.map(({ termsRead }) => termsRead));
-    this.#options.store.charge([group, reads], {
-      onComplete: () => {
-        for (const entry of recorded) this.#updateTerms(entry);
-      },
+  #readTerms(recorded: readonly Recorded[]): void {
+    const reads = recorded.map(({ termsRead }) => termsRead);
+    chargeUsage(this.#options.store, reads, () => {
+      for (const entry of recorded) this.#updateTerms(entry);
     });
   }
 
@@ -242,24 +233,19 @@ export class UsageRecorder {
         charges.push(...createValueWrite(create, parts[at] as number));
       }
     }
-    const onComplete = (): void => {
+    chargeUsage(this.#options.store, charges, () => {
       if (charges.some(({ degraded }) => degraded !== null)) unmark();
-    };
-    this.#options.store.charge([createUsageGroup(charges)], { onComplete });
+    });
   }
 
   #notePlanChange(period: UsagePeriod, { suffix, plan }: Check, oldId: number): void {
     const { store } = this.#options;
     const reads = listPartSuffixes(oldId).map((part) => period.createCharge('text', part, 0));
-    const onComplete = (): void => {
+    chargeUsage(store, reads, () => {
       const old = decodeTerms({ id: oldId, parts: reads.map(({ after }) => after) });
       if (old === null || old.plan === plan) return;
-      store.charge(
-        [createUsageGroup([period.createCharge('replanned', suffix, 1)])],
-        IGNORE_RESULT,
-      );
-    };
-    store.charge([createUsageGroup(reads)], { onComplete });
+      chargeUsage(store, [period.createCharge('replanned', suffix, 1)]);
+    });
   }
 
   /** A block is not part of the terms, because it would make all earlier usage look like overage. */

@@ -6,14 +6,13 @@ import type { DurationMs, WallMs } from '../core/time.ts';
 import { RedisCommandError } from '../counters/redis/redis-commands.ts';
 import type { ChargeGroup, ChargeListener, CounterStore } from '../limiter/counter-store.ts';
 import {
+  chargeUsage,
   createNonceGroup,
-  createUsageGroup,
   createWitnesses,
   SUMMED_KINDS,
   UsageCharge,
   type UsagePeriod,
 } from '../limiter/usage-counters.ts';
-import { IGNORE_RESULT } from '../limiter/usage-gaps.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import type { RedisSettings } from '../settings/settings.ts';
 import { sumInheritedUsage } from './inherited-usage.ts';
@@ -82,12 +81,12 @@ export class JournalWriter {
     }
   }
 
-  /** Only the first group may add to totals. */
+  /** Takes one group, as `chargeUsage` sends it. */
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
     const { store, keyPrefix } = this.#options;
     if (this.#needsWitnesses) {
       this.#needsWitnesses = false;
-      store.charge([createUsageGroup(createWitnesses(keyPrefix, wallNow()))], IGNORE_RESULT);
+      chargeUsage(store, createWitnesses(keyPrefix, wallNow()));
     }
     const group = groups[0] as ChargeGroup;
     // Redis does not say that it has skipped a retry. But a retry gets the first attempt's readings, which a nonce reveals.

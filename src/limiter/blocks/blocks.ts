@@ -18,7 +18,6 @@ import type { CounterStore } from '../counter-store.ts';
 import { type Decision, runGuarded, shortenDeadline } from '../decision.ts';
 import type { CostInference } from '../inference/cost-inference.ts';
 import { MarkerCall } from '../markers.ts';
-import type { DomainOverride } from '../override-source.ts';
 import {
   type BlockKeyOptions,
   createBlockCharge,
@@ -63,7 +62,8 @@ export class Blocks {
   }
 
   /** Reads the request's blocks, and sets `decision.blocks`. `done` is also called if the store fails. */
-  read(decision: Decision, forced: DomainOverride['forced'], done: () => void): void {
+  read(decision: Decision, done: () => void): void {
+    const forced = decision.override?.forced;
     const isForced = forced === 'open' || forced === 'closed';
     const blocks = isForced ? null : listBlockable(decision, this.#options);
     if (blocks === null) {

@@ -9,19 +9,16 @@ import type { Rule } from '../../core/rules/rule.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { isCustomerBlocked } from '../blocked-customers.ts';
-import { type ChargeOptions, charge, listGroups } from '../charge.ts';
 import {
-  applyCosts,
-  type CostOptions,
   getRequestedHits,
+  hasExplicitCost,
   hasNonDefaultCost,
   isFreeWhenRejected,
 } from '../costs.ts';
-import { type ChargeListener, ChargePolicy } from '../counter-store.ts';
-import { Decision } from '../decision.ts';
+import { ChargePolicy } from '../counter-store.ts';
+import { type Decision, runGuarded } from '../decision.ts';
 import { isConcurrencyCheck, isSlotRelease } from '../in-flight.ts';
-import { MarkerCall } from '../markers.ts';
-import type { DomainOverride } from '../override-source.ts';
+import type { MarkerCall } from '../markers.ts';
 import {
   isExemptFromKeys,
   keepEndOfStreamChecks,
@@ -30,7 +27,6 @@ import {
 } from '../required-keys.ts';
 import {
   findUnconfirmedCosts,
-  hasExplicitCost,
   isUndeclared,
   needsMarkerForUsage,
   recoverPayments,
@@ -38,54 +34,34 @@ import {
 } from './dropped-costs.ts';
 import { type MarkedRule, type PaymentMarkerOptions, PaymentMarkers } from './payment-markers.ts';
 
-export interface InferenceOptions
-  extends PaymentMarkerOptions,
-    ChargeOptions,
-    CostOptions,
-    RequiredKeyOptions {
+export interface InferenceOptions extends PaymentMarkerOptions, RequiredKeyOptions {
+  readonly wallNow: () => WallMs;
   /** Called for each undeclared cost above 1 that was not counted although its counter had quota left. */
   readonly onCostDropped?: (domain: string, rule: Rule) => void;
 }
 
-/** Whether a request with costs, or without a required key, depends on the payment markers. */
-export function needsInference({ checks }: Decision): boolean {
-  return checks.some(isUndeclared);
+/** Continues a request in the limiter. */
+type Step = (decision: Decision) => void;
+
+/** Whether the request depends on the payment markers. */
+export function needsInference({ hasCosts, missingKey, checks }: Decision): boolean {
+  return (hasCosts || missingKey !== null) && checks.some(isUndeclared);
 }
 
 export class CostInference {
   readonly #markers: PaymentMarkers;
   readonly #options: InferenceOptions;
-  readonly #onCharged: (decision: Decision) => void;
-  readonly #chargeListener: ChargeListener = {
-    onComplete: (groups) => {
-      for (const group of groups) {
-        if (group instanceof Decision) this.#confirmCosts(group);
-        else if (group instanceof MarkerCall) this.#markers.complete(group);
-      }
-    },
-  };
-  readonly #recoveryListener: ChargeListener = {
-    onComplete: (groups) => {
-      for (const group of groups) if (group instanceof Decision) this.#finish(group);
-    },
-  };
 
-  /** `onCharged` receives each request when its checks have their readings. */
-  constructor(options: InferenceOptions, onCharged: (decision: Decision) => void) {
+  constructor(options: InferenceOptions) {
     this.#markers = new PaymentMarkers(options);
     this.#options = options;
-    this.#onCharged = onCharged;
   }
 
-  /** Runs the limiter's charge step. That may take a marker read before the charge, or a read and a charge after it. */
-  charge(decision: Decision, override: DomainOverride | null): void {
-    // While an override forces the domain's mode, its requests must not use the shared store, even for markers.
-    const isShared = this.#markers.isShared && (override === null || override.forced === null);
-    if (decision.missingKey?.isRejected === false) this.#reportOpenMissingKey(decision, isShared);
+  /** Reads the markers that must be known before the request is charged. Usually there are none. */
+  begin(decision: Decision, charge: Step): void {
+    if (decision.hasCosts) decision.inference = 'charging';
     const isNeeded = decision.isRejectedForMissingKey ? hasHits : needsMarkerFirst;
-    const rules = isShared ? this.#listUnknownMarkers(decision, isNeeded) : null;
-    if (rules === null) this.#charge(decision, override, isShared);
-    else this.#readThen(decision, rules, () => this.#charge(decision, override, isShared));
+    this.#read(decision, this.#listUnknownMarkers(decision, isNeeded), charge);
   }
 
   /**
@@ -93,10 +69,7 @@ export class CostInference {
    * runs beside that of the lockouts, so it adds no round trip. `done` is also called if the store fails.
    */
   prefetch(decision: Decision, done: () => void): void {
-    const isShared = this.#markers.isShared && !decision.isForcedLocal;
-    const rules = isShared ? this.#listUnknownMarkers(decision, hasNonDefaultCost) : null;
-    if (rules === null) done();
-    else this.#markers.read(decision, rules, done);
+    this.#read(decision, this.#listUnknownMarkers(decision, hasNonDefaultCost), done);
   }
 
   /** Returns when the rule's marker expires, or null if it has none. If the store fails, only known markers count. */
@@ -108,40 +81,21 @@ export class CostInference {
     return remainingMs > 0 ? this.#options.wallNow() + remainingMs : null;
   }
 
-  /** With `on_missing_key: open`, the markers decide only whether to report, so the request does not wait for them. */
-  #reportOpenMissingKey(decision: Decision, isShared: boolean): void {
-    const mayBeExempt = isShared && isExemptFromKeys(decision, { has: () => true });
-    const rules = mayBeExempt ? this.#listUnknownMarkers(decision, hasHits) : null;
+  /** Applies `required_keys`, which does not affect payments. */
+  applyMissingKey(decision: Decision): void {
     const report = (): void => reportMissingKey(decision, this.#options, this.#markers);
-    if (rules === null) report();
-    else this.#markers.read(decision, rules, report);
-  }
-
-  #charge(decision: Decision, override: DomainOverride | null, isShared: boolean): void {
     if (decision.isRejectedForMissingKey) {
-      reportMissingKey(decision, this.#options, this.#markers);
+      report();
       keepEndOfStreamChecks(decision, this.#markers);
+      return;
     }
-    let rulesToWrite: MarkedRule[] | null = null;
-    if (decision.hasCosts) {
-      rulesToWrite = this.#markAndInfer(decision);
-      applyCosts(decision, this.#options);
-      if (decision.blocks !== null) this.#labelPayments(decision);
-    }
-    charge(decision, override, this.#options);
-    const groups = listGroups(decision);
-    const needsStore = groups.length > 0;
-    if (rulesToWrite !== null && isShared)
-      groups.unshift(this.#markers.createWrite(decision, rulesToWrite));
-    if (groups.length > 0) this.#options.store.charge(groups, this.#chargeListener);
-    if (!needsStore) this.#finish(decision);
+    // With `on_missing_key: open`, the markers decide only whether to report, so the request does not wait for them.
+    const mayBeExempt = isExemptFromKeys(decision, { has: () => true });
+    this.#read(decision, mayBeExempt ? this.#listUnknownMarkers(decision, hasHits) : null, report);
   }
 
-  /**
-   * Marks the rules of zero-hit checks, and makes the costs of marked rules payments. Returns the rules whose markers
-   * are due to be written to the shared store, or null.
-   */
-  #markAndInfer(decision: Decision): MarkedRule[] | null {
+  /** Marks the rules of zero-hit checks, and makes the costs of marked rules payments. */
+  infer(decision: Decision): void {
     const { domain } = decision.request;
     let rulesToWrite: MarkedRule[] | null = null;
     for (const [index, check] of decision.checks.entries()) {
@@ -153,33 +107,30 @@ export class CostInference {
         check.isPayment = check.hits > 1 || !isConcurrencyCheck(check);
       }
     }
-    return rulesToWrite;
+    if (rulesToWrite !== null && this.#usesStore(decision))
+      decision.markerWrite = this.#markers.createWrite(decision, rulesToWrite);
   }
 
-  /** If the store did not count a cost, reads its rule's marker, and charges the cost again if it was a payment. */
-  #confirmCosts(decision: Decision): void {
-    const mayHaveDropped = decision.hasCosts && this.#markers.isShared;
+  completeWrite(call: MarkerCall): void {
+    this.#markers.complete(call);
+  }
+
+  /** If the store did not count a cost, reads its rule's marker, and has the cost charged again if it was a payment. */
+  confirm(decision: Decision, recharge: Step, proceed: Step): void {
+    const mayHaveDropped =
+      decision.inference === 'charging' && decision.charges.length > 0 && this.#markers.isShared;
     const rules = mayHaveDropped ? findUnconfirmedCosts(decision, this.#markers) : null;
-    if (rules === null) this.#finish(decision);
-    else this.#readThen(decision, rules, () => this.#recoverPayments(decision));
-  }
-
-  #recoverPayments(decision: Decision): void {
-    if (!recoverPayments(decision, this.#markers)) this.#finish(decision);
-    else this.#options.store.charge(listGroups(decision), this.#recoveryListener);
-  }
-
-  #finish(decision: Decision): void {
-    const { onCostDropped } = this.#options;
-    if (decision.hasCosts) {
-      this.#labelPayments(decision);
+    this.#read(decision, rules, () => {
+      if (rules !== null && recoverPayments(decision, this.#markers)) return recharge(decision);
+      const { onCostDropped } = this.#options;
+      this.labelPayments(decision);
       if (onCostDropped) reportDroppedCosts(decision, onCostDropped);
-    }
-    this.#onCharged(decision);
+      proceed(decision);
+    });
   }
 
   /** A call that releases a concurrency slot ends a request, so its costs are for finished work even without a marker. */
-  #labelPayments(decision: Decision): void {
+  labelPayments(decision: Decision): void {
     const { checks, descriptors, request } = decision;
     const isEndOfStream = descriptors.some(isSlotRelease);
     for (const [index, check] of checks.entries()) {
@@ -191,11 +142,17 @@ export class CostInference {
     }
   }
 
-  /** Returns the rules of the selected checks that this process does not know to be marked, or null. */
+  /** While an override forces the domain's mode, its requests must not use the shared store, even for markers. */
+  #usesStore({ override }: Decision): boolean {
+    return this.#markers.isShared && !override?.forced;
+  }
+
+  /** Returns the rules of the selected checks that only the store may know to be marked, or null. */
   #listUnknownMarkers(
     decision: Decision,
     isSelected: (decision: Decision, index: number) => boolean,
   ): MarkedRule[] | null {
+    if (!this.#usesStore(decision)) return null;
     let rules: MarkedRule[] | null = null;
     for (const [index, check] of decision.checks.entries()) {
       if (!isUndeclared(check) || check.isRefund || !isSelected(decision, index)) continue;
@@ -204,14 +161,9 @@ export class CostInference {
     return rules;
   }
 
-  #readThen(decision: Decision, rules: readonly MarkedRule[], proceed: () => void): void {
-    this.#markers.read(decision, rules, () => {
-      try {
-        proceed();
-      } catch (error) {
-        decision.listener.crashed(error);
-      }
-    });
+  #read(decision: Decision, rules: readonly MarkedRule[] | null, proceed: Step): void {
+    if (rules === null) proceed(decision);
+    else this.#markers.read(decision, rules, () => runGuarded(decision, () => proceed(decision)));
   }
 }
 

@@ -8,14 +8,13 @@
  * dropped costs. If a rule is marked, its cost is charged again as a payment. Requests within their limits never wait
  * for this read. A replica remembers that a rule is marked, but rereads the marker of an unmarked rule every time.
  */
-import { HITS_UNSET } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { exceedsLimit } from '../../core/verdict/evaluate.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { isCustomerBlocked } from '../blocked-customers.ts';
 import { applyPolicy } from '../charge.ts';
-import { getRequestedHits, hasCounter } from '../costs.ts';
+import { getRequestedHits, hasCounter, hasExplicitCost } from '../costs.ts';
 import { ChargePolicy } from '../counter-store.ts';
 import type { Decision } from '../decision.ts';
 import { isConcurrencyCheck } from '../in-flight.ts';
@@ -24,10 +23,6 @@ import type { MarkedRule, PaymentMarkers } from './payment-markers.ts';
 /** Whether the check has a counter, and neither its descriptor nor its rule declares its cost. */
 export function isUndeclared(check: Check): check is Check & { readonly rule: Rule } {
   return (check.cost === 'undeclared' || check.cost === 'inferred') && hasCounter(check);
-}
-
-export function hasExplicitCost({ request, descriptors }: Decision, index: number): boolean {
-  return request.hitsAddend > 0 || descriptors[index]?.hitsAddend !== HITS_UNSET;
 }
 
 /**
@@ -100,6 +95,8 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
     (charge) => isWithheld(decision, charge) || !checks.includes(charge),
   );
   decision.charges = resendsGroup ? [...resent, ...zeroHitChecks] : resent;
+  decision.inference = 'recharging';
+  decision.markerWrite = null;
   decision.payments = null;
   decision.hasPayments = true;
   // A payment must be counted even if its caller has stopped waiting.
