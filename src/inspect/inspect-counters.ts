@@ -14,7 +14,7 @@ import type { CounterStore } from '../limiter/counter-store.ts';
 import type { OverrideSource } from '../limiter/override-source.ts';
 import type { RequestLimitLog } from '../limiter/request-limits.ts';
 import { RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
-import type { UsageRecorder } from '../limiter/usage-recorder.ts';
+import type { UsageRecorder } from '../limiter/usage/usage-recorder.ts';
 import type { CounterQuery, CounterReading } from '../replica/replica.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';

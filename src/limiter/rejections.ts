@@ -14,7 +14,7 @@ import { isInQuotaMode } from '../core/verdict/quota-groups.ts';
 import { Code } from '../core/verdict/response.ts';
 import type { Decision } from './decision.ts';
 import { isSlotRelease } from './in-flight.ts';
-import type { UsageRecorder } from './usage-recorder.ts';
+import type { UsageRecorder } from './usage/usage-recorder.ts';
 
 /** Receives each counter that made a response OVER_LIMIT. `counter.requests` is 0 for a payment. */
 export interface OverLimitMonitor {

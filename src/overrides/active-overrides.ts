@@ -23,7 +23,7 @@ import { amountAppliesTo, findPlanRequests, sumTopUps } from '../customers/custo
 import { toBlockedRule } from '../customers/store/blocked-rule.ts';
 import { CustomerLimits, type KeyCounts } from '../customers/store/customer-limits.ts';
 import type { Bucket } from '../customers/store/record-bucket.ts';
-import type { OverLimitCache } from '../limiter/over-limit-cache.ts';
+import type { OverLimitCache } from '../limiter/cache/over-limit-cache.ts';
 import type { DomainOverride, OverrideSource } from '../limiter/override-source.ts';
 import { DescriptorOverrides } from './descriptor-overrides.ts';
 import {

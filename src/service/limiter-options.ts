@@ -1,9 +1,9 @@
 /** Builds the limiter, and the options of the ShouldRateLimit handler, from the settings. */
 import type { HeaderOptions } from '../core/verdict/headers.ts';
 import { getBlockMs } from '../limiter/blocks/block-marker.ts';
+import { OverLimitCache } from '../limiter/cache/over-limit-cache.ts';
 import { Limiter, type LimiterOptions } from '../limiter/limiter.ts';
-import { NearWarnings } from '../limiter/near-warnings.ts';
-import { OverLimitCache } from '../limiter/over-limit-cache.ts';
+import { NearWarnings } from '../limiter/warnings/near-warnings.ts';
 import type { RateLimitHandlerOptions } from '../rpc/should-rate-limit.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';

@@ -1,6 +1,6 @@
 /** Builds the recorder behind `keep_periods`, and runs its background work. */
 import type { RuleSet } from '../core/rules/rule-set.ts';
-import type { UsageRecorder } from '../limiter/usage-recorder.ts';
+import type { UsageRecorder } from '../limiter/usage/usage-recorder.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import { Poller } from '../runtime/poller.ts';
 import { awaitWithin } from '../runtime/waits.ts';
@@ -78,7 +78,7 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
     if (isStarted && writer !== null) await awaitWithin(writer.report(), JOURNAL_WAIT_MS_MAX);
   };
   const load = async (set: RuleSet): Promise<void> => {
-    const code = await import('../limiter/usage-recorder.ts');
+    const code = await import('../limiter/usage/usage-recorder.ts');
     writer = await createJournalWriter(settings, stores);
     recorder = new code.UsageRecorder({
       keyPrefix: settings.counters.keyPrefix,

@@ -12,7 +12,7 @@ import {
   SUMMED_KINDS,
   UsageCharge,
   type UsagePeriod,
-} from '../limiter/usage-counters.ts';
+} from '../limiter/usage/usage-counters.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import type { RedisSettings } from '../settings/settings.ts';
 import { sumInheritedUsage } from './inherited-usage.ts';

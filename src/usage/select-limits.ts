@@ -11,7 +11,7 @@ import { createDescriptor, type Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import type { RuleNode } from '../core/rules/rule-node.ts';
 import type { DurationMs } from '../core/time.ts';
-import { identifyLimit } from '../limiter/usage-terms.ts';
+import { identifyLimit } from '../limiter/usage/usage-terms.ts';
 import { nextTurn } from '../runtime/pacer.ts';
 import type { Customer, Period } from './usage-rows.ts';
 

@@ -14,7 +14,7 @@ import { Unit } from '../core/rules/unit.ts';
 import type { WallMs } from '../core/time.ts';
 import type { OverrideSource } from '../limiter/override-source.ts';
 import { RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
-import { formatWipeKey } from '../limiter/usage-counters.ts';
+import { formatWipeKey } from '../limiter/usage/usage-counters.ts';
 import { type CounterSource, toAddress } from './counter-source.ts';
 import type { JournalEntry, UsageJournal } from './journal.ts';
 import { SelectedLimits } from './select-limits.ts';

@@ -11,8 +11,8 @@ import {
   type Totals,
   toTotals,
   type UsageKind,
-} from '../limiter/usage-counters.ts';
-import { decodeTerms, listPartSuffixes, type Terms } from '../limiter/usage-terms.ts';
+} from '../limiter/usage/usage-counters.ts';
+import { decodeTerms, listPartSuffixes, type Terms } from '../limiter/usage/usage-terms.ts';
 import type { CounterAddress, CounterSource } from './counter-source.ts';
 import type { ParsedWindow } from './usage-keys.ts';
 

@@ -1,8 +1,8 @@
 /** Which rejections reach the abuse monitor. */
 import { describe, expect, it } from 'vitest';
 import type { OverLimit } from '../../src/core/events/abuse-monitor.ts';
+import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
 import type { TestDescriptor } from '../support/rules.ts';
 import { createWorld, summarize } from './world.ts';
 

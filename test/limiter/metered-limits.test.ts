@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
+import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import { FailingStore } from '../counters/guarded/failing-store.ts';
 import type { TestDescriptor } from '../support/rules.ts';
 import { createWorld, summarize } from './world.ts';

@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import type { CounterStore } from '../../src/limiter/counter-store.ts';
-import { NearWarnings } from '../../src/limiter/near-warnings.ts';
+import { NearWarnings } from '../../src/limiter/warnings/near-warnings.ts';
 import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';

@@ -4,8 +4,8 @@ import type { LimitConfig } from '../../src/core/rules/limits-file.ts';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { degrade } from '../../src/counters/guarded/degrade.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
+import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
 import { testDescriptor, testLimit } from '../support/rules.ts';
 import { createWorld, summarize, type World } from './world.ts';
 

@@ -1,8 +1,8 @@
 /** A client that waits as long as a header says is allowed. */
 import { describe, expect, test } from 'vitest';
 import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
+import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { createWorld } from './world.ts';
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeGroup, ChargeListener } from '../../src/limiter/counter-store.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { UsageRecorder } from '../../src/limiter/usage-recorder.ts';
+import { UsageRecorder } from '../../src/limiter/usage/usage-recorder.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { createWorld } from './world.ts';
 

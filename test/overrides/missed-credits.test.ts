@@ -1,7 +1,7 @@
 /** The override set holds only the latest credits, so a replica that polls after many resets misses some. */
 import { expect, test } from 'vitest';
 import { HOURLY_LIMIT } from '../../src/counters/groups.ts';
-import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
+import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import { ActiveOverrides } from '../../src/overrides/active-overrides.ts';
 import {
   applyChange,

@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
+import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { CounterStore } from '../../src/limiter/counter-store.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
 import type { ForcedMode, Override } from '../../src/overrides/override-set.ts';
 import { createWorld, summarize, type World } from '../limiter/world.ts';
 import { compileDomain, type TestDescriptor, testDescriptor } from '../support/rules.ts';

@@ -8,8 +8,8 @@ import type { LeasedCounterStore } from '../../counters/leased/leased-counter-st
 import type { MemoryCounterStore } from '../../counters/memory/memory-counter-store.ts';
 import type { PrepaidCounterStore } from '../../counters/prepaid/prepaid-counter-store.ts';
 import type { BrokenDomains } from '../../limiter/broken-domains.ts';
+import type { OverLimitCache } from '../../limiter/cache/over-limit-cache.ts';
 import type { CounterStore } from '../../limiter/counter-store.ts';
-import type { OverLimitCache } from '../../limiter/over-limit-cache.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import type { ActiveOverrides } from '../../overrides/active-overrides.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';

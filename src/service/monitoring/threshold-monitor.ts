@@ -13,7 +13,7 @@ import type { ValueHasher } from '../../core/rules/key-format.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { getPrintableValue } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import type { ThresholdMonitor } from '../../limiter/thresholds.ts';
+import type { ThresholdMonitor } from '../../limiter/warnings/thresholds.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 
 /** The maximum number of limits that get these metrics. Each limit adds about a dozen series. */

@@ -7,8 +7,8 @@ import { type RateLimitResponse } from '../../../src/core/verdict/response.ts';
 import { EMPTY_RECORD, formatCustomerRecord } from '../../../src/customers/customer-record.ts';
 import { buildBlockKey } from '../../../src/limiter/blocks/block-marker.ts';
 import { KNOWN_BLOCKS_MAX, KnownBlocks } from '../../../src/limiter/blocks/known-blocks.ts';
-import { NearWarnings } from '../../../src/limiter/near-warnings.ts';
-import { OverLimitCache } from '../../../src/limiter/over-limit-cache.ts';
+import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
+import { NearWarnings } from '../../../src/limiter/warnings/near-warnings.ts';
 import { compileDomain, testDescriptor } from '../../support/rules.ts';
 import { createReplica, describeResult, LOGIN, MINUTE, SharedStore } from './block-replica.ts';
 

@@ -2,11 +2,11 @@
  * Records which `warn_near` warnings any replica has already sent. A marker is a counter in the shared store, and a
  * request claims it by adding 1 hit. The request that finds the marker at 0 sends the warning.
  */
-import type { Limit } from '../core/rules/limit.ts';
-import { createMeteredWindow, type LimitWindow } from '../core/rules/window.ts';
-import type { WallMs } from '../core/time.ts';
-import type { Check } from '../core/verdict/check.ts';
-import { createMarkerCharge, createMarkerLimit } from './markers.ts';
+import type { Limit } from '../../core/rules/limit.ts';
+import { createMeteredWindow, type LimitWindow } from '../../core/rules/window.ts';
+import type { WallMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import { createMarkerCharge, createMarkerLimit } from '../markers.ts';
 
 /** Each counter has up to three markers. The table in near-warnings.ts shows which requests claim each. */
 export type MarkerKind = 'first' | 'second' | 'check';

@@ -10,9 +10,9 @@
  *
  * When the estimated size exceeds the maximum, the oldest entries are evicted.
  */
-import type { Limit } from '../core/rules/limit.ts';
-import type { LimitWindow } from '../core/rules/window.ts';
-import type { DurationMs, MonotonicMs } from '../core/time.ts';
+import type { Limit } from '../../core/rules/limit.ts';
+import type { LimitWindow } from '../../core/rules/window.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
 /** The memory for a Map entry, the entry object and the key's string header. */
 const ENTRY_OVERHEAD_BYTES = 96;

@@ -2,11 +2,11 @@
  * Notices hits that were never recorded, or that the memory store evicted, and flags their period in the store. The work
  * is done by `poll`, not by requests. Losses in Redis are the subject of the usage journal (usage/journal.ts).
  */
-import type { Rule } from '../core/rules/rule.ts';
-import type { RuleSet } from '../core/rules/rule-set.ts';
-import type { DurationMs, WallMs } from '../core/time.ts';
-import type { Check } from '../core/verdict/check.ts';
-import type { CounterStore } from './counter-store.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import type { CounterStore } from '../counter-store.ts';
 import { chargeUsage, type UsagePeriod } from './usage-counters.ts';
 
 export interface UsageGapsOptions {

@@ -17,15 +17,15 @@
  *   `charge: all`, larger cost    first    first, or second if first is taken (a payment may have taken it)
  *   any other charge              first    first
  */
-import type { Rule } from '../core/rules/rule.ts';
-import type { WallMs } from '../core/time.ts';
-import type { Check } from '../core/verdict/check.ts';
-import { isOver } from '../core/verdict/reading.ts';
-import { formatPolicyName } from '../core/verdict/rejection-text.ts';
-import { getRequestedHits } from './costs.ts';
-import type { CounterStore } from './counter-store.ts';
-import { type Decision, runGuarded } from './decision.ts';
-import { MarkerCall } from './markers.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { WallMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import { isOver } from '../../core/verdict/reading.ts';
+import { formatPolicyName } from '../../core/verdict/rejection-text.ts';
+import { getRequestedHits } from '../costs.ts';
+import type { CounterStore } from '../counter-store.ts';
+import { type Decision, runGuarded } from '../decision.ts';
+import { MarkerCall } from '../markers.ts';
 import { type MarkerKind, NearMarkers } from './near-markers.ts';
 import { hasSharedReading, type NearReading } from './thresholds.ts';
 

@@ -3,13 +3,17 @@
  * `usage,KIND,START,` followed by the key of the limit's own counter, so it names the customer, the window and the
  * period without the help of a limits file.
  */
-import type { Limit } from '../core/rules/limit.ts';
-import { Unit } from '../core/rules/unit.ts';
-import { createRetentionWindow, EPOCH_CALENDAR, type LimitWindow } from '../core/rules/window.ts';
-import type { WallMs } from '../core/time.ts';
-import { Check } from '../core/verdict/check.ts';
-import { type ChargeGroup, ChargePolicy, COUNT_MAX, type CounterStore } from './counter-store.ts';
-import { createMarkerCharge, createMarkerLimit } from './markers.ts';
+import type { Limit } from '../../core/rules/limit.ts';
+import { Unit } from '../../core/rules/unit.ts';
+import {
+  createRetentionWindow,
+  EPOCH_CALENDAR,
+  type LimitWindow,
+} from '../../core/rules/window.ts';
+import type { WallMs } from '../../core/time.ts';
+import { Check } from '../../core/verdict/check.ts';
+import { type ChargeGroup, ChargePolicy, COUNT_MAX, type CounterStore } from '../counter-store.ts';
+import { createMarkerCharge, createMarkerLimit } from '../markers.ts';
 
 /** One customer's totals. They only grow, so the order of writes does not matter. Release 0.4.0 knows the first three. */
 export const TOTAL_KINDS = [

@@ -5,15 +5,15 @@
  * include rejected hits. So each decision is also added to usage counters (usage-counters.ts). The response does not
  * wait for them.
  */
-import type { Descriptor } from '../core/rules/request.ts';
-import type { Rule } from '../core/rules/rule.ts';
-import type { RuleSet } from '../core/rules/rule-set.ts';
-import type { DurationMs, WallMs } from '../core/time.ts';
-import { type Check, isWorkDone } from '../core/verdict/check.ts';
-import { Code } from '../core/verdict/response.ts';
-import { getRequestedHits } from './costs.ts';
-import type { Decision } from './decision.ts';
-import { isSlotRelease } from './in-flight.ts';
+import type { Descriptor } from '../../core/rules/request.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+import { type Check, isWorkDone } from '../../core/verdict/check.ts';
+import { Code } from '../../core/verdict/response.ts';
+import { getRequestedHits } from '../costs.ts';
+import type { Decision } from '../decision.ts';
+import { isSlotRelease } from '../in-flight.ts';
 import {
   chargeUsage,
   computeAllowed,

@@ -4,12 +4,12 @@
  * Expiring the entry instead would let an exhausted client's requests be charged again. On a sharded store, a burst of
  * such requests can use up a counter that the client shares with others.
  */
-import type { MonotonicMs } from '../core/time.ts';
-import type { Check } from '../core/verdict/check.ts';
-import type { CounterStore } from './counter-store.ts';
-import { type Decision, runGuarded, shortenDeadline } from './decision.ts';
+import type { MonotonicMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import type { CounterStore } from '../counter-store.ts';
+import { type Decision, runGuarded, shortenDeadline } from '../decision.ts';
+import { createMarkerCharge, MarkerCall } from '../markers.ts';
 import { isCacheable, type KnownOverOptions } from './known-over.ts';
-import { createMarkerCharge, MarkerCall } from './markers.ts';
 import type { OverLimitCache } from './over-limit-cache.ts';
 
 export interface RevalidationOptions extends KnownOverOptions {

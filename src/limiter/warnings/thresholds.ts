@@ -4,12 +4,12 @@
  * counts, the monitor sees which candidates the counter has just crossed, so it keeps no state per counter.
  */
 
-import type { CandidateCounts } from '../core/counting/candidate-counts.ts';
-import type { Entry } from '../core/rules/request.ts';
-import type { WallMs } from '../core/time.ts';
-import type { Check } from '../core/verdict/check.ts';
-import { Code } from '../core/verdict/response.ts';
-import type { Decision } from './decision.ts';
+import type { CandidateCounts } from '../../core/counting/candidate-counts.ts';
+import type { Entry } from '../../core/rules/request.ts';
+import type { WallMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import { Code } from '../../core/verdict/response.ts';
+import type { Decision } from '../decision.ts';
 
 export interface NearReading {
   readonly entries: readonly Entry[];

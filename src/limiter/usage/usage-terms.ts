@@ -5,8 +5,8 @@
  * `text` counters, which all customers with these terms share. The ID is a hash of the text, so a reader notices a
  * missing part.
  */
-import { listLimitNames } from '../core/rules/overridden-limits.ts';
-import type { Rule } from '../core/rules/rule.ts';
+import { listLimitNames } from '../../core/rules/overridden-limits.ts';
+import type { Rule } from '../../core/rules/rule.ts';
 
 export interface Terms {
   readonly limit: number;
