@@ -37,6 +37,11 @@ RUN node scripts/build.mjs \
   && chmod 755 /image/bin/*
 
 FROM ${BASE}
+# Weir needs none of the package managers in the official Node images, and scanners report their vulnerabilities.
+USER 0
+RUN rm -rf /usr/local/lib/node_modules/npm /usr/local/bin/npm /usr/local/bin/npx \
+  /usr/local/lib/node_modules/corepack /usr/local/bin/corepack \
+  /opt/yarn-v* /usr/local/bin/yarn /usr/local/bin/yarnpkg
 ENV NODE_ENV=production
 WORKDIR /app
 COPY --from=build /image/app/ ./

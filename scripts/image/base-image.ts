@@ -24,10 +24,18 @@ const EXTRA_PACKAGES = ['libstdc++6'];
 const EXCLUDED_PATHS = /^\/usr\/share\/(doc|info|locale|man|zoneinfo)\//;
 /** `dpkg -L` prints thousands of paths. */
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
+/** The package managers' commands, and their targets in the official Node image. */
+const PACKAGE_MANAGERS = {
+  npm: '/usr/local/lib/node_modules/npm/bin/npm-cli.js',
+  npx: '/usr/local/lib/node_modules/npm/bin/npx-cli.js',
+  corepack: '/usr/local/lib/node_modules/corepack/dist/corepack.js',
+  yarn: '/opt/yarn-v1.22.22/bin/yarn',
+  yarnpkg: '/opt/yarn-v1.22.22/bin/yarnpkg',
+};
 
 /** Builds the image if it does not exist, and returns its name. */
 export async function ensureBaseImage(podman: Podman): Promise<string> {
-  const name = `localhost/node-with-packages:${process.version}`;
+  const name = `localhost/node-with-package-managers:${process.version}`;
   if ((await podman.try('image', 'exists', name)).code === 0) return name;
   const folder = mkdtempSync(join(tmpdir(), 'weir-base-'));
   try {
@@ -92,7 +100,13 @@ function addNode(root: string): void {
   for (const folder of [bin, modules, join(root, 'etc')]) mkdirSync(folder, { recursive: true });
   copyFileSync(process.execPath, join(bin, 'node'));
   cpSync(findNpmFolder(), join(modules, 'npm'), { recursive: true });
-  symlinkSync('../lib/node_modules/npm/bin/npm-cli.js', join(bin, 'npm'));
+  for (const [command, target] of Object.entries(PACKAGE_MANAGERS)) {
+    const path = join(root, target);
+    // Empty files stand in for Corepack and Yarn, which the Dockerfile only deletes.
+    mkdirSync(dirname(path), { recursive: true });
+    if (!existsSync(path)) writeFileSync(path, '');
+    symlinkSync(target, join(bin, command));
+  }
   writeFileSync(join(root, 'etc/passwd'), 'root:x:0:0:root:/root:/bin/sh\n');
   writeFileSync(join(root, 'etc/group'), 'root:x:0:\n');
 }

@@ -158,6 +158,18 @@ describe.skipIf(found === null)('the image', () => {
     expect(await podman.run(...run, 'weir', 'check', 'config/limits')).toMatch(/: 0 errors/);
   });
 
+  test('has none of the Node package managers of its base', async () => {
+    const run = ['run', '--rm', '--network=none', '--user=0'];
+    const find = `find / -xdev -regextype egrep -regex '.*/(npm|npx|corepack|yarn)[^/]*' -prune -print`;
+    expect(await podman.run(...run, base, 'npm', '--version')).toMatch(/^\d+\./);
+    expect((await podman.run(...run, base, 'sh', '-c', find)).split('\n')).toEqual(
+      expect.arrayContaining(
+        ['npm', 'npx', 'corepack', 'yarn'].map((name) => `/usr/local/bin/${name}`),
+      ),
+    );
+    expect(await podman.run(...run, IMAGE, 'sh', '-c', find)).toBe('');
+  });
+
   test('includes the admin API definition and the notices of bundled code', async () => {
     const files = ['/app/proto/weir/admin/v1/admin.proto', '/app/dist/THIRD_PARTY_NOTICES.txt'];
     const text = await podman.run('run', '--rm', '--network=none', IMAGE, 'cat', ...files);
