@@ -15,7 +15,7 @@ import { formatOverrides, OverrideStore } from '../../src/overrides/override-sto
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
-import { describeWithReleased } from '../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../support/parts.ts';
 import { compileDomain } from '../support/rules.ts';
 import { startService } from '../support/service.ts';
 
@@ -164,37 +164,41 @@ test('concurrent changes at two replicas all apply, and the list has every page'
   );
 });
 
-describeWithReleased('0.4.0', 'a full set of overrides beside an earlier release', (main) => {
-  test('neither release loses an override that the other wrote', async () => {
-    const { port: redisPort, redis } = await startRedisWith(blocks(OVERRIDE_DESCRIPTORS_MAX - 1));
-    const env = { ADMIN_PORT: String(await freePort()) };
-    const old = await startService({ files: FILES, redisPort, env, main });
-    onTestFinished(() => old[Symbol.asyncDispose]());
-    const current = await startAdminReplica({ files: FILES, redisPort });
-    const [code] = await current.weir(
-      'override',
-      'set',
-      'shop',
-      'user=last',
-      '--limit',
-      '0',
-      ...REASON,
-    );
-    expect(code).toBe(0);
-    await until(
-      async () => (await runAdminCli(env, ['explain', 'shop', 'user=last'])).join('\n'),
-      (text) => text.includes('override: 0/day'),
-    );
-    expect((await runAdminCli(env, ['override', 'clear', 'shop', 'user=u0', ...REASON]))[0]).toBe(
-      0,
-    );
-    await until(
-      () => current.check('user', 'u0'),
-      (status) => status === 200,
-    );
-    expect([await current.check('user', 'last'), await current.check('user', 'u4998')]).toEqual([
-      429, 429,
-    ]);
-    expect(JSON.parse((await redis.get(KEY)) ?? '').overrides).toHaveLength(4999);
-  });
-});
+describeWithReleased(
+  PREVIOUS_RELEASE,
+  'a full set of overrides beside an earlier release',
+  (main) => {
+    test('neither release loses an override that the other wrote', async () => {
+      const { port: redisPort, redis } = await startRedisWith(blocks(OVERRIDE_DESCRIPTORS_MAX - 1));
+      const env = { ADMIN_PORT: String(await freePort()) };
+      const old = await startService({ files: FILES, redisPort, env, main });
+      onTestFinished(() => old[Symbol.asyncDispose]());
+      const current = await startAdminReplica({ files: FILES, redisPort });
+      const [code] = await current.weir(
+        'override',
+        'set',
+        'shop',
+        'user=last',
+        '--limit',
+        '0',
+        ...REASON,
+      );
+      expect(code).toBe(0);
+      await until(
+        async () => (await runAdminCli(env, ['explain', 'shop', 'user=last'])).join('\n'),
+        (text) => text.includes('override: 0/day'),
+      );
+      expect((await runAdminCli(env, ['override', 'clear', 'shop', 'user=u0', ...REASON]))[0]).toBe(
+        0,
+      );
+      await until(
+        () => current.check('user', 'u0'),
+        (status) => status === 200,
+      );
+      expect([await current.check('user', 'last'), await current.check('user', 'u4998')]).toEqual([
+        429, 429,
+      ]);
+      expect(JSON.parse((await redis.get(KEY)) ?? '').overrides).toHaveLength(4999);
+    });
+  },
+);

@@ -115,9 +115,17 @@ const RELEASES = {
 } as const;
 export type Release = keyof typeof RELEASES;
 
-/** The releases that run beside this version: the previous one, or all of them with RELEASES=all, as in the weekly CI run. */
-const TESTED_RELEASES: readonly Release[] =
-  process.env['RELEASES'] === 'all' ? (Object.keys(RELEASES) as Release[]) : ['0.5.0'];
+const ALL_RELEASES = Object.keys(RELEASES) as Release[];
+export const PREVIOUS_RELEASE = ALL_RELEASES.at(-1) as Release;
+
+/** Returns the releases that run beside this version. `npm run test:release` sets RELEASES=older. */
+function selectReleases(): readonly Release[] {
+  const selection = process.env['RELEASES'] ?? 'previous';
+  if (selection === 'previous') return [PREVIOUS_RELEASE];
+  if (selection === 'older') return ALL_RELEASES.slice(0, -1);
+  if (selection === 'all') return ALL_RELEASES;
+  throw new Error(`invalid RELEASES '${selection}': use previous, older or all`);
+}
 
 /** `body` receives the path of the release's `main.ts`, for `startService`. */
 export function describeWithReleased(
@@ -128,12 +136,14 @@ export function describeWithReleased(
   describeWith(RELEASES[release], `${name} (${release})`, body);
 }
 
-/** Declares the tests once for each of `TESTED_RELEASES`. */
-export function describeWithEachRelease(
+/** Declares the tests once for each selected release from `first` on. */
+export function describeWithReleasesSince(
+  first: Release,
   name: string,
   body: (main: string, release: Release) => void,
 ): void {
-  for (const release of TESTED_RELEASES) {
+  for (const release of selectReleases()) {
+    if (ALL_RELEASES.indexOf(release) < ALL_RELEASES.indexOf(first)) continue;
     describeWithReleased(release, name, (main) => body(main, release));
   }
 }

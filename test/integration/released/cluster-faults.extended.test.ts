@@ -1,6 +1,6 @@
 /**
- * A 0.4.0 replica and a current one charge the same counters in a Redis Cluster, through slot migrations, lost replies
- * and failovers. No hit may count twice, and every missing hit must appear in a loss metric.
+ * A replica of the previous release and a current one charge the same counters in a Redis Cluster, through slot migrations,
+ * lost replies and failovers. No hit may count twice, and every missing hit must appear in a loss metric.
  *
  * `EXACT_HITS=1000000` runs the long form on the servers in `EXACT_SERVERS`, by default `redis,redis8,valkey`.
  */
@@ -10,7 +10,7 @@ import { BINS_DEFAULT, Bins } from '../../../src/counters/redis/cluster/bins.ts'
 import { RateLimitRequestSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { ClosedLoad } from '../../bench/closed-load.ts';
 import { pause, until } from '../../support/child.ts';
-import { describeWithRedis, describeWithReleased } from '../../support/parts.ts';
+import { describeWithRedis, describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
 import { type ClusterRig, startClusterRig } from '../../support/redis/cluster-rig.ts';
 import { findSlotOwners } from '../../support/redis/cluster-slots.ts';
 import type { RedisNode } from '../../support/redis/redis-node.ts';
@@ -301,7 +301,7 @@ async function runPhases(main: string, program: string): Promise<void> {
   }
 }
 
-describeWithReleased('0.4.0', 'a cluster with replicas of two versions', (main) => {
+describeWithReleased(PREVIOUS_RELEASE, 'a cluster with replicas of two versions', (main) => {
   for (const server of ['redis', 'redis8', 'valkey'] as const) {
     if (!SERVERS.split(',').includes(server)) continue;
     describeWithRedis(server, 'under faults', (program) => {

@@ -1,4 +1,4 @@
-/** Replicas of 0.4.0 and of this version share customer limits and overrides, in both directions. */
+/** Replicas of an earlier release and of this version share customer limits and overrides, in both directions. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,12 +14,12 @@ import {
   setRecords,
 } from '../../customers/store/rig.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
-import { describeWithReleased } from '../../support/parts.ts';
+import { describeWithReleasesSince } from '../../support/parts.ts';
 import { until } from '../../support/waiting.ts';
 
 const BLOCKED = '{"plan":"pro","blocked":true}';
 
-describeWithReleased('0.4.0', 'a rolling upgrade', (main) => {
+describeWithReleasesSince('0.4.0', 'a rolling upgrade', (main) => {
   test('each version follows the writes and restores of the other', async () => {
     const { port } = await startOwnRedis();
     const { redis, caller } = connect(port);

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased } from '../../support/parts.ts';
+import { describeWithReleasesSince } from '../../support/parts.ts';
 import { startService } from '../../support/service.ts';
 
 const LIMITS = `domain: shop
@@ -14,8 +14,8 @@ descriptors:
   - { key: customer, rate_limit: { unit: year, requests_per_unit: 3, plans: { pro: 50 } } }
 `;
 
-describeWithReleased('0.4.0', 'a sync during an upgrade', (main) => {
-  test('lifts no block, and the previous release reads its history', async () => {
+describeWithReleasesSince('0.4.0', 'a sync during an upgrade', (main, release) => {
+  test('lifts no block, and the earlier release reads its history', async () => {
     const options = { files: { 'shop.yaml': LIMITS }, redisPort: (await startOwnRedis()).port };
     const replica = await startAdminReplica(options);
     const env = { ADMIN_PORT: String(await freePort()) };
@@ -24,12 +24,15 @@ describeWithReleased('0.4.0', 'a sync during an upgrade', (main) => {
     const sync = ['customer', 'import', 'shop', file, '--reason', 'r', '--replace'];
     await replica.weir('customer', 'block', 'shop', 'customer=eve', '--reason', 'r');
 
-    expect(await runAdminCli(env, sync)).toEqual([1, expect.stringContaining('0.5.0 or later')]);
+    if (release === '0.4.0') {
+      expect(await runAdminCli(env, sync)).toEqual([1, expect.stringContaining('0.5.0 or later')]);
+    }
     const oldCli = main.replace(/main(\.[jt]s)$/, 'cli/weir$1');
     const server = ['--server', new URL(replica.url).host];
     const { stdout } = await promisify(execFile)(process.execPath, [oldCli, ...sync, ...server]);
     expect(stdout).toContain('1 new, 0 changed, 0 unchanged, 0 removed');
-    expect((await runAdminCli(env, sync.slice(0, -1)))[0]).toBe(0);
+    expect((await runAdminCli(env, release === '0.4.0' ? sync.slice(0, -1) : sync))[0]).toBe(0);
     expect((await runAdminCli(env, ['history', 'shop'])).join('\n')).toContain('1 new, 0 changed');
+    expect(await replica.check('customer', 'eve')).toBe(429);
   });
 });

@@ -5,7 +5,7 @@ import type { Field } from '../../../src/config/schema/field-types.ts';
 import { weir } from '../../cli/run-weir.ts';
 import { until } from '../../support/child.ts';
 import { listLimitsExamples, listRecipes } from '../../support/docs/limits-page.ts';
-import { describeWithEachRelease, type Release } from '../../support/parts.ts';
+import { describeWithReleasesSince, type Release } from '../../support/parts.ts';
 import { startService } from '../../support/service.ts';
 
 /** Returns a valid value for the key. */
@@ -34,7 +34,7 @@ function buildFiles(release: Release): Readonly<Record<string, string>> {
   ]);
 }
 
-describeWithEachRelease('limits files and an earlier version', (main, release) => {
+describeWithReleasesSince('0.1.0', 'limits files and an earlier version', (main, release) => {
   test('rejects exactly the files that `weir check --for` reports', async () => {
     const files = buildFiles(release);
     const domains = Object.keys(files).map((name) => name.replace('.yaml', ''));

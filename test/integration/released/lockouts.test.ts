@@ -1,8 +1,8 @@
-/** Lockouts in a fleet that also has a replica of the previous release. */
+/** Lockouts in a fleet that also has a replica of an earlier release. */
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased } from '../../support/parts.ts';
+import { describeWithReleasesSince } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { formatRequest, startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
@@ -12,7 +12,7 @@ descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: 1, block_for: 1h } }
 `;
 
-describeWithReleased('0.4.0', 'lockouts', (main) => {
+describeWithReleasesSince('0.4.0', 'lockouts', (main, release) => {
   test('of the old replica are listed and lifted by the new one', async () => {
     await using redis = await startRedis();
     const env = { ADMIN_PORT: String(await freePort()) };
@@ -29,7 +29,7 @@ describeWithReleased('0.4.0', 'lockouts', (main) => {
     };
     expect([await sendToOld(), await sendToOld()]).toEqual([200, 429]);
     expect((await runAdminCli(env, ['lockout', 'list', 'shop'])).join()).toMatch(
-      /^1,.*0\.5\.0 or later/,
+      release === '0.4.0' ? /^1,.*0\.5\.0 or later/ : /^0,.*user=ann/,
     );
     expect(
       await replica.weir('lockout', 'lift', 'shop', '--all', '--reset', '--reason', 'test'),

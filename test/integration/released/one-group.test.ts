@@ -9,7 +9,7 @@ import { expectSound } from '../../faults/quota/group-guarantees.ts';
 import { LibraryCaller } from '../../faults/quota/library-caller.ts';
 import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
-import { describeWithEachRelease } from '../../support/parts.ts';
+import { describeWithReleasesSince } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 
 const READY_MS_MAX = 60_000;
@@ -89,7 +89,7 @@ async function moveGroup(fleet: Fleet, main: Main): Promise<number> {
   }
 }
 
-describeWithEachRelease('one group with replicas of two versions', (main) => {
+describeWithReleasesSince('0.1.0', 'one group with replicas of two versions', (main) => {
   test(
     'shares its limits during rolling upgrades and rollbacks',
     async () => {

@@ -5,7 +5,7 @@ import type { JsonObject } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
-import { describeWithEachRelease, type Release } from '../../support/parts.ts';
+import { describeWithReleasesSince, type Release } from '../../support/parts.ts';
 import { startClusterRig } from '../../support/redis/cluster-rig.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { SERVICE_MAIN, startService } from '../../support/service.ts';
@@ -191,4 +191,4 @@ function expectOneRedis(releasedMain: string, release: Release): void {
   });
 }
 
-describeWithEachRelease('one Redis with replicas of two versions', expectOneRedis);
+describeWithReleasesSince('0.1.0', 'one Redis with replicas of two versions', expectOneRedis);

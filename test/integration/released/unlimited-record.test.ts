@@ -1,8 +1,8 @@
-/** The previous release reads a record with `unlimited` as the largest limit, and keeps the record's other fields. */
+/** Earlier releases apply and preserve a record with `unlimited`, which 0.4.0 reads as the largest limit. */
 import { expect, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased } from '../../support/parts.ts';
+import { describeWithReleasesSince } from '../../support/parts.ts';
 import { startService } from '../../support/service.ts';
 
 const LIMITS = `domain: shop
@@ -14,8 +14,8 @@ descriptors:
       - { name: monthly, unit: month, starts_on: 1, requests_per_unit: 3, plans: { pro: 50 } }
 `;
 
-describeWithReleased('0.4.0', 'a record with unlimited values', (main) => {
-  test('applies in the previous release, and survives its writes', async () => {
+describeWithReleasesSince('0.4.0', 'a record with unlimited values', (main, release) => {
+  test('applies in the earlier release, and survives its writes', async () => {
     const options = { files: { 'shop.yaml': LIMITS }, redisPort: (await startOwnRedis()).port };
     const replica = await startAdminReplica(options);
     const customer = (line: string): string[] => `customer ${line} shop customer=ann`.split(' ');
@@ -24,11 +24,13 @@ describeWithReleased('0.4.0', 'a record with unlimited values', (main) => {
     );
     const env = { ADMIN_PORT: String(await freePort()) };
     await using _ = await startService({ ...options, main, env });
+    const unlimited =
+      release === '0.4.0'
+        ? [' 1000000000000000/year', ' 4294967295/year']
+        : ['burst=unlimited, yearly=unlimited'];
     expect(await runAdminCli(env, customer('get'))).toEqual(
       expect.arrayContaining(
-        [' 1000000000000000/year', ' 4294967295/year', ' 50/month'].map((text) =>
-          expect.stringContaining(text),
-        ),
+        [...unlimited, ' 50/month'].map((text) => expect.stringContaining(text)),
       ),
     );
     await runAdminCli(env, customer('set --billing-day 15 --reason r'));

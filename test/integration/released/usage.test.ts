@@ -1,8 +1,8 @@
-/** Checks that release 0.4.0 and this version record usage side by side, and that each lists the other's. */
+/** Checks that an earlier release and this version record usage side by side, and that each lists the other's. */
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased } from '../../support/parts.ts';
+import { describeWithReleasesSince } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startService } from '../../support/service.ts';
 import { until } from '../../support/waiting.ts';
@@ -15,7 +15,7 @@ descriptors:
 `,
 };
 
-describeWithReleased('0.4.0', 'usage', (main) => {
+describeWithReleasesSince('0.4.0', 'usage', (main, release) => {
   test('both versions show the same bill, with workers in this one', async () => {
     await ensureTimeInWindow(86_400, 120);
     await using redis = await startRedis();
@@ -48,6 +48,12 @@ describeWithReleased('0.4.0', 'usage', (main) => {
       expect.any(String),
       expect.stringMatching(/,10,7,3,10,,2,,ann$/),
     ]);
+    if (release !== '0.4.0') {
+      expect(await runAdminCli(oldEnv, [...list, '--strict'])).toEqual(
+        await runAdminCli(newEnv, list),
+      );
+      return;
+    }
     expect((await runAdminCli(oldEnv, list))[2]).toMatch(/,10,7,3,10,,,$/);
     expect(await runAdminCli(oldEnv, [...list, '--strict'])).toEqual([
       1,
