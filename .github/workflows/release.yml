@@ -1,5 +1,5 @@
 # Publishes a tag such as v0.2.0: the package as a GitHub release asset and the image in GitHub's registry, each with
-# an SBOM and a signed provenance attestation. Tag only commits that have passed every job of ci.yml.
+# an SBOM and a signed provenance attestation. Nothing is published until every test has passed.
 #
 # Users verify the artifacts with `gh attestation verify`, and the image also with `cosign verify`.
 name: release
@@ -52,8 +52,47 @@ jobs:
           severity-cutoff: high
           output-format: table
 
-  publish:
+  test:
     needs: scan
+    # Each part has a machine to itself, and can be rerun alone.
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - .ci/run
+          - npm run test:release -- footprint
+          - npm run test:release -- kubernetes
+          - npm run test:release -- releases
+          - npm run test:release -- interop
+          - npm run test:release -- extended
+          - npm run test:release -- seeds
+          - npm run test:release -- fuzz
+          - npm run test:release -- combinations
+          - npm run test:release -- quota-faults
+          - npm run test:release -- redis-faults
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    # The tests need root on Debian, and Go. Podman and the network namespaces need the privileges.
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # The tests run earlier releases from the history.
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: 24
+          package-manager-cache: false
+      - name: Test
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          apt-get update -qq && apt-get install -qq -y iproute2 procps
+          ${{ matrix.command }}
+
+  publish:
+    needs: [scan, test]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -84,6 +123,7 @@ jobs:
           GITHUB_TOKEN: ${{ github.token }}
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GITHUB_TOKEN"
+          # This builder includes QEMU, which the arm64 image needs for its one RUN step.
           docker buildx create --use
           # The attestations are created and signed below.
           docker buildx build --push --platform linux/amd64,linux/arm64 --build-arg "BASE=$BASE" \

@@ -1,5 +1,4 @@
-# Runs the property and seeded tests with a random seed, and prints the command that reproduces the run. Then runs every
-# release beside this version, and measures startup CPU and idle memory, which needs an idle machine.
+# Runs three parts of the release tests every week: startup CPU and idle memory, older releases, and a new random seed.
 name: seeds
 
 on:
@@ -27,20 +26,7 @@ jobs:
         with:
           node-version: 24
           package-manager-cache: false
-      - name: Test with a random seed
-        env:
-          ORACLE_REQUESTS: 24000
-          STORE_SEEDS: 50
+      - name: Test
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          npm run test:seeds
-      - name: Test with every release
-        if: ${{ !cancelled() }}
-        env:
-          RELEASES: all
-        run: |
-          node scripts/fetch-parts.mjs releases
-          npx vitest run test/integration/released
-      - name: Measure startup CPU and idle memory
-        if: ${{ !cancelled() }}
-        run: npm run test:footprint
+          npm run test:release -- footprint releases seeds

@@ -1,0 +1,55 @@
+/** The parts of `npm run test:release`: every suite and long form that `.ci/run` leaves out. */
+import { globSync } from 'node:fs';
+import { join } from 'node:path';
+
+export interface Part {
+  /** The group of programs that scripts/fetch-parts.mjs fetches first, unless `command` does that itself. */
+  readonly programs?: string;
+  readonly env?: Readonly<Record<string, string>>;
+  /** A shell command that passes further arguments to vitest. */
+  readonly command: string;
+}
+
+/** These files are in the faults and extended suites. Only `quota-faults` runs them. */
+const QUOTA_FAULTS = 'test/faults/quota-';
+
+/** Lists the matching files as arguments, because vitest does not apply `--exclude` to projects. */
+function listExceptQuotaFaults(pattern: string): string {
+  const files = globSync(pattern, { cwd: join(import.meta.dirname, '../..') });
+  return files.filter((file) => !file.startsWith(QUOTA_FAULTS)).join(' ');
+}
+
+export const PARTS: Readonly<Record<string, Part>> = {
+  footprint: { command: 'npm run --silent test:footprint --' },
+  kubernetes: { programs: 'kubernetes', command: 'vitest run --project=kubernetes' },
+  releases: {
+    programs: 'releases',
+    env: { RELEASES: 'older' },
+    command: 'vitest run --project=system test/integration/released/',
+  },
+  interop: {
+    programs: 'system',
+    env: { INTEROP: 'all' },
+    command: 'vitest run test/interop/clients.test.ts',
+  },
+  extended: {
+    env: { EXACT_HITS: '1000000' },
+    command: `npm run --silent test:extended -- ${listExceptQuotaFaults('test/**/*.extended.test.ts')}`,
+  },
+  seeds: {
+    env: { ORACLE_REQUESTS: '24000', STORE_SEEDS: '50', ENVOY_ROUTES: '1000' },
+    command: 'npm run --silent test:seeds --',
+  },
+  fuzz: { command: 'npm run --silent test:fuzz --' },
+  combinations: { command: 'npm run --silent test:combinations --' },
+  'quota-faults': {
+    programs: 'faults',
+    env: { FAULTS: 'long' },
+    command: `vitest run ${QUOTA_FAULTS} test/integration/released/one-group`,
+  },
+  'redis-faults': {
+    programs: 'faults',
+    env: { FAULTS: 'long', STORE_FAULTS: 'all' },
+    command: `vitest run --project=faults ${listExceptQuotaFaults('test/faults/*.test.ts')}`,
+  },
+};
