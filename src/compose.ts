@@ -5,6 +5,7 @@
  */
 
 import type { RuleSet } from './core/rules/rule-set.ts';
+import { viewLastReadings } from './counters/guarded/last-readings.ts';
 import { BlockLoader } from './limiter/blocks/block-loader.ts';
 import { BrokenDomains } from './limiter/broken-domains.ts';
 import { hasRules, type RuleSource } from './limiter/rule-source.ts';
@@ -12,6 +13,7 @@ import {
   createOverrideController,
   type OverrideController,
 } from './overrides/override-controller.ts';
+import { createResetFollower } from './overrides/reset-follower.ts';
 import { HealthState, type InitialHealth } from './rpc/health-state.ts';
 import type { RateLimitHandlerOptions } from './rpc/should-rate-limit.ts';
 import { monotonicNow, wallNow } from './runtime/clocks.ts';
@@ -189,12 +191,12 @@ async function composeLimiter(
   addDurabilitySources(telemetry, stores, rules, usage);
   const overLimitCache = createOverLimitCache(settings);
   const rejectedClients = new RejectedClients(telemetry, monotonicNow);
-  const onLockoutsLifted = (): void => {
-    rejectedClients.forgetLockouts();
-    void limiter.revalidateLockouts((ms) => pause(ms, undefined).then(() => !health.isDraining));
-  };
   const overrideController = createOverrideController(
-    { rules, overLimitCache, onLockoutsLifted, nearLimitRatio: settings.counters.nearLimitRatio },
+    {
+      rules,
+      onCredits: (credits) => void followResets(credits),
+      nearLimitRatio: settings.counters.nearLimitRatio,
+    },
     { logger, audit },
   );
   const brokenDomains = new BrokenDomains(settings.limits.failureMode);
@@ -220,6 +222,14 @@ async function composeLimiter(
     telemetry,
     logger,
     events,
+  });
+  const followResets = createResetFollower({
+    store,
+    overLimitCache,
+    lastReadings: stores.redis && viewLastReadings(stores.memory),
+    lockouts: limiter.lockouts,
+    onLift: () => rejectedClients.forgetLockouts(),
+    pause: (ms) => pause(ms, undefined).then(() => !health.isDraining),
   });
   const rateLimit: RateLimitHandlerOptions = {
     decider: limiter,

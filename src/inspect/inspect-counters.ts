@@ -210,30 +210,16 @@ async function readAndCreditCounter(
   const error = await chargeCheck(check, store);
   if (error !== null) return { ...emptyReading, error };
   const { after: before, resetMs } = check;
-  if (credit === 0 || before === 0)
-    return { ...emptyReading, before, after: before, resetMs, error: null };
+  // Even an empty counter is announced, because a replica may remember a count from before a refund.
+  const untilMs = wallNow() + Math.ceil(resetMs);
+  const creditedCounter =
+    credit > 0 ? { key: check.key, untilMs, lengthMs: window.lengthMs } : null;
+  const reading = { ...limitFields, before, after: before, resetMs, creditedCounter, error: null };
+  if (credit === 0 || before === 0) return reading;
   check.hits = Math.min(credit, before);
   check.isRefund = true;
   const refundError = await chargeCheck(check, store);
-  if (refundError !== null)
-    return {
-      ...emptyReading,
-      before,
-      after: before,
-      resetMs,
-      error: refundError,
-      isOutcomeUnknown: true,
-    };
-  const untilMs = wallNow() + Math.ceil(check.resetMs);
-  const { key, after } = check;
-  // `creditedCounter` is used to update the over-limit caches, which hold only fixed windows.
-  const creditedCounter = window.isMetered ? null : { key, untilMs, lengthMs: window.lengthMs };
-  return {
-    ...limitFields,
-    before,
-    after,
-    resetMs: check.resetMs,
-    creditedCounter,
-    error: null,
-  };
+  return refundError === null
+    ? { ...reading, after: check.after, resetMs: check.resetMs }
+    : { ...reading, error: refundError, isOutcomeUnknown: true };
 }

@@ -139,7 +139,7 @@ export class TestRunner {
 
   #findUnexpectedMatch(descriptors: readonly Descriptor[], by: string): string | null {
     const decision = new Decision(this.#buildRequest(descriptors), NOOP_LISTENER, this.#options);
-    const failure = match(decision, this.#overrides.find(this.#domain), this.#options);
+    const failure = match(decision, this.#options);
     if (failure !== null) return failure.text;
     if (decision.isRejectedForMissingKey) return MISSING_KEY_RESULT;
     const rules = decision.checks.flatMap(({ rule }) => (rule?.unlimited === false ? [rule] : []));

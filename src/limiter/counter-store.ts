@@ -184,6 +184,19 @@ export type StoreFailureCode =
   | 'refused' // the store replied with an error
   | 'lease'; // a leased limit's share was too small or had expired, and no leader granted more in time
 
+/** This process's copy of a stored count, which an operator's reset can outdate. */
+export interface RememberedCount extends CounterName {
+  readonly limit: Limit;
+  /** Receives the stored count. Returns the keys of other counts that may be outdated too. */
+  readonly onReread?: (count: number) => readonly string[];
+}
+
+/** What cache/rereader.ts needs from the over-limit cache, the known lockouts and the local fallback. */
+export interface RememberedCounts {
+  listKeys(): Iterable<string>;
+  recall(key: string): readonly RememberedCount[];
+}
+
 export interface ChargeListener {
   onComplete(groups: readonly ChargeGroup[]): void;
 }

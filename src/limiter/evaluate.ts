@@ -14,7 +14,7 @@ import {
 import { Code } from '../core/verdict/response.ts';
 import type { ChargeGroup } from './counter-store.ts';
 import type { DecisionFailure } from './decide.ts';
-import type { Decision } from './decision.ts';
+import { type Decision, hasFailed } from './decision.ts';
 import type { Observer } from './observer.ts';
 
 export interface EvaluateOptions extends GlobalModes {
@@ -63,12 +63,8 @@ export function evaluate(decision: Decision, options: EvaluateOptions): Decision
   return null;
 }
 
-/** Marks the charges that have no reading, either from the store or from a failure mode. */
-function markMissingReadings({ charges, failure }: ChargeGroup): void {
-  if (failure === null) return;
-  const { parts } = failure;
-  const failed = parts === undefined ? null : new Set(parts.flatMap((part) => part.charges));
-  for (const check of charges as readonly Check[]) {
-    check.hasNoReading = check.degraded === null && (failed?.has(check) ?? true);
-  }
+/** Marks the charges that have no result from the store, a failure mode or the over-limit cache. */
+function markMissingReadings(group: ChargeGroup): void {
+  for (const check of group.charges as readonly Check[])
+    check.hasNoReading = check.degraded === null && !check.isKnownOver && hasFailed(group, check);
 }

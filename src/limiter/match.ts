@@ -22,13 +22,14 @@ import type { DecisionFailure } from './decide.ts';
 import type { Decision } from './decision.ts';
 import { isConcurrencyCheck, resolveSlotReleases, stripSlotToken } from './in-flight.ts';
 import type { Observer } from './observer.ts';
-import type { DomainOverride } from './override-source.ts';
+import type { DomainOverride, OverrideSource } from './override-source.ts';
 import { applyOverrides, type RequestLimitLog } from './request-limits.ts';
 import { createRejectedChecks, findMissingKey, needsNoKeys } from './required-keys.ts';
 import type { RuleSource } from './rule-source.ts';
 
 export interface MatchOptions {
   readonly rules: Pick<RuleSource, 'current'>;
+  readonly overrides: OverrideSource;
   readonly brokenDomains: BrokenDomains;
   readonly observer: Observer;
   /** Records descriptors that match no limit, for `weir status`. */
@@ -52,16 +53,13 @@ const NOT_LOADED: DecisionFailure = {
 };
 
 /** Sets `decision.checks`. Returns a failure if the request is invalid or its limits are not loaded. */
-export function match(
-  decision: Decision,
-  override: DomainOverride | null,
-  options: MatchOptions,
-): DecisionFailure | null {
+export function match(decision: Decision, options: MatchOptions): DecisionFailure | null {
   const { request } = decision;
   const { rules, brokenDomains } = options;
+  decision.override = options.overrides.find(request.domain);
   const set = rules.current;
   const domain = set?.domains.get(request.domain);
-  if (domain !== undefined) return matchDomain(decision, domain, override, options);
+  if (domain !== undefined) return matchDomain(decision, domain, options);
   const checks = brokenDomains.has(request.domain, set)
     ? brokenDomains.decide(request.descriptors)
     : createUnknownDomainChecks(request, options);
@@ -74,13 +72,12 @@ export function match(
 function matchDomain(
   decision: Decision,
   domain: DomainRules,
-  override: DomainOverride | null,
   options: MatchOptions,
 ): DecisionFailure | null {
-  const { request } = decision;
+  const { request, override } = decision;
   if (domain.requiredKeys !== null && override?.forced !== 'open')
     decision.missingKey = findMissingKey(request, domain);
-  const error = matchRules(decision, domain, override, options);
+  const error = matchRules(decision, domain, options);
   if (error !== null) {
     if (!decision.isRejectedForMissingKey) return { kind: 'invalid', text: error };
     // The request is invalid and also lacks a required key. Reject it, because Envoy would allow it after an error.
@@ -121,13 +118,9 @@ function createUnknownDomainChecks(
 }
 
 /** Creates a check for each limit. Returns an error message if the request is invalid, and otherwise null. */
-function matchRules(
-  decision: Decision,
-  domain: DomainRules,
-  override: DomainOverride | null,
-  options: MatchOptions,
-): string | null {
-  const { descriptors, hitsAddend } = decision.request;
+function matchRules(decision: Decision, domain: DomainRules, options: MatchOptions): string | null {
+  const { override, request } = decision;
+  const { descriptors, hitsAddend } = request;
   const checks = new Array<Check>(descriptors.length);
   // Allocated only if a descriptor has several limits.
   let checkDescriptors: Descriptor[] | null = null;

@@ -23,29 +23,17 @@ import { amountAppliesTo, findPlanRequests, sumTopUps } from '../customers/custo
 import { toBlockedRule } from '../customers/store/blocked-rule.ts';
 import { CustomerLimits, type KeyCounts } from '../customers/store/customer-limits.ts';
 import type { Bucket } from '../customers/store/record-bucket.ts';
-import type { OverLimitCache } from '../limiter/cache/over-limit-cache.ts';
 import type { DomainOverride, OverrideSource } from '../limiter/override-source.ts';
 import { DescriptorOverrides } from './descriptor-overrides.ts';
-import {
-  type ForcedMode,
-  LOCKOUTS_LIFTED_KEY,
-  NO_OVERRIDES,
-  type Override,
-  type OverrideSet,
-} from './override-set.ts';
+import { type ForcedMode, NO_OVERRIDES, type Override, type OverrideSet } from './override-set.ts';
 
 export interface ActiveOverridesOptions {
   /** NEAR_LIMIT_RATIO. */
   readonly nearLimitRatio: number;
   readonly wallNow: () => WallMs;
   readonly monotonicNow: () => MonotonicMs;
-  /** Absent or null if the over-limit cache is disabled. */
-  readonly overLimitCache?:
-    | Pick<OverLimitCache, 'bypass' | 'forget' | 'invalidate'>
-    | null
-    | undefined;
-  /** Called after an operator has lifted lockouts at any replica. */
-  readonly onLockoutsLifted?: (() => void) | undefined;
+  /** Receives the credited counters of each new version of the set. */
+  readonly onCredits?: ((credits: OverrideSet['givenBack']) => void) | undefined;
   readonly onExpired?: (overrides: readonly Override[]) => void;
 }
 
@@ -59,8 +47,6 @@ export class ActiveOverrides implements OverrideSource {
   readonly #customerLimits = new Map<string, CustomerLimits>();
   #nextExpiry: MonotonicMs = Number.POSITIVE_INFINITY;
   #version = NO_OVERRIDES.version;
-  /** Identifies the last announcement of lifted lockouts. */
-  #liftUntilMs: WallMs = 0;
   /** For metrics: the number of charges that a forced mode has allowed (`open`) or rejected (`closed`). */
   readonly forcedCharges: Record<ForcedOutcome, number> = { open: 0, closed: 0 };
 
@@ -81,25 +67,12 @@ export class ActiveOverrides implements OverrideSource {
   }
 
   /** Activates the given set, unless it is older than the active set. Unchanged overrides are not touched. */
-  put({ version, overrides, givenBack: creditedCounters }: OverrideSet): void {
+  put({ version, overrides, givenBack }: OverrideSet): void {
     if (version < this.#version) return;
     const { monotonicNow, wallNow } = this.#options;
     const [now, wallTime] = [monotonicNow(), wallNow()];
-    // The set names only the latest credits, so any new version can hide one that this process has not seen.
-    if (version > this.#version) this.#options.overLimitCache?.invalidate(now);
+    if (version > this.#version) this.#options.onCredits?.(givenBack);
     this.#version = version;
-    for (const { key, untilMs, lengthMs } of creditedCounters) {
-      if (key !== LOCKOUTS_LIFTED_KEY) {
-        if (untilMs <= wallTime) continue;
-        // Hits that the cache rejected before the credit must not cancel the refunds of later requests.
-        this.#options.overLimitCache?.forget(key);
-        const counter = { key, limit: { capacity: 0, window: { id: '', lengthMs } } };
-        this.#options.overLimitCache?.bypass(counter, now + (untilMs - wallTime));
-      } else if (untilMs !== this.#liftUntilMs) {
-        this.#liftUntilMs = untilMs;
-        this.#options.onLockoutsLifted?.();
-      }
-    }
     const added = overrides.filter((override) => !this.#expiries.has(override));
     if (overrides.length - added.length < this.#expiries.size) {
       const remaining = new Set(overrides);

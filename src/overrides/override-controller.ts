@@ -31,8 +31,7 @@ export interface OverrideControllerOptions {
   readonly rules: Pick<RuleSource, 'current'>;
   /** NEAR_LIMIT_RATIO. */
   readonly nearLimitRatio: number;
-  readonly overLimitCache?: ActiveOverridesOptions['overLimitCache'];
-  readonly onLockoutsLifted?: ActiveOverridesOptions['onLockoutsLifted'];
+  readonly onCredits?: ActiveOverridesOptions['onCredits'];
   readonly wallNow: () => WallMs;
   readonly monotonicNow: () => MonotonicMs;
   /** Runs `task` after `ms`. Returns a function that cancels it. */
@@ -175,10 +174,7 @@ export class OverrideController implements OverrideWriter {
 
 /** Creates a controller that uses the real clocks, and audits to the log and the event stream. */
 export function createOverrideController(
-  options: Pick<
-    OverrideControllerOptions,
-    'rules' | 'nearLimitRatio' | 'overLimitCache' | 'onLockoutsLifted' | 'onChange'
-  >,
+  options: Pick<OverrideControllerOptions, 'rules' | 'nearLimitRatio' | 'onCredits' | 'onChange'>,
   { logger, audit }: { readonly logger: Logger; readonly audit: Audit },
 ): OverrideController {
   const onAudit = (event: OverrideEvent): void => {

@@ -78,14 +78,16 @@ export type OverrideChange =
   | { readonly kind: 'credit'; readonly counters: readonly CreditedCounter[] };
 
 /**
- * A counter from which an operator has subtracted hits. The override set carries it to every replica, and each replica
- * then bypasses its over-limit cache for that counter.
+ * A counter from which an operator has subtracted hits. The override set carries it to every replica, which then
+ * updates its own copies of the count.
  */
 export interface CreditedCounter {
   readonly key: string;
   /** When the counter's window ends. */
   readonly untilMs: WallMs;
   readonly lengthMs: DurationMs;
+  /** The version of the set that announced the credit, which tells repeated credits apart. Weir 0.5.0 omits it. */
+  readonly version?: number;
 }
 
 /**
@@ -104,8 +106,8 @@ export interface OverrideSet {
 }
 
 export const NO_OVERRIDES: OverrideSet = { version: 0, overrides: [], givenBack: [] };
-/** A replica that misses an older credit still rereads its cached counts, because the set has a new version. */
-const CREDITED_COUNTERS_MAX = 64;
+/** Credits stay until newer ones evict them. So a replica has missed none, unless all of a full list are new to it. */
+export const CREDITED_COUNTERS_MAX = 64;
 
 export interface OverrideContext {
   readonly findRules: (domain: string) => DomainRules | undefined;
@@ -119,10 +121,9 @@ export function applyChange(
   context: OverrideContext,
 ): OverrideSet {
   const version = Math.max(set.version + 1, context.now);
-  const unexpired = set.givenBack.filter(({ untilMs }) => untilMs > context.now);
   if (change.kind === 'credit') {
     // Announcements of lifts and credited counters must not evict each other.
-    const all = [...unexpired, ...change.counters];
+    const all = [...set.givenBack, ...change.counters.map((counter) => ({ ...counter, version }))];
     const lifts = all.filter(({ key }) => key === LOCKOUTS_LIFTED_KEY);
     const counters = all.filter(({ key }) => key !== LOCKOUTS_LIFTED_KEY);
     const givenBack = [...counters.slice(-CREDITED_COUNTERS_MAX), ...lifts.slice(-1)];
@@ -132,7 +133,7 @@ export function applyChange(
     change.kind === 'set'
       ? withOverride(set, change.override, context)
       : withoutOverrides(set, change, context);
-  return { version, overrides, givenBack: unexpired };
+  return { version, overrides, givenBack: set.givenBack };
 }
 
 /** Adds an override, which replaces any earlier one of the same target. */

@@ -61,7 +61,7 @@ export interface CounterReading {
   readonly blockedMs?: DurationMs;
   /** True if resetting the counter lifted its `block_for` block. */
   readonly isBlockLifted?: boolean;
-  /** The credited counter, which replicas must remove from their caches of over-limit counters, or null. */
+  /** What to announce to the replicas, or null if no credit was attempted. */
   readonly creditedCounter: CreditedCounter | null;
   /** Why the counter could not be read or credited, or null. */
   readonly error: string | null;

@@ -28,27 +28,17 @@ function createShardedWorld(
   code: 'timeout' | 'unavailable' = 'timeout',
 ) {
   const queued: Parameters<CounterStore['charge']>[] = [];
-  const redis = {
-    calls: 0,
-    roundTripMs: 0,
-    hangingKey: /^$/,
-    failsAtOnce: false,
-    keys: [] as string[],
-  };
-  const cache = new OverLimitCache(10_000);
+  const redis = { calls: 0, roundTripMs: 0, hangingKey: /^$/ };
   const world = createWorld(parseTestDescriptors(FILE), {
     store: { charge: (...call) => queued.push(call) },
-    overLimitCache: cache,
+    overLimitCache: new OverLimitCache(10_000),
     stopsIncrementWhenOver,
     hasProvisionalCounts: () => true,
   });
   const now = () => world.clock;
   const perSecond = new MemoryCounterStore({ now });
   const split = createPerSecondSplit({ main: world.store, perSecond, monotonic: now });
-  const getDeadline = (group: ChargeGroup) =>
-    redis.failsAtOnce && getReplyTime(group) === Infinity
-      ? now()
-      : group.deadlineMs || now() + STORE_TIMEOUT_MS;
+  const getDeadline = (group: ChargeGroup) => Math.min(group.deadlineMs, now() + STORE_TIMEOUT_MS);
   const getReplyTime = ({ charges }: ChargeGroup) =>
     charges.some(({ key }) => redis.hangingKey.test(key)) ? Infinity : now() + redis.roundTripMs;
   const lastResponse = { at: 0 };
@@ -62,7 +52,6 @@ function createShardedWorld(
       const calls = queued.splice(0);
       const groups = calls.flatMap(([callGroups]) => callGroups);
       redis.calls += 1;
-      redis.keys.push(...groups.flatMap(({ charges }) => charges.map(({ key }) => key)));
       const late = groups.filter((group) => getDeadline(group) < getReplyTime(group));
       for (const group of late) group.failure = { code, text: 'no reply' };
       const answered = groups.filter((group) => !late.includes(group));
@@ -91,7 +80,7 @@ function createShardedWorld(
       descriptors: [testDescriptor('daily=ann', { hitsAddend: 9, isNegativeHits: true })],
     });
   };
-  return { world, cache, redis, lastResponse, send, cacheEmptyCounter };
+  return { world, redis, lastResponse, send, cacheEmptyCounter };
 }
 
 test.each([
@@ -112,10 +101,10 @@ test('a rejected burst does not reject the next client of a shared counter', asy
 });
 
 test("a cached client's bursts do not charge a shared counter", async () => {
-  const { world, cache, send } = createShardedWorld(true);
+  const { world, send } = createShardedWorld(true);
   await send(...Array(9).fill('daily=ann'));
-  for (const makeStale of [() => (world.clock += 2000), () => cache.invalidate(++world.clock)]) {
-    makeStale();
+  for (const idleMs of [0, 2000]) {
+    world.clock += idleMs;
     await send(...Array(25).fill('daily=ann;burst=all'));
   }
   expect(await send('daily=bob;burst=all')).toBe('OK | OK 7 | OK 2');
@@ -144,37 +133,35 @@ test.each([
   expect(lastResponse.at - sentAt).toBe(0.75 * TIMEOUT_MS);
 });
 
-test('only a reread that timed out is retried', async () => {
-  const { redis, send } = createShardedWorld(true);
-  await send(...Array(9).fill('daily=ann;daily=host'));
-  Object.assign(redis, { hangingKey: /host/, keys: [] });
-  expect(await send('daily=ann;daily=host')).toMatch(/^OVER/);
-  expect(redis.keys.map((key) => /ann|host/.exec(key)?.[0])).toEqual(['ann', 'host', 'host']);
-});
-
-test('a reread that fails at once leaves the charge all the remaining time', async () => {
-  const { redis, send } = createShardedWorld(true, 'unavailable');
-  await send(...Array(9).fill('daily=host'));
-  Object.assign(redis, { hangingKey: /host/, failsAtOnce: true, roundTripMs: 0.6 * TIMEOUT_MS });
-  expect(await send('daily=host;daily=ann')).toMatch(/ OK 8$/);
-});
-
-test('a successful reread leaves the charge all the remaining time', async () => {
-  const { redis, send, cacheEmptyCounter } = createShardedWorld(true);
+test('a failed probe keeps the entry, and is repeated a second later', async () => {
+  const { world, redis, send, cacheEmptyCounter } = createShardedWorld(true);
   await cacheEmptyCounter();
-  redis.roundTripMs = 0.4 * TIMEOUT_MS;
+  Object.assign(redis, { hangingKey: /ann/, calls: 0 });
+  expect([await send('daily=ann'), await send('daily=ann'), redis.calls]).toEqual([
+    'OVER | OVER 0',
+    'OVER | OVER 0',
+    1,
+  ]);
+  redis.hangingKey = /^$/;
+  world.clock += 1000;
   expect(await send('daily=ann')).toBe('OK | OK 7');
 });
 
-test('a store that is too distant for a reread still clears the entry', async () => {
+test('with a distant store, the first request clears an outdated entry in one call', async () => {
   const { redis, send, cacheEmptyCounter } = createShardedWorld(true);
   await cacheEmptyCounter();
-  redis.roundTripMs = 0.6 * TIMEOUT_MS;
-  expect(await send('daily=ann')).toMatch(/^OVER/);
-  expect(await send('daily=ann')).toBe('OK | OK 7');
+  Object.assign(redis, { roundTripMs: 0.6 * TIMEOUT_MS, calls: 0 });
+  expect([await send('daily=ann'), redis.calls]).toEqual(['OK | OK 7', 1]);
+  expect(await send('daily=ann')).toBe('OK | OK 6');
 });
 
-test('a reported cost of 0 rereads its entry', async () => {
+test('an outdated entry rejects none of a burst', async () => {
+  const { send, cacheEmptyCounter } = createShardedWorld(false);
+  await cacheEmptyCounter();
+  expect(await send(...Array(3).fill('daily=ann'))).toBe('OK | OK 5');
+});
+
+test('a reported cost of 0 probes its entry', async () => {
   const env = { LOCAL_CACHE_SIZE_IN_BYTES: '10000', REDIS_TYPE: 'PROXY' };
   const { a, b } = await startReplicaPair(FILE, env);
   expect(await a.allowed('daily=ann', 9)).toBe(8);
@@ -182,7 +169,7 @@ test('a reported cost of 0 rereads its entry', async () => {
   expect(await a.allowed('daily=ann,weir_cost=reported@0', 1)).toBe(1);
 });
 
-test('a reported cost needs no reread', async () => {
+test('a reported cost needs no extra call', async () => {
   const { redis, send } = createShardedWorld(true);
   for (let sent = 0; sent < 20; sent += 1) await send('daily=ann,weir_cost=reported');
   expect(redis.calls).toBe(20);
@@ -201,14 +188,14 @@ test('the failure mode open does not clear an entry', async () => {
 test.each([
   ['SINGLE', FILE],
   ['PROXY', FILE.slice(0, FILE.indexOf('  - key: both'))],
-])('with REDIS_TYPE=%s and no rollbacks, an entry is not reread', async (REDIS_TYPE, file) => {
+])('with REDIS_TYPE=%s and no rollbacks, an entry is not probed', async (REDIS_TYPE, file) => {
   const { a, b } = await startReplicaPair(file, { LOCAL_CACHE_SIZE_IN_BYTES: '10000', REDIS_TYPE });
   expect(await a.allowed('daily=ann', 9)).toBe(8);
   await b.send('daily=ann@-9');
   expect(await a.allowed('daily=ann', 1)).toBe(0);
 });
 
-describe('a replica rereads a cached counter', () => {
+describe('a replica probes a cached counter', () => {
   const STOP = { STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT: 'true' };
   const DAILY = 'unit: day, requests_per_unit: 3';
   const startCluster = async () => {

@@ -1,7 +1,6 @@
 /** The admin API methods that read and credit a descriptor's counters. A credit subtracts hits from a counter. */
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { getErrorMessage } from '../../core/error-text.ts';
 import {
   createInvalidError,
   createNotFoundError,
@@ -41,7 +40,7 @@ import { requireDomain } from './customers/customer-target.ts';
 import { getCallerDomains } from './domain-access.ts';
 import { isAddressKey } from './envoy-addresses.ts';
 import { type Change, recordChanges } from './history.ts';
-import { announceLift, checkCountersShared } from './lockout-notes.ts';
+import { announceReset, checkCountersShared } from './lockout-notes.ts';
 import { checkMatch, warnAboutValues } from './match-warnings.ts';
 
 export function createCounterService(
@@ -119,8 +118,6 @@ export function createCounterService(
       if (target.rule === '') effects.push(...describeSkippedMeters(rules, target.entries));
       if (isUnused(readings))
         effects.push(...(await warnAboutTarget(context, target)).map(formatWarning));
-      if (readings.some(({ isBlockLifted }) => isBlockLifted))
-        effects.push(...(await announceLift(context)).map(formatWarning));
       if (validateOnly) effects.push('nothing was changed');
       else effects.push(...(await recordCredit(context, target, change, changed)));
       const counters = changed.map((reading) => toCounterMessage(target, reading, wallNow()));
@@ -171,17 +168,14 @@ function formatWarning(text: string): string {
   return `warning: ${escapeInvisible(text)}`;
 }
 
-/**
- * Logs the credit, adds it to the history and clears the over-limit caches. Returns a warning for the caller if the
- * history could not be written.
- */
+/** Logs the credit, adds it to the history and announces it. Returns warnings for the caller. */
 async function recordCredit(
   context: AdminContext,
   target: Target,
   change: Pick<Change, 'action' | 'by' | 'reason'>,
   readings: readonly CounterReading[],
 ): Promise<string[]> {
-  const { logger, audit, overrideWriter, hasOverLimitCache } = context;
+  const { logger, audit, hasOverLimitCache } = context;
   const [{ domain, entries }, { by, reason }] = [target, change];
   const hits = readings.reduce((sum, { before, after }) => sum + before - after, 0);
   const uncertainLimits = readings
@@ -199,22 +193,11 @@ async function recordCredit(
   const historyWarnings = await recordChanges(context, [
     { ...change, ...describeCredit(context, target, readings) },
   ]);
-  // Each replica caches which counters are over their limit, and would keep rejecting requests. The override writer
-  // reaches all replicas, so it also tells them which counters to drop from that cache. Even without counters, the
-  // write makes them reread their cached counts, which can be exhausted although the stored count was already 0.
-  const counters = readings.flatMap((reading) => reading.creditedCounter ?? []);
-  if (
-    !hasOverLimitCache ||
-    (counters.length === 0 && readings.every(({ error }) => error !== null))
-  )
-    return historyWarnings;
-  try {
-    await overrideWriter.change({ kind: 'credit', counters });
-    return historyWarnings;
-  } catch (cause) {
-    const text = `the counters were credited, but the over-limit caches could not be cleared, so replicas may reject requests until the window ends: ${getErrorMessage(cause)}`;
-    throw new OperationError('unavailable', text, { cause });
-  }
+  const warnings = await announceReset(context, readings, unblocked.length > 0);
+  // With the cache, the client would stay rejected until the window ends.
+  if (hasOverLimitCache && warnings.length > 0 && readings.some(({ error }) => error === null))
+    throw new OperationError('unavailable', `the counters were credited, but Weir ${warnings[0]}`);
+  return [...historyWarnings, ...warnings.map(formatWarning)];
 }
 
 function describeCredit(

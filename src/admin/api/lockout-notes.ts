@@ -7,13 +7,14 @@ import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../core/rules/request.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
 import { LOCKOUTS_LIFTED_KEY } from '../../overrides/override-set.ts';
+import type { CounterReading } from '../../replica/replica.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import type { AdminContext } from './context.ts';
 import type { CustomerTarget } from './customers/customer-target.ts';
 
 /** The note is only informational, so it must not hold up a change during a Redis outage. */
 const LOOKUP_MS_MAX = 2000;
-/** A replica that reconnects to Redis within this time still learns of a lift. */
+/** Weir 0.5.0 drops an announcement after this time. */
 const ANNOUNCEMENT_MS = 3_600_000;
 
 /** Returns a sentence for each lockout that still rejects the client. Never throws. */
@@ -48,21 +49,22 @@ export async function describeCustomerLockouts(
   return notes;
 }
 
-/** Makes every process revalidate the lockouts that it remembers. Returns a warning for the caller if that fails. */
-export async function announceLift({
-  overrideWriter,
-  registry,
-  wallNow,
-}: AdminContext): Promise<string[]> {
-  if (registry === null) return [];
+/** Makes every process update the counts and lockouts that it remembers. Returns a warning if that fails. */
+export async function announceReset(
+  { overrideWriter, wallNow }: AdminContext,
+  readings: readonly CounterReading[],
+  hasLift: boolean,
+): Promise<string[]> {
+  const counters = readings.flatMap(({ creditedCounter }) => creditedCounter ?? []);
   const untilMs = wallNow() + ANNOUNCEMENT_MS;
-  const counters = [{ key: LOCKOUTS_LIFTED_KEY, untilMs, lengthMs: ANNOUNCEMENT_MS }];
+  if (hasLift) counters.push({ key: LOCKOUTS_LIFTED_KEY, untilMs, lengthMs: ANNOUNCEMENT_MS });
+  if (counters.length === 0) return [];
   try {
     await overrideWriter.change({ kind: 'credit', counters });
     return [];
   } catch (error) {
     return [
-      `cannot notify the replicas, so a lifted lockout may apply again during a Redis outage. To retry, run weir lockout lift for one of the clients. Writing the overrides failed: ${getErrorMessage(error)}`,
+      `cannot notify the replicas, so they may still reject the client from their over-limit cache or during a Redis outage. To retry, repeat a reset or lift for one client, but not a credit, which would apply twice. Writing the overrides failed: ${getErrorMessage(error)}`,
     ];
   }
 }

@@ -23,7 +23,7 @@ import { type AdminContext, resolveAuthor } from './context.ts';
 import { warnAboutTarget } from './counter-service.ts';
 import { requireDomain } from './customers/customer-target.ts';
 import { ENTRIES_PER_REQUEST_MAX, recordChanges } from './history.ts';
-import { announceLift, checkCountersShared } from './lockout-notes.ts';
+import { announceReset, checkCountersShared } from './lockout-notes.ts';
 
 /** Reading one client can take hundreds of charges, if its billing day must be inferred. */
 const CONCURRENT_CLIENTS_MAX = 20;
@@ -49,6 +49,7 @@ export function createLockoutService(context: AdminContext): ServiceImpl<typeof 
         throw createInvalidError('set either target.entries for one client, or all');
       const { found, ...page } = await findLockouts(context, target, request.pageToken);
       const [lifted, kept, errors]: [Found[], Lockout[], Error[]] = [[], [], []];
+      const readings: CounterReading[] = [];
       await mapInBatches(found, async (item) => {
         const isExhausted = item.lockouts.some(isAtLimit);
         if (isExhausted && !resetCounters) kept.push(...item.lockouts);
@@ -60,7 +61,10 @@ export function createLockoutService(context: AdminContext): ServiceImpl<typeof 
             credit: isExhausted ? Infinity : 0,
           } as const;
           await readCounters(context, query).then(
-            () => lifted.push(item),
+            (changed) => {
+              lifted.push(item);
+              readings.push(...changed);
+            },
             (error: Error) => errors.push(error),
           );
         }
@@ -69,7 +73,7 @@ export function createLockoutService(context: AdminContext): ServiceImpl<typeof 
         ? []
         : await recordLifts(context, target, author, lifted);
       if (!request.validateOnly && lifted.length > 0)
-        warnings.push(...(await announceLift(context)));
+        warnings.push(...(await announceReset(context, readings, true)));
       if (resetCounters && !request.all) warnings.push(...lifted.flatMap(warnAboutKeptCounts));
       if (found.every(({ lockouts }) => lockouts.length === 0))
         warnings.push(...(await warnAboutTarget(context, target)));

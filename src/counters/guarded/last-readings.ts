@@ -2,7 +2,12 @@
  * Copies the shared store's readings to the in-memory fallback counters, so that an exceeded limit stays exceeded
  * during an outage. Each reading overwrites the fallback's count, including hits that the fallback counted itself.
  */
-import { type Charge, type ChargeGroup, IDEMPOTENCY_MS } from '../../limiter/counter-store.ts';
+import {
+  type Charge,
+  type ChargeGroup,
+  IDEMPOTENCY_MS,
+  type RememberedCounts,
+} from '../../limiter/counter-store.ts';
 import { addHits } from '../count.ts';
 import type { MemoryCounterStore } from '../memory/memory-counter-store.ts';
 
@@ -34,6 +39,20 @@ export function copyReadings(
       isLowerBound: mayBeRetry,
     });
   }
+}
+
+/** A reread needs no callback, because it is copied like any reading. Leased limits have no stored count. */
+export function viewLastReadings(local: MemoryCounterStore): RememberedCounts {
+  return {
+    *listKeys() {
+      for (const [, table] of local.listTables())
+        for (const { key } of table.keys(() => true)) yield key;
+    },
+    recall: (key) =>
+      local
+        .listTables()
+        .flatMap(([, table]) => table.recall(key).filter(({ limit }) => !limit.isLeased)),
+  };
 }
 
 /**

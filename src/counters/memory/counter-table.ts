@@ -9,12 +9,15 @@
  * oldest counter goes first. One eviction scans a shard and frees 1/16 of it, so the average cost is 16 counters
  * scanned per insertion.
  */
+import type { Limit } from '../../core/rules/limit.ts';
 import { hashKey } from './key.ts';
 import type { MeteredCount } from './metered-count.ts';
 
 /** A mutable object, so that a charge can read and update the count with one Map lookup. */
 export interface Counter {
   count: number;
+  /** The limit of the charge that created the counter. */
+  readonly limit: Limit;
   /** The state of a sliding window, token bucket or concurrency counter. Absent for fixed windows. */
   metered?: MeteredCount;
 }
@@ -53,9 +56,9 @@ export class CounterTable {
    * Adds a new counter. The key must not come from `slice`, because V8 would keep the whole original string in memory
    * (see `detachString`).
    */
-  add(key: string, count: number): Counter {
+  add(key: string, count: number, limit: Limit): Counter {
     if (this.#keyCount === SHARDING_THRESHOLD && this.#shards.length === 1) this.#split();
-    const counter = { count };
+    const counter = { count, limit };
     this.#findShard(key).set(key, counter);
     this.#keyCount += 1;
     return counter;

@@ -6,7 +6,7 @@
  */
 import { intern } from '../../core/intern.ts';
 import type { WallMs } from '../../core/time.ts';
-import type { CounterName } from '../../limiter/counter-store.ts';
+import type { CounterName, RememberedCount } from '../../limiter/counter-store.ts';
 import { type Counter, CounterTable } from './counter-table.ts';
 import { detachString, isShortenedKey, shortenKey } from './key.ts';
 
@@ -39,10 +39,19 @@ export class WindowTable {
       : table.get(shortenKey(name.suffix ?? ''));
   }
 
-  add({ key, scope = '', suffix = '' }: CounterName, count: number): Counter {
+  add({ key, scope = '', suffix = '', limit }: RememberedCount, count: number): Counter {
     const table = this.#scopes.get(scope) ?? this.#createTable(scope);
     const storedKey = detachString(shortenKey(table === null ? key : suffix));
-    return (table ?? this.#unscoped).add(storedKey, count);
+    return (table ?? this.#unscoped).add(storedKey, count, limit);
+  }
+
+  /** Finds a counter whose scope is unknown. */
+  recall(key: string): RememberedCount[] {
+    return ['', ...this.#scopes.keys()].flatMap((scope) => {
+      const counter =
+        key.startsWith(scope) && this.get({ key, scope, suffix: key.slice(scope.length) });
+      return counter ? { key, scope, limit: counter.limit } : [];
+    });
   }
 
   /** Returns null if the scope must use `#unscoped` until the window ends. */

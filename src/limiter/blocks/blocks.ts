@@ -15,7 +15,7 @@ import { isOver } from '../../core/verdict/reading.ts';
 import { computeCounterDelayMs } from '../../core/verdict/retry-delay.ts';
 import { getRequestedHits } from '../costs.ts';
 import type { CounterStore } from '../counter-store.ts';
-import { type Decision, runGuarded, shortenDeadline } from '../decision.ts';
+import { type Decision, hasFailed, runGuarded } from '../decision.ts';
 import type { CostInference } from '../inference/cost-inference.ts';
 import { MarkerCall } from '../markers.ts';
 import {
@@ -24,7 +24,6 @@ import {
   getBlockMs,
   readRemainingMs,
 } from './block-marker.ts';
-import { BlockRevalidator } from './block-revalidator.ts';
 import {
   type Blockable,
   isPartOfPayment,
@@ -32,7 +31,7 @@ import {
   listBlockable,
   withholdCharges,
 } from './blocked-charges.ts';
-import { type KnownBlock, KnownBlocks } from './known-blocks.ts';
+import type { KnownBlock, KnownBlocks } from './known-blocks.ts';
 
 /**
  * During overload, a block that was read within this time is not read again. So `weir counter reset` may take this long
@@ -50,15 +49,18 @@ export interface BlockOptions extends BlockKeyOptions {
 }
 
 export class Blocks {
-  readonly revalidator: BlockRevalidator;
   readonly #options: BlockOptions;
-  readonly #known = new KnownBlocks();
+  readonly #known: KnownBlocks;
   readonly #inference: Pick<CostInference, 'prefetch'>;
 
-  constructor(options: BlockOptions, inference: Pick<CostInference, 'prefetch'>) {
+  constructor(
+    options: BlockOptions,
+    inference: Pick<CostInference, 'prefetch'>,
+    known: KnownBlocks,
+  ) {
     this.#inference = inference;
     this.#options = options;
-    this.revalidator = new BlockRevalidator(this.#known, options);
+    this.#known = known;
   }
 
   /** Reads the request's blocks, and sets `decision.blocks`. `done` is also called if the store fails. */
@@ -214,8 +216,17 @@ export class Blocks {
 }
 
 /** The whole check would keep its rule and stats in memory after a reload. */
-function copyCounter({ key, scope, suffix, limit }: Check): KnownBlock['counter'] {
-  return { key, scope, suffix, limit };
+function copyCounter({ key, limit }: Check): KnownBlock['counter'] {
+  return { key, limit };
+}
+
+/**
+ * Gives the next store call half of the time that is left, so that the response still arrives well before Envoy gives
+ * up and allows the request. This applies to the charge after a failed read, which may time out too. It also applies
+ * to the write of a new lockout, which the client's next rejection repeats if it fails.
+ */
+function shortenDeadline(decision: Decision, now: MonotonicMs): void {
+  if (decision.deadlineMs > now) decision.deadlineMs = (now + decision.deadlineMs) / 2;
 }
 
 /**
@@ -231,8 +242,5 @@ function startsBlock(decision: Decision, { check, index, remainingMs }: Blockabl
   if (!isEarned || remainingMs > 0 || limit.capacity === 0) return false;
   if (check.degraded !== null)
     return decision.isForcedLocal || (limit.failureMode === 'local' && !isWorkDone(check));
-  const { failure } = decision;
-  return (
-    failure === null || failure.parts?.every(({ charges }) => !charges.includes(check)) === true
-  );
+  return !hasFailed(decision, check);
 }

@@ -4,6 +4,8 @@
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
+import type { RememberedCount, RememberedCounts } from '../counter-store.ts';
+import { createBlockCharge } from './block-marker.ts';
 
 /**
  * Beyond either maximum, the oldest blocks are forgotten. The store still has them. At the maximums, the blocks take
@@ -30,10 +32,10 @@ export interface KnownBlock {
   /** The rejection that started the block was a guess (`Charge.isGuess`). */
   readonly isGuess?: boolean;
   /** The locked-out counter. Absent if an override's mode `local` keeps the block out of the store. */
-  readonly counter?: Pick<Check, 'key' | 'scope' | 'suffix' | 'limit'> | undefined;
+  readonly counter?: Pick<Check, 'key' | 'limit'> | undefined;
 }
 
-export class KnownBlocks {
+export class KnownBlocks implements RememberedCounts {
   /** By marker key, the oldest first. */
   readonly #blocks = new Map<string, KnownBlock>();
   #keyCharacters = 0;
@@ -57,9 +59,23 @@ export class KnownBlocks {
     return null;
   }
 
-  /** Lists the oldest first. */
+  /** The newest come first, because expired blocks collect at the other end. */
   listKeys(): string[] {
-    return [...this.#blocks.keys()];
+    return [...this.#blocks.keys()].reverse();
+  }
+
+  recall(key: string): RememberedCount[] {
+    const block = this.#blocks.get(key);
+    if (block?.counter === undefined) return [];
+    const { counter } = block;
+    const onReread = (count: number): string[] => {
+      // A request may have started a new block during the read.
+      if (count > 0 || this.#blocks.get(key) !== block) return [];
+      this.forget(key);
+      // With an outdated count, the local fallback would start a new block.
+      return [counter.key];
+    };
+    return [{ key, limit: createBlockCharge(key, counter.limit.blockMs, 0).limit, onReread }];
   }
 
   remember(key: string, block: KnownBlock): void {

@@ -1,8 +1,8 @@
 /**
  * Remembers counters that are over their limit until their window ends, so that rejecting an abusive client takes no
  * store calls (LOCAL_CACHE_SIZE_IN_BYTES, off by default). The cached count is compared with each request's own limit.
- * So the cache rejects only what the store would reject, unless the count falls. Rollbacks and resets are covered by
- * cache-revalidation.ts, but a refund through another process can go unseen.
+ * So the cache rejects only what the store would reject, unless the count falls. Probes (known-over.ts) notice
+ * rollbacks, and resets are announced, but a refund through another process can go unseen.
  *
  * Some clients send a refund even for hits that were rejected. The store never counted the hits that the cache
  * rejected, so those hits are deducted from the refund. Once a refund reaches the store, the counter bypasses the cache
@@ -10,25 +10,25 @@
  *
  * When the estimated size exceeds the maximum, the oldest entries are evicted.
  */
-import type { Limit } from '../../core/rules/limit.ts';
-import type { LimitWindow } from '../../core/rules/window.ts';
+import { type Limit, NO_LIMIT } from '../../core/rules/limit.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { RememberedCount, RememberedCounts } from '../counter-store.ts';
 
 /** The memory for a Map entry, the entry object and the key's string header. */
 const ENTRY_OVERHEAD_BYTES = 96;
-/** A reread is repeated if it failed, or if it may have seen provisional hits from a burst at another process. */
-const REREAD_INTERVAL_MS: DurationMs = 1000;
+/** A probe is repeated, because it may have seen provisional hits from a burst at another process. */
+const PROBE_INTERVAL_MS: DurationMs = 1000;
 
 interface OverLimitEntry {
   /** With KEY_FORMAT=reference, limits with different windows can have the same counter key. */
-  readonly windowId: string;
+  readonly limit: Limit;
+  readonly scope: string | undefined;
   count: number;
   readonly resetsAt: MonotonicMs;
   /** No later than `resetsAt`. */
   expiresAt: MonotonicMs;
-  /** When the latest charge or reread was sent. A reset can overtake the reply, so its arrival would be too late. */
-  readAt: MonotonicMs;
-  lastReread: 'none' | 'succeeded' | 'failed';
+  /** When a provisional count must be verified again. Infinity for other counts. */
+  probeAt: MonotonicMs;
   /** Hits that the cache has rejected and that have not been refunded. */
   uncountedHits: number;
 }
@@ -38,19 +38,10 @@ interface OverLimitEntry {
  */
 const BYPASSED = Number.NEGATIVE_INFINITY;
 
-/** A counter and the limit that a request applies to it. */
-export interface CounterLimit {
-  readonly key: string;
-  readonly limit: Pick<Limit, 'capacity'> & {
-    readonly window: Pick<LimitWindow, 'id' | 'lengthMs'>;
-  };
-}
-
-export class OverLimitCache {
+export class OverLimitCache implements RememberedCounts {
   readonly #bytesMax: number;
   readonly #entries = new Map<string, OverLimitEntry>();
   #bytes = 0;
-  #invalidatedAt: MonotonicMs = -Infinity;
   /** For metrics. */
   lookupCount = 0;
   hitCount = 0;
@@ -69,7 +60,7 @@ export class OverLimitCache {
   /**
    * Returns the time until the window ends if the cached count plus `requiredHits` exceeds the limit, and otherwise 0.
    */
-  lookUpResetMs({ key, limit }: CounterLimit, now: MonotonicMs, requiredHits = 0): DurationMs {
+  lookUpResetMs({ key, limit }: RememberedCount, now: MonotonicMs, requiredHits = 0): DurationMs {
     this.lookupCount++;
     const entry = this.#entries.get(key);
     if (entry === undefined) return 0;
@@ -79,7 +70,7 @@ export class OverLimitCache {
       this.forget(key);
       return 0;
     }
-    if (entry.windowId !== limit.window.id || entry.count <= limit.capacity - requiredHits)
+    if (entry.limit.window.id !== limit.window.id || entry.count <= limit.capacity - requiredHits)
       return 0;
     this.hitCount++;
     return entry.resetsAt - now;
@@ -87,10 +78,10 @@ export class OverLimitCache {
 
   /** Caches a count until its window ends, or until `expiresAt` if that is earlier. */
   remember(
-    { key, limit }: CounterLimit,
+    { key, scope, limit }: RememberedCount,
     count: number,
     resetsAt: MonotonicMs,
-    { readAt = 0, expiresAt = resetsAt } = {},
+    { isProvisional = false, expiresAt = resetsAt } = {},
   ): void {
     const existing = this.#entries.get(key);
     if (existing !== undefined) this.overwriteCount++;
@@ -101,12 +92,12 @@ export class OverLimitCache {
     const bytes = estimateEntryBytes(key);
     if (bytes > this.#bytesMax) return;
     this.#entries.set(key, {
-      windowId: limit.window.id,
+      limit,
+      scope,
       count,
       resetsAt,
       expiresAt: Math.min(expiresAt, resetsAt),
-      readAt,
-      lastReread: 'none',
+      probeAt: isProvisional ? 0 : Infinity,
       uncountedHits: isSameWindow ? existing.uncountedHits : 0,
     });
     this.#bytes += bytes;
@@ -114,13 +105,13 @@ export class OverLimitCache {
   }
 
   /** Records hits that were rejected without the store. */
-  recordRejection({ key }: CounterLimit, hits: number): void {
+  recordRejection({ key }: RememberedCount, hits: number): void {
     const entry = this.#entries.get(key);
     if (entry !== undefined) entry.uncountedHits += hits;
   }
 
   /** Deducts uncounted hits from a refund, and returns the hits that the store must refund. */
-  absorbRefund({ key }: CounterLimit, hits: number, now: MonotonicMs): number {
+  absorbRefund({ key }: RememberedCount, hits: number, now: MonotonicMs): number {
     const entry = this.#entries.get(key);
     if (entry === undefined || entry.resetsAt <= now) return hits;
     const uncountedHits = Math.min(hits, entry.uncountedHits);
@@ -129,35 +120,45 @@ export class OverLimitCache {
   }
 
   /** Stops caching the counter until `resetsAt`, because it was refunded in the store. */
-  bypass(counter: CounterLimit, resetsAt: MonotonicMs): void {
+  bypass(counter: RememberedCount, resetsAt: MonotonicMs): void {
     this.remember(counter, BYPASSED, resetsAt);
   }
 
-  /** Makes all cached counts stale, in constant time. */
-  invalidate(now: MonotonicMs): void {
-    this.#invalidatedAt = now;
+  /** Like `bypass`, but hits that were rejected before the credit do not cancel the refunds of later requests. */
+  credit(key: string, resetsAt: MonotonicMs): void {
+    this.forget(key);
+    this.bypass({ key, limit: NO_LIMIT }, resetsAt);
   }
 
-  /** Whether the counter's cached count needs a reread before it rejects a request. */
-  isStale({ key, limit }: CounterLimit, now: MonotonicMs, isProvisional: boolean): boolean {
-    const entry = this.#entries.get(key);
-    if (entry === undefined || entry.expiresAt <= now) return false;
-    if (entry.count === BYPASSED || entry.windowId !== limit.window.id) return false;
-    const { readAt, lastReread } = entry;
-    if (readAt < this.#invalidatedAt) return true;
-    if (lastReread === 'none') return isProvisional;
-    return (isProvisional || lastReread === 'failed') && now - readAt >= REREAD_INTERVAL_MS;
+  needsProbe(key: string, now: MonotonicMs): boolean {
+    return now >= (this.#entries.get(key)?.probeAt ?? Infinity);
   }
 
-  /** Applies a reread, which can only make the entry reject less. `count` is null if the store failed. */
-  revalidate({ key, limit }: CounterLimit, count: number | null, readAt: MonotonicMs): void {
+  postponeProbe(key: string, now: MonotonicMs): void {
     const entry = this.#entries.get(key);
-    if (entry === undefined || entry.count === BYPASSED) return;
-    entry.readAt = readAt;
-    entry.lastReread = count === null ? 'failed' : 'succeeded';
-    if (count === null) return;
-    entry.count = Math.min(entry.count, count);
-    if (count < limit.capacity) entry.expiresAt = readAt;
+    if (entry !== undefined) entry.probeAt = now + PROBE_INTERVAL_MS;
+  }
+
+  /** Applies a newer reading, which can only make the entry reject less. */
+  lower(key: string, count: number): void {
+    const entry = this.#entries.get(key);
+    if (entry === undefined || count >= entry.count) return;
+    entry.count = count;
+    if (count < entry.limit.capacity) entry.expiresAt = 0;
+  }
+
+  listKeys(): string[] {
+    return [...this.#entries.keys()];
+  }
+
+  recall(key: string): RememberedCount[] {
+    const entry = this.#entries.get(key);
+    if (entry === undefined || entry.count === BYPASSED) return [];
+    const onReread = (count: number): [] => {
+      this.lower(key, count);
+      return [];
+    };
+    return [{ key, scope: entry.scope, limit: entry.limit, onReread }];
   }
 
   forget(key: string): void {

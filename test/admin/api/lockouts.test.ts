@@ -2,11 +2,11 @@
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Limiter } from '../../../src/limiter/limiter.ts';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { startClusterRig } from '../../support/redis/cluster-rig.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
+import { awaitRereads } from './rereads.ts';
 
 type Replica = Awaited<ReturnType<typeof startReplica>>;
 
@@ -138,6 +138,8 @@ test("another replica's outdated count does not lock a client out again after a 
   onTestFinished(() => control.disconnect());
   await b.allowed('user=ann', 3);
   await a.allowed('user=ann', 1);
+  // Without the announcement, b keeps its count.
+  await control.set('weir:overrides', 'text');
   expect(await run(a, 'counter reset shop user=ann')).toContain('lockout lifted');
   await control.config('SET', 'maxmemory', '1');
   expect(await b.allowed('user=ann', 1)).toBe(0);
@@ -150,8 +152,6 @@ test.each([
   ['lockout lift shop user=ann --reset', 'token_bucket', 'one Redis', startReplicaPair],
   ['lockout lift shop --all --limit user --reset', 'sliding_window', 'a cluster', startClusterPair],
 ])('after %s, a %s lockout does not return when %s fails', async (command, algorithm, _, start) => {
-  const revalidate = vi.spyOn(Limiter.prototype, 'revalidateLockouts');
-  onTestFinished(() => revalidate.mockRestore());
   const limit = `rate_limit: { unit: day, requests_per_unit: 3, block_for: 2d, algorithm: ${algorithm} }`;
   const { a, b, redis } = await start(
     formatFile(`{ key: user, ${limit} }`, `{ key: ip, on_store_failure: open, ${limit} }`),
@@ -161,8 +161,7 @@ test.each([
     await b.allowed(text, times),
   ];
   for (const text of ['user=ann', 'ip=guilty']) expect(await sendToBoth(text, 4)).toEqual([3, 0]);
-  expect(await run(a, command)).toMatch(/^0\n/);
-  await expect.poll(() => revalidate).toHaveResolvedTimes(2);
+  expect(await awaitRereads(() => run(a, command))).toMatch(/^0\n/);
   await redis[Symbol.asyncDispose]();
   expect(await sendToBoth('user=ann', 1)).toEqual([1, 1]);
   expect(await sendToBoth('ip=guilty', 1)).toEqual([0, 0]);
@@ -178,8 +177,9 @@ test('lifts share one announcement, and warn if it cannot be written', async () 
   };
   for (let lifts = 0; lifts < 2; lifts += 1)
     expect(await lockOutAndLift()).not.toContain('warning');
+  const counter = { key: expect.stringContaining('ann') };
   const { givenBack } = JSON.parse((await control.get('weir:overrides')) ?? '');
-  expect(givenBack).toMatchObject([{ key: 'weir:lockouts-lifted' }]);
+  expect(givenBack).toMatchObject([counter, counter, { key: 'weir:lockouts-lifted' }]);
   await control.set('weir:overrides', 'text');
   expect(await lockOutAndLift()).toMatch(/^0\n.*cannot notify the replicas/s);
 });

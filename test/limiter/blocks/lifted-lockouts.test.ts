@@ -2,7 +2,9 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Check } from '../../../src/core/verdict/check.ts';
 import { liftBlock } from '../../../src/inspect/read-block.ts';
+import { Rereader, type RereaderOptions } from '../../../src/limiter/cache/rereader.ts';
 import { testDescriptor } from '../../support/rules.ts';
+import type { World } from '../world.ts';
 import { createReplica, describeResult, LOGIN, MINUTE, SharedStore } from './block-replica.ts';
 
 beforeEach(() => {
@@ -12,7 +14,12 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-describe('revalidation', () => {
+function createReread(store: SharedStore, { limiter }: World, pause: RereaderOptions['pause']) {
+  const rereader = new Rereader([limiter.lockouts], { store, pause });
+  return () => rereader.run([], [limiter.lockouts]);
+}
+
+describe('a reread', () => {
   const USERS = Array.from({ length: 25 }, (_, index) => `user=${index}`);
   const noPause = (): Promise<boolean> => Promise.resolve(true);
 
@@ -38,11 +45,11 @@ describe('revalidation', () => {
     await Promise.all(['user=0', 'user=24'].map(lift));
     shared.isDown = true;
     let waitedMs = 0;
-    await world.limiter.revalidateLockouts(async (ms) => {
+    await createReread(shared, world, async (ms) => {
       waitedMs += ms;
       shared.isDown = waitedMs < 10 * MINUTE;
       return true;
-    });
+    })();
     expect(listAllowedInOutage()).toEqual(['user=0', 'user=24']);
   });
 
@@ -52,7 +59,7 @@ describe('revalidation', () => {
   ])('gives up on an outage %s, and keeps every lockout', async (_, isRunning, calls) => {
     const { shared, world, listAllowedInOutage } = lockOutUsers();
     [shared.isDown, shared.calls] = [true, 0];
-    await world.limiter.revalidateLockouts(() => Promise.resolve(isRunning));
+    await createReread(shared, world, () => Promise.resolve(isRunning))();
     expect([shared.calls, listAllowedInOutage()]).toEqual([calls, []]);
   });
 
@@ -63,32 +70,34 @@ describe('revalidation', () => {
     expect(sendMany(3)).toEqual(['OK', 'OK', '900']);
     vi.advanceTimersByTime(MINUTE);
     shared.isDown = false;
-    await world.limiter.revalidateLockouts(noPause);
+    await createReread(shared, world, noPause)();
     shared.isDown = true;
     expect(send()).toBe('OK');
   });
 
   test('runs one more pass for all lifts that arrive during a pass', async () => {
-    const { world, lift, listAllowedInOutage } = lockOutUsers();
+    const { shared, world, lift, listAllowedInOutage } = lockOutUsers();
     let batches = 0;
-    await world.limiter.revalidateLockouts(async () => {
+    const reread = createReread(shared, world, async () => {
       batches += 1;
       if (batches !== 3) return true;
       for (const user of ['user=1', 'user=2']) {
         await lift(user);
-        await world.limiter.revalidateLockouts(noPause);
+        await reread();
       }
       return true;
     });
-    expect([batches, listAllowedInOutage()]).toEqual([6, ['user=1', 'user=2']]);
+    await reread();
+    // Each pass has 3 batches, and one more has the counters of the lifted lockouts.
+    expect([batches, listAllowedInOutage()]).toEqual([7, ['user=1', 'user=2']]);
   });
 
   test('keeps a lockout that starts again during its reads', async () => {
-    const { world, lift, listAllowedInOutage } = lockOutUsers();
+    const { shared, world, lift, listAllowedInOutage } = lockOutUsers();
     await lift('user=24');
-    const revalidating = world.limiter.revalidateLockouts(noPause);
+    const rereading = createReread(shared, world, noPause)();
     world.ask('user=24', { hitsAddend: 3 });
-    await revalidating;
+    await rereading;
     vi.advanceTimersByTime(MINUTE);
     expect(listAllowedInOutage()).toEqual([]);
   });
