@@ -208,10 +208,8 @@ function createBackend(
   const pool = new PoolCounts();
   const callTimes = new DurationHistogram(false, LATENCY_BUCKETS_MS);
   const stallMsMin = Math.max(REDIS_STALL_MS_MIN, redis.timeoutMs * STALL_FRACTION);
-  let previousMs: DurationMs = Infinity;
-  const onCallEnded = (ms: DurationMs): void => {
-    if (ms - previousMs > stallMsMin) deps.getReplay().recordStall(ms);
-    previousMs = ms;
+  const onCallEnded = (ms: DurationMs, previousMs: DurationMs): void => {
+    if (previousMs > 0 && ms - previousMs > stallMsMin) deps.getReplay().recordStall(ms);
     callTimes.observe(ms);
     pool.observeLatency(ms);
   };

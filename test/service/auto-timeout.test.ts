@@ -1,5 +1,5 @@
 /** The default REDIS_TIMEOUT, and background writes, with a real Redis. */
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { NO_AUDIT } from '../../src/core/events/event.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
 import { createRedisStore } from '../../src/service/redis-store.ts';
@@ -81,6 +81,26 @@ test("a refund that outwaits a stall is not lost by overtaking another replica's
   link.restore();
   for (const { guard } of [a, b]) await guard.flush(ENDLESS_GRACE_MS);
   expect((await b.send(0, true))?.before).toBe(15);
+});
+
+test('a cluster node that is always slower than the others is not a stall', async () => {
+  await using rig = await startClusterRig({ hasReplicas: false });
+  const nodes = rig.nodes();
+  const { guard } = await startStore({ REDIS_TYPE: 'CLUSTER', REDIS_URL: nodes[0]?.address ?? '' });
+  const recordStall = vi.spyOn(guard.replay, 'recordStall');
+  for (const delayMs of [300, 200]) {
+    const groups = Array.from({ length: 30 }, (_, index) => ({
+      ...group({ key: `k${index}` }),
+      isBackground: true,
+    }));
+    recordStall.mockClear();
+    nodes[0]?.freeze();
+    const sent = sendGroups(guard, groups);
+    await pause(delayMs);
+    nodes[0]?.thaw();
+    await sent;
+  }
+  expectTiming(() => expect(recordStall.mock.calls.filter(([ms]) => ms > 150)).toEqual([]));
 });
 
 test('a flush gives up if Redis stays down', async () => {

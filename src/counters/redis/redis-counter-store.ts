@@ -335,7 +335,7 @@ export class RedisCounterStore implements CounterStore {
   #onFailure(part: CallPart, failure: CallFailure | null): void {
     const { monotonic, onCallEnded, pool, nodeCalls } = this.#options;
     const now = monotonic();
-    onCallEnded(now - part.sentAt);
+    onCallEnded(now - part.sentAt, this.#inFlight.roundTripMs);
     pool.failures += 1;
     if (failure?.code === 'refused') pool.callRejectedAt = now;
     const hasSequenceKeyMoved =
@@ -346,8 +346,8 @@ export class RedisCounterStore implements CounterStore {
 
   #onReply(part: CallPart, reply: unknown): void {
     const now = this.#options.monotonic();
+    this.#options.onCallEnded(now - part.sentAt, this.#inFlight.roundTripMs);
     this.#inFlight.roundTripMs = now - part.sentAt;
-    this.#options.onCallEnded(now - part.sentAt);
     const outcome = part.recordReply(reply);
     const { pool } = this.#options;
     if (outcome === null) {

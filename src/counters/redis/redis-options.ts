@@ -90,8 +90,8 @@ export interface RedisStoreOptions extends RedisLogin {
   readonly random?: () => number;
   readonly monotonic?: () => MonotonicMs;
   readonly onEvent?: (event: RedisEvent) => void;
-  /** Receives the duration of each script call, from sending until its reply or failure. */
-  readonly onCallEnded?: (durationMs: DurationMs) => void;
+  /** Receives the duration of each script call, and that of this server's last answered call, or 0. */
+  readonly onCallEnded?: (durationMs: DurationMs, previousMs: DurationMs) => void;
   /** `start` rejects after this long, but the store keeps trying to connect. */
   readonly startMaxMs?: DurationMs;
   readonly connectTimeoutMs?: DurationMs;
