@@ -11,12 +11,14 @@ export interface Part {
 }
 
 /** These files are in the faults and extended suites. Only `quota-faults` runs them. */
-const QUOTA_FAULTS = 'test/faults/quota-';
+const QUOTA_FAULTS = 'test/faults/quota-*.test.ts';
+/** FAULTS=long adds no load or check to these files, and `.ci/run` has run them. */
+const WITHOUT_LONG_FORM =
+  'test/faults/{allowed-over-limit,clock,flood,hostile-keys,known-counts,lost-calls,quota-lost-disk}.*';
 
 /** Lists the matching files as arguments, because vitest does not apply `--exclude` to projects. */
-function listExceptQuotaFaults(pattern: string): string {
-  const files = globSync(pattern, { cwd: join(import.meta.dirname, '../..') });
-  return files.filter((file) => !file.startsWith(QUOTA_FAULTS)).join(' ');
+function listFiles(pattern: string, exclude: readonly string[]): string {
+  return globSync(pattern, { cwd: join(import.meta.dirname, '../..'), exclude }).join(' ');
 }
 
 export const PARTS: Readonly<Record<string, Part>> = {
@@ -34,7 +36,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   extended: {
     env: { EXACT_HITS: '1000000' },
-    command: `npm run --silent test:extended -- ${listExceptQuotaFaults('test/**/*.extended.test.ts')}`,
+    command: `npm run --silent test:extended -- ${listFiles('test/**/*.extended.test.ts', [QUOTA_FAULTS])}`,
   },
   seeds: {
     env: { ORACLE_REQUESTS: '24000', STORE_SEEDS: '50', ENVOY_ROUTES: '1000' },
@@ -45,11 +47,11 @@ export const PARTS: Readonly<Record<string, Part>> = {
   'quota-faults': {
     programs: 'faults',
     env: { FAULTS: 'long' },
-    command: `vitest run ${QUOTA_FAULTS} test/integration/released/one-group`,
+    command: `vitest run ${listFiles(QUOTA_FAULTS, [WITHOUT_LONG_FORM])} test/integration/released/one-group`,
   },
   'redis-faults': {
     programs: 'faults',
     env: { FAULTS: 'long', STORE_FAULTS: 'all' },
-    command: `vitest run --project=faults ${listExceptQuotaFaults('test/faults/*.test.ts')}`,
+    command: `vitest run ${listFiles('test/faults/*.test.ts', [QUOTA_FAULTS, WITHOUT_LONG_FORM])}`,
   },
 };
