@@ -226,7 +226,7 @@ async function composeLimiter(
   const followResets = createResetFollower({
     store,
     overLimitCache,
-    lastReadings: stores.redis && viewLastReadings(stores.memory),
+    lastReadings: stores.redis && viewLastReadings(stores.memory, overrideController.active),
     lockouts: limiter.lockouts,
     onLift: () => rejectedClients.forgetLockouts(),
     pause: (ms) => pause(ms, undefined).then(() => !health.isDraining),

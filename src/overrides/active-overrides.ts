@@ -92,6 +92,13 @@ export class ActiveOverrides implements OverrideSource {
     return this.#domains.get(domain) ?? null;
   }
 
+  /** Whether the counter key may belong to a domain whose mode is forced to `local`. */
+  mayBeForcedLocal(key: string): boolean {
+    return [...this.#domains].some(
+      ([name, { forced }]) => forced === 'local' && key.includes(name),
+    );
+  }
+
   /** Returns the rule as it applies to a client that has no override or record of its own. */
   applyRuleOverride(domain: string, rule: Rule): Rule {
     return this.#domains.get(domain)?.findRuleOverride(rule)?.apply(rule) ?? rule;

@@ -60,7 +60,7 @@ function createFollower(hasCache: boolean, pause = async (_: number) => true) {
   const follow = createResetFollower({
     store,
     overLimitCache,
-    lastReadings: viewLastReadings(local.store),
+    lastReadings: viewLastReadings(local.store, { mayBeForcedLocal: () => false }),
     lockouts: world.limiter.lockouts,
     onLift,
     pause,

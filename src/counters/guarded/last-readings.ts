@@ -41,12 +41,19 @@ export function copyReadings(
   }
 }
 
-/** A reread needs no callback, because it is copied like any reading. Leased limits have no stored count. */
-export function viewLastReadings(local: MemoryCounterStore): RememberedCounts {
+/**
+ * A reread needs no callback, because it is copied like any reading. That would erase the hits of leased limits and of
+ * domains in mode `local`, which the store never sees.
+ */
+export function viewLastReadings(
+  local: MemoryCounterStore,
+  overrides: { mayBeForcedLocal(key: string): boolean },
+): RememberedCounts {
   return {
     *listKeys() {
       for (const [, table] of local.listTables())
-        for (const { key } of table.keys(() => true)) yield key;
+        for (const { key } of table.keys(() => true))
+          if (!overrides.mayBeForcedLocal(key)) yield key;
     },
     recall: (key) =>
       local

@@ -40,6 +40,26 @@ test('a lift resets the count of a replica that never saw the lockout', async ()
   expect(await b.allowed('login=ann', 3)).toBe(3);
 });
 
+test('a burst of credits elsewhere keeps the counts of a domain in mode local', async () => {
+  const { a, b, redis } = await startReplicaPair(LIMITS);
+  const control = new Redis(redis.port);
+  onTestFinished(() => control.disconnect());
+  await awaitRereads(() =>
+    a.weir('override', 'set', 'shop', '--mode', 'local', '--reason', 'test'),
+  );
+  expect(await b.allowed('user=ann', 12)).toBeGreaterThan(0);
+  const set = JSON.parse((await control.get('weir:overrides')) ?? '');
+  const givenBack = Array.from({ length: 64 }, (_, index) => ({
+    key: `other${index}`,
+    untilMs: 1,
+    lengthMs: 1,
+  }));
+  await awaitRereads(() =>
+    control.set('weir:overrides', JSON.stringify({ ...set, version: set.version + 1, givenBack })),
+  );
+  expect(await b.allowed('user=ann', 3)).toBe(0);
+});
+
 test('a reset through a replica without the cache reaches a replica with it', async () => {
   const redisPort = (await startOwnRedis()).port;
   const a = await startReplica(LIMITS, { redisPort });
