@@ -75,7 +75,12 @@ export type OverrideChange =
       readonly target: LimitTarget | null;
       readonly all?: boolean;
     } & OverrideAuthor)
-  | { readonly kind: 'credit'; readonly counters: readonly CreditedCounter[] };
+  /** `canWait` allows the write to happen after the call has returned. */
+  | {
+      readonly kind: 'credit';
+      readonly counters: readonly CreditedCounter[];
+      readonly canWait?: boolean;
+    };
 
 /**
  * A counter from which an operator has subtracted hits. The override set carries it to every replica, which then
@@ -122,18 +127,21 @@ export function applyChange(
 ): OverrideSet {
   const version = Math.max(set.version + 1, context.now);
   if (change.kind === 'credit') {
-    // Announcements of lifts and credited counters must not evict each other.
     const all = [...set.givenBack, ...change.counters.map((counter) => ({ ...counter, version }))];
-    const lifts = all.filter(({ key }) => key === LOCKOUTS_LIFTED_KEY);
-    const counters = all.filter(({ key }) => key !== LOCKOUTS_LIFTED_KEY);
-    const givenBack = [...counters.slice(-CREDITED_COUNTERS_MAX), ...lifts.slice(-1)];
-    return { ...set, version, givenBack };
+    return { ...set, version, givenBack: trimCredits(all) };
   }
   const overrides =
     change.kind === 'set'
       ? withOverride(set, change.override, context)
       : withoutOverrides(set, change, context);
   return { version, overrides, givenBack: set.givenBack };
+}
+
+/** Keeps the newest announcements. Lifts and credited counters must not evict each other. */
+export function trimCredits(all: readonly CreditedCounter[]): CreditedCounter[] {
+  const lifts = all.filter(({ key }) => key === LOCKOUTS_LIFTED_KEY);
+  const counters = all.filter(({ key }) => key !== LOCKOUTS_LIFTED_KEY);
+  return [...counters.slice(-CREDITED_COUNTERS_MAX), ...lifts.slice(-1)];
 }
 
 /** Adds an override, which replaces any earlier one of the same target. */

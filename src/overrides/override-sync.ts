@@ -12,7 +12,7 @@
 import { randomUUID } from 'node:crypto';
 import { getErrorMessage } from '../core/error-text.ts';
 import { OperationError } from '../core/operation-error.ts';
-import type { DurationMs, WallMs } from '../core/time.ts';
+import type { DurationMs, MonotonicMs, WallMs } from '../core/time.ts';
 import { hasReplyError, type ReplicationHealth } from '../replication/replication-health.ts';
 import type { Snapshot, SnapshotKeeper } from '../replication/snapshot-keeper.ts';
 import { TaskQueue } from '../replication/task-queue.ts';
@@ -24,7 +24,7 @@ import {
   type VersionVector,
   Writer,
 } from '../replication/version-vector.ts';
-import { wallNow } from '../runtime/clocks.ts';
+import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import { pace, yieldToEventLoop } from '../runtime/pacer.ts';
 import { awaitWithin, pause } from '../runtime/waits.ts';
 import type { Logger } from '../telemetry/logger.ts';
@@ -32,11 +32,13 @@ import { OverrideClock } from './override-clock.ts';
 import type { OverrideController, OverrideWriter } from './override-controller.ts';
 import { mergeOverrides } from './override-merge.ts';
 import {
+  type CreditedCounter,
   formatOverrideJson,
   formatOverrideTarget,
   type Override,
   type OverrideChange,
   type OverrideSet,
+  trimCredits,
 } from './override-set.ts';
 import {
   formatOverrides,
@@ -57,8 +59,8 @@ const BACKOFF_STEP_MS: DurationMs = 20;
 /** A change that waits longer is dropped, so that it cannot apply after its caller has given up. */
 const QUEUE_WAIT_MS_MAX: DurationMs = 3000;
 const OVERRIDES_PER_TURN = 200;
-/** How long startup waits for the first poll before it continues without shared overrides. */
-const FIRST_POLL_TIMEOUT_MS: DurationMs = 1000;
+/** How long startup waits for the first poll, and shutdown for the last. */
+const POLL_WAIT_MS_MAX: DurationMs = 1000;
 
 export interface OverrideSyncOptions {
   /** This replica's own copy of the overrides. */
@@ -102,6 +104,9 @@ export class OverrideSync implements OverrideWriter {
   readonly #writer = new Writer();
   /** The writes that the local set includes. */
   #vector: VersionVector = {};
+  /** Credits that are not yet announced in Redis. Each poll tries to write them. */
+  #pendingCredits: readonly CreditedCounter[] = [];
+  #lastCreditAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
 
   constructor(options: OverrideSyncOptions) {
@@ -110,10 +115,10 @@ export class OverrideSync implements OverrideWriter {
     this.#clock = new OverrideClock(options.readRedisTime ?? (async () => wallNow()));
   }
 
-  /** Starts polling. Resolves after the first poll or FIRST_POLL_TIMEOUT_MS, and never rejects. */
+  /** Starts polling. Resolves after the first poll or POLL_WAIT_MS_MAX, and never rejects. */
   async start(): Promise<void> {
     await this.#loadSnapshot();
-    await awaitWithin(this.#poll(), FIRST_POLL_TIMEOUT_MS);
+    await awaitWithin(this.#poll(), POLL_WAIT_MS_MAX);
   }
 
   get pollError(): string | null {
@@ -126,8 +131,9 @@ export class OverrideSync implements OverrideWriter {
     clearTimeout(this.#pollTimer);
   }
 
-  /** Brings the snapshot up to date. Never rejects. */
+  /** Announces the pending credits, and brings the snapshot up to date. Never rejects. */
   async flush(): Promise<void> {
+    if (this.#pendingCredits.length > 0) await awaitWithin(this.#poll(), POLL_WAIT_MS_MAX);
     const captured = this.#buildSnapshot();
     if (captured !== null) await this.#options.snapshot?.flush(captured);
   }
@@ -137,15 +143,29 @@ export class OverrideSync implements OverrideWriter {
    * been written.
    */
   change(change: OverrideChange): Promise<readonly Override[]> {
+    if (change.kind === 'credit') {
+      this.#pendingCredits = trimCredits([...this.#pendingCredits, ...change.counters]);
+      // A burst shares one write per poll. A write per credit would slow a billing job and starve other writers.
+      const isBurst = monotonicNow() - this.#lastCreditAt < POLL_INTERVAL_MS;
+      this.#lastCreditAt = monotonicNow();
+      if (isBurst && change.canWait === true) return Promise.resolve([]);
+    }
     const createError = (): Error => {
       const cause = this.#pollError ?? 'Redis is slow, or too many changes are waiting. Try again';
       return new OperationError('unavailable', `nothing was changed: ${cause}`);
     };
     return this.#queue.runSoon(
-      () => this.#changeWithRetries(change),
+      () => (change.kind === 'credit' ? this.#announceCredits() : this.#changeWithRetries(change)),
       QUEUE_WAIT_MS_MAX,
       createError,
     );
+  }
+
+  async #announceCredits(): Promise<[]> {
+    const counters = this.#pendingCredits;
+    if (counters.length > 0) await this.#changeWithRetries({ kind: 'credit', counters });
+    this.#pendingCredits = this.#pendingCredits.filter((counter) => !counters.includes(counter));
+    return [];
   }
 
   async #changeWithRetries(requested: OverrideChange): Promise<readonly Override[]> {
@@ -207,7 +227,7 @@ export class OverrideSync implements OverrideWriter {
   async #poll(): Promise<void> {
     const { logger, health, snapshot } = this.#options;
     try {
-      await this.#queue.run(() => this.#sync());
+      await this.#queue.run(() => this.#sync().then(() => this.#announceCredits()));
       health?.report('overrides_out_of_sync', null);
       if (this.#pollError !== null) logger.info('override sync with Redis has recovered');
       this.#pollError = null;

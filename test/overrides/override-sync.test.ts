@@ -273,3 +273,28 @@ test('a clear lists what it removed, even if this replica had not polled that ov
   expect(cleared.map(({ reason }) => reason)).toEqual(['set elsewhere']);
   expect(local.set.overrides.map(({ reason }) => reason)).toEqual(['stays']);
 });
+
+const credit = (key: string, canWait = true) =>
+  ({ kind: 'credit', counters: [{ key, untilMs: 1, lengthMs: 1 }], canWait }) as const;
+
+test('announces a burst of credits in a few writes, the last of them at shutdown', async () => {
+  const sync = createSync();
+  await Promise.all(Array.from({ length: 600 }, (_, index) => sync.change(credit(`c${index}`))));
+  await sync.change(credit('urgent', false));
+  expect(await real.get(KEY)).toMatch(/"c599".*"urgent"/);
+  await sync.change(credit('last'));
+  sync.stop();
+  await sync.flush();
+  expect(await real.get(KEY)).toContain('"last"');
+  expect(await real.info('commandstats')).toContain('cmdstat_eval:calls=3,');
+});
+
+test('retries an announcement that failed', async () => {
+  const sync = createSync();
+  onTestFinished(() => sync.stop());
+  faults = { EVAL: 'not sent' };
+  await expect(sync.change(credit('ann'))).rejects.toThrow('the connection has ended');
+  faults = {};
+  await sync.start();
+  await expect.poll(() => real.get(KEY)).toContain('"ann"');
+});

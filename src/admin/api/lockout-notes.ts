@@ -51,7 +51,7 @@ export async function describeCustomerLockouts(
 
 /** Makes every process update the counts and lockouts that it remembers. Returns a warning if that fails. */
 export async function announceReset(
-  { overrideWriter, wallNow }: AdminContext,
+  { overrideWriter, hasOverLimitCache, wallNow }: AdminContext,
   readings: readonly CounterReading[],
   hasLift: boolean,
 ): Promise<string[]> {
@@ -60,11 +60,15 @@ export async function announceReset(
   if (hasLift) counters.push({ key: LOCKOUTS_LIFTED_KEY, untilMs, lengthMs: ANNOUNCEMENT_MS });
   if (counters.length === 0) return [];
   try {
-    await overrideWriter.change({ kind: 'credit', counters });
+    await overrideWriter.change({
+      kind: 'credit',
+      counters,
+      canWait: !hasLift && !hasOverLimitCache,
+    });
     return [];
   } catch (error) {
     return [
-      `cannot notify the replicas, so they may still reject the client from their over-limit cache or during a Redis outage. To retry, repeat a reset or lift for one client, but not a credit, which would apply twice. Writing the overrides failed: ${getErrorMessage(error)}`,
+      `cannot notify the replicas, so they may still reject the client from their over-limit cache or during a Redis outage. This replica keeps retrying. Do not repeat a credit, which would apply twice. Writing the overrides failed: ${getErrorMessage(error)}`,
     ];
   }
 }
