@@ -17,8 +17,8 @@ const SIZE = IS_LONG ? { scenarios: 60, calls: 200 } : { scenarios: 12, calls: 2
 const CLUSTER_SIZE = IS_LONG ? { scenarios: 20, calls: 60 } : { scenarios: 4, calls: 12 };
 /** Calls per bin differ only in the store, which the store contract and the limiter's oracle also cover. */
 const CLUSTERS = IS_LONG || SEED !== 1 ? TOPOLOGIES.slice(1) : (['cluster-by-node'] as const);
-/** The default seed reaches its lower minimum in one round. Other seeds may need more rounds. */
-const CALLS_PER_PAIR_MIN = SEED === 1 && !IS_LONG ? 3 : 5;
+const CALLS_PER_PAIR_MIN = 5;
+/** Rounds are added until every pair has its minimum. */
 const COVERAGE_ROUNDS_MAX = 4;
 /** Allows for all coverage rounds on a busy machine. */
 const TEST_MS_MAX = 600_000;

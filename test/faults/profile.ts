@@ -29,7 +29,7 @@ export interface FaultProfile {
 const MIB = 1024 * 1024;
 
 const SHORT: FaultProfile = {
-  ratePerSecond: 300,
+  ratePerSecond: 500,
   warmUpMs: 0,
   beforeMs: 400,
   phaseMs: 900,

@@ -68,7 +68,7 @@ test(
   testMsMax + SPENT_MS_MAX,
 );
 
-test.runIf(isLong)(
+test(
   'detects a leader that grants the same hits twice',
   async () => {
     const env = () => brokenBy('granted twice');

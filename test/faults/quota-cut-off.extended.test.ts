@@ -106,7 +106,7 @@ const SHARE_MIN = 20;
 /** Longer than a lease. */
 const BROKEN_MS = 11_000;
 
-test.runIf(isLong)(
+test(
   'detects a lease that never expires on a partitioned replica',
   async () => {
     using network = createNetwork(VOTERS + 1);
@@ -133,20 +133,23 @@ test.runIf(isLong)(
 /** Covers an election and enough double spending to exceed the burst. Shorter than a lease. */
 const TWICE_MS = 9_000;
 
-test.runIf(isLong)(
-  'detects a new leader that does not wait for earlier leases',
-  async () => {
-    using network = createNetwork(VOTERS + LESSEES);
-    const env = () => brokenBy('a new leader does not wait');
-    await using fixture = await GroupFixture.start({ rules: [HOT], network, env });
-    const { fleet, traffic } = fixture;
-    using load = await fixture.startLoad();
-    await waitForFullUse({ load, traffic, rule: HOT });
-    await pause(SETTLED_MS);
-    network.cut(getReplicaIndex(fleet, await fleet.leader()));
-    await pause(TWICE_MS);
-    await load.stop();
-    expect(() => expectWithinRate(load.answers(), HOT)).toThrow('allowed beyond the rate');
-  },
-  testMsMax,
-);
+// Only the long form has the machine to itself. A busy machine can leave enough of the limit unused to hide this bug.
+if (isLong) {
+  test(
+    'detects a new leader that does not wait for earlier leases',
+    async () => {
+      using network = createNetwork(VOTERS + LESSEES);
+      const env = () => brokenBy('a new leader does not wait');
+      await using fixture = await GroupFixture.start({ rules: [HOT], network, env });
+      const { fleet, traffic } = fixture;
+      using load = await fixture.startLoad();
+      await waitForFullUse({ load, traffic, rule: HOT });
+      await pause(SETTLED_MS);
+      network.cut(getReplicaIndex(fleet, await fleet.leader()));
+      await pause(TWICE_MS);
+      await load.stop();
+      expect(() => expectWithinRate(load.answers(), HOT)).toThrow('allowed beyond the rate');
+    },
+    testMsMax,
+  );
+}

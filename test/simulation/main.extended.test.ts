@@ -27,11 +27,11 @@ describe('npm run sim', { timeout: TEST_MS_MAX }, () => {
   });
 
   test('prints a reproduction command and the minimal faults for a failing seed', () => {
-    // This seed fails early and only two of its faults are kept, so shrinking is fast.
-    const { status, text } = runSim('--seed 5 --hours 0.06 --bug failed-sync-ignored --keep 20,21');
+    // This seed fails early, so shrinking is fast.
+    const { status, text } = runSim('--seed 5 --hours 0.06 --bug failed-sync-ignored');
     expect(text).toMatch(/seed 5: storage: /);
     expect(text).toMatch(
-      /npm run sim -- --seed 5 --hours 0.06 --bug failed-sync-ignored --keep 21\n/,
+      /npm run sim -- --seed 5 --hours 0.06 --bug failed-sync-ignored --keep \d+\n/,
     );
     expect(text).toMatch(/ s {2}[a-z-]+ m.* for \d+ ms/);
     expect(text).toContain('1 seeds of 1 failed');
