@@ -170,6 +170,10 @@ describeWithMovedClock('in Redis', (faketime) => {
         () => replica.weir('counter', 'get', 'shop', 'customer=acme'),
         (lines) => lines.join().includes('50/month'),
       );
+      await until(
+        () => replica.weir('counter', 'get', 'shop', 'customer=bits'),
+        (lines) => lines.join().includes('7/month'),
+      );
       await replica.send('customer=acme,billing_day=15', 6);
       await replica.send('customer=bits');
       await replica.flush();
