@@ -105,11 +105,11 @@ function decideLocally(
 function scaleLocalReading(charge: Charge, localCharge: Charge, replicas: number): void {
   const { limit, hits } = charge;
   const { capacity } = limit;
-  const applied = localCharge.after === localCharge.before ? 0 : hits;
+  const applied = isOver(localCharge) ? 0 : localCharge.appliedHits;
   const used = capacity - (localCharge.limit.capacity - localCharge.after) * replicas;
   charge.after = isOver(localCharge) ? addHits(capacity, hits) : clamp(used, applied, capacity);
-  charge.before = Math.max(0, charge.after - applied);
-  charge.appliedHits = isOver(localCharge) ? 0 : localCharge.appliedHits;
+  charge.before = clamp(charge.after - applied, 0, capacity);
+  charge.appliedHits = applied;
   charge.resetMs = localCharge.resetMs;
   charge.degraded = 'lease';
   charge.isGuess = hits <= capacity;

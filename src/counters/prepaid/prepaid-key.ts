@@ -11,8 +11,7 @@
 import { Demand } from '../../core/quota/demand.ts';
 import type { Limit } from '../../core/rules/limit.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import { isOver } from '../../core/verdict/reading.ts';
-import { type Charge, COUNT_MAX, type CounterName } from '../../limiter/counter-store.ts';
+import type { Charge, CounterName } from '../../limiter/counter-store.ts';
 
 /** A chunk covers the hits expected in this period, so about 10 store calls/s replace thousands of calls/s. */
 const CHUNK_PERIOD_MS: DurationMs = 100;
@@ -88,17 +87,16 @@ export class PrepaidKey {
 
   /** Records the store's response to a chunk. If the chunk would exceed the limit, the store has not charged it. */
   applyChunk(chunk: Charge, sentAt: MonotonicMs, now: MonotonicMs): void {
-    const { hits, before, after, resetMs } = chunk;
-    const isApplied = !isOver(chunk);
+    const { before, appliedHits, resetMs } = chunk;
     this.#updateWindow(sentAt + resetMs, now + resetMs);
     this.#spendableUntil = Math.max(this.#spendableUntil, sentAt + resetMs * (1 - DRIFT_RATIO_MAX));
-    this.#count = Math.min(COUNT_MAX, isApplied ? after : before);
-    if (!isApplied) {
+    this.#count = before + appliedHits;
+    if (appliedHits === 0) {
       this.pause(now);
       return;
     }
-    this.#countAfterChunk = after;
-    this.#unspentHits += hits;
+    this.#countAfterChunk = this.#count;
+    this.#unspentHits += appliedHits;
     this.#lowWatermark = Math.floor(this.#unspentHits / 2);
   }
 

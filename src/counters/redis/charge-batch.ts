@@ -348,7 +348,7 @@ export class ChargeBatch {
       const isVector = run.operation === Operation.VECTOR;
       if (run.isMetered) {
         const target = isAbandoned ? { ...charge } : charge;
-        if (isVector) writeVectorReading(run, run.after, target);
+        if (isVector) writeVectorReading(run, target);
         else writeRunReading(run, target, this.#redisTime);
         target.appliedHits = isVector ? run.appliedHits : run.count - before;
         if (isAbandoned && holdsSlot(target, run))

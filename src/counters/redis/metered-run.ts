@@ -17,6 +17,9 @@ export interface MeteredRun {
   times: number;
   /** The count before the next charge of the run. */
   count: number;
+  /** Set from the reply, for VECTOR only: `after` and `appliedHits` of the charge. */
+  after: number;
+  appliedHits: number;
   /**
    * For a token bucket: the rounding error of `count`, which is `count` × window length minus the exact level. For a
    * sliding window: the milliseconds until it has quota for the last charge, or until it is empty. For a concurrency
@@ -44,12 +47,11 @@ export function writeRunReading(run: MeteredRun, charge: Charge, now: WallMs): v
   if (isAdded || isRefund || isPayment) run.count = after;
 }
 
-/** Writes the reading of a charge whose group the script evaluated as a unit. `after` is the resulting count. */
-export function writeVectorReading(run: MeteredRun, after: number, charge: Charge): void {
+/** Writes the reading of a charge whose group the script evaluated as a unit. */
+export function writeVectorReading(run: MeteredRun, charge: Charge): void {
   const { window } = charge.limit;
-  const { algorithm, capacity } = window.meter as Meter;
-  const needsCapacity = !charge.isRefund && charge.isPayment !== true;
-  const isApplied = after !== run.count && (!needsCapacity || after <= capacity);
+  const { algorithm } = window.meter as Meter;
+  const isApplied = run.appliedHits !== 0;
   if (algorithm === 'token_bucket') {
     chargeLevel(charge, computeLevel(run, window), isApplied);
   } else if (algorithm === 'concurrent') {
@@ -57,7 +59,7 @@ export function writeVectorReading(run: MeteredRun, after: number, charge: Charg
     if (run.detail > 0) charge.slot = run.detail;
   } else charge.resetMs = run.detail;
   charge.before = run.count;
-  charge.after = isApplied ? after : toReportedCount(after, charge);
+  charge.after = isApplied ? run.after : toReportedCount(run.after, charge);
 }
 
 function computeLevel({ count, detail }: MeteredRun, { lengthMs }: LimitWindow): number {

@@ -32,9 +32,6 @@ export interface Run extends KeyParts, MeteredRun {
   hits: number;
   /** Set from the reply. The count before the next charge, which advances as each charge gets its reading. */
   count: number;
-  /** Set from the reply, for VECTOR only: `after` and `appliedHits` of the charge. */
-  after: number;
-  appliedHits: number;
   isMetered: boolean;
   failure: StoreFailure | null;
 }
