@@ -38,7 +38,8 @@ const GROUP = fc.record({
 export function appliedHitsContract(store: () => CounterStore, uniqueKey: () => string): void {
   test('reports the hits by which each stored count has changed', async () => {
     const property = fc.asyncProperty(GROUP, async ({ inputs, policy, requestId }) => {
-      const counters = inputs.map((input) => ({ ...input, key: uniqueKey(), limit: 3 }));
+      // The split stores shard by the last character.
+      const counters = inputs.map((input, at) => ({ ...input, key: uniqueKey() + at, limit: 3 }));
       const send = async (
         describe: (counter: (typeof counters)[number]) => object,
         fields = {},

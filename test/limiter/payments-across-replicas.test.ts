@@ -66,6 +66,13 @@ describe('zero-hit checks at one replica and payments at the other', () => {
     expect(await a.counts('trial=ann')).toEqual([7000]);
   });
 
+  test('a refund is applied once although a payment beside it is charged again', async () => {
+    const { a, b } = await startReplicaPair(LIMITS);
+    await a.send('list=ann@0 + calls=ann@10');
+    await b.send('list=ann@6000 + calls=ann@-3');
+    expect([await a.counts('list=ann'), await a.counts('calls=ann')]).toEqual([[6000, 6000], [7]]);
+  });
+
   test('a payment takes no concurrency slot', async () => {
     const { a, b } = await startReplicaPair(LIMITS);
     await a.send('slots=ann@0');

@@ -1,6 +1,7 @@
 /** The over-limit cache must not keep rejecting a client for hits that the store has since removed. */
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { HOURLY_LIMIT } from '../../src/counters/groups.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { createPerSecondSplit } from '../../src/counters/split/split-counter-store.ts';
 import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
@@ -110,8 +111,11 @@ test("a cached client's bursts do not charge a shared counter", async () => {
   expect(await send('daily=bob;burst=all')).toBe('OK | OK 7 | OK 2');
 });
 
-test('a client over two limits costs one call per second', async () => {
-  const { world, redis, send } = createShardedWorld(true);
+test.each([
+  ['STOP_WHEN_OVER', true],
+  ['ALL', false],
+])('with policy %s, a client over two limits costs one call per second', async (_, stops) => {
+  const { world, redis, send } = createShardedWorld(stops);
   await send(...Array(9).fill('daily=ann;daily=host'));
   redis.calls = 0;
   for (let sent = 0; sent < 30; sent += 1) {
@@ -124,13 +128,13 @@ test('a client over two limits costs one call per second', async () => {
 test.each([
   ['store', 'timeout'],
   ['reconnect', 'unavailable'],
-] as const)('a hanging %s leaves time to reject from the cache', async (_, code) => {
+] as const)('a hanging %s delays a cached rejection by one store timeout', async (_, code) => {
   const { world, redis, lastResponse, send } = createShardedWorld(true, code);
   await send(...Array(9).fill('daily=ann'));
   redis.roundTripMs = Infinity;
   const sentAt = world.clock;
   expect(await send('daily=ann;burst=ann')).toMatch(/^OVER/);
-  expect(lastResponse.at - sentAt).toBe(0.75 * TIMEOUT_MS);
+  expect(lastResponse.at - sentAt).toBe(STORE_TIMEOUT_MS);
 });
 
 test('a failed probe keeps the entry, and is repeated a second later', async () => {
@@ -159,6 +163,15 @@ test('an outdated entry rejects none of a burst', async () => {
   const { send, cacheEmptyCounter } = createShardedWorld(false);
   await cacheEmptyCounter();
   expect(await send(...Array(3).fill('daily=ann'))).toBe('OK | OK 5');
+});
+
+test('hits that the cache rejected before a credit do not cancel a later refund', () => {
+  const cache = new OverLimitCache(10_000);
+  const counter = { key: 'ann', limit: HOURLY_LIMIT };
+  cache.remember(counter, 9, 1000);
+  cache.recordRejection(counter, 5);
+  cache.credit('ann', 999);
+  expect(cache.absorbRefund(counter, 3, 0)).toBe(3);
 });
 
 test('a reported cost of 0 probes its entry', async () => {

@@ -36,7 +36,8 @@ describe('a count', () => {
     await chargeOne(b, perMinute({ hits: 600, isPayment: true }));
     fleet.advance(5000);
     expect(isOver(await chargeOne(b, request))).toBe(false);
-    await chargeOne(b, perMinute({ hits: 1200, isPayment: true }));
+    const payment = await chargeOne(b, perMinute({ hits: 1200, isPayment: true }));
+    expect([isOver(payment), payment.appliedHits]).toEqual([true, 1200]);
     expect(isOver(await chargeOne(b, request))).toBe(true);
     fleet.advance(5000);
     expect(isOver(await chargeOne(b, request))).toBe(true);

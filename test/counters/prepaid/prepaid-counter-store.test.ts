@@ -75,7 +75,7 @@ describe('a hot counter', () => {
     expect([settled, chargeGroup.failure]).toEqual([1, null]);
     expect(fleet.calls - before).toBeLessThanOrEqual(1);
     const reading = chargeGroup.charges[0] as Charge;
-    expect(reading.after).toBe(reading.before + 2);
+    expect(reading).toMatchObject({ after: reading.before + 2, appliedHits: 2 });
     expect(reading.after).toBeLessThanOrEqual(fleet.count());
     expect(reading.resetMs).toBeGreaterThan(0);
     expect(reading.resetMs).toBeLessThanOrEqual(1000 - (fleet.now % 1000));
