@@ -17,8 +17,8 @@ export class UnsentItems {
   readonly #findings: Findings;
   readonly #sent = new Set<Message>();
   readonly #reasons = new Map<Message, string>();
-  /** For each item, the first route that replaces it. */
-  readonly #replacingRoutes = new Map<Message, Route>();
+  /** For each item, the routes that replace it. */
+  readonly #replacingRoutes = new Map<Message, Set<Message>>();
 
   constructor(findings: Findings) {
     this.#findings = findings;
@@ -47,8 +47,9 @@ export class UnsentItems {
       }
       const reason = explain(candidate, route, filters);
       if (reason !== NOT_FORWARDED || !this.#reasons.has(item)) this.#reasons.set(item, reason);
-      if (reason === REPLACED && !this.#replacingRoutes.has(item))
-        this.#replacingRoutes.set(item, route);
+      if (reason !== REPLACED) continue;
+      const replacing = this.#replacingRoutes.get(item) ?? new Set();
+      this.#replacingRoutes.set(item, replacing.add(route.route));
     }
     return candidates.length;
   }
@@ -63,12 +64,9 @@ export class UnsentItems {
       if (entries === null || localKeys.has(entries.map(({ key }) => key).join())) continue;
       const text = formatEntries(entries);
       const reason = this.#reasons.get(item) ?? MISPLACED;
+      const note = `this route replaces the list that sends '${text}', so that limit does not apply here. If it should, repeat the item`;
       if (replacing !== undefined && this.#sent.has(item))
-        findings.add(
-          'evasion',
-          replacing.route,
-          `this route replaces the list that sends '${text}', so that limit does not apply here. If it should, repeat the item`,
-        );
+        for (const route of replacing) findings.add('evasion', route, note);
       // A gateway copies its list to virtual hosts that only redirect, which is harmless.
       else if (reason !== NOT_FORWARDED || !sentDescriptors.has(text))
         findings.add(

@@ -109,6 +109,14 @@ test.each<[string, string, Setup]>([
     'user',
     { host: typedList(USER), routes: [{ match: { path: '/a' }, ...typedList() }, {}] },
   ],
+  [
+    'repeat the item (first of 2 places)',
+    'user',
+    {
+      host: typedList(USER),
+      routes: [...['/a', '/b'].map((path) => ({ match: { path }, ...typedList() })), {}],
+    },
+  ],
 ])('a note mentions %s, and does not fail the check', async (text, key, setup) => {
   const report = await check(shop(rule(key)), buildBootstrap(setup));
   expect(report).toMatchObject(CLEAN);

@@ -45,7 +45,7 @@ function formatStatus(
 }
 
 function formatNotice({ text, runbook }: Notice): string {
-  return runbook ? `${text.replace(/\.$/, '')}. See docs/runbooks.md#${runbook}` : text;
+  return runbook ? `${text.replace(/[^.?]$/, '$&.')} See docs/runbooks.md#${runbook}` : text;
 }
 
 /**
