@@ -56,7 +56,8 @@ const PROBLEMS: Row = {
     {
       kind: 'table',
       title: 'Problems',
-      question: 'What do the replicas report right now? Run weir status for the details.',
+      question:
+        'What do the replicas report? Run weir status for the details. Some problems stay listed for several minutes after the fix.',
       width: 14,
       height: 6,
       unit: 'none',
@@ -142,7 +143,7 @@ const DOMAINS: Row = {
       kind: 'timeseries',
       title: 'Unmatched descriptors by domain',
       question:
-        'How many descriptors match no limit? A sudden rise suggests a mistyped domain or key.',
+        'How many descriptors match no limit? A sudden rise suggests a mistyped domain, key or value. Run weir tail --unmatched to see the descriptors.',
       width: 8,
       height: 8,
       unit: 'ops',
@@ -164,12 +165,13 @@ const HEALTH: Row = {
     {
       kind: 'stat',
       title: 'Requests',
-      question: 'How many rate limit requests does Weir receive?',
+      question:
+        'How many rate limit requests does Weir receive? If there is no data, check the Prometheus targets, and that the data source has the same scrape interval as Prometheus.',
       width: 4,
       height: 4,
       unit: 'reqps',
       thresholds: neutral(),
-      expr: `sum(rate(weir_answers_total{${JOB}}${RATE_INTERVAL})) or vector(0)`,
+      expr: `sum(rate(weir_answers_total{${JOB}}${RATE_INTERVAL}))`,
     },
     {
       kind: 'stat',
@@ -241,7 +243,7 @@ const HEALTH: Row = {
       height: 8,
       unit: 'reqps',
       thresholds: neutral('answers-fail'),
-      isStacked: true,
+      min: 0,
       queries: RESPONSES.map(({ answer, ...style }) => ({
         expr: `sum(rate(weir_answers_total{${JOB},answer="${answer}"}${RATE_INTERVAL})) > 0`,
         ...style,

@@ -98,6 +98,12 @@ test('every Weir metric and label that a panel queries exists', () => {
   expect(unknown).toEqual([]);
 });
 
+test('Requests does not show missing samples as zero traffic', () => {
+  expect(panels.find(({ panel }) => panel.title === 'Requests')?.panel).toMatchObject({
+    expr: expect.not.stringContaining('vector(0)'),
+  });
+});
+
 test('all dashboards fit into one ConfigMap', () => {
   const bytes = files.reduce((sum, text) => sum + JSON.stringify(text).length, 0);
   expect(bytes).toBeLessThan(ANNOTATION_BYTES_MAX);
