@@ -172,15 +172,7 @@ function buildLookupFailureReading(error: string): CounterReading {
     capacity: 0,
     isShadowMode: false,
   };
-  return {
-    ...limit,
-    isFromRequest: true,
-    before: 0,
-    after: 0,
-    resetMs: 0,
-    creditedCounter: null,
-    error,
-  };
+  return { ...limit, isFromRequest: true, before: 0, after: 0, resetMs: 0, error };
 }
 
 async function readAndCreditCounter(
@@ -199,7 +191,7 @@ async function readAndCreditCounter(
     isShadowMode,
     isFromRequest,
   };
-  const emptyReading = { ...limitFields, before: 0, after: 0, resetMs: 0, creditedCounter: null };
+  const emptyReading = { ...limitFields, before: 0, after: 0, resetMs: 0 };
   // Reading a `quota: leased` limit would make this replica acquire a share of the quota.
   if (isLeased)
     return {
@@ -210,12 +202,12 @@ async function readAndCreditCounter(
   const error = await chargeCheck(check, store);
   if (error !== null) return { ...emptyReading, error };
   const { after: before, resetMs } = check;
+  const current = { ...limitFields, before, after: before, resetMs, error: null };
+  if (credit === 0) return current;
   // Even an empty counter is announced, because a replica may remember a count from before a refund.
-  const untilMs = wallNow() + Math.ceil(resetMs);
-  const creditedCounter =
-    credit > 0 ? { key: check.key, untilMs, lengthMs: window.lengthMs } : null;
-  const reading = { ...limitFields, before, after: before, resetMs, creditedCounter, error: null };
-  if (credit === 0 || before === 0) return reading;
+  const [untilMs, { lengthMs }] = [wallNow() + Math.ceil(resetMs), window];
+  const reading = { ...current, creditedCounter: { key: check.key, untilMs, lengthMs } };
+  if (before === 0) return reading;
   check.hits = Math.min(credit, before);
   check.isRefund = true;
   const refundError = await chargeCheck(check, store);

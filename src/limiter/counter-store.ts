@@ -187,8 +187,8 @@ export type StoreFailureCode =
 /** This process's copy of a stored count, which an operator's reset can outdate. */
 export interface RememberedCount extends CounterName {
   readonly limit: Limit;
-  /** Receives the stored count. Returns the keys of other counts that may be outdated too. */
-  readonly onReread?: (count: number) => readonly string[];
+  /** Receives the stored count. `reread` queues another count that may be outdated too. */
+  readonly onReread?: (count: number, reread: (key: string) => void) => void;
 }
 
 /** What cache/rereader.ts needs from the over-limit cache, the known lockouts and the local fallback. */

@@ -20,8 +20,9 @@ export function createResetFollower(
   options: ResetFollowerOptions,
 ): (credits: readonly CreditedCounter[]) => Promise<void> {
   const { overLimitCache, lastReadings, lockouts, onLift } = options;
-  const counts = [overLimitCache, lastReadings].filter((source) => source !== null);
-  const rereader = new Rereader([lockouts, ...counts], options);
+  // Only the cache rejects clients while Redis is available, so it goes first.
+  const sources = [overLimitCache, lockouts, lastReadings].filter((source) => source !== null);
+  const rereader = new Rereader(sources, options);
   let seen = new Set<string>();
   return (credits) => {
     const unseen = credits.filter((credit) => !seen.has(JSON.stringify(credit)));
@@ -30,10 +31,10 @@ export function createResetFollower(
     // A reread is not enough for the cache, because a reply from before the reset may still arrive and be cached.
     for (const { key, untilMs } of counters)
       if (untilMs > wallNow()) overLimitCache?.credit(key, monotonicNow() + untilMs - wallNow());
-    const scanned = counters.length < CREDITED_COUNTERS_MAX ? [] : counts;
+    const mayHaveMissed = counters.length >= CREDITED_COUNTERS_MAX;
     const hasLift = counters.length < unseen.length;
     if (hasLift) onLift();
     const keys = counters.map(({ key }) => key);
-    return rereader.run(keys, hasLift ? [lockouts, ...scanned] : scanned);
+    return rereader.run(keys, mayHaveMissed ? sources : hasLift ? [lockouts] : []);
   };
 }

@@ -61,8 +61,8 @@ export interface CounterReading {
   readonly blockedMs?: DurationMs;
   /** True if resetting the counter lifted its `block_for` block. */
   readonly isBlockLifted?: boolean;
-  /** What to announce to the replicas, or null if no credit was attempted. */
-  readonly creditedCounter: CreditedCounter | null;
+  /** What to announce to the replicas. Absent if no credit was attempted. */
+  readonly creditedCounter?: CreditedCounter;
   /** Why the counter could not be read or credited, or null. */
   readonly error: string | null;
   /** The limit has `quota: leased`, so `error` does not indicate a failure. */

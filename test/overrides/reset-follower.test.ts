@@ -156,6 +156,25 @@ test('a failed server delays only its own counters', async () => {
   expect([allowedAtRetry, countAllowed('user0')]).toEqual([[[0, 3]], 3]);
 });
 
+test('a mass reset reaches the cache during a long scan of the fallback', async () => {
+  const allowed: number[] = [];
+  let batches = 0;
+  const { world, countAllowed, credit, evictCredits, poll } = createFollower(true, async () => {
+    batches += 1;
+    if (batches === 2) allowed.push(countAllowed('ann'));
+    if (batches > 1) return true;
+    credit('ann');
+    evictCredits();
+    await poll();
+    return true;
+  });
+  for (const user of USERS) world.ask(`user=${user}`);
+  countAllowed('ann');
+  evictCredits();
+  await poll();
+  expect(allowed).toEqual([3]);
+});
+
 test('a reply from before the reset is not cached', async () => {
   const { shared, world, countAllowed, credit, poll } = createFollower(true);
   const [check] = world.rules.domains.get('d')?.matchEach(testDescriptor('user=ann')) ?? [];

@@ -194,7 +194,7 @@ async function recordCredit(
     { ...change, ...describeCredit(context, target, readings) },
   ]);
   const warnings = await announceReset(context, readings, unblocked.length > 0);
-  // With the cache, the client would stay rejected until the window ends.
+  // With the cache, the client stays rejected until a retry succeeds.
   if (hasOverLimitCache && warnings.length > 0 && readings.some(({ error }) => error === null))
     throw new OperationError('unavailable', `the counters were credited, but Weir ${warnings[0]}`);
   return [...historyWarnings, ...warnings.map(formatWarning)];

@@ -59,12 +59,9 @@ export async function announceReset(
   const untilMs = wallNow() + ANNOUNCEMENT_MS;
   if (hasLift) counters.push({ key: LOCKOUTS_LIFTED_KEY, untilMs, lengthMs: ANNOUNCEMENT_MS });
   if (counters.length === 0) return [];
+  const canWait = !hasLift && !hasOverLimitCache;
   try {
-    await overrideWriter.change({
-      kind: 'credit',
-      counters,
-      canWait: !hasLift && !hasOverLimitCache,
-    });
+    await overrideWriter.change({ kind: 'credit', counters, canWait });
     return [];
   } catch (error) {
     return [

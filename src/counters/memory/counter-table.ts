@@ -16,8 +16,8 @@ import type { MeteredCount } from './metered-count.ts';
 /** A mutable object, so that a charge can read and update the count with one Map lookup. */
 export interface Counter {
   count: number;
-  /** The limit of the charge that created the counter. */
-  readonly limit: Limit;
+  /** The limit with which to reread the count from another store. */
+  limit: Limit;
   /** The state of a sliding window, token bucket or concurrency counter. Absent for fixed windows. */
   metered?: MeteredCount;
 }

@@ -263,7 +263,7 @@ export class MemoryCounterStore implements CounterStore {
     const metered = existing ?? createMeteredCount(window.meter as Meter);
     metered.adopt(count, { now, window, isLowerBound });
     if (!isLowerBound) this.#guesses?.delete(metered);
-    if (counter !== undefined) counter.count = metered.count;
+    if (counter !== undefined) [counter.count, counter.limit] = [metered.count, charge.limit];
     else if (metered.count > 0) this.#addAdopted(table, charge, metered.count, metered);
     this.#retainOverdrawn(charge, metered, now);
   }

@@ -68,12 +68,12 @@ export class KnownBlocks implements RememberedCounts {
     const block = this.#blocks.get(key);
     if (block?.counter === undefined) return [];
     const { counter } = block;
-    const onReread = (count: number): string[] => {
+    const onReread: RememberedCount['onReread'] = (count, reread) => {
       // A request may have started a new block during the read.
-      if (count > 0 || this.#blocks.get(key) !== block) return [];
+      if (count > 0 || this.#blocks.get(key) !== block) return;
       this.forget(key);
       // With an outdated count, the local fallback would start a new block.
-      return [counter.key];
+      reread(counter.key);
     };
     return [{ key, limit: createBlockCharge(key, counter.limit.blockMs, 0).limit, onReread }];
   }

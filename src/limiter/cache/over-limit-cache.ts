@@ -154,10 +154,7 @@ export class OverLimitCache implements RememberedCounts {
   recall(key: string): RememberedCount[] {
     const entry = this.#entries.get(key);
     if (entry === undefined || entry.count === BYPASSED) return [];
-    const onReread = (count: number): [] => {
-      this.lower(key, count);
-      return [];
-    };
+    const onReread = (count: number): void => this.lower(key, count);
     return [{ key, scope: entry.scope, limit: entry.limit, onReread }];
   }
 

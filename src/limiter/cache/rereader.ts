@@ -26,21 +26,23 @@ export class Rereader {
   /** Announced keys, which go first. Each is remembered by a source, so the sources' maximums apply. */
   readonly #keys = new Set<string>();
   /** The sources whose keys must all be read. Requests during a source's scan share one further scan. */
-  readonly #scans = new Set<RememberedCounts>();
-  #scan: Iterator<string, undefined> = [].values();
+  readonly #unscanned = new Set<RememberedCounts>();
+  /** One per source. An earlier source goes first. */
+  readonly #scans: readonly Iterator<string | undefined, never>[];
   /** These go last, because the failure may affect only one key or one server. */
   readonly #failedKeys = new Set<string>();
   #isRunning = false;
 
   constructor(sources: readonly RememberedCounts[], options: RereaderOptions) {
     this.#sources = sources;
+    this.#scans = sources.map((source) => this.#scan(source));
     this.#options = options;
   }
 
   /** Rereads the given keys, and every key of the `scanned` sources. A call during a run only adds to that run. */
   async run(keys: readonly string[], scanned: readonly RememberedCounts[] = []): Promise<void> {
     for (const key of keys) if (this.#recall(key).length > 0) this.#keys.add(key);
-    for (const source of scanned) this.#scans.add(source);
+    for (const source of scanned) this.#unscanned.add(source);
     if (this.#isRunning) return;
     this.#isRunning = true;
     for (let retries = 0; retries <= RETRIES_MAX; ) {
@@ -57,33 +59,30 @@ export class Rereader {
     return this.#sources.flatMap((source) => source.recall(key));
   }
 
+  *#scan(source: RememberedCounts): Generator<string | undefined, never> {
+    for (;;) yield* this.#unscanned.delete(source) ? source.listKeys() : [undefined];
+  }
+
   #takeKey(): string | undefined {
-    const key = takeFirst(this.#keys) ?? this.#scan.next().value;
-    if (key !== undefined) return key;
-    const source = takeFirst(this.#scans);
-    if (source === undefined) return takeFirst(this.#failedKeys);
-    this.#scan = source.listKeys()[Symbol.iterator]();
-    return this.#takeKey();
+    let key = takeFirst(this.#keys);
+    for (const scan of this.#scans) key ??= scan.next().value;
+    return key ?? takeFirst(this.#failedKeys);
   }
 
   /** Resolves to true if every read failed. Each has its own group, so that a failed server does not fail the others. */
   async #read(counts: readonly RememberedCount[]): Promise<boolean> {
     if (counts.length === 0) return false;
     const calls = counts.map(({ key, scope = '', limit, onReread }) => {
+      const name = { key, scope, suffix: key.slice(scope.length) };
       // A failure mode's reading would say nothing about the stored count.
-      const read = createMarkerCharge({
-        key,
-        scope,
-        suffix: key.slice(scope.length),
-        limit: { ...limit, failureMode: 'error' },
-        hits: 0,
-      });
+      const strictLimit = { ...limit, failureMode: 'error' } as const;
+      const read = createMarkerCharge({ ...name, limit: strictLimit, hits: 0 });
       return Object.assign(new MarkerCall('', [read], 0), { isBackground: true, read, onReread });
     });
     await new Promise((onComplete) => this.#options.store.charge(calls, { onComplete }));
     for (const { failure, read, onReread } of calls) {
       if (failure !== null) this.#failedKeys.add(read.key);
-      else for (const key of onReread?.(read.after) ?? []) this.#keys.add(key);
+      else onReread?.(read.after, (key) => this.#keys.add(key));
     }
     return calls.every(({ failure }) => failure !== null);
   }
