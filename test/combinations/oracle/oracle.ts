@@ -240,6 +240,7 @@ export class Oracle {
 function findDifferingCounters([first, ...others]: readonly Counters[]): Set<string> {
   const differing = new Set<string>();
   for (const state of others) {
+    for (const id of first?.keys() ?? []) if (!state.has(id)) differing.add(id);
     for (const [id, counter] of state) {
       if (!differing.has(id) && !isDeepStrictEqual(counter, first?.get(id))) differing.add(id);
     }
