@@ -85,7 +85,8 @@ export class Replica {
   readonly #ports: Ports;
   readonly #stopService: () => Promise<void>;
   readonly #session: ClientHttp2Session;
-  readonly #agent = new Agent({ keepAlive: true });
+  /** Drops idle connections long before the service does, which could otherwise close one just as it is reused. */
+  readonly #agent = new Agent({ keepAlive: true, timeout: 2000 });
 
   private constructor(ports: Ports, stopService: () => Promise<void>) {
     this.#ports = ports;
