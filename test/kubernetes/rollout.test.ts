@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
@@ -12,6 +12,7 @@ import { expect, test } from 'vitest';
 import { ensureBaseImage } from '../../scripts/image/base-image.ts';
 import { buildImage } from '../../scripts/image/build-image.ts';
 import { Podman } from '../../scripts/image/podman.ts';
+import { loadCrd } from '../shipped/gateway-schemas.ts';
 import { installKubernetesTools, KUBERNETES_TOOLS } from '../shipped/kubernetes-tools.ts';
 import { buildProgramImage } from '../shipped/program-image.ts';
 import { ISOLATION_PREFIX } from '../support/isolation.ts';
@@ -41,8 +42,18 @@ async function buildImageArchive(podman: Podman): Promise<string> {
   return archive;
 }
 
+/** Saves the Prometheus Operator's CRDs for the scenario, which cannot download them. */
+function saveMonitoringCrds(): string {
+  const path = join(HOME, 'crds.json');
+  const items = ['PodMonitor', 'PrometheusRule'].map((kind) =>
+    loadCrd('monitoring.coreos.com', kind),
+  );
+  writeFileSync(path, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+  return path;
+}
+
 test(
-  'loses no call while replicas are replaced',
+  'monitors every replica, and loses no call while replicas are replaced',
   async () => {
     mkdirSync(HOME, { recursive: true });
     await installKubernetesTools();
@@ -57,7 +68,7 @@ test(
       ...ISOLATION_PREFIX,
       process.execPath,
       SCENARIO,
-      JSON.stringify([options, join(KUBERNETES_TOOLS, 'bin/python')]),
+      JSON.stringify([options, join(KUBERNETES_TOOLS, 'bin/python'), saveMonitoringCrds()]),
     ];
     const child = spawn(program, args, {
       stdio: ['ignore', 'pipe', 'inherit'],
@@ -67,7 +78,8 @@ test(
     });
     const [printed, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
     expect(code).toBe(0);
-    const { codes, steps } = JSON.parse(printed);
+    const { monitored, codes, steps } = JSON.parse(printed);
+    expect(monitored).toEqual(['server', 'server', 'voter', 'voter', 'voter']);
     expect(codes).toEqual(['OK', 'OK', 'OK', 'OK', 'OK', 'OVER_LIMIT']);
     expect(Object.keys(steps)).toEqual(['upgrade', 'rollback', 'eviction', 'killed leader']);
     for (const [name, { sent, lost }] of Object.entries<{ sent: number; lost: object }>(steps)) {

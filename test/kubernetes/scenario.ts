@@ -29,6 +29,7 @@ const VALUES = {
   redis: { url: 'redis:6379' },
   limits: { files: { 'shop.yaml': LIMITS } },
   quota: { voters: { enabled: true, replicas: VOTERS }, insecure: true },
+  metrics: { podMonitor: { enabled: true }, prometheusRule: { enabled: true }, dashboards: true },
   // The test's DNS records have a TTL of 1 s.
   drainDelaySeconds: 5,
   // A machine that runs a whole cluster is slow.
@@ -77,7 +78,11 @@ function createVolumes(state: string): Manifest[] {
   });
 }
 
-const [options, python] = JSON.parse(process.argv[2] ?? '') as [ClusterOptions, string];
+const [options, python, crds] = JSON.parse(process.argv[2] ?? '') as [
+  ClusterOptions,
+  string,
+  string,
+];
 const cluster = await Cluster.start(options);
 const log = (text: string): boolean => process.stderr.write(`${text}\n`);
 log('the cluster is ready');
@@ -107,6 +112,26 @@ async function findLeader(): Promise<string | undefined> {
   return undefined;
 }
 
+/** Scrapes the targets of the stored PodMonitor, and returns the component of each pod that serves Weir's metrics. */
+async function scrapeMonitoredPods(): Promise<string[]> {
+  const { spec } = JSON.parse(cluster.kubectl('get', 'podmonitor', 'weir', '-o=json'));
+  const [{ port, path = '/metrics' }] = spec.podMetricsEndpoints;
+  const selector = Object.entries(spec.selector.matchLabels).map((label) => label.join('='));
+  const { items } = JSON.parse(
+    cluster.kubectl('get', 'pods', `--selector=${selector.join()}`, '-o=json'),
+  );
+  const components: string[] = [];
+  for (const pod of items) {
+    const { containerPort } = pod.spec.containers[0].ports.find(
+      ({ name }: Manifest) => name === port,
+    );
+    const response = await fetch(`http://${pod.status.podIP}:${containerPort}${path}`);
+    if (/^weir_/m.test(await response.text()))
+      components.push(pod.metadata.labels['app.kubernetes.io/component']);
+  }
+  return components.toSorted();
+}
+
 /** Uses SIGKILL, like the OOM killer. */
 function killPodProcess(pod: string): void {
   const [pid] = readdirSync('/proc').filter((name) => {
@@ -122,9 +147,12 @@ function killPodProcess(pod: string): void {
   process.kill(Number(pid), 'SIGKILL');
 }
 
+cluster.kubectl('create', `--filename=${crds}`);
+await until(() => cluster.kubectl('get', 'podmonitors,prometheusrules') === '');
 cluster.apply(...createVolumes(options.state), ...REDIS);
 await helm('install', [CHART, VALUES], WAIT);
 await until(async () => (await findLeader()) !== undefined);
+const monitored = await scrapeMonitoredPods();
 await helm('test', [], { timeout: 120 });
 
 const ip = cluster.kubectl('get', 'service', 'weir', '-o=jsonpath={.spec.clusterIP}');
@@ -156,5 +184,5 @@ await during('eviction', () => cluster.evict(pods('server')[0]?.['metadata'].nam
 await during('killed leader', async () => killPodProcess((await findLeader()) as string));
 await traffic.stop();
 
-process.stdout.write(JSON.stringify({ codes, steps }));
+process.stdout.write(JSON.stringify({ monitored, codes, steps }));
 process.exit(0);

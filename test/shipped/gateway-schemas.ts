@@ -43,6 +43,11 @@ const DEFINITIONS: Readonly<Record<string, Definitions>> = {
     sum: 'h1:QoOfwqWws+CVRFpsRC2+f1DmB5IdurtyUtepIsiWfE0=',
     file: 'examples/contour/01-crds.yaml',
   },
+  'monitoring.coreos.com': {
+    module: 'github.com/prometheus-operator/prometheus-operator@v0.92.1',
+    sum: 'h1:rHWuFo6SVya4FBSCNg2DCzyc4xAv54zk3eDTzp5mQZc=',
+    file: 'bundle.yaml',
+  },
   'gateway.networking.k8s.io': {
     module: 'sigs.k8s.io/gateway-api@v1.6.3',
     sum: 'h1:lKpJa5bGlraC/QeACvCpsHLdmO6y0iKfzVl6gzaFEYc=',
@@ -65,20 +70,23 @@ function findSchema({ apiVersion, kind }: Manifest): Schema {
   const own = SPECS[apiVersion]?.[kind];
   if (own !== undefined) return { type: 'object', properties: { spec: own }, required: ['spec'] };
   const [group = '', version] = apiVersion.split('/');
-  const definitions = DEFINITIONS[group];
-  const found = definitions && loadCrd(definitions, kind);
+  const found = loadCrd(group, kind);
   const schema = found?.['spec'].versions.find(({ name }: Manifest) => name === version)?.schema;
   if (schema === undefined) throw new Error(`no definition of ${kind} in ${apiVersion}`);
   return schema.openAPIV3Schema;
 }
 
-function loadCrd({ module, sum, file }: Definitions, kind: string): Manifest | undefined {
+/** Downloads the CustomResourceDefinition of a kind. Returns undefined for an unknown kind. */
+export function loadCrd(group: string, kind: string): Manifest | undefined {
+  const definitions = DEFINITIONS[group];
+  if (definitions === undefined) return undefined;
+  const { module, sum, file } = definitions;
   // Runs outside the project's own Go modules.
   const options = { cwd: tmpdir(), encoding: 'utf8' } as const;
   const fetched = JSON.parse(execFileSync('go', ['mod', 'download', '-json', module], options));
   if (fetched.Sum !== sum)
     throw new Error(`${module} has the checksum ${fetched.Sum}, expected ${sum}`);
-  // A file has up to a megabyte of definitions, so only the one for `kind` is parsed.
+  // A file has megabytes of definitions, so only the one for `kind` is parsed.
   const text = readFileSync(join(fetched.Dir, file), 'utf8')
     .split(/^---$/m)
     .find((document) => document.includes(`\n    kind: ${kind}\n`));
