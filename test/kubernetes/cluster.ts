@@ -4,14 +4,18 @@
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { get } from 'node:https';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
 import { startDnsServer } from './dns.ts';
 
 /** These ranges are reserved for testing (RFC 2544). */
 const NODE = '198.18.10.1';
 const PODS = '198.18.11.0/24';
 const SERVICES = '198.18.12.0/24';
+const API_SERVER = 'https://127.0.0.1:6443';
 const CONTAINERD = '/run/containerd.sock';
 const STARTED_MS_MAX = 5 * 60_000;
 
@@ -79,10 +83,10 @@ export class Cluster {
       'conntrack-tcp-timeout-established': '0s',
       'conntrack-tcp-timeout-close-wait': '0s',
     });
-    startDnsServer(
-      NODE,
-      () => JSON.parse(cluster.kubectl('get', 'pods,services', '-A', '-o=json')).items,
-    );
+    startDnsServer(NODE, async () => ({
+      pods: await cluster.list('pods'),
+      services: await cluster.list('services'),
+    }));
     const load = ['--address', CONTAINERD, '--namespace', 'k8s.io', 'images', 'import'];
     await until(() => execFileSync('ctr', [...load, options.images], { stdio: 'pipe' }) !== null);
     cluster.#startNode();
@@ -94,6 +98,16 @@ export class Cluster {
   /** Returns stdout. Throws if the command fails. */
   kubectl(...args: readonly string[]): string {
     return this.#kubectl(args, '');
+  }
+
+  /** Unlike `kubectl`, this does not block the event loop, which also serves DNS and sends the test's traffic. */
+  async list(resource: 'pods' | 'services', labelSelector = ''): Promise<Manifest[]> {
+    const url = `${API_SERVER}/api/v1/${resource}?labelSelector=${encodeURIComponent(labelSelector)}`;
+    const options = { headers: { authorization: 'Bearer test' }, rejectUnauthorized: false };
+    const [response] = await once(get(url, options), 'response');
+    const { items, message } = (await json(response)) as Manifest;
+    if (items === undefined) throw new Error(`cannot list ${resource}: ${message}`);
+    return items;
   }
 
   apply(...manifests: readonly Manifest[]): void {
@@ -148,11 +162,12 @@ export class Cluster {
     writeFileSync(this.#path('accounts.pub'), publicKey);
     writeFileSync(this.#path('accounts.key'), privateKey);
     writeFileSync(this.#path('tokens'), 'test,test,1,"system:masters"\n');
-    const server = 'https://127.0.0.1:6443';
     const config = {
       apiVersion: 'v1',
       kind: 'Config',
-      clusters: [{ name: 'test', cluster: { server, 'insecure-skip-tls-verify': true } }],
+      clusters: [
+        { name: 'test', cluster: { server: API_SERVER, 'insecure-skip-tls-verify': true } },
+      ],
       users: [{ name: 'test', user: { token: 'test' } }],
       contexts: [{ name: 'test', context: { cluster: 'test', user: 'test' } }],
       'current-context': 'test',

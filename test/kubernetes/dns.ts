@@ -8,9 +8,13 @@ const TYPE_A = 1;
 /** Caches the object list, because a pod sends several queries per lookup. */
 const CACHE_MS = 300;
 
-/** `read` returns all pods and Services. */
-export function startDnsServer(host: string, read: () => Manifest[]): void {
-  let objects: Manifest[] = [];
+interface Objects {
+  readonly pods: readonly Manifest[];
+  readonly services: readonly Manifest[];
+}
+
+export function startDnsServer(host: string, read: () => Promise<Objects>): void {
+  let objects: Promise<Objects>;
   let readAt = Number.NEGATIVE_INFINITY;
   const socket = createSocket('udp4');
   socket.on('message', (query, { port, address }) => {
@@ -18,13 +22,13 @@ export function startDnsServer(host: string, read: () => Manifest[]): void {
       objects = read();
       readAt = performance.now();
     }
-    socket.send(buildResponse(query, objects), port, address);
+    void objects.then((current) => socket.send(buildResponse(query, current), port, address));
   });
   socket.bind(53, host);
   socket.unref();
 }
 
-function buildResponse(query: Buffer, objects: readonly Manifest[]): Buffer {
+function buildResponse(query: Buffer, objects: Objects): Buffer {
   const labels: string[] = [];
   let offset = HEADER_BYTES;
   for (let length = query[offset] ?? 0; length > 0; length = query[offset] ?? 0) {
@@ -62,18 +66,18 @@ function buildResponse(query: Buffer, objects: readonly Manifest[]): Buffer {
 }
 
 /** Returns null if the name does not exist. */
-function resolveName(name: string, objects: readonly Manifest[]): string[] | null {
+function resolveName(name: string, objects: Objects): string[] | null {
   const [, pod, service, namespace] =
     /^(?:([\w-]+)\.)?([\w-]+)\.([\w-]+)\.svc\.cluster\.local$/.exec(name) ?? [];
-  const inNamespace = objects.filter(({ metadata }) => metadata.namespace === namespace);
-  const manifest = inNamespace.find(
-    ({ kind, metadata }) => kind === 'Service' && metadata.name === service,
-  );
+  const isInNamespace = ({ metadata }: Manifest): boolean => metadata.namespace === namespace;
+  const manifest = objects.services
+    .filter(isInNamespace)
+    .find(({ metadata }) => metadata.name === service);
   if (manifest === undefined) return null;
   const { clusterIP, selector = {}, publishNotReadyAddresses = false } = manifest['spec'];
   if (pod === undefined && clusterIP !== 'None') return [clusterIP];
-  const pods = inNamespace
-    .filter(({ kind }) => kind === 'Pod')
+  const pods = objects.pods
+    .filter(isInNamespace)
     .filter(({ metadata }) =>
       Object.entries(selector).every(([key, value]) => metadata.labels?.[key] === value),
     )

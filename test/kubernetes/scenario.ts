@@ -93,17 +93,19 @@ async function helm(method: string, positional: unknown[], named: object): Promi
   log(`helm ${method}`);
 }
 
-function pods(component: string): Manifest[] {
-  const selector = `--selector=app.kubernetes.io/component=${component}`;
-  return JSON.parse(cluster.kubectl('get', 'pods', selector, '-o=json')).items;
+function listPods(component: string): Promise<Manifest[]> {
+  return cluster.list('pods', `app.kubernetes.io/component=${component}`);
 }
-const areReady = (component: string, count: number): boolean =>
-  pods(component).filter(({ metadata, status }) => !metadata.deletionTimestamp && isReady(status))
-    .length === count;
+
+async function countReady(component: string): Promise<number> {
+  const pods = await listPods(component);
+  return pods.filter(({ metadata, status }) => !metadata.deletionTimestamp && isReady(status))
+    .length;
+}
 
 /** Returns the voter whose metrics report it as the leader. */
 async function findLeader(): Promise<string | undefined> {
-  for (const { metadata, status } of pods('voter')) {
+  for (const { metadata, status } of await listPods('voter')) {
     const page = await fetch(`http://${status.podIP}:9090/metrics`).then((response) =>
       response.text(),
     );
@@ -117,11 +119,8 @@ async function scrapeMonitoredPods(): Promise<string[]> {
   const { spec } = JSON.parse(cluster.kubectl('get', 'podmonitor', 'weir', '-o=json'));
   const [{ port, path = '/metrics' }] = spec.podMetricsEndpoints;
   const selector = Object.entries(spec.selector.matchLabels).map((label) => label.join('='));
-  const { items } = JSON.parse(
-    cluster.kubectl('get', 'pods', `--selector=${selector.join()}`, '-o=json'),
-  );
   const components: string[] = [];
-  for (const pod of items) {
+  for (const pod of await cluster.list('pods', selector.join())) {
     const { containerPort } = pod.spec.containers[0].ports.find(
       ({ name }: Manifest) => name === port,
     );
@@ -169,9 +168,11 @@ for (let time = 0; time < 6; time++) {
 
 const steps: Record<string, Count> = {};
 const traffic = new Traffic(address, buildRequest(['route', 'search'], ['tenant', 'big']));
-async function during(name: string, change: () => Promise<void> | void): Promise<void> {
+async function during(name: string, change: () => Promise<void>): Promise<void> {
   await change();
-  await until(() => areReady('server', 2) && areReady('voter', VOTERS));
+  await until(
+    async () => (await countReady('server')) === 2 && (await countReady('voter')) === VOTERS,
+  );
   await until(async () => (await findLeader()) !== undefined);
   steps[name] = await traffic.take();
   log(`${name}: ${JSON.stringify(steps[name])}`);
@@ -180,7 +181,9 @@ await during('upgrade', () =>
   helm('upgrade', [CHART, { ...VALUES, podLabels: { new: 'yes' } }], WAIT),
 );
 await during('rollback', () => helm('rollback', [], WAIT));
-await during('eviction', () => cluster.evict(pods('server')[0]?.['metadata'].name));
+await during('eviction', async () =>
+  cluster.evict((await listPods('server'))[0]?.['metadata'].name),
+);
 await during('killed leader', async () => killPodProcess((await findLeader()) as string));
 await traffic.stop();
 
