@@ -172,13 +172,8 @@ async function composeLimiter(
   const { telemetry, logger, health, events } = observability;
   const { audit, clock: hybridClock } = events;
   const isWorker = worker !== null;
-  const stores = await createCounterStores(settings, {
-    telemetry,
-    logger,
-    audit,
-    hybridClock,
-    isWorker,
-  });
+  const storeDeps = { telemetry, logger, audit, hybridClock, isWorker };
+  const stores = await createCounterStores(settings, storeDeps);
   const { store, leasing, requestLimits } = stores;
   const blockCode = new BlockLoader();
   const usage = createUsageRecording(settings, stores, logger);
@@ -191,12 +186,9 @@ async function composeLimiter(
   addDurabilitySources(telemetry, stores, rules, usage);
   const overLimitCache = createOverLimitCache(settings);
   const rejectedClients = new RejectedClients(telemetry, monotonicNow);
+  const { nearLimitRatio } = settings.counters;
   const overrideController = createOverrideController(
-    {
-      rules,
-      onCredits: (credits) => void followResets(credits),
-      nearLimitRatio: settings.counters.nearLimitRatio,
-    },
+    { rules, nearLimitRatio, onCredits: (credits) => void followResets(credits) },
     { logger, audit },
   );
   const brokenDomains = new BrokenDomains(settings.limits.failureMode);

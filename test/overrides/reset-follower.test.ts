@@ -45,7 +45,7 @@ class ShardedStore extends SharedStore {
   }
 }
 
-function createFollower(hasCache: boolean, pause = async (_: number) => true) {
+function createFollower(hasCache: boolean, pause = async (_ms: number) => true) {
   const shared = new ShardedStore();
   const local = { store: new MemoryCounterStore({ now: Date.now }), replicas: 1, now: Date.now };
   const store = new GuardedCounterStore({ inner: shared, local, monotonic: Date.now });

@@ -65,7 +65,7 @@ export function findUnconfirmedCosts(
  * Returns false if nothing is left to charge.
  */
 export function recoverPayments(decision: Decision, markers: PaymentMarkers): boolean {
-  const { checks, charges, request, policy } = decision;
+  const { checks, request, policy } = decision;
   const payments: Check[] = [];
   const unchargedChecks: Check[] = [];
   let isAnyMarked = false;
@@ -87,6 +87,12 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
   for (const check of payments) {
     Object.assign(check, { isPayment: true, isKnownOver: false });
   }
+  prepareRecharge(decision, resent, resendsGroup);
+  return true;
+}
+
+function prepareRecharge(decision: Decision, resent: Check[], resendsGroup: boolean): void {
+  const { checks, charges } = decision;
   // The over-limit cache may have turned charges into reads. This restores the hits of those that are sent again.
   for (const check of resent) {
     check.hits = isConcurrencyCheck(check) ? 1 : getRequestedHits(decision, checks.indexOf(check));
@@ -102,7 +108,6 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
   // A payment must be counted even if its caller has stopped waiting.
   decision.deadlineMs = 0;
   applyPolicy(decision);
-  return true;
 }
 
 /**
