@@ -174,7 +174,7 @@ class Round {
     }
   }
 
-  /** Commands come first, because they leave the replicas' last readings and known lockouts outdated. */
+  /** Commands come first, because the replicas' last readings and known lockouts are outdated until they hear of them. */
   async #runOutage(): Promise<void> {
     const deployment = this.#deployment;
     const { WORKERS = '1', LOCAL_LIMITER_REPLICAS } = deployment.setup.env;
@@ -182,13 +182,15 @@ class Round {
     // A client that has exactly used up its quota leaves a full count behind, but no known lockout.
     const known = new Set(this.#active);
     this.#replaceClients(0.4);
+    const exhausted = this.#active.filter((client) => !known.has(client));
     await Promise.all(
-      this.#active
-        .filter((client) => !known.has(client))
-        .map((client) => this.#sendBursts([client], [(client.rule.limits[0] as Limit).capacity])),
+      exhausted.map((client) =>
+        this.#sendBursts([client], [(client.rule.limits[0] as Limit).capacity]),
+      ),
     );
     await deployment.settle();
-    await this.#operate(0.6);
+    const late = exhausted.filter(() => this.#random.chance(0.5));
+    await this.#operate(0.6, late);
     this.#replaceClients(0.2);
     await deployment.beginOutage();
     const outage = { processes: 2 * workers, divisor: Number(LOCAL_LIMITER_REPLICAS) * workers };
@@ -215,20 +217,26 @@ class Round {
     deployment.moveTo(boundary + 250);
   }
 
-  async #operate(probability: number): Promise<void> {
+  async #reset(client: Client): Promise<void> {
+    await this.#run('counter', 'reset', 'shop', client.descriptor, ...REASON);
+    client.applyCommand(this.#deployment.now, 'counter reset', 'all');
+  }
+
+  /** The `late` clients are reset last and together, so that an outage can overtake the announcement. */
+  async #operate(probability: number, late: readonly Client[] = []): Promise<void> {
     const random = this.#random;
-    const { now, setup } = this.#deployment;
+    const { setup } = this.#deployment;
     for (const client of this.#active.filter(() => random.chance(probability))) {
-      if (random.chance(0.6)) {
-        await this.#run('counter', 'reset', 'shop', client.descriptor, ...REASON);
-        client.applyCommand(now, 'counter reset', 'all');
-      } else await this.#lift([client], client.descriptor);
+      if (late.includes(client)) continue;
+      if (random.chance(0.6)) await this.#reset(client);
+      else await this.#lift([client], client.descriptor);
     }
     if (this.#canList && random.chance(0.5)) {
       const { key } = random.pick(this.rules);
       const clients = this.#active.filter(({ rule }) => rule.key === key);
       await this.#lift(clients, '--all', '--limit', `${key}-quota`);
     }
+    await Promise.all(late.map((client) => this.#reset(client)));
     if ('LOCAL_CACHE_SIZE_IN_BYTES' in setup.env) await this.#deployment.awaitCommands();
   }
 
