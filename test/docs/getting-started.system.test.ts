@@ -14,7 +14,7 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const CONCEPTS = 'docs/getting-started/concepts.md';
 const ENVOY = 'docs/getting-started/envoy.md';
 const MARKED_BLOCK =
-  /^<!-- tested: test\/docs\/getting-started\.test\.ts -->\n```(\w+)\n([^]*?)^```$/gm;
+  /^<!-- tested: test\/docs\/getting-started\.system\.test\.ts -->\n```(\w+)\n([^]*?)^```$/gm;
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
