@@ -26,7 +26,7 @@ test('no file name has a misspelled suite', () => {
   expect(misspelled, `the suites are ${SUITES.join(', ')}`).toEqual([]);
 });
 
-test('a unit test that needs a service process or Envoy is told where it belongs', async () => {
+test('a unit test that needs a service process or Envoy fails with renaming advice', async () => {
   const advice = 'rename the file to NAME.system.test.ts';
   await expect(startService()).rejects.toThrow(advice);
   expect(() => describeWithEnvoy('misplaced', () => {})).toThrow(advice);

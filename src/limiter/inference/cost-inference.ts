@@ -120,13 +120,23 @@ export class CostInference {
     const mayHaveDropped =
       decision.inference === 'charging' && decision.charges.length > 0 && this.#markers.isShared;
     const rules = mayHaveDropped ? findUnconfirmedCosts(decision, this.#markers) : null;
+    if (rules === null) this.#finish(decision, proceed);
+    else this.#recover(decision, rules, recharge, proceed);
+  }
+
+  /** Separate from `confirm`, so that a request within its limits creates no closure. */
+  #recover(decision: Decision, rules: readonly MarkedRule[], recharge: Step, proceed: Step): void {
     this.#read(decision, rules, () => {
-      if (rules !== null && recoverPayments(decision, this.#markers)) return recharge(decision);
-      const { onCostDropped } = this.#options;
-      this.labelPayments(decision);
-      if (onCostDropped) reportDroppedCosts(decision, onCostDropped);
-      proceed(decision);
+      if (recoverPayments(decision, this.#markers)) recharge(decision);
+      else this.#finish(decision, proceed);
     });
+  }
+
+  #finish(decision: Decision, proceed: Step): void {
+    const { onCostDropped } = this.#options;
+    this.labelPayments(decision);
+    if (onCostDropped) reportDroppedCosts(decision, onCostDropped);
+    proceed(decision);
   }
 
   /** A call that releases a concurrency slot ends a request, so its costs are for finished work even without a marker. */
