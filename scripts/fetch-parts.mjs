@@ -73,6 +73,7 @@ const WEIR_0_2 = '51eaddca3934482d147c84eb05129f385900f984';
 const WEIR_0_3 = '6a2ac9e0d41a539d2188ea6ec4967020849ec71f';
 const WEIR_0_4 = '75320813da5a618373bdb8227d7dab7d114dca30';
 const WEIR_0_5 = '3c589bd91c25ac0b11f167c81adcf54aef865937';
+const WEIR_0_6 = 'ffed5cce673f4b49df3b95909bdd98d782aafa14';
 
 /** `pin` identifies the required version of a part. When it changes, the part is fetched again. */
 const PARTS = {
@@ -193,6 +194,7 @@ const PARTS = {
   weir03: defineReleasePart('Weir 0.3.0', WEIR_0_3),
   weir04: defineReleasePart('Weir 0.4.0', WEIR_0_4),
   weir05: defineReleasePart('Weir 0.5.0', WEIR_0_5),
+  weir06: defineReleasePart('Weir 0.6.0', WEIR_0_6),
   ghz: defineOptionalPart('ghz', GHZ),
   grpcurl: defineOptionalPart('grpcurl', GRPCURL),
 };
@@ -205,13 +207,13 @@ const DEFAULT_PARTS = Object.keys(PARTS).filter((part) => !OLDER_RELEASES.includ
 const GROUPS = {
   test: QUICK_PARTS,
   seeds: [...QUICK_PARTS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir05'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir05', 'weir06'],
   system: DEFAULT_PARTS,
-  faults: ['redis', 'redis6', 'redis8', 'valkey', 'toxiproxy', 'flood', 'weir05'],
+  faults: ['redis', 'redis6', 'redis8', 'valkey', 'toxiproxy', 'flood', 'weir05', 'weir06'],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'weir05'],
+  bench: ['redis', 'weir06'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

@@ -8,7 +8,7 @@ global:
   images:
     ratelimit:
       # Your Weir image. The chart requires a registry host before the first slash.
-      image: registry.example/weir:0.6.0
+      image: registry.example/weir:0.7.0
 config:
   envoyGateway:
     rateLimit:

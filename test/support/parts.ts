@@ -46,6 +46,7 @@ const NAMES = {
   weir03: 'Weir 0.3.0',
   weir04: 'Weir 0.4.0',
   weir05: 'Weir 0.5.0',
+  weir06: 'Weir 0.6.0',
 } as const;
 type PartKey = keyof typeof NAMES;
 export type Parts = Readonly<Record<PartKey, Part>>;
@@ -112,6 +113,7 @@ const RELEASES = {
   '0.3.0': 'weir03',
   '0.4.0': 'weir04',
   '0.5.0': 'weir05',
+  '0.6.0': 'weir06',
 } as const;
 export type Release = keyof typeof RELEASES;
 
