@@ -1,4 +1,5 @@
 /** Wraps handlers so that sampled requests are traced. Other requests go straight to the plain handler. */
+import type { UnreadListener } from '../core/cancellation.ts';
 import type { MonotonicMs } from '../core/time.ts';
 import {
   type ConnectionEndpoints,
@@ -76,7 +77,7 @@ class TracedCall implements UnaryCall {
     return this.#call.arrivedMs;
   }
 
-  onUnread(listener: () => void): void {
+  onUnread(listener: UnreadListener): void {
     this.#call.onUnread?.(listener);
   }
 

@@ -2,6 +2,7 @@
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { UsageRecorder } from '../limiter/usage/usage-recorder.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
+import { LoopStallMonitor } from '../runtime/loop-stall.ts';
 import { Poller } from '../runtime/poller.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import type { Settings } from '../settings/settings.ts';
@@ -14,6 +15,8 @@ import { createThrottledLog } from './monitoring/rejection-log.ts';
 const POLL_INTERVAL_MS = 500;
 /** How long startup and shutdown wait for the usage journal. */
 const JOURNAL_WAIT_MS_MAX = 2000;
+/** A shorter pause of this process cannot make a timeout of 20 ms, Envoy's default, look like a client that hung up. */
+const STALL_MS_MIN = 5;
 
 export interface UsageRecording {
   readonly recorder: Pick<UsageRecorder, 'record' | 'recordFailure' | 'onRulesLoaded'>;
@@ -69,6 +72,8 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
       throw new Error('a limit with keep_periods became active before its code was loaded');
     return recorder;
   };
+  // It never goes idle, because a pause can begin before the first call that it holds up.
+  const stalls = new LoopStallMonitor(monotonicNow, STALL_MS_MIN, Number.POSITIVE_INFINITY);
   const poller = new Poller(() => {
     getRecorder().poll();
     if (isStarted) void writer?.report();
@@ -83,6 +88,7 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
     recorder = new code.UsageRecorder({
       keyPrefix: settings.counters.keyPrefix,
       wallNow,
+      wasStalledSince: (since) => stalls.wasStalledSince(since),
       ...(writer === null
         ? { store: stores.backingStore, countEvictions: () => stores.memory.evictions }
         : { store: writer, onUnrecorded: writer.addUnrecorded.bind(writer) }),
@@ -91,6 +97,7 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
     if (activeRules !== null) recorder.onRulesLoaded(activeRules);
     if (isClosed) return writer?.close();
     poller.start(POLL_INTERVAL_MS);
+    stalls.onCallStart();
     writer?.extendRetention(set);
     await joinJournal();
   };
@@ -117,6 +124,7 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
     close: async () => {
       isClosed = true;
       poller.stop();
+      stalls.stop();
       if (writer !== null) await awaitWithin(writer.leave(), JOURNAL_WAIT_MS_MAX);
       writer?.close();
       recorder?.poll();

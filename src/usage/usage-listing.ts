@@ -217,7 +217,8 @@ export class UsageListing {
     if (hasTotals) notes.push(...this.#completeness.listNotes(period));
     if (query.month !== '' && period.isOpen) notes.push('period_open');
     const { limit, plan } = this.#selectTerms(usage, source);
-    const { rejected, refunded, unread, replanned } = totals;
+    const { rejected, unread, replanned } = totals;
+    const refunded = Math.max(0, totals.refunded - totals.canceled);
     const allowed = Math.max(0, computeAllowed(totals));
     return {
       entries,

@@ -84,12 +84,13 @@ export async function readUsage(
 
 /** Release 0.4.0 records neither terms nor `charged`, so any rejection in its rows may have been charged. */
 function listDoubts(totals: Totals, hasTerms: boolean): UsageNote[] {
-  const { rejected, refunded, inferred, estimated, charged, credited, late } = totals;
+  const { rejected, refunded, inferred, estimated, charged, credited, canceled, late } = totals;
   const notes: UsageNote[] = [];
   if (inferred > 0) notes.push('inferred_payments');
   if (estimated > 0) notes.push('estimated_costs');
   if (totals.unread > 0) notes.push('unread_responses');
-  if (refunded > credited && (hasTerms ? charged : rejected) > 0) notes.push('refunded_rejections');
+  if (refunded > credited + canceled && (hasTerms ? charged : rejected) > 0)
+    notes.push('refunded_rejections');
   if (late > 0 || computeAllowed(totals) < 0) notes.push('late_refund');
   return notes;
 }

@@ -2,6 +2,7 @@
  * The interface of a gRPC server whose handlers receive and return raw message bytes. `native/` (Weir's own HTTP/2, the
  * default) and `grpc-js/` implement it.
  */
+import type { UnreadListener } from '../core/cancellation.ts';
 import type { ListenAddress } from './listen-address.ts';
 import type { TlsRejection, WireRejection } from './tls/rejection.ts';
 import type { ServerTls } from './tls/server-tls.ts';
@@ -94,7 +95,7 @@ export interface UnaryCall {
    * Calls `listener` once if the client does not receive the response, so that the handler can undo its work. Register
    * the listener before `reply`. Absent if the server cannot detect lost responses.
    */
-  onUnread?(listener: () => void): void;
+  onUnread?(listener: UnreadListener): void;
   /** The handler may reuse `message` after this returns. */
   reply(message: Uint8Array): void;
   fail(status: GrpcStatus, message: string): void;

@@ -38,6 +38,7 @@ function setUp(options: Partial<LimiterOptions> = {}, hostMs = WORLD_START_MS) {
     store: { charge },
     keyPrefix: '',
     wallNow: () => hostMs,
+    wasStalledSince: () => false,
   });
   return { counts, store, usageRecorder, world: createWorld(RULES, { usageRecorder, ...options }) };
 }

@@ -1,4 +1,5 @@
 /** A `RateLimitResponse` (rls.proto) before encoding. */
+import type { UnreadListener } from '../cancellation.ts';
 import type { Limit } from '../rules/limit.ts';
 import type { JsonObject } from '../rules/limits-file.ts';
 import type { Rule } from '../rules/rule.ts';
@@ -62,7 +63,7 @@ export interface RateLimitResponse {
     | { readonly ttlMs: DurationMs; readonly onReused: (times: number) => void }
     | undefined;
   /** Call this if the response did not reach the caller. It releases the request's concurrency slots. */
-  readonly onUndelivered?: (() => void) | undefined;
+  readonly onUndelivered?: UnreadListener | undefined;
   /** True if the request is allowed only because of shadow mode. */
   readonly isShadowed?: boolean;
 }

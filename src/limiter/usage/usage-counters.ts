@@ -34,6 +34,8 @@ export const TOTAL_KINDS = [
   'late',
   // The part of `allowed` whose caller had given up before the response arrived.
   'unread',
+  // The part of `refunded` whose client hung up before the response. As a refund, it lowers the bill in release 0.6.0 too.
+  'canceled',
   // How often a request had another plan than the one before it.
   'replanned',
 ] as const;

@@ -8,12 +8,13 @@
 import type { Descriptor } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
-import type { DurationMs, WallMs } from '../../core/time.ts';
+import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import { type Check, isWorkDone } from '../../core/verdict/check.ts';
 import { Code } from '../../core/verdict/response.ts';
 import { getRequestedHits } from '../costs.ts';
 import type { Decision } from '../decision.ts';
 import { isSlotRelease } from '../in-flight.ts';
+import { HangUpDetector } from './hang-ups.ts';
 import {
   chargeUsage,
   computeAllowed,
@@ -46,10 +47,16 @@ interface Recorded {
   readonly termsRead: Check;
 }
 
+export interface UsageRecorderOptions extends UsageGapsOptions {
+  /** Whether the event loop stalled for a significant part of the time after `since`. */
+  readonly wasStalledSince: (since: MonotonicMs) => boolean;
+}
+
 export class UsageRecorder {
   /** `store` must not include a PrepaidCounterStore, which charges hits in advance. */
-  readonly #options: UsageGapsOptions;
+  readonly #options: UsageRecorderOptions;
   readonly #gaps: UsageGaps;
+  readonly #hangUps: HangUpDetector;
   /** The latest period of each scope, indexed by `keep_periods`. */
   readonly #periods = new Map<string, UsagePeriod[]>();
   /** By rule and plan. */
@@ -61,9 +68,10 @@ export class UsageRecorder {
   #verifiedCount = 0;
   #verifiedUntil: WallMs = 0;
 
-  constructor(options: UsageGapsOptions) {
+  constructor(options: UsageRecorderOptions) {
     this.#options = options;
     this.#gaps = new UsageGaps(options);
+    this.#hangUps = new HangUpDetector(options.wasStalledSince);
   }
 
   /** `times` is the number of identical requests that received this decision. */
@@ -158,12 +166,17 @@ export class UsageRecorder {
     this.#gaps.poll([...this.#periods.values()].flat());
   }
 
-  /** If Envoy has given up, its own failure mode decides whether the request is served, which Weir cannot see. */
+  /**
+   * The request of a client that hung up is not served. After a timeout, Envoy's own failure mode decides, which Weir
+   * cannot see. A call with an idempotency key stays billed, because a retry may be served without being recorded.
+   */
   #watchDelivery(decision: Decision, { period, suffix, hits }: UsageCharge): void {
     const { onUndelivered, requestId } = decision;
-    decision.onUndelivered = () => {
-      onUndelivered?.();
-      const charges = [period.createCharge('unread', suffix, hits)];
+    decision.onUndelivered = (cancellation) => {
+      onUndelivered?.(cancellation);
+      const isHangUp = cancellation && requestId === '' && this.#hangUps.isHangUp(cancellation);
+      const kinds = isHangUp ? (['refunded', 'canceled'] as const) : (['unread'] as const);
+      const charges = kinds.map((kind) => period.createCharge(kind, suffix, hits));
       chargeUsage(this.#options.store, charges, undefined, requestId && `${requestId} unread`);
     };
   }

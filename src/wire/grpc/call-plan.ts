@@ -22,6 +22,8 @@ export interface CallParams {
   readonly path: string;
   /** The timeout starts when the headers arrive; 0 if the client set no timeout. */
   readonly timeoutMs: number;
+  /** `timeoutMs`, or Envoy's per-try timeout if that is shorter. Envoy leaves the latter out of `grpc-timeout`. */
+  readonly attemptTimeoutMs: number;
   /** If false, compressed messages are invalid. */
   readonly isGzip: boolean;
   /** The `idempotency-key` header; '' if the client sent none. */
@@ -64,11 +66,13 @@ const TIMEOUT_MS_MIN = 1e-6;
 export function planCall(head: RequestHead, methods: RpcMethods): CallPlan {
   let contentType = '';
   let timeout = '';
+  let perTryMs = 0;
   let encoding = 'identity';
   let requestId = '';
   for (const { name, value } of head.fields) {
     if (name === 'content-type') contentType = value;
     else if (name === 'grpc-timeout') timeout = value;
+    else if (name === 'x-envoy-expected-rq-timeout-ms') perTryMs = Number(value);
     else if (name === 'grpc-encoding') encoding = value;
     else if (name === REQUEST_ID_HEADER) requestId = joinValues(requestId, value);
   }
@@ -94,6 +98,7 @@ export function planCall(head: RequestHead, methods: RpcMethods): CallPlan {
     path: head.path,
     requestId: parseRequestId(requestId),
     timeoutMs: timeout === '' ? 0 : Math.max(timeoutMs, TIMEOUT_MS_MIN),
+    attemptTimeoutMs: perTryMs > 0 ? Math.min(perTryMs, timeoutMs || perTryMs) : timeoutMs,
     isGzip: encoding === 'gzip',
   };
   return routeCall(params, methods);

@@ -6,6 +6,7 @@
  * until the handler responds. Otherwise a client could start unlimited work by canceling its calls.
  */
 
+import type { UnreadListener } from '../../core/cancellation.ts';
 import type { Http2Stream, StreamOwner } from '../http2/stream.ts';
 import {
   type ConnectionEndpoints,
@@ -99,9 +100,12 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
     this.#onReadResult(EVICTED);
   }
 
-  onUnread(listener: () => void): void {
-    if (this.#stream.isClosed) listener();
-    else this.#stream.onUnread = listener;
+  onUnread(listener: UnreadListener): void {
+    const { arrivedMs } = this;
+    const timeoutMs = this.#plan.attemptTimeoutMs;
+    const notify = (waitedMs: number): void => listener({ arrivedMs, waitedMs, timeoutMs });
+    if (this.#stream.isClosed) notify(this.#stream.resetAfterMs);
+    else this.#stream.onUnread = notify;
   }
 
   reply(message: Uint8Array): void {

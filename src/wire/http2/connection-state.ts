@@ -4,7 +4,7 @@ import { Flood, FloodGuard } from './flood-guard.ts';
 import { FrameSender, type SenderListener, type SenderOptions } from './frame-sender.ts';
 import type { Http2Limits } from './limits.ts';
 import { ErrorCode, INT31_MAX } from './protocol.ts';
-import { CloseReason } from './recent-streams.ts';
+import { CloseReason, measureWait } from './recent-streams.ts';
 import type { Http2Stream } from './stream.ts';
 import { StreamTable } from './stream-table.ts';
 
@@ -111,6 +111,7 @@ export class ConnectionState implements SenderListener {
 
   onPeerReset(stream: Http2Stream): void {
     this.counters.streamsReset++;
+    stream.resetAfterMs = measureWait(stream.openedMs, this.sender);
     this.#abort(stream, CloseReason.RESET_BY_PEER);
   }
 

@@ -120,6 +120,7 @@ export class Http2Connection implements FrameListener {
     const state = this.#state;
     if (state.isFinished) return chunk.length;
     state.sender.nowMs = nowMs;
+    state.sender.previousReadMs = this.#lastReceivedMs;
     state.guard.advance(nowMs);
     this.#lastReceivedMs = nowMs;
     this.#keepaliveSentMs = 0;

@@ -64,6 +64,8 @@ export class FrameSender implements StreamSender {
   readonly output: OutputBuffer;
   /** The time at which the connection started to read the current chunk. */
   nowMs: MonotonicMs = 0;
+  /** The time at which the connection read the chunk before the current one. */
+  previousReadMs: MonotonicMs = 0;
   /** The current time. A response can be ready long after `nowMs`. */
   readonly now: () => MonotonicMs;
   /** SETTINGS_INITIAL_WINDOW_SIZE of the peer. */

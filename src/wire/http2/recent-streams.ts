@@ -37,8 +37,20 @@ const LISTENER_TTL_MS = 30_000;
 const NO_ENTRIES = new Uint32Array(0);
 
 interface UnreadListener {
-  readonly onUnread: () => void;
+  readonly onUnread: (waitedMs: number) => void;
+  readonly openedMs: MonotonicMs;
   readonly sentMs: MonotonicMs;
+}
+
+/** When the connection read the current chunk and the one before it. */
+type ReadClock = Readonly<Record<'nowMs' | 'previousReadMs', MonotonicMs>>;
+
+/**
+ * Returns the longest that the peer can have waited before the reset that is being read. If the request came in the same
+ * chunk, both may have been held up on the way since the previous chunk.
+ */
+export function measureWait(openedMs: MonotonicMs, { nowMs, previousReadMs }: ReadClock): number {
+  return nowMs - (openedMs === nowMs ? previousReadMs : openedMs);
 }
 
 export class RecentStreams {
@@ -71,15 +83,15 @@ export class RecentStreams {
   }
 
   /** Calls `onUnread` if the peer turns out not to have read the response. Call `add` for the stream first. */
-  addUnreadListener(id: number, onUnread: () => void, sentMs: MonotonicMs): void {
+  addUnreadListener(id: number, listener: UnreadListener): void {
     if (this.#listeners.length === 0) this.#listeners = createEmptySlots(this.#entries.length);
-    this.#listeners[this.#computeSlot(id)] = { onUnread, sentMs };
+    this.#listeners[this.#computeSlot(id)] = listener;
   }
 
   /** Call when the peer resets a stream that is already closed. */
-  markUnread(id: number): void {
+  markUnread(id: number, clock: ReadClock): void {
     if (this.#listeners.length > 0 && this.getCloseReason(id) !== CloseReason.UNKNOWN) {
-      this.#notify(this.#computeSlot(id));
+      this.#notify(this.#computeSlot(id), clock);
     }
   }
 
@@ -107,10 +119,10 @@ export class RecentStreams {
     if (!hasListeners) this.#listeners = [];
   }
 
-  #notify(index: number): void {
+  #notify(index: number, clock?: ReadClock): void {
     const listener = this.#listeners[index] ?? null;
     this.#listeners[index] = null;
-    listener?.onUnread();
+    listener?.onUnread(clock ? measureWait(listener.openedMs, clock) : Number.POSITIVE_INFINITY);
   }
 
   #computeSlot(id: number): number {

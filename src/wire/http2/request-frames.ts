@@ -192,7 +192,7 @@ export class RequestFrames {
   #handleReset(stream: Http2Stream | undefined, id: number): void {
     const state = this.#state;
     if (stream === undefined) {
-      state.streams.recent.markUnread(id);
+      state.streams.recent.markUnread(id, state.sender);
       state.countFlood(Flood.LATE_RESET);
       return;
     }

@@ -52,9 +52,10 @@ export class StreamTable {
 
   /** Closes a stream whose response has been written. */
   complete(stream: Http2Stream, reason: CloseReason): void {
-    const { id, onUnread } = stream;
+    const { id, onUnread, openedMs } = stream;
     this.#close(stream, reason);
-    if (onUnread !== null) this.recent.addUnreadListener(id, onUnread, stream.sender.now());
+    if (onUnread !== null)
+      this.recent.addUnreadListener(id, { onUnread, openedMs, sentMs: stream.sender.now() });
   }
 
   /**
@@ -63,7 +64,7 @@ export class StreamTable {
    */
   abort(stream: Http2Stream, reason: CloseReason): void {
     this.#close(stream, reason);
-    stream.onUnread?.();
+    stream.onUnread?.(stream.resetAfterMs);
     if (stream.owner?.onAbort() !== true) return;
     this.orphanedCount++;
     stream.holdUntilReleased(() => {

@@ -72,8 +72,10 @@ export class Http2Stream {
   /** Body bytes that are still expected according to `content-length`; -1 without that header. */
   remainingBodyBytes = -1;
   outbox: Outbox | null = null;
-  /** Called if the peer turns out not to have read the response. */
-  onUnread: (() => void) | null = null;
+  /** Called if the peer turns out not to have read the response, with the time that it waited, as in `resetAfterMs`. */
+  onUnread: ((waitedMs: number) => void) | null = null;
+  /** The longest that the peer can have waited before it reset the open stream. Infinity if it has not reset it. */
+  resetAfterMs = Number.POSITIVE_INFINITY;
   #onRelease: (() => void) | null = null;
 
   constructor(id: number, sender: StreamSender, receiveWindow: number) {

@@ -8,13 +8,14 @@ import { listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
 import { until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { startDeployment } from './deployment.ts';
+import { hangUp } from './hang-up.ts';
 
 const formatLimits = (keys: string): string =>
   `domain: shop\ndescriptors:\n  - { key: customer, rate_limit: { name: billed, requests_per_unit: 1000000, ${keys} } }\n`;
 const ACME = { 'x-customer': 'acme' };
 
 describeWithEnvoy('usage through Envoy', (envoyPath) => {
-  async function deploy(filter: object) {
+  async function deploy(filter: object, env = {}) {
     await ensureTimeInWindow(86_400, 120);
     const redis = await startOwnRedis();
     const admin = { ADMIN_PORT: String(await freePort()) };
@@ -23,7 +24,7 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
       limits: formatLimits('unit: month, starts_on: 1, keep_periods: 3'),
       redisUrl: `127.0.0.1:${redis.port}`,
       replicas: 2,
-      env: (index) => (index === 0 ? admin : {}),
+      env: (index) => ({ ...env, ...(index === 0 && admin) }),
       adapt: ({ static_resources }) => {
         const [rateLimit] = static_resources.listeners
           .flatMap(listHttpFilters)
@@ -43,7 +44,7 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
       const [row] = JSON.parse(lines.filter((line) => !line.startsWith('weir:')).join('')).usages;
       return { code, row, text: lines.join('\n') };
     };
-    return { ...deployment, list, redisPort: redis.port };
+    return { ...deployment, list, redis, redisPort: redis.port };
   }
 
   test('requests that failed while a replica was paused are shown as unread', async () => {
@@ -59,6 +60,30 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
     const { code, row, text } = await list();
     expect([code, row.allowed - row.unread]).toEqual([1, application.served]);
     expect(text).toContain(`note unread_responses (${row.unread} hits in 1 row)`);
+  });
+
+  test('a client that hangs up is not billed, but counts toward the limit', async () => {
+    const { envoy, application, redis, list } = await deploy({}, { REDIS_TIMEOUT: '1m' });
+    await envoy.statuses(1, '/', ACME);
+    redis.freeze();
+    for (let client = 0; client < 5; client++) await hangUp(envoy, 'acme');
+    redis.thaw();
+    const { code, row } = await list();
+    expect([code, application.served, row.unread]).toEqual([0, 1, undefined]);
+    expect(row).toMatchObject({ used: 6, allowed: 1, refunded: 0, notes: ['partial_period'] });
+  });
+
+  test('a per-try timeout long before the deadline is billed, because Envoy fails open', async () => {
+    const initial_metadata = [{ key: 'x-envoy-upstream-rq-per-try-timeout-ms', value: '200' }];
+    const grpc_service = { envoy_grpc: { cluster_name: 'weir' }, initial_metadata };
+    const { envoy, application, redis, list } = await deploy(
+      { rate_limit_service: { transport_api_version: 'V3', grpc_service } },
+      { REDIS_TIMEOUT: '1m' },
+    );
+    redis.freeze();
+    await envoy.statuses(4, '/', ACME);
+    redis.thaw();
+    expect([application.served, (await list()).row]).toMatchObject([4, { allowed: 4, unread: 4 }]);
   });
 
   test('a retry with an idempotency key is billed once, and adds to the total once', async () => {

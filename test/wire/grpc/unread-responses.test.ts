@@ -1,5 +1,6 @@
 /** A handler that acquired a slot for a call must learn if the client cancels before it receives the response. */
 import { expect, test } from 'vitest';
+import type { Cancellation } from '../../../src/core/cancellation.ts';
 import type { UnaryCall } from '../../../src/wire/rpc-server.ts';
 import { call, callFields, frame, settings, uint32 } from '../../support/clients/http2-frames.ts';
 import { Http2Peer } from '../../support/clients/http2-peer.ts';
@@ -82,4 +83,50 @@ test('drops an unread listener after 30 s', () => {
   cancel(1);
   cancel(3);
   expect(unread).toEqual([3]);
+});
+
+const TIMEOUT = ['grpc-timeout', '100m'] as const;
+const PER_TRY = 'x-envoy-expected-rq-timeout-ms';
+
+test.each([
+  [[TIMEOUT], 100],
+  [[TIMEOUT, [PER_TRY, '30']], 30],
+  [[TIMEOUT, [PER_TRY, '500']], 100],
+  [[TIMEOUT, [PER_TRY, 'soon']], 100],
+  [[], 0],
+] as const)('with the headers %j, an attempt times out after %d ms', (fields, timeoutMs) => {
+  const { peer, cancel } = setUp();
+  const seen: (Cancellation | undefined)[] = [];
+  const hold = (id: number): UnaryCall => {
+    peer.send(call(id, 'x', callFields('/test.Service/Hold', fields)));
+    return peer.held.at(-1) as UnaryCall;
+  };
+  const respond = (heldCall: UnaryCall): void => {
+    heldCall.onUnread?.((cancellation) => seen.push(cancellation));
+    heldCall.reply(Buffer.from('answer'));
+  };
+  const [before, after, lost] = [hold(1), hold(3), hold(5)];
+  respond(after);
+  peer.nowMs += 7;
+  cancel(1);
+  cancel(3);
+  peer.nowMs += 5;
+  respond(before);
+  peer.connection.onTransportLost();
+  respond(lost);
+  expect(seen).toEqual(
+    [7, 7, Infinity].map((waitedMs) => ({ arrivedMs: 1000, waitedMs, timeoutMs })),
+  );
+});
+
+test('a call that arrives with its reset may have waited since the previous read', () => {
+  const { peer } = setUp();
+  const waits: unknown[] = [];
+  peer.onHeld = (heldCall) => {
+    heldCall.onUnread?.((cancellation) => waits.push(cancellation?.waitedMs));
+    heldCall.reply(Buffer.from('answer'));
+  };
+  peer.tick(300);
+  peer.send(call(1, 'x', HOLD), frame('RST_STREAM', 1, 0, CANCEL));
+  expect(waits).toEqual([300]);
 });

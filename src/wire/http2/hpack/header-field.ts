@@ -31,6 +31,7 @@ const SPECIAL_NAMES: ReadonlyMap<string, HeaderFieldKind> = new Map([
   ['content-type', HeaderFieldKind.GRPC],
   ['grpc-encoding', HeaderFieldKind.GRPC],
   ['grpc-timeout', HeaderFieldKind.GRPC],
+  ['x-envoy-expected-rq-timeout-ms', HeaderFieldKind.GRPC],
   [REQUEST_ID_HEADER, HeaderFieldKind.GRPC],
   // RFC 9113, 8.2.2 forbids connection-specific fields.
   ['connection', HeaderFieldKind.MALFORMED],
