@@ -129,6 +129,9 @@ function reportUnknownVariables(env: Environment, notes: string[], warnings: str
   let found = 0;
   for (const name of Object.keys(env)) {
     if (names.has(name) || found === UNKNOWN_NAMES_REPORTED_MAX) continue;
+    // Envoy Gateway sets this variable, and its users cannot remove it. envoyproxy/ratelimit ignores it too.
+    if (name === 'GRPC_SERVER_TLS_CA_CERT' && env['CONFIG_GRPC_XDS_NODE_ID'] === 'envoy-ratelimit')
+      continue;
     const nearest = findClosestSetting(name);
     if (nearest === null && !looksLikeSetting(name)) continue;
     found += 1;

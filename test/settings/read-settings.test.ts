@@ -284,6 +284,15 @@ describe('notes', () => {
     expect(readSettings(env).notes).toEqual(readSettings({}).notes);
   });
 
+  it('skip a variable that Envoy Gateway always sets, but only there', () => {
+    const env = { GRPC_SERVER_TLS_CA_CERT: '/certs/ca.crt' };
+    const listMessages = ({ notes, warnings }: ReturnType<typeof readSettings>): string =>
+      [...notes, ...warnings].join();
+    expect(listMessages(readSettings(env))).toContain('GRPC_SERVER_TLS_CA_CERT is not a setting');
+    const underGateway = readSettings({ ...env, CONFIG_GRPC_XDS_NODE_ID: 'envoy-ratelimit' });
+    expect(listMessages(underGateway)).not.toContain('GRPC_SERVER_TLS_CA_CERT');
+  });
+
   it('become warnings for misspelled names, up to 20', () => {
     expect(readSettings({ REDIS_ULR: 'r:1', LOG_LEVLE: 'INFO' })).toMatchObject({
       notes: readSettings({}).notes,

@@ -116,11 +116,7 @@ test('Weir accepts the environment that Envoy Gateway sets', () => {
   const { container } = config.envoyGateway.provider.kubernetes.rateLimitDeployment;
   const own = Object.entries(ENVOY_GATEWAY.env).map(([name, value]) => ({ name, value }));
   const { notes } = parseEnv([...own, ...container.env]);
-  expect(notes).toEqual([
-    expect.stringContaining('FORCE_START_WITHOUT_INITIAL_CONFIG'),
-    // envoyproxy/ratelimit ignores this variable too.
-    expect.stringContaining('GRPC_SERVER_TLS_CA_CERT is not a setting'),
-  ]);
+  expect(notes).toEqual([expect.stringContaining('FORCE_START_WITHOUT_INITIAL_CONFIG')]);
 });
 
 function parseEnv(env: readonly Manifest[]) {
