@@ -172,7 +172,8 @@ async function composeLimiter(
   const { telemetry, logger, health, events } = observability;
   const { audit, clock: hybridClock } = events;
   const isWorker = worker !== null;
-  const storeDeps = { telemetry, logger, audit, hybridClock, isWorker };
+  const onRefusal = (reason: string | null): void => health.setStoreRefusal(reason);
+  const storeDeps = { telemetry, logger, audit, hybridClock, onRefusal, isWorker };
   const stores = await createCounterStores(settings, storeDeps);
   const { store, leasing, requestLimits } = stores;
   const blockCode = new BlockLoader();

@@ -8,8 +8,8 @@
  * - `isHealthy` (GET /healthcheck, usually the liveness probe): by default, it stays true without rules,
  *   because a restart would not load any.
  *
- * By default, all three ignore a store outage, because the failure modes still enforce limits. Draining makes all three
- * false permanently.
+ * By default, all three ignore a store outage, because the failure modes still enforce limits. All three are false
+ * while Redis has refused this replica since it started. Draining makes all three false permanently.
  */
 import { RULES_MISSING } from '../limiter/rule-source.ts';
 
@@ -31,6 +31,7 @@ export class HealthState {
   #hasRules: boolean;
   #isUnconfigured = false;
   #isStoreHealthy: boolean;
+  #storeRefusal: string | null = null;
   #isDraining = false;
   readonly #listeners: HealthListener[] = [];
 
@@ -41,7 +42,13 @@ export class HealthState {
   }
 
   get isHealthy(): boolean {
-    return (this.#hasRules || !this.#needsRules) && this.#isStoreHealthy && !this.#isDraining;
+    const isStoreUsable = this.#isStoreHealthy && this.#storeRefusal === null;
+    return (this.#hasRules || !this.#needsRules) && isStoreUsable && !this.#isDraining;
+  }
+
+  /** Why Redis has refused this replica since it started, or null. */
+  get storeRefusal(): string | null {
+    return this.#storeRefusal;
   }
 
   get isReady(): boolean {
@@ -59,6 +66,7 @@ export class HealthState {
   /** The reason to show an operator, or '' if the replica is ready. */
   get whyNotReady(): string {
     if (this.#isDraining) return 'draining';
+    if (this.#storeRefusal !== null) return this.#storeRefusal;
     if (!this.#hasRules) return RULES_MISSING;
     return this.#isStoreHealthy ? '' : 'no connection to Redis';
   }
@@ -74,6 +82,12 @@ export class HealthState {
   setStoreHealthy(isHealthy: boolean): void {
     const wasServing = this.isServing;
     this.#isStoreHealthy = isHealthy;
+    this.#notifyIfChanged(wasServing);
+  }
+
+  setStoreRefusal(reason: string | null): void {
+    const wasServing = this.isServing;
+    this.#storeRefusal = reason;
     this.#notifyIfChanged(wasServing);
   }
 

@@ -25,6 +25,7 @@ export interface StoreDependencies {
   readonly logger: Logger;
   readonly audit: Audit;
   readonly hybridClock: HybridClock;
+  readonly onRefusal?: (reason: string | null) => void;
   readonly isWorker: boolean;
 }
 

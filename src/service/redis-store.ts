@@ -20,7 +20,7 @@ import { PoolCounts } from '../counters/redis/connection/pool-counts.ts';
 import { readRedisTls } from '../counters/redis/connection/redis-tls.ts';
 import { ErrorCounts } from '../counters/redis/error-counts.ts';
 import { createProxiedStore } from '../counters/redis/proxy/proxied-store.ts';
-import { formatRedisAddress } from '../counters/redis/redis-options.ts';
+import { formatRedisAddress, type RedisEvent } from '../counters/redis/redis-options.ts';
 import { LockoutsLastStore } from '../counters/split/lockouts-last.ts';
 import {
   createPerSecondSplit,
@@ -43,6 +43,7 @@ import { CLUSTER_NODE_LABEL, registerRedisMetrics } from './monitoring/redis-met
 import { RedisPings } from './monitoring/redis-pings.ts';
 import type { RedisBackend } from './redis-nodes.ts';
 import { ReplicaCounter } from './replica-counter.ts';
+import { StartupRefusal } from './startup-refusal.ts';
 
 /** How long startup waits for Redis before it continues without it. */
 const STARTUP_WAIT_MS_MAX = 2000;
@@ -85,6 +86,8 @@ export interface RedisStore {
 export interface RedisStoreDependencies {
   readonly logger: Logger;
   readonly audit: Audit;
+  /** See `StartupRefusal`. */
+  readonly onRefusal?: (reason: string | null) => void;
 }
 
 export function createRedisStore(
@@ -95,7 +98,8 @@ export function createRedisStore(
   const { redis, redisPerSecond, counters, health } = settings;
   const configured = [redis, redisPerSecond].filter((target) => target !== null);
   const stalls = createStallMonitor(configured);
-  const deps = { counters, logger, audit, stalls, getReplay: (): Replay => guard.replay };
+  const refusal = new StartupRefusal((reason) => storeDeps.onRefusal?.(reason));
+  const deps = { counters, logger, audit, stalls, refusal, getReplay: (): Replay => guard.replay };
   const backends = configured.map((target, index) =>
     createBackend(index === 0 ? 'main' : 'per_second', target, deps),
   );
@@ -196,6 +200,7 @@ interface BackendDependencies {
   readonly logger: Logger;
   readonly audit: Audit;
   readonly stalls: LoopStallMonitor;
+  readonly refusal: StartupRefusal;
   readonly getReplay: () => Replay;
 }
 
@@ -217,7 +222,11 @@ function createBackend(
   // Read the TLS files now, so that an unreadable file fails startup with a clear error. Otherwise it would only show
   // up later, as connection errors.
   if (tls !== null) readRedisTls(tls);
-  const onEvent = createRedisLog(deps.logger, name === 'per_second');
+  const log = createRedisLog(deps.logger, name === 'per_second');
+  const onEvent = (event: RedisEvent): void => {
+    deps.refusal.observe(name, event);
+    log(event);
+  };
   const options = { ...buildNodeOptions(redis, deps), errors, pool, onEvent, onCallEnded };
   if (target.kind === 'cluster') {
     const { cluster, store } = createClusterStore(

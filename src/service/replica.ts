@@ -84,7 +84,7 @@ export async function createReplica(
     }),
     profile: recordProfile,
     isHealthy: () => health.isHealthy,
-    whyUnhealthy: () => null,
+    whyUnhealthy: () => health.storeRefusal,
     role: () => (whyNotVoting() === null ? (leasing?.group?.status.raft?.role ?? null) : null),
     // gRPC health ignores the voter, because the replica can still serve requests.
     whyNotReady: () => (health.isReady ? whyNotVoting() : health.whyNotReady),

@@ -75,6 +75,8 @@ export type WorkerReport =
   | {
       readonly kind: 'heartbeat';
       readonly isHealthy: boolean;
+      /** Present if the worker is unhealthy for a known reason. */
+      readonly whyUnhealthy?: string;
       readonly connections: number;
       /** The worker's counter store does not respond to pings. */
       readonly isStoreUnresponsive?: true;

@@ -57,6 +57,8 @@ export class WorkerChild implements RuleReceiver {
   #rulesQueue: Promise<void> = Promise.resolve();
   #state: WorkerState = 'starting';
   #isHealthy = false;
+  /** The reason in the latest heartbeat, if it gave one. */
+  whyUnhealthy: string | null = null;
   /** The worker's counter store does not respond to pings. */
   isStoreUnresponsive = false;
   /**
@@ -211,6 +213,7 @@ export class WorkerChild implements RuleReceiver {
     this.#missedHeartbeatsMax = MISSED_HEARTBEATS_MAX;
     if (report.kind === 'heartbeat') {
       this.#isHealthy = report.isHealthy;
+      this.whyUnhealthy = report.whyUnhealthy ?? null;
       this.isStoreUnresponsive = report.isStoreUnresponsive === true;
       this.#connections = report.connections;
     } else if (report.kind === 'connection-ack') {

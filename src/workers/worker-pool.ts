@@ -87,19 +87,17 @@ export class WorkerPool {
   get whyUnhealthy(): string | null {
     const unhealthy = [...this.#workers.keys()]
       .filter(({ isHealthy }) => !isHealthy)
-      .map(({ number, state }) =>
-        state === 'serving' ? `worker ${number} is unhealthy` : `worker ${number} is ${state}`,
-      );
+      .map(describeUnhealthyWorker);
     const missing = this.#targetSize - this.#workers.size;
     if (missing > 0) unhealthy.push(`${missing} of ${this.#targetSize} workers will be replaced`);
-    return unhealthy.length === 0 ? null : unhealthy.join(', ');
+    return unhealthy.length === 0 ? null : [...new Set(unhealthy)].join(', ');
   }
 
   /** Why the replica should get no traffic: no worker is serving, or a serving worker is unhealthy. Otherwise null. */
   get whyNotReady(): string | null {
     const serving = this.#listServing();
     const unhealthy = serving.find(({ isHealthy }) => !isHealthy);
-    if (unhealthy !== undefined) return `worker ${unhealthy.number} is unhealthy`;
+    if (unhealthy !== undefined) return describeUnhealthyWorker(unhealthy);
     return serving.length > 0 ? null : 'no worker is serving';
   }
 
@@ -254,4 +252,9 @@ export class WorkerPool {
     if (worker === undefined) throw new Error('no worker is serving');
     return worker;
   }
+}
+
+function describeUnhealthyWorker({ number, state, whyUnhealthy }: WorkerChild): string {
+  if (state !== 'serving') return `worker ${number} is ${state}`;
+  return whyUnhealthy ?? `worker ${number} is unhealthy`;
 }

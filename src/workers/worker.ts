@@ -25,7 +25,7 @@ export interface WorkerDependencies {
     snapshotMetrics(): Promise<RegistrySnapshot>;
   };
   readonly overrides: { put(set: OverrideSet): void };
-  readonly replica: ReplicaQueries & Pick<Replica, 'isStoreUnresponsive'>;
+  readonly replica: ReplicaQueries & Pick<Replica, 'isStoreUnresponsive' | 'whyUnhealthy'>;
   /** The worker exits with code 1 if its shutdown takes longer than this. */
   readonly stopMsMax: DurationMs;
   readonly exit: (code: number) => void;
@@ -144,7 +144,9 @@ export class Worker {
       ? ({ isStoreUnresponsive: true } as const)
       : {};
     const { connectionCount: connections } = listener;
-    void link.send({ kind: 'heartbeat', isHealthy, connections, ...storeState });
+    const whyUnhealthy = replica.whyUnhealthy();
+    const reason = whyUnhealthy === null ? {} : { whyUnhealthy };
+    void link.send({ kind: 'heartbeat', isHealthy, connections, ...storeState, ...reason });
   }
 
   #sendCounts(): Promise<void> {

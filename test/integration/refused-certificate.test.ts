@@ -1,24 +1,21 @@
-/**
- * Local counting hides a rejected Redis certificate, so logs and metrics must report it. Health must not, because
- * removing every replica would allow all requests.
- */
+/** Local counting hides a rejected Redis certificate, so the log, the metrics and the health check must report it. */
 import { expect, test } from 'vitest';
 import { startTlsFront } from '../counters/redis/tls-front.ts';
 import { until } from '../support/child.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
-import { startService } from '../support/service.ts';
+import { spawnService } from '../support/service.ts';
 
-test('reports a rejected Redis certificate in the log and metrics but stays healthy', async () => {
+test('reports a rejected Redis certificate in the log, the metrics and the health check', async () => {
   await using redis = await startRedis();
   await using front = await startTlsFront(redis.port);
-  await using service = await startService({
+  await using service = await spawnService({
     env: {
       BACKEND_TYPE: 'redis',
       REDIS_URL: `rediss://127.0.0.1:${front.port}`,
       LOG_FORMAT: 'json',
     },
   });
-  expect(await service.get('http', '/healthcheck')).toBe('OK');
+  await expect.poll(() => service.get('http', '/healthcheck')).toContain('REDIS_TLS_CACERT');
   expect(await service.metric('weir_store_healthy{store="redis"}')).toBe(0);
   await until(
     () => service.metricSum('weir_redis_errors_total', 'class="tls"', 'command="connect"'),

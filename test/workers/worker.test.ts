@@ -82,6 +82,7 @@ function startWorker(deps: Partial<WorkerDependencies> = {}) {
       profile: async (kind, seconds) => JSON.stringify({ kind, seconds }),
       diagnose: async () => ({ problems: [], unmatched: [], isDraining: false }),
       isStoreUnresponsive: () => false,
+      whyUnhealthy: () => null,
     },
     stopMsMax: 60_000,
     exit: (code) => exits.push(code),

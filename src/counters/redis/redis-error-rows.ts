@@ -120,10 +120,15 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
     advice:
       'Redis rejects writes because it cannot persist its data: check the Redis log and disk.',
   }),
-  defineErrorRow('noauth', ['NOAUTH', 'ERR invalid password'], {
-    advice: 'Redis requires a password: set REDIS_AUTH.',
-    sentinelAdvice: 'The Sentinel requires its own password: set REDIS_SENTINEL_AUTH.',
-  }),
+  // Before authentication, Redis rejects a long command with the third prefix.
+  defineErrorRow(
+    'noauth',
+    ['NOAUTH', 'ERR invalid password', 'ERR Protocol error: unauthenticated'],
+    {
+      advice: 'Redis requires a password: set REDIS_AUTH.',
+      sentinelAdvice: 'The Sentinel requires its own password: set REDIS_SENTINEL_AUTH.',
+    },
+  ),
   // The first prefix is from Redis 6 and later, the second from older versions. The connection stays usable.
   defineErrorRow(
     'no_password',

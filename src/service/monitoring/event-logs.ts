@@ -45,7 +45,7 @@ function logReady(logger: Logger, { address, outageMs = 0, isRepeated }: RedisEv
 }
 
 /** Replaces the main Redis settings in `advice` with their REDIS_PERSECOND_* equivalents. */
-function toPerSecondAdvice(advice: string): string {
+export function toPerSecondAdvice(advice: string): string {
   return advice.replace(/\bREDIS_(URL|TYPE|AUTH|AUTH_FILE|SENTINEL_AUTH)\b/g, 'REDIS_PERSECOND_$1');
 }
 

@@ -34,7 +34,8 @@ export class ConnectionReporter {
     this.#changedAt = options.monotonic();
   }
 
-  reportReady(node: string): void {
+  /** `expected` is the error that most calls will get, although the server accepts the connection. */
+  reportReady(node: string, expected: Error | null): void {
     const now = this.#options.monotonic();
     const outageMs = this.#isOutageReported ? now - this.#changedAt : 0;
     const isRepeated = this.#hasBeenReady && !this.#isOutageReported;
@@ -42,7 +43,8 @@ export class ConnectionReporter {
     this.#hasBeenReady = true;
     this.#changedAt = now;
     this.#isOutageReported = false;
-    this.#emit({ kind: 'ready', address: node, text: 'connected', outageMs, isRepeated });
+    const row = expected && { row: classifyReplyError(expected.message) };
+    this.#emit({ kind: 'ready', address: node, text: 'connected', outageMs, isRepeated, ...row });
   }
 
   /** Returns true if the connection had been stable. */

@@ -43,6 +43,8 @@ export class Endpoint {
   routes: PartRoutes | null = null;
   /** If false, calls use plain commands (plain-call.ts). */
   hasScripts = true;
+  /** The MOVED reply to the latest probe, if the address is one node of a Redis Cluster. */
+  redirection: Error | null = null;
   readonly #options: EndpointOptions;
   #state: DetectionState = 'direct';
   /** Whether `routes` adds hash tags to keys. */
@@ -88,6 +90,7 @@ export class Endpoint {
 
   /** Probes a new connection. Returns the reason why it is unusable, or null. Never rejects. */
   async probe(redis: Redis): Promise<Error | null> {
+    this.redirection = null;
     if (this.#state === 'direct') {
       await this.#probeDirect(redis);
       return null;
@@ -146,7 +149,8 @@ export class Endpoint {
     const errors = await Promise.all(
       keys.map((key) => captureError(redis.eval(PROBE_SCRIPT, 1, key))),
     );
-    return !errors.some((error) => hasErrorCode(error, 'MOVED'));
+    this.redirection = errors.find((error) => hasErrorCode(error, 'MOVED')) ?? null;
+    return this.redirection === null;
   }
 
   #onProxyDetected(isTagged: boolean, detail: string): void {
