@@ -1,22 +1,16 @@
 /** Compiles limits files that have passed validation. The result is what the service builds with default settings. */
 
+import type { CompiledDomain, Domains } from '../config/edits/samples.ts';
 import { mergeDomainSettings, type ParsedLimits } from '../config/parsed-limits.ts';
 import { RuleStats } from '../core/counting/rule-stats.ts';
-import { DomainCompiler, type DomainRules } from '../core/rules/domain-rules.ts';
+import { DomainCompiler } from '../core/rules/domain-rules.ts';
 import { createExactKeyFormat, type KeyFormat } from '../core/rules/key-format.ts';
-import type { DescriptorConfig } from '../core/rules/limits-file.ts';
 import { EPOCH_CALENDAR } from '../core/rules/window.ts';
 
 /** The default of the NEAR_LIMIT_RATIO setting. */
 export const NEAR_LIMIT_RATIO = 0.8;
 
-export interface CompiledDomain {
-  readonly rules: DomainRules;
-  /** In file order. */
-  readonly descriptors: readonly DescriptorConfig[];
-}
-
-export type Domains = ReadonlyMap<string, CompiledDomain>;
+export type { CompiledDomain, Domains };
 
 /** Whether both versions give every customer the same limits. */
 export function hasSameLimits(

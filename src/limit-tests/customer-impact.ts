@@ -4,6 +4,7 @@
  * limits, the billing day and the block.
  */
 
+import { type PlanChange, pairLimits } from '../config/edits/compare-plans.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { applyCustomerLimit } from '../core/rules/overridden-limits.ts';
 import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
@@ -22,7 +23,6 @@ import {
   resolveRecordRequests,
 } from '../customers/customer-record.ts';
 import { overlay } from '../customers/record-timeline.ts';
-import { type PlanChange, pairLimits } from './compare-plans.ts';
 import { NEAR_LIMIT_RATIO } from './compile-checked.ts';
 
 /** Part of the JSON output of `weir diff`. */

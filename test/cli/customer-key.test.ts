@@ -139,7 +139,7 @@ test('weir diff reports the customers that would lose a limit without the key', 
   await shop.change('set shop customer=ann --plan pro');
   expect(await shop.run(`diff ${createLimitsDirectory({ 'shop.yaml': WITHOUT_KEY })}`)).toEqual(
     expect.arrayContaining([
-      '! shop customer.model: still 5/month, but customer_key changed',
+      '! shop per-model: still 5/month, but customer_key changed',
       '! shop: the record would no longer apply to per-model; affects 1 customer, such as customer=ann',
     ]),
   );

@@ -34,12 +34,12 @@ descriptors:
     descriptors: [{ key: plan, rate_limit: { unit: day, requests_per_unit: 9, algorithm: sliding_window } }]
 `;
 const CHANGES = [
-  '! shop path_/checkout: 10/minute (was 5/minute). Counters carry over',
-  '! shop path_/search: 180/hour (was 30/10 minutes). Counters reset, because the window changed',
-  '- shop path_/export: 10/hour (now 100/second under rule path). Counters reset, because the window changed',
-  '+ shop path_/api/*/report: 10/minute (was 600/minute under rule path_/api/*). Counters carry over, so clients that have already used 10 are rejected immediately',
+  '! shop path=/checkout: 10/minute (was 5/minute), 2 times higher. Counters carry over',
+  '! shop path=/search: 180/hour (was 30/10 minutes). Counters reset, because the window changed',
+  '- shop path=/export: 10/hour (now 100/second under rule path), 36,000 times higher. Counters reset, because the window changed',
+  '+ shop path=/api/*/report: 10/minute (was 600/minute under rule path=/api/*), 60 times lower. Counters carry over, so clients that have already used 10 are rejected immediately',
   '! shop plan=trial: no limit (was 1000/day)',
-  '! shop tenant.plan: 9/day by sliding_window (was 9/day). Counters reset, because the algorithm changed',
+  '! shop tenant,plan: 9/day by sliding_window (was 9/day). Counters reset, because the algorithm changed',
   '1 new, 4 changed, 1 removed, 4 unchanged. Counters reset for 3 rules',
 ];
 
@@ -58,7 +58,8 @@ test('reports the effect of a change, including on rules that were not edited', 
     allows: '10/minute',
     before: '5/minute',
     countersGoOn: true,
-    text: '10/minute (was 5/minute). Counters carry over',
+    name: 'path=/checkout',
+ text: '10/minute (was 5/minute), 2 times higher. Counters carry over',
   });
 });
 
@@ -91,7 +92,7 @@ test.each([
     'a value without a limit that takes requests away from the catch-all rule',
     [CUSTOMER],
     [CUSTOMER, 'key: customer, value: acme'],
-    ['! shop customer_acme: no limit (was 100/minute under rule customer)'],
+    ['! shop customer=acme: no limit (was 100/minute under rule customer)'],
   ],
   [
     'such a value in a parent descriptor',
@@ -101,8 +102,8 @@ test.each([
       `key: tenant, value: acme, descriptors: [{ key: plan, ${EACH} }]`,
     ],
     [
-      '+ shop tenant_acme.plan: 100/minute (was no limit)',
-      '! shop tenant=acme,customer=…: no limit (was 100/minute)',
+      '+ shop tenant=acme,plan: 100/minute (was no limit)',
+      '! shop tenant=acme,customer: no limit (was 100/minute)',
     ],
   ],
   [
@@ -112,15 +113,15 @@ test.each([
       `key: tenant, value: a, descriptors: [{ key: user, value: ann, ${EACH} }]`,
       `key: tenant, value: b, descriptors: [{ key: user, ${EACH} }]`,
     ],
-    ['+ shop tenant_b.user: 100/minute (was no limit)'],
+    ['+ shop tenant=b,user: 100/minute (was no limit)'],
   ],
   [
     'rules nested under value lists that share a key',
     [freeWith(FREE), PLAN],
     [freeWith(EACH), PLAN],
     [
-      '! shop plan=free,user=…: 100/minute (was 10/minute). Counters carry over',
-      '! shop plan=trial,user=…: 100/minute (was 10/minute). Counters carry over',
+      '! shop plan=free,user: 100/minute (was 10/minute), 10 times higher. Counters carry over',
+      '! shop plan=trial,user: 100/minute (was 10/minute), 10 times higher. Counters carry over',
     ],
   ],
   [
@@ -128,7 +129,7 @@ test.each([
     [network(8, EACH), network(16, EACH)],
     [network(8, FREE), network(16, EACH)],
     [
-      '! shop ip=10.0.0.0/8: 10/minute (was 100/minute). Counters carry over, so clients that have already used 10 are rejected immediately',
+      '! shop ip=10.0.0.0/8: 10/minute (was 100/minute), 10 times lower. Counters carry over, so clients that have already used 10 are rejected immediately',
     ],
   ],
   [
@@ -138,7 +139,7 @@ test.each([
       NAMED,
       'key: customer, value: vip, rate_limit: { unlimited: true, replaces: [{ name: each }] }',
     ],
-    ['+ shop customer_vip: unlimited, replacing each (was no limit)'],
+    ['+ shop customer=vip: unlimited, replacing each (was no limit)'],
   ],
 ])('reports %s', (_, old, next, changes) => {
   const { printed } = weir(['diff', 'DIR/a', 'DIR/b'], {
@@ -154,8 +155,8 @@ test('a descriptor with a start day has no limit if the file does not use that k
   const files = { 'a/d': limit('starts_on: since'), 'b/d': limit('calendar: true') };
   const changes = (...args: string[]) => weir(['diff', ...args], files).printed.slice(0, -1);
   const same = '! d a: still 5/month, but starts_on changed';
-  expect(changes('DIR/a', 'DIR/b')).toEqual([same, '! d a=…,since=15: no limit (was 5/month)']);
-  expect(changes('DIR/b', 'DIR/a')).toEqual([same, '! d a=…,since=15: 5/month (was no limit)']);
+  expect(changes('DIR/a', 'DIR/b')).toEqual([same, '! d a,since=15: no limit (was 5/month)']);
+  expect(changes('DIR/b', 'DIR/a')).toEqual([same, '! d a,since=15: 5/month (was no limit)']);
 });
 
 test('files with errors are not compared', () => {

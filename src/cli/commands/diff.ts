@@ -1,13 +1,9 @@
+import { type Comparison, compareLimits } from '../../config/edits/compare-limits.ts';
+import { formatChange, formatTotals } from '../../config/edits/format-comparison.ts';
 import type { LimitsFile } from '../../config/files/read-limits-file.ts';
 import { parseLimits } from '../../config/parse-limits.ts';
 import { formatProblem, isError, type Problem, sortByPosition } from '../../config/problem.ts';
 import { formatCount } from '../../core/format-count.ts';
-import {
-  type Comparison,
-  compareLimits,
-  type LimitsChange,
-} from '../../limit-tests/compare-limits.ts';
-import { formatPlanChange } from '../../limit-tests/compare-plans.ts';
 import { compileDomains, type Domains } from '../../limit-tests/compile-checked.ts';
 import { type AdminClient, connectAdmin } from '../admin-client.ts';
 import { type AffectedClients, findAffectedClients, type RuleSets } from '../affected-clients.ts';
@@ -19,11 +15,6 @@ import { ADMIN_OPTIONS, FILE_OPTIONS } from '../options.ts';
 import { type Output, pluralize, printJson, printLines } from '../output.ts';
 import { readLimits } from './check.ts';
 
-const CHANGE_SYMBOLS: Readonly<Record<LimitsChange['change'], string>> = {
-  new: '+',
-  changed: '!',
-  gone: '-',
-};
 /** Adding or removing a domain can change very many rules. */
 const CHANGES_SHOWN_MAX = 1000;
 
@@ -146,29 +137,12 @@ function printDiff(
   return options.exitCode && hasChanges ? ExitCode.FAILED : ExitCode.OK;
 }
 
-function formatComparison({ changes, unchanged }: Comparison): string[] {
-  if (changes.length === 0) return [`No changes: ${unchanged} unchanged`];
-  const lines = changes
-    .slice(0, CHANGES_SHOWN_MAX)
-    .flatMap(({ change, domain, rule, text, plans = [] }) => [
-      `${CHANGE_SYMBOLS[change]} ${domain} ${rule}: ${text}`,
-      ...plans.map((plan) => {
-        const { customers } = plan;
-        const suffix =
-          customers === undefined ? '' : `; affects ${formatCount(customers, 'customer')}`;
-        return `    ${formatPlanChange(plan)}${suffix}`;
-      }),
-    ]);
+function formatComparison(comparison: Comparison): string[] {
+  const { changes } = comparison;
+  const lines = changes.slice(0, CHANGES_SHOWN_MAX).flatMap(formatChange);
   if (changes.length > CHANGES_SHOWN_MAX)
     lines.push(`and ${changes.length - CHANGES_SHOWN_MAX} more`);
-  const count = (kind: LimitsChange['change']): number =>
-    changes.filter(({ change }) => change === kind).length;
-  const resets = changes.filter(({ countersGoOn }) => countersGoOn === false).length;
-  const totals = `${count('new')} new, ${count('changed')} changed, ${count('gone')} removed, ${unchanged} unchanged`;
-  return [
-    ...lines,
-    resets === 0 ? totals : `${totals}. Counters reset for ${pluralize(resets, 'rule')}`,
-  ];
+  return [...lines, formatTotals(comparison)];
 }
 
 /** Compiles the limits at each path. If any are invalid, prints the errors of all paths and then throws. */

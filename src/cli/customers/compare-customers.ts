@@ -3,11 +3,11 @@
  * customers that share a rule now may match different rules after the change.
  */
 
+import type { LimitsChange } from '../../config/edits/compare-limits.ts';
 import { formatCount } from '../../core/format-count.ts';
 import { toCustomerRecord } from '../../customers/customer-change.ts';
 import { type CustomerRecord, EMPTY_RECORD } from '../../customers/customer-record.ts';
 import { resolveRecord } from '../../customers/record-timeline.ts';
-import type { LimitsChange } from '../../limit-tests/compare-limits.ts';
 import { hasSameLimits } from '../../limit-tests/compile-checked.ts';
 import { CustomerImpact, type VoidedCustomerLimit } from '../../limit-tests/customer-impact.ts';
 import type { Connection } from '../admin-client.ts';

@@ -91,6 +91,7 @@ export function attachRule(
     nearThreshold: computeNearThreshold(compiled.capacity, options.nearLimitRatio),
     path,
     descriptorPath,
+    position: node,
     stats: options.bindStats(
       domain,
       options.replacesMetricDots === true ? names.map(replaceDots).join('.') : path,

@@ -115,6 +115,7 @@ export function createRequestRule(input: RequestRuleInput, settings: RequestRule
     nearThreshold: computeNearThreshold(requestsPerUnit, settings.nearLimitRatio),
     path,
     descriptorPath: counterpart?.descriptorPath ?? entries.map(({ key }) => key).join('.'),
+    position: counterpart?.position,
     stats,
     // Rejections show under the file's rule in `weir top` and the `weir_rule_…` metrics.
     tally: counterpart?.tally ?? null,

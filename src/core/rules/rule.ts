@@ -2,7 +2,7 @@
 import type { RuleStats, RuleTally } from '../counting/rule-stats.ts';
 import type { Limit } from './limit.ts';
 import type { JsonObject, LimitOptions, OnLimit, Plans } from './limits-file.ts';
-import type { CostDeclaration } from './request.ts';
+import type { CostDeclaration, Entry } from './request.ts';
 import type { StartDay } from './start-day.ts';
 import type { LimitWindow } from './window.ts';
 
@@ -21,6 +21,12 @@ export interface CustomStart {
   readonly timeZone: string;
   /** `day` must come from `normalizeStartDay`. */
   readonly getWindow: (day: StartDay) => LimitWindow;
+}
+
+/** A descriptor's place in the limits file. The parent of a top-level descriptor has no parent and no key. */
+export interface RulePosition {
+  readonly spec: Pick<Entry, 'key' | 'value'>;
+  readonly parent: RulePosition | null;
 }
 
 export interface Rule {
@@ -62,6 +68,8 @@ export interface Rule {
   readonly path: string;
   /** `path` without the label that distinguishes a descriptor's limits. It never contains a value from a request. */
   readonly descriptorPath: string;
+  /** Absent for a request-supplied limit that matches no rule. */
+  readonly position?: RulePosition | undefined;
   readonly stats: RuleStats;
   /**
    * The totals of this limit across all descriptor values. Null for unlimited rules, for a request-supplied limit that

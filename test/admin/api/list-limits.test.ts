@@ -122,7 +122,7 @@ descriptors:
   });
   expect(await weir('diff', folder)).toEqual([
     0,
-    '! shop tenant_*.path: 6/hour (was 5/hour). Counters carry over',
+    '! shop tenant=*,path: 6/hour (was 5/hour), 1.2 times higher. Counters carry over',
     '0 new, 1 changed, 0 removed, 1 unchanged',
   ]);
 });

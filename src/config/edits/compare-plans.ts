@@ -1,9 +1,9 @@
 /** Compares what each plan allows before and after a change to a descriptor's limits. */
 
-import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
-import type { Rule } from '../core/rules/rule.ts';
-import { listPlans } from '../customers/customer-change.ts';
-import { findPlanRequests } from '../customers/customer-record.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import { listPlans } from '../../customers/customer-change.ts';
+import { findPlanRequests } from '../../customers/customer-record.ts';
 
 /** Part of the JSON output of `weir diff`. */
 export interface PlanChange {

@@ -3,26 +3,24 @@
  * another. A sample request is therefore generated for every rule in either version, and matched against both versions.
  */
 
-import { formatMatcherName } from '../config/descriptors/matchers.ts';
-import { PASSTHROUGH_KEYS } from '../config/descriptors/passthrough-keys.ts';
-import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
-import type { DescriptorConfig } from '../core/rules/limits-file.ts';
-import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
-import { createDescriptor, type Entry } from '../core/rules/request.ts';
-import type { Rule } from '../core/rules/rule.ts';
-import { isWildcard } from '../core/rules/wildcard.ts';
-
-import { findCustomerEntry } from '../customers/customer-record.ts';
-
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName, listLevels } from '../../core/rules/limit-name.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import { createDescriptor } from '../../core/rules/request.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import { findCustomerEntry } from '../../customers/customer-record.ts';
+import { PASSTHROUGH_KEYS } from '../descriptors/passthrough-keys.ts';
 import { type CountedLimit, describeUsageEffect, explainReset } from './compare-counters.ts';
-
 import { comparePlans, type PlanChange } from './compare-plans.ts';
-import type { CompiledDomain, Domains } from './compile-checked.ts';
+import { describeFactors } from './compare-rates.ts';
+import { type CompiledDomain, type Domains, type Entries, listSamples } from './samples.ts';
 
 export interface LimitsChange {
   readonly domain: string;
   /** The rule's name in `weir explain`. A rule with a list of values is named by its sample request (`key=value`). */
   readonly rule: string;
+  /** The name that people see: the limit's `name`, or else the descriptor. */
+  readonly name: string;
   readonly change: 'new' | 'changed' | 'gone';
   /** The new limits, such as `5/minute`, or '' if there are none. `before` has the old limits in the same format. */
   readonly allows: string;
@@ -39,59 +37,75 @@ export interface Comparison {
   readonly unchanged: number;
 }
 
-interface Sample extends Pick<Entry, 'key' | 'value'> {
-  /** Whether the rule matches only this value. */
-  readonly isExact?: boolean;
+/** What an edit does to one sample request. */
+export interface SampleComparison {
+  readonly entries: Entries;
+  /** The finite limits that the request matches in each version. */
+  readonly old: readonly Rule[];
+  readonly next: readonly Rule[];
+  readonly changes: readonly LimitsChange[];
+  /** Whether the request matches a rule that the edit leaves as it is. */
+  readonly isUnchanged: boolean;
 }
-type Entries = readonly Sample[];
-/** Sample requests by rule name. */
-type Samples = ReadonlyMap<string, Entries>;
-
-/** The sample value for a descriptor that matches any value. No descriptor with a `value` should match it. */
-const ANY_VALUE = '…';
 
 export function compareLimits(before: Domains, after: Domains): Comparison {
   const changes: LimitsChange[] = [];
   let unchanged = 0;
   for (const domain of new Set([...before.keys(), ...after.keys()])) {
-    const [old, next] = [before.get(domain), after.get(domain)];
-    const [oldSamples, newSamples] = [
-      new Map(generateSamples(old)),
-      new Map(generateSamples(next)),
-    ];
-    const samples = new Map([...oldSamples, ...newSamples]);
-    const sampled = new Set([...samples.values()].map(formatDescriptor));
-    for (const path of [
-      ...generateInterceptedSamples(newSamples, oldSamples),
-      ...generateInterceptedSamples(oldSamples, newSamples),
-    ]) {
-      const text = formatDescriptor(path);
-      if (!sampled.has(text)) samples.set(text, path);
-    }
-    const matchBoth = (entries: Entries) =>
-      [matchSample(old, entries), matchSample(next, entries)] as const;
-    for (const [rule, entries] of samples) {
-      const results = matchBoth(entries);
-      const change = describeChange(rule, results);
-      const plans = comparePlans(results[0].limits, results[1].limits);
-      if (change !== null)
-        changes.push({ domain, rule, ...change, ...(plans.length > 0 && { plans }) });
-      else if (results[1].rule !== '') unchanged += 1;
-      for (const key of findChangedDayKeys(results)) {
-        const withDay = [...entries, { key, value: '15' }];
-        const difference = describeChange(formatDescriptor(withDay), matchBoth(withDay));
-        if (difference !== null)
-          changes.push({ domain, rule: formatDescriptor(withDay), ...difference });
-      }
+    for (const sample of compareDomain(domain, before.get(domain), after.get(domain))) {
+      changes.push(...sample.changes);
+      if (sample.isUnchanged) unchanged += 1;
     }
   }
   return { changes, unchanged };
+}
+
+export function* compareDomain(
+  domain: string,
+  old: CompiledDomain | undefined,
+  next: CompiledDomain | undefined,
+): Generator<SampleComparison> {
+  const matchBoth = (entries: Entries) =>
+    [matchSample(old, entries), matchSample(next, entries)] as const;
+  for (const [rule, entries] of listSamples(old, next)) {
+    const results = matchBoth(entries);
+    const change = describeChange(rule, results);
+    const changes: LimitsChange[] = [];
+    if (change !== null) {
+      const plans = comparePlans(results[0].limits, results[1].limits);
+      const name = results.findLast((result) => result.rule === rule)?.name ?? nameSample(entries);
+      changes.push({ domain, rule, name, ...change, ...(plans.length > 0 && { plans }) });
+    }
+    for (const key of findChangedDayKeys(results)) {
+      const withDay = [...entries, { key, value: '15' }];
+      const text = formatDescriptor(withDay);
+      const difference = describeChange(text, matchBoth(withDay));
+      if (difference !== null)
+        changes.push({ domain, rule: text, name: nameSample(withDay), ...difference });
+    }
+    const isUnchanged = change === null && results[1].rule !== '';
+    yield { entries, old: results[0].limits, next: results[1].limits, changes, isUnchanged };
+  }
+}
+
+function nameSample(entries: Entries): string {
+  return formatDescriptor(
+    entries.map(({ key, pattern, value }) => ({ key, value: pattern ?? value })),
+  );
+}
+
+/** A descriptor with several limits is not named after one of them. */
+function nameRules([first, second]: readonly Rule[]): string {
+  if (first?.position === undefined) return '';
+  if (second === undefined) return formatLimitName(first);
+  return formatDescriptor(listLevels(first.position).map(({ spec }) => spec));
 }
 
 /** How one version handles a request. */
 interface MatchResult {
   /** Empty if no rule matches. */
   readonly rule: string;
+  readonly name: string;
   /** For example, `5/minute and 100/day`. Empty if there is no limit. */
   readonly allows: string;
   /** The same limits as `allows`, worded for people. `allows` is JSON output, so its wording cannot change. */
@@ -116,6 +130,7 @@ function matchSample(domain: CompiledDomain | undefined, entries: Entries): Matc
   const limits = counted.map(({ rule }) => rule);
   return {
     rule: found[0]?.rule.descriptorPath ?? '',
+    name: nameRules(rules),
     allows: formatLimits(rules, JSON_OUTPUT_TERMS),
     displayText: formatLimits(rules, DISPLAY_TERMS),
     limits,
@@ -188,7 +203,7 @@ function collectSettings(
   };
 }
 
-type ChangeDetails = Omit<LimitsChange, 'domain' | 'rule'>;
+type ChangeDetails = Omit<LimitsChange, 'domain' | 'rule' | 'name'>;
 
 /** Returns null if nothing differs. */
 function describeChange(
@@ -226,14 +241,12 @@ function describeChange(
         : carriedCapacity < old.capacity
           ? `. Counters carry over, so clients that have already used ${carriedCapacity} are rejected immediately`
           : '. Counters carry over';
-  const limits = isNew
-    ? `${formatResult(next, rule)} (was ${formatResult(old, rule)})`
-    : isGone
-      ? `${formatResult(old, rule)} (now ${formatResult(next, rule)})`
-      : `${formatResult(next, rule)} (was ${formatResult(old, rule)})`;
+  const limits = isGone
+    ? `${formatResult(old, rule)} (now ${formatResult(next, rule)})`
+    : `${formatResult(next, rule)} (was ${formatResult(old, rule)})`;
   return {
     ...details,
-    text: `${limits}${counters}${describeUsageEffect(old.counted, next.counted)}`,
+    text: `${limits}${describeFactors(old.limits, next.limits)}${counters}${describeUsageEffect(old.counted, next.counted)}`,
   };
 }
 
@@ -250,89 +263,7 @@ function describeSettingsChange(old: MatchResult, next: MatchResult): ChangeDeta
 }
 
 /** Also names the matching rule, if the sample was generated for a different one. */
-function formatResult({ rule, displayText: text }: MatchResult, sampledRule: string): string {
+function formatResult({ rule, name, displayText: text }: MatchResult, sampledRule: string): string {
   if (text === '') return 'no limit';
-  return rule === sampledRule || sampledRule.includes('=') ? text : `${text} under rule ${rule}`;
-}
-
-/**
- * Yields a sample request for every descriptor. Descriptors without a limit are included, because they divert requests
- * from other rules.
- */
-function* generateSamples(
-  domain: CompiledDomain | undefined,
-): Generator<readonly [string, Entries]> {
-  const names: string[] = [];
-  const levels: Sample[][] = [];
-  for (const descriptor of domain?.descriptors ?? []) {
-    const { depth, values, cidr } = descriptor;
-    names.length = depth;
-    levels.length = depth;
-    // Several `values` or `cidr` lists can have the same key, so their rule paths are ambiguous. Such a descriptor and
-    // its children are named by the sample's `key=value` instead.
-    names.push((values ?? cidr) === undefined ? formatMatcherName(descriptor) : '');
-    levels.push(createSamples(descriptor));
-    for (const path of expandPaths(levels)) {
-      yield [names.includes('') ? formatDescriptor(path) : names.join('.'), path];
-    }
-  }
-}
-
-/** Returns one request for each sample of each nesting level. The request's other levels use their first sample. */
-function expandPaths(levels: readonly (readonly Sample[])[]): Sample[][] {
-  const first = levels.map(([entry]) => entry as Sample);
-  return [
-    first,
-    ...levels.flatMap((samples, depth) =>
-      samples.slice(1).map((sample) => first.with(depth, sample)),
-    ),
-  ];
-}
-
-/**
- * Yields sample requests for descriptors that exist in `version` but not in `other`. For example, a new `user=ann`
- * takes Ann's requests away from its sibling `user`. Matching does not backtrack, so her requests no longer reach the
- * rules nested under `user`.
- */
-function* generateInterceptedSamples(version: Samples, other: Samples): Generator<Entries> {
-  /** The nested paths under each descriptor that matches many values, keyed by that descriptor's path. */
-  const subpaths = new Map<string, Map<string, Entries>>();
-  const toParentKey = (path: Entries): string =>
-    formatDescriptor([...path.slice(0, -1), { key: path.at(-1)?.key ?? '', value: '' }]);
-  for (const path of other.values()) {
-    for (let depth = 1; depth < path.length; depth += 1) {
-      if (path[depth - 1]?.isExact === true) continue;
-      const parentKey = toParentKey(path.slice(0, depth));
-      const paths = subpaths.get(parentKey) ?? new Map<string, Entries>();
-      subpaths.set(parentKey, paths.set(formatDescriptor(path.slice(depth)), path.slice(depth)));
-    }
-  }
-  for (const [name, path] of version) {
-    if (other.has(name)) continue;
-    for (const rest of subpaths.get(toParentKey(path))?.values() ?? []) yield [...path, ...rest];
-  }
-}
-
-function createSamples({ key, value, values, cidr }: DescriptorConfig): Sample[] {
-  // The sample for a network is its CIDR text, because its first address might match a smaller network instead. The
-  // sample for a single address omits `/32` or `/128`, so that it can also match a descriptor's `value`.
-  if (cidr !== undefined)
-    return cidr.map((network) => ({
-      key,
-      value: network.replace(/^([\d.]+)\/32$|^(.+)\/128$/, '$1$2'),
-    }));
-  const toSample = (text: string): Sample => ({
-    key,
-    value: text.replaceAll('*', 'x'),
-    isExact: !isWildcard(text),
-  });
-  if (values !== undefined) return values.map(toSample);
-  // A wildcard key is matched against the combined `key_value` string.
-  if (isWildcard(key)) {
-    const [name = '', ...rest] = (value === '' ? key : `${key}_${value}`)
-      .replaceAll('*', 'x')
-      .split('_');
-    return [{ key: name, value: rest.join('_') }];
-  }
-  return [value === '' ? { key, value: ANY_VALUE } : toSample(value)];
+  return rule === sampledRule || sampledRule.includes('=') ? text : `${text} under rule ${name}`;
 }

@@ -1,5 +1,5 @@
 /** Explains what a change of limits does to a descriptor's counters and to its recorded usage. */
-import type { Rule } from '../core/rules/rule.ts';
+import type { Rule } from '../../core/rules/rule.ts';
 
 /** A limit that counts, and the key of its counter for a sample request. */
 export interface CountedLimit {

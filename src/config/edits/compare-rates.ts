@@ -1,0 +1,32 @@
+/** Says by what factor an edit raises or lowers a descriptor's limits. */
+import { formatLimitName } from '../../core/rules/limit-name.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import { isConcurrencyWindow } from '../../core/rules/window.ts';
+import { pairLimits } from './compare-plans.ts';
+
+/** A smaller factor would be rounded to 1. */
+const FACTOR_SHOWN_MIN = 1.05;
+
+/** Returns how many times as much `next` allows over time as `old`, or null if the two cannot be compared. */
+export function computeRateFactor(old: Rule, next: Rule): number | null {
+  const [before, after] = [old.limit.window, next.limit.window];
+  if (isConcurrencyWindow(before) !== isConcurrencyWindow(after)) return null;
+  if (old.requestsPerUnit === 0 || next.requestsPerUnit === 0) return null;
+  const windowFactor = isConcurrencyWindow(after) ? 1 : before.lengthMs / after.lengthMs;
+  return (next.requestsPerUnit / old.requestsPerUnit) * windowFactor;
+}
+
+/** Returns text such as `, 60 times higher`, or '' if no rate changes. */
+export function describeFactors(old: readonly Rule[], next: readonly Rule[]): string {
+  const pairs = pairLimits(old, next);
+  const texts = pairs.map(([before, after]) => {
+    const factor = before && after && computeRateFactor(before, after);
+    if (!factor || !after) return '';
+    const times = Math.max(factor, 1 / factor);
+    if (times < FACTOR_SHOWN_MIN) return '';
+    const number = times.toLocaleString('en-US', { maximumFractionDigits: times < 10 ? 1 : 0 });
+    const subject = pairs.length === 1 ? '' : `${formatLimitName(after)} is `;
+    return `, ${subject}${number} times ${factor > 1 ? 'higher' : 'lower'}`;
+  });
+  return texts.join('');
+}

@@ -1,0 +1,22 @@
+/** The one name by which people see a limit, in the CLI, the console, alerts and dashboards. */
+import { formatDescriptor } from './parse-descriptor.ts';
+import type { Rule, RulePosition } from './rule.ts';
+
+/**
+ * Returns the limit's `name`, or else its descriptor, such as `route=checkout,api_key`. If the descriptor has several
+ * limits, the limit's label follows in parentheses.
+ */
+export function formatLimitName({ name, position, path, descriptorPath }: Rule): string {
+  if (name !== '') return name;
+  if (position === undefined) return descriptorPath;
+  const descriptor = formatDescriptor(listLevels(position).map(({ spec }) => spec));
+  const hasLabel = path.startsWith(`${descriptorPath}.`);
+  return hasLabel ? `${descriptor} (${path.slice(descriptorPath.length + 1)})` : descriptor;
+}
+
+/** Returns the descriptors from the domain's first level down to `position`. */
+export function listLevels(position: RulePosition): RulePosition[] {
+  const levels: RulePosition[] = [];
+  for (let level = position; level.parent !== null; level = level.parent) levels.unshift(level);
+  return levels;
+}
