@@ -14,6 +14,11 @@ export class RuleSetHash {
   value = 0;
   #latest: RuleSet | null = null;
 
+  /** The name by which people see the rule set: `value` as 12 hex digits. */
+  get name(): string {
+    return this.value.toString(16).padStart(2 * HASH_BYTES, '0');
+  }
+
   async update(set: RuleSet): Promise<void> {
     this.#latest = set;
     const hash = createHash('sha256');

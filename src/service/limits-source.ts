@@ -40,6 +40,9 @@ export async function createLimitsSource(
   const { telemetry, tap, prepare } = deps;
   const hash = new RuleSetHash();
   telemetry.register('weir_rule_set_hash', () => hash.value);
+  telemetry.register('weir_rule_set_info', () =>
+    hash.value === 0 ? [] : [{ labels: { rule_set: hash.name }, value: 1 }],
+  );
   const onLoaded = (set: RuleSet): void => {
     void hash.update(set);
     deps.onLoaded(set);

@@ -28,6 +28,14 @@ export const RULE_METRICS = [
     workerAggregation: 'max',
     help: 'Limits that received hits but have no weir_rule_… series because METRICS_RULES_MAX was reached.',
   }),
+  gauge('weir_rule_info', ['domain', 'rule', 'limit', 'name'], {
+    workerAggregation: 'max',
+    help: "Always 1, for each limit that has weir_rule_… series. name: the limit's name in the CLI and the console, which is its `name` or else its descriptor.",
+  }),
+  gauge('weir_rule_set_info', ['rule_set'], {
+    workerAggregation: 'max',
+    help: 'Always 1. rule_set: the hash of the active rules, as `weir status` shows it. Absent if no rules are loaded.',
+  }),
   gauge('weir_rule_set_hash', [], {
     workerAggregation: 'max',
     help: 'Hash of the active rules. Replicas with identical rules report the same value; 0 if no rules are loaded.',

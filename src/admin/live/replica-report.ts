@@ -101,7 +101,7 @@ export class ReplicaReporter {
       name: this.name,
       version,
       startedMs: this.#startedMs,
-      ruleSet: this.#hash.value.toString(16).padStart(12, '0'),
+      ruleSet: this.#hash.name,
       limitsProblem: rules.problem ?? '',
       problems: (await replica.diagnose()).problems,
       replicationProblems: replication?.health.messages ?? [],

@@ -1,11 +1,12 @@
 /**
  * Renders the `weir_rule_*` metrics for `/metrics` from each rule's tally: its hit and rejection totals. Exports at
- * most METRICS_RULES_MAX limits, keeps each line within 400 bytes, and blocks the event loop for less than 1 ms at a
- * time.
+ * most METRICS_RULES_MAX limits, keeps each line within 400 bytes plus the limit's name, and blocks the event loop for
+ * less than 1 ms at a time.
  */
 
 import { createHash } from 'node:crypto';
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import { formatUnit } from '../../core/rules/unit.ts';
@@ -19,7 +20,7 @@ import { formatFamilyHeader, formatSample, withLabels } from '../../telemetry/pa
 import { RULE_METRICS } from '../../telemetry/rule-metrics.ts';
 import { escapeLabelValue } from '../../telemetry/stat-name.ts';
 
-const [HITS, REJECTIONS, BLOCKS, LIMIT, PEAK_UTILIZATION, , , OMITTED] = RULE_METRICS;
+const [HITS, REJECTIONS, BLOCKS, LIMIT, PEAK_UTILIZATION, , , OMITTED, INFO] = RULE_METRICS;
 
 /** How many rules are scanned, and how many are rendered, per event loop turn. */
 const SCANNED_PER_TURN = 2000;
@@ -73,6 +74,10 @@ export async function* renderRuleMetrics(
   yield* renderFamily(PEAK_UTILIZATION, selected, ({ tally, labels }) => {
     const ratio = Math.max(tally.peakUtilization, tally.previousPeakUtilization);
     return `${PEAK_UTILIZATION.name}${withLabels(`{${labels}}`, tags)} ${formatSample(ratio)}\n`;
+  });
+  yield* renderFamily(INFO, selected, ({ rule, labels }) => {
+    const name = escapeLabelValue(toRuleLabel(formatLimitName(rule)));
+    return `${INFO.name}${withLabels(`{${labels},name="${name}"}`, tags)} 1\n`;
   });
   yield `${formatFamilyHeader(OMITTED)}${OMITTED.name}${withLabels('', tags)} ${omitted}\n`;
 }
@@ -201,8 +206,11 @@ export function buildRuleLabels(
   path: string,
   { limit }: RuleTally,
 ): Record<'domain' | 'rule' | 'limit', string> {
-  const rule = truncateLabelValue(escapeInvisible(path), RULE_BYTES_MAX);
-  return { domain: truncateLabelValue(domain, DOMAIN_BYTES_MAX), rule, limit };
+  return { domain: truncateLabelValue(domain, DOMAIN_BYTES_MAX), rule: toRuleLabel(path), limit };
+}
+
+function toRuleLabel(pathOrName: string): string {
+  return truncateLabelValue(escapeInvisible(pathOrName), RULE_BYTES_MAX);
 }
 
 /** If the value is too long once escaped, a digest of the full text replaces its middle. */

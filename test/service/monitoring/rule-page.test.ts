@@ -62,7 +62,21 @@ test('exports every limit from the start, and keeps the dots in names', async ()
     `weir_rule_rejections_total{${labels},outcome="shadowed"} 0`,
     `weir_rule_limit{${labels},unit="minute",mode="enforced"} 100`,
     `weir_rule_fullest_ratio{${labels}} 0`,
+    `weir_rule_info{${labels},name="user"} 1`,
     'weir_metrics_rules_left_out 0',
+  ]);
+});
+
+test('names a limit by its name, or else by its descriptor', async () => {
+  const set = createRuleSet({
+    d: [
+      { key: 'ip', limit: { requestsPerUnit: 1, name: 'failed "logins"' } },
+      { key: 'route', value: 'checkout', children: [{ key: 'api_key', limit: '1/hour' }] },
+    ],
+  });
+  expect((await renderLines(set)).filter((line) => line.startsWith('weir_rule_info'))).toEqual([
+    'weir_rule_info{domain="d",rule="ip",limit="1/hour",name="failed \\"logins\\""} 1',
+    'weir_rule_info{domain="d",rule="route_checkout.api_key",limit="1/hour",name="route=checkout,api_key"} 1',
   ]);
 });
 
@@ -132,7 +146,7 @@ test('merges rules with the same path and limit, because duplicate series invali
   expect(lines.filter((line) => line.startsWith('weir_rule_limit'))).toHaveLength(2);
 });
 
-test('lines never exceed 400 bytes, and truncated names stay distinct', async () => {
+test('lines never exceed 400 bytes plus the name label, and truncated names stay distinct', async () => {
   const hostile = ['"} 1\n', '\\', '漢', '🜂', 'x'].map((text) => text.repeat(400));
   const set = createRuleSet(
     Object.fromEntries(
@@ -148,8 +162,10 @@ test('lines never exceed 400 bytes, and truncated names stay distinct', async ()
   getTally(set, 'x'.repeat(400)).shadowed = Number.MAX_SAFE_INTEGER;
   getTally(set, 'x'.repeat(400)).shadowRejections = Number.MAX_SAFE_INTEGER;
   const lines = await renderLines(set);
-  expect(Math.max(...lines.map((line) => Buffer.byteLength(line)))).toBeLessThanOrEqual(400);
-  expect(lines).toHaveLength(7 * 2 * hostile.length + 1);
+  for (const line of lines) {
+    expect(Buffer.byteLength(line)).toBeLessThanOrEqual(line.includes(',name="') ? 600 : 400);
+  }
+  expect(lines).toHaveLength(8 * 2 * hostile.length + 1);
   expect(new Set(lines.map((line) => line.split(' ').slice(0, -1).join(' '))).size).toBe(
     lines.length,
   );
