@@ -134,15 +134,8 @@ export class GrpcConnection implements RequestListener, CallContext {
   }
 
   onRequest(stream: Http2Stream, head: RequestHead): StreamOwner {
-    const { counters, options } = this.service;
-    let plan = head.memo as CallPlan | null;
-    if (plan === null) {
-      plan = planCall(head, options.methods);
-      if (options.exposedHeaders !== undefined && plan.kind === 'unary') {
-        plan = { ...plan, fields: head.fields };
-      }
-      head.memo = plan;
-    }
+    const { counters } = this.service;
+    const plan = (head.memo as CallPlan | null) ?? this.#planCall(head);
     if (plan.kind === 'unary' && this.#denial === null) {
       counters.callsStarted++;
       return new UnaryGrpcCall(this, stream, plan);
@@ -169,6 +162,14 @@ export class GrpcConnection implements RequestListener, CallContext {
     return new FailedRequest(stream, block);
   }
 
+  #planCall(head: RequestHead): CallPlan {
+    const { methods, exposedHeaders } = this.service.options;
+    let plan = planCall(head, methods);
+    if (exposedHeaders !== undefined && plan.kind === 'unary') plan = { ...plan, fields: head.fields };
+    head.memo = plan;
+    return plan;
+  }
+
   get isOverloaded(): boolean {
     return this.service.options.overload?.isActive === true;
   }
@@ -178,14 +179,14 @@ export class GrpcConnection implements RequestListener, CallContext {
    * Returns null if the call must be served normally.
    */
   findPreparedResponse(
-    { memo }: RequestHead,
+    head: RequestHead,
     bytes: Uint8Array,
     start: number,
     end: number,
   ): PreparedResponse | null {
     const overload = this.service.options.overload as OverloadController;
-    const plan = memo as CallPlan | null;
-    if (plan?.kind !== 'unary' || plan.requestId !== '' || this.#denial !== null) return null;
+    const plan = (head.memo as CallPlan | null) ?? this.#planCall(head);
+    if (plan.kind !== 'unary' || plan.requestId !== '' || this.#denial !== null) return null;
     const cached = overload.lookUp(bytes, start + PREFIX_BYTES, end);
     // Null means that the request has priority and must not be shed. Undefined is a cache miss.
     if (cached === null) return null;

@@ -125,7 +125,10 @@ export class Http2Connection implements FrameListener {
     this.#lastReceivedMs = nowMs;
     this.#keepaliveSentMs = 0;
     const { splitFrameCount } = this.#reader;
-    const usesFastPath = chunk.length > SMALL_CHUNK_BYTES && this.#listener.isOverloaded === true;
+    const usesFastPath =
+      chunk.length > SMALL_CHUNK_BYTES &&
+      this.#hasPeerSettings &&
+      this.#listener.isOverloaded === true;
     this.#reader.fastPath = usesFastPath ? this.#requests.readFastPath : null;
     const offset = this.#prefaceBytesRead < CLIENT_PREFACE.length ? this.#readPreface(chunk) : 0;
     const end = offset < 0 ? chunk.length : this.#reader.read(chunk, offset);

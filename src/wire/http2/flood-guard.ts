@@ -68,10 +68,6 @@ export class FloodGuard {
     this.#requestCount++;
   }
 
-  countRequests(count: number): void {
-    this.#requestCount += count;
-  }
-
   /** Counts one frame. Returns true if the peer has exceeded its limit. */
   countAndCheck(kind: Flood): boolean {
     const count = (this.#counts[kind] as number) + 1;

@@ -6,6 +6,8 @@
  * valid for one generation only. Blocks that change the table are not cached.
  *
  * A new generation clears all slots. Otherwise old entries would keep fields in memory that the table has evicted.
+ *
+ * Trace headers make every block different, and change the table. Such blocks are decoded, but share one RequestHead.
  */
 import type { RequestHead } from './request-head.ts';
 
@@ -27,6 +29,14 @@ class Slot {
 export class HeaderBlockCache {
   readonly #slots: (Slot | undefined)[] = [];
   #generation = -1;
+  #lastHead: RequestHead | null = null;
+
+  /** Returns the previous head instead of `head` if they are equal, so that the gRPC layer can reuse its `memo`. */
+  deduplicate(head: RequestHead, blockBytes: number): RequestHead {
+    if (this.#lastHead?.equals(head) === true) return this.#lastHead;
+    this.#lastHead = blockBytes <= BLOCK_BYTES_MAX ? head : null;
+    return head;
+  }
 
   /** Returns the cached head for bytes[start, end), or null. */
   find(bytes: Uint8Array, start: number, end: number, generation: number): RequestHead | null {

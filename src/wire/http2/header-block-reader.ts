@@ -33,7 +33,9 @@ export class HeaderBlockReader {
 
   constructor(state: ConnectionState) {
     this.#state = state;
-    this.#decoder = new HpackDecoder(state.limits.hpackTableBytesMax);
+    this.#decoder = new HpackDecoder(state.limits.hpackTableBytesMax, [
+      ...(state.exposedHeaders ?? []),
+    ]);
     this.#headBuilder = new HeadBuilder(state.exposedHeaders);
     this.#sink = this.#headBuilder;
   }
@@ -90,19 +92,16 @@ export class HeaderBlockReader {
     return this.#trailers.isValid;
   }
 
-  /** Returns the cached head for the block, or null. */
-  findCachedHead(bytes: Uint8Array, start: number, end: number): RequestHead | null {
-    return this.#cache.find(bytes, start, end, this.#decoder.generation);
-  }
-
   /** Reads a single-frame request block. Returns null if the request is malformed, and undefined if decoding fails. */
   readHead(bytes: Uint8Array, start: number, end: number): RequestHead | null | undefined {
     const { generation } = this.#decoder;
     const cached = this.#cache.find(bytes, start, end, generation);
     if (cached !== null) return cached;
     if (!this.#decodeBlock(bytes, start, end, this.#selectSink(true))) return undefined;
-    const head = this.#headBuilder.finish();
-    if (head !== null && generation === this.#decoder.generation) {
+    const decoded = this.#headBuilder.finish();
+    if (decoded === null) return null;
+    const head = this.#cache.deduplicate(decoded, end - start);
+    if (generation === this.#decoder.generation) {
       this.#cache.add(bytes.subarray(start, end), generation, head);
     }
     return head;

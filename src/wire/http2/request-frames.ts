@@ -63,64 +63,55 @@ export class RequestFrames {
   }
 
   /**
-   * The overload fast path. It handles consecutive calls that each consist of one HEADERS and one DATA frame. It stops
-   * at the first call without a prepared response. It creates no Http2Stream and needs a third of the usual CPU time.
+   * The overload fast path. It handles one call that consists of a HEADERS and a DATA frame, or one late reset. With a
+   * prepared response, it creates no Http2Stream and needs a third of the usual CPU time.
    */
-  readonly readFastPath: FastPath = (bytes, start) => {
-    const { streams, sender, counters, guard, lastIdAccepted } = this.#state;
-    const listener = this.#listener;
-    const { blocks } = this;
-    let { lastId } = streams;
-    let calls = 0;
-    let windowBytes = 0;
-    let offset = start;
-    if (this.blocks.streamId > 0 || lastIdAccepted !== INT31_MAX) return offset;
-    const pair = this.#pair;
-    for (;;) {
-      const resetId =
-        bytes[offset + 3] === FrameType.RST_STREAM
-          ? this.#readLateResetId(bytes, offset, lastId)
-          : 0;
-      if (resetId > 0) {
-        this.#handleReset(undefined, resetId);
-        offset += RESET_BYTES;
-        if (this.#state.isFinished) return bytes.length;
-        continue;
-      }
-      if (!pair.read(bytes, offset)) break;
-      const { streamId, headStart, headEnd, bodyStart, bodyEnd } = pair;
-      const length = bodyEnd - bodyStart;
-      const isNewStream = (streamId & 1) === 1 && streamId > lastId;
-      if (!isNewStream || windowBytes + length > this.#receiveWindow) break;
-      const head = blocks.findCachedHead(bytes, headStart, headEnd);
-      if (head === null || head.contentLength >= 0) break;
-      const response = listener.findPreparedResponse?.(head, bytes, bodyStart, bodyEnd) ?? null;
-      if (response === null) break;
-      if (response !== NO_RESPONSE && !sender.sendPrepared(streamId, response)) break;
-      response.onSent?.();
-      lastId = streamId;
-      calls++;
-      windowBytes += length;
-      offset = bodyEnd;
-    }
-    if (calls === 0) return offset;
-    streams.lastId = lastId;
-    counters.streamsOpened += calls;
-    counters.streamsClosed += calls;
-    guard.countRequests(calls);
-    this.#consumeWindow(windowBytes);
-    return offset;
+  readonly readFastPath: FastPath = (bytes, offset) => {
+    const state = this.#state;
+    if (this.blocks.streamId > 0 || state.lastIdAccepted !== INT31_MAX) return offset;
+    const end =
+      bytes[offset + 3] === FrameType.RST_STREAM
+        ? this.#readLateReset(bytes, offset)
+        : this.#readCall(bytes, offset);
+    return state.isFinished ? bytes.length : end;
   };
 
-  /**
-   * Returns the stream ID if the frame resets a closed stream, otherwise 0. Once clients start to time out, most frames
-   * are such resets.
-   */
-  #readLateResetId(bytes: Uint8Array, offset: number, lastId: number): number {
+  #readCall(bytes: Uint8Array, offset: number): number {
+    const { streams, sender, counters, guard } = this.#state;
+    const pair = this.#pair;
+    if (!pair.read(bytes, offset)) return offset;
+    const { streamId, headStart, headEnd, bodyStart, bodyEnd } = pair;
+    const isNewStream = (streamId & 1) === 1 && streamId > streams.lastId;
+    if (!isNewStream || bodyEnd - bodyStart > this.#receiveWindow) return offset;
+    const head = this.blocks.readHead(bytes, headStart, headEnd);
+    if (head === undefined) return headEnd;
+    const response =
+      head === null || head.contentLength >= 0
+        ? null
+        : (this.#listener.findPreparedResponse?.(head, bytes, bodyStart, bodyEnd) ?? null);
+    if (response === null || !(response === NO_RESPONSE || sender.sendPrepared(streamId, response))) {
+      // Decoding may have changed the HPACK table, so the normal path must not read the HEADERS frame again.
+      this.#onRequest(streamId, head, false);
+      return headEnd;
+    }
+    response.onSent?.();
+    streams.lastId = streamId;
+    counters.streamsOpened++;
+    counters.streamsClosed++;
+    guard.countRequest();
+    this.#consumeWindow(bodyEnd - bodyStart);
+    return bodyEnd;
+  }
+
+  /** Consumes the frame if it resets a closed stream. Once clients start to time out, most frames are such resets. */
+  #readLateReset(bytes: Uint8Array, offset: number): number {
+    const { streams } = this.#state;
     const isComplete = bytes.length - offset >= RESET_BYTES && bytes[offset + 2] === 4;
-    if (!isComplete || bytes[offset + 1] !== 0 || bytes[offset] !== 0) return 0;
+    if (!isComplete || bytes[offset + 1] !== 0 || bytes[offset] !== 0) return offset;
     const id = readUint31(bytes, offset + 5);
-    return id <= lastId && this.#state.streams.get(id) === undefined ? id : 0;
+    if (id === 0 || id > streams.lastId || streams.get(id) !== undefined) return offset;
+    this.#handleReset(undefined, id);
+    return offset + RESET_BYTES;
   }
 
   onHeaders(frame: Frame): void {

@@ -19,6 +19,19 @@ export class RequestHead {
   readonly fields: HeaderField[] = [];
   /** Lets the gRPC layer cache what it derived from the fields. Identical header blocks share one RequestHead. */
   memo: unknown = null;
+
+  equals(other: RequestHead): boolean {
+    const { fields } = this;
+    if (this.path !== other.path || this.method !== other.method) return false;
+    if (this.scheme !== other.scheme || this.authority !== other.authority) return false;
+    if (this.contentLength !== other.contentLength) return false;
+    if (fields.length !== other.fields.length) return false;
+    for (let i = 0; i < fields.length; i++) {
+      const { name, value } = other.fields[i] as HeaderField;
+      if (fields[i]?.name !== name || fields[i]?.value !== value) return false;
+    }
+    return true;
+  }
 }
 
 /** 15 digits are enough for any allowed size, and a JavaScript number represents them exactly. */

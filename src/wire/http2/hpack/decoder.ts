@@ -6,9 +6,13 @@
  *
  * A proxy's clients can send values of any length. The decoder skips an oversized value and reports it as empty.
  * An oversized name is also reported as empty, which makes the request malformed.
+ *
+ * A tracing proxy sends new IDs with every call. The table needs only their size, so the decoder can validate and
+ * measure a value that nobody reads, and report it as empty too.
  */
-import { HeaderField } from './header-field.ts';
-import { decodeHuffman } from './huffman.ts';
+import { HeaderField, HeaderFieldKind, measureValue } from './header-field.ts';
+import { decodeHuffman, measureHuffmanValue } from './huffman.ts';
+import { findLastPath, rememberPath } from './last-path.ts';
 import { DynamicTable, STATIC_FIELDS } from './tables.ts';
 
 /** Receives the fields of a block in order. */
@@ -32,6 +36,7 @@ export class HpackDecoder {
   readonly #table: DynamicTable;
   /** Replaces STRING_BYTES_MAX for fields that enter the dynamic table. A longer string cannot fit in the table. */
   readonly #tableStringBytesMax: number;
+  readonly #readNames: readonly string[] | undefined;
   #bytes: Uint8Array = NO_BYTES;
   #offset = 0;
   #end = 0;
@@ -44,7 +49,9 @@ export class HpackDecoder {
   /** A name was skipped, so the value that follows must be skipped too. */
   #mustSkipValue = false;
 
-  constructor(tableBytesMax: number) {
+  /** If `readNames` is set, the values of other regular fields may be omitted. */
+  constructor(tableBytesMax: number, readNames?: readonly string[]) {
+    this.#readNames = readNames;
     this.#table = new DynamicTable(tableBytesMax);
     this.#tableStringBytesMax = Math.max(
       STRING_BYTES_MAX,
@@ -142,18 +149,44 @@ export class HpackDecoder {
   }
 
   #readLiteral(nameIndex: number, bytesMax: number): HeaderField | null {
-    const name = nameIndex === 0 ? this.#readName(bytesMax) : this.#lookUpField(nameIndex)?.name;
+    const named = this.#lookUpField(nameIndex);
+    const name = nameIndex === 0 ? this.#readName(bytesMax) : named?.name;
     if (this.#mustSkipValue) return new HeaderField('', '', Number.MAX_SAFE_INTEGER);
     if (name === undefined || name === null) return null;
     const isHuffman = this.#isHuffmanNext();
     const length = this.#readInteger(0x7f);
     if (length === INVALID) return null;
-    if (length <= bytesMax) {
-      const value = this.#readString(length, isHuffman);
-      return value === null ? null : new HeaderField(name, value);
+    if (length > bytesMax) {
+      this.#skip(length);
+      return new HeaderField(name, '', Number.MAX_SAFE_INTEGER);
     }
-    this.#skip(length);
-    return new HeaderField(name, '', Number.MAX_SAFE_INTEGER);
+    const start = this.#offset;
+    const known = named === null ? null : this.#readWithoutString(named, length, isHuffman);
+    if (known !== null) {
+      this.#offset += length;
+      return known;
+    }
+    const value = this.#readString(length, isHuffman);
+    if (value === null) return null;
+    const field = new HeaderField(name, value);
+    if (isHuffman && field.kind === HeaderFieldKind.PATH)
+      rememberPath(this.#bytes, start, this.#offset, field);
+    return field;
+  }
+
+  /** Returns the field with the name of `named` and the value at the current offset, or null if it needs a string. */
+  #readWithoutString(named: HeaderField, length: number, isHuffman: boolean): HeaderField | null {
+    const bytes = this.#bytes;
+    const start = this.#offset;
+    const end = start + length;
+    if (end > this.#end) return null;
+    if (named.kind === HeaderFieldKind.PATH)
+      return isHuffman ? findLastPath(bytes, start, end) : null;
+    if (!named.acceptsAnyValue || this.#readNames?.includes(named.name) !== false) return null;
+    const valueLength = isHuffman
+      ? measureHuffmanValue(bytes, start, end)
+      : measureValue(bytes, start, end);
+    return valueLength < 0 ? null : named.withOmittedValue(valueLength);
   }
 
   /** Returns null if the name is incomplete, invalid or skipped. */
