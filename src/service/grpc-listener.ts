@@ -1,5 +1,6 @@
 /** Builds the gRPC listener and its certificate reloader from the settings. */
 
+import { computeTimeoutMs } from '../core/call-timeout.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
 import {
   DEFAULT_HEALTH_WATCHES_MAX,
@@ -47,10 +48,13 @@ export interface GrpcListener {
 
 /** With GRPC_OVERLOAD_CONTROL=false, overload is never detected. */
 export function createOverloadControl(
-  { server }: Settings,
+  { server, redis }: Settings,
   rules: Pick<RuleSource, 'current'>,
 ): OverloadController {
   const overload = new OverloadController(server.overloadControl ? undefined : alwaysIdle);
+  // A queue that outlasts a fixed REDIS_TIMEOUT would be decided by the failure modes.
+  if (redis !== null)
+    overload.timeoutMsMax = Math.min(overload.timeoutMsMax, 2 * computeTimeoutMs(redis));
   overload.hasReportedRules = () => {
     for (const domain of rules.current?.domains.values() ?? [])
       if (domain.hasReportedCosts) return true;

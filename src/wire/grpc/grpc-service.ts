@@ -165,7 +165,8 @@ export class GrpcConnection implements RequestListener, CallContext {
   #planCall(head: RequestHead): CallPlan {
     const { methods, exposedHeaders } = this.service.options;
     let plan = planCall(head, methods);
-    if (exposedHeaders !== undefined && plan.kind === 'unary') plan = { ...plan, fields: head.fields };
+    if (exposedHeaders !== undefined && plan.kind === 'unary')
+      plan = { ...plan, fields: head.fields };
     head.memo = plan;
     return plan;
   }
@@ -187,6 +188,7 @@ export class GrpcConnection implements RequestListener, CallContext {
     const overload = this.service.options.overload as OverloadController;
     const plan = (head.memo as CallPlan | null) ?? this.#planCall(head);
     if (plan.kind !== 'unary' || plan.requestId !== '' || this.#denial !== null) return null;
+    overload.recordTimeout(plan.timeoutMs);
     const cached = overload.lookUp(bytes, start + PREFIX_BYTES, end);
     // Null means that the request has priority and must not be shed. Undefined is a cache miss.
     if (cached === null) return null;
@@ -201,9 +203,7 @@ export class GrpcConnection implements RequestListener, CallContext {
     }
     if (cached !== undefined) return cached;
     const isWithinTurnBudget =
-      overload.isEarlyInTurn ||
-      this.#budgetTurn !== overload.turn ||
-      this.#callsInTurn < overload.callsPerTurn;
+      this.#budgetTurn !== overload.turn || this.#callsInTurn < overload.callsPerTurn;
     if (isWithinTurnBudget || !canShed) return null;
     overload.shedCount++;
     return SHED_RESPONSE;
@@ -230,7 +230,7 @@ export class GrpcConnection implements RequestListener, CallContext {
       this.#callsInTurn = 0;
     }
     this.#callsInTurn++;
-    return overload.isEarlyInTurn || this.#callsInTurn <= overload.callsPerTurn;
+    return this.#callsInTurn <= overload.callsPerTurn;
   }
 
   reportInvalidCall(reason: string): void {

@@ -4,8 +4,11 @@
  * Envoy waits about 20 ms. Without shedding, a process that falls behind works through calls that have already timed
  * out. No response arrives in time, and the proxies fail open for every request.
  *
- * Overload means that the event loop is never idle. Each connection then gets a budget of calls per turn (one iteration
- * of the event loop). The budget shrinks when turns take too long or calls queue up for the counter store. Calls above
+ * Overload starts when callers time out while calls keep the event loop busy. Until a deadline is missed, nothing is
+ * shed, however long a burst or a background task lasts.
+ *
+ * Each connection then gets a budget of calls per turn (one iteration of the event loop). The budget shrinks when the
+ * queue delay, which is a turn plus the wait for the counter store, takes too much of the callers' timeout. Calls above
  * the budget fail immediately. Clients that send few calls stay within the budget.
  */
 import { Http2Counters } from '../http2/counters.ts';
@@ -16,18 +19,29 @@ import { hasEncodedCost, hasReportedEntry } from './reported-costs.ts';
 import { OK_BLOCKS } from './response-blocks.ts';
 import { isRefund, ResponseCache } from './response-cache.ts';
 
-/** The target latency of a call: one turn plus the wait for the counter store. */
-const TARGET_LATENCY_MS = 12;
+/** The target latency of a call, which is one turn plus the wait for the counter store, as a fraction of the timeout. */
+const TARGET_LATENCY_RATIO = 0.6;
 /** The target duration of a turn. A long turn delays every client, even if the counter store has no backlog. */
-const TARGET_TURN_MS = 6;
+const TARGET_TURN_RATIO = 0.3;
 /**
- * The call budget is not enforced for this long at the start of a turn. A few busy connections can then use the time
- * that the other connections do not need.
+ * The ratios apply to the shortest timeout of recent calls, because all calls wait for the same turns. A shorter or
+ * missing timeout counts as Envoy's default, so that one client cannot make the process shed everything.
  */
-const BUDGET_EXEMPT_MS = 3;
-/** Overload starts after this long without idle time. Anything shorter is a burst. */
+const TIMEOUT_MS_MIN = 20;
+/** Longer turns would gain no throughput. */
+const TIMEOUT_MS_MAX = 250;
+/** How long the shortest timeout applies after its last call. */
+const TIMEOUT_TTL_MS = 1000;
+/** Overload starts only after this long without idle time. Anything shorter is a burst, or the backlog of a pause. */
 const ENTER_AFTER_MS = 60;
-/** Overload ends after every sample has shown idle time for this long. A shorter lull may be temporary. */
+/** Overload starts with this many timeouts in one sample. Envoy also cancels a call if its own client disconnects. */
+const ENTER_TIMEOUTS_MIN = 4;
+/**
+ * Overload starts only if reading calls takes this fraction of the time. Otherwise other work keeps the event loop
+ * busy, such as an import, and shedding would not shorten the delay.
+ */
+const READ_FRACTION_MIN = 0.2;
+/** Overload ends after every sample has been calm for this long. A shorter lull may be temporary. */
 const EXIT_AFTER_MS = 200;
 /** The event loop counts as busy if it is idle for less than this fraction of the time. */
 const IDLE_FRACTION_MIN = 0.03;
@@ -56,17 +70,29 @@ const LONG_TIMEOUT_MS = 1000;
 /** Pass to OverloadController to disable overload detection: it reports all time as idle. */
 export const alwaysIdle = (): number => performance.now();
 
+/** Running totals at one moment. The difference between two samples describes the time between them. */
+interface Sample {
+  readonly atMs: number;
+  readonly idleMs: number;
+  readonly readMs: number;
+  readonly timeouts: number;
+  readonly shed: number;
+  readonly cacheHits: number;
+}
+
 export class OverloadController {
   /** True while calls may be shed. */
   isActive = false;
   /** How many calls of each connection are served per turn. */
   callsPerTurn = CALLS_PER_TURN_INITIAL;
-  /** True early in a turn, when `callsPerTurn` does not apply. */
-  isEarlyInTurn = false;
   /** The number of the current turn. */
   turn = 0;
   /** The total number of shed calls. */
   shedCount = 0;
+  /** The total time spent on socket reads, which includes the synchronous work of their calls. */
+  readMs = 0;
+  /** The longest timeout that the targets follow. */
+  timeoutMsMax = TIMEOUT_MS_MAX;
   /** The duration of the last turn; 0 without overload. */
   lastTurnMs = 0;
   /** Called when overload starts or ends. */
@@ -81,19 +107,19 @@ export class OverloadController {
   readonly #idleMs: () => number;
   #counters: Readonly<Http2Counters> = new Http2Counters();
   #nextSampleAtStreamCount = SAMPLE_INTERVAL_CALLS;
-  #sampledMs = 0;
-  #sampledIdleMs = 0;
-  #sampledCacheHits = 0;
+  #sample: Sample = { atMs: 0, idleMs: 0, readMs: 0, timeouts: 0, shed: 0, cacheHits: 0 };
   #busySinceMs = 0;
-  #idleSinceMs = 0;
+  #calmSinceMs = 0;
+  /** The shortest timeout of recent calls. */
+  #timeoutMs = TIMEOUT_MS_MIN;
+  #timeoutSeenMs = Number.NEGATIVE_INFINITY;
   #isInTurn = false;
   #turnStartMs = 0;
   #shedCountAtTurnStart = 0;
-  #streamsClosedAtTurnStart = 0;
+  #turnEndMs = 0;
+  #streamsClosedAtTurnEnd = 0;
   /** Completed calls per millisecond, as a moving average. */
   #callsPerMs = 1;
-  /** The estimated time that the store needs for the calls in flight. */
-  #backlogMs = 0;
 
   /** `idleMs` returns the total idle time of the event loop since the process started. */
   constructor(idleMs = () => performance.eventLoopUtilization().idle) {
@@ -111,6 +137,15 @@ export class OverloadController {
    */
   lookUp(bytes: Uint8Array, start: number, end: number): PreparedResponse | null | undefined {
     return this.#cache.lookUp(bytes, start, end, this.#turnStartMs);
+  }
+
+  /** Call this for each call during overload. `timeoutMs` is 0 if the call has no timeout. */
+  recordTimeout(timeoutMs: number): void {
+    const clampedMs = Math.max(TIMEOUT_MS_MIN, Math.min(timeoutMs, this.timeoutMsMax));
+    const isRecent = this.#turnStartMs - this.#timeoutSeenMs < TIMEOUT_TTL_MS;
+    if (clampedMs > this.#timeoutMs && isRecent) return;
+    this.#timeoutMs = clampedMs;
+    this.#timeoutSeenMs = this.#turnStartMs;
   }
 
   /** Returns true for refunds, reported costs and calls with a long timeout. The request is bytes[start, end). */
@@ -152,36 +187,43 @@ export class OverloadController {
     const { streamsOpened } = this.#counters;
     if (this.isActive) {
       this.#beginTurn(nowMs);
-      this.isEarlyInTurn = nowMs - this.#turnStartMs + this.#backlogMs < BUDGET_EXEMPT_MS;
       return;
     }
     if (streamsOpened < this.#nextSampleAtStreamCount) return;
     this.#nextSampleAtStreamCount = streamsOpened + SAMPLE_INTERVAL_CALLS;
-    if (nowMs - this.#sampledMs < SAMPLE_INTERVAL_MS) return;
-    if (!this.#isBusy(nowMs)) this.#busySinceMs = 0;
+    if (nowMs - this.#sample.atMs < SAMPLE_INTERVAL_MS) return;
+    const change = this.#takeSample(nowMs);
+    if (!isBusy(change) || change.readMs < READ_FRACTION_MIN * change.atMs) this.#busySinceMs = 0;
     else if (this.#busySinceMs === 0) this.#busySinceMs = nowMs;
-    else if (nowMs - this.#busySinceMs >= ENTER_AFTER_MS) this.begin(nowMs);
+    else if (nowMs - this.#busySinceMs >= ENTER_AFTER_MS && change.timeouts >= ENTER_TIMEOUTS_MIN)
+      this.begin(nowMs);
   }
 
-  /** Returns true if the event loop had no idle time since the last sample. */
-  #isBusy(nowMs: number): boolean {
+  /** Returns the change since the last sample. */
+  #takeSample(nowMs: number): Sample {
+    const last = this.#sample;
+    const { readMs, shedCount: shed, cacheHits } = this;
+    const timeouts = this.#counters.streamsAbandoned;
     const idleMs = this.#idleMs();
-    const { cacheHits } = this;
-    const savedMs = (cacheHits - this.#sampledCacheHits) * SAVED_PER_CACHE_HIT_MS;
-    const isBusy =
-      idleMs - this.#sampledIdleMs < IDLE_FRACTION_MIN * (nowMs - this.#sampledMs) + savedMs;
-    this.#sampledCacheHits = cacheHits;
-    this.#sampledMs = nowMs;
-    this.#sampledIdleMs = idleMs;
-    return isBusy;
+    this.#sample = { atMs: nowMs, idleMs, readMs, timeouts, shed, cacheHits };
+    return {
+      atMs: nowMs - last.atMs,
+      idleMs: idleMs - last.idleMs,
+      readMs: readMs - last.readMs,
+      timeouts: timeouts - last.timeouts,
+      shed: shed - last.shed,
+      cacheHits: cacheHits - last.cacheHits,
+    };
   }
 
-  /** Enters overload immediately. Overload ends on its own once there is idle time. */
+  /** Enters overload immediately. Overload ends on its own. */
   begin(nowMs = performance.now()): void {
     if (!this.isActive) this.onChange(true);
     this.isActive = true;
     this.callsPerTurn = CALLS_PER_TURN_INITIAL;
-    this.#idleSinceMs = 0;
+    this.#calmSinceMs = 0;
+    this.#turnEndMs = nowMs;
+    this.#streamsClosedAtTurnEnd = this.#counters.streamsClosed;
     this.#beginTurn(nowMs);
   }
 
@@ -195,7 +237,6 @@ export class OverloadController {
     this.#sparesCosts = this.hasReportedRules();
     this.#turnStartMs = nowMs;
     this.#shedCountAtTurnStart = this.shedCount;
-    this.#streamsClosedAtTurnStart = this.#counters.streamsClosed;
     setImmediate(this.#endTurn);
   }
 
@@ -203,36 +244,41 @@ export class OverloadController {
     const nowMs = performance.now();
     const turnMs = Math.max(nowMs - this.#turnStartMs, 0.01);
     const { streamsClosed, streamsOpened } = this.#counters;
-    const hasShed = this.shedCount > this.#shedCountAtTurnStart;
-    if (hasShed) this.onShed(this.shedCount - this.#shedCountAtTurnStart);
-    const completed =
-      streamsClosed -
-      this.#streamsClosedAtTurnStart -
-      (this.shedCount - this.#shedCountAtTurnStart);
-    this.#callsPerMs += (completed / turnMs - this.#callsPerMs) / 8;
-    this.#backlogMs = (streamsOpened - streamsClosed) / Math.max(this.#callsPerMs, 1);
+    const shed = this.shedCount - this.#shedCountAtTurnStart;
+    if (shed > 0) this.onShed(shed);
+    // The store's replies also complete calls between turns.
+    const completed = streamsClosed - this.#streamsClosedAtTurnEnd - shed;
+    const elapsedMs = Math.max(nowMs - this.#turnEndMs, turnMs);
+    this.#callsPerMs += (completed / elapsedMs - this.#callsPerMs) / 8;
+    this.#streamsClosedAtTurnEnd = streamsClosed;
+    this.#turnEndMs = nowMs;
+    // The estimated time that the store needs for the calls in flight.
+    const backlogMs = (streamsOpened - streamsClosed) / Math.max(this.#callsPerMs, 1);
     this.#isInTurn = false;
     this.lastTurnMs = turnMs;
     this.turn++;
     this.flushCacheHits();
-    const factor = Math.min(
-      TARGET_TURN_MS / turnMs,
-      TARGET_LATENCY_MS / (turnMs + this.#backlogMs),
-    );
+    const factor =
+      this.#timeoutMs *
+      Math.min(TARGET_TURN_RATIO / turnMs, TARGET_LATENCY_RATIO / (turnMs + backlogMs));
     if (factor < 1)
       this.callsPerTurn = Math.max(
         CALLS_PER_TURN_MIN,
         this.callsPerTurn * Math.max(factor, SHRINK_FACTOR_MIN),
       );
-    else if (hasShed)
+    else if (shed > 0)
       this.callsPerTurn = Math.min(
         CALLS_PER_TURN_MAX,
         this.callsPerTurn * Math.min(factor, GROWTH_FACTOR_MAX),
       );
-    if (nowMs - this.#sampledMs < SAMPLE_INTERVAL_MS) return;
-    if (this.#isBusy(nowMs)) this.#idleSinceMs = 0;
-    else if (this.#idleSinceMs === 0) this.#idleSinceMs = nowMs;
-    else if (nowMs - this.#idleSinceMs >= EXIT_AFTER_MS) this.#end();
+    if (nowMs - this.#sample.atMs < SAMPLE_INTERVAL_MS) return;
+    const change = this.#takeSample(nowMs);
+    // A background task can keep the event loop busy long after a flood.
+    const hasExcessCalls =
+      change.shed + change.cacheHits > 0 || change.timeouts >= ENTER_TIMEOUTS_MIN;
+    if (isBusy(change) && hasExcessCalls) this.#calmSinceMs = 0;
+    else if (this.#calmSinceMs === 0) this.#calmSinceMs = nowMs;
+    else if (nowMs - this.#calmSinceMs >= EXIT_AFTER_MS) this.#end();
   };
 
   #end(): void {
@@ -242,4 +288,9 @@ export class OverloadController {
     this.#cache.clear();
     this.#busySinceMs = 0;
   }
+}
+
+/** Returns true if the event loop had no idle time between two samples. */
+function isBusy({ atMs, idleMs, cacheHits }: Sample): boolean {
+  return idleMs < IDLE_FRACTION_MIN * atMs + cacheHits * SAVED_PER_CACHE_HIT_MS;
 }

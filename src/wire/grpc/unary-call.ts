@@ -150,6 +150,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
 
   #handleDuringOverload(message: Uint8Array, overload: OverloadController): void {
     const { length } = message;
+    overload.recordTimeout(this.#plan.timeoutMs);
     const cached = overload.lookUp(message, 0, length);
     if (cached !== undefined && cached !== null && this.requestId === '') {
       this.#stream.sender.sendResponse(this.#stream, cached, cached.message, NO_MESSAGE);

@@ -134,6 +134,7 @@ export class ConnectionState implements SenderListener {
   }
 
   onCanceled(stream: Http2Stream): void {
+    this.counters.streamsAbandoned++;
     this.resetStream(stream.id, ErrorCode.CANCEL);
     this.finishIfDrained();
   }

@@ -15,6 +15,8 @@ export class Http2Counters {
   streamsRefused = 0;
   /** Streams that the peer reset. */
   streamsReset = 0;
+  /** Streams that the peer reset before or after their response, or whose deadline passed. Most are timeouts. */
+  streamsAbandoned = 0;
   /** Streams that the server reset because the peer violated the protocol or a limit. */
   streamsFailed = 0;
   /** Timeouts: a request, a response or a socket write made no progress for too long. */

@@ -89,7 +89,10 @@ export class RequestFrames {
       head === null || head.contentLength >= 0
         ? null
         : (this.#listener.findPreparedResponse?.(head, bytes, bodyStart, bodyEnd) ?? null);
-    if (response === null || !(response === NO_RESPONSE || sender.sendPrepared(streamId, response))) {
+    if (
+      response === null ||
+      !(response === NO_RESPONSE || sender.sendPrepared(streamId, response))
+    ) {
       // Decoding may have changed the HPACK table, so the normal path must not read the HEADERS frame again.
       this.#onRequest(streamId, head, false);
       return headEnd;
@@ -182,6 +185,7 @@ export class RequestFrames {
    */
   #handleReset(stream: Http2Stream | undefined, id: number): void {
     const state = this.#state;
+    state.counters.streamsAbandoned++;
     if (stream === undefined) {
       state.streams.recent.markUnread(id, state.sender);
       state.countFlood(Flood.LATE_RESET);

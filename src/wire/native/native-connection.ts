@@ -241,8 +241,10 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
 
   #onData(chunk: Buffer): void {
     const nowMs = performance.now();
-    this.#shared.overload.poll(nowMs);
+    const { overload } = this.#shared;
+    overload.poll(nowMs);
     const end = this.#http2.receive(chunk, nowMs);
+    overload.readMs += performance.now() - nowMs;
     if (end < chunk.length) this.#remainder = chunk.subarray(end);
     if (this.#http2.isFinished) this.#closeWriteSide();
     if (this.#isTls || end >= LARGE_CHUNK_BYTES) this.#chargeReadBudget(end);

@@ -1,6 +1,7 @@
 /** Tests load shedding on an in-memory connection, with the frames that real clients send. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { OverloadController } from '../../../src/wire/grpc/overload.ts';
+import { Http2Counters } from '../../../src/wire/http2/counters.ts';
 import {
   ACK,
   bodyFrame,
@@ -323,38 +324,41 @@ describe('during overload', () => {
 });
 
 describe('overload detection', () => {
-  /** Simulates a process that receives 2,000 calls per 20 ms and is idle for the given fraction of the time. */
-  function simulateLoad(idleFraction: number): {
-    overload: OverloadController;
-    advance(ms: number): void;
-  } {
-    let idleMs = 0;
-    let nowMs = 1000;
-    const counters = { streamsOpened: 0, streamsClosed: 0 };
-    const overload = new OverloadController(() => idleMs);
-    overload.setCounters(counters as never);
-    const advance = (ms: number): void => {
-      for (const end = nowMs + ms; nowMs < end; nowMs += 20) {
-        counters.streamsOpened += 2000;
-        idleMs += 20 * idleFraction;
-        overload.poll(nowMs);
-      }
-    };
-    return { overload, advance };
+  interface Load {
+    /** The fractions of the time that the process is idle, and that it spends on reading calls. */
+    readonly idle?: number;
+    readonly reading?: number;
+    /** Of each 2,000 calls. */
+    readonly timeouts?: number;
   }
 
-  it('starts after about 100 ms without idle time, and not earlier', () => {
-    const { overload, advance } = simulateLoad(0);
-    advance(40);
-    expect(overload.isActive).toBe(false);
-    advance(200);
-    expect(overload.isActive).toBe(true);
+  /** Simulates a process that receives 2,000 calls per 20 ms. Returns true if it is overloaded after `ms`. */
+  function isOverloadedAfter(ms: number, { idle = 0, reading = 0.5, timeouts = 100 }: Load = {}) {
+    let idleMs = 0;
+    const counters = new Http2Counters();
+    const overload = new OverloadController(() => idleMs);
+    overload.setCounters(counters);
+    for (let nowMs = 20; nowMs <= ms; nowMs += 20) {
+      counters.streamsOpened += 2000;
+      counters.streamsAbandoned += timeouts;
+      idleMs += 20 * idle;
+      overload.readMs += 20 * reading;
+      overload.poll(nowMs);
+    }
+    return overload.isActive;
+  }
+
+  it('starts after about 100 ms of timeouts without idle time, and not earlier', () => {
+    expect(isOverloadedAfter(60)).toBe(false);
+    expect(isOverloadedAfter(100)).toBe(true);
   });
 
-  it('never starts while there is idle time', () => {
-    const { overload, advance } = simulateLoad(0.1);
-    advance(10_000);
-    expect(overload.isActive).toBe(false);
+  it.each<[string, Load]>([
+    ['there is idle time', { idle: 0.1 }],
+    ['only a few calls are canceled', { timeouts: 3 }],
+    ['other work takes most of the time', { reading: 0.15 }],
+  ])('never starts while %s', (_, load) => {
+    expect(isOverloadedAfter(10_000, load)).toBe(false);
   });
 
   it.each([

@@ -1,0 +1,87 @@
+/** Compares the listener with and without overload control, on a simulated clock. */
+import { describe, expect, it } from 'vitest';
+import type { Outcomes } from './proxy-socket.ts';
+import { CAPACITY_PER_MS, type Client, type Scenario, simulate } from './simulate.ts';
+
+const STORE_MS = 1;
+const POLITE: Client = { connections: 1, timeoutMs: 20, load: () => 0.01 };
+
+const computeTimelyRatio = ({ timely, shed, late }: Outcomes): number =>
+  timely / (timely + shed + late);
+
+/** Each disturbance is sized by the timeout, so that it takes over half of it but makes no call late. */
+const SURVIVABLE: Readonly<Record<string, (timeoutMs: number) => Scenario>> = {
+  'background work': (timeoutMs) => ({
+    clients: [{ connections: 2, timeoutMs, load: () => 0.2 }],
+    backgroundMs: Math.min(timeoutMs / 5, 40),
+    durationMs: 600,
+  }),
+  'a burst': (timeoutMs) => ({
+    clients: [{ connections: 32, timeoutMs, load: (nowMs) => (nowMs < timeoutMs / 8 ? 2.5 : 0.2) }],
+    durationMs: 100 + timeoutMs / 4,
+  }),
+  'a pause': (timeoutMs) => ({
+    clients: [{ connections: 16, timeoutMs, load: () => 0.4 }],
+    pausesAtMs: [50],
+    pauseMs: timeoutMs * 0.5,
+    durationMs: 200 + timeoutMs,
+  }),
+};
+
+describe.each([
+  ['plain', false],
+  ['traced', true],
+])('%s calls', (_, isTraced) => {
+  describe.each([20, 100, 1000])('with a timeout of %i ms', (timeoutMs) => {
+    it.each(Object.entries(SURVIVABLE))('are all answered during %s', (_name, build) => {
+      const scenario = { ...build(timeoutMs), isTraced, storeMs: STORE_MS };
+      const without = simulate(scenario, false);
+      expect(without.outcomes).toMatchObject([{ shed: 0, late: 0 }]);
+      expect(simulate(scenario)).toEqual(without);
+    });
+
+    it('are answered near capacity during a flood', () => {
+      const flood = { connections: 4, timeoutMs, load: () => 4 };
+      const { outcomes, isOverloaded } = simulate({
+        clients: [flood, POLITE],
+        isTraced,
+        storeMs: STORE_MS,
+        measuredFromMs: 700,
+        durationMs: 1000,
+      });
+      const [flooding, polite] = outcomes as [Outcomes, Outcomes];
+      expect(isOverloaded).toBe(true);
+      // Trace headers must be decoded even for a shed call.
+      expect(flooding.timely / 300 / CAPACITY_PER_MS).toBeGreaterThan(isTraced ? 0.5 : 0.8);
+      // Calls with a timeout of 1 s are never shed, and so delay the other clients.
+      if (timeoutMs === 1000) expect(flooding.shed).toBe(0);
+      else expect(computeTimelyRatio(polite)).toBe(1);
+    });
+  });
+});
+
+it('sheds nothing if background work makes calls late', () => {
+  const clients = [{ connections: 2, timeoutMs: 20, load: () => 0.2 }];
+  const scenario = { clients, backgroundMs: 7, storeMs: STORE_MS, durationMs: 1000 };
+  const without = simulate(scenario, false);
+  expect(without.outcomes[0]?.late).toBeGreaterThan(1000);
+  expect(simulate(scenario)).toEqual(without);
+});
+
+it('uses a long timeout to wait for a distant store during a flood', () => {
+  const clients = [{ connections: 16, timeoutMs: 100, load: () => 2 }];
+  const { outcomes } = simulate({ clients, storeMs: 25, measuredFromMs: 1500, durationMs: 2000 });
+  expect((outcomes[0]?.timely ?? 0) / 500 / CAPACITY_PER_MS).toBeGreaterThan(0.8);
+});
+
+it('ends the overload after a flood, although background work continues', () => {
+  const load = (nowMs: number): number => (nowMs < 300 ? 4 : 0.2);
+  const clients = [{ connections: 4, timeoutMs: 20, load }];
+  expect(
+    simulate({ clients, backgroundMs: 2, measuredFromMs: 600, durationMs: 1000 }),
+  ).toMatchObject({
+    wasOverloaded: true,
+    isOverloaded: false,
+    outcomes: [{ shed: 0, late: 0 }],
+  });
+});
