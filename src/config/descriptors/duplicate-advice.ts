@@ -40,8 +40,15 @@ export function adviseOnDuplicate(key: string, first: Sibling, second: Sibling):
     steps.push('keep only one of the limits');
   else if (first.hasRateLimit && second.hasRateLimit)
     steps.push('list both limits under rate_limits');
-  return [`Merge the two '${key}' descriptors`, ...steps].join(', and ');
+  const merged = [`the two '${key}' descriptors`, ...steps].join(', and ');
+  // Merged limits count the same requests, so a limit for failed logins would lock out every visitor.
+  return hasLimit(first) && hasLimit(second)
+    ? `If the limits count different requests, nest one under a separate descriptor, and send that with a generic_key action. Otherwise, merge ${merged}`
+    : `Merge ${merged}`;
 }
+
+const hasLimit = ({ hasRateLimit, hasConcurrent }: Sibling): boolean =>
+  hasRateLimit || hasConcurrent;
 
 function isIncompatible(sibling: Sibling, other: Sibling): boolean {
   if (sibling.isUnlimited) return other.hasRateLimit || other.hasConcurrent;

@@ -8,17 +8,19 @@ const DISK = `descriptors: [{ key: kind, value: disk, ${MONTHLY} }]`;
 const CPU = `descriptors: [{ key: kind, value: cpu, ${HOURLY} }]`;
 const SLOTS = 'concurrent: { requests: 2, expires: 5m }';
 const MERGE = "Merge the two 'team' descriptors";
+const SEPARATE =
+  "If the limits count different requests, nest one under a separate descriptor, and send that with a generic_key action. Otherwise, merge the two 'team' descriptors";
 const LISTS = 'and combine their nested descriptors';
 const LIMITS = 'and list both limits under rate_limits';
 
 test.each([
   [DISK, CPU, `${MERGE}, ${LISTS}`],
-  [MONTHLY, HOURLY, `${MERGE}, ${LIMITS}`],
-  [`${MONTHLY}, ${DISK}`, `${HOURLY}, ${CPU}`, `${MERGE}, ${LISTS}, ${LIMITS}`],
+  [MONTHLY, HOURLY, `${SEPARATE}, ${LIMITS}`],
+  [`${MONTHLY}, ${DISK}`, `${HOURLY}, ${CPU}`, `${SEPARATE}, ${LISTS}, ${LIMITS}`],
   [MONTHLY, CPU, MERGE],
-  [MONTHLY, SLOTS, MERGE],
-  [SLOTS, SLOTS, `${MERGE}, and keep only one of the limits`],
-  [MONTHLY, 'rate_limit: { unlimited: true }', `${MERGE}, and keep only one of the limits`],
+  [MONTHLY, SLOTS, SEPARATE],
+  [SLOTS, SLOTS, `${SEPARATE}, and keep only one of the limits`],
+  [MONTHLY, 'rate_limit: { unlimited: true }', `${SEPARATE}, and keep only one of the limits`],
   [
     `values: [a, b], ${MONTHLY}`,
     `value: b, ${HOURLY}`,
