@@ -1,35 +1,57 @@
-/** The input and the table of `weir check --envoy`. */
+/** Reads the input of `weir check --envoy`, and runs the check. */
 import { createReadStream, statSync } from 'node:fs';
+import { resolve } from 'node:path';
 import type { CheckedLimits } from '../config/check-limits.ts';
+import { listFiles, WalkError } from '../config/files/directory-walk.ts';
 import { decodeFile, formatFsError, type LimitsFile } from '../config/files/read-limits-file.ts';
 import { formatProblem } from '../config/problem.ts';
-import type { DescriptorReport, EnvoyReport, RouteReport } from '../envoy-check/check-envoy.ts';
+import type { EnvoyReport } from '../envoy-check/check-envoy.ts';
+import type { IsAllowed } from '../envoy-check/findings.ts';
+import type { EnvoyFile } from '../envoy-check/inventory.ts';
 import { CommandError } from './errors.ts';
 import { readAtMost, STANDARD_INPUT } from './limits-input.ts';
-import { formatTable } from './table.ts';
 
 /** The total for all files: about 300,000 routes of a dump. */
 export const ENVOY_BYTES_MAX = 256 * 2 ** 20;
-/** Every row is padded to the longest cell, so one huge name would otherwise multiply the output. */
-const TABLE_WIDTH_MAX = 400;
 
 /** `input` is the file that the path `-` stands for. */
 export async function checkEnvoyFiles(
   paths: readonly string[],
-  limits: CheckedLimits,
+  limits: CheckedLimits | null,
   input: LimitsFile | undefined,
+  isAllowed: IsAllowed,
 ): Promise<EnvoyReport> {
-  const files = [];
+  const files = new Map<string, EnvoyFile>();
   let bytesLeft = ENVOY_BYTES_MAX;
-  for (const path of new Set(paths)) {
-    const file =
-      path === STANDARD_INPUT ? (input as LimitsFile) : await readEnvoyFile(path, bytesLeft);
-    if ('problem' in file) throw new CommandError(formatProblem(file.problem));
-    bytesLeft -= file.text.length;
-    files.push(file);
+  for (const named of paths) {
+    const found = named === STANDARD_INPUT ? null : listDirectory(named);
+    for (const path of found ?? [named]) {
+      if (files.has(resolve(path))) continue;
+      const file =
+        path === STANDARD_INPUT ? (input as LimitsFile) : await readEnvoyFile(path, bytesLeft);
+      if ('problem' in file) throw new CommandError(formatProblem(file.problem));
+      bytesLeft -= file.text.length;
+      files.set(resolve(path), { ...file, isOptional: found !== null });
+    }
   }
   const { checkEnvoy } = await import('../envoy-check/check-envoy.ts');
-  return checkEnvoy(files, limits);
+  return checkEnvoy([...files.values()], limits, isAllowed);
+}
+
+/** Returns the YAML and JSON files at any depth, or null if the path is not a directory. */
+function listDirectory(path: string): string[] | null {
+  let files: string[];
+  try {
+    if (!statSync(path).isDirectory()) return null;
+    files = listFiles({ path, ignoreDotFiles: true }).filter((file) =>
+      /\.(?:ya?ml|json)$/i.test(file),
+    );
+  } catch (error) {
+    const cause = error instanceof WalkError ? error.message : formatFsError(error, path, 'file');
+    throw new CommandError(`${path}: ${cause}`);
+  }
+  if (files.length === 0) throw new CommandError(`${path}: the directory has no YAML or JSON file`);
+  return files;
 }
 
 /** The path may be a pipe, as in `--envoy <(curl ...)`. */
@@ -45,45 +67,4 @@ async function readEnvoyFile(path: string, bytesMax: number): Promise<LimitsFile
   throw new CommandError(
     `${path}: the Envoy configuration exceeds ${ENVOY_BYTES_MAX / 2 ** 20} MiB. Check one proxy at a time, or compact the dump with jq -c`,
   );
-}
-
-export function formatRoutes(routes: readonly RouteReport[]): string[] {
-  if (routes.length === 0) return [];
-  const rows = routes.flatMap(({ listener, virtualHost, route, descriptors, unverified }) => {
-    const cells = descriptors.map(formatDescriptor);
-    if (unverified > 0) cells.push(['?', '?', 'not verified']);
-    if (cells.length === 0) cells.push(['-', '-', 'no limit']);
-    return cells.map((rest) => [listener, virtualHost, route, ...rest]);
-  });
-  return [
-    ...formatTable(
-      ['LISTENER', 'HOST', 'ROUTE', 'DOMAIN', 'DESCRIPTOR', 'LIMITS'],
-      rows,
-      TABLE_WIDTH_MAX,
-    ),
-    '',
-  ];
-}
-
-function formatDescriptor({
-  domain,
-  descriptor,
-  afterResponse,
-  suppliesLimit,
-  limits,
-  limitCount,
-  partial,
-}: DescriptorReport): string[] {
-  const texts = limits.map(
-    ({ rule, limit, shadowMode }) =>
-      `${limit}${shadowMode ? ' in shadow mode' : ''}${limitCount > 1 || partial ? ` (${rule})` : ''}`,
-  );
-  if (limitCount > limits.length) texts.push(`and ${limitCount - limits.length} more`);
-  if (partial) texts.push('otherwise no limit');
-  if (suppliesLimit) texts.unshift('supplied by Envoy');
-  return [
-    domain,
-    afterResponse ? `${descriptor} (after the response)` : descriptor,
-    texts.join(', ') || 'no limit',
-  ];
 }

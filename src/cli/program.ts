@@ -74,10 +74,8 @@ function configureCommand(command: Command, spec: CommandSpec): void {
   for (const [name, { help, optional, variadic, choices }] of Object.entries(
     spec.arguments ?? {},
   )) {
-    const argument = new Argument(
-      optional ? `[${name}]` : `<${name}${variadic ? '...' : ''}>`,
-      help,
-    );
+    const label = variadic ? `${name}...` : name;
+    const argument = new Argument(optional ? `[${label}]` : `<${label}>`, help);
     command.addArgument(choices ? argument.choices(choices) : argument);
   }
   for (const [name, option] of Object.entries(spec.options ?? {})) {

@@ -24,6 +24,8 @@ export interface Problem {
   readonly reference: string;
   readonly severity: Severity;
   readonly stage: Stage;
+  /** Only `weir check` reports problems with a code. docs/guides/checking-envoy.md lists the codes. */
+  readonly code?: string;
 }
 
 /** The maximum number of problems reported for one file or one load, which caps log volume and memory. */

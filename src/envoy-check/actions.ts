@@ -1,4 +1,5 @@
 /** Predicts the descriptor that the actions of a `rate_limits` item produce. */
+import type { Condition, ValueRange } from './conditions.ts';
 import type { Findings } from './findings.ts';
 import { Message, toSnakeCase } from './message.ts';
 
@@ -11,6 +12,15 @@ export interface PredictedEntry {
   readonly action: string;
   /** The request header that supplies the value, in lowercase, or ''. */
   readonly header: string;
+  /** Absent if the action can produce any value. */
+  readonly range?: ValueRange | undefined;
+}
+
+/** What a route determines about its requests. */
+interface RouteFacts {
+  /** '' if the cluster is unknown. */
+  readonly cluster: string;
+  readonly conditions: readonly Condition[];
 }
 
 /** The actions that send their `descriptor_value`, with their default keys. */
@@ -34,13 +44,13 @@ const KEYED_ACTIONS = new Set([
 ]);
 const FORMAT_STRING = /%[A-Z_]{3,}(?:%|\()/;
 
-/** Returns null, and reports why, if the descriptor is unknown. `cluster` is the route's cluster, or ''. */
+/** Returns null, and reports why, if the descriptor is unknown. */
 export function predictEntries(
   item: Message,
-  cluster: string,
+  route: RouteFacts,
   findings: Findings,
 ): PredictedEntry[] | null {
-  const entries = item.getList('actions').map((action) => predictEntry(action, cluster, findings));
+  const entries = item.getList('actions').map((action) => predictEntry(action, route, findings));
   if (!entries.every((entry) => entry !== null)) return null;
   if (entries.length > 0) return entries;
   findings.add(
@@ -53,7 +63,7 @@ export function predictEntries(
 
 function predictEntry(
   message: Message,
-  cluster: string,
+  { cluster, conditions }: RouteFacts,
   findings: Findings,
 ): PredictedEntry | null {
   const [[name, options] = ['', null], ...others] = Object.entries(message.fields);
@@ -101,7 +111,34 @@ function predictEntry(
   const isOptional =
     (settings.isTrue('skip_if_absent') || settings.isTrue('skip_if_error')) &&
     settings.getText('default_value') === '';
-  return { key, value, isOptional, action, header };
+  const range = findRange(action, settings, conditions);
+  return {
+    key,
+    value,
+    isOptional,
+    action: isJwtClaim(settings) ? 'jwt_claim' : action,
+    header,
+    range,
+  };
+}
+
+const isJwtClaim = ({ type }: Message): boolean => type.endsWith('.jwt_claim.v3.Descriptor');
+
+function findRange(
+  action: string,
+  settings: Message,
+  all: readonly Condition[],
+): ValueRange | undefined {
+  if (action === 'masked_remote_address') {
+    const v4Bits = Number(settings.getText('v4_prefix_mask_len') || 32);
+    const v6Bits = Number(settings.getText('v6_prefix_mask_len') || 128);
+    return { kind: 'network', v4Bits, v6Bits };
+  }
+  if (action !== 'request_headers' || settings.has('default_value')) return undefined;
+  const header = settings.getText('header_name').toLowerCase();
+  // A matcher sees all values of a repeated header, but the action sends only the first. Pseudo-headers never repeat.
+  if (!header.startsWith(':')) return undefined;
+  return { kind: 'header', header, conditions: all.filter((own) => own.header === header) };
 }
 
 /** Returns undefined for an unknown action. */
@@ -109,7 +146,11 @@ function findKey(action: string, options: Message, settings: Message): string | 
   const key = settings.getText('descriptor_key');
   if (SELF_NAMED_ACTIONS.has(action)) return action;
   if (CONSTANT_ACTIONS.has(action)) return key || CONSTANT_ACTIONS.get(action);
-  if (KEYED_ACTIONS.has(action) || settings.type.endsWith('.expr.v3.Descriptor')) return key;
+  if (
+    KEYED_ACTIONS.has(action) ||
+    /\.rate_limit_descriptors\.\w+\.v3\.Descriptor$/.test(settings.type)
+  )
+    return key;
   return settings.type.endsWith('Input') ? options.getText('name') : undefined;
 }
 
@@ -120,19 +161,6 @@ export function readStaticEntries(descriptor: Message): PredictedEntry[] {
     const value = FORMAT_STRING.test(text) ? null : text;
     return { key: entry.getText('key'), value, isOptional: false, action: '', header: '' };
   });
-}
-
-/** Whether one action requires the headers that another forbids. */
-export function hasContradiction(item: Message): boolean {
-  const tests = item
-    .getList('actions')
-    .flatMap((action) => action.getChild('header_value_match') ?? []);
-  const list = (isInverted: boolean): string[] =>
-    tests
-      .filter((test) => test.isFalse('expect_match') === isInverted)
-      .map((test) => JSON.stringify(test.get('headers')));
-  const forbidden = new Set(list(true));
-  return list(false).some((headers) => forbidden.has(headers));
 }
 
 /** Returns text such as `route=login,[team=*],user=*`. Brackets mark an optional entry. */

@@ -8,6 +8,7 @@ import { NodeKind, type RuleNode } from '../core/rules/rule-node.ts';
 import { compileWildcard } from '../core/rules/wildcard.ts';
 import { stripSlotToken } from '../limiter/in-flight.ts';
 import type { PredictedEntry } from './actions.ts';
+import { findMismatch } from './conditions.ts';
 
 export interface Reach {
   readonly rules: readonly Rule[];
@@ -19,6 +20,8 @@ export interface Reach {
 
 /** Each hint searches all rules. */
 const HINTS_MAX = 50;
+/** Each route has its own range of paths. Beyond this much work, ranges are ignored and matches are shared. */
+const RANGE_STEPS_MAX = 2_000_000;
 const ANY_KEY = '*';
 /** Stands for a value from the request that no rule lists. */
 const UNLISTED_VALUE = '\0';
@@ -26,6 +29,8 @@ const UNLISTED_VALUE = '\0';
 export class DomainReach {
   readonly rules: DomainRules;
   readonly reached = new Set<Rule>();
+  /** Why a descriptor that has a rule's keys cannot have its values. */
+  readonly mismatches = new Map<Rule, string>();
   /** The number of nodes visited so far. The caller limits it. */
   steps = 0;
   readonly #results = new Map<string, Reach>();
@@ -41,7 +46,11 @@ export class DomainReach {
   }
 
   /** Also records the rules in `reached`. */
-  match(entries: readonly PredictedEntry[], isRefund: boolean): Reach {
+  match(predicted: readonly PredictedEntry[], isRefund: boolean): Reach {
+    const entries =
+      this.steps < RANGE_STEPS_MAX
+        ? predicted
+        : predicted.map((entry) => ({ ...entry, range: undefined }));
     const id = JSON.stringify([isRefund, entries]);
     const known = this.#results.get(id);
     if (known !== undefined) return known;
@@ -49,16 +58,30 @@ export class DomainReach {
     const nodes = this.#findNodes(stripped);
     const unlisted = stripped.map((entry) => ({ ...entry, value: entry.value ?? UNLISTED_VALUE }));
     const rules = nodes
+      .filter((node) => this.#canMatch(node, stripped))
       .flatMap((node) => [node, ...node.additionalNodes])
       .flatMap(({ rule }) => rule ?? []);
     for (const rule of rules) this.reached.add(rule);
     const result = {
       rules,
-      isExpected: rules.length > 0 || nodes.some((node) => node.children().next().done),
+      // Gateways copy one list to every route, including routes whose paths have no rule.
+      isExpected: nodes.some((node) => node.rule !== null || node.children().next().done),
       isPartial: rules.length > 0 && this.#findNodes(unlisted).every(({ rule }) => rule === null),
     };
     this.#results.set(id, result);
     return result;
+  }
+
+  #canMatch(leaf: RuleNode, entries: readonly PredictedEntry[]): boolean {
+    for (let node = leaf; node.parent !== null; node = node.parent) {
+      const { spec } = node;
+      const [entry, repeat] = entries.filter(({ key }) => key === spec.key);
+      const reason = entry?.range && repeat === undefined ? findMismatch(entry.range, spec) : null;
+      if (reason === null) continue;
+      if (leaf.rule !== null) this.mismatches.set(leaf.rule, reason);
+      return false;
+    }
+    return true;
   }
 
   /** Removes the entries that the limiter removes before it matches. */

@@ -18,11 +18,35 @@ const HEADER_EVASIONS: ReadonlyMap<string, string> = new Map([
   ],
 ]);
 
+/** A regular expression allows a query string if it mentions `?`, or ends with a repetition that can match one. */
+const QUERY_PATTERN = /\\\?|\[[^\]^]*\?|(?:\.|\\S|\[\^[^\]?]*\])[*+][)?$]*$/;
+
+/** Finds a matcher for `:path` that a query string defeats. */
+export function findMatcherEvasion(item: Message): string | undefined {
+  const isDefeated = item
+    .getList('actions')
+    .flatMap((action) => action.getChild('header_value_match') ?? [])
+    .filter((test) => !test.isFalse('expect_match'))
+    .flatMap((test) => test.getList('headers'))
+    .filter((matcher) => matcher.getText('name') === ':path' && !matcher.isTrue('invert_match'))
+    .some((matcher) => {
+      const strings = matcher.getChild('string_match');
+      const regex = strings?.getChild('safe_regex') ?? matcher.getChild('safe_regex_match');
+      if (regex !== undefined) return !QUERY_PATTERN.test(regex.getText('regex'));
+      return ['exact', 'suffix'].some((kind) => strings?.has(kind) || matcher.has(`${kind}_match`));
+    });
+  return isDefeated
+    ? ':path includes the query string, so adding ?x=1 evades this matcher. Use a generic_key on a route of its own'
+    : undefined;
+}
+
 export function findEvasion(
   { key, action, header }: PredictedEntry,
   manager: Message | undefined,
   { requiredKeys }: DomainRules,
 ): string | undefined {
+  if (action === 'jwt_claim')
+    return 'the jwt_claim action does not verify the token, so a client can choose its claims. Put jwt_authn first, with forward: true';
   if (action.includes('remote_address')) {
     if (
       manager === undefined ||

@@ -6,6 +6,8 @@ export interface Clusters {
   readonly byName: Map<string, Message>;
   /** False if the proxy has other clusters that the input doesn't show. */
   isComplete: boolean;
+  /** Returns how a cluster contradicts a Service in the input, or null. Only patches have this check. */
+  readonly findMismatch?: (name: string) => string | null;
 }
 
 /** The filters that a request passes, and its possible routes. Every kind of input is reduced to chains. */
@@ -17,12 +19,21 @@ export interface Chain {
   /** Absent if `filters` are network filters. */
   readonly routeConfig?: Message;
   readonly clusters: Clusters;
+  /** For patches: `filters` run before all of the gateway's own filters. */
+  readonly runsFirst?: boolean;
+  readonly isEnvoyGateway?: boolean;
+  /** The chain may have a rate limit filter that the check cannot interpret. */
+  readonly hasHiddenFilter?: boolean;
 }
 
 export interface RateLimitFilter {
+  /** The element of the chain's `filters`. */
+  readonly message: Message;
   readonly name: string;
   readonly config: Message;
   readonly isDisabled: boolean;
+  /** A matcher can skip the filter. */
+  readonly isConditional: boolean;
   /** The cluster or address that the filter calls. */
   readonly service: string;
 }
@@ -33,12 +44,16 @@ const UNITS_PER_PERCENT: ReadonlyMap<string, number> = new Map([
   ['MILLION', 10_000],
 ]);
 
+/** The cluster in which Envoy Gateway runs the rate limit service of its policies. */
+export const GATEWAY_CLUSTER = 'ratelimit_cluster';
 export const FILTER_TYPE = /\.rate_?limit\.v\d\w*\.RateLimit$/;
 
 /** Returns null for any other kind of filter. Before Envoy's v3 API, only the name identified a filter. */
 export function readFilter(filter: Message): RateLimitFilter | null {
   const name = filter.getText('name');
-  const config = filter.getChild('typed_config') ?? filter.getChild('config');
+  const outer = filter.getChild('typed_config') ?? filter.getChild('config');
+  const isConditional = outer?.type.endsWith('.ExtensionWithMatcher') === true;
+  const config = isConditional ? outer?.getChild('extension_config', 'typed_config') : outer;
   if (config === undefined) return null;
   if (!(config.type === '' ? /\.rate_?limit$/.test(name) : FILTER_TYPE.test(config.type)))
     return null;
@@ -46,7 +61,8 @@ export function readFilter(filter: Message): RateLimitFilter | null {
   const service =
     grpc?.getChild('envoy_grpc')?.getText('cluster_name') ??
     grpc?.getChild('google_grpc')?.getText('target_uri');
-  return { name, config, isDisabled: filter.isTrue('disabled'), service: service ?? '' };
+  const isDisabled = filter.isTrue('disabled');
+  return { message: filter, name, config, isDisabled, isConditional, service: service ?? '' };
 }
 
 export function checkFilter(filter: RateLimitFilter, chain: Chain, findings: Findings): void {
@@ -64,6 +80,12 @@ export function checkFilter(filter: RateLimitFilter, chain: Chain, findings: Fin
       'invalid',
       last,
       'the rate limit filter is last, so Envoy rejects the listener. Move the filter before the router',
+    );
+  if (filter.isConditional)
+    findings.add(
+      'assumed',
+      filter.message,
+      'the requests for which this matcher skips the filter are not limited',
     );
   const type = config.getText('request_type');
   if (type === 'internal' || type === 'external')
@@ -89,7 +111,7 @@ export function checkFilter(filter: RateLimitFilter, chain: Chain, findings: Fin
 
 function checkCluster(
   { config, service }: RateLimitFilter,
-  { clusters, manager }: Chain,
+  { clusters, manager, isEnvoyGateway }: Chain,
   findings: Findings,
 ): void {
   const reference = config.getChild('rate_limit_service', 'grpc_service', 'envoy_grpc');
@@ -97,6 +119,13 @@ function checkCluster(
   const cluster = clusters.byName.get(service);
   const effect = `so every call fails and ${config.isTrue('failure_mode_deny') ? 'clients get an error' : 'nothing is limited'}`;
   const isFromIstio = service.startsWith('outbound|');
+  const mismatch = clusters.findMismatch?.(service);
+  if (mismatch)
+    findings.add(
+      'cluster-address',
+      cluster ?? reference,
+      `every call fails, because the cluster '${service}' ${mismatch}`,
+    );
   if (cluster !== undefined) {
     const fix = isFromIstio
       ? "Set appProtocol: grpc on the Service's port"
@@ -112,6 +141,12 @@ function checkCluster(
       'cluster',
       reference,
       `the cluster '${service}' does not exist, ${effect}. Add the cluster, or correct cluster_name`,
+    );
+  else if (service === GATEWAY_CLUSTER && isEnvoyGateway)
+    findings.add(
+      'assumed',
+      reference,
+      `Envoy Gateway adds '${service}' only while a BackendTrafficPolicy of this Gateway has a global limit. Without one, every call fails`,
     );
   else if (manager !== undefined || !isFromIstio)
     findings.add(

@@ -1,7 +1,10 @@
 /** What the check reports. docs/guides/checking-envoy.md explains each code. */
 import type { Location } from './message.ts';
 
-/** An error is certainly broken. A warning may be intended, or explained by another proxy. A note never fails the check. */
+/**
+ * An error is certainly broken. A warning may be intended, or explained by another proxy. A note never fails the check.
+ * Pipelines name the codes in `--allow`, so a released code must not change.
+ */
 export const SEVERITIES = {
   unreadable: 'error',
   invalid: 'error',
@@ -12,20 +15,35 @@ export const SEVERITIES = {
   'no-rule': 'warning',
   unreached: 'warning',
   'never-sent': 'warning',
+  'missing-input': 'warning',
+  unpaired: 'warning',
+  'patch-ignored': 'warning',
+  'cluster-address': 'warning',
   'counted-twice': 'warning',
   'required-key': 'warning',
   unverified: 'warning',
   evasion: 'note',
   assumed: 'note',
 } as const;
-type Code = keyof typeof SEVERITIES;
+export type Code = keyof typeof SEVERITIES;
 
 export interface Finding extends Location {
   readonly code: Code;
   readonly severity: (typeof SEVERITIES)[Code];
   /** States the cause, the effect on traffic and the fix. */
   readonly message: string;
+  readonly isAllowed: boolean;
 }
+
+/** What a finding is about. */
+export interface Source {
+  readonly location: Location;
+  /** The route or rule that `--allow` can name. By default, these are the routes that list the source. */
+  readonly subjects?: Iterable<string>;
+}
+
+/** Whether the user has accepted a finding, for all of its subjects. */
+export type IsAllowed = (code: string, location: Location, subjects: readonly string[]) => boolean;
 
 export const DUMP_COMMANDS = {
   envoy: 'curl localhost:9901/config_dump',
@@ -34,27 +52,74 @@ export const DUMP_COMMANDS = {
 } as const;
 export const DUMP_ADVICE = `Pass a dump of the running proxy: ${Object.values(DUMP_COMMANDS).join(', or ')}`;
 
-/** A dump repeats one mistake on every route, so equal messages in a file become one finding. */
+interface Report {
+  readonly code: Code;
+  readonly source: Source;
+  readonly message: string;
+  /** Replaces the message if any part of the input is unverified. */
+  readonly doubt?: string;
+}
+
 export class Findings {
-  readonly #groups = new Map<string, { readonly first: Finding; readonly lines: Set<number> }>();
+  /** Routes share items, so one source often gets the same message many times. */
+  readonly #reports = new Map<Source, Map<string, Report>>();
+  readonly #routes = new Map<Source, Set<string>>();
   readonly #codes = new Set<Code>();
 
-  add(code: Code, { location }: { readonly location: Location }, message: string): void {
-    const id = `${location.file}\0${message}`;
-    const first = { ...location, code, severity: SEVERITIES[code], message };
-    const group = this.#groups.get(id) ?? { first, lines: new Set() };
-    group.lines.add(location.line);
-    this.#groups.set(id, group);
-    this.#codes.add(code);
+  add(code: Code, source: Source, message: string): void {
+    this.#add({ code, source, message });
+  }
+
+  /**
+   * Reports that something is absent. It may be in a part of the input that the check cannot verify, and the finding then
+   * becomes a note with the text `doubt`.
+   */
+  addAbsence(code: Code, source: Source, message: string, doubt: string): void {
+    this.#add({ code, source, message, doubt });
+  }
+
+  #add(report: Report): void {
+    const reports = this.#reports.get(report.source) ?? new Map();
+    this.#reports.set(report.source, reports.set(report.message, report));
+    this.#codes.add(report.code);
+  }
+
+  /** Records that a route lists or uses `source`. */
+  addRoute(source: Source, route: string): void {
+    this.#routes.set(source, (this.#routes.get(source) ?? new Set<string>()).add(route));
   }
 
   has(code: Code): boolean {
     return this.#codes.has(code);
   }
 
-  list(): Finding[] {
-    return [...this.#groups.values()].map(({ first, lines: { size } }) =>
+  /** A dump repeats one mistake on every route, so equal messages in a file become one finding. */
+  list(isAllowed: IsAllowed): Finding[] {
+    const groups = new Map<string, { readonly first: Finding; readonly lines: Set<number> }>();
+    for (const report of [...this.#reports.values()].flatMap((own) => [...own.values()])) {
+      const first = this.#resolve(report, isAllowed);
+      const id = [first.file, first.isAllowed, first.message].join('\0');
+      const group = groups.get(id) ?? { first, lines: new Set() };
+      group.lines.add(first.line);
+      groups.set(id, group);
+    }
+    return [...groups.values()].map(({ first, lines: { size } }) =>
       size === 1 ? first : { ...first, message: `${first.message} (first of ${size} places)` },
     );
+  }
+
+  #resolve({ code: reported, source, message, doubt }: Report, isAllowed: IsAllowed): Finding {
+    const isDoubtful = doubt !== undefined && this.has('unverified');
+    const code = isDoubtful ? 'assumed' : reported;
+    const { location, subjects = this.#routes.get(source) ?? [] } = source;
+    return {
+      ...location,
+      code,
+      severity: SEVERITIES[code],
+      message: isDoubtful
+        ? `${doubt} in the part of the input that could be verified. Test with requests`
+        : message,
+      isAllowed: isAllowed(code, location, [...subjects]),
+    };
   }
 }

@@ -5,11 +5,13 @@
 import { readConfigMaps } from '../config/files/config-maps.ts';
 import { indexLines, normalizeLineBreaks } from '../config/yaml/yaml-text.ts';
 import { type Chain, FILTER_TYPE, readFilter } from './filters.ts';
-import { DUMP_ADVICE, type Findings } from './findings.ts';
+import { DUMP_ADVICE, DUMP_COMMANDS, type Findings } from './findings.ts';
+import { checkIstioPatches } from './istio-selectors.ts';
 import { InputError, type Locate, type Location, Message, type Value } from './message.ts';
 import { parseDocuments } from './parse-documents.ts';
 import { buildPatchChains, type Patch } from './patch-chains.ts';
 import { readEnvoyFilter, readPatchPolicy } from './read-patches.ts';
+import { changesRateLimiting, mentionsRateLimiting } from './relevance.ts';
 
 /** The resources that can refer to each other by name. */
 class Scope {
@@ -26,6 +28,8 @@ class Scope {
 const SKIPPED_FIELD =
   /^(?:bootstrap|static_?route_?configs|(?:warming|draining|error)_?state|dynamic_?warming_?\w+)$/i;
 const ENVOY_TEXT = /\b(?:static_?resources|filter_?chains|virtual_?hosts|load_?assignment)"?:/i;
+/** A rate limit filter inside another filter, or one that arrives through ECDS. */
+const HIDDEN_FILTER = /\.http\.ratelimit\.v3\.RateLimit"/;
 const CLUSTER_FIELDS = [
   'connect_timeout',
   'load_assignment',
@@ -36,6 +40,15 @@ const CLUSTER_FIELDS = [
 /** The API groups of control planes that generate rate limit actions from their own resources. */
 const GATEWAY_GROUP =
   /envoyproxy\.io|projectcontour\.io|getambassador\.io|kgateway\.dev|solo\.io|kuadrant\.io|cilium\.io/;
+
+export interface EnvoyFile {
+  readonly file: string;
+  readonly text: string;
+  /** The file was found in a directory, so it may be of any other kind. */
+  readonly isOptional?: boolean;
+}
+
+const NOTHING_FOUND = `no Envoy listener, route, cluster, EnvoyFilter or EnvoyPatchPolicy. ${DUMP_ADVICE}`;
 
 export class Inventory {
   /** Every rate limit filter's configuration and `rate_limits` item, wherever it is, so that none is overlooked. */
@@ -48,17 +61,48 @@ export class Inventory {
   readonly #shared = new Scope();
   readonly #scopes = [this.#shared];
   readonly #patches: Patch[] = [];
+  readonly #objects = new Map<string, Message[]>();
   #resourceCount = 0;
+  #objectCount = 0;
+  /** Envoy Gateway adds a rate limit filter for a policy in the input. */
+  hasGlobalPolicy = false;
 
   constructor(findings: Findings) {
     this.#findings = findings;
   }
 
-  /** Throws an InputError if the file has nothing to check. */
-  addFile(file: string, text: string): void {
-    const countBefore = this.#resourceCount;
+  /** Throws an InputError if there is nothing to check, or if a file that the user named cannot be interpreted. */
+  addFiles(files: readonly EnvoyFile[]): void {
+    for (const { file, text, isOptional } of files) {
+      try {
+        this.#addFile(file, text, isOptional === true);
+      } catch (error) {
+        if (!isOptional || !(error instanceof InputError)) throw error;
+        if (mentionsRateLimiting(text))
+          this.#findings.add('unverified', error, `cannot verify this file: ${error.message}`);
+      }
+    }
+    if (this.#resourceCount === 0)
+      throw new InputError(
+        { file: files[0]?.file ?? '', line: 1, column: 1 },
+        `the input has ${NOTHING_FOUND}`,
+      );
+    for (const [kind, command] of [
+      ['EnvoyFilter', DUMP_COMMANDS.istio],
+      ['EnvoyPatchPolicy', DUMP_COMMANDS.envoyGateway],
+    ] as const) {
+      const first = this.#objects.get(kind)?.find(changesRateLimiting);
+      const message = `cannot verify what the patches select, or the clusters that the gateway generates. A patch that selects nothing limits nothing. After deploying, check the output of: ${command}`;
+      if (first !== undefined) this.#findings.add('assumed', first, message);
+    }
+    checkIstioPatches(this.#objects, this.#findings);
+  }
+
+  #addFile(file: string, text: string, isOptional: boolean): void {
+    const countBefore = this.#resourceCount + this.#objectCount;
     this.#addText(normalizeLineBreaks(text), (position) => ({ file, ...position }));
-    const hasConfigMap = /\bkind"?: *["']?ConfigMap\b/.test(text);
+    const hasConfigMap =
+      (!isOptional || ENVOY_TEXT.test(text)) && /\bkind"?: *["']?ConfigMap\b/.test(text);
     const { entries = [], problem } = hasConfigMap ? readConfigMaps(file, text) : {};
     if (problem !== undefined && problem.line > 0)
       throw new InputError({ file, line: problem.line, column: problem.column }, problem.message);
@@ -78,9 +122,8 @@ export class Inventory {
         );
       else this.#addText(entry.text, entry.relocate);
     }
-    if (this.#resourceCount > countBefore) return;
-    const message = `the file has no Envoy listener, route, cluster, EnvoyFilter or EnvoyPatchPolicy. ${DUMP_ADVICE}`;
-    throw new InputError({ file, line: 1, column: 1 }, message);
+    if (!isOptional && this.#resourceCount + this.#objectCount === countBefore)
+      throw new InputError({ file, line: 1, column: 1 }, `the file has ${NOTHING_FOUND}`);
   }
 
   #addText(text: string, relocate: (position: Omit<Location, 'file'>) => Location): void {
@@ -144,6 +187,9 @@ export class Inventory {
 
   #addObject(object: Message): void {
     const kind = object.getText('kind');
+    this.#objectCount++;
+    if (!this.#objects.has(kind)) this.#objects.set(kind, []);
+    this.#objects.get(kind)?.push(object);
     if (kind.endsWith('List')) this.#visit(object.get('items'), this.#shared);
     else if (kind === 'EnvoyFilter' || kind === 'EnvoyPatchPolicy') {
       this.#resourceCount++;
@@ -152,15 +198,33 @@ export class Inventory {
         this.#patches.push(patch);
         this.#collect(patch.value);
       }
-    } else if (
+    } else if (kind === 'BackendTrafficPolicy') this.#addPolicy(object);
+    else if (
       GATEWAY_GROUP.test(object.getText('api_version')) &&
-      /rate_?limit/i.test(kind + JSON.stringify(object.get('spec')))
-    )
+      (/rate_?limit/i.test(kind) ||
+        /\["\w*rate_?limit\w*",/i.test(JSON.stringify(object.get('spec'))))
+    ) {
+      this.#resourceCount++;
       this.#findings.add(
         'unverified',
         object,
         `cannot verify the descriptors that a gateway generates from this ${kind}. ${DUMP_ADVICE}`,
       );
+    }
+  }
+
+  #addPolicy(policy: Message): void {
+    const limits = policy.getChild('spec', 'rate_limit');
+    if (limits === undefined) return;
+    this.#resourceCount++;
+    this.hasGlobalPolicy ||= limits.has('global');
+    this.#findings.add(
+      'assumed',
+      policy,
+      limits.has('global')
+        ? 'Envoy Gateway generates both the descriptors and the limits of a BackendTrafficPolicy, so it needs no limits file and there is nothing to compare. Check that its status is Accepted, and exceed its limit: docs/getting-started/envoy-gateway.md'
+        : 'each Envoy enforces this local limit by itself, without calling Weir. For a shared limit, use rateLimit.global',
+    );
   }
 
   #collect(value: Value): void {
@@ -187,7 +251,21 @@ export class Inventory {
   *listChains(): Generator<Chain> {
     for (const scope of this.#scopes)
       for (const listener of scope.listeners) yield* this.#readListener(listener, scope);
-    yield* buildPatchChains(this.#patches);
+    yield* buildPatchChains(this.#patches, this.#objects);
+  }
+
+  /** A filter inside another one is reported later, from `filterConfigs`. */
+  #hasHiddenFilter(filters: readonly Message[]): boolean {
+    const hidden = filters.filter(
+      (filter) => readFilter(filter) === null && HIDDEN_FILTER.test(JSON.stringify(filter)),
+    );
+    for (const filter of hidden.filter((own) => !own.has('typed_config')))
+      this.#findings.add(
+        'unverified',
+        filter,
+        `cannot verify a rate limit filter whose configuration is not in the input. ${DUMP_ADVICE}`,
+      );
+    return hidden.length > 0;
   }
 
   *#readListener(listener: Message, scope: Scope): Generator<Chain> {
@@ -225,7 +303,14 @@ export class Inventory {
           manager,
           `cannot verify the routes of the listener '${name}', which are not in the input. ${DUMP_ADVICE}`,
         );
-      yield { name, manager, filters, routeConfig: routeConfig ?? manager.derive({}), clusters };
+      yield {
+        name,
+        manager,
+        filters,
+        routeConfig: routeConfig ?? manager.derive({}),
+        clusters,
+        hasHiddenFilter: this.#hasHiddenFilter(filters),
+      };
     }
   }
 }

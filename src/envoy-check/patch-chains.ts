@@ -3,6 +3,7 @@
  * which gets every patch that certainly selects it, and is paired with every filter that may run on the same proxy.
  */
 import { type Chain, type Clusters, readFilter } from './filters.ts';
+import { findClusterMismatch, findEndpointMismatch, type Objects } from './istio-selectors.ts';
 import { InputError, Message, toSnakeCase, type Value } from './message.ts';
 
 /** Conditions by name, such as `context` or `host`. An absent condition selects everything. */
@@ -22,6 +23,8 @@ export interface Patch {
   readonly value: Message;
   /** Whether the lists in `value` extend earlier lists instead of replacing them. */
   readonly appends: boolean;
+  /** The patch inserts a filter at the start of the list. */
+  readonly isFirst: boolean;
 }
 
 /** Every patch is compared with every other. */
@@ -43,7 +46,25 @@ function groupBySelector(patches: readonly Patch[]): [Patch, Patch[]][] {
   ]);
 }
 
-export function* buildPatchChains(patches: readonly Patch[]): Generator<Chain> {
+/** Objects with one name in several files, such as those of two environments, are never applied together. */
+function separateCopies(patches: readonly Patch[]): Patch[] {
+  const files = new Map<string, string>();
+  const copied = new Set<string>();
+  for (const { owner, value } of patches) {
+    const { file } = value.location;
+    if ((files.get(owner) ?? file) !== file) copied.add(owner);
+    files.set(owner, file);
+  }
+  return patches.map((patch) => {
+    const { owner, selector, value } = patch;
+    return copied.has(owner)
+      ? { ...patch, selector: new Map([...selector, [`copy ${owner}`, value.location.file]]) }
+      : patch;
+  });
+}
+
+export function* buildPatchChains(all: readonly Patch[], objects: Objects): Generator<Chain> {
+  const patches = separateCopies(all);
   const excess = patches[PATCHES_MAX];
   if (excess !== undefined)
     throw new InputError(
@@ -53,7 +74,15 @@ export function* buildPatchChains(patches: readonly Patch[]): Generator<Chain> {
   const select = (...targets: Patch['target'][]): Patch[] =>
     patches.filter(({ target }) => targets.includes(target));
   const byName = new Map(select('cluster').map(({ value }) => [value.getText('name'), value]));
-  const clusters: Clusters = { byName, isComplete: false };
+  const clusters: Clusters = {
+    byName,
+    isComplete: false,
+    findMismatch: (name) => {
+      const added = byName.get(name);
+      if (added !== undefined) return findEndpointMismatch(added, objects);
+      return name.startsWith('outbound|') ? findClusterMismatch(name, objects) : null;
+    },
+  };
   for (const { owner, value } of select('filters'))
     yield { name: owner, filters: [value], clusters };
 
@@ -64,7 +93,16 @@ export function* buildPatchChains(patches: readonly Patch[]): Generator<Chain> {
   for (const [own, applied] of groupBySelector(
     select('http_filters').filter(({ value }) => readFilter(value)),
   )) {
-    const chain = { name: own.owner, filters: applied.map(({ value }) => value), clusters };
+    const chain = {
+      name: own.owner,
+      filters: applied.map(({ value }) => value),
+      clusters,
+      // The order of the patches of different objects is unknown, so any other filter may come earlier.
+      runsFirst:
+        applied.every(({ isFirst }) => isFirst) &&
+        select('http_filters').every(({ value }) => readFilter(value)),
+      isEnvoyGateway: own.selector.has('gateway'),
+    };
     const paired = routes.filter(({ selector }) => overlaps(selector, own.selector));
     for (const route of paired) {
       unpaired.delete(route);

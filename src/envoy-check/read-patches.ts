@@ -3,6 +3,7 @@ import { readFilter } from './filters.ts';
 import { DUMP_COMMANDS, type Findings } from './findings.ts';
 import { Message, toSnakeCase, type Value } from './message.ts';
 import type { Patch, Selector } from './patch-chains.ts';
+import { changesRateLimiting } from './relevance.ts';
 
 const ISTIO_TARGETS: ReadonlyMap<string, Patch['target']> = new Map([
   ['HTTP_FILTER', 'http_filters'],
@@ -12,10 +13,10 @@ const ISTIO_TARGETS: ReadonlyMap<string, Patch['target']> = new Map([
   ['VIRTUAL_HOST', 'virtual_hosts'],
   ['HTTP_ROUTE', 'routes'],
 ]);
-const KNOWN_OPERATION = /^(?:ADD|MERGE|REPLACE|INSERT_(?:BEFORE|AFTER|FIRST))$/;
+const KNOWN_OPERATION =
+  /^(?:ADD|MERGE(?:_AND_REPLACE_LIST)?|REPLACE|INSERT_(?:BEFORE|AFTER|FIRST))$/;
 /** By default, an EnvoyFilter in this namespace applies to every namespace. */
 const ROOT_NAMESPACE = 'istio-system';
-const RATE_LIMIT = /(?<!local_)rate_?limit/i;
 
 function createSelector(conditions: Record<string, string | undefined>): Selector {
   return new Map(
@@ -25,8 +26,6 @@ function createSelector(conditions: Record<string, string | undefined>): Selecto
   );
 }
 
-const describeAssumption = (command: string): string =>
-  `cannot verify what the patches select, or the clusters that the gateway generates. A patch that selects nothing limits nothing. After deploying, check the output of: ${command}`;
 const describeUnsupported = (command: string): string =>
   `cannot verify how this patch changes rate limiting. After deploying, check the output of: ${command}`;
 
@@ -42,13 +41,12 @@ function listPatches(object: Message, field: string, findings: Findings): readon
 }
 
 export function* readEnvoyFilter(object: Message, findings: Findings): Generator<Patch> {
-  findings.add('assumed', object, describeAssumption(DUMP_COMMANDS.istio));
   const owner = object.getChild('metadata')?.getText('name') ?? '';
   for (const patch of listPatches(object, 'config_patches', findings)) {
     const operation = patch.getChild('patch')?.getText('operation') ?? '';
     const value = patch.getChild('patch', 'value');
     const target = ISTIO_TARGETS.get(patch.getText('apply_to'));
-    const isMerge = operation === 'MERGE';
+    const isMerge = operation.startsWith('MERGE');
     if (target === 'cluster' && operation !== 'ADD') continue;
     if (
       value === undefined ||
@@ -56,20 +54,42 @@ export function* readEnvoyFilter(object: Message, findings: Findings): Generator
       !KNOWN_OPERATION.test(operation) ||
       (isMerge && target.endsWith('filters'))
     ) {
-      if (RATE_LIMIT.test(JSON.stringify(patch)))
+      if (changesRateLimiting(patch))
         findings.add('unverified', patch, describeUnsupported(DUMP_COMMANDS.istio));
       continue;
     }
     if (target === 'http_filters' && readFilter(value)) checkPosition(patch, operation, findings);
     const host = patch.getChild('match', 'route_configuration', 'vhost');
-    if (host !== undefined && RATE_LIMIT.test(JSON.stringify(value))) checkHostName(host, findings);
+    if (host !== undefined && changesRateLimiting(value)) checkHostName(host, findings);
     const conditions = {
       ...readIstioConditions(object, patch),
       ...readTargetCondition(target, value, host, isMerge),
     };
-    yield { owner, target, selector: createSelector(conditions), value, appends: true };
+    const common = { owner, target, value, ...readOperation(operation, patch) };
+    for (const reference of listTargets(object))
+      yield { ...common, selector: createSelector({ ...conditions, ...reference }) };
   }
 }
+
+function readOperation(operation: string, patch: Message): Pick<Patch, 'appends' | 'isFirst'> {
+  return {
+    appends: operation !== 'MERGE_AND_REPLACE_LIST',
+    isFirst:
+      operation === 'INSERT_FIRST' || (operation === 'INSERT_BEFORE' && !getSubFilter(patch)),
+  };
+}
+
+/** A patch applies to each target separately. Targets of different kinds can be one proxy, such as a Gateway and its class. */
+function listTargets(object: Message): Record<string, string>[] {
+  const targets = object.getChild('spec')?.getList('target_refs') ?? [];
+  const conditions = targets.map((own) => ({
+    [`target ${own.getText('kind')}`]: own.getText('name'),
+  }));
+  return targets.length > 0 ? conditions : [{}];
+}
+
+const getSubFilter = (patch: Message): string | undefined =>
+  patch.getChild('match', 'listener', 'filter_chain', 'filter', 'sub_filter')?.getText('name');
 
 /** Istio ignores the route condition of a patch for a virtual host. */
 function readTargetCondition(
@@ -94,11 +114,6 @@ function readIstioConditions(object: Message, patch: Message): Record<string, st
   return {
     ...Object.fromEntries(labels.map(([name, value]) => [`label ${name}`, JSON.stringify(value)])),
     namespace: namespace === ROOT_NAMESPACE ? '' : namespace,
-    targets: object
-      .getChild('spec')
-      ?.getList('target_refs')
-      .map((target) => target.getText('name'))
-      .join(),
     context: patch.getChild('match')?.getText('context'),
     version: patch.getChild('match', 'proxy')?.getText('proxy_version'),
     listener: listener?.getText('name') || listener?.getText('port_number'),
@@ -113,9 +128,7 @@ function readIstioConditions(object: Message, patch: Message): Record<string, st
 }
 
 function checkPosition(patch: Message, operation: string, findings: Findings): void {
-  const previous = patch
-    .getChild('match', 'listener', 'filter_chain', 'filter', 'sub_filter')
-    ?.getText('name');
+  const previous = getSubFilter(patch);
   const isLast =
     operation === 'INSERT_AFTER'
       ? !previous || previous.endsWith('.router')
@@ -145,7 +158,6 @@ function checkHostName(host: Message, findings: Findings): void {
 }
 
 export function* readPatchPolicy(object: Message, findings: Findings): Generator<Patch> {
-  findings.add('assumed', object, describeAssumption(DUMP_COMMANDS.envoyGateway));
   const owner = object.getChild('metadata')?.getText('name') ?? '';
   const gateway = object.getChild('spec', 'target_ref')?.getText('name');
   const namespace = object.getChild('metadata')?.getText('namespace');
@@ -154,7 +166,7 @@ export function* readPatchPolicy(object: Message, findings: Findings): Generator
     if (read !== null) {
       const { conditions, ...rest } = read;
       yield { ...rest, owner, selector: createSelector({ gateway, namespace, ...conditions }) };
-    } else if (RATE_LIMIT.test(JSON.stringify(patch)))
+    } else if (changesRateLimiting(patch))
       findings.add('unverified', patch, describeUnsupported(DUMP_COMMANDS.envoyGateway));
   }
 }
@@ -194,7 +206,7 @@ function readJsonPatch(patch: Message): JsonPatch | null {
   const name = patch.getText('name');
   const target = (names[list] ??
     (type === 'Cluster' ? 'cluster' : 'route_config')) as Patch['target'];
-  const common = { target, value, appends: inner.some(isIndex) };
+  const common = { target, value, appends: inner.some(isIndex), isFirst: steps[list + 1] === '0' };
   if (type !== 'RouteConfiguration') {
     const conditions = { listener: name, chain: steps.slice(0, list).join('/') };
     return inner.length === 0 && target !== 'route_config' ? { ...common, conditions } : null;

@@ -2,8 +2,8 @@
 import { findNearestKeys } from '../core/nearest-keys.ts';
 import { formatEntries, type PredictedEntry } from './actions.ts';
 import type { DomainReach, Reach } from './domain-reach.ts';
-import { findEvasion } from './evasions.ts';
-import type { RateLimitFilter } from './filters.ts';
+import { findEvasion, findMatcherEvasion } from './evasions.ts';
+import { GATEWAY_CLUSTER, type RateLimitFilter } from './filters.ts';
 import type { Findings } from './findings.ts';
 import { InputError, type Message } from './message.ts';
 
@@ -14,12 +14,14 @@ export interface SentDescriptor {
   /** The filter's configuration, or the override that sets the domain. */
   readonly domainSource: Message;
   readonly entries: readonly PredictedEntry[];
+  /** Envoy ignores the item's `hits_addend`. */
+  readonly isPlain: boolean;
 }
 
 /** A value from the request can match every sibling rule, so the work can grow with routes × rules. */
 const STEPS_MAX = 20_000_000;
 
-const isRefund = (item: Message): boolean =>
+export const isRefund = (item: Message): boolean =>
   item.getChild('hits_addend')?.isTrue('is_negative_hits') === true;
 
 export class SentDescriptors {
@@ -37,15 +39,18 @@ export class SentDescriptors {
     this.#findings = findings;
   }
 
-  /** Returns the rules that the descriptor can match. */
-  match(sent: SentDescriptor, manager: Message | undefined): Pick<Reach, 'rules' | 'isPartial'> {
+  /** Returns the rules that the descriptor can match, or null if no limits file has its domain. */
+  match(
+    sent: SentDescriptor,
+    manager: Message | undefined,
+  ): Pick<Reach, 'rules' | 'isPartial'> | null {
     const { item, filter, domain, entries } = sent;
     this.texts.add(formatEntries(entries));
     const reach = this.#domains.get(domain);
     if (reach === undefined) {
       const id = JSON.stringify([item.location.file, filter.service, domain]);
       if (!this.#unknownDomains.has(id)) this.#unknownDomains.set(id, sent);
-      return { rules: [], isPartial: false };
+      return null;
     }
     this.#servicesWithLimits.add(filter.service);
     const { rules, isExpected, isPartial } = reach.match(entries, isRefund(item));
@@ -63,6 +68,8 @@ export class SentDescriptors {
       const evasion = findEvasion(entry, manager, reach.rules);
       if (evasion !== undefined) this.#findings.add('evasion', item, evasion);
     }
+    const evasion = rules.length > 0 ? findMatcherEvasion(item) : undefined;
+    if (evasion !== undefined) this.#findings.add('evasion', item, evasion);
     return { rules, isPartial };
   }
 
@@ -93,11 +100,13 @@ export class SentDescriptors {
     const seen = new Set<string>();
     for (const { item, filter, domain, entries } of descriptors) {
       const cost = item.getChild('hits_addend');
-      if (cost?.getText('number') === '0') continue;
+      if (cost?.getText('number') === '0' || filter.isConditional) continue;
       const id = JSON.stringify([
         filter.service,
         domain,
-        item.getList('actions'),
+        // The entries fully describe a request_headers action, whatever unknown fields Istio drops from it.
+        entries,
+        item.getList('actions').filter((action) => !action.has('request_headers')),
         cost,
         item.get('limit'),
       ]);
@@ -117,6 +126,13 @@ export class SentDescriptors {
   /** `localKeys` are the key sequences that the local rate limit filter uses. */
   report(localKeys: ReadonlySet<string>): void {
     for (const { filter, domain, domainSource } of this.#unknownDomains.values()) {
+      // Envoy Gateway names its domains NAMESPACE/NAME.
+      if (filter.service === GATEWAY_CLUSTER && domain.includes('/')) {
+        const message =
+          'Envoy Gateway generates the limits of this domain from a BackendTrafficPolicy, so they are not checked';
+        this.#findings.add('assumed', domainSource, message);
+        continue;
+      }
       const cause = `no limits file defines the domain '${domain}'`;
       if (this.#servicesWithLimits.size > 0 && !this.#servicesWithLimits.has(filter.service)) {
         this.#findings.add(

@@ -24,7 +24,12 @@ export function reportUnreachedLimits(
     const [{ file, domainPosition }] = files as [ParsedLimits];
     const message = `no route sends a descriptor for the domain '${domain}', so its limits never apply. Add rate_limits to a route, or also pass the proxy that uses the domain`;
     if (rules.length > 0 && !findings.has('unknown-domain'))
-      findings.add('unreached', { location: { file, ...domainPosition } }, message);
+      findings.addAbsence(
+        'unreached',
+        { location: { file, ...domainPosition }, subjects: [domain] },
+        message,
+        `no route uses the domain '${domain}'`,
+      );
     return;
   }
   let ruleIndex = 0;
@@ -49,10 +54,13 @@ export function reportUnreachedLimits(
       if (reach.reached.has(rule)) continue;
       const location = { file, ...locate(path.map(({ index }) => index)) };
       const descriptor = path.map((step) => step.entry).join();
-      findings.add(
+      const fix =
+        reach.mismatches.get(rule) ?? 'Send these entries in this order, or remove the rule';
+      findings.addAbsence(
         'unreached',
-        { location },
-        `no route sends '${descriptor}', so this ${rule.unlimited ? 'exemption' : 'limit'} never applies. Send these entries in this order, or remove the rule`,
+        { location, subjects: [descriptor] },
+        `no route sends '${descriptor}', so this ${rule.unlimited ? 'exemption' : 'limit'} never applies. ${fix}`,
+        `no route sends '${descriptor}'`,
       );
     }
   }

@@ -16,6 +16,8 @@ const MISPLACED =
 export class UnsentItems {
   readonly #findings: Findings;
   readonly #sent = new Set<Message>();
+  /** The reasons that are harmless if another route sends the descriptor, because gateways copy one list to every route. */
+  readonly #harmless = new Set([NOT_FORWARDED]);
   readonly #reasons = new Map<Message, string>();
   /** For each item, the routes that replace it. */
   readonly #replacingRoutes = new Map<Message, Set<Message>>();
@@ -31,8 +33,13 @@ export class UnsentItems {
       this.#reasons.set(item, NOT_FORWARDED);
   }
 
-  /** Returns the number of items that it examined. */
-  addRoute(route: Route, filters: readonly RateLimitFilter[], sent: ReadonlySet<Message>): number {
+  /** `impossible` has the items whose conditions cannot hold on this route. Returns the number of items examined. */
+  addRoute(
+    route: Route,
+    filters: readonly RateLimitFilter[],
+    sent: ReadonlySet<Message>,
+    impossible: ReadonlyMap<Message, string>,
+  ): number {
     const candidates = listCandidates(route, filters);
     let copies: ReadonlySet<string> | undefined;
     const isRepeated = (item: Message): boolean => {
@@ -41,11 +48,13 @@ export class UnsentItems {
     };
     for (const candidate of candidates) {
       const { item } = candidate;
+      this.#findings.addRoute(item, route.name);
       if (sent.has(item) || isRepeated(item)) {
         this.#sent.add(item);
         continue;
       }
-      const reason = explain(candidate, route, filters);
+      const reason = impossible.get(item) ?? explain(candidate, route, filters);
+      if (impossible.has(item)) this.#harmless.add(reason);
       if (reason !== NOT_FORWARDED || !this.#reasons.has(item)) this.#reasons.set(item, reason);
       if (reason !== REPLACED) continue;
       const replacing = this.#replacingRoutes.get(item) ?? new Set();
@@ -60,20 +69,17 @@ export class UnsentItems {
     for (const item of items) {
       const replacing = this.#replacingRoutes.get(item);
       if (this.#sent.has(item) && replacing === undefined) continue;
-      const entries = predictEntries(item, '', findings);
+      const entries = predictEntries(item, { cluster: '', conditions: [] }, findings);
       if (entries === null || localKeys.has(entries.map(({ key }) => key).join())) continue;
       const text = formatEntries(entries);
       const reason = this.#reasons.get(item) ?? MISPLACED;
       const note = `this route replaces the list that sends '${text}', so that limit does not apply here. If it should, repeat the item`;
       if (replacing !== undefined && this.#sent.has(item))
         for (const route of replacing) findings.add('evasion', route, note);
-      // A gateway copies its list to virtual hosts that only redirect, which is harmless.
-      else if (reason !== NOT_FORWARDED || !sentDescriptors.has(text))
-        findings.add(
-          'never-sent',
-          item,
-          `'${text}' is never sent, so it limits nothing: ${reason}`,
-        );
+      else if (!this.#harmless.has(reason) || !sentDescriptors.has(text)) {
+        const message = `'${text}' is never sent, so it limits nothing: ${reason}`;
+        findings.addAbsence('never-sent', item, message, `no route sends '${text}'`);
+      }
     }
   }
 }

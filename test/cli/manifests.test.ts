@@ -35,12 +35,7 @@ test.each([
   ['a duplicate rule', `${MANIFEST}      - key: user\n`, 1, /^DIR\/m:17:9 .*on line 15/],
   ['a duplicate domain', MANIFEST + MANIFEST, 1, /^DIR\/m:13:13 .*duplicate domain/],
   ['a misspelled key', MANIFEST.replace('descriptors', 'descriptor'), 1, /^DIR\/m:14:5 /],
-  [
-    'another file',
-    `${MANIFEST}  notes: hello\n`,
-    0,
-    /^DIR\/m:17:10 warning: 'notes' was not checked/,
-  ],
+  ['another file', `${MANIFEST}  notes: hello\n`, 0, /^DIR\/m:17:10 note: 'notes' was not checked/],
   [
     'an error in binaryData',
     `${MANIFEST}binaryData:\n  b: ${btoa('domain: b\ndescriptors: 5')}\n`,
@@ -51,7 +46,7 @@ test.each([
     'binaryData that is not UTF-8',
     `${MANIFEST}binaryData:\n  b: ${btoa('domain: \xff')}\n`,
     0,
-    /^DIR\/m:18:6 warning: 'b' was not checked/,
+    /^DIR\/m:18:6 note: 'b' was not checked/,
   ],
   ['no limits', 'apiVersion: v1\nkind: Service\n', 1, /no ConfigMap with a limits file/],
   ['invalid syntax', `${MANIFEST}a: b: c\n`, 1, /^DIR\/m:17:\d+ invalid manifest/],

@@ -17,6 +17,7 @@ import {
   check,
   header,
   item,
+  mentioning,
   plainList,
   rule,
   type Setup,
@@ -34,8 +35,6 @@ const sample = (field: string, default_value: object): Setup => ({
   routes,
   filters: [buildFilter({ [field]: { default_value } })],
 });
-const mentioning = (text: string): unknown =>
-  expect.objectContaining({ message: expect.stringContaining(text) });
 
 test.each(MISTAKES)(
   'reports $name until it is corrected',
@@ -306,14 +305,6 @@ describe('input', () => {
       'virtual_hosts: []\n---\nkind: ConfigMap\ndata: { a: { b: SECRET } }',
     ],
     ['too much YAML', 'a'.repeat(2 ** 24 + 1)],
-    [
-      "another gateway's policy",
-      stringify({
-        apiVersion: 'gateway.envoyproxy.io/v1alpha1',
-        kind: 'BackendTrafficPolicy',
-        spec: { rateLimit: {} },
-      }),
-    ],
   ])('fails on %s, even beside a correct file', async (_, text) => {
     const report = await check(LIMITS, bootstrap, text);
     expect(report.problems).toContainEqual(
@@ -345,7 +336,7 @@ describe('input', () => {
       buildBootstrap({ routes: [route] }),
       { error_state: { details: 'SECRET' } },
     ]);
-    expect(report.codes).toEqual(['no-rule', 'unreached', 'unverified']);
+    expect(report.codes).toEqual(['no-rule', 'unverified']);
     expect(JSON.stringify(report)).not.toContain('SECRET');
   });
 
@@ -353,10 +344,7 @@ describe('input', () => {
     const args = ['check', createLimitsDirectory({ shop: stringify(LIMITS) }), '--envoy', '-'];
     const openInput = (): Readable => Readable.from([Buffer.from(stringify(buildBootstrap({})))]);
     const { code, printed } = await weirAsync(args, { openInput });
-    expect([code, printed[1]]).toEqual([
-      0,
-      expect.stringMatching(/^http +all +\/ +- +- +no limit$/),
-    ]);
+    expect([code, printed[1]]).toEqual([0, '  no limit']);
     expect((await weirAsync([...args, '--strict'], { openInput })).code).toBe(1);
   });
 

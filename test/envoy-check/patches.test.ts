@@ -5,6 +5,7 @@ import {
   callCluster,
   check,
   FILTER,
+  mentioning,
   plainList,
   rule,
   shop,
@@ -34,7 +35,13 @@ const insertFilter = (
   );
 const insertAfter = (name: string): object =>
   insertFilter(
-    { listener: { filterChain: { filter: { subFilter: { name } } } } },
+    {
+      listener: {
+        filterChain: {
+          filter: { name: 'envoy.filters.network.http_connection_manager', subFilter: { name } },
+        },
+      },
+    },
     undefined,
     'INSERT_AFTER',
   );
@@ -65,11 +72,7 @@ test.each<[string, object[], string[]]>([
     ['invalid'],
   ],
   ['a filter after another', [insertAfter('envoy.filters.http.cors'), limitHost()], []],
-  [
-    'an unknown operation',
-    [insertFilter({}, undefined, 'INSERT'), limitHost()],
-    ['no-filter', 'unverified'],
-  ],
+  ['an unknown operation', [insertFilter({}, undefined, 'INSERT'), limitHost()], ['unverified']],
   [
     'misplaced patches',
     [insertFilter(), limitHost(), { kind: 'EnvoyFilter', configPatches: [{}] }],
@@ -95,7 +98,7 @@ test.each<[string, object[], string[]]>([
 ])('EnvoyFilters with %s', async (_, items, codes) => {
   const report = await check(LIMITS, { kind: 'List', items });
   expect(report.codes).toEqual(codes);
-  expect(report.notes[0]?.message).toContain('istioctl proxy-config all');
+  expect(report.notes).toContainEqual(mentioning('istioctl proxy-config all'));
 });
 
 test.each<[object, string[]]>([
@@ -104,7 +107,7 @@ test.each<[object, string[]]>([
   [{ path: '/virtual_hosts/0/routes/0', value: plainList(USER) }, []],
   [{ jsonPath: '$.virtual_hosts[*].routes[*].route', path: 'rate_limits', value: [USER] }, []],
   [{ path: '/virtual_hosts/0/routes/0/rate_limits', value: [USER] }, NOT_SENT],
-  [{ op: 'remove', path: '/virtual_hosts/0/rate_limits' }, ['unreached', 'unverified']],
+  [{ op: 'remove', path: '/virtual_hosts/0/rate_limits' }, ['unverified']],
 ])('an EnvoyPatchPolicy with %j', async (operation, codes) => {
   const jsonPatches = Object.entries({
     Cluster: { path: '', value: buildBootstrap({}).static_resources.clusters[1] },

@@ -1,5 +1,6 @@
 /** Builds small Envoy configurations, and runs `weir check --envoy` on them. */
 import { join } from 'node:path';
+import { expect } from 'vitest';
 import { stringify } from 'yaml';
 import type { RouteReport } from '../../src/envoy-check/check-envoy.ts';
 import type { Finding } from '../../src/envoy-check/findings.ts';
@@ -96,15 +97,20 @@ export function buildListener(
   };
 }
 
-/** The application has no endpoints, so Envoy answers 503 after it has called the rate limit service. */
-export function buildBootstrap(setup: Setup, servicePort = 0): Resource {
-  const endpoints = [{ lb_endpoints: [{ endpoint: { address: loopback(servicePort) } }] }];
+const assign = (cluster_name: string, port: number): object => ({
+  cluster_name,
+  endpoints: [{ lb_endpoints: [{ endpoint: { address: loopback(port) } }] }],
+});
+
+/** Without a port, the application has no endpoints, so Envoy answers 503 after it has called the rate limit service. */
+export function buildBootstrap(setup: Setup, servicePort = 0, applicationPort?: number): Resource {
+  const load_assignment = applicationPort && assign('application', applicationPort);
   const clusters = [
-    { name: 'application', connect_timeout: '120s' },
+    { name: 'application', connect_timeout: '120s', load_assignment },
     {
       name: 'weir',
       connect_timeout: '120s',
-      load_assignment: { cluster_name: 'weir', endpoints },
+      load_assignment: assign('weir', servicePort),
       ...(setup.cluster ?? protocolOptions('explicit_http_config')),
     },
   ];
@@ -152,5 +158,8 @@ export async function check(limits: unknown, ...configs: unknown[]): Promise<Rep
     codes: [...new Set(report.problems.map((problem) => problem.code))].toSorted(),
   };
 }
+
+export const mentioning = (text: string): unknown =>
+  expect.objectContaining({ message: expect.stringContaining(text) });
 
 export const CLEAN = { exitCode: 0, problems: [] };

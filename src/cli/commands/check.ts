@@ -25,13 +25,15 @@ import { Calendar } from '../../core/rules/window.ts';
 import type { EnvoyReport } from '../../envoy-check/check-envoy.ts';
 import { runTests, type TestResults } from '../../limit-tests/run-tests.ts';
 import { type Environment, readSettings } from '../../settings/read-settings.ts';
+import { Allowances } from '../allowances.ts';
+import { type CheckResult, formatResult, reviewProblems, toJson } from '../check-report.ts';
 import { type CommandResult, defineCommand, type OptionValues } from '../command.ts';
 import { COMPATIBILITY_TARGETS, findUnsupportedKeys } from '../compatibility.ts';
-import { checkEnvoyFiles, ENVOY_BYTES_MAX, formatRoutes } from '../envoy-report.ts';
+import { checkEnvoyFiles, ENVOY_BYTES_MAX } from '../envoy-report.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import { STANDARD_INPUT, withLimitsInput } from '../limits-input.ts';
 import { FILE_OPTIONS, JSON_OPTION } from '../options.ts';
-import { pluralize, printJson, printLines } from '../output.ts';
+import { printJson, printLines } from '../output.ts';
 
 const OPTIONS = {
   tests: { value: 'path', help: 'also run the limit tests in this directory or file' },
@@ -56,26 +58,37 @@ export const checkCommand = defineCommand({
     'USE_CALENDAR_MONTH_RATE_LIMIT, can make a file invalid, so set them as you do for the service.',
   arguments: {
     paths: {
-      help: 'one directory, or several limits files or Kubernetes manifests to check together; use - for standard input',
+      help: 'one directory, or several limits files or Kubernetes manifests to check together; use - for standard input; without limits, --envoy lists the descriptors of each route',
       variadic: true,
+      optional: true,
     },
   },
   options: {
     envoy: {
-      value: 'file',
+      value: 'path',
       repeatable: true,
-      help: 'also check that this Envoy bootstrap, config dump, EnvoyFilter or EnvoyPatchPolicy reaches the limits; repeatable; use - for standard input',
+      help: 'also check that this Envoy bootstrap, config dump, EnvoyFilter, EnvoyPatchPolicy or directory of them reaches the limits; repeatable; use - for standard input',
     },
     strict: { help: 'exit with 1 on any warning' },
+    allow: {
+      value: 'code[:scope]',
+      repeatable: true,
+      help: 'accept the findings with this code, everywhere or only for one route, rule or file; repeatable',
+    },
+    quiet: { help: 'print only the findings' },
     ...OPTIONS,
     ...JSON_OPTION,
   },
   exitCodes: { ...EXIT_CODES, 1: 'a file has errors, a test failed, or --strict found a warning' },
-  run({ paths, json, strict, envoy = [], ...options }, context) {
-    const print = (result: CheckResult, format = formatResult): ExitCode => {
-      if (json) printJson(toJson(result), context.output);
-      else printLines(format(result), context.output);
-      return result.problems.some((problem) => strict || isError(problem))
+  run({ paths, json, strict, quiet, allow = [], envoy = [], ...options }, context) {
+    if (paths.length === 0 && (envoy.length === 0 || options.tests !== undefined))
+      throw new UsageError("missing required argument 'paths'");
+    const allowances = new Allowances(allow);
+    const print = (limits: Limits, result: CheckResult, report?: EnvoyReport): ExitCode => {
+      const review = reviewProblems(result, report, limits.manifests, allowances);
+      if (json) printJson(toJson(review, quiet), context.output);
+      else printLines(formatResult(review, quiet), context.output);
+      return review.problems.some((problem) => strict || isError(problem))
         ? ExitCode.FAILED
         : ExitCode.OK;
     };
@@ -85,9 +98,13 @@ export const checkCommand = defineCommand({
       const { contents, checked, manifests } = limits;
       if (envoy.length > 0) {
         if (checked?.outcomes.every(({ isValid }) => isValid))
-          return checkEnvoyFiles(envoy, checked, input).then((report) =>
-            print(addEnvoyReport(result, report, manifests)),
-          );
+          return checkEnvoyFiles(
+            envoy,
+            paths.length > 0 ? checked : null,
+            input,
+            (code, location, subjects) =>
+              allowances.accepts(code, manifests.relocate(location).file, subjects),
+          ).then((report) => print(limits, result, report));
         context.output.printError(
           'The Envoy configuration was not checked, because the limits have errors.',
         );
@@ -97,13 +114,16 @@ export const checkCommand = defineCommand({
         !contents.files.every(wasSkippedWithWarning) ||
         result.testCount !== null
       )
-        return print(result);
+        return print(limits, result);
       const problem = createFileProblem(
         paths.join(' '),
         'no limits files found, so nothing is limited',
       );
-      const problems = [{ ...problem, severity: 'warning' } as const];
-      return print({ ...result, problems }, () => problems.map(formatProblem));
+      return print(limits, {
+        ...result,
+        problems: [{ ...problem, severity: 'warning' }],
+        isEmpty: true,
+      });
     };
     // One manifest on standard input can hold both the limits and the Envoy configuration.
     return envoy.includes(STANDARD_INPUT) && !paths.includes(STANDARD_INPUT)
@@ -111,74 +131,6 @@ export const checkCommand = defineCommand({
       : withLimitsInput([...paths, options.tests], context, check);
   },
 });
-
-function addEnvoyReport(
-  result: CheckResult,
-  { routes, findings }: EnvoyReport,
-  manifests: ManifestLimits,
-): CheckResult {
-  const problems = findings.flatMap(({ severity, ...finding }): CodedProblem[] =>
-    severity === 'note'
-      ? []
-      : [manifests.relocate({ ...createFileProblem(finding.file, ''), ...finding, severity })],
-  );
-  const notes = findings.filter(({ severity }) => severity === 'note');
-  return { ...result, problems: [...result.problems, ...problems], envoy: { routes, notes } };
-}
-
-function formatResult({
-  contents,
-  problems,
-  ruleCount,
-  leasedCount,
-  testCount,
-  envoy,
-}: CheckResult): string[] {
-  const errors = problems.filter(isError).length;
-  const files = pluralize(contents.files.length, 'file');
-  const rules = `${pluralize(ruleCount, 'rule')}${leasedCount === 0 ? '' : ` (${leasedCount} leased)`}`;
-  const tests = testCount === null ? '' : `, ${pluralize(testCount, 'test')}`;
-  const routes = envoy === undefined ? '' : `, ${pluralize(envoy.routes.length, 'route')}`;
-  return [
-    ...formatRoutes(envoy?.routes ?? []),
-    ...(envoy?.notes ?? []).map(
-      ({ file, line, column, message }) => `${file}:${line}:${column} note: ${message}`,
-    ),
-    ...sortByPosition(problems).map(formatProblem),
-    `${files}, ${rules}${tests}${routes}: ${pluralize(errors, 'error')}, ${pluralize(problems.length - errors, 'warning')}`,
-  ];
-}
-
-function toJson({
-  contents,
-  problems,
-  ruleCount,
-  leasedCount,
-  testCount,
-  envoy,
-}: CheckResult): object {
-  const errors = problems.filter(isError).length;
-  return {
-    files: contents.files.length,
-    rules: ruleCount,
-    leased: leasedCount,
-    tests: testCount,
-    errors,
-    warnings: problems.length - errors,
-    problems: sortByPosition(problems).map(
-      ({ file, line, column, path, severity, message, code }: CodedProblem) => ({
-        file,
-        line,
-        column,
-        path,
-        severity,
-        message,
-        code,
-      }),
-    ),
-    ...envoy,
-  };
-}
 
 /** Go's flag syntax: one or two dashes, `-name value` or `-name=value`, and `-name=false` for a boolean. */
 const REFERENCE_FLAG = /^--?(config_dir|merge_domain_configs)(?:=(.*))?$/s;
@@ -275,24 +227,6 @@ function readCalendarUnits(env: Environment): readonly Unit[] {
   );
   if ('problems' in result) throw new UsageError(result.problems.join('; '));
   return new Calendar(result.settings.counters.calendar).calendarUnits;
-}
-
-/** Only the problems that `--envoy` finds have a code. */
-type CodedProblem = Problem & { readonly code?: string };
-
-interface CheckResult {
-  readonly contents: DirectoryContents;
-  /** Grouped by file. Within a file, they are in the order in which envoyproxy/ratelimit finds them. */
-  readonly problems: readonly CodedProblem[];
-  /** Excludes the rules in files with errors. */
-  readonly ruleCount: number;
-  readonly leasedCount: number;
-  /** Null without `--tests`. */
-  readonly testCount: number | null;
-  readonly envoy?: {
-    readonly routes: EnvoyReport['routes'];
-    readonly notes: EnvoyReport['findings'];
-  };
 }
 
 function checkLimits(

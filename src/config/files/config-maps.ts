@@ -18,6 +18,9 @@ import type { LimitsFile } from './read-limits-file.ts';
 
 type Location = Position & { readonly file: string };
 
+/** A pod can mount single keys of a ConfigMap, so `weir check` reports the other keys as notes. */
+export const SKIPPED_CODE = 'skipped';
+
 interface ConfigMapEntry {
   readonly configMap: YAMLMap;
   readonly key: string;
@@ -163,7 +166,7 @@ export class ManifestLimits {
         const message = `'${entry.key}' was not checked, because it does not look like a limits file. Don't mount it in the limits directory`;
         return {
           file: name,
-          problem: { ...createFileProblem(name, message), severity: 'warning' },
+          problem: { ...createFileProblem(name, message), severity: 'warning', code: SKIPPED_CODE },
           partialText: '',
         };
       });
