@@ -1,10 +1,24 @@
-/** The ways in which a long task lets pending requests run. */
+/**
+ * The ways in which a long task lets pending requests run.
+ *
+ * A request through Redis needs several turns of the event loop, and a task that ran in every turn would delay each of
+ * them. While requests arrive, tasks that use `pace` or `nextTurn` therefore rest between their slices.
+ */
 import type { DurationMs } from '../core/time.ts';
 import { monotonicNow } from './clocks.ts';
 
 const SLICE_MS: DurationMs = 2;
+/** Enough for a request to be read, batched, counted and answered. */
+const REST_MS: DurationMs = 2;
 
 let sliceEnd = 0;
+/** Whether requests have arrived since the current slice began. */
+let hasRequests = false;
+
+/** Call this when requests arrive. */
+export function recordRequests(): void {
+  hasRequests = true;
+}
 
 /** Resolves after the event loop has polled for I/O. */
 export function yieldToEventLoop(): Promise<void> {
@@ -16,8 +30,22 @@ export function yieldToEventLoop(): Promise<void> {
 /** Await this between the steps of a long task. After every SLICE_MS, it yields so that pending requests can run. */
 export async function pace(): Promise<void> {
   if (monotonicNow() < sliceEnd) return;
-  await yieldToEventLoop();
-  sliceEnd = monotonicNow() + SLICE_MS;
+  await new Promise<void>(scheduleStep);
+}
+
+/** Calls `resume` after the event loop has polled for I/O, and after a rest if one is due. */
+function scheduleStep(resume: () => void): void {
+  const step = (): void => {
+    if (monotonicNow() >= sliceEnd) {
+      hasRequests = false;
+      sliceEnd = monotonicNow() + SLICE_MS;
+    }
+    resume();
+  };
+  setImmediate(() => {
+    if (hasRequests && monotonicNow() >= sliceEnd) setTimeout(() => setImmediate(step), REST_MS);
+    else step();
+  });
 }
 
 /** The resolvers of pending `nextTurn` calls: at most one per connection. */
@@ -26,11 +54,11 @@ const turnWaiters: (() => void)[] = [];
 /** Resolves in a later event loop turn. Only one caller resumes per turn, in the order of the calls. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => {
-    if (turnWaiters.push(resolve) === 1) setImmediate(resumeNext);
+    if (turnWaiters.push(resolve) === 1) scheduleStep(resumeNext);
   });
 }
 
 function resumeNext(): void {
   turnWaiters.shift()?.();
-  if (turnWaiters.length > 0) setImmediate(resumeNext);
+  if (turnWaiters.length > 0) scheduleStep(resumeNext);
 }

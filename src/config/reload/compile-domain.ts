@@ -3,6 +3,7 @@
 import { DomainCompiler, type DomainRules } from '../../core/rules/domain-rules.ts';
 import { DEFAULT_DOMAIN_SETTINGS } from '../../core/rules/limits-file.ts';
 import type { CompileOptions } from '../../core/rules/node-compiler.ts';
+import { pace } from '../../runtime/pacer.ts';
 import { type DescriptorSlice, decodeSlice } from './descriptor-slice.ts';
 
 /** The compiler yields to the event loop after this time, so that waiting requests can run. */
@@ -35,7 +36,7 @@ export async function compileDomain(
       const isGcDue = compiledCount % DESCRIPTORS_PER_GC === 0;
       if (isGcDue) options.runMinorGc?.();
       if (!isGcDue && performance.now() < turnEnd) continue;
-      await new Promise((resolve) => setImmediate(resolve));
+      await pace();
       turnEnd = performance.now() + TURN_MS_MAX;
     }
   }

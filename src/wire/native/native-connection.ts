@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import { recordRequests } from '../../runtime/pacer.ts';
 import type { ConnectionTransport, GrpcService } from '../grpc/grpc-service.ts';
 import type { OverloadController } from '../grpc/overload.ts';
 import { Http2Connection } from '../http2/connection.ts';
@@ -243,6 +244,7 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
     const nowMs = performance.now();
     const { overload } = this.#shared;
     overload.poll(nowMs);
+    recordRequests();
     const end = this.#http2.receive(chunk, nowMs);
     overload.readMs += performance.now() - nowMs;
     if (end < chunk.length) this.#remainder = chunk.subarray(end);
