@@ -15,8 +15,10 @@ descriptors:
   - { key: over, rate_limit: { unit: year, requests_per_unit: 1 } }
   - { key: polite, rate_limit: { unit: year, requests_per_unit: 1 } }
 `;
-/** Calls per second, several times what one process can serve on any machine. */
-const FLOOD = 1_500_000;
+/** Calls per second, several times what one process can decide on any machine. */
+const SATURATING_RATE = 1_500_000;
+/** Shedding costs CPU time too, so a much larger multiple of the capacity would leave none for decisions. */
+const FLOOD_FACTOR = 3;
 const POLITE = 'polite,200,32,1,polite,1';
 const FLOOD_S = 3;
 
@@ -40,6 +42,19 @@ async function runFlood(
   return (JSON.parse(stdout) as { classes: Record<string, ClassReport> }).classes;
 }
 
+/** Returns the calls per second that a service without overload control decides, whether in time or not. */
+async function measureCapacity(program: string, service: Service): Promise<number> {
+  const runRound = async (): Promise<number> => {
+    const before = await service.metricSum('weir_answers_total');
+    const startMs = performance.now();
+    await runFlood(program, service, 1, `free,${SATURATING_RATE},0,4,free,1000`);
+    const answers = (await service.metricSum('weir_answers_total')) - before;
+    return (1000 * answers) / (performance.now() - startMs);
+  };
+  // V8 is still compiling during the first round.
+  return Math.max(await runRound(), await runRound());
+}
+
 describeWithFlood('a flood', (program) => {
   // With the memory store, low-rate clients are served anyway, so the flooding class is measured.
   test.each([
@@ -50,13 +65,15 @@ describeWithFlood('a flood', (program) => {
     async (store, measuredClass) => {
       await using redis = store === 'Redis' ? await startRedis() : null;
       const answered: number[] = [];
+      let capacity: number | undefined;
       for (const control of ['false', 'true']) {
         await using service = await startService({
           files: { 'flood.yaml': LIMITS },
           redisPort: redis?.port,
           env: { REDIS_TIMEOUT: '10ms', GRPC_OVERLOAD_CONTROL: control },
         });
-        const free = `free,${FLOOD},0,32,free,1000`;
+        capacity ??= await measureCapacity(program, service);
+        const free = `free,${FLOOD_FACTOR * capacity},0,32,free,1000`;
         const reports = await runFlood(program, service, FLOOD_S, free, POLITE);
         const { ok = 0, over = 0 } = reports[measuredClass] ?? {};
         answered.push(ok + over);
@@ -78,7 +95,12 @@ describeWithFlood('a flood', (program) => {
       files: { 'flood.yaml': LIMITS },
       env: { GRPC_OVERLOAD_CONTROL: 'true' },
     });
-    const reports = await runFlood(program, service, FLOOD_S, `over,${FLOOD / 2},0,32,over,1`);
+    const reports = await runFlood(
+      program,
+      service,
+      FLOOD_S,
+      `over,${SATURATING_RATE / 2},0,32,over,1`,
+    );
     const labels = 'domain="flood",key1="over"';
     const hits = await service.metric(`ratelimit_service_rate_limit_total_hits{${labels}}`);
     expect(hits).toBeGreaterThanOrEqual(reports['over']?.over ?? Infinity);

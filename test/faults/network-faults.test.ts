@@ -23,6 +23,12 @@ import { PROFILE } from './profile.ts';
 /** Enough for a handshake and some replies. */
 const BYTES_UNTIL_CUT = 3_001;
 const STORM_EVERY_MS = 50;
+/**
+ * The longest Redis latency that must cause no timeout, as a share of the deadline. A request waits up to a fifth of
+ * the deadline for the next call (calls-in-flight.ts), timers lose 1.5 ms, and 2.5 ms are left for Redis, the proxy and
+ * jitter. The breaker opens at 80% in any case.
+ */
+const LATENCY_SHARE_MAX = Math.min(0.6, 0.8 - 4 / PROFILE.deadlineMs);
 
 interface Row {
   readonly name: string;
@@ -90,8 +96,7 @@ describeWithToxiproxy('network faults', () => {
     PROFILE.testMsMax,
   );
 
-  // The breaker treats calls that take 80% of the deadline as slow, and opens.
-  test.each([0.3, 0.6])(
+  test.each([0.3, LATENCY_SHARE_MAX])(
     'uses Redis replies that take %f of the deadline',
     async (share) => {
       await using redis = await startRedis();
