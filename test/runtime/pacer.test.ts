@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type * as Pacer from '../../src/runtime/pacer.ts';
 
-let pacer: typeof import('../../src/runtime/pacer.ts');
+let pacer: typeof Pacer;
 
 beforeEach(async () => {
   vi.resetModules();
