@@ -4,6 +4,7 @@
  * `workers/compose-supervisor.ts`.
  */
 
+import { Fleet } from './admin/live/fleet.ts';
 import type { RuleSet } from './core/rules/rule-set.ts';
 import { viewLastReadings } from './counters/guarded/last-readings.ts';
 import { BlockLoader } from './limiter/blocks/block-loader.ts';
@@ -252,10 +253,11 @@ function createLogger(settings: Settings, worker: WorkerContext | null): Logger 
 /** Returns no task without Redis. */
 function createReplicaCounterTask(
   { redis }: CounterStores,
-  telemetry: ReplicaContext['telemetry'],
+  { telemetry, rules }: Pick<ReplicaContext, 'telemetry' | 'rules'>,
 ): SideListener[] {
   if (redis === null) return [];
   const { replicaCounter, guard } = redis;
+  replicaCounter.fleet = new Fleet(rules);
   const listen = async (): Promise<number> => {
     const started = replicaCounter.start(() => telemetry.totals.requests > 0);
     if (guard.isHealthy) await started;
@@ -276,11 +278,10 @@ async function createSideListeners(
     ...dependencies
   }: Omit<ReplicaContext, 'replication' | 'memory'> & { readonly stores: CounterStores },
 ): Promise<SideListener[]> {
-  const { telemetry } = dependencies;
   const role = isWorker ? 'worker' : 'single';
   const { replication, customerFollower } = createReplication(settings, dependencies, role);
   const context = { ...dependencies, memory: stores.memory, replication };
-  const heartbeat = createReplicaCounterTask(stores, telemetry);
+  const heartbeat = createReplicaCounterTask(stores, dependencies);
   if (isWorker) return [...heartbeat, ...deferUntilAdminSeen(settings, customerFollower)];
   const followers = [...customerFollower, ...createReplicaFollower(settings, context)];
   const listeners = await createHttpListeners(settings, context);

@@ -1,11 +1,12 @@
 /**
- * Counts the serving replicas for LOCAL_LIMITER_REPLICAS=auto. Each process renews its entry in one Redis key and gets
- * the count in return. During an outage, the last count stays in effect.
+ * Counts the serving replicas of this fleet for LOCAL_LIMITER_REPLICAS=auto. Each process renews its entry in one Redis
+ * key and gets the list in return. During an outage, the last count stays in effect.
  *
  * The key is a string, so the script needs no permissions beyond those for counters, and works behind a proxy. Replicas
  * of release 0.4.0 don't write it. They are counted through the replica registry, which exists if any has ADMIN_PORT.
  */
 import { randomBytes } from 'node:crypto';
+import { Fleet } from '../admin/live/fleet.ts';
 import { countOlderReplicas } from '../admin/live/replica-registry.ts';
 import { formatHashTag } from '../core/hash-tag.ts';
 import type { DurationMs } from '../core/time.ts';
@@ -26,33 +27,39 @@ const INTERVAL_MS_PER_PROCESS: DurationMs = 20;
  */
 const INTERVALS_KEPT = 5;
 const KEY_SECONDS = 600;
+const ID_DIGITS = 12;
 /** How long startup and shutdown wait for Redis. */
 const REDIS_WAIT_MS: DurationMs = 500;
 /** The error classes (redis-error-rows.ts) that no recovery of Redis ends. */
 const FORBIDDEN_CLASSES: readonly string[] = ['noperm', 'unknown_command'];
 
 /**
- * An entry is `id:workers:time`, and counts as 1/workers of a replica. ARGV: this replica's time (used if Redis forbids
- * TIME), the ID, and the number of workers, or 0 to remove the entry. Returns the count, the interval, and 1 if TIME failed.
+ * An entry is `name:workers:time`, and counts as 1/workers of a replica. The name is the process's ID followed by its
+ * fleet signature, because release 0.6.0 would drop a fourth field when it rewrites the list.
+ *
+ * ARGV: this replica's time (used if Redis forbids TIME), the name, and the number of workers, or 0 to remove the entry.
+ * Returns the entries, the interval, and 1 if TIME failed.
  */
 const HEARTBEAT_SCRIPT = `local time = redis.pcall('TIME')
 local now = time.err and ARGV[1] + 0 or time[1] * 1000 + math.floor(time[2] / 1000)
 local text = redis.call('GET', KEYS[1]) or ''
 local interval = math.max(${INTERVAL_MS_MIN}, select(2, string.gsub(text, ' ', '')) * ${INTERVAL_MS_PER_PROCESS})
-local entries, replicas = {}, 0
-if ARGV[3] ~= '0' then entries, replicas = { string.format('%s:%s:%.0f', ARGV[2], ARGV[3], now) }, 1 / ARGV[3] end
-for entry, id, workers, seenAt in string.gmatch(text, '((%x+):(%d+):(%d+))') do
-  if id ~= ARGV[2] and math.abs(now - seenAt) < ${INTERVALS_KEPT} * interval then
-    entries[#entries + 1], replicas = entry, replicas + 1 / workers
+local entries = {}
+if ARGV[3] ~= '0' then entries = { ARGV[2] .. string.format(':%s:%.0f', ARGV[3], now) } end
+for entry, name, seenAt in string.gmatch(text, '((%x+):%d+:(%d+))') do
+  if name:sub(1, ${ID_DIGITS}) ~= ARGV[2]:sub(1, ${ID_DIGITS}) and math.abs(now - seenAt) < ${INTERVALS_KEPT} * interval then
+    entries[#entries + 1] = entry
   end
 end
 redis.call('SET', KEYS[1], table.concat(entries, ' '), 'EX', ${KEY_SECONDS})
-return { math.ceil(replicas - 1e-6), interval, time.err and 1 or 0 }`;
+return { entries, interval, time.err and 1 or 0 }`;
 
 export class ReplicaCounter {
   readonly #settings: Settings;
   readonly #logger: Logger;
-  readonly #id = randomBytes(6).toString('hex');
+  readonly #id = randomBytes(ID_DIGITS / 2).toString('hex');
+  /** Set this before `start`. By default, every replica counts. */
+  fleet = new Fleet({ current: null });
   /** The latest counts, oldest first. */
   #readings: readonly number[] = [];
   #readingCount = 0;
@@ -128,16 +135,27 @@ export class ReplicaCounter {
   async #sendHeartbeat({ key, redis }: SharedRedis, isServing: boolean): Promise<number> {
     // The hash tag puts the list on the server that the connection leads to.
     const listKey = `${this.#settings.counters.keyPrefix}weir:serving${formatHashTag(key)}`;
-    const args = [HEARTBEAT_SCRIPT, 1, listKey, wallNow(), this.#id, isServing ? this.#workers : 0];
-    const reply = (await redis.call('EVAL', args)) as [number, DurationMs, 0 | 1];
-    const [listed, intervalMs, lacksTime] = reply;
+    const name = `${this.#id}${this.fleet.signature}`;
+    const args = [HEARTBEAT_SCRIPT, 1, listKey, wallNow(), name, isServing ? this.#workers : 0];
+    const reply = (await redis.call('EVAL', args)) as [string[], DurationMs, 0 | 1];
+    const [entries, intervalMs, lacksTime] = reply;
     if (lacksTime === 1 && !this.#lacksTime)
       this.#logger.warn(
         "Redis forbids TIME, so windows follow the replicas' clocks: keep them synchronized",
       );
     this.#lacksTime = lacksTime === 1;
     this.#intervalMs = intervalMs;
-    return listed;
+    return this.#countReplicas(entries);
+  }
+
+  #countReplicas(entries: readonly string[]): number {
+    let replicas = 0;
+    for (const entry of entries) {
+      const [name = '', workers] = entry.split(':');
+      if (this.fleet.includes(name.slice(ID_DIGITS))) replicas += 1 / Number(workers);
+    }
+    // The margin absorbs the rounding errors of the fractions.
+    return Math.max(0, Math.ceil(replicas - 1e-6));
   }
 
   async #record(listed: number, shared: SharedRedis): Promise<void> {

@@ -3,6 +3,7 @@
  * overrides, sends heartbeats, and reports to `weir status`, `weir top` and `weir tail`.
  */
 
+import { Fleet } from '../admin/live/fleet.ts';
 import { createLiveChannel } from '../admin/live/live-channel.ts';
 import { LiveMonitor } from '../admin/live/live-monitor.ts';
 import { ReplicaRegistry } from '../admin/live/replica-registry.ts';
@@ -71,6 +72,7 @@ export async function startReplicaSync(
   const sharedRedis = redis && (await import('./shared-redis.ts')).openSharedRedis(redis, settings);
   const reporter = new ReplicaReporter(settings, context);
   const { id, name } = reporter;
+  const fleet = new Fleet(context.rules);
   const multiKeyRedis = redis?.isProxy === true ? null : sharedRedis;
   const overrideSync =
     sharedRedis &&
@@ -98,13 +100,14 @@ export async function startReplicaSync(
     new ReplicaRegistry({
       ...sharedRedis,
       id,
+      fleet,
       state: () => ({ name, overridesError: overrideSync?.pollError ?? null }),
       wallNow,
       onError: (error) =>
         logger.warn('heartbeat failed: weir status may report this replica as missing', { error }),
     });
   await Promise.all([overrideSync?.start(), registry?.start()]);
-  const channel = multiKeyRedis && createLiveChannel({ ...multiKeyRedis, id, monotonicNow });
+  const channel = multiKeyRedis && createLiveChannel({ ...multiKeyRedis, id, fleet, monotonicNow });
   const live = new LiveMonitor({ replica, reporter, channel, monotonicNow });
   const stop = async (): Promise<void> => {
     live.close();

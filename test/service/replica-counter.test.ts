@@ -1,6 +1,8 @@
 /** LOCAL_LIMITER_REPLICAS=auto. The tests fire each heartbeat themselves, and Redis uses the replicas' clock. */
 import { Redis } from 'ioredis';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { Fleet } from '../../src/admin/live/fleet.ts';
+import type { RuleSet } from '../../src/core/rules/rule-set.ts';
 import { ReplicaCounter } from '../../src/service/replica-counter.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { parseTestSettings } from '../support/settings.ts';
@@ -40,6 +42,32 @@ test('counts the workers of a replica as one, and lets a number win', async () =
   const workers = Array.from({ length: 3 }, () => create({ WORKERS: '3' }));
   const fleet = [create(), create({ LOCAL_LIMITER_REPLICAS: '7', WORKERS: '2' }), ...workers];
   expect(await beat(fleet)).toEqual([3, 14, 9, 9, 9]);
+});
+
+/** A fleet reads only the names of the domains. */
+function serve(counter: ReplicaCounter, ...domains: string[]): ReplicaCounter {
+  const current: RuleSet = { version: 1, domains: new Map(), brokenDomains: new Set(domains) };
+  counter.fleet = new Fleet({ current, isInitialized: true });
+  return counter;
+}
+
+test('counts only replicas that have a domain in common', async () => {
+  const { create } = await startFleet();
+  const listeners = Array.from({ length: 100 }, (_, index) => `default/eg/listener-${index}`);
+  const gateway = [serve(create(), ...listeners), serve(create(), ...listeners.slice(5), 'new')];
+  const own = [serve(create(), 'shop'), serve(create(), 'shop'), serve(create(), 'shop', 'blog')];
+  const withoutLimits = serve(create());
+  expect(await beat([...gateway, ...own, withoutLimits])).toEqual([2, 2, 3, 3, 3, 1]);
+});
+
+test('counts a replica with unknown domains everywhere, and only once after they load', async () => {
+  const { create } = await startFleet();
+  const starting = create();
+  const all = [starting, serve(create(), 'shop'), serve(create(), 'blog')];
+  expect(await beat(all)).toEqual([3, 2, 2]);
+  serve(starting, 'shop');
+  expect(await beat(all, 1)).toEqual([3, 2, 2]);
+  expect(await beat(all, 4)).toEqual([2, 2, 1]);
 });
 
 test('counts a voter only after it has served a request', async () => {

@@ -9,6 +9,7 @@ import { formatHashTag } from '../../core/hash-tag.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { LiveSample, ReplicaReport, TailFilter } from '../../replica/live.ts';
 import type { RejectionQuery, RejectionReport } from '../../replica/rejections.ts';
+import type { Fleet } from './fleet.ts';
 
 type Queries = Readonly<Record<string, RejectionQuery>>;
 type Tails = Readonly<Record<string, TailFilter>>;
@@ -20,6 +21,8 @@ export interface LiveMessage {
   readonly answer: Pick<LiveSample, 'decisions' | 'leftOut'>;
   /** The sending replica's ID. `publish` fills it in. */
   readonly id?: string;
+  /** The sender's fleet signature. `publish` fills it in. Absent before 0.7.0. */
+  readonly signature?: string;
   /**
    * For each tail, the sender's running total of matching decisions. The receiver uses it to count the decisions in
    * lost messages. A total is null if the sender has too many tails to serve this one. Release 0.3.0 omits this field.
@@ -38,7 +41,7 @@ export interface LiveChannel {
   /** Returns the other replicas' open queries as of the last sync. */
   listQueries(): (readonly [id: string, query: RejectionQuery])[];
   publish(message: LiveMessage): Promise<void>;
-  /** Returns the other replicas' messages since the previous call. */
+  /** Returns the messages of the fleet's other replicas since the previous call. */
   receive(): Promise<readonly LiveMessage[]>;
 }
 
@@ -48,6 +51,7 @@ export interface LiveChannelOptions {
   /** The Redis key that stores the overrides. The channel's keys are derived from it and are on the same server. */
   readonly key: string;
   readonly redis: { call(command: string, args: readonly (string | number)[]): Promise<unknown> };
+  readonly fleet: Fleet;
   readonly monotonicNow: () => MonotonicMs;
 }
 
@@ -73,7 +77,7 @@ const PAGES_MAX = 50;
 type StreamEntry = [id: string, fields: string[]];
 
 export function createLiveChannel(options: LiveChannelOptions): LiveChannel {
-  const { id, key, redis, monotonicNow } = options;
+  const { id, key, redis, fleet, monotonicNow } = options;
   const tag = formatHashTag(key);
   const subscriptionsKey = `${key}:asked${tag}`;
   const streamKey = `${key}:said${tag}`;
@@ -130,7 +134,7 @@ export function createLiveChannel(options: LiveChannelOptions): LiveChannel {
       listActive(monotonicNow()).flatMap(({ queries = {} }) => Object.entries(queries)),
 
     publish: async (message) => {
-      const text = encodeMessage(id, message);
+      const text = encodeMessage(id, { ...message, signature: fleet.signature });
       const oldest = Math.max(0, Number.parseInt(lastPublishedId, 10) - STREAM_RETENTION_MS);
       const args = [streamKey, 'MINID', '~', oldest, '*', 'said', text];
       lastPublishedId = (await redis.call('XADD', args)) as string;
@@ -152,7 +156,7 @@ export function createLiveChannel(options: LiveChannelOptions): LiveChannel {
         all.push(...entries.map(decodeMessage).filter((message) => message.id !== id));
         if (entries.length < PAGE_SIZE) break;
       }
-      return all;
+      return all.filter(({ signature }) => fleet.includes(signature));
     },
   };
 }

@@ -8,6 +8,7 @@ import { formatHashTag } from '../../core/hash-tag.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { RedisCaller } from '../../customers/store/redis-layout.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
+import type { Fleet } from './fleet.ts';
 
 const HEARTBEAT_INTERVAL_MS: DurationMs = 1000;
 /** A replica counts as running for this long after a heartbeat. */
@@ -38,6 +39,8 @@ interface ReplicaState {
   readonly overridesError: string | null;
   /** The replica counts itself for LOCAL_LIMITER_REPLICAS=auto, and keeps recent rejections. Release 0.4.0 omits this. */
   readonly isCounted?: true;
+  /** See fleet.ts. Absent before 0.7.0. */
+  readonly signature?: string;
 }
 
 export interface RegisteredReplica extends ReplicaState {
@@ -55,6 +58,7 @@ export interface ReplicaRegistryOptions {
   readonly key: string;
   readonly redis: RedisCaller;
   readonly id: string;
+  readonly fleet: Fleet;
   readonly state: () => ReplicaState;
   readonly wallNow: () => WallMs;
   /** Called for the first failed heartbeat after a successful one. */
@@ -94,14 +98,17 @@ export class ReplicaRegistry {
     );
   }
 
-  /** Lists the other replicas. Never rejects. */
+  /** Lists the fleet's other replicas. Never rejects. */
   async list(): Promise<RegistryListing> {
     try {
       const all = await awaitWithin(this.#scan(), REDIS_WAIT_MS);
       if (all === undefined) return { kind: 'unavailable', error: 'Redis timed out' };
       return {
         kind: 'listed',
-        replicas: all.filter(({ silentMs }) => silentMs < STALE_ENTRY_RETENTION_MS),
+        replicas: all.filter(
+          ({ silentMs, signature }) =>
+            silentMs < STALE_ENTRY_RETENTION_MS && this.#options.fleet.includes(signature),
+        ),
       };
     } catch (error) {
       return { kind: 'unavailable', error: getErrorMessage(error) };
@@ -109,7 +116,7 @@ export class ReplicaRegistry {
   }
 
   async #sendHeartbeat(): Promise<void> {
-    const { redis, id, state, wallNow, onError } = this.#options;
+    const { redis, id, state, fleet, wallNow, onError } = this.#options;
     try {
       await redis.call('EVAL', [
         HEARTBEAT_SCRIPT,
@@ -117,7 +124,7 @@ export class ReplicaRegistry {
         this.#key,
         wallNow(),
         id,
-        JSON.stringify({ ...state(), isCounted: true }),
+        JSON.stringify({ ...state(), isCounted: true, signature: fleet.signature }),
       ]);
       if (!this.#hasPruned) await this.#prune();
       this.#isFailing = false;

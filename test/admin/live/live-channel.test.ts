@@ -1,5 +1,6 @@
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
+import { Fleet } from '../../../src/admin/live/fleet.ts';
 import { createLiveChannel } from '../../../src/admin/live/live-channel.ts';
 import type { ReplicaReport } from '../../../src/replica/live.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
@@ -15,7 +16,13 @@ test('drops rejected keys from a message that is too long', async () => {
     call: (command: string, args: readonly (string | number)[]) => client.call(command, ...args),
   };
   const openChannel = (id: string) =>
-    createLiveChannel({ id, key: 'k', redis, monotonicNow: () => 0 });
+    createLiveChannel({
+      id,
+      key: 'k',
+      redis,
+      fleet: new Fleet({ current: null }),
+      monotonicNow: () => 0,
+    });
   const listener = openChannel('a');
   await listener.receive();
 

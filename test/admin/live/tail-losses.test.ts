@@ -2,6 +2,7 @@
 
 import { create } from '@bufbuild/protobuf';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { Fleet } from '../../../src/admin/live/fleet.ts';
 import { createLiveChannel, type LiveChannel } from '../../../src/admin/live/live-channel.ts';
 import { LiveMonitor } from '../../../src/admin/live/live-monitor.ts';
 import { TailBuffer } from '../../../src/admin/live/tail-buffer.ts';
@@ -101,7 +102,13 @@ test('a tail stays active for 5 s after a concurrent writer overwrote it', async
   let now = 0;
   let stored: object = { a: { beat: 1, tails: { t: FILTER } } };
   const redis = { call: async () => JSON.stringify(stored) };
-  const channel = createLiveChannel({ id: 'c', key: 'k', redis, monotonicNow: () => now });
+  const channel = createLiveChannel({
+    id: 'c',
+    key: 'k',
+    redis,
+    fleet: new Fleet({ current: null }),
+    monotonicNow: () => now,
+  });
   await channel.syncSubscriptions(null);
   stored = {};
   expect(await channel.syncSubscriptions(null)).toEqual({ t: FILTER });

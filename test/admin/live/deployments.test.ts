@@ -1,0 +1,42 @@
+/** Two deployments share a Redis but no domain. */
+import { expect, test } from 'vitest';
+import { startOwnRedis } from '../../support/admin-replica.ts';
+import { startReplica } from '../../support/replica-pair.ts';
+
+const buildLimits = (domain: string): string => `domain: ${domain}
+descriptors:
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 100 } }
+`;
+
+type Replica = Awaited<ReturnType<typeof startReplica>>;
+
+async function startDeployments() {
+  const redis = await startOwnRedis();
+  const start = (domain: string) => startReplica(buildLimits(domain), { redisPort: redis.port });
+  const [gateway, , own, ownPeer] = await Promise.all([
+    start('default/eg/http'),
+    start('default/eg/http'),
+    start('envoy-gateway'),
+    start('envoy-gateway'),
+  ]);
+  return { redis, gateway, own, ownPeer };
+}
+
+async function readStatus(replica: Replica): Promise<string[]> {
+  const [code, summary = '', ...lines] = await replica.weir('status');
+  const head = `${code}: ${summary.split(', ', 2).join(', ')}`;
+  return [head, ...lines.filter((line) => line.startsWith('! '))];
+}
+
+test('each reports only itself, and keeps its whole limit during an outage', async () => {
+  const { redis, gateway, own, ownPeer } = await startDeployments();
+  await expect
+    .poll(() => Promise.all([gateway, own].map(readStatus)))
+    .toEqual([['0: 2 replicas, 1 rule set'], ['0: 2 replicas, 1 rule set']]);
+  for (const { metrics } of [own, ownPeer])
+    await expect.poll(metrics).toContain('\nweir_local_share_replicas 2\n');
+
+  await redis.stop();
+  const allowed = await Promise.all([own, ownPeer].map((one) => one.allowed('user=ann', 150)));
+  expect(allowed).toEqual([50, 50]);
+});
