@@ -17,6 +17,7 @@ import type { Rule } from '../core/rules/rule.ts';
 import { ANY_DOMAIN } from '../core/rules/rule-set.ts';
 import { formatStartDay } from '../core/rules/start-day.ts';
 import { isConcurrencyWindow } from '../core/rules/window.ts';
+import { shortenNames } from '../core/short-names.ts';
 import type { Check } from '../core/verdict/check.ts';
 import { escapeInvisible } from '../core/visible-text.ts';
 import type { Limiter } from '../limiter/limiter.ts';
@@ -26,6 +27,7 @@ import { RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
 import type { ExplainFormat, TextResult } from '../replica/replica.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';
 import { chargeCheck, type DescriptorChecks, findDescriptorChecks } from './descriptor-checks.ts';
+import { expandEntries } from './expand-names.ts';
 import { type BlockSources, readBlock } from './read-block.ts';
 
 export interface ExplainDependencies extends BlockSources {
@@ -61,7 +63,7 @@ export async function explainDescriptor(
   const override = overrides.find(domain);
   const { descriptor, inferred } = await resolveBillingDays(
     rules,
-    extractCostEntry(parsed),
+    extractCostEntry({ ...parsed, entries: expandEntries(rules, parsed.entries) }),
     override,
     deps.store,
   );
@@ -96,7 +98,7 @@ export async function explainDescriptor(
     lines.push(`override: the domain is ${forced}, which takes precedence over the above`);
   if (isGlobalShadowMode) lines.push('SHADOW_MODE is on: no request is rejected');
   const isIncomplete = hasReadFailure(found, [...counts, ...requestLimitCounts]);
-  return { status: 200, lines: lines.map(escapeInvisible), isIncomplete };
+  return { status: 200, lines: lines.map(shortenNames).map(escapeInvisible), isIncomplete };
 }
 
 async function addInferredCosts(

@@ -8,6 +8,7 @@
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import {
   applyLimitChange,
+  findBlockedValue,
   findTargetedLimits,
   formatLimitPath,
   type LimitChange,
@@ -250,6 +251,8 @@ class ActiveDomain implements DomainOverride {
   readonly ruleOverrides = new Map<string, LimitAdjuster>();
   /** Descriptor overrides, which take precedence over rule overrides. */
   readonly #byDescriptor = new DescriptorOverrides<LimitAdjuster>();
+  /** The overrides that block a value under every key. They act like the block of a customer. */
+  readonly #blockedValues = new Map<string, LimitChange>();
   /** The override that `forced` comes from. */
   #forcedBy: Override | null = null;
 
@@ -258,7 +261,8 @@ class ActiveDomain implements DomainOverride {
   }
 
   get isEmpty(): boolean {
-    return this.customerLimits === null && this.forced === null && !this.#hasLimitOverrides;
+    const hasOverrides = this.#hasLimitOverrides || this.#blockedValues.size > 0;
+    return this.customerLimits === null && this.forced === null && !hasOverrides;
   }
 
   add(override: Override, nearLimitRatio: number): void {
@@ -270,7 +274,9 @@ class ActiveDomain implements DomainOverride {
       return;
     }
     const adjuster = new LimitAdjuster(effect, nearLimitRatio);
-    if (effect.descriptor === undefined) this.ruleOverrides.set(effect.rule, adjuster);
+    const blockedValue = findBlockedValue(effect);
+    if (blockedValue !== null) this.#blockedValues.set(blockedValue, effect);
+    else if (effect.descriptor === undefined) this.ruleOverrides.set(effect.rule, adjuster);
     else this.#byDescriptor.add(effect, adjuster);
   }
 
@@ -279,7 +285,11 @@ class ActiveDomain implements DomainOverride {
     const { what: effect } = override;
     if (effect.kind === 'force') {
       if (this.#forcedBy === override) this.forced = null;
-    } else if (effect.descriptor !== undefined) this.#byDescriptor.remove(effect);
+      return;
+    }
+    const blockedValue = findBlockedValue(effect) ?? '';
+    if (this.#blockedValues.get(blockedValue) === effect) this.#blockedValues.delete(blockedValue);
+    else if (effect.descriptor !== undefined) this.#byDescriptor.remove(effect);
     else if (this.ruleOverrides.get(effect.rule)?.change === effect)
       this.ruleOverrides.delete(effect.rule);
   }
@@ -298,7 +308,8 @@ class ActiveDomain implements DomainOverride {
     const base = replacesFile && customerRule === rule ? adjuster.apply(rule) : customerRule;
     const toppedUp = customer?.topUp(base) ?? base;
     const adjusted = adjuster === undefined || replacesFile ? toppedUp : adjuster.apply(toppedUp);
-    const changed = customer?.record.isBlocked === true ? toBlockedRule(adjusted) : adjusted;
+    const isBlocked = customer?.record.isBlocked === true || this.#hasBlockedValue(entries);
+    const changed = isBlocked ? toBlockedRule(adjusted) : adjusted;
     if (changed === rule) return;
     check.rule = changed;
     check.limit = changed.limit;
@@ -313,7 +324,8 @@ class ActiveDomain implements DomainOverride {
     const { rule } = check;
     if (rule === null || rule.unlimited) return false;
     const customer = this.customerLimits?.find(entries, rules.customerKey);
-    if (customer?.record.isBlocked === true && !ignoresBlock) return true;
+    if (!ignoresBlock && (customer?.record.isBlocked === true || this.#hasBlockedValue(entries)))
+      return true;
     if (customer && customer.apply(rule) !== rule) return true;
     return (
       this.#hasLimitOverrides && this.#findOverride(check, rules, entries)?.change.kind === 'limit'
@@ -354,6 +366,12 @@ class ActiveDomain implements DomainOverride {
     if (adjuster === undefined && toppedUp === supplied) return;
     check.rule = adjuster?.apply(toppedUp) ?? toppedUp;
     check.limit = check.rule.limit;
+  }
+
+  #hasBlockedValue(entries: readonly Entry[]): boolean {
+    if (this.#blockedValues.size === 0) return false;
+    for (const { value } of entries) if (this.#blockedValues.has(value)) return true;
+    return false;
   }
 
   get #hasLimitOverrides(): boolean {

@@ -12,6 +12,7 @@ import {
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { findCapacityProblem, REQUESTS_MAX } from '../core/rules/limit.ts';
 import {
+  findBlockedValue,
   findTargetedLimits,
   formatLimitPath,
   type LimitChange,
@@ -33,7 +34,8 @@ export type ForcedMode = (typeof FORCED_MODES)[number];
 
 /** Longer-lasting changes belong in a limits file. */
 export const OVERRIDE_MS_MAX: DurationMs = 24 * 3_600_000;
-export const OVERRIDE_DOMAINS_MAX = 64;
+/** Enough to override every listener of a large gateway, where each listener is a domain. */
+export const OVERRIDE_DOMAINS_MAX = 1000;
 /**
  * Rule overrides and descriptor overrides have separate maximums, each across all domains. An operator who has blocked
  * thousands of clients can therefore still override a rule. Forced modes count toward neither maximum.
@@ -157,7 +159,7 @@ function withOverride(
     throw createNotFoundError(`domain: no active limits file defines ${formatValue(domain)}`);
   }
   checkDomainCap(set, domain);
-  if (effect.kind !== 'force') checkTarget(effect, rules);
+  if (effect.kind !== 'force' && findBlockedValue(effect) === null) checkTarget(effect, rules);
   checkExpiry(override.untilMs, now);
   checkAuthor(override);
   const target = formatOverrideTarget(override);

@@ -27,7 +27,7 @@ const LOG_LINES_KEPT = 10;
 
 export interface RoundOptions {
   readonly seed: number;
-  /** Per replica pair; at most 63, because at most 64 domains can have overrides. */
+  /** Per replica pair. */
   readonly scenarios: number;
   /** Per scenario and phase. */
   readonly calls: number;

@@ -1,5 +1,7 @@
 /** Validation, expiry and auditing of overrides. */
+
 import { beforeEach, describe, expect, it } from 'vitest';
+import type { DomainRules } from '../../src/core/rules/domain-rules.ts';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
 import { ActiveOverrides } from '../../src/overrides/active-overrides.ts';
 import { OverrideController } from '../../src/overrides/override-controller.ts';
@@ -36,6 +38,9 @@ class Fixture {
     ];
     const names = ['d', ...Array.from({ length: 80 }, (_, n) => `d${n}`)];
     const domains = new Map(names.map((name) => [name, compileDomain(name, rules)]));
+    // The remaining domains only fill the cap, so they can share their rules.
+    for (let n = 80; n < OVERRIDE_DOMAINS_MAX; n += 1)
+      domains.set(`d${n}`, domains.get('d0') as DomainRules);
     this.current = { version: 1, domains, brokenDomains: new Set(['broken']) };
     const { current } = this;
     const controller = new OverrideController({
@@ -289,7 +294,7 @@ describe('validation', () => {
       expect(overrides.force(`d${n}`, 'open', fixture.terms())).toBeNull();
     }
     expect(overrides.force('d', 'open', fixture.terms())).toBe(
-      'too many domains with overrides: the maximum is 64. Clear the overrides of one domain',
+      'too many domains with overrides: the maximum is 1000. Clear the overrides of one domain',
     );
     expect(overrides.scale('d0', 'r_0', 3, fixture.terms())).toBeNull();
     expect(overrides.force('d0', 'closed', fixture.terms())).toBeNull();

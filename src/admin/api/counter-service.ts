@@ -1,4 +1,5 @@
 /** The admin API methods that read and credit a descriptor's counters. A credit subtracts hits from a counter. */
+
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import {
@@ -15,6 +16,7 @@ import {
   parseDescriptor,
 } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
+import { shortenNames } from '../../core/short-names.ts';
 import type { WallMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import {
@@ -26,6 +28,7 @@ import {
   type Target,
   TargetSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { expandEntries } from '../../inspect/expand-names.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
 import { checkAuthor } from '../../overrides/override-set.ts';
 import type { CounterReading } from '../../replica/replica.ts';
@@ -146,7 +149,8 @@ async function readAndCredit(
 
 function resolveTarget({ ruleSource }: AdminContext, target = create(TargetSchema)): Target {
   const { domain, rule } = target;
-  const entries = [...resolveNamedLimit(findDomain(ruleSource, domain), target.entries, rule)];
+  const rules = findDomain(ruleSource, domain);
+  const entries = [...resolveNamedLimit(rules, expandEntries(rules, target.entries), rule)];
   return create(TargetSchema, { domain, rule, entries });
 }
 
@@ -332,5 +336,6 @@ function describeBlock({ blockedMs, isBlockLifted }: CounterReading): string {
 }
 
 function formatLimitName({ name, rule, allows, isFromRequest }: CounterReading): string {
-  return isFromRequest && allows !== '' ? `${rule} (${allows} from the request)` : name || rule;
+  const path = shortenNames(rule);
+  return isFromRequest && allows !== '' ? `${path} (${allows} from the request)` : name || path;
 }

@@ -7,17 +7,23 @@ import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import {
   applyLimitChange,
+  findBlockedValue,
   findTargetedLimits,
   formatLimitPath,
   type LimitChange,
   type LimitTarget,
   type TargetedLimit,
 } from '../../core/rules/overridden-limits.ts';
-import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import {
+  findAnyKeyValue,
+  formatDescriptor,
+  parseDescriptor,
+} from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { formatUnit } from '../../core/rules/unit.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
+import { shortenNames } from '../../core/short-names.ts';
 import type { CustomerLimits } from '../../customers/store/customer-limits.ts';
 import {
   type ClearOverridesRequest,
@@ -28,6 +34,7 @@ import {
   type Target,
   TargetSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { expandEntries, expandRulePath } from '../../inspect/expand-names.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
 import {
   type ForcedMode,
@@ -37,7 +44,7 @@ import {
 } from '../../overrides/override-set.ts';
 import { nextTurn } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
-import { describeReplicaCoverage } from '../live/replica-notices.ts';
+import { describeReplicaCoverage, formatNames } from '../live/replica-notices.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import { describeMeterScope, resolveNamedLimit } from './customers/customer-meters.ts';
 import { describeMissingLimit } from './customers/customer-target.ts';
@@ -185,10 +192,12 @@ async function requireLimit(
   rules: DomainRules | undefined,
   effect: Override['what'],
 ): Promise<void> {
-  if (rules === undefined || effect.kind === 'force') return;
+  if (rules === undefined || effect.kind === 'force' || findBlockedValue(effect) !== null) return;
   const { descriptor = [] } = effect;
   if (descriptor.length === 0 || findTargetedLimits(rules, { rule: '', descriptor }).length > 0)
     return;
+  if (findAnyKeyValue(descriptor) !== null)
+    throw createInvalidError("descriptor: the key '*' can only block a client: use --limit 0");
   const text = describeMissingLimit(formatDescriptor(descriptor), rules.domain);
   const error = createNotFoundError(`descriptor: ${text}`);
   throw await addSuggestions(context, rules, descriptor, error);
@@ -200,6 +209,7 @@ async function checkEffect(
   effect: Override['what'],
 ): Promise<MatchReport> {
   if (rules === undefined || effect.kind === 'force') return NO_PROBLEM;
+  if (findBlockedValue(effect) !== null) return checkValueBlock(context, rules.domain);
   const report = await checkMatch(context, rules, effect.descriptor ?? [], 'override');
   if (effect.kind !== 'limit' || effect.requests > 0) return report;
   const warnings = [...report.warnings, ...warnAboutModes(context, rules.domain)];
@@ -208,6 +218,16 @@ async function checkEffect(
       'no request is rejected, because the limit is in shadow mode: use weir customer block, or remove shadow_mode',
     );
   return { ...report, warnings };
+}
+
+async function checkValueBlock(context: OverrideContext, domain: string): Promise<MatchReport> {
+  const listing = await context.registry?.list();
+  const replicas = listing?.kind === 'listed' ? listing.replicas : [];
+  const older = replicas.filter(({ signature }) => signature === undefined);
+  const warnings = warnAboutModes(context, domain);
+  if (older.length > 0)
+    warnings.push(`releases before 0.7.0 ignore the key '*': upgrade ${formatNames(older)}`);
+  return { warnings, notes: [] };
 }
 
 /** Returns the overrides that the change clears. A dry run changes nothing. */
@@ -260,11 +280,10 @@ async function countCustomerLimits(
  * Drops the descriptor entry that carries the customer's billing day (`starts_on`), so that the target is the same with
  * or without that entry. A customer's named limit resolves to its meter.
  */
-function resolveTarget(
-  { rule, entries }: Target,
-  rules: DomainRules | undefined,
-): LimitTarget | null {
-  if (entries.length === 0) return rule === '' ? null : { rule };
+function resolveTarget(target: Target, rules: DomainRules | undefined): LimitTarget | null {
+  const rule = expandRulePath(rules, target.rule);
+  const entries = expandEntries(rules, target.entries);
+  if (entries.length === 0) return rule === '' ? null : resolveRuleTarget(rule, rules);
   const countedEntries = rules?.extractStartDays(createDescriptor(entries), null).entries ?? [];
   const effectiveEntries = resolveNamedLimit(
     rules,
@@ -272,6 +291,13 @@ function resolveTarget(
     rule,
   );
   return { rule, descriptor: effectiveEntries.map(({ key, value }) => ({ key, value })) };
+}
+
+/** A short descriptor may contain no `=`, and then arrives as a rule path. */
+function resolveRuleTarget(rule: string, rules: DomainRules | undefined): LimitTarget {
+  const descriptor = expandEntries(rules, parseDescriptor(rule)?.entries ?? []);
+  const isShort = descriptor.length > 1 && descriptor.every(({ key, value }) => key === value);
+  return isShort ? { rule: '', descriptor } : { rule };
 }
 
 function parseEffect(
@@ -335,6 +361,9 @@ function describeImpact(
   customerLimits: CustomerLimits | undefined,
 ): string[] {
   if (effect.kind === 'force') return [MODE_DESCRIPTIONS[effect.mode]];
+  const blockedValue = findBlockedValue(effect);
+  if (blockedValue !== null)
+    return [`every request that sends '${blockedValue}' to a limit, under any key, is rejected`];
   const finiteLimits = findFiniteLimits(rules, effect);
   const { descriptor } = effect;
   const texts = finiteLimits.slice(0, EFFECTS_MAX).map(({ rule: fileRule }) => {
@@ -342,7 +371,7 @@ function describeImpact(
       (descriptor && customerLimits?.apply(descriptor, fileRule, rules.customerKey)) ?? fileRule;
     const { path, name } = rule;
     const newLimit = formatRuleLimit(applyLimitChange(rule, effect, 0));
-    return `${name || path}: ${newLimit} instead of ${formatRuleLimit(rule)}`;
+    return `${name || shortenNames(path)}: ${newLimit} instead of ${formatRuleLimit(rule)}`;
   });
   const others = finiteLimits.length - texts.length;
   if (others > 0) texts.push(`and ${others} more`);

@@ -1,4 +1,5 @@
 /** The admin API method that collects a client's recent rejections from all replicas. */
+
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { ServiceImpl } from '@connectrpc/connect';
@@ -11,6 +12,7 @@ import {
   parseDescriptor,
 } from '../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../core/rules/request.ts';
+import { shortenNames } from '../../core/short-names.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import { findCustomerEntry } from '../../customers/customer-record.ts';
 import {
@@ -131,7 +133,7 @@ function describeDescriptor(
 }
 
 function summarize({ rule, name, allows, cause }: RejectionRow): string {
-  const limit = name || rule;
+  const limit = name || shortenNames(rule);
   const summaries: Record<RejectionCause, string> = {
     limit: `the limit ${limit} (${allows})`,
     customer_limit: `the customer's limit ${limit} (${allows})`,

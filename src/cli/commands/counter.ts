@@ -1,7 +1,10 @@
 import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
+import { findAnyKeyValue } from '../../core/rules/parse-descriptor.ts';
+import { shortenNames } from '../../core/short-names.ts';
 import type { Counter, GetCountersResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { connectAdmin, getReceivedJson } from '../admin-client.ts';
+import { findClientCounters } from '../client-counters.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
 import { ExitCode } from '../errors.ts';
 import {
@@ -11,6 +14,7 @@ import {
   DESCRIPTOR,
   DOMAIN,
   parseInteger,
+  rejectOptions,
   requireDescriptor,
 } from '../options.ts';
 import { printJson, printLines } from '../output.ts';
@@ -19,6 +23,7 @@ import { formatTable } from '../table.ts';
 const ARGUMENTS = { domain: DOMAIN, descriptor: DESCRIPTOR };
 const LIMIT_OPTION = { value: 'name', help: "select one of the descriptor's limits" } as const;
 const HITS_MAX = 10 ** 15 - 1;
+const HEADINGS = ['LIMIT', 'ALLOWS', '>USED', '>RESETS IN'];
 
 interface Selection {
   readonly domain: string;
@@ -30,11 +35,15 @@ export const counterCommands = [
   defineCommand({
     name: 'counter get',
     summary: 'Show how much of each limit a descriptor has used',
+    details:
+      "With the descriptor '*=VALUE', the command shows the used counters of that value under any key, and the domain may be '*' for every domain.",
     arguments: ARGUMENTS,
     options: { limit: LIMIT_OPTION, ...ADMIN_OPTIONS },
     exitCodes: { 0: 'success', 1: 'the request failed, or a count is unknown' },
     async run(values, context) {
       const target = buildTarget(values);
+      const value = findAnyKeyValue(target.entries);
+      if (value !== null) return showClientCounters({ ...values, value }, context);
       const response = await (await connectAdmin(values, context)).getCounters({ target });
       if (values.json) printJson(getReceivedJson(response), context.output);
       else printLines(formatCounters(response), context.output);
@@ -73,6 +82,22 @@ export const counterCommands = [
       ),
   }),
 ];
+
+async function showClientCounters(
+  values: Selection & OptionValues<typeof ADMIN_OPTIONS> & { readonly value: string },
+  context: Context,
+): Promise<ExitCode> {
+  rejectOptions({ limit: values.limit }, "with the key '*'");
+  const found = await findClientCounters(values, values, context);
+  const rows = found.map(({ counter }) => [
+    counter.target?.domain ?? '',
+    ...formatCounter(counter),
+  ]);
+  if (values.json) printJson({ counters: found.map(({ json }) => json) }, context.output);
+  else if (rows.length === 0) context.output.print(`no hits are counted for '${values.value}'`);
+  else printLines(formatTable(['DOMAIN', ...HEADINGS], rows), context.output);
+  return toExitCode(found.map(({ counter }) => counter));
+}
 
 async function credit(
   amount: { case: 'all'; value: true } | { case: 'hits'; value: number },
@@ -118,14 +143,13 @@ function formatCounters({ counters, explanation }: GetCountersResponse): string[
 }
 
 export function formatCounterTable(counters: readonly Counter[]): string[] {
-  const headings = ['LIMIT', 'ALLOWS', '>USED', '>RESETS IN'];
   if (!counters.some(({ blockedUntil }) => blockedUntil))
-    return formatTable(headings, counters.map(formatCounter));
+    return formatTable(HEADINGS, counters.map(formatCounter));
   const rows = counters.map((counter) => [
     ...formatCounter(counter),
     formatTimeLeft(counter.blockedUntil),
   ]);
-  return formatTable([...headings, '>BLOCKED FOR'], rows);
+  return formatTable([...HEADINGS, '>BLOCKED FOR'], rows);
 }
 
 function formatCounter({
@@ -138,7 +162,7 @@ function formatCounter({
 }: Counter): string[] {
   const source = flags.fromRequest && allows !== '' ? ', from the request' : '';
   return [
-    target?.rule ?? '',
+    shortenNames(target?.rule ?? ''),
     `${allows}${flags.isTrial ? ', shadow mode' : ''}${source}${flags.isBlocked ? ', blocked' : ''}`,
     unknown === '' ? String(used) : `unknown: ${unknown}`,
     formatTimeLeft(resetsAt),

@@ -1,9 +1,10 @@
 /** The `weir override` commands. The flag `--standing` selects customer limits, which do not expire. */
-import { type JsonValue, toJson } from '@bufbuild/protobuf';
+import { type JsonValue, type Message, toJson } from '@bufbuild/protobuf';
 import { durationFromMs, type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
-import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
+import type { ClearOverridesResponse, Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { type AdminClient, connectAdmin, formatTarget, getReceivedJson } from '../admin-client.ts';
+import { changeEachDomain, DOMAIN_OR_ALL, expandDomain } from '../all-domains.ts';
 import { defineCommand } from '../command.ts';
 import { importCustomerLimits, listCustomerLimits, setCustomerLimit } from '../customer-limits.ts';
 import { ExitCode, UsageError } from '../errors.ts';
@@ -23,7 +24,7 @@ import { type Output, pluralize, printJson, printLines, printWarnings } from '..
 const PAGE_SIZE = 200;
 
 const ARGUMENTS = {
-  domain: DOMAIN,
+  domain: DOMAIN_OR_ALL,
   target: {
     help: "rule path, or descriptor as 'key=value,key=value'; omit it for the whole domain",
     optional: true,
@@ -55,7 +56,8 @@ const setCommand = defineCommand({
   summary: 'Set a temporary override or a customer limit',
   details:
     'An override takes precedence over the limits files for up to 24 hours. Specify exactly one of --limit, --scale ' +
-    'and --mode. If the target has several limits, select one by name: --limit steady=5000/hour.',
+    'and --mode. If the target has several limits, select one by name: --limit steady=5000/hour. ' +
+    "The target '*=VALUE' with --limit 0 blocks a client under any key.",
   arguments: ARGUMENTS,
   options: {
     limit: {
@@ -89,10 +91,21 @@ const setCommand = defineCommand({
     const override = { target: parseTarget(domain, target, name), effect, by, reason };
     const durationMs = parseOverrideDuration(duration ?? '1h');
     const request = { override, lasts: durationFromMs(Math.round(durationMs)), validateOnly };
-    const response = await (await connectAdmin(options, context)).setOverride(request);
-    if (options.json) printJson(getReceivedJson(response), context.output);
-    else printLines([...response.effects, `until ${formatTime(response.until)}`], context.output);
-    printWarnings(response.warnings, context.output);
+    const client = await connectAdmin(options, context);
+    const set = (selected: string) =>
+      client.setOverride({
+        ...request,
+        override: { ...override, target: { ...override.target, domain: selected } },
+      });
+    const domains = await expandDomain(client, domain);
+    const result = await (domains === null ? set(domain) : changeEachDomain(domains, set));
+    const { responses, json } = unpackResult(result);
+    const lines = new Set(responses.flatMap(({ effects }) => effects));
+    const scope = result instanceof Map ? [`in ${[...result.keys()].join(', ')}`] : [];
+    if (options.json) printJson(json, context.output);
+    else
+      printLines([...scope, ...lines, `until ${formatTime(responses[0]?.until)}`], context.output);
+    printWarnings([...new Set(responses.flatMap(({ warnings }) => warnings))], context.output);
     return ExitCode.OK;
   },
 });
@@ -128,14 +141,19 @@ const clearCommand = defineCommand({
     const target = parseTarget(domain, targetText, parseLimitName(limit ?? scale ?? ''));
     const { by = context.user, reason, dryRun: validateOnly } = options;
     const request = { target, by, reason, all, validateOnly, maxListed: PAGE_SIZE };
-    const response = await (await connectAdmin(options, context)).clearOverrides(request);
-    const lines = response.cleared.map(formatOverride);
-    if (response.clearedTotal > lines.length)
-      lines.push(`${response.clearedTotal - lines.length} more`);
+    const client = await connectAdmin(options, context);
+    const clear = (name: string) =>
+      client.clearOverrides({ ...request, target: { ...target, domain: name } });
+    const domains = await expandDomain(client, domain);
+    const { responses, json } = unpackResult(
+      await (domains === null ? clear(domain) : changeEachDomain(domains, clear)),
+    );
+    const lines = responses.flatMap(formatCleared);
     const prefix = validateOnly ? 'would be cleared' : 'cleared';
-    if (options.json) printJson(getReceivedJson(response), context.output);
+    if (options.json) printJson(json, context.output);
     else for (const line of lines) context.output.print(`${prefix}: ${line}`);
-    for (const warning of response.warnings) context.output.printError(`weir: ${warning}`);
+    for (const warning of new Set(responses.flatMap(({ warnings }) => warnings)))
+      context.output.printError(`weir: ${warning}`);
     return ExitCode.OK;
   },
 });
@@ -160,6 +178,20 @@ const importCommand = defineCommand({
 });
 
 export const overrideCommands = [listCommand, setCommand, clearCommand, importCommand];
+
+/** For several domains, the JSON has one response under each domain's name. */
+function unpackResult<Response extends Message>(
+  result: Response | Map<string, Response>,
+): { responses: Response[]; json: JsonValue } {
+  if (!(result instanceof Map)) return { responses: [result], json: getReceivedJson(result) };
+  const entries = [...result].map(([domain, response]) => [domain, getReceivedJson(response)]);
+  return { responses: [...result.values()], json: Object.fromEntries(entries) as JsonValue };
+}
+
+function formatCleared({ cleared, clearedTotal }: ClearOverridesResponse): string[] {
+  const more = clearedTotal - cleared.length;
+  return [...cleared.map(formatOverride), ...(more > 0 ? [`${more} more`] : [])];
+}
 
 async function listOverrides(
   client: AdminClient,

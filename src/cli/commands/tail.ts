@@ -1,5 +1,6 @@
 import type { JsonValue } from '@bufbuild/protobuf';
 import { timestampDate } from '@bufbuild/protobuf/wkt';
+import { shortenNames } from '../../core/short-names.ts';
 import type { Counter, Decision, TailResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { pause } from '../../runtime/waits.ts';
 import { connectAdmin, formatTarget, getReceivedJson } from '../admin-client.ts';
@@ -150,7 +151,7 @@ function formatLimit({ target, allows, used = 0, unknown, isOver, fromRequest }:
   if (allows === '') return 'no limit';
   const limit = fromRequest ? `${allows} from the request` : allows;
   const usage = unknown === '' ? `${used} of ${limit}` : `${limit}, degraded: ${unknown}`;
-  return `${target?.rule ?? ''}: ${usage}`;
+  return `${shortenNames(target?.rule ?? '')}: ${usage}`;
 }
 
 function rankCounter({ used = 0, capacity, isOver, allows }: Counter): number {

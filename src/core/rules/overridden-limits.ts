@@ -3,6 +3,7 @@
 import { computeNearThreshold } from '../counting/rule-stats.ts';
 import type { DomainRules } from './domain-rules.ts';
 import { getCapacityMax, UNLIMITED } from './limit.ts';
+import { findAnyKeyValue } from './parse-descriptor.ts';
 import { createDescriptor, type Entry } from './request.ts';
 import type { Rule } from './rule.ts';
 
@@ -20,6 +21,12 @@ export interface LimitTarget {
 export type LimitChange =
   | ({ readonly kind: 'scale'; readonly factor: number } & LimitTarget)
   | ({ readonly kind: 'limit'; readonly requests: number } & LimitTarget);
+
+/** Returns the value that the change blocks under every key, or null for any other change. */
+export function findBlockedValue(change: LimitChange): string | null {
+  const isBlock = change.kind === 'limit' && change.requests === 0 && change.rule === '';
+  return isBlock ? findAnyKeyValue(change.descriptor) : null;
+}
 
 export interface TargetedLimit {
   readonly rule: Rule;

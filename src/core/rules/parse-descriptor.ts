@@ -28,6 +28,12 @@ export function formatDescriptor(entries: readonly Pick<Entry, 'key' | 'value'>[
   return descriptor;
 }
 
+/** The descriptor `*=eve` selects the client `eve`, whichever key carries that value. Returns null for other forms. */
+export function findAnyKeyValue(entries: readonly Entry[] = []): string | null {
+  const [first] = entries;
+  return entries.length === 1 && first?.key === '*' && first.value !== '' ? first.value : null;
+}
+
 export function describeInvalidDescriptor(text: string): string {
   return `invalid descriptor '${text}': use key=value,key=value`;
 }

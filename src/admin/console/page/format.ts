@@ -1,7 +1,9 @@
 /** Formats numbers, times and API messages for display. */
+
 import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
 import { formatRoughDuration } from '../../../core/rough-duration.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import { shortenNames } from '../../../core/short-names.ts';
 import type { Counter, Override } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import type { ImportCounts } from '../../../gen/weir/admin/v1/customer_pb.ts';
 
@@ -86,11 +88,12 @@ export function formatTarget(target: {
   entries: readonly { key: string; value: string }[];
   rule?: string;
 }): string {
-  return [target.domain, formatDescriptor(target.entries), target.rule].filter(Boolean).join(' ');
+  const parts = [target.domain, formatDescriptor(target.entries), target.rule];
+  return shortenNames(parts.filter(Boolean).join(' '));
 }
 
 export function getLimitName({ name, target }: Counter): string {
-  return name || (target?.rule ?? '');
+  return name || shortenNames(target?.rule ?? '');
 }
 
 const MODE_TITLES: Readonly<Record<string, string>> = {

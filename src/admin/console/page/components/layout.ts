@@ -1,6 +1,8 @@
 /** Small building blocks that the views share. */
+
 import { type Timestamp, timestampDate } from '@bufbuild/protobuf/wkt';
 import { h, type JSX } from 'preact';
+import { shortenNames } from '../../../../core/short-names.ts';
 import { describeError } from '../api.ts';
 import { type Content, el } from '../element.ts';
 import type { Fleet } from '../fleet.ts';
@@ -118,9 +120,19 @@ function CustomerLink({
   return el('a.name', { href }, renderDescriptorText(descriptor));
 }
 
+/** A longer word would push a table out of its card. */
+const LONG_WORD = /\S{30}/;
+
+/** Renders bold text for a table cell, which breaks inside a word only if it has a long one. */
+export function renderStrong(text: string): JSX.Element {
+  return el(LONG_WORD.test(text) ? 'strong.name' : 'strong', text);
+}
+
 /** Lets a narrow column break the line after a key or an entry instead of inside a value. */
 function renderDescriptorText(descriptor: string): Content {
-  return descriptor.split(/(?<=[=,])/).map((part, index) => [index > 0 && el('wbr'), part]);
+  return shortenNames(descriptor)
+    .split(/(?<=[=,])/)
+    .map((part, index) => [index > 0 && el('wbr'), part]);
 }
 
 export function renderSelect(

@@ -1,10 +1,12 @@
 /** The page of one descriptor, with or without a customer record. */
+
 import type { JSX } from 'preact';
 import {
   describeInvalidDescriptor,
   formatDescriptor,
   parseDescriptor,
 } from '../../../../core/rules/parse-descriptor.ts';
+import { shortenNames } from '../../../../core/short-names.ts';
 import type { Counter, GetCountersResponse } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import type { GetCustomerResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import type { ListRejectionsResponse } from '../../../../gen/weir/admin/v1/rejection_pb.ts';
@@ -34,6 +36,7 @@ import {
   renderMeter,
   renderNote,
   renderPolled,
+  renderStrong,
   renderTime,
   type ViewProps,
 } from '../components/layout.ts';
@@ -79,7 +82,7 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
   const { hasCustomerStore } = caller;
   const { covered, hasOnlyCovered } = findCoveredCounters(usage.data, record);
   const heading = renderHeading(
-    el('span.name', descriptor || 'Customer'),
+    el('span.name', shortenNames(descriptor) || 'Customer'),
     [
       'In ',
       el('a', { href: formatLink('limits', { domain }) }, domain),
@@ -421,7 +424,7 @@ function renderName(counter: Counter): Content {
   return [
     el(
       'div.actions',
-      el('strong', getLimitName(counter)),
+      renderStrong(getLimitName(counter)),
       counter.isTrial && renderBadge('Shadow mode'),
       counter.fromRequest && renderBadge('From the request'),
     ),

@@ -1,5 +1,6 @@
 import { h, type JSX } from 'preact';
 import { formatCount } from '../../../../core/format-count.ts';
+import { shortenNames } from '../../../../core/short-names.ts';
 import type { BusyLimit, Override } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import type { Rule } from '../../../../gen/weir/admin/v1/rule_pb.ts';
 import { adminApi, ruleApi } from '../api.ts';
@@ -194,7 +195,7 @@ function renderRule(rule: Rule, domain: string): Content {
   const { descriptor, name, path, options, keptPeriods } = rule;
   const usageLink = formatLink('usage', { domain, limit: name || path });
   return [
-    el('span.name', descriptor),
+    el('span.name', shortenNames(descriptor)),
     el('small.phone', name),
     el('small.secondary', [name, ...options.map(describeOption)].filter(Boolean).join(' · ')),
     keptPeriods > 0 && el('small', el('a', { href: usageLink }, 'Show usage')),

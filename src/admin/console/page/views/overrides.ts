@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { formatCount } from '../../../../core/format-count.ts';
-import { formatDescriptor } from '../../../../core/rules/parse-descriptor.ts';
+import { findAnyKeyValue, formatDescriptor } from '../../../../core/rules/parse-descriptor.ts';
+import { shortenNames } from '../../../../core/short-names.ts';
 import type { Override } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import { adminApi } from '../api.ts';
 import { renderChangeButton } from '../changes/change-dialog.ts';
@@ -101,12 +102,14 @@ function renderTarget({ target, by, reason }: Override): Content {
   const authorship = el('small.phone', `${by}: ${reason}`);
   if (entries.length > 0)
     return [
-      renderClientLink(domain, formatDescriptor(entries)),
-      el('small', `${domain} · ${rule || 'all limits'}`),
+      findAnyKeyValue(entries) === null
+        ? renderClientLink(domain, formatDescriptor(entries))
+        : el('span.name', formatDescriptor(entries)),
+      el('small', `${domain} · ${shortenNames(rule) || 'all limits'}`),
       authorship,
     ];
   return [
-    el('span.name', rule || domain),
+    el('span.name', shortenNames(rule) || domain),
     el('small', rule === '' ? 'Whole domain' : `${domain} · all clients`),
     authorship,
   ];

@@ -2,6 +2,7 @@ import type { Duration } from '@bufbuild/protobuf/wkt';
 import { h, type JSX } from 'preact';
 import { formatCount } from '../../../../core/format-count.ts';
 import { formatDescriptor } from '../../../../core/rules/parse-descriptor.ts';
+import { shortenNames } from '../../../../core/short-names.ts';
 import type { BusyLimit, RefusedKey, Replica } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import { RateChart } from '../components/chart.ts';
 import {
@@ -150,7 +151,7 @@ function renderRejectedClients(keys: readonly RefusedKey[]): JSX.Element {
         title: 'Client',
         render: ({ target }) => [
           renderCustomerLink(target.domain, formatDescriptor(target.entries)),
-          el('small', `${target.domain} · ${target.rule}`),
+          el('small', `${target.domain} · ${shortenNames(target.rule)}`),
         ],
       },
       {
@@ -210,7 +211,7 @@ function renderLimitName({ target, name, allows, overriddenTo, isTrial }: BusyLi
     el(
       'a.name',
       { href: formatLink('limits', { domain: target?.domain ?? '', search: target?.rule ?? '' }) },
-      name || target?.rule,
+      name || shortenNames(target?.rule ?? ''),
     ),
     el('small', `${target?.domain} · ${groupDigits(amount)}${isTrial ? ' · shadow mode' : ''}`),
   ];

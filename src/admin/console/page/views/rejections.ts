@@ -12,6 +12,7 @@ import {
   renderClientLink,
   renderNote,
   renderPolled,
+  renderStrong,
   renderTime,
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
@@ -75,7 +76,7 @@ function renderCause(
   return [
     el(
       'div.actions',
-      el('strong', capitalize(groupDigits(summary))),
+      renderStrong(capitalize(groupDigits(summary))),
       isShadow && renderBadge('Shadow mode only'),
     ),
     el('small', isPartial ? el('span.name', descriptor) : renderClientLink(domain, descriptor)),

@@ -38,7 +38,7 @@ export function describeVerdict(
       title: 'Check this descriptor',
       text: warnings.map(toSentence).join(' '),
     };
-  const verdict = describeCounters(usage, record);
+  const verdict = describeCounters(usage, record, customer);
   if (verdict.tone !== 'good' || customer === undefined) return verdict;
   const others = [...(customer === record ? [] : customer.counters), ...customer.coveredCounters];
   const exhausted = others.find(({ isOver, isTrial }) => isOver && !isTrial);
@@ -57,6 +57,7 @@ export function describeVerdict(
 function describeCounters(
   { counters: own, explanation }: GetCountersResponse,
   record: GetCustomerResponse | undefined,
+  owner: GetCustomerResponse | undefined,
 ): Verdict {
   // A customer is rejected if one of their longer descriptors is.
   const counters = [
@@ -83,8 +84,12 @@ function describeCounters(
       title: 'Rejected',
       text: 'The domain is closed, so its limits reject all requests.',
     };
-  if (enforced.some(({ isBlocked }) => isBlocked))
-    return { tone: 'bad', title: 'Blocked', text: describeBlock(record?.history ?? []) };
+  if (enforced.some(({ isBlocked }) => isBlocked)) {
+    const text = [record, owner].some((known) => known?.customer?.blocked)
+      ? describeBlock(record?.history ?? [])
+      : "Every request is rejected. Look for a '*=' block under Overrides, or for a blocked customer.";
+    return { tone: 'bad', title: 'Blocked', text };
+  }
   const over =
     enforced.find(({ blockedUntil }) => blockedUntil) ?? enforced.find(({ isOver }) => isOver);
   if (over !== undefined) return describeRejection(over, record?.overrides ?? []);
