@@ -5,18 +5,26 @@
 --   token.usage:output   the tokens of the output
 --   token.usage:cost     the value for the weir_cost entry: "reported" if the model reported all tokens, else "estimated"
 --
--- A client can disconnect at any time, so the metadata holds an estimate until the model reports the usage.
+-- A POST costs the usage that its response reports, so that a new endpoint is not free. Other requests cost 0 tokens.
 
--- A POST is metered if its path ends with one of these. Every other request costs 0 tokens.
+-- A client can disconnect at any time. If the path ends with one of these, the metadata therefore holds an estimate until
+-- the model reports the usage.
 local METERED_PATHS = {
   "/completions", "/responses", "/responses/compact", "/embeddings", -- OpenAI
   "/v1/messages", -- Anthropic
-  ":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents", -- Gemini
+  ":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents", "/interactions", -- Gemini
+}
+-- Lua patterns for the lowercase paths that cost nothing. Their responses may count tokens or repeat an earlier usage.
+local FREE_PATHS = {
+  "/count_tokens$", ":counttokens$", "/input_tokens$", "/tokenize$",
+  "/cancel$", "/chat/completions/chatcmpl%-[^/]+$",
 }
 -- A completion stream reports usage only on request. Set this to false if your server rejects stream_options.
 local ADD_STREAM_OPTIONS = true
 
 local NAMESPACE = "token.usage"
+-- Tells envoy_on_response that a request is neither metered nor free.
+local UNLISTED_NAMESPACE = "token.unlisted"
 local BYTES_PER_TOKEN = 4
 -- The size of an image or a file says little about its tokens, so each adds at most this to an estimate.
 local MEDIA_BYTES_MAX = 1000 * BYTES_PER_TOKEN
@@ -35,11 +43,13 @@ end
 
 -- Only these objects hold usage. Any other may be the model's output, or the client's input sent back. In a path, an array
 -- element has an empty name.
-local USAGE_PATHS = set_of("usage message.usage response.usage usageMetadata .usageMetadata")
+local USAGE_PATHS = set_of("usage message.usage response.usage interaction.usage usageMetadata .usageMetadata")
 local ITERATION_PATH = "usage.iterations."
 local ERROR_TYPES = set_of("error response.failed")
 local OUTPUT_KEYS = set_of("content text delta arguments partial_json refusal thinking reasoning reasoning_content")
 local MEDIA_KEYS = set_of("url image_url data file_data")
+-- A response with such a content type reports no usage.
+local MEDIA_TYPES = set_of("audio image video")
 
 local function decode_byte(hex) return string.char(tonumber(hex, 16)) end
 
@@ -60,8 +70,16 @@ local function normalize_path(path, segment_pattern)
   return "/" .. table.concat(segments, "/")
 end
 
--- Returns the normalized path if it is metered, or else nil.
-local function find_metered_path(url)
+local function is_free_path(path)
+  for _, pattern in ipairs(FREE_PATHS) do
+    if path:find(pattern) then return true end
+  end
+  return false
+end
+
+-- Returns the normalized path if any reading of the URL is metered. Otherwise returns nil, and whether every reading is free.
+local function classify_url(url)
+  local is_free = true
   for _ = 1, URL_DECODINGS_MAX do
     url = url:match("^[^?#]*"):gsub("%%(%x%x)", decode_byte)
     for _, segment_pattern in ipairs(SEGMENT_PATTERNS) do
@@ -69,8 +87,10 @@ local function find_metered_path(url)
       for _, ending in ipairs(METERED_PATHS) do
         if path:sub(-#ending) == ending:lower() then return path end
       end
+      is_free = is_free and is_free_path(path)
     end
   end
+  return nil, is_free
 end
 
 -- The characters at which the scanner stops. It skips the commas of an array, so an embedding takes one step.
@@ -145,18 +165,19 @@ end
 
 function envoy_on_request(request)
   local headers = request:headers()
-  local metered_path = find_metered_path(headers:get(":path") or "")
+  local metered_path, is_free = classify_url(headers:get(":path") or "")
   publish(request, 0, 0, false)
-  if not metered_path then return end
-  if headers:get("upgrade") then
+  if metered_path and headers:get("upgrade") then
     return request:respond(
       { [":status"] = "400", ["content-type"] = "application/json" },
       '{"error":{"message":"Cannot count tokens over a WebSocket. Send a POST request.","code":"unsupported_upgrade"}}'
     )
   end
-  if headers:get(":method"):upper() ~= "POST" then return end
+  if is_free or headers:get(":method"):upper() ~= "POST" then return end
   -- The filter cannot read a compressed response.
   headers:replace("accept-encoding", "identity")
+  -- Only an estimate needs the request body, so an upload is not buffered.
+  if not metered_path then return request:streamInfo():dynamicMetadata():set(UNLISTED_NAMESPACE, "post", true) end
   local body = request:body()
   local json = body and body:getBytes(0, body:length()) or ""
   local prompt_bytes, is_streamed, has_usage = #json, false, false
@@ -175,6 +196,8 @@ function envoy_on_request(request)
   publish(request, prompt, 0, true)
 end
 
+local function add_piece(size, bytes) size.pieces, size.bytes = size.pieces + 1, size.bytes + bytes end
+
 -- Adds one JSON member of the response to `seen`.
 local function observe(seen, path, key, text, bytes)
   if USAGE_PATHS[path] or path == ITERATION_PATH then
@@ -189,8 +212,12 @@ local function observe(seen, path, key, text, bytes)
     end
   elseif path == "" and (key == "error" and text ~= "null" or key == "type" and ERROR_TYPES[text]) then
     seen.has_failed = true
+  elseif path == "" and key == "type" and text:find("^response%.") then
+    -- The other events of a Responses stream repeat the text of its deltas.
+    seen.output = seen.deltas
   elseif OUTPUT_KEYS[key] and bytes > 0 and text ~= "null" then
-    seen.pieces, seen.bytes = seen.pieces + 1, seen.bytes + bytes
+    add_piece(seen.texts, bytes)
+    if path == "" and key == "delta" then add_piece(seen.deltas, bytes) end
   end
 end
 
@@ -202,37 +229,50 @@ local function read_reported(seen)
     local output = get("candidatesTokenCount") + get("thoughtsTokenCount")
     return get("totalTokenCount") - output, output
   end
+  if seen.usage.total_input_tokens then
+    local output = get("total_output_tokens") + get("total_thought_tokens")
+    return math.max(get("total_input_tokens"), get("total_tokens") - output), output
+  end
   local cached = get("cache_creation_input_tokens") + get("cache_read_input_tokens")
   return (seen.usage.prompt_tokens or get("input_tokens")) + cached, seen.usage.completion_tokens or get("output_tokens")
 end
 
--- Returns the total tokens, the output tokens, and whether they include an estimate.
+-- Returns the total tokens, the output tokens, and whether they include an estimate. Without `estimated_prompt`, they never do.
 local function count_tokens(seen, estimated_prompt, unfinished_bytes)
   local input, output = read_reported(seen)
-  if seen.usage.total_tokens then return seen.usage.total_tokens, output, false end
-  local estimated_output = math.max(seen.pieces, math.ceil((seen.bytes + unfinished_bytes) / BYTES_PER_TOKEN))
+  local reported = seen.usage.total_tokens
+  -- Some servers count thinking only in the total.
+  if reported then return reported, input > 0 and math.max(output, reported - input) or output, false end
+  local size = seen.output
+  local estimated_output = math.max(size.pieces, math.ceil((size.bytes + unfinished_bytes) / BYTES_PER_TOKEN))
   if seen.has_failed and output + estimated_output == 0 then return 0, 0, false end
+  if not estimated_prompt then return input + output, output, false end
   local all_output = output > 0 and output or estimated_output
   local total = (input > 0 and input or estimated_prompt) + all_output
   return total, all_output, total > input + output
 end
 
 function envoy_on_response(response)
-  local metadata = response:streamInfo():dynamicMetadata():get(NAMESPACE)
-  -- An earlier filter rejected the request, or the request is not metered.
-  if not metadata or metadata.cost ~= "estimated" then return end
-  if tonumber(response:headers():get(":status")) >= 300 then return publish(response, 0, 0, false) end
+  local headers, metadata = response:headers(), response:streamInfo():dynamicMetadata()
+  local usage = metadata:get(NAMESPACE)
+  local estimated_prompt = usage and usage.cost == "estimated" and usage.total
+  -- An earlier filter rejected the request, or the request is free.
+  if not estimated_prompt and not metadata:get(UNLISTED_NAMESPACE) then return end
+  if tonumber(headers:get(":status")) >= 300 then return publish(response, 0, 0, false) end
+  if not estimated_prompt and MEDIA_TYPES[(headers:get("content-type") or ""):match("^%a*")] then return end
 
-  -- `iterations` holds sums over the array. `pieces` and `bytes` measure the output.
-  local seen = { usage = {}, iterations = {}, pieces = 0, bytes = 0, has_failed = false }
+  -- `iterations` holds sums over the array. `output` is whichever of `texts` and `deltas` measures the output.
+  local seen = { usage = {}, iterations = {}, texts = { pieces = 0, bytes = 0 }, deltas = { pieces = 0, bytes = 0 } }
+  seen.output = seen.texts
   local scan = create_scanner(function(path, key, text, bytes) observe(seen, path, key, text, bytes) end)
-  if (response:headers():get("content-encoding") or "identity") ~= "identity" then
+  if (headers:get("content-encoding") or "identity") ~= "identity" then
     response:logWarn("cannot read token usage: the upstream ignored accept-encoding. Turn off its compression.")
-    scan = function(chunk) seen.bytes = seen.bytes + #chunk * BYTES_PER_TOKEN end
+    scan = function(chunk) add_piece(seen.texts, #chunk * BYTES_PER_TOKEN) end
   end
 
   for chunk in response:bodyChunks() do
     local open_key, open_bytes = scan(chunk:getBytes(0, chunk:length()))
-    publish(response, count_tokens(seen, metadata.total, OUTPUT_KEYS[open_key] and open_bytes or 0))
+    local is_output = open_key == "delta" or OUTPUT_KEYS[open_key] and seen.output == seen.texts
+    publish(response, count_tokens(seen, estimated_prompt, is_output and open_bytes or 0))
   end
 end

@@ -83,7 +83,32 @@ const GEMINI_END = {
   },
 };
 
+const INTERACTION_USAGE = {
+  total_input_tokens: 100,
+  total_tool_use_tokens: 23,
+  total_output_tokens: 567,
+  total_thought_tokens: 4000,
+  total_tokens: 4690,
+};
+const TEXT = 'Twenty bytes of text';
+/** Some servers put the type of an event last. */
+const RESPONSES_START = toEvents(
+  { response: { instructions: [{ content: TEXT }], usage: null }, type: 'response.created' },
+  ...Array(200).fill({ delta: TEXT, type: 'response.output_text.delta' }),
+  { text: TEXT.repeat(200), type: 'response.output_text.done' },
+  { type: 'response.content_part.done', part: { text: TEXT.repeat(200) } },
+  { type: 'response.output_item.done', item: { content: [{ text: TEXT.repeat(200) }] } },
+);
+
 const COMPLETE_RESPONSES = {
+  'a Gemini interaction': JSON.stringify({ usage: INTERACTION_USAGE }),
+  'a Gemini interaction stream': toEvents(
+    { event_type: 'content.delta', delta: { text: TEXT } },
+    { event_type: 'interaction.completed', interaction: { usage: INTERACTION_USAGE } },
+  ),
+  'thinking that is only in the total': JSON.stringify({
+    usage: { ...USAGE, completion_tokens: 100 },
+  }),
   'Anthropic iterations that are sent twice':
     ANTHROPIC_START + toEvents({ usage: ITERATIONS_USAGE }).repeat(2),
   'a Gemini stream': toEvents(GEMINI_START, GEMINI_END),
@@ -199,6 +224,11 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
   test.each([
     { name: 'short pieces', sent: toEvents(toDelta('a'), toDelta('b'), toDelta('c')), output: 3 },
     { name: 'long pieces', sent: toEvents(toDelta('a'.repeat(400))), output: 100 },
+    {
+      name: 'the deltas of a Responses stream and their repetitions',
+      sent: `${RESPONSES_START}data: {"response":{"output":[{"text":"${TEXT}`,
+      output: 1000,
+    },
     { name: 'a usage of zero', sent: toEvents(toDelta('a', { total_tokens: 0 })), output: 1 },
     {
       name: 'half of a number',
@@ -340,12 +370,35 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     ['/v1beta/models/My%20Gemini:generateContent/', REPORTED],
     ['/v1beta/models/Gemini;a:generateContent', REPORTED],
     ['/v1beta/models/gemini:countTokens', FREE],
-    ['/v1/threads/1/messages', FREE],
+    ['/v1beta/interactions', REPORTED],
+    ['/v1/chat/completions/batch', REPORTED],
+    ['/v2/a-new-endpoint', REPORTED],
+    ['/v2/a-new-endpoint%3F/count_tokens', REPORTED],
+    ['/v1/responses/resp_1/cancel', FREE],
+    ['/v1/chat/completions/chatcmpl-1', FREE],
     ['/v1/responses/input_tokens?/responses', FREE],
   ])('a POST to %s costs %j', async (path, expected) => {
     const call = await start(PROMPT, path);
     await call.send([JSON.stringify({ usage: USAGE })]);
     expect(await call.finish()).toEqual(expected);
+  });
+
+  test.each([
+    { path: '/v1beta/interactions', usage: { total: 15, output: 5, cost: 'estimated' } },
+    { path: '/v1/threads/1/messages', usage: FREE },
+  ])('a POST to $path that reports no usage costs $usage', async ({ path, usage }) => {
+    const call = await start(PROMPT, path);
+    await call.send([toEvents({ delta: { text: TEXT } })]);
+    expect([call.receivedHeaders['accept-encoding'], await call.disconnect()]).toEqual([
+      'identity',
+      usage,
+    ]);
+  });
+
+  test('charges input and output without a total on an unlisted path', async () => {
+    const call = await start(PROMPT, '/v1/models/claude:streamRawPredict');
+    await call.send([ANTHROPIC_START, toEvents({ usage: { output_tokens: 4567 } })]);
+    expect(await call.finish()).toEqual(REPORTED);
   });
 
   test('refuses a WebSocket on a metered path, and passes one on another path', async () => {
