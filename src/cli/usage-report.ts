@@ -12,6 +12,7 @@ import {
   UsageSummary,
 } from '../customers/csv/usage-table.ts';
 import { type Usage, UsageService } from '../gen/weir/admin/v1/usage_pb.ts';
+import { type AcceptedNotes, explainStrictFailure } from './accepted-notes.ts';
 import { type Connection, connectService, getReceivedJson } from './admin-client.ts';
 import type { Context } from './command.ts';
 import { printCsv } from './csv-writer.ts';
@@ -50,7 +51,7 @@ const PRINTERS = { table: createTablePrinter, csv: createCsvPrinter, json: creat
 interface PrintOptions extends Connection {
   readonly format: keyof typeof PRINTERS;
   readonly strict: boolean | undefined;
-  readonly accepted: readonly string[];
+  readonly accepted: AcceptedNotes;
 }
 
 /** Resolves to true if any usage may be wrong or missing, apart from the accepted notes. */
@@ -88,16 +89,13 @@ export async function printUsage(
   });
   await printer.finish(summary.total, [...summary.notes], allGaps);
   for (const line of listWarnings(summary, query)) context.output.printError(`weir: ${line}`);
-  const notes = summary.listNotes().filter((note) => !accepted.includes(note));
-  if (strict && notes.length > 0)
-    context.output.printError(
-      `weir: --strict failed because of ${notes.join(', ')}. To use the listing anyway, add --accept ${notes.join()}`,
-    );
+  const failure = explainStrictFailure(summary, accepted);
+  if (strict && failure !== null) context.output.printError(`weir: ${failure}`);
   if (strict && summary.skipped > 0)
     context.output.printError(
       'weir: --strict failed because of skipped counters, which --accept does not cover',
     );
-  return summary.skipped > 0 || notes.length > 0;
+  return summary.skipped > 0 || failure !== null;
 }
 
 function listWarnings(summary: UsageSummary, query: UsageQuery): string[] {

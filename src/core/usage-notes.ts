@@ -10,7 +10,7 @@ export const USAGE_NOTES = {
   unverified:
     'Weir cannot tell whether usage is complete, because Redis denies access to the usage journal, or the journal is full',
   unread_responses:
-    'allowed includes requests whose caller had stopped waiting. With failure_mode_deny, Envoy did not serve them. If Envoy fails open, accept this note',
+    'allowed includes requests for which Envoy had stopped waiting. An Envoy that fails open served them. With failure_mode_deny it did not, so give --strict a bound, as in --accept unread_responses=0',
   not_durable:
     'usage may be too low, because it is kept in the per-second Redis, or in the memory of a replica that started after the period began',
   unrecorded_hits:
@@ -31,6 +31,9 @@ export const USAGE_NOTES = {
 } as const;
 
 export type UsageNote = keyof typeof USAGE_NOTES;
+
+/** A crash loop can leave thousands of gaps. A listing has the latest ones of each note. */
+export const GAPS_PER_NOTE_MAX = 20;
 
 /** A newer server can send a code that this release does not know. */
 export function explainUsageNote(note: string): string {

@@ -92,7 +92,7 @@ export interface ServiceDependencies {
   readonly onServing: () => void;
   /** Null without TLS, and with the grpc-js listener. */
   readonly tlsReload: TlsReloader | null;
-  readonly usage?: { start(): Promise<void>; close(): Promise<void> };
+  readonly usage?: { start(): Promise<void>; close(retryMs?: DurationMs): Promise<void> };
   readonly sideListeners: readonly SideListener[];
   readonly logger: Logger;
   /** REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: the health check fails while the store is unavailable. */
@@ -230,7 +230,7 @@ export class Service {
     const tracesFlushed = this.#deps.traces?.stop(TRACES_FLUSH_MS_MAX);
     if (quota !== null) await settleWithin([quota.stop()], QUOTA_STOP_MS_MAX);
     await this.#deps.pendingWrites?.flush(drainDeadline - monotonicNow());
-    await this.#deps.usage?.close();
+    await this.#deps.usage?.close(drainDeadline - monotonicNow());
     results.push(...(await settleWithin([store.close(), rulesClosed], CLOSE_MS_MAX)));
     await this.#deps.reporter?.stop(METRICS_FLUSH_MS_MAX);
     await events.stop();

@@ -1,10 +1,11 @@
 /** Builds the recorder behind `keep_periods`, and runs its background work. */
 import type { RuleSet } from '../core/rules/rule-set.ts';
+import type { DurationMs } from '../core/time.ts';
 import type { UsageRecorder } from '../limiter/usage/usage-recorder.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import { LoopStallMonitor } from '../runtime/loop-stall.ts';
 import { Poller } from '../runtime/poller.ts';
-import { awaitWithin } from '../runtime/waits.ts';
+import { awaitWithin, pause } from '../runtime/waits.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { JournalWriter } from '../usage/journal-writer.ts';
@@ -13,8 +14,9 @@ import { createThrottledLog } from './monitoring/rejection-log.ts';
 
 /** How long it can take until `weir usage` shows a gap that this process has noticed. */
 const POLL_INTERVAL_MS = 500;
-/** How long startup and shutdown wait for the usage journal. */
+/** How long startup waits for the usage journal, and shutdown if DRAIN_TIMEOUT leaves less. */
 const JOURNAL_WAIT_MS_MAX = 2000;
+const LEAVE_RETRY_MS = 100;
 /** A shorter pause of this process cannot make a timeout of 20 ms, Envoy's default, look like a client that hung up. */
 const STALL_MS_MIN = 5;
 
@@ -28,8 +30,8 @@ export interface UsageRecording {
   start(): Promise<void>;
   /** Returns why Redis rejects this process's reports to the usage journal, or null. */
   getJournalFailure(): string | null;
-  /** Call this after the store has written what is pending, and before it closes. */
-  close(): Promise<void>;
+  /** Call this after the store has written what is pending, and before it closes. Retries for `retryMs`. */
+  close(retryMs?: DurationMs): Promise<void>;
 }
 
 /** Returns the reason if the settings prevent usage reports (`weir usage` and `keep_periods`), otherwise null. */
@@ -89,6 +91,7 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
       keyPrefix: settings.counters.keyPrefix,
       wallNow,
       wasStalledSince: (since) => stalls.wasStalledSince(since),
+      isRecovering: () => stores.redis?.guard.replay.trackRecovery() === true,
       ...(writer === null
         ? { store: stores.backingStore, countEvictions: () => stores.memory.evictions }
         : { store: writer, onUnrecorded: writer.addUnrecorded.bind(writer) }),
@@ -121,15 +124,34 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
       return joinJournal();
     },
     getJournalFailure: () => writer?.failure ?? null,
-    close: async () => {
+    close: async (retryMs = 0) => {
       isClosed = true;
       poller.stop();
       stalls.stop();
-      if (writer !== null) await awaitWithin(writer.leave(), JOURNAL_WAIT_MS_MAX);
+      if (writer !== null) {
+        const left = leaveJournal(writer, getRecorder(), retryMs);
+        await awaitWithin(left, Math.max(retryMs, JOURNAL_WAIT_MS_MAX));
+      }
       writer?.close();
       recorder?.poll();
     },
   };
+}
+
+/** A process that stays in the journal passes for one that crashed, which puts a note on every bill of the period. */
+async function leaveJournal(
+  writer: JournalWriter,
+  recorder: UsageRecorder,
+  retryMs: DurationMs,
+): Promise<void> {
+  const timeout = AbortSignal.timeout(Math.max(0, Math.ceil(retryMs)));
+  do {
+    if (recorder.hasPendingRefunds) {
+      recorder.poll();
+      await writer.report();
+    } else if (await writer.leave()) return;
+    await pause(LEAVE_RETRY_MS, timeout);
+  } while (!timeout.aborted);
 }
 
 async function createJournalWriter(

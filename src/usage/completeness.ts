@@ -1,6 +1,6 @@
 /** Works out which entries of the usage journal (journal.ts) concern one listing. */
 import type { Rule } from '../core/rules/rule.ts';
-import type { UsageNote } from '../core/usage-notes.ts';
+import { GAPS_PER_NOTE_MAX, type UsageNote } from '../core/usage-notes.ts';
 import type { JournalEntry } from './journal.ts';
 import type { PeriodSelector, TimeRange } from './period-selector.ts';
 import type { Period } from './usage-rows.ts';
@@ -17,34 +17,45 @@ export interface CompletenessOptions {
   readonly rules: readonly Rule[];
   /** Returns the period that an entry's ID names, or null unless it belongs to a listed limit. */
   readonly parsePeriod: (id: string) => Period | null;
+  /** False for a period that only other customers than the listed one use today. */
+  readonly isWanted: (period: Period) => boolean;
 }
 
-/** A crash loop can leave thousands of gaps. A listing has the latest ones of each note. */
-const GAPS_PER_NOTE_MAX = 20;
+interface ScopedGap {
+  readonly gap: UsageGap;
+  /** Null for a gap that concerns every limit. */
+  readonly period: Period | null;
+}
 
 export class Completeness {
   /** The hits that the counters of the selected periods must add up to. */
   readonly expectedHits: number = 0;
-  /** Latest first. `period` is null for a gap that concerns every limit. */
-  readonly #gaps: (UsageGap & { readonly period: Period | null })[] = [];
+  /** Latest first. */
+  readonly #gaps: ScopedGap[] = [];
+  readonly #isWanted: CompletenessOptions['isWanted'];
   /** The time that the selected periods cover, for each window in use. Billing days have different windows. */
   readonly #ranges: TimeRange[];
   /** The periods that `expectedHits` covers. */
   readonly #summed = new Set<string>();
   readonly #notes = new WeakMap<Period, UsageNote[]>();
 
-  constructor({ entries, selector, rules, parsePeriod }: CompletenessOptions) {
+  constructor({ entries, selector, rules, parsePeriod, isWanted }: CompletenessOptions) {
+    this.#isWanted = isWanted;
     const windowIds = new Set(rules.map(({ limit }) => limit.window.id));
     const units = new Set(rules.map(({ limit }) => limit.window.unit));
     for (const { kind, id, ...gap } of entries.toSorted((a, b) => b.to - a.to)) {
       const period = parsePeriod(id);
-      if (period !== null && (units.size === 0 || units.has(period.window.unit)))
+      if (
+        period !== null &&
+        isWanted(period) &&
+        (units.size === 0 || units.has(period.window.unit))
+      )
         windowIds.add(period.windowId);
       const isSelected = period !== null && selector.includes(period, period.start);
       if (kind !== 'total') {
         if (kind !== 'unrecorded_hits' || isSelected)
-          this.#gaps.push({ ...gap, note: kind, period });
-      } else if (isSelected) {
+          this.#gaps.push({ gap: { ...gap, note: kind }, period });
+      } else if (isSelected && isWanted(period)) {
         this.expectedHits += gap.hits;
         this.#summed.add(identify(period));
       }
@@ -56,10 +67,14 @@ export class Completeness {
     return this.#summed.has(identify(period));
   }
 
-  listGaps(): UsageGap[] {
+  /** Returns the gaps of the listing, or only those of some rows' periods. */
+  listGaps(periods?: readonly Period[]): UsageGap[] {
     const counts = new Map<UsageNote, number>();
-    return this.#gaps.flatMap(({ period, ...gap }) => {
-      if (period === null && !this.#ranges.some((range) => overlaps(gap, range))) return [];
+    return this.#gaps.flatMap(({ gap, period }) => {
+      const isListed =
+        periods?.some((row) => concerns({ gap, period }, row)) ??
+        (period ? this.#isWanted(period) : this.#ranges.some((range) => overlaps(gap, range)));
+      if (!isListed) return [];
       const count = counts.get(gap.note) ?? 0;
       counts.set(gap.note, count + 1);
       return count < GAPS_PER_NOTE_MAX ? gap : [];
@@ -69,13 +84,15 @@ export class Completeness {
   listNotes(period: Period): UsageNote[] {
     let notes = this.#notes.get(period);
     if (notes === undefined) {
-      const gaps = this.#gaps.filter((gap) =>
-        gap.period === null ? overlaps(gap, period) : identify(gap.period) === identify(period),
-      );
-      this.#notes.set(period, (notes = [...new Set(gaps.map(({ note }) => note))]));
+      const gaps = this.#gaps.filter((gap) => concerns(gap, period));
+      this.#notes.set(period, (notes = [...new Set(gaps.map(({ gap }) => gap.note))]));
     }
     return notes;
   }
+}
+
+function concerns({ gap, period }: ScopedGap, row: Period): boolean {
+  return period === null ? overlaps(gap, row) : identify(period) === identify(row);
 }
 
 function identify({ start, scope }: Period): string {

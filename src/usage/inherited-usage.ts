@@ -1,12 +1,12 @@
 /** Finds the usage that releases without a journal have recorded. Any such usage tells an upgrade from an empty Redis. */
 import { OperationError } from '../core/operation-error.ts';
 import type { WallMs } from '../core/time.ts';
+import { LATE_REFUND_MS_MAX } from '../limiter/usage/early-refunds.ts';
 import {
   createWitnesses,
   formatUsageScope,
   SUMMED_KINDS,
 } from '../limiter/usage/usage-counters.ts';
-import { LATE_REFUND_MS_MAX } from '../limiter/usage/usage-recorder.ts';
 import type { RedisSettings } from '../settings/settings.ts';
 import { toAddress } from './counter-source.ts';
 import { addTotal, type Records } from './journal.ts';

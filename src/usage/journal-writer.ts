@@ -57,6 +57,7 @@ export class JournalWriter {
   #writesInFlight = 0;
   #awaitsReplay = false;
   #needsWitnesses = true;
+  #hasLeft = false;
   readonly #closing = new AbortController();
   /** How long a gap can concern a period that is still kept. */
   #retentionMs: DurationMs = 0;
@@ -106,7 +107,9 @@ export class JournalWriter {
   }
 
   addUnrecorded({ name, expiresAt }: UsagePeriod, from: WallMs, hits: number): void {
-    addRecord(this.#pending, `unrecorded_hits ${name}`, [from, wallNow(), hits, expiresAt]);
+    // A gap of unknown size has its own field, so that it cannot pass for part of a small one.
+    const field = `unrecorded_hits ${name}${hits === 0 ? 'unknown' : ''}`;
+    addRecord(this.#pending, field, [from, wallNow(), hits, expiresAt]);
   }
 
   /** Sends a report unless one is in flight. Never rejects. */
@@ -124,11 +127,14 @@ export class JournalWriter {
       }));
   }
 
-  /** Removes this process from the journal if Redis has all of its usage. */
-  async leave(): Promise<void> {
+  /** Removes this process from the journal if Redis has all of its usage. Resolves to false if a retry may help. */
+  async leave(): Promise<boolean> {
     await this.#reporting;
     if (this.#unconfirmed !== null) await this.report();
     await this.report(this.#writesInFlight === 0);
+    // A process that has neither reached Redis nor recorded anything leaves no gap.
+    const isUnknown = this.#known === undefined && this.#needsWitnesses && this.#pending.size === 0;
+    return this.#hasLeft || isUnknown || this.failure !== null;
   }
 
   close(): void {
@@ -179,6 +185,7 @@ export class JournalWriter {
       state = (await write()) as JournalState;
     }
     this.#inherited = undefined;
+    this.#hasLeft = isLast && isFlushed;
     if (state.epoch !== this.#known?.epoch) this.#needsWitnesses = true;
     [this.#known, this.#unconfirmed, this.failure] = [state, null, null];
   }

@@ -77,14 +77,15 @@ export class UsageLister {
     if (token !== null && token[2] !== fingerprint)
       throw new OperationError('conflict', 'the limit changed during the listing: start it again');
     const position = { cursor: token?.[4] ?? '', missingHits: Number(token?.[5] ?? 0) };
-    const { cursor, missingHits, ...page } = await listing.readPage(position);
+    const hadRows = token?.[3] === '1';
+    const { cursor, missingHits, ...page } = await listing.readPage(position, hadRows);
     if ((await source.now()) >= listing.expiresAt) {
       throw new OperationError(
         'conflict',
         'a period ended during the listing, and its counters expired: start it again. To list short periods, set keep_periods and select the previous period',
       );
     }
-    const hasRows = token?.[3] === '1' || page.rows.length > 0;
+    const hasRows = hadRows || page.rows.length > 0;
     if (cursor === '' && !hasRows && limits.problem !== null) {
       const { code, message } = limits.problem;
       const isPartial = code === 'not-found' && this.#options.perSecond !== null;

@@ -1,6 +1,7 @@
 /** One listing of usage: which keys it wants, and which of the customers behind them belong to the named limit. */
 import type { Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
+import { normalizeStartDay } from '../core/rules/start-day.ts';
 import type { WallMs } from '../core/time.ts';
 import type { UsageNote } from '../core/usage-notes.ts';
 import { Check } from '../core/verdict/check.ts';
@@ -81,6 +82,8 @@ export class UsageListing {
   readonly #notes: UsageNote[] = [];
   readonly #completeness: Completeness;
   readonly #gaps: UsageGap[];
+  /** The selected limits. For one customer, they have that customer's billing day, unless requests supply it. */
+  readonly #rules: readonly Rule[];
   /** When the first of the listed counters expires. */
   readonly expiresAt: WallMs;
   readonly descriptorKeys: string[];
@@ -88,7 +91,8 @@ export class UsageListing {
   constructor(options: ListingOptions) {
     const selector = new PeriodSelector(options.query, options.startedAt);
     const { samples } = options.limits;
-    const rules = samples.map(({ rule }) => rule as Rule);
+    const rules = samples.map(({ rule }) => applyBillingDay(rule as Rule, options));
+    this.#rules = rules;
     this.options = options;
     this.#selector = selector;
     // For a named limit, SelectedLimits reports a `periodsAgo` that is too high.
@@ -104,6 +108,7 @@ export class UsageListing {
       entries: options.entries,
       selector,
       rules: kept,
+      isWanted: (period) => this.#isWanted(period),
       parsePeriod: (id) => {
         const key = parseCounterKey(id.slice(options.keyPrefix.length), options.query.domain);
         const period = key && this.#buildPeriod(key);
@@ -111,11 +116,12 @@ export class UsageListing {
       },
     });
     this.#gaps = this.#completeness.listGaps();
-    this.expiresAt = Math.min(...rules.map((rule) => selector.findExpiry(rule)));
+    this.expiresAt = Math.min(...samples.map(({ rule }) => selector.findExpiry(rule as Rule)));
     this.descriptorKeys = [...new Set(samples.flatMap(listKeys))];
   }
 
-  async readPage(position: ListingPosition): Promise<ListedPage> {
+  /** `hadRows` tells whether an earlier page had a row. */
+  async readPage(position: ListingPosition, hadRows: boolean): Promise<ListedPage> {
     const { cursor } = position;
     const { source, keyPrefix, query, limits } = this.options;
     const page = await source.scan([keyPrefix + (query.periodsAgo > 0 ? 'usage,' : '')], cursor, {
@@ -125,29 +131,52 @@ export class UsageListing {
     const expectedHits = cursor === '' ? this.#completeness.expectedHits : position.missingHits;
     const missingHits =
       expectedHits > 0 ? Math.max(0, expectedHits - (await this.#sumHits(page.keys))) : 0;
-    const gaps = cursor === '' ? [...this.#gaps] : [];
-    if (page.cursor === '' && missingHits > 0)
-      gaps.push({ note: 'data_loss', from: 0, to: 0, hits: missingHits });
-    const notes = new Set([...this.#notes, ...gaps.map(({ note }) => note)]);
+    const notes = new Set(this.#notes);
     const customers = new Map<string, Customer>();
     let skipped = 0;
     for (const key of page.keys) {
       const { kind, period, suffix } = this.#parse(key) as ParsedKey & { period: Period };
       const entries = suffix === null ? null : parseEntries(period.descriptorKeys, suffix);
+      const isListed = (): boolean => limits.usesScope(period) && this.#isWanted(period);
       if (!ROW_KINDS.has(kind)) {
-        if (limits.usesScope(period)) notes.add(FLAG_NOTES[kind as keyof typeof FLAG_NOTES]);
+        if (isListed()) notes.add(FLAG_NOTES[kind as keyof typeof FLAG_NOTES]);
       } else if (suffix !== null && entries !== null)
         customers.set(`${period.start} ${period.scope}${suffix}`, { period, suffix, entries });
-      else if (limits.usesScope(period)) skipped += 1;
+      else if (isListed()) skipped += 1;
     }
     const rows: UsageRow[] = [];
+    const rowPeriods = new Set<Period>();
     const wanted = [...customers.values()].filter((customer) => this.#mayHaveRow(customer));
     for (const usage of await readUsage(source, wanted)) {
       const row = this.#buildRow(usage);
       if (typeof row === 'string') notes.add(row);
-      else if (row !== null) rows.push(row);
+      else if (row !== null) {
+        rows.push(row);
+        if (row.allowed !== undefined) rowPeriods.add(usage.period);
+      }
     }
+    const isEmpty = page.cursor === '' && !hadRows && rows.length === 0;
+    const gaps = this.#listGaps([...rowPeriods], cursor === '', isEmpty);
+    if (page.cursor === '' && missingHits > 0)
+      gaps.push({ note: 'data_loss', from: 0, to: 0, hits: missingHits });
+    for (const { note } of gaps) notes.add(note);
     return { rows, notes: [...notes], gaps, skipped, cursor: page.cursor, missingHits };
+  }
+
+  /** One customer's rows can have an earlier billing day, or one that only requests know. */
+  #listGaps(rowPeriods: readonly Period[], isFirstPage: boolean, isEmpty: boolean): UsageGap[] {
+    const known = isFirstPage ? [...this.#gaps] : [];
+    if (this.options.query.customer === '') return known;
+    const ofRows = this.#completeness.listGaps(rowPeriods);
+    if (this.#rules.some(({ startsOn }) => startsOn !== null))
+      return isEmpty ? [...this.#gaps] : ofRows;
+    return [...known, ...ofRows.filter((gap) => !this.#gaps.includes(gap))];
+  }
+
+  #isWanted(period: Period): boolean {
+    const mayUse = ({ startsOn, limit }: Rule): boolean =>
+      startsOn !== null || limit.window.id === period.windowId;
+    return this.#rules.some(mayUse) || !this.options.limits.usesScope(period);
   }
 
   /** Includes the counters that yield no row, because the journal's totals include them too. */
@@ -279,6 +308,17 @@ export class UsageListing {
     if (limits.rules) overrides.find(query.domain)?.applyLimits(check, limits.rules, entries);
     return { limit: (check.rule.whenUnblocked ?? check).limit.capacity, plan: check.plan };
   }
+}
+
+/** Fixes the rule's window to the billing day of the listed customer, if there is one and the day is known. */
+function applyBillingDay(rule: Rule, { query, limits, overrides }: ListingOptions): Rule {
+  const { startsOn, limit } = rule;
+  if (query.customer === '' || startsOn === null) return rule;
+  const entry = { key: limits.rules?.customerKey ?? '', value: query.customer };
+  const stored = overrides.find(query.domain)?.customerLimits?.findStartDay([entry], '') ?? 0;
+  const day = normalizeStartDay(limit.window.unit, stored);
+  if (day === 0) return startsOn.key === '' ? { ...rule, startsOn: null } : rule;
+  return { ...rule, startsOn: null, limit: { ...limit, window: startsOn.getWindow(day) } };
 }
 
 /** Whether the row was recorded under another name and for another descriptor, which is more than a rename. */

@@ -5,6 +5,7 @@ import type { ChargeGroup, ChargeListener } from '../../src/limiter/counter-stor
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
 import { UsageRecorder } from '../../src/limiter/usage/usage-recorder.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
+import { testDescriptor } from '../support/rules.ts';
 import { createWorld } from './world.ts';
 
 const RULES = parseTestDescriptors(`
@@ -18,9 +19,10 @@ descriptors:
 const WORLD_START_MS = 7_200_000;
 
 function setUp(options: Partial<LimiterOptions> = {}, hostMs = WORLD_START_MS) {
+  const clock = { hostMs };
   const memory = new MemoryCounterStore({ now: () => WORLD_START_MS });
   const counts: Record<string, number> = {};
-  const store = { termsCalls: 0, isDown: false };
+  const store = { termsCalls: 0, isDown: false, isRecovering: false };
   const charge = (groups: readonly ChargeGroup[], listener: ChargeListener): void => {
     const terms = groups
       .flatMap(({ charges }) => charges)
@@ -32,15 +34,22 @@ function setUp(options: Partial<LimiterOptions> = {}, hostMs = WORLD_START_MS) {
     }
     memory.charge(groups, listener);
     for (const { key, after } of groups.flatMap(({ charges }) => charges))
-      if (/^usage,(?:allowed|rejected),/.test(key)) counts[key] = after;
+      if (/^usage,(?:allowed|rejected|refunded|late),/.test(key) && after > 0) counts[key] = after;
   };
   const usageRecorder = new UsageRecorder({
     store: { charge },
     keyPrefix: '',
-    wallNow: () => hostMs,
+    wallNow: () => clock.hostMs,
+    isRecovering: () => store.isRecovering,
     wasStalledSince: () => false,
   });
-  return { counts, store, usageRecorder, world: createWorld(RULES, { usageRecorder, ...options }) };
+  return {
+    counts,
+    store,
+    clock,
+    usageRecorder,
+    world: createWorld(RULES, { usageRecorder, ...options }),
+  };
 }
 
 test('writes nothing for a limit without keep_periods', () => {
@@ -108,4 +117,26 @@ test.each([
 ])('a limits file cannot combine keep_periods with %s', (keys, other) => {
   const text = `domain: d\ndescriptors: [{ key: k, value: v, rate_limit: { ${keys}, keep_periods: 1 } }]`;
   expect(() => parseTestDescriptors(text)).toThrow(`keep_periods cannot be combined with ${other}`);
+});
+
+test.each([
+  { outcome: 'counts in its period once its charge arrives', hasCharge: true, start: 7200 },
+  { outcome: 'is late if no charge arrives', hasCharge: false, start: 3600 },
+])('a refund that finds no hits after an outage $outcome', ({ hasCharge, start }) => {
+  const { world, counts, store, clock, usageRecorder } = setUp();
+  const pollAfter = (ms: number): boolean => {
+    clock.hostMs += ms;
+    usageRecorder.poll();
+    return usageRecorder.hasPendingRefunds;
+  };
+  store.isRecovering = true;
+  world.ask('kept=a', { descriptors: [testDescriptor('kept=a', { isNegativeHits: true })] });
+  expect([pollAfter(3999), counts]).toEqual([true, {}]);
+  if (hasCharge) world.ask('kept=a');
+  expect(pollAfter(1)).toBe(false);
+  expect(Object.keys(counts).map((key) => key.split(',', 3).slice(1).join(' '))).toEqual(
+    hasCharge
+      ? ['allowed 7200', `refunded ${start}`]
+      : [`refunded ${start}`, 'late 7200', 'late 3600'],
+  );
 });

@@ -60,6 +60,62 @@ describeWithMovedClock('the usage journal', (faketime) => {
     );
   });
 
+  test.each([
+    { source: 'record', startsOn: '1', ann: 'customer=ann' },
+    { source: 'requests', startsOn: 'day', ann: 'customer=ann,day=15' },
+  ])("--customer considers only the periods of the $source's billing day", async (row) => {
+    const rules = `  - { key: customer, rate_limit: { name: monthly, unit: month, starts_on: ${row.startsOn}, requests_per_unit: 10, keep_periods: 3 } }\ncustomer_key: customer\n`;
+    const { spend, moveTo, crash, weir, redis } = await setUp(rules);
+    const runStrict = async (customer: string): Promise<string> =>
+      (
+        await weir(...`usage shop --customer ${customer} --period previous --strict`.split(' '))
+      ).join();
+    if (row.source === 'record')
+      await weir(...'customer set shop customer=ann --billing-day 15 --reason test'.split(' '));
+    const spendOn = async (date: string): Promise<void> => {
+      await moveTo(date);
+      await spend(row.ann, 1);
+      await spend('customer=bob', 1);
+    };
+    await spendOn('2028-02-21');
+    await spendOn('2028-03-20');
+    await crash('2028-04-05');
+    await moveTo('2028-04-05T00:00:05Z');
+    await spendOn('2028-04-16');
+    expect(await runStrict('ann')).toMatch(/^1,.*unflushed_hits \(from 2028-04-04/);
+    expect(await runStrict('bob')).toMatch(/^0,/);
+    await moveTo('2028-05-16');
+    expect(await runStrict('ann')).toMatch(/^0,/);
+    expect(await runStrict('bob')).toMatch(/^1,.*unflushed_hits \(from 2028-04-04/);
+    expect(await runStrict('nobody')).toMatch(/^1,.*unflushed_hits/);
+    await redis.del(await redis.keys('usage,allowed,*=bob'));
+    // Without a record, the lost counter could have been Ann's, with another billing day.
+    expect(await runStrict('ann')).toMatch(row.source === 'record' ? /^0,/ : /^1,.*data_loss/);
+    await redis.del(await redis.keys('usage,allowed,*=ann'));
+    expect(await runStrict('ann')).toMatch(/^1,.*data_loss/);
+  });
+
+  test('--accept with a bound passes only a loss of known size within it', async () => {
+    const { spend, moveTo, weir, redis } = await setUp();
+    const runStrict = async (accept: string) => {
+      const args = `usage shop --limit teams --period previous --strict --accept ${accept}`;
+      const [code, ...lines] = await weir(...args.split(' '));
+      return code === 0 ? 'passed' : `${code} ${lines.find((line) => line.includes('--accept'))}`;
+    };
+    await moveTo('2028-03-20');
+    await spend('team=red', 7);
+    await moveTo('2028-04-20');
+    await redis.del(await redis.keys('usage,allowed,*=red'));
+    expect(await runStrict('late_refund')).toMatch(/^1 .*add --accept data_loss=7$/);
+    expect(await runStrict('data_loss=7')).toBe('passed');
+    expect(await runStrict('data_loss=6')).toMatch(/^1 .*\(7 hits, but at most 6 are accepted\)/);
+    for (const bound of ['', '-1', '1e3', '7=7'])
+      expect(await runStrict(`data_loss=${bound}`)).toMatch(/^2 .*expected a number of hits/);
+    await redis.hset(JOURNAL_KEY, 'data_loss emptied', `[0,${Date.parse('2028-03-25')},0,0]`);
+    expect(await runStrict('data_loss=1000')).toMatch(/^1 .*unknown number.*--accept data_loss$/);
+    expect(await runStrict('data_loss')).toBe('passed');
+  });
+
   test('a missing counter marks only its own limit and period, and a long value is not missing', async () => {
     const { spend, moveTo, listRows, weir, redis } = await setUp();
     await moveTo('2028-03-20');

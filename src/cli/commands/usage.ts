@@ -1,5 +1,5 @@
-import { USAGE_NOTES } from '../../core/usage-notes.ts';
 import { parsePeriod } from '../../customers/csv/usage-table.ts';
+import { parseAcceptedNotes } from '../accepted-notes.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, DOMAIN } from '../options.ts';
@@ -26,11 +26,11 @@ export const usageCommand = defineCommand({
       choices: ['table', 'csv', 'json'],
       help: 'output format (default: table)',
     },
-    strict: { help: 'exit with 1 if there is any note' },
+    strict: { help: 'exit with 1 if there is any note other than unread_responses' },
     accept: {
       value: 'notes',
       repeatable: true,
-      help: 'comma-separated notes that do not fail --strict, such as estimated_costs',
+      help: 'comma-separated notes that do not fail --strict, each with an optional bound in hits, such as estimated_costs,data_loss=100. With failure_mode_deny, give unread_responses a bound',
     },
     ...ADMIN_OPTIONS,
   },
@@ -55,13 +55,8 @@ export const usageCommand = defineCommand({
     if (json && format !== 'json')
       throw new UsageError(`--json cannot be used with --format ${format}`);
     if (limit === '' && customer === '') throw new UsageError('--limit or --customer is required');
-    const accepted = accept.flatMap((notes) => notes.split(','));
-    if (accepted.length > 0 && !strict) throw new UsageError('--accept needs --strict');
-    const unknown = accepted.find((note) => !Object.hasOwn(USAGE_NOTES, note));
-    if (unknown !== undefined)
-      throw new UsageError(
-        `invalid --accept '${unknown}': expected one of ${Object.keys(USAGE_NOTES).join(', ')}`,
-      );
+    if (accept.length > 0 && !strict) throw new UsageError('--accept needs --strict');
+    const accepted = parseAcceptedNotes(accept);
     const selection = parsePeriod(period);
     if (selection === null)
       throw new UsageError(

@@ -1,7 +1,7 @@
 /** Turns the pages of ListUsage into a table. `weir usage` and the console share this code, so their CSV is identical. */
 import { formatCount } from '../../core/format-count.ts';
 import { UNLIMITED } from '../../core/rules/limit.ts';
-import type { UsageNote } from '../../core/usage-notes.ts';
+import { GAPS_PER_NOTE_MAX, type UsageNote } from '../../core/usage-notes.ts';
 import type { CsvRow } from './csv-row.ts';
 
 export const USAGE_COLUMNS = [
@@ -95,6 +95,14 @@ export class UsageSummary {
   /** Returns the notes of the listing and of its rows. */
   listNotes(): string[] {
     return [...new Set([...this.notes, ...this.#rowNotes.keys()])];
+  }
+
+  /** Returns how many hits a note concerns, or Infinity if that is unknown. */
+  countHits(note: string): number {
+    if (note === 'unread_responses') return this.#unread;
+    const gaps = this.#gaps.filter((gap) => gap.note === note);
+    if (gaps.length === 0 || gaps.length >= GAPS_PER_NOTE_MAX) return Infinity;
+    return gaps.reduce((sum, { hits }) => sum + (hits || Infinity), 0);
   }
 
   /** Says what a note concerns, with the time and size where they are known. */

@@ -129,7 +129,8 @@ export function chargeUsage(
   onComplete = ignoreResult,
   requestId = '',
 ): void {
-  store.charge([createUsageGroup(charges, requestId)], { onComplete });
+  if (charges.length === 0) onComplete();
+  else store.charge([createUsageGroup(charges, requestId)], { onComplete });
 }
 
 function ignoreResult(): void {}

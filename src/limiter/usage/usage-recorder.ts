@@ -14,6 +14,7 @@ import { Code } from '../../core/verdict/response.ts';
 import { getRequestedHits } from '../costs.ts';
 import type { Decision } from '../decision.ts';
 import { isSlotRelease } from '../in-flight.ts';
+import { createLateRefund, EarlyRefunds } from './early-refunds.ts';
 import { HangUpDetector } from './hang-ups.ts';
 import {
   chargeUsage,
@@ -28,8 +29,6 @@ import {
 import { UsageGaps, type UsageGapsOptions } from './usage-gaps.ts';
 import { decodeTerms, type EncodedTerms, encodeTerms, listPartSuffixes } from './usage-terms.ts';
 
-/** A refund can belong to a request of the previous period only this long after that period has ended. */
-export const LATE_REFUND_MS_MAX: DurationMs = 3_600_000;
 /** The size at which a cache is emptied. Clients can create scopes if a rule accepts any entry key. */
 const CACHED_MAX = 4096;
 /** A customer's stored terms are read again after this time, which repairs them if another replica replaced them. */
@@ -50,6 +49,8 @@ interface Recorded {
 export interface UsageRecorderOptions extends UsageGapsOptions {
   /** Whether the event loop stalled for a significant part of the time after `since`. */
   readonly wasStalledSince: (since: MonotonicMs) => boolean;
+  /** Whether any replica may still have hits of an outage to replay. Absent without Redis. */
+  readonly isRecovering?: () => boolean;
 }
 
 export class UsageRecorder {
@@ -57,6 +58,7 @@ export class UsageRecorder {
   readonly #options: UsageRecorderOptions;
   readonly #gaps: UsageGaps;
   readonly #hangUps: HangUpDetector;
+  readonly #earlyRefunds: EarlyRefunds;
   /** The latest period of each scope, indexed by `keep_periods`. */
   readonly #periods = new Map<string, UsagePeriod[]>();
   /** By rule and plan. */
@@ -71,6 +73,7 @@ export class UsageRecorder {
   constructor(options: UsageRecorderOptions) {
     this.#options = options;
     this.#gaps = new UsageGaps(options);
+    this.#earlyRefunds = new EarlyRefunds(options);
     this.#hangUps = new HangUpDetector(options.wasStalledSince);
   }
 
@@ -97,7 +100,7 @@ export class UsageRecorder {
       if (kind !== 'rejected' && decision.descriptors[index]?.isEstimate)
         charges.push(period.createCharge('estimated', suffix, hits * times));
       if (kind === 'refunded') {
-        charges.push(...this.#createRefund(check, period, hits));
+        charges.push(...this.#createRefund(check, period, hits, requestId));
         continue;
       }
       const charge = period.createCharge(kind, suffix, hits * times);
@@ -155,9 +158,15 @@ export class UsageRecorder {
     this.#gaps.onRulesLoaded(set);
   }
 
+  /** Whether `poll` has yet to record a refund. */
+  get hasPendingRefunds(): boolean {
+    return this.#earlyRefunds.isWaiting;
+  }
+
   /** Call this about twice a second. */
   poll(): void {
     this.#writtenTexts.clear();
+    this.#earlyRefunds.poll();
     const now = this.#options.wallNow();
     if (now >= this.#verifiedUntil) {
       this.#verified.clear();
@@ -184,25 +193,24 @@ export class UsageRecorder {
   /**
    * A refund does not say which request it belongs to, so the reading of the limit's own counter is the only evidence.
    * If the counter is above the limit, all of the refund may be a rejected request's, including the part that had fit.
-   * Hits that the counter never had are from an earlier period.
+   * Hits that the counter never had are from an earlier period, unless their charge is still on its way.
    */
-  #createRefund(check: Check, period: UsagePeriod, hits: number): Check[] {
+  #createRefund(check: Check, period: UsagePeriod, hits: number, requestId: string): Check[] {
     const { suffix, before, degraded, hasNoReading, limit } = check;
     const hasReading = degraded === null && !hasNoReading;
     const late = hasReading ? Math.max(0, check.hits - before) : 0;
     // The over-limit cache deducts the hits that it rejected from `check.hits`.
     const excess = hits - (before > limit.capacity ? late : check.hits);
-    const moved = this.#options.wallNow() - period.start < LATE_REFUND_MS_MAX ? late : 0;
-    const amounts = [
-      [period, 'refunded', hits - moved],
-      [period, 'excess', hasReading ? excess : 0],
-      [period, 'late', late],
-      [period.previous, 'refunded', moved],
-      [period.previous, 'late', moved],
-    ] as const;
-    return amounts.flatMap(([target, kind, amount]) =>
-      amount > 0 ? [target.createCharge(kind, suffix, amount)] : [],
-    );
+    const refund = { period, suffix, hits: late, at: this.#options.wallNow() };
+    // A retry must be recorded in one write with its first attempt's ID.
+    const mayBeEarly = late > 0 && requestId === '' && this.#options.isRecovering?.() === true;
+    const amounts = { refunded: hits - late, excess: hasReading ? excess : 0 };
+    return [
+      ...(['refunded', 'excess'] as const).flatMap((kind) =>
+        amounts[kind] > 0 ? period.createCharge(kind, suffix, amounts[kind]) : [],
+      ),
+      ...(mayBeEarly && this.#earlyRefunds.add(refund) ? [] : createLateRefund(refund)),
+    ];
   }
 
   /** Called before the read is sent, so that a burst of requests needs only one. A failure undoes the mark. */

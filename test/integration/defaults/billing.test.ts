@@ -34,12 +34,12 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
     });
     onTestFinished(async () => await deployment[Symbol.asyncDispose]());
     /** Stops both replicas first, so that nothing is pending. */
-    const list = async () => {
+    const list = async (accept = ',unread_responses=0') => {
       await deployment.replicas[1]?.stop();
       await deployment.restart(0);
       const [code, ...lines] = await runAdminCli(
         admin,
-        'usage shop --limit billed --json --strict --accept partial_period'.split(' '),
+        `usage shop --limit billed --json --strict --accept partial_period${accept}`.split(' '),
       );
       const [row] = JSON.parse(lines.filter((line) => !line.startsWith('weir:')).join('')).usages;
       return { code, row, text: lines.join('\n') };
@@ -60,6 +60,7 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
     const { code, row, text } = await list();
     expect([code, row.allowed - row.unread]).toEqual([1, application.served]);
     expect(text).toContain(`note unread_responses (${row.unread} hits in 1 row)`);
+    expect(text).toContain(`add --accept unread_responses=${row.unread}`);
   });
 
   test('a client that hangs up is not billed, but counts toward the limit', async () => {
@@ -83,7 +84,9 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
     redis.freeze();
     await envoy.statuses(4, '/', ACME);
     redis.thaw();
-    expect([application.served, (await list()).row]).toMatchObject([4, { allowed: 4, unread: 4 }]);
+    const { code, row } = await list('');
+    expect([code, application.served, row]).toMatchObject([0, 4, { allowed: 4, unread: 4 }]);
+    expect(row.notes).toContain('unread_responses');
   });
 
   test('a retry with an idempotency key is billed once, and adds to the total once', async () => {
