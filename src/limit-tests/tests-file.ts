@@ -1,6 +1,7 @@
 /** Parses a limit test file. A test is either one line, or a title with a list of lines. */
 import { isMap, isScalar, isSeq, type Node, type Pair } from 'yaml';
 import type { Problem } from '../config/problem.ts';
+import { explainSyntaxErrors } from '../config/yaml/syntax-errors.ts';
 import { normalizeLineBreaks, readYaml } from '../config/yaml/yaml-text.ts';
 import { parseStep, type Step } from './step.ts';
 
@@ -32,9 +33,8 @@ export function createTestProblem(position: TestPosition, path: string, message:
 }
 
 export function readTests(file: string, text: string): TestsFile {
-  const { root, lines, syntaxErrors, extraDocumentOffset } = readYaml(
-    normalizeLineBreaks(text.replace(/^\ufeff/, '')),
-  );
+  const source = normalizeLineBreaks(text.replace(/^\ufeff/, ''));
+  const { root, lines, syntaxErrors, extraDocumentOffset } = readYaml(source);
   const problems: Problem[] = [];
   const reportError: ReportError = (position, path, message) =>
     problems.push(createTestProblem(position, path, message));
@@ -43,7 +43,8 @@ export function readTests(file: string, text: string): TestsFile {
     return { file, line, column: col };
   };
   const locateNode = (node: Node | null): TestPosition => locateOffset(node?.range?.[0] ?? 0);
-  for (const { offset, message } of syntaxErrors) reportError(locateOffset(offset), '', message);
+  for (const { offset, detail } of explainSyntaxErrors(source, syntaxErrors))
+    reportError(locateOffset(offset), '', detail);
   const reader = new TestsReader(locateNode, reportError);
   const parsed = { domain: '', domainPosition: locateOffset(0), tests: [] as (readonly Line[])[] };
   if (syntaxErrors.length > 0) return { ...parsed, problems };

@@ -99,6 +99,17 @@ tests:
   ]);
 });
 
+test.each([
+  ['tests: [\n', 'the [ on line 2 is not closed'],
+  ['tests:\n\tpath=/a: passes\n\tpath=/b: passes\n', 'tabs are not allowed'],
+  ['tests:\n  path=/a: "passes\n', 'the " on line 3 is not closed'],
+  ['tests:\n  path=/a: costs 4: passes\n', "contains ': ' must be in quotes"],
+  ['tests:\n  a test:\n    - path=/a: passes\n   - path=/b: passes\n', 'align them'],
+  ['tests:\n  path=/a: passes\n    path=/b: passes\n', 'line 4 is indented too far'],
+])('the YAML error in %j names its cause', (text, cause) => {
+  expect(runCheck(`domain: shop\n${text}`)).toEqual([expect.stringContaining(cause)]);
+});
+
 test('fails if the limits or the tests are missing or unusable', () => {
   expect(runCheck('domain: shopp\ntests: { path=/a: passes }\n')).toEqual([
     ":1:9 domain: no limits file has the domain 'shopp'. Did you mean shop?",
@@ -117,7 +128,6 @@ test('fails if the limits or the tests are missing or unusable', () => {
   expect(runCheck('domain: shop\n')).toEqual([
     ':1:1 a test file needs a domain and at least one test',
   ]);
-  expect(runCheck('domain: [\n')).toEqual([':2:1 did not find expected key']);
   const files = { 'limits/a': SHOP, 'tests/README.md': 'Later.' };
   const { code, printed } = weir(['check', 'DIR/limits', '--tests', 'DIR/tests'], files);
   expect([code, printed[0]]).toEqual([1, 'DIR/tests: no tests found']);

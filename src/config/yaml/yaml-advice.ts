@@ -104,7 +104,7 @@ function diagnoseIndentation(text: string, offset: number): string | null {
   if (/: *[^\s#]/.test(line) && /^ *[^\s#-]/.test(below) && findKeyColumn(below) > column) {
     return `line ${toLineNumber(text, next)} is indented too far: start it in column ${column + 1}`;
   }
-  if (/^ *(?:- +)*[\w-]+: +[^\s"'{[|>#][^#]*: /.test(line)) {
+  if (/^ *(?:- +)*\w[^:#]*: +[^\s"'{[|>#][^#]*: /.test(line)) {
     return "a value that contains ': ' must be in quotes";
   }
   const above = findEnclosingLine(text, start, column);
