@@ -4,9 +4,10 @@ import { formatInstant } from '../core/rules/civil-month.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import { parseStartDay } from '../core/rules/start-day.ts';
 import { TimeZone } from '../core/rules/time-zone.ts';
+import type { WallMs } from '../core/time.ts';
 
 const INSTANT =
-  /^(\S{10})[T ](\d\d?):(\d\d)(?::[\d.]+)?\s?([AP]M)? ?(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?):?(\d\d)?(?: UTC)?)$/i;
+  /^(\S{10})[T ](\d\d?):(\d\d)(?::([\d.]+))?\s?([AP]M)? ?(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?):?(\d\d)?(?: UTC)?)$/i;
 const TIME =
   /^\S{10}[T ](\d+):(\d+)(?::(\d+))?[\d.]*\s?([AP]M)?(?:[ A-Z]*[+-](\d\d(?=:|\d\d|$)))?/i;
 const MINUTE_MS = 60_000;
@@ -23,13 +24,9 @@ export function toLocalDate(text: string, rules: readonly Rule[]): string {
     throw createInvalidError(
       `billing day '${text}' has an invalid time: correct it, or give only the date`,
     );
-  const [, date, hour, minute, half, sign, offsetHours = 0, offsetMinutes = 0] =
-    INSTANT.exec(text) ?? [];
-  if (date === undefined || parseStartDay(date) === 0) return text;
-  const hours =
-    half === undefined ? Number(hour) : (Number(hour) % 12) + (/p/i.test(half) ? 12 : 0);
-  const offset = (Number(offsetHours) * 60 + Number(offsetMinutes)) * (sign === '-' ? -1 : 1);
-  const instant = Date.parse(date) + (hours * 60 + Number(minute) - offset) * MINUTE_MS;
+  const instant = parseInstant(text);
+  if (instant === null) return text;
+  const date = text.slice(0, 'YYYY-MM-DD'.length);
   const dates = rules.flatMap(({ startsOn }) =>
     startsOn === null
       ? []
@@ -39,6 +36,19 @@ export function toLocalDate(text: string, rules: readonly Rule[]): string {
   throw createInvalidError(
     `billing day '${text}' falls on different dates in the time zones of the limits: give only the date`,
   );
+}
+
+/** Parses an ISO date with a time and a zone, as billing systems and databases write them. Returns null for other text. */
+export function parseInstant(text: string): WallMs | null {
+  const [, date, hour, minute, second = '0', half, sign, offsetHours = 0, offsetMinutes = 0] =
+    INSTANT.exec(text) ?? [];
+  if (date === undefined || parseStartDay(date) === 0 || hasInvalidTime(text)) return null;
+  const hours =
+    half === undefined ? Number(hour) : (Number(hour) % 12) + (/p/i.test(half) ? 12 : 0);
+  const offset = (Number(offsetHours) * 60 + Number(offsetMinutes)) * (sign === '-' ? -1 : 1);
+  // A leap second belongs to its minute.
+  const seconds = Math.min(59, Number.parseInt(second, 10) || 0);
+  return Date.parse(date) + (hours * 60 + Number(minute) - offset) * MINUTE_MS + seconds * 1000;
 }
 
 /** ISO 8601 allows `24:00` for the end of a day, and a leap second. */

@@ -8,7 +8,6 @@ import {
   type CustomerChange,
   isTopUp,
   parseAmount,
-  requireDatedValues,
   validateRequestedFields,
 } from './customer-change.ts';
 import {
@@ -24,8 +23,17 @@ import {
   formatDatedValue,
   getDatedField,
   isActive,
+  requireDatedValues,
+  SCHEDULED_PLAN,
+  TEMPORARY_PLAN,
 } from './dated-value.ts';
-import { includesField, listSetFields, omitFields } from './record-fields.ts';
+import {
+  ANY_DATED_PLAN,
+  DATED_PLAN_FIELDS,
+  includesField,
+  listSetFields,
+  omitFields,
+} from './record-fields.ts';
 import { overlay, settleRecord } from './record-timeline.ts';
 import { hasSoldPeriod, resolveSpan } from './resolve-span.ts';
 
@@ -35,6 +43,12 @@ import { hasSoldPeriod, resolveSpan } from './resolve-span.ts';
  */
 const RECEIPTS_MAX = 256;
 const RECEIPT_MS: DurationMs = 30 * 86_400_000;
+/** The fields that each word in `cancel` selects. */
+const CANCELED_PLANS = new Map([
+  ['plan', DATED_PLAN_FIELDS],
+  ['temporary-plan', [TEMPORARY_PLAN]],
+  ['scheduled-plan', [SCHEDULED_PLAN]],
+]);
 
 export interface ChangeContext {
   /** From `findCustomerRules`. */
@@ -129,9 +143,10 @@ function changeUndated(
   if (fields.join() !== listSetFields(whole).join()) result.skipped = 'newer';
   result.fields.push(...fields);
   result.record = { ...record, ...applyCustomerChange(record, change, rules) };
-  const datedPlan = record.dated?.find(({ kind }) => kind === 'plan');
-  if (datedPlan && result.record.plan !== record.plan && !includesField(newer, 'dated plan'))
-    write(result, 'dated plan', null, newer);
+  if (result.record.plan === record.plan) return;
+  for (const field of record.dated?.map(getDatedField) ?? [])
+    if (DATED_PLAN_FIELDS.includes(field) && !includesField(newer, field))
+      write(result, field, null);
 }
 
 /** Sets or removes one dated value, unless a newer change has set it. */
@@ -148,21 +163,29 @@ function write(
   const others = (result.record.dated ?? []).filter((other) => getDatedField(other) !== field);
   result.record = { ...result.record, dated: value === null ? others : [...others, value] };
   result.fields.push(field);
+  if (DATED_PLAN_FIELDS.includes(field) && !result.fields.includes(ANY_DATED_PLAN))
+    result.fields.push(ANY_DATED_PLAN);
 }
 
 function cancel(result: ChangeResult, name: string, context: ChangeContext): void {
   const { rules, newer, now, eventAtMs = now } = context;
   const { dated = [] } = result.record;
-  const value =
-    name === 'plan' ? dated.find(({ kind }) => kind === 'plan') : findLimit(dated, name, rules);
-  if (value?.until === Infinity && value.from <= eventAtMs)
+  const limit = findLimit(dated, name, rules);
+  const planFields = CANCELED_PLANS.get(name);
+  if (planFields === undefined && limit === undefined && selectRules(name, rules).length === 0)
     throw createInvalidError(
-      `'${formatDatedValue(value)}' has already taken effect: set the plan instead`,
+      `cannot cancel '${name}': expected ${[...CANCELED_PLANS.keys()].join(', ')}, or the name of a limit`,
     );
-  if (value === undefined && name !== 'plan' && selectRules(name, rules).length === 0)
-    throw createInvalidError(`cannot cancel '${name}': expected plan, or the name of a limit`);
-  const field = name === 'plan' ? 'dated plan' : `dated limit ${name}`;
-  write(result, value === undefined ? field : getDatedField(value), null, newer);
+  const fields = planFields ?? [`dated limit ${limit?.name ?? name}`];
+  const values = dated.filter((value) => fields.includes(getDatedField(value)));
+  const inEffect = values.find(({ from, until }) => until === Infinity && from <= eventAtMs);
+  if (inEffect !== undefined && values.length === 1)
+    throw createInvalidError(
+      `'${formatDatedValue(inEffect)}' has already taken effect: set the plan instead`,
+    );
+  for (const field of fields)
+    if (inEffect === undefined || field !== getDatedField(inEffect))
+      write(result, field, null, newer);
 }
 
 /** Replaces all dated values with those of an export. */

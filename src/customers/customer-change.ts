@@ -27,12 +27,7 @@ import {
   parseCustomerRecord,
   sortAmounts,
 } from './customer-record.ts';
-import {
-  type DatedValue,
-  formatDatedValues,
-  parseDatedValues,
-  TIME_EXAMPLE,
-} from './dated-value.ts';
+import { formatDatedValues, requireDatedValues } from './dated-value.ts';
 import { overlay } from './record-timeline.ts';
 
 /** A partial update, shaped like the API's `CustomerChange`. An absent field keeps its value, and '' removes it. */
@@ -46,7 +41,7 @@ export interface CustomerChange {
   /** If either is set, `plan` and `limits` are dated values. */
   readonly from?: string | undefined;
   readonly until?: string | undefined;
-  /** Removes dated values. Each is `plan` or the name of a limit. */
+  /** Removes dated values. Each is `plan`, `temporary-plan`, `scheduled-plan` or the name of a limit. */
   readonly cancel?: readonly string[] | undefined;
   /** Replaces all dated values, in the syntax of dated-value.ts. */
   readonly datedValues?: string | undefined;
@@ -133,14 +128,6 @@ export function toCustomerRecord(customer: {
   );
   const amounts = sortAmounts(limits.map(parseAmount));
   return { plan, amounts, billingDay, isBlocked, ...(dated.length > 0 && { dated }) };
-}
-
-export function requireDatedValues(text: string): DatedValue[] {
-  const values = parseDatedValues(text);
-  if (values !== null) return values;
-  throw createInvalidError(
-    `invalid dated values '${text}': expected at most one plan and one value per limit, as in plan pro until ${TIME_EXAMPLE}; monthly=+500 until ${TIME_EXAMPLE}`,
-  );
 }
 
 /**

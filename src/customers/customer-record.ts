@@ -11,7 +11,14 @@ import type { Rule } from '../core/rules/rule.ts';
 import type { RuleNode } from '../core/rules/rule-node.ts';
 import { parseStartDay } from '../core/rules/start-day.ts';
 import type { WallMs } from '../core/time.ts';
-import { type DatedValue, formatDatedValues, parseDatedValues } from './dated-value.ts';
+import {
+  type DatedValue,
+  formatDatedValues,
+  getDatedField,
+  isScheduledPlan,
+  parseDatedValues,
+  TEMPORARY_PLAN,
+} from './dated-value.ts';
 
 /** A request count that replaces the one in the limits file, for some or all of a customer's limits. */
 export interface CustomerAmount {
@@ -106,9 +113,10 @@ function parseJsonRecord(text: string): CustomerRecord | null {
 
 function addDates(
   record: CustomerRecord,
-  { dated: text = '', receipts: stored = [] }: Record<string, unknown>,
+  { dated: text = '', temporaryPlan = '', receipts: stored = [] }: Record<string, unknown>,
 ): CustomerRecord | null {
-  const dated = typeof text === 'string' ? parseDatedValues(text) : null;
+  if (typeof text !== 'string' || typeof temporaryPlan !== 'string') return null;
+  const dated = parseDatedValues(temporaryPlan === '' ? text : `${temporaryPlan}; ${text}`);
   if (dated === null || !Array.isArray(stored)) return null;
   const receipts = stored.map((receipt) => {
     const [id = '', seconds] = String(receipt).split(' ');
@@ -130,6 +138,10 @@ export function formatCustomerRecord(record: CustomerRecord): string {
   const isUndated = dated.length + receipts.length === 0;
   if (isUndated && !isBlocked && limits.length + (plan === '' ? 0 : 1) <= 1)
     return formatLegacyText(limits[0] ?? plan, billingDay);
+  // Release 0.6.0 would ignore a whole record with two plans in `dated`. It skips unknown keys.
+  const hidden = dated.some(isScheduledPlan)
+    ? dated.filter((value) => getDatedField(value) === TEMPORARY_PLAN)
+    : [];
   return JSON.stringify({
     // Release 0.5.0 would drop a valid record without undated values whenever it loads or restores the records. A null
     // plan makes the text invalid for that release, which then keeps it and applies the limits file.
@@ -137,7 +149,8 @@ export function formatCustomerRecord(record: CustomerRecord): string {
     limits: limits.length > 0 ? limits : undefined,
     billingDay: billingDay || undefined,
     blocked: isBlocked || undefined,
-    dated: formatDatedValues(dated) || undefined,
+    dated: formatDatedValues(dated.filter((value) => !hidden.includes(value))) || undefined,
+    temporaryPlan: formatDatedValues(hidden) || undefined,
     receipts:
       receipts.length > 0
         ? receipts.map(({ id, until }) => `${id} ${Math.ceil(until / 1000)}`)

@@ -1,8 +1,8 @@
 /**
  * A record as independent fields, so that two concurrent changes to different fields can both be kept. The fields are
  * `plan`, `billingDay`, `blocked`, and `limits NAME` for the amounts with that name. `limits` stands for all amounts.
- * Dated values are in `dated plan` and `dated limit NAME`, and `dated` stands for all of them. A change that adds to a
- * field instead of replacing it lists `top-up FIELD`.
+ * Dated values are in `dated plan temporary`, `dated plan scheduled` and `dated limit NAME`, and `dated` stands for all of
+ * them. A change that adds to a field instead of replacing it lists `top-up FIELD`.
  */
 import type { CustomerChange } from './customer-change.ts';
 import {
@@ -11,10 +11,13 @@ import {
   parseCustomerRecord,
   sortAmounts,
 } from './customer-record.ts';
-import { getDatedField } from './dated-value.ts';
+import { getDatedField, SCHEDULED_PLAN, TEMPORARY_PLAN } from './dated-value.ts';
 
 export const UNDATED_FIELDS = ['plan', 'limits', 'billingDay', 'blocked'] as const;
 export const ALL_FIELDS = [...UNDATED_FIELDS, 'dated'] as const;
+export const DATED_PLAN_FIELDS: readonly string[] = [TEMPORARY_PLAN, SCHEDULED_PLAN];
+/** The only field for a dated plan in release 0.6.0. A change lists it beside the other two, and alone it stands for both. */
+export const ANY_DATED_PLAN = 'dated plan';
 
 /** Returns the undated fields that a change sets or removes, even if their values stay the same. */
 export function listSetFields(change: CustomerChange): string[] {
@@ -27,6 +30,8 @@ export function listSetFields(change: CustomerChange): string[] {
 }
 
 export function includesField(fields: readonly string[], field: string): boolean {
+  if (DATED_PLAN_FIELDS.includes(field) && fields.includes(ANY_DATED_PLAN))
+    if (!DATED_PLAN_FIELDS.some((known) => fields.includes(known))) return true;
   return fields.some(
     (listed) =>
       listed === field ||
@@ -70,7 +75,8 @@ export function combineRecords(
       record.dated?.find((own) => getDatedField(own) === field),
     );
     // A later change of the undated plan would have ended the dated plan.
-    const fields = field === 'dated plan' && a.plan !== b.plan ? [field, 'plan'] : [field];
+    const fields =
+      DATED_PLAN_FIELDS.includes(field) && a.plan !== b.plan ? [field, 'plan'] : [field];
     return values[choose(fields, [values[0] !== undefined, values[1] !== undefined])] ?? [];
   });
   const receipts = new Map(

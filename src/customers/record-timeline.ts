@@ -11,7 +11,7 @@ import {
   parseCustomerRecord,
   sortAmounts,
 } from './customer-record.ts';
-import { type DatedValue, isActive } from './dated-value.ts';
+import { type DatedValue, isActive, isScheduledPlan } from './dated-value.ts';
 
 /** Returns the record as if `value` had no dates. */
 export function overlay(record: CustomerRecord, value: DatedValue): CustomerRecord {
@@ -26,7 +26,11 @@ export function overlay(record: CustomerRecord, value: DatedValue): CustomerReco
 export function resolveRecord(record: CustomerRecord, now: WallMs): CustomerRecord {
   if (record.dated === undefined) return record;
   const { dated, ...undated } = record;
-  return dated.filter((value) => isActive(value, now)).reduce(overlay, undated);
+  // A scheduled plan that has started stands for the undated plan, so a temporary plan lies over it.
+  return dated
+    .filter((value) => isActive(value, now))
+    .sort((a, b) => Number(isScheduledPlan(b)) - Number(isScheduledPlan(a)))
+    .reduce(overlay, undated);
 }
 
 /** Returns the times at which `resolveRecord` changes its result, in ascending order. */
@@ -62,10 +66,13 @@ export function toVisibleText(text: string, now: WallMs): string {
 
 /**
  * Returns what remains of a customer whom a billing system no longer lists: the values that end by themselves, such as
- * a trial. The billing day stays with them, because another day would start new counters.
+ * a trial, and those of a subscription that has yet to start. A scheduled change of a removed value goes with that value.
+ * The billing day stays with them, because another day would start new counters.
  */
 export function keepTemporaryValues(record: CustomerRecord, now: WallMs): CustomerRecord {
-  const { dated = [], receipts = [], billingDay } = settleRecord(record, now);
-  const kept = dated.filter(({ until }) => until < Infinity);
+  const { dated = [], receipts = [], billingDay, plan, amounts } = settleRecord(record, now);
+  const isStart = (value: DatedValue): boolean =>
+    plan === '' && (value.kind === 'plan' || amounts.length === 0);
+  const kept = dated.filter((value) => value.until < Infinity || isStart(value));
   return { ...EMPTY_RECORD, dated: kept, receipts, ...(kept.length > 0 && { billingDay }) };
 }

@@ -32,6 +32,6 @@ export function describeKeptValues(
     keptNewer > 0 &&
       `kept changes that are newer than the file for ${formatCount(keptNewer, 'customer')}`,
     keptUnlisted > 0 &&
-      `kept the trials, top-ups or newer changes of ${formatCount(keptUnlisted, 'customer')} not in the file`,
+      `kept the trials, top-ups, future starts or newer changes of ${formatCount(keptUnlisted, 'customer')} not in the file`,
   ].filter((line) => line !== false);
 }

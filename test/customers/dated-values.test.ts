@@ -4,7 +4,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { UNLIMITED } from '../../src/core/rules/limit.ts';
-import { formatDatedValues, parseDatedValues } from '../../src/customers/dated-value.ts';
+import {
+  formatDatedValues,
+  parseDatedValues,
+  requireDatedValues,
+} from '../../src/customers/dated-value.ts';
 import { createLimitsDirectory } from '../config/support.ts';
 import { describeWithMovedClock } from '../support/parts.ts';
 import { startFakeClockCluster, startFakeClockRedis } from '../support/redis/fake-clock-redis.ts';
@@ -20,6 +24,7 @@ const TOP_UP = { limits: [{ name: 'tokens', amount: '+500' }], until: 'period-en
 test.each([
   '',
   `no plan from ${END}`,
+  `plan pro until ${END}; no plan from ${START}`,
   `a=+${UNLIMITED} until ${END}`,
   `plan a;b until ${END}; c; d=unlimited from ${START} until ${END}; plan e=+5 until ${END}`,
 ])("'%s' is read back", (text) =>
@@ -27,16 +32,21 @@ test.each([
 );
 
 test.each([
-  'plan pro',
-  'plan pro until period-end',
-  'plan pro until 2028-02-30',
-  'plan pro until 9999-12-31T23:00-05:00',
-  `plan pro from ${END} until ${END}`,
-  `a=+5 from ${END}`,
-  `a=+unlimited until ${END}`,
-  `a=5 until ${END}; a=+5 until ${END}`,
-  `plan pro until ${END}; garbage`,
-])("'%s' is invalid", (text) => expect(parseDatedValues(text)).toBeNull());
+  ['plan pro', 'add from TIME or until TIME'],
+  ['plan pro until period-end', "'period-end' is not a date"],
+  ['plan pro until 2028-02-30', "'2028-02-30' is not a date"],
+  ['plan pro until 9999-12-31T23:00-05:00', 'is not a date'],
+  [`plan pro from ${END} until ${END}`, 'the end is not after the start'],
+  [`a=+5 from ${END}`, 'a top-up needs a number and an end'],
+  [`a=+unlimited until ${END}`, 'a top-up needs a number and an end'],
+  [`a=9999999999999999 until ${END}`, 'too large'],
+  [`a=5 until ${END}; a=+5 until ${END}`, `conflicts with 'a=5 until ${END}'`],
+  [`plan a from ${END}; no plan from ${START}`, `conflicts with 'plan a from ${END}'`],
+  [`plan pro until ${END}; garbage`, "value 'garbage': expected"],
+])("'%s' is invalid", (text, cause) => {
+  expect(parseDatedValues(text)).toBeNull();
+  expect(() => requireDatedValues(text)).toThrow(cause);
+});
 
 describeWithMovedClock('dated values', (faketime) => {
   async function start(limits = METERED, isCluster = false) {
@@ -78,7 +88,7 @@ describeWithMovedClock('dated values', (faketime) => {
       );
       await shop.set('--limit tokens=+500 --until period-end');
       expect(await shop.sync(table)).toBe(
-        '2 rows: 0 new, 0 changed, 2 unchanged, 0 removed\nkept the trials, top-ups or newer changes of 1 customer not in the file',
+        '2 rows: 0 new, 0 changed, 2 unchanged, 0 removed\nkept the trials, top-ups, future starts or newer changes of 1 customer not in the file',
       );
       const other = await startSeller(shop.options);
       await until(other.readLimit, (limit) => limit === 1500);
@@ -208,10 +218,78 @@ describeWithMovedClock('dated values', (faketime) => {
     expect(await shop.sync('customer,plan\nacme,pro', '--dry-run')).toContain(
       "ends the customer's dated plan",
     );
-    expect(await shop.set('--cancel plan --dry-run')).toContain(
-      `→ plan basic\nthis ends '${trial}'`,
+    expect(await shop.set('--cancel plan --dry-run')).toContain(`this ends '${trial}'`);
+    expect(await shop.set('--unset plan')).toMatch(
+      new RegExp(`→ no record\n.*this ends '${trial}'`, 's'),
     );
-    expect(await shop.set('--unset plan')).toContain(`→ no record\nthis ends '${trial}'`);
+  });
+
+  test.each(['in order', 'in reverse', 'as late events'])(
+    'a trial and then a subscription, %s',
+    async (order) => {
+      const shop = await start();
+      const changes = [
+        [{ plan: 'pro', until: END }, day('02-10')],
+        [{ plan: 'basic', from: END }, day('02-11')],
+      ] as const;
+      for (const [change, eventTime] of order === 'in order' ? changes : changes.toReversed())
+        expect(
+          await shop.hook(change, order === 'as late events' ? { eventTime } : {}),
+        ).toMatchObject({ skipped: false, warnings: [] });
+      expect(await shop.sync('customer,plan\nb,pro', '--max-removals 0')).toContain('0 removed');
+      expect(await shop.sync(await shop.run('customer export shop'))).toContain('2 unchanged');
+      expect(await shop.readLimit()).toBe(1000);
+      shop.moveTo(END);
+      expect(await shop.readLimit()).toBe(300);
+    },
+  );
+
+  test.each([
+    { until: day('02-22'), limits: [300, 1000, 100, 100] },
+    { until: day('03-02'), limits: [300, 300, 300, 100] },
+  ])('a trial until $until keeps a pending cancellation', async ({ until: end, limits }) => {
+    const shop = await start();
+    await shop.set('--plan pro');
+    await shop.set('--unset plan --from period-end');
+    await shop.set(`--plan basic --until ${end}`);
+    const seen = [];
+    for (const time of [START, day('02-22'), END, day('03-02')]) {
+      shop.moveTo(time);
+      seen.push(await shop.readLimit());
+    }
+    expect(seen).toEqual(limits);
+  });
+
+  test('either plan can be canceled alone, and the warnings name whatever a change ends', async () => {
+    const shop = await start();
+    const [trial, cancellation] = [`plan basic until ${day('03-02')}`, `no plan from ${END}`];
+    const listEnded = async (change: object) => {
+      await shop.hook({ plan: 'pro', datedValues: `${trial}; ${cancellation}` });
+      const { warnings } = await shop.hook(change);
+      return String(warnings).replaceAll(/this ends |'/g, '');
+    };
+    expect(await listEnded({ plan: 'pro' })).toBe('');
+    expect(await listEnded({ cancel: ['scheduled-plan'] })).toBe(cancellation);
+    expect(await listEnded({ plan: 'basic', from: END })).toBe(cancellation);
+    expect(await listEnded({ cancel: ['temporary-plan'] })).toBe(trial);
+    expect(await listEnded({ plan: 'pro', until: END })).toBe(trial);
+    expect(await listEnded({ cancel: ['plan'] })).toBe(`${trial},${cancellation}`);
+    expect(await listEnded({ plan: 'basic' })).toBe(`${trial},${cancellation}`);
+    await listEnded({ plan: 'pro' });
+    expect(await shop.set(`--unset plan --from ${END}`)).toContain('use --cancel temporary-plan');
+    shop.moveTo(END);
+    expect(await shop.set('--cancel scheduled-plan')).toContain('has already taken effect');
+    await shop.set('--cancel plan');
+    expect(await shop.readLimit()).toBe(100);
+  });
+
+  test('--replace keeps a customer who has only a future start, until that has passed', async () => {
+    const shop = await start();
+    await shop.set(`--plan pro --from ${END}`);
+    expect(await shop.sync('customer,plan\nb,pro', '--max-removals 0')).toContain('0 removed');
+    shop.moveTo(END);
+    expect(await shop.readLimit()).toBe(1000);
+    expect(await shop.sync('customer,plan\nb,pro')).toContain('1 removed');
   });
 
   test('a downgrade becomes the plan, which an older export does not undo but a new upgrade does', async () => {

@@ -54,7 +54,7 @@ const FIELD_OPTIONS = {
   cancel: {
     value: 'field',
     repeatable: true,
-    help: "dated value to remove: 'plan' or a limit's name; repeatable",
+    help: "dated value to remove: 'temporary-plan', 'scheduled-plan', 'plan' for both, or a limit's name; repeatable",
   },
   requestId: {
     value: 'id',

@@ -1,4 +1,4 @@
-/** Reads the billing days of one table. A date such as 3/1/2026 follows the order that the other cells show. */
+/** Reads the billing days and other dates of one table. A date such as 3/1/2026 follows the order that the other cells show. */
 import { formatInstant } from '../../core/rules/civil-month.ts';
 import { parseStartDay } from '../../core/rules/start-day.ts';
 import { type Note, TableError } from './cell-values.ts';
@@ -33,22 +33,22 @@ export class BillingDateReader {
 
   /**
    * Normalizes to `15`, `2026-03-15`, or that date with a time. The server converts a time with a zone to the limit's
-   * local date. Other text is returned unchanged, and the server rejects it.
+   * local date. Other text is returned unchanged, and the server rejects it. `subject` names the text in errors.
    */
-  read(text: string): string {
+  read(text: string, subject = 'billing day'): string {
     const [, day] = /^(\d\d?)(?:\.|[.,]0+|st|nd|rd|th)?$/.exec(text) ?? [];
     if (day !== undefined) return day;
     // A Unix timestamp in seconds or milliseconds, between the years 2001 and 2096.
     if (/^[1-3]\d{9}(?:\d{3}|\.\d+)?$/.test(text))
       return formatInstant(Number(text.slice(0, 10)) * 1000);
     const [, dateText = text, time] = /^(.*?),?[T ](\d\d?:.*)/.exec(text) ?? [];
-    const date = this.#readDate(dateText);
+    const date = this.#readDate(dateText, subject);
     if (date === null) return text;
     if (/ (?!UTC|GMT)[A-Z]{3,4}$/.test(text)) this.#note('ignored a time zone abbreviation', text);
     return time === undefined ? date : `${date}T${time}`;
   }
 
-  #readDate(text: string): string | null {
+  #readDate(text: string, subject: string): string | null {
     const [a = '', b = '', c = '', extra] = text.split(/[-./, ]+/);
     if (extra !== undefined || !/^\d+$/.test(c)) return null;
     if (/^\d{4}$/.test(a)) return formatDate(a, b, c);
@@ -65,13 +65,18 @@ export class BillingDateReader {
     if (month !== b) return dates.dmy;
     if (declared !== undefined)
       throw new TableError(
-        `billing day '${text}' is not a date in the order ${DATE_ORDER_NAMES[declared]}`,
+        `${subject} '${text}' is not a date in the order ${DATE_ORDER_NAMES[declared]}`,
       );
     const usual = valid.filter((order) => listUsualOrders(text).includes(order));
-    return valid.length === 0 ? null : this.#infer(text, usual, dates);
+    return valid.length === 0 ? null : this.#infer(text, usual, dates, subject);
   }
 
-  #infer(text: string, usual: readonly DateOrder[], dates: Record<DateOrder, string>): string {
+  #infer(
+    text: string,
+    usual: readonly DateOrder[],
+    dates: Record<DateOrder, string>,
+    subject: string,
+  ): string {
     const countDates = (orders: readonly DateOrder[]): number =>
       new Set(orders.map((order) => dates[order])).size;
     if (usual.length > 0) this.#orders = this.#orders.filter((order) => usual.includes(order));
@@ -84,7 +89,7 @@ export class BillingDateReader {
     const [order] = orders;
     if (order === undefined || countDates(orders) > 1)
       throw new TableError(
-        `billing day '${text}' is ambiguous: give the date order, or format the column as YYYY-MM-DD`,
+        `${subject} '${text}' is ambiguous: give the date order, or format the column as YYYY-MM-DD`,
         'date-order',
       );
     if (!isEvident) this.#inferred ??= text;

@@ -262,7 +262,7 @@ export function isValue(column: Column): boolean {
 }
 
 /** An exact match wins over one that differs in case or punctuation. */
-function findName(title: string, names: readonly string[]): string | undefined {
+export function findName(title: string, names: readonly string[]): string | undefined {
   const normalized = normalize(title);
   if (normalized === '') return undefined;
   return names.includes(title) ? title : names.find((name) => normalize(name) === normalized);

@@ -3,8 +3,8 @@
 import { OperationError } from '../../core/operation-error.ts';
 import { type CustomerChange, parseStandingLimit } from '../customer-change.ts';
 import { expandUnlimited, isJsonRecord } from '../customer-record.ts';
-import type { BillingDateReader } from './billing-dates.ts';
 import { readAmount, readBlocked, TableError } from './cell-values.ts';
+import { readDatedValues, type ValueReaders } from './dated-cell.ts';
 import type { Column } from './layout.ts';
 
 type Limit = NonNullable<CustomerChange['limits']>[number];
@@ -19,13 +19,9 @@ export interface RowChange {
   datedValues?: string;
 }
 
-/** What the cells of one table have in common. */
-export interface CellReaders {
-  readonly separator: string;
-  readonly dates: BillingDateReader;
+export interface CellReaders extends ValueReaders {
   /** Whether a plan or a mapping has the name `unlimited`. In a `limit` cell, the word then means that plan. */
   readonly isUnlimitedPlan: boolean;
-  readonly readPlan: (cell: string) => string;
 }
 
 /** One entry of a `limits` cell. Names may contain semicolons, so an entry ends only after an amount. */
@@ -50,7 +46,7 @@ export function readChange(
     if (role === 'plan') change.plan = cell;
     else if (role === 'billing_day') change.billingDay = dates.read(cell);
     else if (role === 'blocked') change.blocked = readBlocked(cell);
-    else if (role === 'dated_values') change.datedValues = cell;
+    else if (role === 'dated_values') change.datedValues = readDatedValues(cell, readers);
     else if (role === 'number') change.limits.push(toLimit(name, cell));
     else if (role === 'limit') limitCell = cell;
     else if (role === 'limits') {

@@ -9,6 +9,7 @@ import { cleanCell, type Note, TableError } from './cell-values.ts';
 import { FORMULA_ERROR, readDescriptor, readId } from './customer-id.ts';
 import {
   findLayout,
+  findName,
   isComment,
   isValue,
   type Layout,
@@ -95,6 +96,7 @@ export class TableReader {
       isUnlimitedPlan: planNames.some((name) => name.toLowerCase() === 'unlimited'),
       separator: options.separator,
       readPlan: createPlanReader(options, this.#note),
+      readLimitName: (name) => findName(name, options.limitNames) ?? name,
       dates: new BillingDateReader(options.dateOrder, this.#note),
     };
   }

@@ -378,3 +378,39 @@ test.each(['1,001', '1001.0', '1.00E+06', "'00123", 'Average', 'NULL', '#1001'])
     expect(await readTable(table, {})).toMatchObject({ customers: [{ descriptor }], errors: [] });
   },
 );
+
+test.each<[string, Partial<TableOptions>, string]>([
+  ['Plan PRO Until 2027-02-01', {}, 'plan pro until 2027-02-01T00:00:00Z'],
+  ['No Plan FROM 1 Mar 2027 ;', {}, 'no plan from 2027-03-01T00:00:00Z'],
+  [
+    'plan Free from 3/1/2027 0:00',
+    { dateOrder: 'dmy', planMappings: [['free', 'default']] },
+    'no plan from 2027-01-03T00:00:00Z',
+  ],
+  [
+    'Monthly = +10,000 until 3/1/2027',
+    { dateOrder: 'mdy' },
+    'monthly=+10000 until 2027-03-01T00:00:00Z',
+  ],
+  [
+    'monthly=+10\u202f000\u00a0until\u00a01\u00a0Mar\u00a02027',
+    {},
+    'monthly=+10000 until 2027-03-01T00:00:00Z',
+  ],
+  [
+    'burst=Unlimited from 2027-02-01 09:30:05+01;plan a;b until 1803859200',
+    {},
+    'burst=unlimited from 2027-02-01T08:30:05Z; plan a;b until 2027-03-01T00:00:00Z',
+  ],
+  ['plan pro', {}, "2: invalid dated value 'plan pro': add from TIME or until TIME"],
+  ['pro until 2027-02-01', {}, "2: invalid dated value 'pro until 2027-02-01': expected a list"],
+  ['plan pro until 3/1/2027', {}, "2: the date '3/1/2027' is ambiguous"],
+  ['plan pro until 2027-02-01 09:30', {}, "2: invalid time '2027-02-01 09:30' in dated_values"],
+  ['plan pro until 15', {}, "2: invalid time '15' in dated_values"],
+  ['monthly=1.000 until 2027-02-01', {}, "2: '1.000' is ambiguous"],
+  ['monthly=5/day until 2027-02-01', {}, "2: invalid amount '5/day' in dated_values"],
+])('the dated values %j with %j give %s', async (cell, options, expected) => {
+  const { customers, errors } = await readTable(`customer,dated_values\nacme,"${cell}"\n`, options);
+  const error = errors.map(({ row, error: { message } }) => `${row}: ${message}`).join();
+  expect(customers[0]?.change.datedValues ?? error.slice(0, expected.length)).toBe(expected);
+});

@@ -94,7 +94,7 @@ const TEXT = 'Twenty bytes of text';
 /** Some servers put the type of an event last. */
 const RESPONSES_START = toEvents(
   { response: { instructions: [{ content: TEXT }], usage: null }, type: 'response.created' },
-  ...Array(200).fill({ delta: TEXT, type: 'response.output_text.delta' }),
+  ...Array.from({ length: 200 }, () => ({ delta: TEXT, type: 'response.output_text.delta' })),
   { text: TEXT.repeat(200), type: 'response.output_text.done' },
   { type: 'response.content_part.done', part: { text: TEXT.repeat(200) } },
   { type: 'response.output_item.done', item: { content: [{ text: TEXT.repeat(200) }] } },

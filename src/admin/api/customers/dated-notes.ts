@@ -8,25 +8,43 @@ import {
   type DatedValue,
   formatDatedValue,
   getDatedField,
+  isScheduledPlan,
+  SCHEDULED_PLAN,
 } from '../../../customers/dated-value.ts';
 import { includesField } from '../../../customers/record-fields.ts';
 import { findPeriodEnd } from '../../../customers/resolve-span.ts';
 import { readRecord } from './customer-target.ts';
 import type { AppliedChange } from './describe-change.ts';
 
-/** Names the dated values that the change has ended, and those that still lie over a field that it has set. */
-export function describeDatedValues({ before, after, fields }: AppliedChange): string[] {
+/** Names the dated values that the change has ended. */
+export function warnAboutEndedValues({ before, after, fields }: AppliedChange): string[] {
   const remaining = new Set(readRecord(after).dated?.map(formatDatedValue));
-  return (readRecord(before).dated ?? []).flatMap((value) => {
-    const [text, field] = [formatDatedValue(value), getDatedField(value)];
-    if (!remaining.has(text))
-      return fields.includes(`top-up ${field}`) ? [] : `this ends '${text}'`;
-    const [name, undated] =
-      value.kind === 'plan' ? ['plan', 'plan'] : [value.name, `limits ${value.name}`];
-    return includesField(fields, undated) || fields.includes('billingDay')
-      ? `'${text}' stays: to end it, use --cancel ${quoteForShell(name)}`
-      : [];
+  return (readRecord(before).dated ?? [])
+    .filter((value) => !fields.includes(`top-up ${getDatedField(value)}`))
+    .map(formatDatedValue)
+    .flatMap((text) => (remaining.has(text) ? [] : `this ends '${text}'`));
+}
+
+/** Names the dated values that the change has ended, and those that still lie over a field that it has set. */
+export function describeDatedValues(change: AppliedChange): string[] {
+  const { before, after, fields } = change;
+  const { dated = [] } = readRecord(after);
+  const earlier = new Set(readRecord(before).dated?.map(formatDatedValue));
+  const scheduled = fields.includes(SCHEDULED_PLAN) ? dated.find(isScheduledPlan) : undefined;
+  const hasTwoPlans = dated.filter(({ kind }) => kind === 'plan').length > 1;
+  const staying = dated.flatMap((value) => {
+    const text = formatDatedValue(value);
+    const isPlan = value.kind === 'plan';
+    const isOverScheduled =
+      isPlan && value !== scheduled && value.until > (scheduled?.from ?? Infinity);
+    const isOverUndated = includesField(fields, isPlan ? 'plan' : `limits ${value.name}`);
+    if (!earlier.has(text) || !(isOverScheduled || isOverUndated || fields.includes('billingDay')))
+      return [];
+    const plan = isScheduledPlan(value) ? 'scheduled-plan' : 'temporary-plan';
+    const name = isPlan ? (hasTwoPlans ? plan : 'plan') : value.name;
+    return `'${text}' stays: to end it, use --cancel ${quoteForShell(name)}`;
   });
+  return [...warnAboutEndedValues(change), ...staying];
 }
 
 /** A top-up raises a limit, and is no balance. If it outlasts its period, the customer gets the amount again. */

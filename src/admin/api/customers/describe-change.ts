@@ -30,6 +30,7 @@ import {
   formatSpan,
   isActive,
 } from '../../../customers/dated-value.ts';
+import { ANY_DATED_PLAN, DATED_PLAN_FIELDS } from '../../../customers/record-fields.ts';
 import { listTransitions, resolveRecord } from '../../../customers/record-timeline.ts';
 import type {
   ChangeCounts,
@@ -264,7 +265,7 @@ export function buildHistoryNotes(
       fields:
         readRecord(change.before).plan === readRecord(change.after).plan
           ? change.fields
-          : [...new Set([...change.fields, 'dated plan'])],
+          : [...new Set([...change.fields, ANY_DATED_PLAN, ...DATED_PLAN_FIELDS])],
       action: change.after === '' ? 'customer-deleted' : 'customer-set',
     }),
   );

@@ -5,7 +5,12 @@ import type { WallMs } from '../../../core/time.ts';
 import type { ChangeContext } from '../../../customers/change-record.ts';
 import { type CustomerChange, toCustomerRecord } from '../../../customers/customer-change.ts';
 import { formatCustomerRecord, hasDates } from '../../../customers/customer-record.ts';
-import { combineRecords, includesField, listSetFields } from '../../../customers/record-fields.ts';
+import {
+  ANY_DATED_PLAN,
+  combineRecords,
+  includesField,
+  listSetFields,
+} from '../../../customers/record-fields.ts';
 import { keepTemporaryValues, toVisibleText } from '../../../customers/record-timeline.ts';
 import type {
   CustomerStore,
@@ -137,7 +142,7 @@ function mergeRow(
 ): { after: string; warnings: readonly string[]; keepsNewer?: boolean } {
   try {
     const { text, fields, skipped } = changeRecordText(before, change, context);
-    const endsDatedPlan = fields.includes('dated plan') && change.datedValues === undefined;
+    const endsDatedPlan = fields.includes(ANY_DATED_PLAN) && change.datedValues === undefined;
     const warnings = endsDatedPlan ? ["the new plan ends the customer's dated plan"] : [];
     return { after: text, warnings, keepsNewer: skipped !== null };
   } catch (error) {

@@ -44,7 +44,12 @@ import {
   resolveCustomer,
   setsAnyValue,
 } from './customer-target.ts';
-import { describeDatedValues, describeSkip, warnAboutTopUps } from './dated-notes.ts';
+import {
+  describeDatedValues,
+  describeSkip,
+  warnAboutEndedValues,
+  warnAboutTopUps,
+} from './dated-notes.ts';
 import {
   type AppliedChange,
   describeEffects,
@@ -148,6 +153,7 @@ async function apply(
     ],
     warnings: [
       ...match.warnings,
+      ...warnAboutEndedValues(result),
       ...warnAboutTopUps(result, target.rules, records.after.billingDay, now),
       ...(change.blocked ? warnAboutModes(context, domain) : []),
     ],

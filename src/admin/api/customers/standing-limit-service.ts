@@ -27,7 +27,7 @@ import {
   resolveChangedCustomer,
   resolveCustomer,
 } from './customer-target.ts';
-import { describeDatedValues } from './dated-notes.ts';
+import { describeDatedValues, warnAboutEndedValues } from './dated-notes.ts';
 import { countChanges, describeEffects } from './describe-change.ts';
 
 const LIMITS_PER_REQUEST_MAX = 1000;
@@ -68,7 +68,10 @@ export function createStandingLimitService(
       return create(SetStandingLimitsResponseSchema, {
         ...countChanges(results),
         effects: [...effects, ...notes],
-        warnings,
+        warnings: [
+          ...warnings,
+          ...(result && results.length === 1 ? warnAboutEndedValues(result) : []),
+        ],
       });
     },
 

@@ -256,7 +256,10 @@ export async function updateCustomer(
     change,
     ...metadata,
   });
-  return addWarnings(describeUpdate(before, after, effects.map(localizeTimes)), warnings);
+  return addWarnings(
+    describeUpdate(before, after, effects.map(localizeTimes)),
+    warnings.map(localizeTimes),
+  );
 }
 
 export function describeRecord(customer: Customer | undefined): string {

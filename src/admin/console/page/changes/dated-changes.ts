@@ -79,9 +79,10 @@ export function buildTopUp(target: DomainDescriptor, counters: readonly Counter[
   };
 }
 
-export function buildCancel(target: DomainDescriptor, { value }: DatedValue): Change {
+export function buildCancel(target: DomainDescriptor, { value, until }: DatedValue): Change {
   const { domain, descriptor } = target;
-  const change = { cancel: [value.case === 'limit' ? value.value.name : 'plan'] };
+  const plan = until === undefined ? 'scheduled-plan' : 'temporary-plan';
+  const change = { cancel: [value.case === 'limit' ? value.value.name : plan] };
   return {
     title: 'Remove dated value',
     subject: `${domain} ${descriptor}`,
@@ -89,7 +90,11 @@ export function buildCancel(target: DomainDescriptor, { value }: DatedValue): Ch
     isDangerous: true,
     fields: [],
     toCommand: () => ['customer', 'set', domain, descriptor, ...toCliOptions(change)],
-    send: (_values, metadata) => updateCustomer(target, change, metadata),
+    // Ending the value is the purpose of this dialog, so it needs no warning.
+    send: async (_values, metadata) =>
+      (await updateCustomer(target, change, metadata)).map((effect) =>
+        typeof effect === 'string' ? effect : effect.warning,
+      ),
   };
 }
 

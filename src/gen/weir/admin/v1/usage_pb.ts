@@ -197,7 +197,7 @@ export type Usage = Message<"weir.admin.v1.Usage"> & {
   used?: number | undefined;
 
   /**
-   * Allowed hits and payments, minus refunds. Absent without `keep_periods`.
+   * Allowed hits and payments, minus refunds and the hits of clients that hung up. Absent without `keep_periods`.
    *
    * @generated from field: optional double allowed = 5;
    */
@@ -261,7 +261,7 @@ export type Usage = Message<"weir.admin.v1.Usage"> & {
   limitName?: string | undefined;
 
   /**
-   * The part of `allowed` whose caller had stopped waiting for the response. Absent if there is none.
+   * The part of `allowed` whose caller had timed out before the response. Absent if there is none.
    *
    * @generated from field: optional double unread = 14;
    */
