@@ -33,9 +33,9 @@ export class HeaderBlockReader {
 
   constructor(state: ConnectionState) {
     this.#state = state;
-    this.#decoder = new HpackDecoder(state.limits.hpackTableBytesMax, [
-      ...(state.exposedHeaders ?? []),
-    ]);
+    this.#decoder = new HpackDecoder(state.limits.hpackTableBytesMax, (field) =>
+      this.#headBuilder.ignoresValue(field),
+    );
     this.#headBuilder = new HeadBuilder(state.exposedHeaders);
     this.#sink = this.#headBuilder;
   }

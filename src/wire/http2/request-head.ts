@@ -20,16 +20,14 @@ export class RequestHead {
   /** Lets the gRPC layer cache what it derived from the fields. Identical header blocks share one RequestHead. */
   memo: unknown = null;
 
+  /** Compares `fields` by identity. They come from the HPACK table, so they rarely change. */
   equals(other: RequestHead): boolean {
     const { fields } = this;
     if (this.path !== other.path || this.method !== other.method) return false;
     if (this.scheme !== other.scheme || this.authority !== other.authority) return false;
     if (this.contentLength !== other.contentLength) return false;
     if (fields.length !== other.fields.length) return false;
-    for (let i = 0; i < fields.length; i++) {
-      const { name, value } = other.fields[i] as HeaderField;
-      if (fields[i]?.name !== name || fields[i]?.value !== value) return false;
-    }
+    for (let i = 0; i < fields.length; i++) if (fields[i] !== other.fields[i]) return false;
     return true;
   }
 }
@@ -56,6 +54,12 @@ export class HeadBuilder implements FieldSink {
   constructor(exposedHeaders?: ReadonlySet<string>) {
     this.#exposedHeaders = exposedHeaders;
     this.#fieldsMax = FIELDS_MAX + (exposedHeaders?.size ?? 0);
+  }
+
+  /** Whether no value of a field with this name can affect the head. `te` allows only one value. */
+  ignoresValue({ kind, name }: HeaderField): boolean {
+    if (kind !== HeaderFieldKind.REGULAR || name === 'te') return false;
+    return this.#exposedHeaders?.has(name) !== true;
   }
 
   add(field: HeaderField): void {

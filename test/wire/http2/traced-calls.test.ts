@@ -3,7 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { OverloadController } from '../../../src/wire/grpc/overload.ts';
 import { HpackDecoder } from '../../../src/wire/http2/hpack/decoder.ts';
 import { encodeHeaders } from '../../../src/wire/http2/hpack/encoder.ts';
+import { HeaderField } from '../../../src/wire/http2/hpack/header-field.ts';
 import { encodeHuffman } from '../../../src/wire/http2/hpack/huffman.ts';
+import { DynamicTable } from '../../../src/wire/http2/hpack/tables.ts';
+import { HeadBuilder } from '../../../src/wire/http2/request-head.ts';
 import {
   bodyFrame,
   call,
@@ -23,8 +26,13 @@ import {
 import { FieldList } from '../../support/field-list.ts';
 import { fc } from '../../support/seeded.ts';
 
-/** A literal that enters the table and takes its name from the newest entry. */
-const SAME_NAME = Buffer.of(0x7e);
+/** The index of the newest entry of the dynamic table. */
+const NEWEST = 62;
+
+function createDecoder(tableBytes: number, exposedHeaders?: ReadonlySet<string>): HpackDecoder {
+  const builder = new HeadBuilder(exposedHeaders);
+  return new HpackDecoder(tableBytes, (field) => builder.ignoresValue(field));
+}
 
 function decode(decoder: HpackDecoder, block: Uint8Array) {
   const list = new FieldList(Infinity);
@@ -47,44 +55,49 @@ describe('a decoder that omits unread values', () => {
         .at(-1)
         ?.at(-1);
     const value = buildTraceparent(blocks.length - 1);
-    expect(readLast(new HpackDecoder(4096, ['traceparent']))).toMatchObject({ value, size: 98 });
-    expect(readLast(new HpackDecoder(4096, []))).toMatchObject({ value: '', size: 98 });
+    expect(readLast(createDecoder(4096, new Set(['traceparent'])))?.value).toBe(value);
+    expect(readLast(createDecoder(4096))).toMatchObject({ name: 'traceparent', value: '' });
   });
 
-  it('reports the same sizes, kinds and errors as a full decoder', () => {
-    const text = fc.string({
-      unit: fc.constantFrom(...'0af-\u00ff\t\0\r\n'.split('')),
-      maxLength: 20,
+  it("resolves every index as the peer's table does, and stays within its size", () => {
+    const tableBytes = 200;
+    const step = fc.record({
+      name: fc.constantFrom('x-id', 'te', 'grpc-timeout', ':path'),
+      value: fc.nat(180).map((length) => 'a'.repeat(length)),
     });
-    const raw = (flag: number) => (bytes: Uint8Array) => Buffer.of(flag | bytes.length, ...bytes);
-    const value = fc.oneof(
-      text.map(encodeHuffmanString),
-      text.map((chars) => raw(0)(Buffer.from(chars, 'latin1'))),
-      fc.uint8Array({ maxLength: 6 }).map(raw(0x80)),
-      fc.constant(encodeHuffmanString('trailers')),
-    );
-    const names = fc.constantFrom('x-id', 'te', 'grpc-timeout', ':path', 'Bad');
     fc.assert(
-      fc.property(names, fc.array(value, { maxLength: 8 }), (name, values) => {
-        const first = encodeIndexedLiteral([name, 'trailers']);
-        const blocks = [first, ...values.map((bytes) => Buffer.concat([SAME_NAME, bytes]))];
-        const describeAll = (decoder: HpackDecoder) =>
-          blocks.map((block) => [
-            decode(decoder, block)?.map((field) => ({
-              size: field.size,
-              kind: field.kind,
-              value: name === 'x-id' || field.value,
-            })),
-            decoder.tableBytes,
-          ]);
-        expect(describeAll(new HpackDecoder(200, []))).toEqual(describeAll(new HpackDecoder(200)));
+      fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
+        const peer = new DynamicTable(tableBytes);
+        const decoder = createDecoder(tableBytes);
+        const listFields = () => Array.from({ length: peer.count }, (_, age) => peer.get(age));
+        const format = (field?: HeaderField) =>
+          field?.name === 'x-id' || `${field?.name}=${field?.value}`;
+        for (const { name, value } of steps) {
+          const age = listFields().findIndex((field) => field?.name === name);
+          const nameIndex = age === 0 ? Buffer.of(0x40 | NEWEST) : Buffer.of(0x7f, age - 1);
+          const literal =
+            age < 0
+              ? encodeIndexedLiteral([name, value])
+              : Buffer.concat([nameIndex, encodeHuffmanString(value)]);
+          expect(decode(decoder, literal)).toHaveLength(1);
+          peer.add(new HeaderField(name, value));
+          const indexes = Buffer.from(listFields().map((_, i) => 0x80 | (NEWEST + i)));
+          expect(decode(decoder, indexes)?.map(format)).toEqual(listFields().map(format));
+          expect(decoder.tableBytes).toBeLessThanOrEqual(tableBytes);
+        }
       }),
-      { numRuns: 500 },
     );
+  });
+
+  it('rejects a block that ends inside a skipped value', () => {
+    const [first, second] = encodeTracedBlocks(callFields()) as [Buffer, Buffer];
+    const decoder = createDecoder(4096);
+    decode(decoder, first);
+    expect(decode(decoder, second.subarray(0, -1))).toBeNull();
   });
 
   it('tells similar paths apart', () => {
-    const decoder = new HpackDecoder(4096, []);
+    const decoder = createDecoder(4096);
     const paths = [
       '/a.Service/aaa',
       '/a.Service/aaa',

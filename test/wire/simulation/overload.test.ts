@@ -52,7 +52,7 @@ describe.each([
       const [flooding, polite] = outcomes as [Outcomes, Outcomes];
       expect(isOverloaded).toBe(true);
       // Trace headers must be decoded even for a shed call.
-      expect(flooding.timely / 300 / CAPACITY_PER_MS).toBeGreaterThan(isTraced ? 0.5 : 0.8);
+      expect(flooding.timely / 300 / CAPACITY_PER_MS).toBeGreaterThan(isTraced ? 0.6 : 0.8);
       // Calls with a timeout of 1 s are never shed, and so delay the other clients.
       if (timeoutMs === 1000) expect(flooding.shed).toBe(0);
       else expect(computeTimelyRatio(polite)).toBe(1);

@@ -48,7 +48,7 @@ const COST_MS = {
   /** Each call, even if it is shed. */
   frames: 0.0007,
   /** Each header block that misses the cache. */
-  headers: 0.0015,
+  headers: 0.001,
   /** Each call that leaves the fast path. */
   stream: 0.0013,
   /** Each of the two halves of a decision, before and after the store. */

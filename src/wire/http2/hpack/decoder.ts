@@ -7,11 +7,12 @@
  * A proxy's clients can send values of any length. The decoder skips an oversized value and reports it as empty.
  * An oversized name is also reported as empty, which makes the request malformed.
  *
- * A tracing proxy sends new IDs with every call. The table needs only their size, so the decoder can validate and
- * measure a value that nobody reads, and report it as empty too.
+ * A tracing proxy sends new IDs with every call. If a table already has the field's name and nobody reads the value,
+ * the decoder skips that value too, without validating it. The entry then counts as smaller than it does for the peer,
+ * so this table evicts later than the peer's. Indexes count from the newest entry, so they still agree.
  */
-import { HeaderField, HeaderFieldKind, measureValue } from './header-field.ts';
-import { decodeHuffman, measureHuffmanValue } from './huffman.ts';
+import { HeaderField, HeaderFieldKind } from './header-field.ts';
+import { decodeHuffman } from './huffman.ts';
 import { findLastPath, rememberPath } from './last-path.ts';
 import { DynamicTable, STATIC_FIELDS } from './tables.ts';
 
@@ -36,7 +37,7 @@ export class HpackDecoder {
   readonly #table: DynamicTable;
   /** Replaces STRING_BYTES_MAX for fields that enter the dynamic table. A longer string cannot fit in the table. */
   readonly #tableStringBytesMax: number;
-  readonly #readNames: readonly string[] | undefined;
+  readonly #isUnread: (field: HeaderField) => boolean;
   #bytes: Uint8Array = NO_BYTES;
   #offset = 0;
   #end = 0;
@@ -49,9 +50,9 @@ export class HpackDecoder {
   /** A name was skipped, so the value that follows must be skipped too. */
   #mustSkipValue = false;
 
-  /** If `readNames` is set, the values of other regular fields may be omitted. */
-  constructor(tableBytesMax: number, readNames?: readonly string[]) {
-    this.#readNames = readNames;
+  /** If `isUnread` returns true for a field, the decoder may skip later values of that name. */
+  constructor(tableBytesMax: number, isUnread: (field: HeaderField) => boolean = () => false) {
+    this.#isUnread = isUnread;
     this.#table = new DynamicTable(tableBytesMax);
     this.#tableStringBytesMax = Math.max(
       STRING_BYTES_MAX,
@@ -116,7 +117,12 @@ export class HpackDecoder {
         if (!this.#readSizeUpdate()) return this.#needsMoreInput ? start : INVALID;
         continue;
       }
-      const field = this.#readField(first);
+      let field: HeaderField | null;
+      if (first > 0x80 && first < 0xff) {
+        // Most fields are an index of one byte.
+        this.#offset = start + 1;
+        field = this.#lookUpField(first & 0x7f);
+      } else field = this.#readField(first);
       if (field === null) return this.#needsMoreInput ? start : INVALID;
       this.#hasFields = true;
       sink.add(field);
@@ -160,33 +166,28 @@ export class HpackDecoder {
       this.#skip(length);
       return new HeaderField(name, '', Number.MAX_SAFE_INTEGER);
     }
-    const start = this.#offset;
-    const known = named === null ? null : this.#readWithoutString(named, length, isHuffman);
-    if (known !== null) {
-      this.#offset += length;
-      return known;
+    if (named !== null && this.#isUnread(named)) {
+      this.#skip(length);
+      return named.value === '' ? named : new HeaderField(name, '');
     }
+    if (isHuffman && named?.kind === HeaderFieldKind.PATH) return this.#readPath(length);
     const value = this.#readString(length, isHuffman);
-    if (value === null) return null;
-    const field = new HeaderField(name, value);
-    if (isHuffman && field.kind === HeaderFieldKind.PATH)
-      rememberPath(this.#bytes, start, this.#offset, field);
-    return field;
+    return value === null ? null : new HeaderField(name, value);
   }
 
-  /** Returns the field with the name of `named` and the value at the current offset, or null if it needs a string. */
-  #readWithoutString(named: HeaderField, length: number, isHuffman: boolean): HeaderField | null {
-    const bytes = this.#bytes;
+  #readPath(length: number): HeaderField | null {
     const start = this.#offset;
     const end = start + length;
-    if (end > this.#end) return null;
-    if (named.kind === HeaderFieldKind.PATH)
-      return isHuffman ? findLastPath(bytes, start, end) : null;
-    if (!named.acceptsAnyValue || this.#readNames?.includes(named.name) !== false) return null;
-    const valueLength = isHuffman
-      ? measureHuffmanValue(bytes, start, end)
-      : measureValue(bytes, start, end);
-    return valueLength < 0 ? null : named.withOmittedValue(valueLength);
+    const last = end <= this.#end ? findLastPath(this.#bytes, start, end) : null;
+    if (last !== null) {
+      this.#offset = end;
+      return last;
+    }
+    const value = this.#readString(length, true);
+    if (value === null) return null;
+    const field = new HeaderField(':path', value);
+    rememberPath(this.#bytes, start, end, field);
+    return field;
   }
 
   /** Returns null if the name is incomplete, invalid or skipped. */

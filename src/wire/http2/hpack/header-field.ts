@@ -31,7 +31,6 @@ const SPECIAL_NAMES: ReadonlyMap<string, HeaderFieldKind> = new Map([
   ['content-type', HeaderFieldKind.GRPC],
   ['grpc-encoding', HeaderFieldKind.GRPC],
   ['grpc-timeout', HeaderFieldKind.GRPC],
-  ['x-envoy-expected-rq-timeout-ms', HeaderFieldKind.GRPC],
   [REQUEST_ID_HEADER, HeaderFieldKind.GRPC],
   // RFC 9113, 8.2.2 forbids connection-specific fields.
   ['connection', HeaderFieldKind.MALFORMED],
@@ -47,18 +46,6 @@ const REGULAR_NAME = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
  * values from its clients, and failing the call would leave the request uncounted.
  */
 const VALID_VALUE = /^[^\0\r\n]*$/;
-const LF = 0x0a;
-const CR = 0x0d;
-
-/** The test of VALID_VALUE, for one byte. */
-export const isForbiddenInValue = (byte: number): boolean =>
-  byte === 0 || byte === LF || byte === CR;
-
-/** Returns the length of the value in bytes[start, end), or -1 if the value is invalid. */
-export function measureValue(bytes: Uint8Array, start: number, end: number): number {
-  for (let i = start; i < end; i++) if (isForbiddenInValue(bytes[i] as number)) return -1;
-  return end - start;
-}
 
 export class HeaderField {
   /** Latin-1, like `value`. */
@@ -77,20 +64,6 @@ export class HeaderField {
     this.value = value;
     this.size = size;
     this.kind = classifyField(name, value);
-  }
-
-  /** True if every valid value makes a field of this name REGULAR. */
-  get acceptsAnyValue(): boolean {
-    return this.kind === HeaderFieldKind.REGULAR && this.name !== 'te';
-  }
-
-  /**
-   * Returns a field of this name that has an empty value, but the size of a value of `length` bytes. Trace IDs have a
-   * fixed length, so the result is usually this field.
-   */
-  withOmittedValue(length: number): HeaderField {
-    const size = this.name.length + length + ENTRY_OVERHEAD_BYTES;
-    return size === this.size && this.value === '' ? this : new HeaderField(this.name, '', size);
   }
 }
 

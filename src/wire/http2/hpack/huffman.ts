@@ -5,7 +5,6 @@
  * tree in steps of 4 bits, using a precomputed table. Every code has at least 5 bits, so a step yields at most one
  * byte.
  */
-import { isForbiddenInValue } from './header-field.ts';
 
 /** The code length of each byte value, followed by that of the end-of-string symbol. */
 const CODE_BITS: readonly number[] = [
@@ -32,11 +31,10 @@ const PADDING_BITS_MAX = 7;
 
 /**
  * A table entry is INVALID or packs three values: the next state (bits 0 to 7), the EMIT flag (bit 8, set if a byte was
- * decoded) and that byte (bits 9 to 16). FORBIDDEN marks a byte that no field value may contain.
+ * decoded) and that byte.
  */
 const EMIT = 0x100;
 const BYTE_SHIFT = 9;
-const FORBIDDEN = 0x40_00_00;
 const INVALID = 0x80_00_00;
 
 /** The code of each symbol, right-aligned. */
@@ -94,7 +92,7 @@ function computeTransition(state: number, bits: number): number {
     node = TREE[node * 2 + ((bits >>> bit) & 1)] as number;
     if (node >= 0) continue;
     if (~node === EOS) return INVALID;
-    byte = EMIT | (~node << BYTE_SHIFT) | (isForbiddenInValue(~node) ? FORBIDDEN : 0);
+    byte = EMIT | (~node << BYTE_SHIFT);
     node = 0;
   }
   return node | byte;
@@ -128,26 +126,6 @@ export function decodeHuffman(bytes: Uint8Array, start: number, end: number): st
   }
   return ACCEPTING_STATES[state] === 1 ? out.toString('latin1', 0, length) : null;
 }
-
-/**
- * Returns the decoded length, or -1 if the input or the field value is invalid. The loop has no branches, which the CPU
- * could not predict for a random ID.
- */
-export function measureHuffmanValue(bytes: Uint8Array, start: number, end: number): number {
-  let entry = 0;
-  let flags = 0;
-  let emitted = 0;
-  for (let offset = start; offset < end; offset++) {
-    const byte = bytes[offset] as number;
-    const high = TABLE[((entry & 0xff) << STEP_BITS) | (byte >>> STEP_BITS)] as number;
-    entry = TABLE[((high & 0xff) << STEP_BITS) | (byte & (STEPS - 1))] as number;
-    flags |= high | entry;
-    emitted += (high & EMIT) + (entry & EMIT);
-  }
-  const isValid = (flags & (INVALID | FORBIDDEN)) === 0 && ACCEPTING_STATES[entry & 0xff] === 1;
-  return isValid ? emitted / EMIT : -1;
-}
-
 /** Returns the encoded size in bytes. Characters above 255 count as their low byte. */
 export function computeHuffmanLength(text: string): number {
   let bits = 0;
