@@ -19,6 +19,8 @@ const JOURNAL_WAIT_MS_MAX = 2000;
 const LEAVE_RETRY_MS = 100;
 /** A shorter pause of this process cannot make a timeout of 20 ms, Envoy's default, look like a client that hung up. */
 const STALL_MS_MIN = 5;
+/** A pause can begin long after the last call. Watching for pauses takes a fast timer, so an idle process stops after this time. */
+const STALL_WATCH_MS = 60_000;
 
 export interface UsageRecording {
   readonly recorder: Pick<UsageRecorder, 'record' | 'recordFailure' | 'onRulesLoaded'>;
@@ -74,8 +76,7 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
       throw new Error('a limit with keep_periods became active before its code was loaded');
     return recorder;
   };
-  // It never goes idle, because a pause can begin before the first call that it holds up.
-  const stalls = new LoopStallMonitor(monotonicNow, STALL_MS_MIN, Number.POSITIVE_INFINITY);
+  const stalls = new LoopStallMonitor(monotonicNow, STALL_MS_MIN, STALL_WATCH_MS);
   const poller = new Poller(() => {
     getRecorder().poll();
     if (isStarted) void writer?.report();
@@ -100,13 +101,15 @@ function createLazyRecording(settings: Settings, stores: CounterStores): UsageRe
     if (activeRules !== null) recorder.onRulesLoaded(activeRules);
     if (isClosed) return writer?.close();
     poller.start(POLL_INTERVAL_MS);
-    stalls.onCallStart();
     writer?.extendRetention(set);
     await joinJournal();
   };
   return {
     recorder: {
-      record: (decision, times) => getRecorder().record(decision, times),
+      record: (decision, times) => {
+        stalls.onCallStart();
+        getRecorder().record(decision, times);
+      },
       recordFailure: (decision) => getRecorder().recordFailure(decision),
       onRulesLoaded: (set) => {
         activeRules = set;
