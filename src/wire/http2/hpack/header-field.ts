@@ -31,6 +31,8 @@ const SPECIAL_NAMES: ReadonlyMap<string, HeaderFieldKind> = new Map([
   ['content-type', HeaderFieldKind.GRPC],
   ['grpc-encoding', HeaderFieldKind.GRPC],
   ['grpc-timeout', HeaderFieldKind.GRPC],
+  // Only this field shows a per-try timeout, which billing must not take for a client that hung up.
+  ['x-envoy-expected-rq-timeout-ms', HeaderFieldKind.GRPC],
   [REQUEST_ID_HEADER, HeaderFieldKind.GRPC],
   // RFC 9113, 8.2.2 forbids connection-specific fields.
   ['connection', HeaderFieldKind.MALFORMED],
