@@ -107,8 +107,9 @@ function createTransport(
         if (isUnknownPath && service.name !== 'AdminService') {
           await response.body?.cancel();
           const isNew = /^(?:Lockout|Rejection)/.test(service.name) || method.name === 'UndoImport';
+          const release = service.name === 'TrafficService' ? '0.7.0' : isNew ? '0.5.0' : '0.4.0';
           throw new UnsupportedMethodError(
-            `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir ${isNew ? '0.5.0' : '0.4.0'} or later`,
+            `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir ${release} or later`,
           );
         }
         const json = await readJson(response, method.output);

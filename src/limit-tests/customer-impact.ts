@@ -127,7 +127,7 @@ function describeCoverageChange(
 }
 
 /** Returns the rule with the limit that the customer gets, which is 0 while the customer is blocked. */
-export function applyRecord(record: CustomerRecord, rule: Rule): Rule {
+function applyRecord(record: CustomerRecord, rule: Rule): Rule {
   const requests = record.isBlocked ? 0 : resolveRecordRequests(record, rule);
   if (requests === null) return rule;
   return applyCustomerLimit(rule, requests, NEAR_LIMIT_RATIO);

@@ -43,7 +43,7 @@ const NOOP_OBSERVER: Observer = {
 };
 
 /** Uses the service's defaults. */
-function createLimiterOptions(
+export function createLimiterOptions(
   ruleSet: RuleSet,
   overrides: ActiveOverrides,
   now: () => number,
@@ -197,7 +197,7 @@ export class TestRunner {
   }
 }
 
-const NOOP_LISTENER: DecisionListener = {
+export const NOOP_LISTENER: DecisionListener = {
   deadlineMs: 0,
   requestId: '',
   decided: () => {},

@@ -7,6 +7,7 @@
 import { type ClusterCalls, mergeClusterCalls } from '../core/cluster-calls.ts';
 import { type CandidateCounts, mergeCandidateCounts } from '../core/counting/candidate-counts.ts';
 import type { ServiceProblem } from '../core/problem-kinds.ts';
+import type { LimitOverride } from '../core/rules/request.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
 
 export interface TailFilter {
@@ -16,6 +17,28 @@ export interface TailFilter {
   readonly entries: readonly SampledEntry[];
   readonly only: (typeof TAIL_SELECTORS)[number];
   readonly perSecond: number;
+  /** Records whole requests for `weir diff`, and replaces the other fields. Replicas before 0.7.0 ignore it. */
+  readonly capture?: CaptureFilter;
+}
+
+/** `TailRequestsRequest` in traffic.proto documents the fields. */
+export interface CaptureFilter {
+  readonly domains: readonly string[];
+  readonly families: readonly number[];
+  readonly oneIn: number;
+  readonly hashes: readonly number[];
+}
+
+/** `SampledDescriptor` in traffic.proto documents the fields. */
+export interface CapturedDescriptor {
+  readonly entries: SampledEntry[];
+  readonly hash: number;
+  readonly family: number;
+  readonly kind: 'request' | 'reported' | 'refund' | 'release';
+  readonly hitsAddend?: number;
+  readonly limit?: LimitOverride;
+  readonly inFlight?: number;
+  readonly counts: { rule: string; used?: number; resetMs: DurationMs; isLockedOut?: boolean }[];
 }
 
 /** Selects all decisions, rejections, unmatched descriptors, degraded responses, or what only shadow mode allowed. */
@@ -32,6 +55,12 @@ export interface SampledDecision {
   readonly answer: string;
   readonly domain: string;
   readonly counters: readonly SampledCounter[];
+  /** Set by a capture, instead of `counters`: identical requests, each with its time since `atMs`. */
+  readonly requests?: {
+    readonly descriptors: CapturedDescriptor[];
+    readonly hitsAddend: number;
+    readonly offsetsMs: DurationMs[];
+  };
 }
 
 /** The result for one descriptor. */

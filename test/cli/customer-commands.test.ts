@@ -231,8 +231,8 @@ test('weir diff counts the customers of a changed plan, and finds records that a
   let isDone = false;
   // A stall can leave a sample without clients.
   const diff = until(
-    () => read(`diff ${next}`),
-    (lines) => lines.some((line) => line.startsWith('shop customer=c1 ')),
+    () => read(`diff ${next} --for 1s`),
+    (lines) => lines.some((line) => line.includes('most affected')),
   ).finally(() => (isDone = true));
   await until(async () => (await check('customer', 'c1', 0)) > 0 && isDone, Boolean);
   expect(await diff).toEqual(
@@ -241,7 +241,7 @@ test('weir diff counts the customers of a changed plan, and finds records that a
       ' | team (burst): 900/year → not defined; affects 1 customer',
       '! shop: a block would lose its effect (the descriptor matches no limit); affects 1 customer, such as member=eve',
       "! shop: plan team would lose its effect (unknown plan 'team': expected one of pro); affects 1 customer, such as customer=t",
-      'shop customer=c1 is allowed now and would be rejected',
+      ' | most affected: customer=c1 (100%)',
     ]),
   );
 });
@@ -255,7 +255,7 @@ test('weir diff works with a token for several domains, and rejects the files of
   });
   const env = { WEIR_SERVER: new URL(url).host, WEIR_TOKEN_FILE: join(secrets, 'token') };
   const diff = (text: string) =>
-    weirAsync(['diff', createLimitsDirectory({ 'next.yaml': text })], { env });
+    weirAsync(['diff', createLimitsDirectory({ 'next.yaml': text }), '--for', '1s'], { env });
   expect(await diff(SHOP.replace('pro: 600', 'pro: 6'))).toMatchObject({ code: 0, errors: [] });
   expect(await diff(SHOP.replace('shop', 'other'))).toMatchObject({
     code: 2,

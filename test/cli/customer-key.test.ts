@@ -137,7 +137,9 @@ test('a record is validated against all of its limits', async () => {
 test('weir diff reports the customers that would lose a limit without the key', async () => {
   const shop = await start(WITH_KEY);
   await shop.change('set shop customer=ann --plan pro');
-  expect(await shop.run(`diff ${createLimitsDirectory({ 'shop.yaml': WITHOUT_KEY })}`)).toEqual(
+  expect(
+    await shop.run(`diff ${createLimitsDirectory({ 'shop.yaml': WITHOUT_KEY })} --for 0`),
+  ).toEqual(
     expect.arrayContaining([
       '! shop per-model: still 5/month, but customer_key changed',
       '! shop: the record would no longer apply to per-model; affects 1 customer, such as customer=ann',

@@ -1,11 +1,5 @@
 /** `weir diff`: the effect of a change to limits files. */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
-import { createLimitsDirectory } from '../config/support.ts';
-import { startAdminReplica } from '../support/admin-replica.ts';
-import { pause, until } from '../support/child.ts';
-import { ensureTimeInWindow } from '../support/window.ts';
+import { expect, test } from 'vitest';
 import { weir } from './run-weir.ts';
 
 const OLD = `domain: shop
@@ -59,7 +53,7 @@ test('reports the effect of a change, including on rules that were not edited', 
     before: '5/minute',
     countersGoOn: true,
     name: 'path=/checkout',
- text: '10/minute (was 5/minute), 2 times higher. Counters carry over',
+    text: '10/minute (was 5/minute), 2 times higher. Counters carry over',
   });
 });
 
@@ -172,62 +166,6 @@ test('files with errors are not compared', () => {
   expect(weir(['diff', 'DIR/a'], { 'a/shop': OLD }).errors[0]).toBe(
     'weir: diff requires two paths, or one path and --server HOST:PORT',
   );
-});
-
-test('with a running Weir, lists the clients that would become allowed or rejected', async () => {
-  const files = { old: { 'shop.yaml': OLD }, new: { 'shop.yaml': NEW } };
-  const [old, next] = Object.values(files).map(createLimitsDirectory) as [string, string];
-  const running = await startAdminReplica({ files: files.old });
-  // The active limits now differ from the files on disk.
-  writeFileSync(join(running.directory, 'shop.yaml'), 'domain: [');
-  await ensureTimeInWindow(60, 20);
-  const end = new AbortController();
-  const traffic = (async () => {
-    for (let i = 0; i < 8; i += 1) await running.check('path', '/checkout');
-    for (let i = 0; i < 12; i += 1) await running.check('path', '/export');
-    for (let i = 0; i < 12; i += 1) await running.check('path', '/api/a/report');
-    while (!end.signal.aborted) {
-      for (const path of ['/checkout', '/export', '/api/a/report', '/api/b/report', '/cart']) {
-        await running.check('path', path, 0);
-      }
-      await pause(50);
-    }
-  })();
-  onTestFinished(() => {
-    end.abort();
-    return traffic;
-  });
-  const affected = [
-    'shop path=/api/a/report is allowed now and would be rejected',
-    'shop path=/checkout is rejected now and would be allowed',
-    'shop path=/export is rejected now and would be allowed',
-  ];
-  const server = new URL(running.url).host;
-  // A stall can leave a sample incomplete, so each command is repeated until it has seen all three clients.
-  const diff = (...args: string[]) =>
-    until(
-      () => running.weir('diff', ...args),
-      (lines) => (lines.join().match(/shop path=\//g) ?? []).length >= affected.length,
-    );
-  const [[, ...json], ...outputs] = await Promise.all([
-    diff(next, '--json'),
-    diff(next),
-    diff(old, next, '--server', server),
-  ]);
-  for (const lines of outputs) {
-    expect(lines.slice(0, CHANGES.length + 1)).toEqual([0, ...CHANGES]);
-    // The most rejected come first.
-    expect(
-      lines
-        .slice(CHANGES.length + 1)
-        .map(String)
-        .toSorted(),
-    ).toEqual(affected);
-  }
-  expect(JSON.parse(json.join('\n'))).toMatchObject({
-    unchanged: 4,
-    wouldBeRefused: ['shop path=/api/a/report'],
-  });
 });
 
 test('reports the numbers of the plans that change', () => {

@@ -90,7 +90,7 @@ test('every command that accepts --json prints JSON', async () => {
     [admin, 'status', { replicas: [some] }],
     [admin, 'top', { limitsTotal: 1 }],
     [firstLine, 'tail', { answer: some }],
-    [admin, `diff ${next}`, { changes: [some] }],
+    [admin, `diff ${next} --for 1s`, { changes: [some], prediction: some }],
   ];
   const inOrder: readonly Row[] = [
     [noEnv, `diff ${replica.directory} ${next}`, { changes: [some] }],
@@ -206,7 +206,7 @@ test('during a Redis outage, counts are reported as unknown and the exit code is
     Promise.all([
       // A stall can leave a sample without clients.
       until(
-        () => capture(admin, `diff ${next}`),
+        () => capture(admin, `diff ${next} --for 2s`),
         ({ stdout }) => stdout.includes('user=eve'),
       ),
       capture(admin, 'top'),

@@ -412,9 +412,9 @@ describeWithMovedClock('dated values', (faketime) => {
     const shop = await start();
     await shop.set('--plan basic --from period-end');
     const renamed = METERED.replace('basic', 'starter');
-    expect(await shop.run(`diff ${createLimitsDirectory({ 'shop.yaml': renamed })}`)).toContain(
-      'plan basic would lose its effect',
-    );
+    expect(
+      await shop.run(`diff ${createLimitsDirectory({ 'shop.yaml': renamed })} --for 0`),
+    ).toContain('plan basic would lose its effect');
     writeFileSync(join(shop.directory, 'shop.yaml'), renamed);
     await until(
       () => shop.run('customer list shop --orphaned'),

@@ -8,6 +8,7 @@ import { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { LockoutService } from '../../gen/weir/admin/v1/lockout_pb.ts';
 import { RejectionService } from '../../gen/weir/admin/v1/rejection_pb.ts';
 import { RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
+import { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
 import { UsageService } from '../../gen/weir/admin/v1/usage_pb.ts';
 import { BodyMemory, drain } from '../../http/body-memory.ts';
 import {
@@ -39,6 +40,7 @@ import { BULK_BODY_BYTES_MAX, METHOD_POLICIES, type MethodName } from './method-
 import { createOverrideService } from './override-service.ts';
 import { createRejectionService } from './rejection-service.ts';
 import { createRuleService } from './rule-service.ts';
+import { createTrafficService } from './traffic-service.ts';
 import { createUsageService } from './usage-service.ts';
 
 /** The total memory for request bodies that are still arriving. One client IP address can use at most half. */
@@ -87,6 +89,7 @@ export function createConnectRoutes(
   router.service(UsageService, createUsageService(context));
   router.service(LockoutService, createLockoutService(context));
   router.service(RejectionService, createRejectionService(context));
+  router.service(TrafficService, createTrafficService(context));
   router.service(RuleService, createRuleService(context));
   const bodies = new BodyMemory({
     bodyBytesMax: BULK_BODY_BYTES_MAX,

@@ -5,6 +5,7 @@
 
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import type { HandlerContext } from '@connectrpc/connect';
 import { mergeCandidateCounts } from '../../core/counting/candidate-counts.ts';
 import {
   createInvalidError,
@@ -75,29 +76,13 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
     },
 
     tail: (request, call) => {
-      const { listener } = request;
-      if (listener === '' || listener.length > LISTENER_LENGTH_MAX) {
-        throw createInvalidError(
-          `listener: must be a unique name of 1 to ${LISTENER_LENGTH_MAX} characters`,
-        );
-      }
       const filter = parseFilter(request);
       // A filter holds only one domain, so a caller that is restricted to several domains must name one.
       const callerDomains = getCallerDomains(call);
       const domain =
         filter.domain || (callerDomains?.length === 1 ? (callerDomains[0] as string) : '');
       checkDomainAccess(call, domain);
-      // Prefix the listener with the caller's name, so that one caller cannot read another's decisions.
-      const page = live.tail(`${call.values.get(CALLER)?.name ?? ''} ${listener}`, {
-        ...filter,
-        domain,
-      });
-      if (page === null) {
-        throw new OperationError(
-          'full',
-          'this replica has too many weir tail sessions: close one or retry later',
-        );
-      }
+      const page = pollTail(context, call, request.listener, { ...filter, domain });
       // Replicas before 0.5.0 ignore the filter `shadowed`.
       const isSelected = ({ answer }: { answer: string }): boolean =>
         filter.only !== 'shadowed' || answer === 'shadowed';
@@ -113,6 +98,29 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
       });
     },
   };
+}
+
+/** Returns the listener's decisions since its previous call. */
+export function pollTail(
+  { live }: AdminContext,
+  call: HandlerContext,
+  listener: string,
+  filter: TailFilter,
+): TailPage {
+  if (listener === '' || listener.length > LISTENER_LENGTH_MAX) {
+    throw createInvalidError(
+      `listener: must be a unique name of 1 to ${LISTENER_LENGTH_MAX} characters`,
+    );
+  }
+  // Prefix the listener with the caller's name, so that one caller cannot read another's decisions.
+  const page = live.tail(`${call.values.get(CALLER)?.name ?? ''} ${listener}`, filter);
+  if (page === null) {
+    throw new OperationError(
+      'full',
+      'this replica has too many weir tail sessions: close one or retry later',
+    );
+  }
+  return page;
 }
 
 function toNoticeMessage({ kind, domain = '', text }: ServiceProblem) {

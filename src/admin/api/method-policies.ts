@@ -4,6 +4,7 @@ import { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { LockoutService } from '../../gen/weir/admin/v1/lockout_pb.ts';
 import { RejectionService } from '../../gen/weir/admin/v1/rejection_pb.ts';
 import { RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
+import { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
 import { UsageService } from '../../gen/weir/admin/v1/usage_pb.ts';
 import type { AdminCaller } from './admin-tokens.ts';
 
@@ -37,6 +38,7 @@ export const ADMIN_SERVICES = [
   LockoutService,
   RuleService,
   RejectionService,
+  TrafficService,
 ] as const;
 
 type MethodNames<Service> = Service extends { method: infer Methods } ? keyof Methods : never;
@@ -72,4 +74,5 @@ export const METHOD_POLICIES: Readonly<Record<MethodName, MethodPolicy>> = {
   listRules: READ,
   findDescriptors: READ,
   listRejections: READ,
+  tailRequests: READ_OWN_DOMAINS,
 };

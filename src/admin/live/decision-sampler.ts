@@ -1,5 +1,5 @@
 /**
- * Samples this process's decisions for `weir tail`, `weir top` and the decision log. A tail is one subscriber with its
+ * Samples this process's decisions for `weir tail`, `top`, `diff` and the decision log. A tail is one subscriber with its
  * filter. Except for rejections and the keys of unmatched descriptors, nothing is collected or formatted unless a client
  * is polling or the log is enabled.
  */
@@ -26,6 +26,7 @@ import type {
 } from '../../replica/live.ts';
 import { monotonicNow, TurnClock, wallNow } from '../../runtime/clocks.ts';
 import { RejectionTable } from './rejection-table.ts';
+import { RequestCapture } from './request-capture.ts';
 import { UnmatchedLog } from './unmatched-log.ts';
 
 /** Sampling stops after this long without a poll. */
@@ -55,9 +56,9 @@ export class DecisionSampler implements DecisionObserver {
   readonly #logTail: Tail | null;
   readonly #log: DecisionLog | null;
   readonly #hashValue: ValueHasher | null;
-  #tails: ReadonlyMap<string, Tail> = new Map();
+  #tails: ReadonlyMap<string, Tail | RequestCapture> = new Map();
   /** The values of `#tails` as an array, for the request path. */
-  #tailList: readonly Tail[] = [];
+  #tailList: readonly (Tail | RequestCapture)[] = [];
   #rejectedKeys = new Map<string, RejectedKey>();
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -85,9 +86,9 @@ export class DecisionSampler implements DecisionObserver {
     const rateFactor = Math.min(1, DECISIONS_PER_SECOND_MAX / requestedRate);
     const results = requestedTails.map(([id, filter]) => {
       const sampleBudget = Math.ceil((rateFactor * filter.perSecond) / POLLS_PER_SECOND);
-      const tail = previousTails.get(id) ?? new Tail(filter, sampleBudget);
+      const tail = previousTails.get(id) ?? this.#createTail(filter, sampleBudget);
       const taken = tail.take();
-      tail.refill(sampleBudget);
+      if (tail instanceof Tail) tail.refill(sampleBudget);
       return { id, tail, ...taken };
     });
     this.#tails = new Map(results.map(({ id, tail }) => [id, tail]));
@@ -106,6 +107,13 @@ export class DecisionSampler implements DecisionObserver {
     };
   };
 
+  /** A capture holds plain descriptor values, so a process that hashes them only counts the requests. */
+  #createTail(filter: TailFilter, sampleBudget: number): Tail | RequestCapture {
+    return filter.capture !== undefined && this.#hashValue === null
+      ? new RequestCapture(filter.capture, wallNow)
+      : new Tail(filter, sampleBudget);
+  }
+
   #stopSampling(): void {
     this.#tails = new Map();
     this.#tailList = [];
@@ -120,7 +128,8 @@ export class DecisionSampler implements DecisionObserver {
    */
   readonly #sample = (decision: Decision, failure: DecisionFailure | null): void => {
     for (const tail of this.#tailList) {
-      if (tail.tryAccept(decision))
+      if (tail instanceof RequestCapture) tail.record(decision);
+      else if (tail.tryAccept(decision))
         tail.decisions.push(toSampledDecision(decision, failure, this.#hashValue));
     }
     if (this.#logTail?.tryAccept(decision) !== true) return;

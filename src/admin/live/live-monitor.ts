@@ -127,9 +127,10 @@ export class LiveMonitor {
     const existing = this.#listeners.get(name);
     if (existing === undefined) {
       if (this.#listeners.size >= TAILS_MAX) return null;
-      this.#listeners.set(name, { filter, polledAt: now, buffer: new TailBuffer() });
+      const buffer = new TailBuffer(filter.capture !== undefined);
+      this.#listeners.set(name, { filter, polledAt: now, buffer });
       this.#startWatching();
-      return { decisions: [], leftOut: 0, gaps: [], isNewListener: true };
+      return { ...buffer.take(), isNewListener: true };
     }
     if (JSON.stringify(existing.filter) !== JSON.stringify(filter)) {
       throw createInvalidError(

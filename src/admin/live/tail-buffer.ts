@@ -18,6 +18,8 @@ export interface TailPage {
   /** Reasons why an unknown number of further decisions may be missing. */
   readonly gaps: readonly string[];
   readonly isNewListener: boolean;
+  /** The IDs of the other replicas that have ever sent a message for this tail. */
+  readonly senders: readonly string[];
 }
 
 export class TailBuffer {
@@ -30,6 +32,12 @@ export class TailBuffer {
     { readonly matched: number; readonly receivedAt: MonotonicMs }
   >();
 
+  readonly #isCapture: boolean;
+
+  constructor(isCapture = false) {
+    this.#isCapture = isCapture;
+  }
+
   receive(
     { name, id = name, answer: sample, matched }: LiveMessage,
     tailId: string,
@@ -41,10 +49,16 @@ export class TailBuffer {
     const matchedInMessage = sampled.length + (sample.leftOut[tailId] ?? 0);
     const total = matched?.[tailId];
     if (total === null) this.addGap(`${name} serves too many tails`);
+    const cannotCapture = this.#isCapture && sampled.length === 0 && matchedInMessage > 0;
+    if (cannotCapture)
+      this.addGap(
+        `${name} cannot sample requests: it runs a release before 0.7.0, or hashes values`,
+      );
     const previous = this.#senders.get(id);
     // If earlier messages were lost, the sender's total has grown by more than this message accounts for.
     const matchedSincePrevious = (total ?? 0) - (previous?.matched ?? 0);
-    this.#dropped += Math.max(matchedInMessage, matchedSincePrevious) - buffered.length;
+    if (!cannotCapture)
+      this.#dropped += Math.max(matchedInMessage, matchedSincePrevious) - buffered.length;
     if (previous !== undefined && now - previous.receivedAt > SILENCE_MAX_MS) {
       this.addGap(`${name} did not report for ${Math.round((now - previous.receivedAt) / 1000)} s`);
     }
@@ -65,6 +79,7 @@ export class TailBuffer {
       leftOut: this.#dropped,
       gaps: [...this.#gaps],
       isNewListener: false,
+      senders: [...this.#senders.keys()],
     };
     this.#decisions = [];
     this.#dropped = 0;

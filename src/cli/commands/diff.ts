@@ -5,34 +5,54 @@ import { parseLimits } from '../../config/parse-limits.ts';
 import { formatProblem, isError, type Problem, sortByPosition } from '../../config/problem.ts';
 import { formatCount } from '../../core/format-count.ts';
 import { compileDomains, type Domains } from '../../limit-tests/compile-checked.ts';
+import { parseGoDuration } from '../../settings/go-duration.ts';
 import { type AdminClient, connectAdmin } from '../admin-client.ts';
-import { type AffectedClients, findAffectedClients, type RuleSets } from '../affected-clients.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
 import { type CustomerComparison, compareCustomers } from '../customers/compare-customers.ts';
 import { CommandError, ExitCode, InterruptedError, UsageError } from '../errors.ts';
 import { withLimitsInput } from '../limits-input.ts';
-import { ADMIN_OPTIONS, FILE_OPTIONS } from '../options.ts';
+import { ADMIN_OPTIONS, FILE_OPTIONS, rejectOptions } from '../options.ts';
 import { type Output, pluralize, printJson, printLines } from '../output.ts';
+import { checkMaxRejected, formatPrediction } from '../prediction/report.ts';
 import { readLimits } from './check.ts';
 
 /** Adding or removing a domain can change very many rules. */
 const CHANGES_SHOWN_MAX = 1000;
+const OBSERVATION_MS_MAX = 3_600_000;
+const NO_CLIENTS = { wouldPass: [], wouldBeRefused: [], countUnknown: [] };
 
 const OPTIONS = {
   exitCode: { help: 'exit with 1 if anything changes' },
+  maxRejected: {
+    value: 'percent',
+    help: 'exit with 1 if a limit would newly reject more than this share of its requests, such as 10%',
+  },
+  for: {
+    value: 'duration',
+    help: 'time to observe traffic, or 0 to skip the prediction (default: 1m, or 10s if no changed limit has a longer window)',
+  },
   ...FILE_OPTIONS,
   ...ADMIN_OPTIONS,
 } as const;
+
+interface PredictionOptions {
+  /** Null for the default. */
+  readonly durationMs: number | null;
+  /** `--max-rejected`, from 0 to 1. */
+  readonly maxShare: number | null;
+}
 /** `input` is the file that the path `-` stands for. */
-type Options = OptionValues<typeof OPTIONS> & { readonly input: LimitsFile | undefined };
+type Options = OptionValues<typeof OPTIONS> &
+  PredictionOptions & { readonly input: LimitsFile | undefined };
 
 export const diffCommand = defineCommand({
   name: 'diff',
   summary: 'Show the effect of a change to limits files',
   details:
     'Given one path, the command compares it with the active limits of a running replica. Given two paths, it calls ' +
-    'a replica only if you pass --server. With a replica, the output also shows which clients would become rejected ' +
-    'or allowed, how many customers each changed plan has, and which customer limits would stop applying.',
+    'a replica only if you pass --server. With a replica, it observes the traffic and predicts the share of requests ' +
+    'that each changed limit would reject. It also shows how many customers each changed plan has, and which customer ' +
+    'limits would stop applying.',
   usage: '[options] [old] <new>',
   arguments: {
     paths: {
@@ -43,8 +63,8 @@ export const diffCommand = defineCommand({
   options: OPTIONS,
   exitCodes: {
     0: 'the limits were compared',
-    1: 'the limits differ (only with --exit-code)',
-    2: 'the comparison failed or is incomplete',
+    1: 'the limits differ (only with --exit-code), or a limit would exceed --max-rejected',
+    2: 'the comparison failed or is incomplete, or --max-rejected could not be checked',
   },
   failureExitCode: ExitCode.USAGE,
   run({ paths, ...flags }, context) {
@@ -54,12 +74,18 @@ export const diffCommand = defineCommand({
     if (paths.length > 2 || (second === undefined && !hasServer)) {
       throw new UsageError('diff requires two paths, or one path and --server HOST:PORT');
     }
+    if (second !== undefined && flags.server === undefined)
+      rejectOptions({ maxRejected: flags.maxRejected, for: flags.for }, 'without --server');
+    const predictionOptions = parsePredictionOptions(flags);
     return withLimitsInput(paths, context, (input) => {
-      const options = { ...flags, input };
+      const options = { ...flags, ...predictionOptions, input };
       if (second === undefined) return diffWithServer(null, first, options, context);
       if (options.server !== undefined) return diffWithServer(first, second, options, context);
       const [old, next] = compilePaths([first, second], options, context) as [Domains, Domains];
-      return printDiff({ old, next }, null, options, output);
+      const comparison = compareLimits(old, next);
+      if (options.json) printJson(comparison, output);
+      else printLines(formatComparison(comparison), output);
+      return options.exitCode && comparison.changes.length > 0 ? ExitCode.FAILED : ExitCode.OK;
     });
   },
 });
@@ -78,63 +104,70 @@ async function diffWithServer(
     context,
   ) as [Domains, Domains?];
   const active = await fetchActiveLimits(client, output);
-  const isRestricted = await checkTokenDomains(client, next);
+  await checkTokenDomains(client, next);
   const customers = await compareCustomers({ old: active, next }, options, context);
-  const affected = await findAffectedClients(
-    { old: active, next },
-    client,
-    customers.fetchRecord,
-    isRestricted,
-  );
-  return printDiff({ old: old ?? active, next }, { affected, customers }, options, output);
+  const { changes, unchanged } = compareLimits(old ?? active, next);
+  const comparison = { changes: customers.addCounts(changes), unchanged };
+  const { voidedCustomerLimits, customersUnknown } = customers.report;
+  // The changes are shown while the traffic is observed.
+  if (!options.json)
+    printLines([...formatComparison(comparison), ...formatCustomers(customers)], output);
+  const { predictEdit } = await import('../prediction/predict-edit.ts');
+  const { durationMs, maxShare } = options;
+  const prediction = await predictEdit({ old: active, next, durationMs }, options, context);
+  const { clients = NO_CLIENTS, ...predicted } = prediction ?? {};
+  if (options.json)
+    printJson(
+      { ...comparison, ...clients, ...customers.report, prediction: prediction && predicted },
+      output,
+    );
+  else if (prediction !== null) printLines(['', ...formatPrediction(prediction)], output);
+  const check =
+    prediction === null || maxShare === null ? null : checkMaxRejected(prediction, maxShare);
+  for (const reason of check?.reasons ?? []) output.printError(`weir: ${reason}`);
+  if (check !== null && check.code !== ExitCode.OK) return check.code;
+  if (clients.countUnknown.length > 0 || customersUnknown !== '') return ExitCode.USAGE;
+  return options.exitCode && changes.length + voidedCustomerLimits.length > 0
+    ? ExitCode.FAILED
+    : ExitCode.OK;
 }
 
-/**
- * Returns whether the token is restricted to certain domains. Throws if the token cannot read one of `domains`, because
- * the diff would wrongly show that domain as new.
- */
-async function checkTokenDomains(client: AdminClient, domains: Domains): Promise<boolean> {
+/** Throws if the token cannot read one of `domains`, because the diff would wrongly show that domain as new. */
+async function checkTokenDomains(client: AdminClient, domains: Domains): Promise<void> {
   const caller = await client.getCaller({}).catch((error: unknown) => {
     if (!(error instanceof CommandError) || error instanceof InterruptedError) throw error;
     // A 0.3.0 server lacks `getCaller`, but it has no restricted tokens either. Any other failure also affects the next
     // request, which reports it.
     return null;
   });
-  if (caller?.isRestricted !== true) return false;
+  if (caller?.isRestricted !== true) return;
   const hidden = [...domains.keys()].find((domain) => !caller.domains.includes(domain));
-  if (hidden === undefined) return true;
+  if (hidden === undefined) return;
   throw new CommandError(
     `cannot compare the domain '${hidden}': the token is restricted to ${caller.domains.join(', ')}. Use another token, or leave out that domain's file`,
   );
 }
 
-function printDiff(
-  { old, next }: RuleSets,
-  live: { readonly affected: AffectedClients; readonly customers: CustomerComparison } | null,
-  options: Options,
-  output: Output,
-): ExitCode {
-  const { affected, customers } = live ?? {};
-  const { changes, unchanged } = compareLimits(old, next);
-  const comparison = { changes: customers?.addCounts(changes) ?? changes, unchanged };
-  const { voidedCustomerLimits = [], customersUnknown = '' } = customers?.report ?? {};
-  const { wouldPass = [], wouldBeRefused = [], countUnknown = [] } = affected ?? {};
-  const lines = [
-    ...formatComparison(comparison),
-    ...voidedCustomerLimits.map(
-      ({ domain, customers: count, example, text }) =>
-        `! ${domain}: ${text}; affects ${formatCount(count, 'customer')}, such as ${example}`,
-    ),
-    ...(customersUnknown === '' ? [] : [`customers were not compared: ${customersUnknown}`]),
-    ...wouldPass.map((client) => `${client} is rejected now and would be allowed`),
-    ...wouldBeRefused.map((client) => `${client} is allowed now and would be rejected`),
-    ...countUnknown.map((client) => `${client} was not compared: its count is unknown`),
-  ];
-  if (options.json) printJson({ ...comparison, ...affected, ...customers?.report }, output);
-  else printLines(lines, output);
-  if (countUnknown.length > 0 || customersUnknown !== '') return ExitCode.USAGE;
-  const hasChanges = changes.length + voidedCustomerLimits.length > 0;
-  return options.exitCode && hasChanges ? ExitCode.FAILED : ExitCode.OK;
+function parsePredictionOptions({
+  for: duration,
+  maxRejected,
+}: OptionValues<typeof OPTIONS>): PredictionOptions {
+  const durationMs = duration === undefined ? null : (parseGoDuration(duration) ?? -1);
+  if (
+    durationMs !== null &&
+    (durationMs < 0 || durationMs > OBSERVATION_MS_MAX || durationMs % 1000 !== 0)
+  )
+    throw new UsageError(
+      `invalid --for '${duration}': expected whole seconds up to 1h, such as 10s or 5m`,
+    );
+  if (maxRejected === undefined) return { durationMs, maxShare: null };
+  const percent = Number(/^(\d+(?:\.\d+)?)%$/.exec(maxRejected)?.[1]);
+  if (!(percent <= 100))
+    throw new UsageError(
+      `invalid --max-rejected '${maxRejected}': expected a percentage, such as 10%`,
+    );
+  if (durationMs === 0) rejectOptions({ maxRejected }, 'with --for 0, which skips the prediction');
+  return { durationMs, maxShare: percent / 100 };
 }
 
 function formatComparison(comparison: Comparison): string[] {
@@ -143,6 +176,17 @@ function formatComparison(comparison: Comparison): string[] {
   if (changes.length > CHANGES_SHOWN_MAX)
     lines.push(`and ${changes.length - CHANGES_SHOWN_MAX} more`);
   return [...lines, formatTotals(comparison)];
+}
+
+function formatCustomers({ report }: CustomerComparison): string[] {
+  const { voidedCustomerLimits, customersUnknown } = report;
+  return [
+    ...voidedCustomerLimits.map(
+      ({ domain, customers: count, example, text }) =>
+        `! ${domain}: ${text}; affects ${formatCount(count, 'customer')}, such as ${example}`,
+    ),
+    ...(customersUnknown === '' ? [] : [`customers were not compared: ${customersUnknown}`]),
+  ];
 }
 
 /** Compiles the limits at each path. If any are invalid, prints the errors of all paths and then throws. */

@@ -6,12 +6,10 @@
 import type { LimitsChange } from '../../config/edits/compare-limits.ts';
 import { formatCount } from '../../core/format-count.ts';
 import { toCustomerRecord } from '../../customers/customer-change.ts';
-import { type CustomerRecord, EMPTY_RECORD } from '../../customers/customer-record.ts';
-import { resolveRecord } from '../../customers/record-timeline.ts';
 import { hasSameLimits } from '../../limit-tests/compile-checked.ts';
 import { CustomerImpact, type VoidedCustomerLimit } from '../../limit-tests/customer-impact.ts';
+import type { RuleSets } from '../../limit-tests/prediction/changed-rules.ts';
 import type { Connection } from '../admin-client.ts';
-import type { RuleSets } from '../affected-clients.ts';
 import type { Context } from '../command.ts';
 import { ApiError, UnsupportedMethodError } from '../errors.ts';
 import { withProgress } from '../progress.ts';
@@ -26,7 +24,6 @@ export interface CustomerComparison {
   };
   /** Adds the number of affected customers to the changed plans. */
   readonly addCounts: (changes: readonly LimitsChange[]) => LimitsChange[];
-  readonly fetchRecord: (domain: string, descriptor: string) => Promise<CustomerRecord>;
 }
 
 /** `old` must be the server's active rules. */
@@ -70,13 +67,6 @@ export async function compareCustomers(
       customersUnknown,
     },
     addCounts: (changes) => changes.map((change) => addCount(change, impacts.get(change.domain))),
-    async fetchRecord(domain, descriptor) {
-      if (count === 0 || !impacts.has(domain)) return EMPTY_RECORD;
-      const { customer } = await client.getCustomer({ domain, descriptor });
-      return customer === undefined
-        ? EMPTY_RECORD
-        : resolveRecord(toCustomerRecord(customer), Date.now());
-    },
   };
 }
 

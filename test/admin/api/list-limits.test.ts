@@ -120,7 +120,7 @@ descriptors:
   - { key: tenant, value: '*', descriptors: [{ key: path, rate_limit: { unit: hour, requests_per_unit: 6 } }] }
 `,
   });
-  expect(await weir('diff', folder)).toEqual([
+  expect(await weir('diff', folder, '--for', '0')).toEqual([
     0,
     '! shop tenant=*,path: 6/hour (was 5/hour), 1.2 times higher. Counters carry over',
     '0 new, 1 changed, 0 removed, 1 unchanged',

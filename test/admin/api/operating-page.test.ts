@@ -36,6 +36,7 @@ test('every documented command succeeds, and prints what the page shows', async 
     const args = command.args
       .map((arg) => arg.replace('localhost:6071', new URL(replica.url).host))
       .map((arg) => (arg === 'new-limits' ? newLimits : arg));
+    if (args[0] === 'diff') args.push('--for', '1s');
     if (args[0] === 'tail') {
       const abort = new AbortController();
       setTimeout(() => abort.abort(), 600);

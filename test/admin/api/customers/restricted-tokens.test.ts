@@ -44,7 +44,13 @@ test('every method confines a restricted token to its domains', async () => {
   );
 
   const target = { domain: 'secret' };
-  const namingSecret = { domain: 'secret', target, override: { target }, importId };
+  const namingSecret = {
+    domain: 'secret',
+    domains: ['secret'],
+    target,
+    override: { target },
+    importId,
+  };
   const unscoped: string[] = [];
   for (const { name, input } of ADMIN_SERVICES.flatMap(({ methods }) => methods)) {
     const field = Object.entries(namingSecret).find(([key]) => key in input.field);

@@ -1,0 +1,159 @@
+/** Gets the traffic, overrides and customer limits from a running Weir, and predicts what an edit does to them. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { DurationMs } from '../../core/time.ts';
+import { toCustomerRecord } from '../../customers/customer-change.ts';
+import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
+import {
+  ChangedRules,
+  isOnlyLoosened,
+  type RuleSets,
+} from '../../limit-tests/prediction/changed-rules.ts';
+import {
+  buildOverrides,
+  type LiveCustomer,
+  type LiveOverride,
+} from '../../limit-tests/prediction/live-overrides.ts';
+import { type Prediction, predict } from '../../limit-tests/prediction/predict.ts';
+import { computeMemoryMs } from '../../limit-tests/prediction/projection.ts';
+import type { Traffic } from '../../limit-tests/prediction/traffic.ts';
+import { type Connection, connectAdmin, connectService } from '../admin-client.ts';
+import type { Context } from '../command.ts';
+import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from '../customers/connect.ts';
+import { ApiError, UnsupportedMethodError } from '../errors.ts';
+import { withProgress } from '../progress.ts';
+import { observeTraffic } from './observe-traffic.ts';
+
+/** Part of the JSON output of `weir diff`, except for `clients`. */
+export interface EditPrediction extends Prediction {
+  readonly observedSeconds: number;
+  /** Of the busiest rules, one client in this many was sampled. */
+  readonly sampledOneIn: number;
+  /** Why the prediction is missing or incomplete. */
+  readonly gaps: readonly string[];
+  /** No changed limit can reject more than it does now, whatever the traffic. */
+  readonly isOnlyLoosened: boolean;
+  readonly isShadowMode: boolean;
+}
+
+export interface Edit extends RuleSets {
+  /** Null for the default. */
+  readonly durationMs: DurationMs | null;
+}
+
+/** A replay of whole windows needs no assumption about the clients, so the default covers per-minute limits. */
+const LONG_OBSERVATION_MS: DurationMs = 60_000;
+const SHORT_OBSERVATION_MS: DurationMs = 10_000;
+const OVERRIDES_PAGE_SIZE = 200;
+
+/** `edit.old` must be the server's active rules. Returns null if no limit changes, or if the duration is 0. */
+export async function predictEdit(
+  edit: Edit,
+  connection: Connection,
+  context: Context,
+): Promise<EditPrediction | null> {
+  const changed = new ChangedRules(edit);
+  if (changed.all.length === 0 || edit.durationMs === 0) return null;
+  const domains = [...new Set(changed.all.map(({ change }) => change.domain))];
+  const isShort = changed.all.every(({ old, next }) =>
+    [...old, ...next].every(
+      ({ limit }) => Math.max(computeMemoryMs(limit), limit.blockMs) <= SHORT_OBSERVATION_MS,
+    ),
+  );
+  const durationMs = edit.durationMs ?? (isShort ? SHORT_OBSERVATION_MS : LONG_OBSERVATION_MS);
+  const common = { isOnlyLoosened: changed.all.every(isOnlyLoosened) };
+  try {
+    const client = await connectService(TrafficService, connection, context);
+    const { traffic, oneIn, gaps, isShadowMode } = await withProgress(context.terminal, (report) =>
+      observeTraffic(client, { domains, durationMs, report, sleep }),
+    );
+    const overrides = buildOverrides(
+      await fetchOverrides(domains, connection, context),
+      await fetchCustomers(domains, traffic, connection, context).catch((error: unknown) => {
+        if (!(error instanceof ApiError)) throw error;
+        // `failed_precondition` means that Redis is not configured, so there are no customers.
+        if (error.code !== 'failed_precondition')
+          gaps.push(`customer limits are not applied: ${error.message}`);
+        return [];
+      }),
+    );
+    const observedSeconds = traffic.durationMs / 1000;
+    return {
+      observedSeconds,
+      sampledOneIn: oneIn,
+      gaps,
+      isShadowMode,
+      ...common,
+      ...predict(edit, changed, traffic, overrides),
+    };
+  } catch (error) {
+    if (!(error instanceof UnsupportedMethodError || error instanceof ApiError)) throw error;
+    const clients = { wouldPass: [], wouldBeRefused: [], countUnknown: [] };
+    return {
+      observedSeconds: 0,
+      sampledOneIn: 1,
+      gaps: [error.message],
+      isShadowMode: false,
+      ...common,
+      limits: [],
+      unpredicted: [],
+      clients,
+    };
+  }
+}
+
+async function fetchOverrides(
+  domains: readonly string[],
+  connection: Connection,
+  context: Context,
+): Promise<LiveOverride[]> {
+  const client = await connectAdmin(connection, context);
+  const all: LiveOverride[] = [];
+  for await (const { overrides } of fetchPages((pageToken) =>
+    client.listOverrides({ pageToken, pageSize: OVERRIDES_PAGE_SIZE }),
+  ))
+    all.push(...overrides.map(toLiveOverride).filter(({ domain }) => domains.includes(domain)));
+  return all;
+}
+
+function toLiveOverride({ target, effect }: Override): LiveOverride {
+  const { domain = '', rule = '', entries = [] } = target ?? {};
+  const selector = { rule, ...(entries.length > 0 && { descriptor: entries }) };
+  if (effect.case === 'scale')
+    return { domain, what: { kind: 'scale', factor: effect.value, ...selector } };
+  if (effect.case === 'limit')
+    return {
+      domain,
+      what: { kind: 'limit', requests: Number.parseInt(effect.value, 10), ...selector },
+    };
+  return { domain, what: { kind: 'force', mode: effect.value as 'open' | 'closed' | 'local' } };
+}
+
+/** Keeps only the records that can apply to an observed client, because a domain may have a million. */
+async function fetchCustomers(
+  domains: readonly string[],
+  { clients }: Traffic,
+  connection: Connection,
+  context: Context,
+): Promise<LiveCustomer[]> {
+  const client = await connectCustomers(connection, context);
+  const found: LiveCustomer[] = [];
+  for (const domain of domains) {
+    const wanted = new Set(
+      clients
+        .filter((observed) => observed.domain === domain)
+        .flatMap(({ descriptor: { entries } }) => [entries, ...entries.map((entry) => [entry])])
+        .map(formatDescriptor),
+    );
+    if (wanted.size === 0) continue;
+    const request = { domain, pageSize: CUSTOMER_PAGE_SIZE };
+    for await (const { customers } of fetchPages((pageToken) =>
+      client.listCustomers({ ...request, pageToken }),
+    )) {
+      for (const customer of customers.filter(({ descriptor }) => wanted.has(descriptor)))
+        found.push({ domain, descriptor: customer.descriptor, record: toCustomerRecord(customer) });
+    }
+  }
+  return found;
+}
