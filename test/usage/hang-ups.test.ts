@@ -16,7 +16,7 @@ test.each([
 
 test('a call that arrives just after a stall of the process may have timed out', () => {
   const detector = new HangUpDetector((since) => since <= 995);
-  expect([1000, 1006].map((arrivedMs) => detector.isHangUp({ ...EARLY, arrivedMs }))).toEqual([
+  expect([1015, 1016].map((arrivedMs) => detector.isHangUp({ ...EARLY, arrivedMs }))).toEqual([
     false,
     true,
   ]);

@@ -19,9 +19,8 @@ export class HangUpDetector {
 
   isHangUp({ arrivedMs, waitedMs, timeoutMs }: Cancellation): boolean {
     // Envoy's timer starts before the call arrives. The other half of the timeout is the margin for that.
-    const marginMs = timeoutMs / 2;
-    if (waitedMs < marginMs)
-      return arrivedMs >= this.#burstEndsMs && !this.#wasStalledSince(arrivedMs - marginMs);
+    if (waitedMs < timeoutMs / 2)
+      return arrivedMs >= this.#burstEndsMs && !this.#wasStalledSince(arrivedMs - timeoutMs);
     this.#burstEndsMs = Math.max(this.#burstEndsMs, arrivedMs + BURST_MS);
     return false;
   }
