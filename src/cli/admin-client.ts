@@ -13,6 +13,7 @@ import {
 import { FeatureSet_FieldPresence } from '@bufbuild/protobuf/wkt';
 import type { Client, Transport } from '@connectrpc/connect';
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
+import { shortenNames } from '../core/short-names.ts';
 import type { Entry } from '../core/rules/request.ts';
 import type { AdminService } from '../gen/weir/admin/v1/admin_pb.ts';
 import { type Environment, readSettings } from '../settings/read-settings.ts';
@@ -216,5 +217,5 @@ export function formatTarget({
   rule?: string;
   entries?: readonly Entry[];
 } = {}): string {
-  return [domain, formatDescriptor(entries), rule].filter((part) => part !== '').join(' ');
+  return shortenNames([domain, formatDescriptor(entries), rule].filter(Boolean).join(' '));
 }

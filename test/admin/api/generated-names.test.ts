@@ -92,6 +92,7 @@ test.each([
   const { weir, send } = await startGateway();
   expect((await weir('override', 'set', HTTP, short, '--limit', '0', ...REASON))[0]).toBe(0);
   expect(await send(HTTP, descriptor)).toBe(429);
+  expect((await weir('override', 'list'))[1]).toContain(`${HTTP} ${short}: 0/day`);
   expect((await weir('override', 'clear', HTTP, short, ...REASON))[0]).toBe(0);
   expect(await send(HTTP, descriptor)).toBe(200);
   expect((await weir('counter', 'get', HTTP, shortenNames(descriptor)))[2]).toMatch(/2\/day +2 /);
