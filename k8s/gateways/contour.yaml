@@ -2,7 +2,8 @@
 #
 # Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits.
 #
-# Register the service by adding these lines to contour.yaml in the `contour` ConfigMap, then restart Contour:
+# Register the service by adding these lines to Contour's configuration, then restart Contour. If Helm or an operator
+# manages the `contour` ConfigMap, add them there, because an upgrade would undo a direct edit and turn the limits off.
 #
 #   rateLimitService:
 #     extensionService: weir/weir

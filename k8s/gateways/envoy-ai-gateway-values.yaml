@@ -3,6 +3,9 @@
 #
 #   helm install quota k8s/chart --namespace envoy-gateway-system --values k8s/gateways/envoy-ai-gateway-values.yaml
 #
+# If that service already exists, don't install this chart over it. Change its image instead, which keeps its variables,
+# and add KEY_FORMAT=reference, or every quota starts again (docs/getting-started/migrating.md#keep-the-existing-counters).
+#
 # Token limits in a BackendTrafficPolicy use Envoy Gateway's service instead. See envoy-gateway-values.yaml.
 fullnameOverride: envoy-ai-gateway-ratelimit
 redis:

@@ -1,6 +1,7 @@
 # Uses your own limits files with Envoy Gateway, through an EnvoyPatchPolicy. See docs/getting-started/envoy-gateway.md.
 #
 # Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits.
+# Envoy Gateway applies patches only with the Helm value config.envoyGateway.extensionApis.enableEnvoyPatchPolicy=true.
 #
 # You need this file only for features that a BackendTrafficPolicy can't express, such as `charge`, `quota: leased` or
 # `replaces`. For `rateLimit: { type: Global }`, see envoy-gateway-values.yaml. You can use both, with a separate Weir
@@ -34,24 +35,7 @@ data:
         value: api
         rate_limit: { unit: second, requests_per_unit: 5000 }
 ---
-# 1. Allow patches (merge this into the existing ConfigMap, then restart the envoy-gateway deployment).
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: envoy-gateway-config
-  namespace: envoy-gateway-system
-data:
-  envoy-gateway.yaml: |
-    apiVersion: gateway.envoyproxy.io/v1alpha1
-    kind: EnvoyGateway
-    gateway:
-      controllerName: gateway.envoyproxy.io/gatewayclass-controller
-    provider:
-      type: Kubernetes
-    extensionApis:
-      enableEnvoyPatchPolicy: true
----
-# 2. Add the cluster and the filter for the listeners `http` (port 80) and `https` (port 443) of Gateway `default/eg`.
+# Add the cluster and the filter for the listeners `http` (port 80) and `https` (port 443) of Gateway `default/eg`.
 # The policies are in one List so that they can share YAML anchors.
 apiVersion: v1
 kind: List

@@ -5,7 +5,8 @@
 # With istioctl, put `podAnnotations` under `spec.components.ingressGateways[].k8s` in the IstioOperator. Envoy reads the
 # matcher only at startup, so an EnvoyFilter cannot set it and the gateway pods must restart.
 #
-# If the pods already have this annotation, or the mesh has a proxyStatsMatcher, copy the existing entries here.
+# This annotation replaces the one that the pods have, with all its settings, so copy those here. Also copy the entries
+# of the mesh's proxyStatsMatcher.
 # A sidecar.istio.io/statsInclusionSuffixes or statsInclusionPrefixes annotation overrides the corresponding list.
 podAnnotations:
   proxy.istio.io/config: |

@@ -1,5 +1,5 @@
 /**
- * A single-node Kubernetes cluster that runs real pods. It must run in its own namespaces (see rollout.test.ts), and
+ * A single-node Kubernetes cluster that runs real pods. It must run in its own namespaces (see run-scenario.ts), and
  * ends with them.
  */
 import { execFileSync, spawn } from 'node:child_process';
@@ -7,8 +7,9 @@ import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { json } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { startDnsServer } from './dns.ts';
 
 /** These ranges are reserved for testing (RFC 2544). */
@@ -25,6 +26,8 @@ export type Manifest = Record<string, any>;
 export interface ClusterOptions {
   /** The directory of the Kubernetes binaries. */
   readonly programs: string;
+  /** The rig's kubelet, if it is not `node` in that directory. */
+  readonly kubelet?: string;
   readonly kubectl: string;
   /** An archive of all required images. */
   readonly images: string;
@@ -50,9 +53,9 @@ export class Cluster {
     cluster.#run('etcd', ['--data-dir', cluster.#path('etcd')]);
     cluster.#kubernetes('kube-apiserver', {
       'etcd-servers': 'http://127.0.0.1:2379',
-      'bind-address': '127.0.0.1',
+      // Controllers in pods call the API too. No address of this network namespace is reachable from outside.
+      'bind-address': '0.0.0.0',
       'advertise-address': NODE,
-      'endpoint-reconciler-type': 'none',
       'cert-dir': options.state,
       'service-account-issuer': 'https://kubernetes.default.svc',
       'service-account-key-file': cluster.#path('accounts.pub'),
@@ -145,6 +148,9 @@ export class Cluster {
       mkdirSync(path, { recursive: true });
       execFileSync('mount', ['-t', 'tmpfs', 'none', path]);
     }
+    // The lookup for a missing image must not go to the host's DNS server.
+    writeFileSync(this.#path('resolv.conf'), `nameserver ${NODE}\n`);
+    execFileSync('mount', ['--bind', this.#path('resolv.conf'), '/etc/resolv.conf']);
     for (const args of [
       'link add node0 type bridge',
       `addr add ${NODE}/24 dev node0`,
@@ -185,7 +191,7 @@ export class Cluster {
   }
 
   #startNode(): void {
-    this.#kubernetes('node', {
+    this.#kubernetes(this.#options.kubelet ?? 'node', {
       kubeconfig: this.kubeconfig,
       'root-dir': this.#path('kubelet'),
       'volume-plugin-dir': this.#path('plugins'),
@@ -210,7 +216,7 @@ export class Cluster {
 
   #kubernetes(program: string, flags: Readonly<Record<string, string>>): void {
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    this.#run(join(this.#options.programs, program), args);
+    this.#run(resolve(this.#options.programs, program), args);
   }
 
   /** Logs to `<program>.log` in the state directory. */
@@ -250,6 +256,6 @@ export async function until(condition: () => boolean | Promise<boolean>): Promis
     }
     if (Date.now() > deadline)
       throw new Error(`timed out waiting for ${condition}`, { cause: reason });
-    await new Promise((resolve) => setTimeout(resolve, 300));
+    await sleep(300);
   }
 }

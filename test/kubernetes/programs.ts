@@ -14,8 +14,13 @@ const FLAGS = `-s -w -X ${VERSION}.gitVersion=v1.36.3 -X ${VERSION}.gitMajor=1 -
 const KUBERNETES = ['kube-apiserver', 'kube-controller-manager', 'kube-proxy', 'kube-scheduler'];
 const BRIDGE = '/usr/lib/cni/bridge';
 
-/** Returns the directory of the Kubernetes binaries. The first build takes 10 CPU minutes and 2 GB. */
-export async function installKubernetesPrograms(): Promise<string> {
+/**
+ * Returns the directory of the Kubernetes binaries. `node` is the kubelet. The first build takes 10 CPU minutes and
+ * 2 GB.
+ */
+export async function installKubernetesPrograms(
+  names: readonly string[] = ['node', ...KUBERNETES],
+): Promise<string> {
   for (const [name, program] of [
     ['containerd', 'containerd'],
     ['etcd-server', 'etcd'],
@@ -28,9 +33,11 @@ export async function installKubernetesPrograms(): Promise<string> {
     }
   }
   if (!isProgram(BRIDGE)) fromApt('containernetworking-plugins', 'sh');
-  if ([...KUBERNETES, 'node'].every((name) => isProgram(join(FOLDER, name)))) return FOLDER;
+  if (names.every((name) => isProgram(join(FOLDER, name)))) return FOLDER;
   mkdirSync(FOLDER, { recursive: true });
-  const packages = ['./node', ...KUBERNETES.map((name) => `k8s.io/kubernetes/cmd/${name}`)];
+  const packages = names.map((name) =>
+    name === 'node' ? './node' : `k8s.io/kubernetes/cmd/${name}`,
+  );
   const half = Math.max(1, Math.floor(availableParallelism() / 2));
   const flags = ['-p', String(half), '-trimpath', '-ldflags', FLAGS, '-o', `${FOLDER}/`];
   await promisify(execFile)('nice', ['go', 'build', ...flags, ...packages], { cwd: SOURCES });

@@ -2,11 +2,8 @@
  * Runs the Helm chart in a real Kubernetes cluster. No call may be lost during an upgrade, a rollback, an eviction or a
  * quota leader crash. Run `npm run test:kubernetes` as root on Linux.
  */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { ensureBaseImage } from '../../scripts/image/base-image.ts';
@@ -15,9 +12,9 @@ import { Podman } from '../../scripts/image/podman.ts';
 import { loadCrd } from '../shipped/gateway-schemas.ts';
 import { installKubernetesTools, KUBERNETES_TOOLS } from '../shipped/kubernetes-tools.ts';
 import { buildProgramImage } from '../shipped/program-image.ts';
-import { ISOLATION_PREFIX } from '../support/isolation.ts';
 import { findRedisProgram } from '../support/parts.ts';
 import { installKubernetesPrograms } from './programs.ts';
+import { runScenario } from './run-scenario.ts';
 import { CALLS_PER_SECOND } from './traffic.ts';
 
 const HOME = fileURLToPath(new URL('../../.cache/kubernetes', import.meta.url));
@@ -64,21 +61,8 @@ test(
       pauseImage: PAUSE,
       state: join(HOME, 'state'),
     };
-    const [program, ...args] = [
-      ...ISOLATION_PREFIX,
-      process.execPath,
-      SCENARIO,
-      JSON.stringify([options, join(KUBERNETES_TOOLS, 'bin/python'), saveMonitoringCrds()]),
-    ];
-    const child = spawn(program, args, {
-      stdio: ['ignore', 'pipe', 'inherit'],
-      env: { ...process.env, KUBECACHEDIR: join(HOME, 'kubectl') },
-      timeout: SCENARIO_MS_MAX,
-      killSignal: 'SIGKILL',
-    });
-    const [printed, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
-    expect(code).toBe(0);
-    const { monitored, codes, steps } = JSON.parse(printed);
+    const argument = [options, join(KUBERNETES_TOOLS, 'bin/python'), saveMonitoringCrds()];
+    const { monitored, codes, steps } = await runScenario(SCENARIO, argument, SCENARIO_MS_MAX);
     expect(monitored).toEqual(['server', 'server', 'voter', 'voter', 'voter']);
     expect(codes).toEqual(['OK', 'OK', 'OK', 'OK', 'OK', 'OVER_LIMIT']);
     expect(Object.keys(steps)).toEqual(['upgrade', 'rollback', 'eviction', 'killed leader']);

@@ -32,7 +32,7 @@ import {
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const GATEWAYS = join(ROOT, 'k8s/gateways');
 const FILES = readdirSync(GATEWAYS);
-const OBJECTS = FILES.filter((file) => !file.endsWith('-values.yaml'));
+const OBJECTS = FILES.filter((file) => !/-(?:values|settings)\.yaml$|\.sh$/.test(file));
 
 beforeAll(installKubernetesTools, 15 * 60_000);
 
@@ -112,10 +112,9 @@ test('the Service has the address that Envoy AI Gateway expects', async () => {
 });
 
 test('Weir accepts the environment that Envoy Gateway sets', () => {
-  const { config } = parse(readExample('envoy-gateway-values.yaml'));
-  const { container } = config.envoyGateway.provider.kubernetes.rateLimitDeployment;
-  const own = Object.entries(ENVOY_GATEWAY.env).map(([name, value]) => ({ name, value }));
-  const { notes } = parseEnv([...own, ...container.env]);
+  const { data } = parse(readExample('envoy-gateway-settings.yaml'));
+  const env = Object.entries({ ...data, ...ENVOY_GATEWAY.env });
+  const { notes } = parseEnv(env.map(([name, value]) => ({ name, value })));
   expect(notes).toEqual([expect.stringContaining('FORCE_START_WITHOUT_INITIAL_CONFIG')]);
 });
 

@@ -14,13 +14,23 @@ import {
   findGuideBlock,
   MANY_HEADERS,
   type Resource,
+  readObjects,
   readProjectFile,
   readRecording,
 } from './scenarios.ts';
 
 const recording = readRecording('envoy-gateway-policies');
 const [container] = recording.Deployment.spec.template.spec.containers;
-const env = Object.fromEntries(container.env.map(({ name, value }: Resource) => [name, value]));
+const [settings] = readObjects('k8s/gateways/envoy-gateway-settings.yaml');
+/** The variables from Secrets are left out. */
+const env = {
+  ...settings.data,
+  ...Object.fromEntries(
+    container.env.flatMap(({ name, value }: Resource) =>
+      value === undefined ? [] : [[name, value]],
+    ),
+  ),
+};
 const readPem = (name: string): string => readProjectFile(`test/wire/tls/${name}.pem`);
 
 const ANN = { 'x-user-id': 'ann' };
@@ -75,9 +85,27 @@ async function startWeir(ADMIN_PORT: string): Promise<Pod> {
   return pod;
 }
 
+test("the swap replaces a pinned image, and keeps the user's other values", () => {
+  const [{ config }] = readObjects(
+    'test/integration/gateways/inputs/envoy-gateway-user-values.yaml',
+  );
+  const own = config.envoyGateway.provider.kubernetes.rateLimitDeployment;
+  const { replicas, template } = recording.Deployment.spec;
+  expect(replicas).toBe(own.replicas);
+  expect(template.spec.volumes).toEqual(expect.arrayContaining(own.pod.volumes));
+  const url = { name: 'REDIS_URL', valueFrom: config.envoyGateway.rateLimit.backend.redis.urlRef };
+  expect(container).toMatchObject({
+    image: expect.stringContaining('/weir:'),
+    env: expect.arrayContaining([...own.container.env, url]),
+    envFrom: [{ configMapRef: { name: settings.metadata.name } }],
+    volumeMounts: expect.arrayContaining(own.container.volumeMounts),
+  });
+  expect(JSON.stringify(recording.Listener)).toContain('"timeout":"5s"');
+});
+
 test('the snapshots are on a writable volume', () => {
   const writable = container.volumeMounts.filter(({ readOnly }: Resource) => !readOnly);
-  expect(writable).toEqual([expect.objectContaining({ mountPath: env['SNAPSHOT_DIR'] })]);
+  expect(writable).toContainEqual(expect.objectContaining({ mountPath: env['SNAPSHOT_DIR'] }));
   expect(env['XDS_SNAPSHOT_FILE']).toMatch(new RegExp(`^${env['SNAPSHOT_DIR']}/`));
 });
 

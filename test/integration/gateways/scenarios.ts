@@ -134,15 +134,22 @@ function buildSite(routes: readonly Resource[]): Resource[] {
   return [...site, buildRoute('shop', '/'), ...routes];
 }
 
-function readPatchConfig(): Resource {
-  const { data } = readObjects(MANIFESTS['envoy-gateway']).find(
-    ({ metadata }) => metadata.name === 'envoy-gateway-config',
-  );
-  return parse(data['envoy-gateway.yaml']);
+const CHART_CONFIG = {
+  apiVersion: 'gateway.envoyproxy.io/v1alpha1',
+  kind: 'EnvoyGateway',
+  gateway: { controllerName: 'gateway.envoyproxy.io/gatewayclass-controller' },
+  provider: { type: 'Kubernetes' },
+};
+
+/** Like Helm, merges maps and replaces everything else. */
+function mergeValues(base: Resource, added: Resource): Resource {
+  if (base?.constructor !== Object || added?.constructor !== Object) return added;
+  const merged = Object.keys(added).map((key) => [key, mergeValues(base[key], added[key])]);
+  return { ...base, ...Object.fromEntries(merged) };
 }
 
 function buildPatchScenario(nameScheme: 1 | 2): Scenario {
-  const config = readPatchConfig();
+  const config: Resource = { ...CHART_CONFIG, extensionApis: { enableEnvoyPatchPolicy: true } };
   const patch = parseGuideBlock('envoy-gateway', 'kind: EnvoyPatchPolicy');
   if (nameScheme === 2) {
     config.runtimeFlags = { enabled: ['XDSNameSchemeV2'] };
@@ -161,10 +168,10 @@ function buildPatchScenario(nameScheme: 1 | 2): Scenario {
 export const MANY_HEADERS = Array.from({ length: 64 }, (_, index) => `x-header-${index}`);
 
 function buildPolicyScenario(): Scenario {
-  const values = parse(readProjectFile('k8s/gateways/envoy-gateway-values.yaml'));
-  const { extensionApis: _, ...defaults } = readPatchConfig();
-  const config = { ...defaults, ...values.config.envoyGateway };
-  config.provider.type = 'Kubernetes';
+  const config = [
+    ...readInput('envoy-gateway-user-values'),
+    ...readObjects('k8s/gateways/envoy-gateway-values.yaml'),
+  ].reduce((merged, values) => mergeValues(merged, values.config.envoyGateway), CHART_CONFIG);
 
   const guidePolicy = parseGuideBlock('envoy-gateway', 'kind: BackendTrafficPolicy');
   const headers = MANY_HEADERS.map((name) => ({ name, type: 'Distinct' }));
