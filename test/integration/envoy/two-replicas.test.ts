@@ -159,7 +159,12 @@ describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
     const weir = async (replica: 0 | 1, ...args: string[]) =>
       (await runAdminCli({ ADMIN_PORT: admins[replica] }, args)).join('\n');
     // With its failures credited, only the block keeps the client out.
-    const address = ['logins', 'masked_remote_address=127.0.0.1/32', '--reason', 'test'];
+    const address = [
+      'logins',
+      'limit=failed-logins,masked_remote_address=127.0.0.1/32',
+      '--reason',
+      'test',
+    ];
     expect(await weir(0, 'counter', 'credit', ...address, '--hits', '5')).toContain(
       'still locked out',
     );

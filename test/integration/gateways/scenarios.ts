@@ -52,9 +52,14 @@ const ROUTE_RECIPES = {
 function readRecipe(title: string): { rateLimits: Resource[]; descriptors: Resource[] } {
   const recipe = listRecipes().find((candidate) => candidate.title === title);
   if (recipe === undefined) throw new Error(`no recipe has the title ${title}`);
-  const [{ route, typed_per_filter_config: perFilter }] = parse(recipe.envoy).routes;
+  // The recordings have the failed-login recipe without its constant entry. The /login route covers such an entry.
+  const envoy = recipe.envoy.replaceAll(/^.*descriptor_value: failed-logins.*\n/gm, '');
+  const [{ route, typed_per_filter_config: perFilter }] = parse(envoy).routes;
   const { rate_limits: rateLimits } = perFilter?.['envoy.filters.http.ratelimit'] ?? route;
-  return { rateLimits, descriptors: parse(recipe.limits).descriptors };
+  const descriptors = parse(recipe.limits).descriptors.flatMap((rule: Resource) =>
+    rule.value === 'failed-logins' ? rule.descriptors : rule,
+  );
+  return { rateLimits, descriptors };
 }
 
 /** Copies a guide's patch for /login to another route, and replaces its first descriptor with a recipe's. */
