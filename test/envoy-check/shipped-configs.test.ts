@@ -62,7 +62,9 @@ const MARKED_COMMAND = /shipped-configs\.test\.ts -->\n *```\w+\n *(?:\$ )?(.*)\
 test.each([
   'README.md',
   'docs/guides/checking-envoy.md',
-  ...['envoy', 'istio', 'envoy-gateway'].map((name) => `docs/getting-started/${name}.md`),
+  ...['starter', 'envoy', 'istio', 'envoy-gateway'].map(
+    (name) => `docs/getting-started/${name}.md`,
+  ),
 ])('the commands in %s', async (page) => {
   const blocks = [...readProjectFile(page).matchAll(MARKED_COMMAND)];
   expect(blocks).not.toEqual([]);

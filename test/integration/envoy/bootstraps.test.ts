@@ -87,8 +87,10 @@ describe('bootstraps and limits files', () => {
     const filters = bootstrap.static_resources.listeners.flatMap(listHttpFilters);
     const filter = filters.find((candidate) => candidate.name === 'envoy.filters.http.ratelimit');
     expect(filter?.typed_config['domain']).toBe(limits.domain);
-    const keys = JSON.stringify(bootstrap).matchAll(/"descriptor_key":"([^"]+)"/g);
-    const sentKeys = new Set(Array.from(keys, ([, key]) => key));
+    const keys = JSON.stringify(bootstrap).matchAll(
+      /"descriptor_key":"([^"]+)"|"(masked_remote_address)"/g,
+    );
+    const sentKeys = new Set(Array.from(keys, ([, key, action]) => key ?? action));
     // Weir reserves these keys.
     sentKeys.delete(SLOT_KEY);
     sentKeys.delete('weir_cost');
