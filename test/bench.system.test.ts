@@ -2,24 +2,32 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { MEASURED_COSTS } from '../src/cli/measured-costs.ts';
-import { measureLoads } from './bench/measure.ts';
+import { recordHeaders } from './bench/envoy-headers.ts';
+import { measureLoads, type Session } from './bench/measure.ts';
 import { deriveCosts, predict } from './bench/plan-model.ts';
 import { BARE, type Programs } from './bench/programs.ts';
 import { formatReport } from './bench/report.ts';
 import { LOAD_ROWS, type Results } from './bench/rows.ts';
 import { parsePeer } from './bench/running-peer.ts';
 import { formatLimits } from './bench/traffic.ts';
+import { describeWithEnvoy } from './support/parts.ts';
 import { SERVICE_MAIN, startService } from './support/service.ts';
 
 describe('a row', { skip: process.platform !== 'linux' }, () => {
   const command = [process.execPath, SERVICE_MAIN];
 
-  async function measure(id: string, programs: Programs, peer?: string) {
+  async function measure(
+    id: string,
+    programs: Programs,
+    peer?: string,
+    headers?: Session['headers'],
+  ) {
     const results: Results = {};
     const failures: string[] = [];
     const rows = LOAD_ROWS.filter((row) => row.id === id);
     await measureLoads(rows, {
       programs,
+      ...(headers && { headers }),
       runningPeer: peer === undefined ? undefined : parsePeer(peer),
       rounds: 1,
       roundMs: 20,
@@ -44,6 +52,24 @@ describe('a row', { skip: process.platform !== 'linux' }, () => {
     expect(failures[0]).toMatch(
       /^row saturation, column baseline: .* counted none of \d+ requests/,
     );
+  });
+
+  describeWithEnvoy('with recorded headers', (envoyPath) => {
+    test.each(['b3', 'traceparent'] as const)('replays the %s calls of Envoy', async (tracing) => {
+      const blocks = await recordHeaders(envoyPath, tracing);
+      expect(new Set(blocks.cycle.map(String)).size).toBe(blocks.cycle.length);
+      // A short cycle repeats often, and ends with the block that empties the HPACK table.
+      const cycle = [...blocks.cycle.slice(0, 45), ...blocks.cycle.slice(-1)];
+      const headers = new Map([[tracing, { ...blocks, cycle }]]);
+      const { columns, failures } = await measure(
+        tracing,
+        { weir: { command } },
+        undefined,
+        headers,
+      );
+      expect(failures).toEqual([]);
+      expect(columns?.['weir']).toMatchObject([{ uncounted: 0 }]);
+    });
   });
 
   test('runs at a fixed rate', async () => {

@@ -3,13 +3,14 @@
  * length.
  */
 import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
-import { H2cConnection } from '../support/clients/h2c-connection.ts';
+import { H2cConnection, type HeaderBlocks } from '../support/clients/h2c-connection.ts';
 
 export interface ClosedLoadOptions {
   readonly host: string;
   readonly port: number;
   /** Request messages without the gRPC prefix, sent round-robin. */
   readonly messages: readonly Uint8Array[];
+  readonly headers?: HeaderBlocks | undefined;
   /** A shorter response fails the run. */
   readonly responseBytesMin: number;
   readonly connections: number;

@@ -6,12 +6,12 @@ import { createHistogram } from 'node:perf_hooks';
 import type { JsonObject } from '@bufbuild/protobuf';
 import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
 import { pause } from '../support/child.ts';
-import { H2cConnection } from '../support/clients/h2c-connection.ts';
+import { H2cConnection, type HeaderBlocks } from '../support/clients/h2c-connection.ts';
 import { LoadThread } from '../support/clients/load-thread.ts';
 import { startClusterRig } from '../support/redis/cluster-rig.ts';
 import { buildServerArgs, type RedisNode, startRedisNode } from '../support/redis/redis-node.ts';
 import type { Service } from '../support/service.ts';
-import { ClosedLoad } from './closed-load.ts';
+import { ClosedLoad, type ClosedLoadOptions } from './closed-load.ts';
 import { readCpuMs, readIoBytes, readPrivateBytes, readResidentBytes } from './process-usage.ts';
 import { BARE, type Program, startProgram, withNodeOption } from './programs.ts';
 import type { Figures, Load, LoadRow } from './rows.ts';
@@ -36,6 +36,7 @@ export const SEQUENTIAL = { connections: 1, inFlight: 1 };
 export interface Requests {
   readonly json: readonly JsonObject[];
   readonly messages: readonly Uint8Array[];
+  readonly headers?: HeaderBlocks | undefined;
 }
 
 /** A load that is ready to run, or has just started. */
@@ -90,17 +91,21 @@ export class Deployment {
   }
 
   /** Sends one call at a time. At a low rate, V8 would need minutes to optimize the code that runs once per batch. */
-  async warmUp({ messages }: Requests, durationMs: number): Promise<void> {
-    const load = await openClosedLoad(this.#target, SEQUENTIAL, messages, () => {});
+  async warmUp({ messages, headers }: Requests, durationMs: number): Promise<void> {
+    const load = await openClosedLoad(this.#target, { ...SEQUENTIAL, headers }, messages, () => {});
     await load.run(durationMs);
     load.close();
   }
 
   /** Sends unmeasured calls. Unlike a round, it starts no threads, so it can run beside other deployments' loads. */
-  async trickle({ messages }: Requests, perSecond: number, durationMs: number): Promise<void> {
+  async trickle(
+    { messages, headers }: Requests,
+    perSecond: number,
+    durationMs: number,
+  ): Promise<void> {
     const ignore = (): void => {};
     const connection = new H2cConnection(
-      { ...this.#target, path: SHOULD_RATE_LIMIT, messages },
+      { ...this.#target, path: SHOULD_RATE_LIMIT, messages, headers },
       { onMessage: ignore, onEnd: ignore, onReadComplete: ignore, onClose: ignore },
     );
     await connection.ready;
@@ -209,11 +214,11 @@ export class Deployment {
   /** Runs the load unmeasured first, because V8 compiles again after a pause and for new connections. */
   async #openClosed(
     shape: Extract<Load, { kind: 'closed' }>,
-    { messages }: Requests,
+    { messages, headers }: Requests,
     durationMs: number,
   ): Promise<Run> {
     const latenciesUs = createHistogram();
-    const load = await openClosedLoad(this.#target, shape, messages, (latencyMs) =>
+    const load = await openClosedLoad(this.#target, { ...shape, headers }, messages, (latencyMs) =>
       latenciesUs.record(Math.max(1, Math.round(latencyMs * 1000))),
     );
     await load.run(durationMs);
@@ -228,7 +233,7 @@ export class Deployment {
 
   async #startAtRate(
     { connections, perSecond }: Extract<Load, { kind: 'rate' }>,
-    { json }: Requests,
+    { json, headers }: Requests,
     durationMs: number,
   ): Promise<Run> {
     const count = Math.ceil((perSecond * durationMs) / 1000);
@@ -237,7 +242,7 @@ export class Deployment {
     this.#nextRequest += count;
     const { host, port } = this.#target;
     const options = { host, port, requests, connections, durationMs, ratePerSecond: perSecond };
-    const load = await LoadThread.start(options);
+    const load = await LoadThread.start({ ...options, headers });
     const finish = async () => {
       const report = await load.done;
       const latenciesMs = Array.from({ length: report.due }, (_, call) => report.getResult(call))
@@ -284,7 +289,7 @@ export class Deployment {
 /** The load tolerates failed calls. */
 export function openClosedLoad(
   { host = LOOPBACK, port }: { readonly host?: string; readonly port: number },
-  shape: { readonly connections: number; readonly inFlight: number },
+  shape: Pick<ClosedLoadOptions, 'connections' | 'inFlight' | 'headers'>,
   messages: readonly Uint8Array[],
   onEnd: (latencyMs: number) => void,
 ): Promise<ClosedLoad> {

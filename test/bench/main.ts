@@ -22,9 +22,11 @@ import { parseArgs } from 'node:util';
 import { build } from '../../scripts/build.mjs';
 import { fromPath } from '../../scripts/part-sources.mjs';
 import { parseInteger } from '../../src/cli/options.ts';
-import { findRedisProgram } from '../support/parts.ts';
+import type { HeaderBlocks } from '../support/clients/h2c-connection.ts';
+import { findRedisProgram, readParts } from '../support/parts.ts';
 import { measureCpuLimit } from './cpu-limit.ts';
 import { measureCustomers } from './customers.ts';
+import { recordHeaders } from './envoy-headers.ts';
 import { measureIdle } from './idle.ts';
 import { MAIN } from './lean.ts';
 import { runLeasedRates } from './leased-rates.ts';
@@ -33,7 +35,7 @@ import { describePinning, pinGenerator } from './one-core.ts';
 import { measureBackgroundLoad } from './process-usage.ts';
 import { buildPrograms, PREVIOUS } from './programs.ts';
 import { formatProgress, formatReport } from './report.ts';
-import { LOAD_ROWS, type Results } from './rows.ts';
+import { LOAD_ROWS, type LoadRow, type Results, type Tracing } from './rows.ts';
 import { parsePeer } from './running-peer.ts';
 
 const SAVED = fileURLToPath(new URL('../../.cache/bench-results', import.meta.url));
@@ -116,10 +118,20 @@ async function measure(): Promise<void> {
   const fail = (row: string) => (error: unknown) => session.onFailure(`row ${row}: ${error}`);
   if (rows.includes('idle')) await measureIdle(session).catch(fail('idle'));
   const loadRows = LOAD_ROWS.filter(({ id }) => rows.includes(id));
-  await measureLoads(loadRows, session);
+  await measureLoads(loadRows, { ...session, headers: await recordAllHeaders(loadRows) });
   if (rows.includes('cpu-limit')) await measureCpuLimit(session).catch(fail('cpu-limit'));
   if (rows.includes('customers'))
     await measureCustomers(customers, session).catch(fail('customers'));
+}
+
+async function recordAllHeaders(loadRows: readonly LoadRow[]): Promise<Map<Tracing, HeaderBlocks>> {
+  const { envoy } = readParts();
+  const headers = new Map<Tracing, HeaderBlocks>();
+  for (const tracing of new Set(loadRows.map((row) => row.tracing))) {
+    if (envoy.kind === 'absent') throw new Error(`cannot record Envoy's calls: ${envoy.reason}`);
+    headers.set(tracing, await recordHeaders(envoy.path, tracing));
+  }
+  return headers;
 }
 
 function findPeerCommand(): string[] | undefined {

@@ -2,16 +2,20 @@
  * Measures rows under load. The columns take turns in each round, so that a temporary slowdown affects them equally. A
  * failure costs only one round of one column.
  */
+
+import type { HeaderBlocks } from '../support/clients/h2c-connection.ts';
 import { requestBytes } from '../support/clients/request-bytes.ts';
 import { Deployment, formatSetup, type Requests } from './deployment.ts';
 import type { Program, Programs } from './programs.ts';
-import type { Column, Figures, LoadRow, Results } from './rows.ts';
+import type { Column, Figures, LoadRow, Results, Tracing } from './rows.ts';
 import type { Target } from './running-peer.ts';
 import { buildRequests } from './traffic.ts';
 
 export interface Session {
   readonly programs: Programs;
   readonly runningPeer?: Target | undefined;
+  /** The request headers of each kind of row. Without them, the generators send minimal headers. */
+  readonly headers?: ReadonlyMap<Tracing, HeaderBlocks>;
   readonly rounds: number;
   readonly roundMs: number;
   /** The number of distinct values of each descriptor. */
@@ -85,7 +89,7 @@ class Runner {
     const { load } = row;
     const { roundMs, onFailure } = this.#session;
     const durationMs = load.kind === 'rate' && load.perSecond < LOW_RATE ? 2 * roundMs : roundMs;
-    const requests = this.#getRequests(row.descriptors);
+    const requests = this.#getRequests(row);
     try {
       let deployment = this.#deployments.get(key);
       if (deployment === undefined) {
@@ -103,10 +107,11 @@ class Runner {
     }
   }
 
-  async warmUpLowRate({ row: { load, descriptors }, key }: Cell): Promise<void> {
+  async warmUpLowRate({ row, key }: Cell): Promise<void> {
+    const { load } = row;
     if (load.kind !== 'rate' || load.perSecond >= LOW_RATE) return;
     const durationMs = LOW_RATE_WARM_UP_ROUNDS * this.#session.roundMs;
-    const requests = this.#getRequests(descriptors);
+    const requests = this.#getRequests(row);
     await this.#deployments.get(key)?.trickle(requests, load.perSecond, durationMs);
   }
 
@@ -126,14 +131,14 @@ class Runner {
     this.#deployments.delete(key);
   }
 
-  #getRequests(descriptors: number): Requests {
+  #getRequests({ descriptors, tracing }: LoadRow): Requests {
     let requests = this.#requests.get(descriptors);
     if (requests === undefined) {
       const json = buildRequests(descriptors, this.#session.values);
       requests = { json, messages: json.map(requestBytes) };
       this.#requests.set(descriptors, requests);
     }
-    return requests;
+    return { ...requests, headers: this.#session.headers?.get(tracing) };
   }
 }
 

@@ -29,7 +29,7 @@ const REGRESSION_MAX = 1.05;
 type Line = readonly [title: string, row: string, figure: Figure, unit: number];
 
 const listLoads = (figure: Figure): Line[] =>
-  LOAD_ROWS.filter(({ isForPlan, algorithm }) => !isForPlan && !algorithm).map(({ id, title }) => [
+  LOAD_ROWS.filter((row) => !row.isForPlan && !row.algorithm && row.tracing === 'plain').map(({ id, title }) => [
     title,
     id,
     figure,
@@ -40,6 +40,12 @@ const TABLES: Readonly<Record<string, readonly Line[]>> = {
   'Service CPU (µs/request)': listLoads('serviceUs'),
   'Redis CPU (µs/request)': listLoads('redisUs'),
   'p99 latency (ms)': listLoads('p99Ms'),
+  'CPU at saturation (µs/request)': [
+    ['Service, plain calls', 'saturation', 'serviceUs', 1],
+    ['Service, B3', 'b3', 'serviceUs', 1],
+    ['Service, `traceparent`', 'traceparent', 'serviceUs', 1],
+    ['Redis, B3', 'b3', 'redisUs', 1],
+  ],
   Footprint: [
     ['Idle (MiB)', 'idle', 'privateBytes', MIB],
     ['2,000 requests/s (MiB)', '2000', 'privateBytes', MIB],

@@ -15,6 +15,9 @@ export type Load =
   | { readonly kind: 'rate'; readonly connections: number; readonly perSecond: number }
   | { readonly kind: 'closed'; readonly connections: number; readonly inFlight: number };
 
+/** The trace headers of a call: none, Zipkin's `x-b3-*` or W3C Trace Context. */
+export type Tracing = 'plain' | 'b3' | 'traceparent';
+
 export interface LoadRow {
   /** The name for `--rows`. */
   readonly id: string;
@@ -22,6 +25,7 @@ export interface LoadRow {
   readonly columns: readonly Column[];
   readonly load: Load;
   readonly descriptors: number;
+  readonly tracing: Tracing;
   /** Defaults to a fixed window. */
   readonly algorithm?: Algorithm;
   /** Several Redis servers form a cluster. */
@@ -42,7 +46,16 @@ const FOR_PLAN = { columns: ['weir'], isForPlan: true } as const;
 const ON_CLUSTER = { columns: [...WEIR_COLUMNS, 'peer', 'pipelined'], servers: 3 } as const;
 
 function defineRow(id: string, title: string, load: Load, rest: Partial<LoadRow> = {}): LoadRow {
-  return { id, title, load, columns: COLUMNS, descriptors: 3, servers: 1, ...rest };
+  return {
+    id,
+    title,
+    load,
+    columns: COLUMNS,
+    descriptors: 3,
+    tracing: 'plain',
+    servers: 1,
+    ...rest,
+  };
 }
 
 /** Rows that can share their processes are adjacent. */
@@ -52,6 +65,14 @@ export const LOAD_ROWS: readonly LoadRow[] = [
   defineRow('1000', '1,000 requests/s', atRate(1000), FOR_PLAN),
   defineRow('10000', '10,000 requests/s', atRate(10_000), FOR_PLAN),
   defineRow('saturation', 'Saturation', SATURATION),
+  defineRow('b3', 'Saturation, traced (B3)', SATURATION, {
+    tracing: 'b3',
+    turnsWith: 'saturation',
+  }),
+  defineRow('traceparent', 'Saturation, traced (traceparent)', SATURATION, {
+    tracing: 'traceparent',
+    turnsWith: 'saturation',
+  }),
   defineRow('small-heap', 'Saturation, 512 MiB', SATURATION, {
     columns: WEIR_COLUMNS,
     hasSmallHeap: true,

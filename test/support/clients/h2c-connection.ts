@@ -22,6 +22,13 @@ export interface CallListener {
   readonly onClose: (reason: string) => void;
 }
 
+/** The HPACK-encoded request headers of one connection. */
+export interface HeaderBlocks {
+  readonly first: Uint8Array;
+  /** The blocks of the later calls, which repeat. */
+  readonly cycle: readonly Uint8Array[];
+}
+
 export interface ConnectionOptions {
   /** Defaults to 127.0.0.1. */
   readonly host?: string;
@@ -32,6 +39,8 @@ export interface ConnectionOptions {
   readonly messages: readonly Uint8Array[];
   /** Extra headers for every call, such as grpc-timeout. */
   readonly fields?: Fields;
+  /** Replaces the headers that `path` and `fields` would give. */
+  readonly headers?: HeaderBlocks | undefined;
   /** The connection fails after this long without traffic. Defaults to 10 s. */
   readonly idleTimeoutMs?: number;
 }
@@ -70,8 +79,7 @@ export class H2cConnection {
   readonly ready: Promise<void>;
   readonly #listener: CallListener;
   readonly #socket: Socket;
-  readonly #firstHeaders: Buffer;
-  readonly #indexedHeaders: Buffer;
+  readonly #headers: HeaderBlocks;
   readonly #bodies: readonly Buffer[];
   /** The bodies of the calls started since the last flush. */
   readonly #pending: Buffer[] = [];
@@ -91,9 +99,7 @@ export class H2cConnection {
   constructor(options: ConnectionOptions, listener: CallListener) {
     this.#listener = listener;
     this.#bodies = getDataFrames(options.messages);
-    const { first, later } = encodeHeaderBlocks(options.path, options.fields ?? []);
-    this.#firstHeaders = frame('HEADERS', 0, END_HEADERS, first);
-    this.#indexedHeaders = frame('HEADERS', 0, END_HEADERS, later);
+    this.#headers = options.headers ?? encodeHeaderBlocks(options.path, options.fields ?? []);
     this.#bodyBytesMax = this.#bodies.reduce((max, { length }) => Math.max(max, length), 0);
     this.ready = new Promise((resolve) => {
       this.#resolveReady = resolve;
@@ -138,23 +144,23 @@ export class H2cConnection {
     if (this.#pending.length === 0) return;
     let stream = this.#firstPending;
     let length = 0;
-    for (const body of this.#pending) length += this.#indexedHeaders.length + body.length;
-    if (stream === 1) length += this.#firstHeaders.length - this.#indexedHeaders.length;
+    for (const [i, body] of this.#pending.entries())
+      length += FRAME_HEADER_BYTES + this.#getHeaderBlock(stream + 2 * i).length + body.length;
     const out = Buffer.allocUnsafe(length);
     let offset = 0;
     for (const body of this.#pending) {
-      offset = copyFrame(
-        stream === 1 ? this.#firstHeaders : this.#indexedHeaders,
-        stream,
-        out,
-        offset,
-      );
+      offset = writeHeadersFrame(this.#getHeaderBlock(stream), stream, out, offset);
       offset = copyFrame(body, stream, out, offset);
       stream += 2;
     }
     this.#firstPending = stream;
     this.#pending.length = 0;
     this.#socket.write(out);
+  }
+
+  #getHeaderBlock(stream: number): Uint8Array {
+    const { first, cycle } = this.#headers;
+    return stream === 1 ? first : (cycle[((stream >>> 1) - 1) % cycle.length] as Uint8Array);
   }
 
   /** Closes the connection without notifying the listener. */
@@ -263,11 +269,20 @@ function copyFrame(bytes: Buffer, stream: number, out: Buffer, offset: number): 
   return offset + bytes.length;
 }
 
+/** Returns the offset after the frame. */
+function writeHeadersFrame(block: Uint8Array, stream: number, out: Buffer, offset: number): number {
+  out.writeUInt32BE((block.length << 8) | FrameType.HEADERS, offset);
+  out[offset + 4] = END_HEADERS;
+  out.writeUInt32BE(stream, offset + STREAM_ID_OFFSET);
+  out.set(block, offset + FRAME_HEADER_BYTES);
+  return offset + FRAME_HEADER_BYTES + block.length;
+}
+
 /**
- * Like Envoy, the first call adds its headers to the HPACK dynamic table (RFC 7541), and later calls refer to them by
+ * The first call adds its headers to the HPACK dynamic table (RFC 7541), and later calls refer to them by
  * index. The newest entry has index 62.
  */
-function encodeHeaderBlocks(path: string, extraFields: Fields): { first: Buffer; later: Buffer } {
+function encodeHeaderBlocks(path: string, extraFields: Fields): HeaderBlocks {
   const PSEUDO = [0x83, 0x86]; // :method POST, :scheme http
   const indexedFields: Fields = [
     [':path', path],
@@ -283,10 +298,12 @@ function encodeHeaderBlocks(path: string, extraFields: Fields): { first: Buffer;
   ]);
   return {
     first: Buffer.concat([Buffer.from(PSEUDO), ...literals]),
-    later: Buffer.from([
-      ...PSEUDO,
-      ...indexedFields.map((_, i) => 0x80 | (61 + indexedFields.length - i)),
-    ]),
+    cycle: [
+      Buffer.from([
+        ...PSEUDO,
+        ...indexedFields.map((_, i) => 0x80 | (61 + indexedFields.length - i)),
+      ]),
+    ],
   };
 }
 

@@ -6,13 +6,15 @@
 import type { JsonObject } from '@bufbuild/protobuf';
 import { SHOULD_RATE_LIMIT } from '../../../src/rpc/should-rate-limit.ts';
 import { Metronome, TICK_MS } from '../metronome.ts';
-import { H2cConnection, STREAM_RESET } from './h2c-connection.ts';
+import { H2cConnection, type HeaderBlocks, STREAM_RESET } from './h2c-connection.ts';
 import type { Fields } from './http2-frames.ts';
 import { type CallResult, LoadReport } from './load-report.ts';
 import { requestBytes } from './request-bytes.ts';
 import { ResponseReader } from './response-reader.ts';
 
 export interface LoadOptions {
+  /** Recorded request headers, which include their own timeout. */
+  readonly headers?: HeaderBlocks | undefined;
   /** Defaults to 127.0.0.1. */
   readonly host?: string;
   readonly port: number;
@@ -121,10 +123,10 @@ export class LoadClient {
   }
 
   #open(channel: Channel): H2cConnection {
-    const { host = LOOPBACK, port, timeoutMs } = this.#options;
+    const { host = LOOPBACK, port, timeoutMs, headers } = this.#options;
     const fields: Fields = timeoutMs === undefined ? [] : [['grpc-timeout', `${timeoutMs}m`]];
     return new H2cConnection(
-      { host, port, path: SHOULD_RATE_LIMIT, messages: this.#messages, fields },
+      { host, port, path: SHOULD_RATE_LIMIT, messages: this.#messages, fields, headers },
       {
         onMessage: (stream, message) => this.#read(channel.getCall(stream), message),
         onEnd: (stream, status) =>
