@@ -29,12 +29,9 @@ const REGRESSION_MAX = 1.05;
 type Line = readonly [title: string, row: string, figure: Figure, unit: number];
 
 const listLoads = (figure: Figure): Line[] =>
-  LOAD_ROWS.filter((row) => !row.isForPlan && !row.algorithm && row.tracing === 'plain').map(({ id, title }) => [
-    title,
-    id,
-    figure,
-    1,
-  ]);
+  LOAD_ROWS.filter((row) => !row.isForPlan && !row.algorithm && row.tracing === 'plain').map(
+    ({ id, title }) => [title, id, figure, 1],
+  );
 
 const TABLES: Readonly<Record<string, readonly Line[]>> = {
   'Service CPU (µs/request)': listLoads('serviceUs'),
