@@ -153,7 +153,8 @@ function narrow(selection: Selection, groups: readonly RequestGroup[], loss: num
   const heaviest = heavy.sort(([, a], [, b]) => b - a).map(([hash]) => hash);
   return {
     families: [...selection.families, ...large.map(([family]) => family)].slice(0, FAMILIES_MAX),
-    oneIn: selection.oneIn * Math.ceil(2 / Math.max(0.01, 1 - loss)),
+    // A later loss is more often a replica's stall, which says nothing about the traffic.
+    oneIn: selection.oneIn > 1 ? 2 * selection.oneIn : Math.ceil(2 / Math.max(0.01, 1 - loss)),
     hashes: [...selection.hashes, ...heaviest].slice(0, HEAVY_CLIENTS_MAX),
   };
 }
