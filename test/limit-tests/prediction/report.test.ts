@@ -46,7 +46,7 @@ async function diff(
   };
 }
 
-test.each(['docs/guides/testing-limits.md'])('prints what %s shows', async (page) => {
+test.each(['README.md', 'docs/guides/testing-limits.md'])('prints what %s shows', async (page) => {
   const old = [
     `key: api_key, ${rate(600, 'minute', 'name: api-keys')}`,
     `key: path, value: /export, ${rate(300)}`,
