@@ -52,6 +52,7 @@ export class EventLog {
     name,
     details,
     term = null,
+    groupId = null,
   }: Omit<NewEvent, 'term'> & {
     readonly term?: number | null;
   }): void => {
@@ -67,7 +68,7 @@ export class EventLog {
       instance: this.instance,
       incarnation: this.incarnation,
     });
-    this.queues[kind].push({ fields, term });
+    this.queues[kind].push({ fields, term, groupId });
   };
 
   /** Call when the Redis connection becomes ready. */

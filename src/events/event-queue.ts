@@ -29,6 +29,8 @@ export interface EncodedEvent {
   readonly fields: readonly string[];
   /** The Raft term if this replica recorded the event as the leader of its quota group, otherwise null. */
   readonly term: number | null;
+  /** The ID of that group, if it has one. */
+  readonly groupId: string | null;
 }
 
 export type WriteOutcome =

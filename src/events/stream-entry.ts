@@ -28,7 +28,7 @@ export interface EntryReader {
 
 export interface EventKeys {
   readonly streams: Readonly<Record<EventKind, string>>;
-  /** This key holds the highest Raft term among the events written so far. Events from lower terms are dropped. */
+  /** This key holds the highest Raft term among the events written so far. Events from lower terms are dropped. A group's ID is appended to it. */
   readonly fence: string;
 }
 

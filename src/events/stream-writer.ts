@@ -88,7 +88,9 @@ export class StreamWriter implements EventSink {
     const { keys, maxLength } = this.#options;
     writer.integer(2);
     writer.text(keys.streams[kind]);
-    writer.text(keys.fence);
+    // A voter stays in one group for as long as it runs, so one fence serves the whole batch.
+    const groupId = batch.findLast(({ term }) => term !== null)?.groupId ?? null;
+    writer.text(groupId === null ? keys.fence : `${keys.fence}:${groupId}`);
     writer.integer(maxLength);
     writer.integer(batch.length);
     for (const { fields, term } of batch) {

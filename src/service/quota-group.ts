@@ -42,9 +42,15 @@ export function createQuotaGroup(
   const storeErrors = new RecentErrors(() => telemetry.requestTotals, monotonicNow);
   const isSingleNode = voters.length === 0;
   const isVoter = voters.some(({ id }) => id === nodeId);
-  const reporter = new GroupReporter({ logger, audit, nodeId, voters: voters.length, isVoter });
+  const reporter = new GroupReporter({
+    logger,
+    audit: (event) => audit({ ...event, groupId: group.groupId }),
+    nodeId,
+    voters: voters.length,
+    isVoter,
+  });
   const tls = tlsFiles === null ? null : readPeerTls(tlsFiles);
-  const group = new QuotaGroup({
+  const group: QuotaGroup = new QuotaGroup({
     clusterId,
     nodeId,
     voters,

@@ -177,6 +177,16 @@ test('fences a leader once a leader of a later term has written', async () => {
   expect(await redis.get(`${STREAM}:term:group`)).toBe('5');
 });
 
+test("does not fence a reset group's leader, whose term is lower", async () => {
+  const { redis, replica } = await startRig();
+  const [before, after] = [replica({ instance: 'before' }), replica({ instance: 'after' })];
+  before.audit(1, 4, 'first-group');
+  await before.waitForWritten(1);
+  for (const term of [3, 2, undefined]) after.audit(2, term, term ? 'second-group' : null);
+  await after.waitForWritten(2);
+  expect((await readStoredEvents(redis)).map(({ term }) => term)).toEqual([4, 3, null]);
+});
+
 test('applies the fence within a batch that spans two terms', async () => {
   const { redis, replica } = await startRig();
   await redis.set(`${STREAM}:term:group`, 'broken');
@@ -239,7 +249,7 @@ class ManualSink implements EventSink {
   }
 }
 
-const event = (name: string) => ({ fields: [name], term: null });
+const event = (name: string) => ({ fields: [name], term: null, groupId: null });
 
 test('retries a batch with an unknown outcome before later events', async () => {
   const sink = new ManualSink();

@@ -65,10 +65,10 @@ export class Replica {
     onTestFinished(() => this.close());
   }
 
-  audit(version: number, term?: number): void {
+  audit(version: number, term?: number, groupId: string | null = null): void {
     const details = { version };
     const event = { kind: 'audit', name: 'rules-loaded', details } as const;
-    this.log.record(term === undefined ? event : { ...event, term });
+    this.log.record(term === undefined ? event : { ...event, term, groupId });
   }
 
   abuse(key: string): void {

@@ -184,7 +184,7 @@ describe('a service with peers', () => {
   it('records the leader, the term and its own session', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'weir-quota-'));
     toStop.push(() => rmSync(folder, { recursive: true, force: true }));
-    const { group, events } = createGroup({
+    const { group, events, log } = createGroup({
       QUOTA_PEERS: `v0=127.0.0.1:${await freePort()}`,
       QUOTA_NODE_ID: 'v0',
       QUOTA_DATA_DIR: join(folder, 'raft'),
@@ -196,10 +196,13 @@ describe('a service with peers', () => {
       (count) => count === 2,
       15_000,
     );
+    const { groupId } = group;
+    expect(groupId).toMatch(/^[\da-f-]{36}$/);
     expect(events).toEqual([
-      { name: 'leader-elected', details: { leader: 'v0' }, term: 1 },
-      { name: 'session-opened', details: { session: group.status.session } },
+      { name: 'leader-elected', details: { leader: 'v0' }, term: 1, groupId },
+      { name: 'session-opened', details: { session: group.status.session }, groupId },
     ]);
+    expect(JSON.stringify(log)).toContain('founded a new quota group');
   });
 
   it.each([

@@ -70,9 +70,20 @@ export const BUGS: Readonly<Record<string, SourceBug>> = {
   ),
   'vote-after-a-lost-disk': bug(
     `${RAFT}cluster-bootstrap`,
-    "return this.#standing === 'new' && arePeersNew;",
-    "return this.#standing === 'new';",
+    'if (this.#tryFounding(report, times.receivedAt)) return true;',
+    "if (this.#standing === 'new') return Boolean((this.#standing = 'founder'));",
   ),
+  'one-round-of-probes': bug(
+    `${RAFT}cluster-bootstrap`,
+    'sentAt <= this.#firstRoundAt',
+    'sentAt < 0',
+  ),
+  'foreign-volume-accepted': bug(
+    `${RAFT}group-identity`,
+    'if (this.isOtherGroup(remote)) return false;',
+    '',
+  ),
+  'old-volume-accepted': bug(`${RAFT}group-identity`, 'this.#openedTerm < rejoinTerm', 'false'),
   'vote-while-rejoining': bug(
     `${RAFT}receiving`,
     'if (rejoinTerm !== undefined)',

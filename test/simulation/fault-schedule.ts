@@ -12,8 +12,12 @@ type WipeKind = (typeof WIPE_KINDS)[number];
 /** Each run draws its maximum time between two wipes from this list. */
 const WIPE_GAPS_MS = [10_000, 20_000, 90_000] as const;
 
+type VolumeKind = 'wipe-founders' | 'old-volume' | 'foreign-volume';
+const VOLUME_GAP_MS_MAX = 60_000;
+
 export type FaultKind =
   | WipeKind
+  | VolumeKind
   | 'cut'
   | 'isolate'
   | 'lone-leader'
@@ -53,7 +57,7 @@ export interface Fault {
   readonly ms: number;
 }
 
-const WEIGHTS: Readonly<Record<Exclude<FaultKind, WipeKind>, number>> = {
+const WEIGHTS: Readonly<Record<Exclude<FaultKind, WipeKind | VolumeKind>, number>> = {
   cut: 12,
   isolate: 10,
   'lone-leader': 6,
@@ -89,7 +93,7 @@ const SHORT_MS = [200, 700, 1500, 3000, 6000, 12_000, 25_000] as const;
 /** Long enough for several elections. */
 const LONG_MS = [6000, 12_000, 25_000] as const;
 
-/** Returns a run's faults in time order. */
+/** The regressions file selects faults by index, so the volume faults follow the others. Each part is in time order. */
 export function createSchedule(seed: number, scenario: Scenario, durationMs: number): Fault[] {
   const random = createRandom(seed, 'faults');
   const machines = scenario.clocks.length;
@@ -113,7 +117,25 @@ export function createSchedule(seed: number, scenario: Scenario, durationMs: num
       faults.push({ at, kind, target, amount, ms });
     }
   }
-  return [...faults, ...drawWipes(seed, scenario, durationMs)].sort((a, b) => a.at - b.at);
+  const sorted = [...faults, ...drawWipes(seed, scenario, durationMs)].sort((a, b) => a.at - b.at);
+  return [...sorted, ...drawVolumeFaults(seed, scenario, durationMs)];
+}
+
+function drawVolumeFaults(seed: number, { voters }: Scenario, durationMs: number): Fault[] {
+  const random = createRandom(seed, 'volumes');
+  const draw = (at: number, kind: VolumeKind, msMax: number): Fault => {
+    const [target, amount] = [random.between(0, voters - 1), random.between(0, 999)];
+    return { at, kind, target, amount, ms: Math.min(random.pick(LONG_MS), msMax) };
+  };
+  const drawGapMs = (): number => random.between(1, VOLUME_GAP_MS_MAX);
+  const faults: Fault[] = [];
+  for (let begin = 0; begin < durationMs; begin += EPOCH_MS) {
+    const end = Math.min(begin + EPOCH_MS, durationMs) - CALM_MS;
+    if (begin === 0 && end > 0 && voters === 5) faults.push(draw(0, 'wipe-founders', end));
+    for (let at = begin + drawGapMs(); at < end; at += drawGapMs())
+      faults.push(draw(at, random.pick(['old-volume', 'old-volume', 'foreign-volume']), end - at));
+  }
+  return faults;
 }
 
 /** Wipes have their own pace, so that even a scenario with few other faults has many rejoins. */

@@ -1,9 +1,11 @@
 /** Injects each kind of fault. A fault that does not apply, for example to a stopped machine, is skipped. */
 import type { Quota } from '../../src/core/quota/quota.ts';
 import type { Fault, FaultKind } from './fault-schedule.ts';
+import { FirstElection } from './first-election.ts';
 import { OldTerms } from './old-terms.ts';
 import type { Simulation } from './simulation.ts';
 import { canDamageDisk } from './wipes.ts';
+import { attachWrongVolume } from './wrong-volumes.ts';
 
 /** The maximum time before a crashed process restarts. */
 const DOWN_MS_MAX = 8000;
@@ -109,6 +111,11 @@ const ACTIONS: Readonly<Record<FaultKind, FaultAction>> = {
     return ACTIONS.transfer(simulation, fault);
   },
   'wipe-twice': ({ wipes, voters }, fault) => wipes.wipeTwice(voters[fault.target]!, fault),
+  'wipe-founders': (simulation, fault) => {
+    simulation.firstElection = new FirstElection(simulation, fault);
+  },
+  'old-volume': (simulation, fault) => attachWrongVolume(simulation, fault),
+  'foreign-volume': (simulation, fault) => attachWrongVolume(simulation, fault),
   'other-list': (simulation, fault) => {
     const voter = simulation.voters[fault.target];
     if (voter === undefined || simulation.voters.length === 1) return;

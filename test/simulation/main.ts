@@ -19,7 +19,7 @@ const SHRUNK_MAX = 3;
 const PROGRESS_MS = 60_000;
 
 type Sums = Record<
-  'events' | 'faults' | 'crashes' | 'rejoins' | 'terms' | 'committed' | 'admitted',
+  'events' | 'faults' | 'crashes' | 'rejoins' | 'wrongVolumes' | 'terms' | 'committed' | 'admitted',
   number
 >;
 
@@ -31,6 +31,7 @@ class Report {
     faults: 0,
     crashes: 0,
     rejoins: 0,
+    wrongVolumes: 0,
     terms: 0,
     committed: 0,
     admitted: 0,

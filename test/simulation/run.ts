@@ -24,6 +24,7 @@ export interface RunResult {
   readonly faults: number;
   readonly crashes: number;
   readonly rejoins: number;
+  readonly wrongVolumes: number;
   readonly terms: number;
   readonly committed: number;
   readonly admitted: number;
@@ -47,6 +48,7 @@ export async function runOnce(options: SimulationOptions): Promise<RunResult> {
     faults: simulation.faults.length,
     crashes: simulation.crashes,
     rejoins: simulation.voters.reduce((sum, { rejoins }) => sum + rejoins, 0),
+    wrongVolumes: simulation.wrongVolumes,
     terms: simulation.raftChecks.terms,
     committed: simulation.raftChecks.committedCount,
     admitted: simulation.leaseChecks.admittedCount,
@@ -75,6 +77,7 @@ export function formatFailure({ options, failure }: RunResult): string {
     `  npm run sim -- ${formatOptions(options)}`,
     ...listFaults(options)
       .filter(({ at }) => at <= failure.atMs)
+      .sort((a, b) => a.at - b.at)
       .map(formatFault),
   ].join('\n');
 }

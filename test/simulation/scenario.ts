@@ -58,6 +58,7 @@ const STREAMS = {
   workload: 5,
   disks: 6,
   wipes: 7,
+  volumes: 8,
 } as const;
 
 export function createRandom(seed: number, stream: keyof typeof STREAMS): Random {

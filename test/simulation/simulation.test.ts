@@ -73,7 +73,7 @@ describe('determinism', () => {
         expect((at % EPOCH_MS) + ms).toBeLessThanOrEqual(EPOCH_MS - CALM_MS);
       }
     }
-    expect(kinds.size).toBe(30);
+    expect(kinds.size).toBe(33);
   });
 });
 

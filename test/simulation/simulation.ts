@@ -20,6 +20,7 @@ import { EventHash } from './event-hash.ts';
 import { EventQueue } from './event-queue.ts';
 import { CALM_MS, createSchedule, EPOCH_MS, type Fault } from './fault-schedule.ts';
 import { injectFault } from './faults.ts';
+import type { FirstElection } from './first-election.ts';
 import { Machine } from './machine.ts';
 import { Network } from './network.ts';
 import type { OldTerms } from './old-terms.ts';
@@ -34,6 +35,7 @@ import {
 } from './scenario.ts';
 import { type Reply, Voter } from './voter.ts';
 import { Wipes } from './wipes.ts';
+import { returnOwnVolume } from './wrong-volumes.ts';
 
 /** The time to notice a failed voter, and the downtime of its restart. */
 const FAILED_MS = 4000;
@@ -64,7 +66,9 @@ export class Simulation implements SimulationContext {
   readonly #durationMs: number;
   isMeasured = false;
   oldTerms: OldTerms | null = null;
+  firstElection: FirstElection | null = null;
   crashes = 0;
+  wrongVolumes = 0;
 
   constructor({ seed, hours, keep }: SimulationOptions) {
     this.scenario = createScenario(seed);
@@ -125,14 +129,16 @@ export class Simulation implements SimulationContext {
 
   sendRaft(from: Voter, message: Message): void {
     const to = this.voters.find(({ id }) => id === message.to)!;
+    if (this.firstElection?.intercept(message) === true) return;
     const passed = this.oldTerms === null ? message : this.oldTerms.filter(message, this.queue.now);
     if (passed === null) return;
     const isOther = this.queue.now < from.otherVersionUntil;
     const sent = isOther ? { ...passed, version: passed.version + 1 } : passed;
     if (message.body.kind === 'append' && this.network.losesAppend()) return;
+    const group = from.bootstrap.identity.published;
     const deliver = (): void => {
       this.hash.add(this.queue.now, message.term, to.machine.index * 8 + from.machine.index);
-      to.receive(sent);
+      to.receive(sent, group);
     };
     this.wipes.intercept(from, message, () => this.network.send(from.machine, to.machine, deliver));
   }
@@ -142,7 +148,7 @@ export class Simulation implements SimulationContext {
     this.network.send(from.machine, voter.machine, () => {
       if (voter.node === null) return;
       const { wall } = voter.machine.moment;
-      const report = { standing: voter.bootstrap.standing, term: voter.node.term };
+      const { report } = voter;
       this.network.send(voter.machine, from.machine, () => receive(wall, report));
     });
   }
@@ -249,6 +255,7 @@ export class Simulation implements SimulationContext {
   async #heal(end: number): Promise<void> {
     this.network.heal();
     this.oldTerms = null;
+    this.firstElection = null;
     for (const machine of this.machines) {
       machine.wake();
       // A pending stall would otherwise start during the calm phase.
@@ -256,6 +263,7 @@ export class Simulation implements SimulationContext {
       machine.correctWall();
     }
     for (const voter of this.voters) {
+      await returnOwnVolume(this, voter);
       voter.disk.heal();
       voter.otherVersionUntil = 0;
       const hasFailed = voter.node === null && !voter.isLost;

@@ -2,7 +2,9 @@
  * A voter's real storage on an in-memory disk. Each call runs between two events, at its simulated completion time,
  * which keeps runs deterministic. A crash can come before, during or after a call.
  */
+import { BOOTSTRAP_PERSIST } from '../../src/core/raft/cluster-bootstrap.ts';
 import type { Persist } from '../../src/core/raft/effect.ts';
+import type { GroupRecord } from '../../src/core/raft/group-identity.ts';
 import type { LogIndex } from '../../src/core/raft/log-entry.ts';
 import { type OpenedStorage, RaftStorage } from '../../src/peers/storage/raft-storage.ts';
 import type { Random } from '../core/quota/support/random.ts';
@@ -21,6 +23,7 @@ const CRASH_OPERATIONS_MAX = 6;
 
 export type DiskJob =
   | { readonly kind: 'persist'; readonly effect: Persist }
+  | { readonly kind: 'save-group'; readonly group: GroupRecord }
   | { readonly kind: 'compact'; readonly through: LogIndex };
 
 export interface DiskOwner {
@@ -102,8 +105,25 @@ export class VoterDisk {
     if (size > 0) this.#disk.flipBit(name, this.#random.between(0, size - 1));
   }
 
-  wipe(): void {
-    this.#disk = this.#newDisk();
+  /** Attaches `volume`, or an empty one, and returns the previous volume. The voter must be stopped. */
+  swap(volume = this.#newDisk()): SimulatedDisk {
+    const previous = this.#disk;
+    previous.capacityBytes = Infinity;
+    this.#disk = volume;
+    this.#plan();
+    return previous;
+  }
+
+  /** Returns this voter's volume from another founding of the group. */
+  async createForeignVolume(voters: readonly string[], term: number): Promise<SimulatedDisk> {
+    const volume = new SimulatedDisk(term);
+    const options = { clusterId: 'sim', nodeId: this.#owner.id, voters, disk: volume.attach() };
+    const { storage } = await RaftStorage.open('/voter', options);
+    await storage.saveGroup({ id: 'foreign', rejoinTerms: {} });
+    const entries = [{ index: 1, term, payload: null }];
+    await storage.persist({ ...BOOTSTRAP_PERSIST, term, entries });
+    await storage.close();
+    return volume;
   }
 
   heal(): void {
@@ -153,6 +173,7 @@ export class VoterDisk {
 
   #execute(job: DiskJob): Promise<void> {
     const storage = this.#storage!;
+    if (job.kind === 'save-group') return storage.saveGroup(job.group);
     return job.kind === 'persist' ? storage.persist(job.effect) : storage.compact(job.through);
   }
 

@@ -10,18 +10,21 @@ import {
   BOOTSTRAP_PERSIST,
   BOOTSTRAPPED_STATE,
   ClusterBootstrap,
+  type PeerReport,
 } from '../../src/core/raft/cluster-bootstrap.ts';
 import type { Effect } from '../../src/core/raft/effect.ts';
+import { type GroupRecord, NO_GROUP } from '../../src/core/raft/group-identity.ts';
 import type { Input } from '../../src/core/raft/input.ts';
 import type { NodeId, RaftEntry } from '../../src/core/raft/log-entry.ts';
 import { MESSAGE_VERSION, type Message } from '../../src/core/raft/message.ts';
 import { RAFT_LIMITS, type RaftLimits } from '../../src/core/raft/options.ts';
 import { RaftNode } from '../../src/core/raft/raft-node.ts';
-import { EMPTY_DISK } from '../../src/core/raft/restored-state.ts';
+import { EMPTY_DISK, type RestoredState } from '../../src/core/raft/restored-state.ts';
 import type { Leader } from '../../src/core/raft/role.ts';
 import { step } from '../../src/core/raft/step.ts';
 import { ClockSkew } from '../../src/peers/group/clock-skew.ts';
 import { StorageError } from '../../src/peers/storage/storage-error.ts';
+import type { SimulatedDisk } from '../support/simulated-disk.ts';
 import type { SimulationContext } from './context.ts';
 import { Timer } from './event-queue.ts';
 import { Granting } from './granting.ts';
@@ -68,6 +71,13 @@ export class Voter implements DiskOwner {
   /** The disk was replaced by an empty one, and the voter has not rejoined yet. */
   hasLostDisk = false;
   rejoins = 0;
+  /** The volume that the voter's latest rejoin has superseded. */
+  supersededVolume: SimulatedDisk | null = null;
+  /** The voter's own volume, while it runs on a wrong one. */
+  ownVolume: SimulatedDisk | null = null;
+  #lostVolume: SimulatedDisk | null = null;
+  /** False until the voter has founded or rejoined the group. */
+  #isStarted = false;
   /** The next start uses a voter list with only this voter. */
   hasWrongVoterList = false;
   bootstrap: ClusterBootstrap;
@@ -85,7 +95,7 @@ export class Voter implements DiskOwner {
     this.granting = new Granting(context, this);
     this.disk = new VoterDisk(context.queue, context.diskRandom, this);
     this.#timer = new Timer(context.queue, () => machine.run(() => this.#tick()));
-    this.bootstrap = new ClusterBootstrap([], EMPTY_DISK);
+    this.bootstrap = this.#createBootstrap([], EMPTY_DISK, NO_GROUP);
     this.skew = new ClockSkew(machine.clocks, 0);
   }
 
@@ -102,12 +112,12 @@ export class Voter implements DiskOwner {
       const options = this.#context.raftOptions(this.id, this.incarnation + 1, LIMITS);
       const voters = this.hasWrongVoterList ? [this.id] : options.voters;
       this.hasWrongVoterList = false;
-      const { restored, incarnation } = await this.disk.open(voters);
+      const { restored, group, incarnation } = await this.disk.open(voters);
       this.incarnation = incarnation;
-      this.#context.raftChecks.restored(this, restored);
+      if (this.ownVolume === null) this.#context.raftChecks.restored(this, restored);
       const { at } = this.machine.moment;
       const peers = voters.filter((id) => id !== this.id);
-      this.bootstrap = new ClusterBootstrap(peers, restored);
+      this.bootstrap = this.#createBootstrap(peers, restored, group);
       this.skew = new ClockSkew(this.machine.clocks, voters.length);
       const disk = this.bootstrap.standing === 'new' ? BOOTSTRAPPED_STATE : restored;
       const random = this.#context.machineRandom.next();
@@ -117,9 +127,22 @@ export class Voter implements DiskOwner {
     } catch (error) {
       return this.#handleStartError(error);
     }
-    if (this.bootstrap.standing !== 'new') this.#tick();
-    this.#probe(this.node);
+    this.#isStarted = this.bootstrap.standing !== 'new';
+    this.#saveGroup();
+    if (this.#isStarted) this.#tick();
+    this.#probe(this.node, new Map());
     return true;
+  }
+
+  #createBootstrap(peers: NodeId[], restored: RestoredState, group: GroupRecord): ClusterBootstrap {
+    const createGroupId = (): string => `group-${this.#context.queue.now}`;
+    return new ClusterBootstrap({ id: this.id, peers, restored, group, createGroupId });
+  }
+
+  /** The response to a probe. The voter must be running. */
+  get report(): PeerReport {
+    const { standing, identity } = this.bootstrap;
+    return { standing, term: this.node!.term, group: identity.published };
   }
 
   #handleStartError(error: unknown): boolean {
@@ -140,7 +163,9 @@ export class Voter implements DiskOwner {
   }
 
   wipe(): void {
-    this.disk.wipe();
+    const volume = this.disk.swap();
+    const hadState = this.#isStarted && !this.isCorrupted && !this.hasLostDisk;
+    if (hadState) this.#lostVolume = volume;
     this.isLost = false;
     this.isCorrupted = false;
     // With an empty disk and no peers, the process would be a new group, which nothing can detect.
@@ -149,32 +174,43 @@ export class Voter implements DiskOwner {
     this.#context.raftChecks.lost(this);
   }
 
-  /** Polls the peers' clocks and bootstrap standings. Replies to an earlier process are ignored. */
-  #probe(node: RaftNode): void {
+  /**
+   * Polls the peers' clocks and bootstrap standings. As on a real link, replies to an earlier process or an earlier probe
+   * are ignored. `answered` has the send time of each peer's latest answered probe.
+   */
+  #probe(node: RaftNode, answered: Map<NodeId, number>): void {
     if (this.node !== node) return;
     for (const peer of node.peers) {
       const sentAt = this.machine.moment.at;
       this.#context.sendProbe(this, peer, (wall, report) => {
         if (this.node !== node) return;
         this.skew.observe(peer, sentAt, wall);
-        this.bootstrap.recordPeer(peer, report);
-        this.#tryBootstrap();
+        if (sentAt < (answered.get(peer) ?? sentAt)) return;
+        answered.set(peer, sentAt);
+        const times = { sentAt, receivedAt: this.machine.moment.at };
+        const isFounding = this.bootstrap.recordPeer(peer, report, times);
+        this.#saveGroup();
+        if (isFounding) this.disk.submit({ kind: 'persist', effect: BOOTSTRAP_PERSIST });
       });
     }
-    this.#tryBootstrap();
-    this.#context.queue.after(PROBE_MS, () => this.machine.run(() => this.#probe(node)));
+    this.#context.queue.after(PROBE_MS, () => this.machine.run(() => this.#probe(node, answered)));
   }
 
-  #tryBootstrap(): void {
-    if (!this.bootstrap.canBootstrap || this.disk.pendingWrite !== null) return;
-    this.disk.submit({ kind: 'persist', effect: BOOTSTRAP_PERSIST });
+  #saveGroup(): void {
+    const group = this.bootstrap.identity.takeUnsaved();
+    if (group === null) return;
+    if (this.ownVolume !== null) violated('wrong volume', `${this.id} changed its identity`);
+    this.disk.submit({ kind: 'save-group', group });
   }
 
   onJobDone(job: DiskJob): void {
-    if (job.kind === 'compact') return;
+    if (job.kind === 'save-group') this.bootstrap.identity.recordSaved(job.group);
+    if (job.kind !== 'persist') return;
     this.#context.raftChecks.recordDurable(this, job.effect);
     if (job.effect === BOOTSTRAP_PERSIST) {
-      this.bootstrap.becomeFounder();
+      // Only a rejoin supersedes a volume.
+      this.#lostVolume = null;
+      this.#isStarted = true;
       this.#tick();
       return;
     }
@@ -187,9 +223,13 @@ export class Voter implements DiskOwner {
     await this.#context.voterFailed(this);
   }
 
-  receive(message: Message): void {
-    const { standing, rejoinTerm } = this.bootstrap;
-    if (standing === 'new' && rejoinTerm === null) return;
+  receive(message: Message, group: GroupRecord): void {
+    const { identity, rejoinTerm } = this.bootstrap;
+    if (this.node === null || !identity.admit(group)) return;
+    if (this.ownVolume !== null) {
+      violated('wrong volume', `${this.id} accepted a message from ${message.from}`);
+    }
+    if (!this.#isStarted && rejoinTerm === null) return;
     const isOther = this.#context.queue.now < this.otherVersionUntil;
     // A voter on another version sees the current version as unknown.
     const version =
@@ -238,10 +278,14 @@ export class Voter implements DiskOwner {
     const { raftChecks } = this.#context;
     raftChecks.before(this, input);
     const effects = step(node, input, this.machine.moment.at);
-    raftChecks.after(this, node, input, effects);
+    // The checks follow the voter's own volume. On a wrong one, the voter only asks for pre-votes.
+    if (this.ownVolume === null) raftChecks.after(this, node, input, effects);
     for (const effect of effects) this.#applyEffect(effect);
     this.bootstrap.recordProgress(node.term, node.snapshot !== null);
+    this.#isStarted ||= this.bootstrap.standing === 'member';
     if (this.hasLostDisk && this.bootstrap.standing === 'member') {
+      this.supersededVolume = this.#lostVolume;
+      this.#lostVolume = null;
       this.hasLostDisk = false;
       this.rejoins += 1;
     }

@@ -12,9 +12,10 @@ const REJOIN_STAGES: readonly MessageBody['kind'][] = ['rejoin', 'snapshot-reply
 /** A majority must keep its disks, or no leader could be elected. */
 export function canDamageDisk({ voters }: Simulation, voter: Voter | undefined): voter is Voter {
   const damaged = voters.filter(
-    (other) => other === voter || other.isCorrupted || other.hasLostDisk,
+    (other) =>
+      other === voter || other.isCorrupted || other.hasLostDisk || other.ownVolume !== null,
   );
-  return voter !== undefined && damaged.length <= voters.length >> 1;
+  return voter?.ownVolume === null && damaged.length <= voters.length >> 1;
 }
 
 export class Wipes {

@@ -66,8 +66,9 @@ function formatScan(scan: DirectoryScan, locks: VoterFiles['locks']): string[] {
   const { identity, term, vote, entries, torn, warnings, problems } = scan;
   const lines: string[] = [];
   if (identity !== null) {
-    const { clusterId, nodeId, starts, format } = identity;
+    const { clusterId, nodeId, starts, format, group } = identity;
     lines.push(`voter ${quote(nodeId)} of cluster ${quote(clusterId)}`);
+    if (group.id !== null) lines.push(`group: ${quote(group.id)}`);
     lines.push(`times started: ${starts}, storage format: ${format}`);
   }
   for (const [name, holder] of locks) lines.push(`locked by ${name}: ${holder}`);

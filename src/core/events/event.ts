@@ -51,6 +51,8 @@ export interface NewEvent {
    * written to the stream.
    */
   readonly term?: number;
+  /** The quota group that `term` belongs to. A reset group has a new ID, and counts its terms from the start. */
+  readonly groupId?: string | null;
 }
 
 export interface NewAuditEvent extends NewEvent {

@@ -8,8 +8,12 @@
  *
  * A founder has persisted term 1. The first election is in term 2, and starts only after every voter has become a
  * founder. A voter that is new after that election must therefore have lost its disk.
+ *
+ * The *first voter*, whose ID sorts first, creates the group's ID, and the others copy it (see GroupIdentity).
  */
+import type { MonotonicMs } from '../time.ts';
 import type { Persist } from './effect.ts';
+import { GroupIdentity, type GroupRecord, getRejoinTerm, NO_GROUP } from './group-identity.ts';
 import type { NodeId, Term } from './log-entry.ts';
 import { EMPTY_DISK, type RestoredState } from './restored-state.ts';
 
@@ -37,11 +41,33 @@ export interface PeerReport {
   readonly standing: Standing;
   /** Null from a version that cannot restore a lost disk. */
   readonly term: Term | null;
+  /** Null from a version without group IDs. */
+  readonly group: GroupRecord | null;
 }
+
+/** When a probe was sent and when its response arrived, on the prober's clock. */
+export interface ProbeTimes {
+  readonly sentAt: MonotonicMs;
+  readonly receivedAt: MonotonicMs;
+}
+
+export interface BootstrapOptions {
+  readonly id: NodeId;
+  /** The other voters. */
+  readonly peers: readonly NodeId[];
+  readonly restored: RestoredState;
+  readonly group: GroupRecord;
+  readonly createGroupId: () => string;
+}
+
+/** Why a voter does not use its data directory. */
+export type DirectoryRefusal =
+  | { readonly kind: 'superseded' }
+  | { readonly kind: 'other-group'; readonly peers: readonly NodeId[] };
 
 /** Why a voter that lost its disk cannot rejoin yet, and the peers that are the cause. */
 export interface RejoinObstacle {
-  readonly kind: 'majority-lost' | 'unreachable' | 'old-version';
+  readonly kind: 'majority-lost' | 'unreachable' | 'old-version' | 'wrong-directory';
   readonly peers: readonly NodeId[];
 }
 
@@ -52,37 +78,39 @@ export interface RejoinObstacle {
 const REJOIN_TERM_GAP = 2;
 
 export class ClusterBootstrap {
+  readonly identity: GroupIdentity;
+  readonly #id: NodeId;
   readonly #peers: readonly NodeId[];
-  readonly #reports = new Map<NodeId, PeerReport>();
+  readonly #createGroupId: () => string;
+  readonly #reports = new Map<NodeId, PeerReport & ProbeTimes>();
   #standing: Standing;
   #rejoinTerm: Term | null = null;
-  /** Once the caller may be writing BOOTSTRAP_PERSIST, the voter must not rejoin as well. */
-  #isFounding = false;
+  /** When every peer had first reported that it is not a member. Infinity until then. */
+  #firstRoundAt: MonotonicMs = Infinity;
 
-  /** `peers` lists the other voters. The second argument is the state restored at startup. */
-  constructor(peers: readonly NodeId[], { term, vote, snapshot, entries }: RestoredState) {
+  constructor({ id, peers, restored, group, createGroupId }: BootstrapOptions) {
+    const { term, vote, snapshot, entries } = restored;
+    this.identity = new GroupIdentity(id, group, term);
+    this.#id = id;
     this.#peers = peers;
+    this.#createGroupId = createGroupId;
     const isEmpty = vote === null && snapshot === null && entries.length === 0;
     const isFounder = isEmpty && term <= BOOTSTRAP_PERSIST.term;
     if (peers.length === 0 || !isFounder) this.#standing = 'member';
     else this.#standing = term === 0 ? 'new' : 'founder';
+    if (peers.length === 0) this.#updateGroupId();
   }
 
   get standing(): Standing {
     return this.#standing;
   }
 
-  /** True once every peer is new or a founder. The caller then writes BOOTSTRAP_PERSIST and calls `becomeFounder`. */
-  get canBootstrap(): boolean {
-    const arePeersNew = this.#peers.every(
-      (peer) => (this.#reports.get(peer)?.standing ?? 'member') !== 'member',
-    );
-    return this.#standing === 'new' && arePeersNew;
-  }
-
   get canCampaign(): boolean {
+    if (this.identity.isSuperseded) return false;
     if (this.#standing !== 'founder') return this.#standing === 'member';
-    const standings = this.#peers.map((peer) => this.#reports.get(peer)?.standing ?? 'new');
+    const standings = this.#peers.map((peer) =>
+      this.hasWrongDirectory(peer) ? 'new' : (this.#reports.get(peer)?.standing ?? 'new'),
+    );
     return standings.includes('member') || !standings.includes('new');
   }
 
@@ -91,12 +119,39 @@ export class ClusterBootstrap {
    */
   get existingMember(): NodeId | null {
     if (this.#standing !== 'new') return null;
-    return this.#peers.find((peer) => this.#reports.get(peer)?.standing === 'member') ?? null;
+    return this.#listPeers(({ standing }) => standing === 'member')[0] ?? null;
   }
 
-  /** The lowest term in which this voter may participate again. Null unless it is rejoining. */
+  /**
+   * The lowest term in which this voter may participate again. Null unless it is rejoining and every voter has stored
+   * that term, so that any of them can later expose the previous directory.
+   */
   get rejoinTerm(): Term | null {
-    return this.#standing === 'new' && !this.#isFounding ? this.#rejoinTerm : null;
+    const term = this.#rejoinTerm;
+    if (this.#standing !== 'new' || term === null) return null;
+    const { published } = this.identity;
+    const records = [published, ...[...this.#reports.values()].map(({ group }) => group)];
+    const isStored = (record: GroupRecord | null): boolean =>
+      record === null || (record.id === published.id && getRejoinTerm(record, this.#id) >= term);
+    return published.id === null || records.every(isStored) ? term : null;
+  }
+
+  /** A voter that is outnumbered by another group resumes if enough voters of its own group return. */
+  get refusal(): DirectoryRefusal | null {
+    if (this.identity.isSuperseded) return { kind: 'superseded' };
+    if (this.#standing === 'new') return null;
+    const peers = this.#listPeers((report) => this.#isOtherGroup(report));
+    const joined = this.#listPeers(({ standing }) => standing !== 'new');
+    const hasMajority = (joined.length - peers.length) * 2 >= this.#peers.length;
+    return peers.length === 0 || hasMajority ? null : { kind: 'other-group', peers };
+  }
+
+  /** Whether the peer last reported a directory of another group, or a superseded one. */
+  hasWrongDirectory(peer: NodeId): boolean {
+    const report = this.#reports.get(peer);
+    if (report === undefined || report.standing === 'new') return false;
+    const isSuperseded = (report.term ?? Infinity) < getRejoinTerm(this.identity.current, peer);
+    return isSuperseded || this.#isOtherGroup(report);
   }
 
   /** `disconnected` lists peers whose reports may be outdated. */
@@ -105,29 +160,110 @@ export class ClusterBootstrap {
       (peer) => !this.#reports.has(peer) || disconnected.includes(peer),
     );
     if (unreachable.length > 0) return { kind: 'unreachable', peers: unreachable };
-    const empty = this.#peers.filter((peer) => this.#reports.get(peer)?.standing === 'new');
+    const wrong =
+      this.#listGroupIds().length > 1
+        ? this.#listPeers(({ standing }) => standing !== 'new')
+        : this.#peers.filter((peer) => this.hasWrongDirectory(peer));
+    if (wrong.length > 0) return { kind: 'wrong-directory', peers: wrong };
+    const empty = this.#listPeers(({ standing }) => standing === 'new');
     if (empty.length * 2 >= this.#peers.length) return { kind: 'majority-lost', peers: empty };
-    const old = this.#peers.filter((peer) => this.#reports.get(peer)?.term === null);
+    const old = this.#listPeers(({ term }) => term === null);
     return old.length > 0 ? { kind: 'old-version', peers: old } : null;
   }
 
-  /** `report` must come from a response to this process, not to an earlier run of this voter. */
-  recordPeer(peer: NodeId, report: PeerReport): void {
-    this.#reports.set(peer, report);
-    this.#isFounding ||= this.canBootstrap;
-    if (this.existingMember === null || this.findRejoinObstacle() !== null) return;
-    const terms = [...this.#reports.values()].map(({ term }) => term ?? 0);
-    // The term is chosen once, or the elections that it causes would keep raising it.
-    this.#rejoinTerm ??= Math.max(...terms) + REJOIN_TERM_GAP;
-  }
-
-  becomeFounder(): void {
-    this.#standing = 'founder';
+  /**
+   * `report` must come from a response to this process, not to an earlier run of this voter. Returns true if this voter
+   * has just become a founder. The caller then saves the identity, writes BOOTSTRAP_PERSIST, and starts the Raft node.
+   */
+  recordPeer(peer: NodeId, report: PeerReport, times: ProbeTimes): boolean {
+    const previous = this.#reports.get(peer)?.standing ?? 'new';
+    this.#reports.set(peer, { ...report, ...times });
+    const hasLostDisk = report.standing === 'new' && previous !== 'new';
+    if (hasLostDisk || report.standing === 'member') this.#firstRoundAt = Infinity;
+    if (this.#tryFounding(report, times.receivedAt)) return true;
+    // Compare first, because a superseded directory must stay unchanged.
+    this.identity.admit(report.group ?? NO_GROUP);
+    if (this.identity.isSuperseded) return false;
+    this.#updateGroupId();
+    this.#copyRejoinTerms();
+    this.#chooseRejoinTerm();
+    return false;
   }
 
   /** Call after each Raft step. A term above 1 means that elections have started. A durable snapshot ends a rejoin. */
   recordProgress(term: Term, hasSnapshot: boolean): void {
     const hasSeenElection = this.#standing === 'founder' && term > BOOTSTRAP_PERSIST.term;
     if (hasSeenElection || hasSnapshot) this.#standing = 'member';
+  }
+
+  /**
+   * Founding takes two rounds of probes that find no member. One round could miss an election in which this voter's lost
+   * disk voted: the other voters answer before they vote, and the winner answers after it has lost its disk too.
+   */
+  #tryFounding(latest: PeerReport, now: MonotonicMs): boolean {
+    const nonMembers = this.#listPeers(({ standing }) => standing !== 'member');
+    if (this.#standing !== 'new' || nonMembers.length < this.#peers.length) return false;
+    this.#firstRoundAt = Math.min(this.#firstRoundAt, now);
+    if (this.#listPeers(({ sentAt }) => sentAt <= this.#firstRoundAt).length > 0) return false;
+    const [id = null, ...otherIds] = this.#listGroupIds();
+    const createsId = id === null && this.#isFirstVoter;
+    // An older report may name an ID that was lost with its founder's disk, and that the first voter has replaced.
+    if (otherIds.length > 0 || !(createsId || latest.standing === 'founder')) return false;
+    this.identity.join(createsId ? this.#createGroupId() : id);
+    this.#standing = 'founder';
+    return true;
+  }
+
+  /** A new voter follows its peers. Any other voter keeps its ID, or gets one after an upgrade. */
+  #updateGroupId(): void {
+    const isNew = this.#standing === 'new';
+    if (!isNew && this.identity.current.id !== null) return;
+    const [id, ...otherIds] = this.#listGroupIds();
+    if (id === undefined) {
+      const hasAllReports = this.#reports.size === this.#peers.length;
+      if (!isNew && this.#isFirstVoter && hasAllReports) this.identity.join(this.#createGroupId());
+    } else if (otherIds.length === 0 && id !== this.identity.current.id) {
+      this.identity.join(id);
+      this.#rejoinTerm = null;
+    }
+  }
+
+  #copyRejoinTerms(): void {
+    for (const { group } of this.#reports.values()) {
+      if (group?.id !== this.identity.current.id) continue;
+      for (const voter of [this.#id, ...this.#peers])
+        this.identity.recordRejoin(voter, getRejoinTerm(group, voter));
+    }
+  }
+
+  #chooseRejoinTerm(): void {
+    if (this.existingMember === null || this.findRejoinObstacle() !== null) return;
+    const terms = [...this.#reports.values()].map(({ term }) => term ?? 0);
+    // The term is chosen once, or the elections that it causes would keep raising it.
+    const chosen = this.#rejoinTerm ?? Math.max(...terms) + REJOIN_TERM_GAP;
+    // An interrupted rejoin may have announced a higher term.
+    this.#rejoinTerm = Math.max(chosen, getRejoinTerm(this.identity.current, this.#id));
+    this.identity.recordRejoin(this.#id, this.#rejoinTerm);
+  }
+
+  get #isFirstVoter(): boolean {
+    return this.#peers.every((peer) => this.#id < peer);
+  }
+
+  #isOtherGroup({ standing, group }: PeerReport): boolean {
+    return standing !== 'new' && this.identity.isOtherGroup(group ?? NO_GROUP);
+  }
+
+  /** Lists the distinct IDs of the groups that the peers belong to. A new voter belongs to none. */
+  #listGroupIds(): string[] {
+    const joined = [...this.#reports.values()].filter(({ standing }) => standing !== 'new');
+    return [...new Set(joined.flatMap(({ group }) => group?.id ?? []))];
+  }
+
+  #listPeers(matches: (report: PeerReport & ProbeTimes) => boolean): NodeId[] {
+    return this.#peers.filter((peer) => {
+      const report = this.#reports.get(peer);
+      return report !== undefined && matches(report);
+    });
   }
 }

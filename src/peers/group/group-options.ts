@@ -57,6 +57,10 @@ export type GroupEvent =
   /** This voter has lost its data: its directory is empty, but the group already exists. */
   | { readonly kind: 'disk-lost'; readonly error: Error }
   | { readonly kind: 'voter-rejoined' }
+  /** This voter's directory belongs to another group or is superseded. */
+  | { readonly kind: 'directory-refused'; readonly error: Error }
+  /** All voters had empty directories. `groupId` is null if a voter of an older version founded the group first. */
+  | { readonly kind: 'group-founded'; readonly groupId: string | null }
   /** This voter's directory is empty, and it cannot join or rejoin the group yet. */
   | { readonly kind: 'voter-waiting'; readonly reason: string }
   | { readonly kind: 'storage-opened'; readonly isNew: boolean; readonly incarnation: number }

@@ -1,4 +1,4 @@
-/** Tells operators why a voter with an empty disk does not vote yet, and what to do about it. */
+/** Tells operators why a voter with an empty or wrong data directory does not vote, and what to do about it. */
 import type { ClusterBootstrap, RejoinObstacle } from '../../core/raft/cluster-bootstrap.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { MonotonicMs } from '../../core/time.ts';
@@ -8,6 +8,8 @@ import type { GroupEvent } from './group-options.ts';
 
 /** Every join passes through brief waits, so a reason is logged only once it has lasted this long. */
 const LOG_DELAY_MS = 3000;
+
+const WRONG_VOLUME_ADVICE = 'See docs/guides/global-quotas.md#recover-from-a-wrong-volume';
 
 export const NOT_JOINED: string =
   'the quota voter has not joined the group: every voter must be running, with the same QUOTA_PEERS';
@@ -25,15 +27,17 @@ export class JoinStatus {
     this.#onEvent = onEvent;
   }
 
-  /** Set from the moment that a peer proves the loss of this voter's disk until the voter is back. */
-  get lostDisk(): Error | null {
-    return this.#bootstrap.standing === 'new' ? this.#lostDisk : null;
+  /** Set from the moment that a peer proves the loss of this voter's disk until the voter is back, and while the voter refuses its directory. */
+  get failure(): Error | null {
+    if (this.#bootstrap.standing === 'new') return this.#lostDisk;
+    const reason = this.whyWaiting;
+    return reason === null ? null : new Error(reason);
   }
 
-  /** Null once the voter has joined. */
+  /** Null while the voter participates. */
   get whyWaiting(): string | null {
     const bootstrap = this.#bootstrap;
-    if (bootstrap.standing !== 'new') return null;
+    if (bootstrap.standing !== 'new') return describeRefusal(bootstrap);
     if (bootstrap.existingMember === null) return NOT_JOINED;
     const obstacle = bootstrap.findRejoinObstacle(this.#disconnected);
     return `the quota voter has not rejoined: its data directory is empty, and ${describeObstacle(obstacle)}`;
@@ -58,8 +62,18 @@ export class JoinStatus {
     this.#lastReason = reason;
     if (reason === null || now < this.#logAt) return;
     this.#logAt = Infinity;
-    this.#onEvent({ kind: 'voter-waiting', reason });
+    if (standing === 'new') this.#onEvent({ kind: 'voter-waiting', reason });
+    else this.#onEvent({ kind: 'directory-refused', error: new Error(reason) });
   }
+}
+
+function describeRefusal({ refusal, identity }: ClusterBootstrap): string | null {
+  if (refusal === null) return null;
+  const cause =
+    refusal.kind === 'superseded'
+      ? 'the voter has since rejoined with another directory, so this one lacks votes and usage. Attach the newer volume, or start the voter with an empty directory'
+      : `the directory belongs to group ${identity.current.id}, and those of ${formatVoterList(refusal.peers)} do not. Give all voters the volumes of one group, or start this voter with an empty directory to join the others`;
+  return `the quota voter refuses its data directory: ${cause}. ${WRONG_VOLUME_ADVICE}`;
 }
 
 function describeObstacle(obstacle: RejoinObstacle | null): string {
@@ -72,6 +86,8 @@ function describeObstacle(obstacle: RejoinObstacle | null): string {
       return `it needs a response from every other voter. Start or reconnect ${peers}`;
     case 'old-version':
       return `rejoining needs Weir 0.6.0 or later on every voter. Upgrade ${peers}`;
+    case 'wrong-directory':
+      return `another voter has a directory that is superseded or belongs to another group. Check ${peers}. ${WRONG_VOLUME_ADVICE}`;
     case 'majority-lost':
       return `a majority has lost its data (also ${peers}). Reattach the original volumes, never backups, or ${RESET_GROUP_ADVICE}`;
   }

@@ -159,7 +159,7 @@ export class QuotaGroup {
       isVoter: isVoter(this.#options),
       voters: this.#options.voters.length,
       raft,
-      failure: this.#voterFailure ?? this.#voterRole?.joinStatus.lostDisk ?? null,
+      failure: this.#voterFailure ?? this.#voterRole?.joinStatus.failure ?? null,
       connectedPeers: this.#voterRole?.connectedPeers ?? 0,
       leader: raft?.leader ?? this.lessee.leader,
       health: this.#computeHealth(),
@@ -176,6 +176,11 @@ export class QuotaGroup {
     const failure = this.#voterFailure;
     if (failure) return `the quota voter is not running: ${failure.message}`;
     return this.#voterRole === null ? NOT_JOINED : this.#voterRole.joinStatus.whyWaiting;
+  }
+
+  /** The random ID that the group got when it was founded or upgraded. Null on a non-voter. */
+  get groupId(): string | null {
+    return this.#voterRole?.groupId ?? null;
   }
 
   /** This voter's applied ledger, or null on a non-voter. */

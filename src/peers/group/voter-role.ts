@@ -3,9 +3,11 @@
  * leases. `standing` is the voter's bootstrap phase: `new`, `founder` or `member` (see ClusterBootstrap).
  */
 
+import { randomUUID } from 'node:crypto';
 import { create } from '@bufbuild/protobuf';
 import { COMMAND_KIND_COUNT } from '../../core/quota/command-codec.ts';
 import { BOOTSTRAPPED_STATE, ClusterBootstrap } from '../../core/raft/cluster-bootstrap.ts';
+import { type GroupRecord, NO_GROUP } from '../../core/raft/group-identity.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { Message } from '../../core/raft/message.ts';
 import { RAFT_LIMITS, type RaftOptions } from '../../core/raft/options.ts';
@@ -13,7 +15,7 @@ import { EMPTY_DISK, type RestoredState } from '../../core/raft/restored-state.t
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { CallerSchema, type ExchangeResponse } from '../../gen/weir/peer/v1/peer_pb.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
-import { decodeStanding, type PeerTime } from '../messages/wire-values.ts';
+import { decodeGroup, decodeStanding, type PeerTime } from '../messages/wire-values.ts';
 import { RaftStorage } from '../storage/raft-storage.ts';
 import { StorageError } from '../storage/storage-error.ts';
 import { PeerLink } from '../transport/peer-link.ts';
@@ -44,6 +46,7 @@ export interface VoterRoleDependencies {
 interface OpenedDisk {
   readonly disk: VoterDisk;
   readonly restored: RestoredState;
+  readonly group: GroupRecord;
   readonly incarnation: number;
 }
 
@@ -61,7 +64,6 @@ export class VoterRole implements LocalVoter {
   readonly #server: PeerServer | null;
   readonly #divergence = new DivergenceDetector();
   readonly #bootstrap: ClusterBootstrap;
-  #isBootstrapping = false;
 
   /**
    * Resolves to null if the disk is unusable, after emitting `voter-failed`. Rejects if the peer port cannot be bound
@@ -76,8 +78,8 @@ export class VoterRole implements LocalVoter {
       await role.voter.close();
       throw error;
     }
-    if (role.#bootstrap.standing === 'new') role.#tryBootstrap();
-    else role.voter.start();
+    role.#saveGroup();
+    if (role.#bootstrap.standing !== 'new') role.voter.start();
     return role;
   }
 
@@ -102,7 +104,13 @@ export class VoterRole implements LocalVoter {
     this.#links = new Map(
       [...channels.values()].map((channel) => this.#createLink(channel, opened)),
     );
-    this.#bootstrap = new ClusterBootstrap([...channels.keys()], opened.restored);
+    this.#bootstrap = new ClusterBootstrap({
+      id: nodeId,
+      peers: [...channels.keys()],
+      restored: opened.restored,
+      group: opened.group,
+      createGroupId: randomUUID,
+    });
     this.joinStatus = new JoinStatus(this.#bootstrap, onEvent);
     this.voter = new Voter({
       options: buildRaftOptions(options, opened.incarnation),
@@ -126,11 +134,20 @@ export class VoterRole implements LocalVoter {
       onEvent,
     });
     this.#server = this.#createServer();
+    if (options.voters.length === 1 && opened.restored.term === 0)
+      onEvent({ kind: 'group-founded', groupId: this.groupId });
   }
 
-  /** Number of other voters with an open stream. */
+  /** Number of other voters with an open stream, except those on a wrong data directory. */
   get connectedPeers(): number {
-    return [...this.#links.values()].filter(({ isConnected }) => isConnected).length;
+    return [...this.#links.values()].filter(
+      ({ id, isConnected }) => isConnected && !this.#bootstrap.hasWrongDirectory(id),
+    ).length;
+  }
+
+  /** Null until the voter has founded or joined a group that has an ID. */
+  get groupId(): string | null {
+    return this.#bootstrap.identity.current.id;
   }
 
   /** See PeerServer.reloadTls. */
@@ -165,6 +182,7 @@ export class VoterRole implements LocalVoter {
       ownId: nodeId,
       standing: () => this.#bootstrap.standing,
       term: () => this.voter.status.term,
+      group: () => this.#bootstrap.identity.published,
       names: peerNames,
       endpoints: new Map([...channels].map(([id, { endpoint }]) => [id, endpoint])),
       monotonic: clocks.monotonic,
@@ -172,7 +190,7 @@ export class VoterRole implements LocalVoter {
       counts,
       time,
       handlers: {
-        onMessage: (message) => this.#receive(message),
+        onMessage: (message, group) => this.#receive(message, group),
         onCheckpoint: (from, checkpoint) => this.#compareCheckpoint(from, checkpoint),
         lease,
         spend,
@@ -193,6 +211,7 @@ export class VoterRole implements LocalVoter {
       counts,
       time,
       probeTimeoutMs: Math.max(PROBE_TIMEOUT_MS_MIN, electionTimeoutMs * PROBE_TIMEOUT_FACTOR),
+      group: () => this.#bootstrap.identity.published,
       checkpoint: () => this.voter.checkpoint,
       onConnected: () => onEvent({ kind: 'peer-found', id }),
       onProbeResponse: (sentAt, response) => this.#handleProbeResponse(id, sentAt, response),
@@ -204,28 +223,49 @@ export class VoterRole implements LocalVoter {
   #handleProbeResponse(
     from: NodeId,
     sentAt: MonotonicMs,
-    { wallMs, standing, term }: ExchangeResponse,
+    { wallMs, standing, term, group }: ExchangeResponse,
   ): void {
-    this.#deps.skew.observe(from, sentAt, wallMs);
-    this.#bootstrap.recordPeer(from, {
+    const { skew, options } = this.#deps;
+    skew.observe(from, sentAt, wallMs);
+    const report = {
       standing: decodeStanding(standing),
       term: term === undefined ? null : Number(term),
-    });
-    this.#tryBootstrap();
+      group: group === undefined ? null : decodeGroup(group),
+    };
+    const times = { sentAt, receivedAt: options.clocks.monotonic() };
+    if (this.#bootstrap.recordPeer(from, report, times)) {
+      options.onEvent({ kind: 'group-founded', groupId: this.groupId });
+      this.#saveGroup(() => this.voter.bootstrap());
+    } else this.#saveGroup();
     this.#updateJoinStatus();
   }
 
-  #receive(message: Message): void {
-    const { rejoinTerm } = this.#bootstrap;
+  /** Calls `onSaved` immediately if the group record has not changed. */
+  #saveGroup(onSaved?: () => void): void {
+    const { identity } = this.#bootstrap;
+    const record = identity.takeUnsaved();
+    if (record === null) {
+      onSaved?.();
+      return;
+    }
+    this.voter.saveGroup(record, () => {
+      identity.recordSaved(record);
+      onSaved?.();
+    });
+  }
+
+  #receive(message: Message, senderGroup: GroupRecord): void {
+    const { identity, rejoinTerm } = this.#bootstrap;
+    if (!identity.admit(senderGroup)) return;
     if (rejoinTerm === null) this.voter.receive(message);
     else this.voter.receiveWhileRejoining(message, rejoinTerm);
   }
 
   #handleStep(): void {
     const { term, snapshotIndex } = this.voter.status;
-    const wasRejoining = this.#bootstrap.rejoinTerm !== null;
+    const { standing: before } = this.#bootstrap;
     this.#bootstrap.recordProgress(term, snapshotIndex > 0);
-    if (wasRejoining && this.#bootstrap.standing === 'member') this.voter.start();
+    if (before === 'new' && this.#bootstrap.standing === 'member') this.voter.start();
     this.granting.update();
   }
 
@@ -236,13 +276,8 @@ export class VoterRole implements LocalVoter {
     this.joinStatus.update(this.#deps.options.clocks.monotonic(), disconnected);
   }
 
-  #tryBootstrap(): void {
-    if (this.#isBootstrapping || !this.#bootstrap.canBootstrap) return;
-    this.#isBootstrapping = true;
-    this.voter.bootstrap(() => this.#bootstrap.becomeFounder());
-  }
-
   #compareCheckpoint(from: NodeId, remote: Checkpoint): void {
+    if (this.#bootstrap.refusal !== null || this.#bootstrap.hasWrongDirectory(from)) return;
     if (!this.#divergence.detect(this.voter.checkpoint, from, remote)) return;
     this.#deps.counts.divergences += 1;
     this.#deps.options.onEvent({ kind: 'diverged', id: from, index: remote.index });
@@ -256,13 +291,13 @@ async function openDisk(options: GroupOptions): Promise<OpenedDisk> {
     if (options.voters.length > 0)
       throw new Error('cannot start the voter: a voter with peers needs a data directory');
     const incarnation = Math.floor(clocks.wall());
-    return { disk: VOLATILE_DISK, restored: EMPTY_DISK, incarnation };
+    return { disk: VOLATILE_DISK, restored: EMPTY_DISK, group: NO_GROUP, incarnation };
   }
   const opened = await RaftStorage.open(directory, { clusterId, nodeId, voters });
-  const { storage, restored, incarnation, isNew, notes } = opened;
+  const { storage, restored, group, incarnation, isNew, notes } = opened;
   for (const note of notes) onEvent({ kind: 'storage-note', note });
   onEvent({ kind: 'storage-opened', isNew, incarnation });
-  return { disk: storage, restored, incarnation };
+  return { disk: storage, restored, group, incarnation };
 }
 
 function buildRaftOptions(options: GroupOptions, incarnation: number): RaftOptions {

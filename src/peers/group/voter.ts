@@ -15,6 +15,7 @@ import { Ledger } from '../../core/quota/ledger.ts';
 import { decodeLedger, encodeLedger, hashLedger } from '../../core/quota/ledger-codec.ts';
 import { BOOTSTRAP_PERSIST } from '../../core/raft/cluster-bootstrap.ts';
 import type { Dropped, Effect, Persist, Rejected, RoleChanged } from '../../core/raft/effect.ts';
+import type { GroupRecord } from '../../core/raft/group-identity.ts';
 import type { Input } from '../../core/raft/input.ts';
 import {
   computeEntryBytes,
@@ -70,6 +71,7 @@ export interface VoterDisk {
   /** Resolves once the data is durable. Calls do not overlap. */
   persist(effect: Persist): Promise<void>;
   compact(through: LogIndex): Promise<void>;
+  saveGroup(group: GroupRecord): Promise<void>;
   /** Never rejects. */
   close(): Promise<void>;
 }
@@ -81,6 +83,7 @@ export interface VoterDisk {
 export const VOLATILE_DISK: VoterDisk = {
   persist: () => Promise.resolve(),
   compact: () => Promise.resolve(),
+  saveGroup: () => Promise.resolve(),
   close: () => Promise.resolve(),
 };
 
@@ -135,11 +138,14 @@ export class Voter {
   }
 
   /** Starts as a founding member of a new group. See ClusterBootstrap. */
-  bootstrap(onBootstrapped: () => void): void {
-    this.#afterDiskWrite(this.#deps.disk.persist(BOOTSTRAP_PERSIST), () => {
-      onBootstrapped();
-      this.start();
-    });
+  bootstrap(): void {
+    if (this.#isStopped) return;
+    this.#afterDiskWrite(this.#deps.disk.persist(BOOTSTRAP_PERSIST), () => this.start());
+  }
+
+  /** Calls `onSaved` once the record is durable. A failed write stops the voter. */
+  saveGroup(group: GroupRecord, onSaved: () => void): void {
+    this.#afterDiskWrite(this.#deps.disk.saveGroup(group), onSaved);
   }
 
   receive(message: Message): void {

@@ -1,14 +1,17 @@
 /**
- * Converts the values that several peer messages share: integers, hybrid logical clock times, and a voter's bootstrap
- * phase, which the protocol calls its standing.
+ * Converts the values that several peer messages share: integers, hybrid logical clock times, group records, and a
+ * voter's bootstrap phase, which the protocol calls its standing.
  */
 import { create } from '@bufbuild/protobuf';
 import type { HybridClock } from '../../core/hlc/hybrid-clock.ts';
 import type { Standing } from '../../core/raft/cluster-bootstrap.ts';
+import type { GroupRecord } from '../../core/raft/group-identity.ts';
 import type { WallMs } from '../../core/time.ts';
 import {
+  GroupRecordSchema,
   type HybridTime,
   HybridTimeSchema,
+  type GroupRecord as WireGroupRecord,
   Standing as WireStanding,
 } from '../../gen/weir/peer/v1/peer_pb.ts';
 import type { PeerCounts } from '../group/peer-counts.ts';
@@ -79,6 +82,16 @@ export class PeerTime {
     const received = this.#clock.receive({ wallMs, counter }, this.#wall());
     if (received.kind !== 'accepted') this.#counts.rejectedTimestamps += 1;
   }
+}
+
+export function encodeGroup({ id, rejoinTerms }: GroupRecord): WireGroupRecord {
+  const terms = Object.entries(rejoinTerms).map(([voter, term]) => [voter, BigInt(term)] as const);
+  return create(GroupRecordSchema, { id: id ?? '', rejoinTerms: Object.fromEntries(terms) });
+}
+
+export function decodeGroup({ id, rejoinTerms }: WireGroupRecord): GroupRecord {
+  const terms = Object.entries(rejoinTerms).map(([voter, term]) => [voter, Number(term)] as const);
+  return { id: id === '' ? null : id, rejoinTerms: Object.fromEntries(terms) };
 }
 
 export function encodeStanding(standing: Standing): WireStanding {

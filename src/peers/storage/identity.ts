@@ -5,6 +5,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { getErrorMessage, type Invalid } from '../../core/error-text.ts';
+import { type GroupRecord, NO_GROUP } from '../../core/raft/group-identity.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
 
 /** The format version of the whole directory. Any other version is rejected. */
@@ -18,15 +19,19 @@ export interface Identity {
   readonly starts: number;
   /** The sorted IDs of all voters. Null if an older version of Weir wrote the file. */
   readonly voters: readonly NodeId[] | null;
+  /** Older versions drop this field, and the voter copies it from its peers again after the next upgrade. */
+  readonly group: GroupRecord;
 }
 
 export function encodeIdentity(identity: Identity): Uint8Array {
-  const { format, clusterId, nodeId, starts, voters } = identity;
-  // `voters` has a separate checksum, so that older versions can still read the other fields.
+  const { format, clusterId, nodeId, starts, voters, group } = identity;
+  // `voters` and `group` have separate checksums, so that older versions can still read the other fields.
   const checksum = computeChecksum(identity);
   const voterFields =
-    voters === null ? {} : { voters, votersChecksum: computeVotersChecksum(voters) };
-  const fields = { format, clusterId, nodeId, starts, checksum, ...voterFields };
+    voters === null ? {} : { voters, votersChecksum: computeFieldChecksum(voters) };
+  const groupFields =
+    group.id === null ? {} : { group, groupChecksum: computeFieldChecksum(group) };
+  const fields = { format, clusterId, nodeId, starts, checksum, ...voterFields, ...groupFields };
   return new TextEncoder().encode(`${JSON.stringify(fields, null, 2)}\n`);
 }
 
@@ -37,7 +42,7 @@ export function decodeIdentity(file: Uint8Array): Identity | Invalid {
   } catch (error) {
     return { problem: getErrorMessage(error) };
   }
-  const { format, clusterId, nodeId, starts, checksum, voters = null } = fields ?? {};
+  const { format, clusterId, nodeId, starts, checksum, voters = null, group = null } = fields ?? {};
   if (typeof format !== 'number') return { problem: 'the format field is missing' };
   if (format !== FORMAT_VERSION)
     return {
@@ -46,17 +51,25 @@ export function decodeIdentity(file: Uint8Array): Identity | Invalid {
   if (typeof clusterId !== 'string' || typeof nodeId !== 'string' || typeof starts !== 'number') {
     return { problem: 'clusterId, nodeId or starts is missing' };
   }
-  const identity = { format, clusterId, nodeId, starts, voters: voters as Identity['voters'] };
+  const identity = {
+    format,
+    clusterId,
+    nodeId,
+    starts,
+    voters: voters as Identity['voters'],
+    group: (group as GroupRecord | null) ?? NO_GROUP,
+  };
   const isIntact =
     checksum === computeChecksum(identity) &&
-    (voters === null || fields?.['votersChecksum'] === computeVotersChecksum(voters));
+    (voters === null || fields?.['votersChecksum'] === computeFieldChecksum(voters)) &&
+    (group === null || fields?.['groupChecksum'] === computeFieldChecksum(group));
   return isIntact ? identity : { problem: 'checksum mismatch: the file was edited or is corrupt' };
 }
 
-function computeVotersChecksum(voters: unknown): number {
-  return crc32(JSON.stringify(voters));
+function computeFieldChecksum(value: unknown): number {
+  return crc32(JSON.stringify(value));
 }
 
-function computeChecksum({ format, clusterId, nodeId, starts }: Omit<Identity, 'voters'>): number {
+function computeChecksum({ format, clusterId, nodeId, starts }: Identity): number {
   return crc32(JSON.stringify([format, clusterId, nodeId, starts]));
 }

@@ -6,6 +6,7 @@
  * from that data once there is free space.
  */
 import type { Persist } from '../../core/raft/effect.ts';
+import type { GroupRecord } from '../../core/raft/group-identity.ts';
 import type { LogIndex, NodeId } from '../../core/raft/log-entry.ts';
 import {
   EMPTY_DISK,
@@ -14,10 +15,12 @@ import {
 } from '../../core/raft/restored-state.ts';
 import { type DirectoryScan, formatFinding, scanDirectory } from './directory-scan.ts';
 import type { Disk } from './disk.ts';
+import type { Identity } from './identity.ts';
 import { LogWriter } from './log-writer.ts';
 import { openNodeDisk } from './node-disk.ts';
 import {
   assertUsable,
+  buildIdentity,
   createLog,
   isUninitialized,
   readFiles,
@@ -42,6 +45,7 @@ export interface StorageOptions {
 export interface OpenedStorage {
   readonly storage: RaftStorage;
   readonly restored: RestoredState;
+  readonly group: GroupRecord;
   /** The number of times the directory was opened, including this time. */
   readonly incarnation: number;
   /** True if the directory was empty, because the voter is new or has lost its disk. */
@@ -53,6 +57,7 @@ export interface OpenedStorage {
 interface RaftStorageDependencies {
   readonly disk: Disk;
   readonly limits: StorageLimits;
+  readonly identity: Identity;
   readonly spans: SegmentSpans;
   readonly log: LogWriter;
   readonly snapshots: SnapshotFiles;
@@ -66,6 +71,7 @@ export class RaftStorage {
   #pendingPersist: Promise<void> | null = null;
   /** Compactions run one at a time. */
   #compaction: Promise<void> = Promise.resolve();
+  #identityWrite: Promise<void> = Promise.resolve();
 
   /**
    * Locks the directory, creating it if needed, and restores its state. On failure, rejects with a StorageError and
@@ -130,11 +136,25 @@ export class RaftStorage {
     }
   }
 
+  /** Resolves once the record is durable. Records are written in the order of the calls, concurrently with `persist`. */
+  async saveGroup(group: GroupRecord): Promise<void> {
+    this.#assertUsable();
+    const { disk, identity } = this.#deps;
+    this.#identityWrite = this.#identityWrite.then(() =>
+      writeIdentity(disk, { ...identity, group }),
+    );
+    try {
+      await this.#identityWrite;
+    } catch (error) {
+      throw this.#fail(error, 'cannot write the identity file');
+    }
+  }
+
   /** Waits for pending writes and releases the lock. Never rejects. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    await Promise.allSettled([this.#pendingPersist, this.#compaction]);
+    await Promise.allSettled([this.#pendingPersist, this.#compaction, this.#identityWrite]);
     await Promise.allSettled([this.#deps.log.close()]);
     await Promise.allSettled([this.#deps.release()]);
   }
@@ -185,14 +205,16 @@ async function openLocked(locked: LockedDisk, options: StorageOptions): Promise<
   if (scan !== null) assertUsable(scan, options);
   const tail = scan === null ? await createLog(disk, limits) : await resumeLog(locked, scan, files);
   const snapshots = new SnapshotFiles(disk, scan?.snapshots ?? [], scan?.snapshot?.meta ?? null);
-  const deps = { ...locked, spans: tail.spans, log: new LogWriter(tail), snapshots };
+  const identity = buildIdentity(options, scan?.identity ?? null);
+  const deps = { ...locked, identity, spans: tail.spans, log: new LogWriter(tail), snapshots };
   const storage = new RaftStorage(deps);
   try {
-    const incarnation = await writeIdentity(disk, options, scan?.identity?.starts ?? 0);
+    await writeIdentity(disk, identity);
     await storage.compact(0);
     const restored = scan === null ? EMPTY_DISK : toRestoredState(scan);
     const notes = scan === null ? [] : formatNotes(scan);
-    return { storage, restored, incarnation, isNew: scan === null, notes };
+    const { group, starts: incarnation } = identity;
+    return { storage, restored, group, incarnation, isNew: scan === null, notes };
   } catch (error) {
     await storage.close();
     throw error;

@@ -3,6 +3,7 @@
  * cache. Recovery therefore rewrites and syncs the last segment (log file), and drops its final record if that is
  * incomplete. Earlier segments and snapshots were already synced, but their directory entries still need a sync.
  */
+import { NO_GROUP } from '../../core/raft/group-identity.ts';
 import { LOG_START, type NodeId } from '../../core/raft/log-entry.ts';
 import { selectEntriesAfter } from '../../core/raft/restored-state.ts';
 import { formatVoterList, isSameVoterList } from '../discovery/voter-list.ts';
@@ -144,21 +145,23 @@ function buildRepairRecord(
   return { term, vote, snapshot, truncateFrom: 1, entries: liveEntries };
 }
 
-/** Writes the identity file with an incremented start count, and returns that count. */
-export async function writeIdentity(
-  disk: Disk,
+/** Returns the identity for this start. `previous` is null for a new directory. */
+export function buildIdentity(
   { clusterId, nodeId, voters }: DirectoryOwner,
-  previousStarts: number,
-): Promise<number> {
-  const starts = previousStarts + 1;
-  const bytes = encodeIdentity({
+  previous: Identity | null,
+): Identity {
+  const { starts = 0, group = NO_GROUP } = previous ?? {};
+  return {
     format: FORMAT_VERSION,
     clusterId,
     nodeId,
-    starts,
+    starts: starts + 1,
     voters: voters.toSorted(),
-  });
-  const file = await writeFileAtomically(disk, IDENTITY_FILE, bytes);
+    group,
+  };
+}
+
+export async function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
+  const file = await writeFileAtomically(disk, IDENTITY_FILE, encodeIdentity(identity));
   await file.close();
-  return starts;
 }

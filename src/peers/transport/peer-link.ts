@@ -7,6 +7,7 @@
 
 import { create } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
+import type { GroupRecord } from '../../core/raft/group-identity.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { Message } from '../../core/raft/message.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
@@ -20,7 +21,7 @@ import type { Clocks } from '../clocks.ts';
 import type { Checkpoint } from '../group/divergence.ts';
 import type { PeerCounts } from '../group/peer-counts.ts';
 import { encodeRaftMessage } from '../messages/raft-message.ts';
-import type { PeerTime } from '../messages/wire-values.ts';
+import { encodeGroup, type PeerTime } from '../messages/wire-values.ts';
 import type { ExchangeStream, VoterChannel } from './voter-channel.ts';
 
 /** A leader has at most 16 appends in flight per peer, plus a few replies. */
@@ -46,6 +47,7 @@ export interface PeerLinkOptions {
   readonly time: PeerTime;
   /** The stream is reopened if a probe gets no response within this time. */
   readonly probeTimeoutMs: DurationMs;
+  readonly group: () => GroupRecord;
   readonly checkpoint: () => Checkpoint | null;
   /** Called on a stream's first response. */
   readonly onConnected: () => void;
@@ -259,7 +261,10 @@ function isRejection(code: status): boolean {
   return code === status.FAILED_PRECONDITION || code === status.PERMISSION_DENIED;
 }
 
-function toQueuedMessage(message: Message, { caller, time }: PeerLinkOptions): QueuedMessage {
+function toQueuedMessage(
+  message: Message,
+  { caller, time, group }: PeerLinkOptions,
+): QueuedMessage {
   const { body } = message;
   const entries = body.kind === 'append' ? body.entries : [];
   const chunkBytes = body.kind === 'snapshot-chunk' ? body.bytes.length : 0;
@@ -267,6 +272,7 @@ function toQueuedMessage(message: Message, { caller, time }: PeerLinkOptions): Q
     request: create(ExchangeRequestSchema, {
       caller,
       message: encodeRaftMessage(message),
+      group: encodeGroup(group()),
       time: time.stamp(),
     }),
     kind: body.kind,

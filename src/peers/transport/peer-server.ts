@@ -18,6 +18,7 @@ import {
 } from '@grpc/grpc-js';
 import { COMMAND_KIND_COUNT } from '../../core/quota/command-codec.ts';
 import type { Standing } from '../../core/raft/cluster-bootstrap.ts';
+import { type GroupRecord, NO_GROUP } from '../../core/raft/group-identity.ts';
 import type { NodeId, Term } from '../../core/raft/log-entry.ts';
 import type { Message } from '../../core/raft/message.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
@@ -37,7 +38,9 @@ import type { Checkpoint } from '../group/divergence.ts';
 import type { PeerCounts } from '../group/peer-counts.ts';
 import { decodeRaftMessage } from '../messages/raft-message.ts';
 import {
+  decodeGroup,
   decodeInteger,
+  encodeGroup,
   encodeStanding,
   MalformedPeerMessage,
   type PeerTime,
@@ -63,6 +66,7 @@ export interface PeerServerOptions {
   /** Returns how far this voter is in joining the Raft group. See ClusterBootstrap. */
   readonly standing: () => Standing;
   readonly term: () => Term;
+  readonly group: () => GroupRecord;
   /** The other voters. */
   readonly endpoints: ReadonlyMap<NodeId, Pick<VoterEndpoint, 'serverName'>>;
   /** The certificate names that replicas may use. Empty allows any. */
@@ -76,7 +80,7 @@ export interface PeerServerOptions {
 
 /** If `lease` or `spend` rejects with a PeerCallError, the peer gets its status. Unexpected errors become INTERNAL. */
 export interface PeerHandlers {
-  readonly onMessage: (message: Message) => void;
+  readonly onMessage: (message: Message, senderGroup: GroupRecord) => void;
   readonly onCheckpoint: (from: NodeId, checkpoint: Checkpoint) => void;
   /** `arrivedAt` is the wall time when the request arrived. */
   readonly lease: (request: LeaseRequest, arrivedAt: WallMs) => Promise<LeaseResponse>;
@@ -204,7 +208,7 @@ export class PeerServer {
   }
 
   #handleExchangeRequest(from: NodeId, request: ExchangeRequest, stream: Stream): void {
-    const { counts, handlers, wall, time, standing, term } = this.#options;
+    const { counts, handlers, wall, time, standing, term, group } = this.#options;
     time.observe(request);
     try {
       if (request.probe > 0n && stream.writableLength < UNREAD_RESPONSES_MAX) {
@@ -215,6 +219,7 @@ export class PeerServer {
           time: time.stamp(),
           standing: encodeStanding(standing()),
           term: BigInt(term()),
+          group: encodeGroup(group()),
           commandKinds: COMMAND_KIND_COUNT,
         };
         stream.write(create(ExchangeResponseSchema, response));
@@ -229,7 +234,7 @@ export class PeerServer {
       if (message === null) counts.recordMessage('unknown', 'dropped');
       else if (message.from === from) {
         counts.recordMessage(message.body.kind, 'received');
-        handlers.onMessage(message);
+        handlers.onMessage(message, request.group ? decodeGroup(request.group) : NO_GROUP);
       } else
         throw new MalformedPeerMessage(`the sender ${message.from} is not the stream's caller`);
     } catch (error) {

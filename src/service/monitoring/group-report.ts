@@ -23,7 +23,13 @@ const VOTER_FAILURE_MESSAGES = {
     'remain, leased limits use their failure modes',
   'disk-lost':
     'quota voter lost its data: it will vote again once it has copied the ledger from the leader',
+  'directory-refused':
+    'quota voter has the wrong data directory: it does not vote, and leaves the data unchanged',
 } as const;
+
+const FOUNDING_MESSAGE =
+  'founded a new quota group: all voters have empty data directories, so leased limits start with no usage; ' +
+  'unless this is an installation or a reset, reattach the original volumes';
 
 const NO_LEASE_MESSAGES = {
   refused:
@@ -70,6 +76,7 @@ export class GroupReporter {
         this.#reportRole(event);
         return;
       case 'voter-failed':
+      case 'directory-refused':
       case 'disk-lost': {
         const details = { error: event.error.message };
         logger.error(VOTER_FAILURE_MESSAGES[event.kind], details);
@@ -81,6 +88,9 @@ export class GroupReporter {
         return;
       case 'voter-rejoined':
         logger.warn('quota voter rejoined: never give it its previous data directory again');
+        return;
+      case 'group-founded':
+        logger.warn(FOUNDING_MESSAGE, { groupId: event.groupId ?? '' });
         return;
       case 'dropped': {
         const { from, reason } = event;

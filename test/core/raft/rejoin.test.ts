@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Message } from '../../../src/core/raft/message.ts';
 import { EMPTY_DISK } from '../../../src/core/raft/restored-state.ts';
+import { createSnapshot } from '../../../src/core/raft/snapshot.ts';
 import { TestDisk } from './support/disk.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
@@ -74,6 +75,19 @@ test('the voter grants no vote and accepts no snapshot of an earlier term', () =
   }
   expect(cluster.network.map(({ body }) => body.kind)).toEqual(['rejoin']);
   expect(cluster.host('3').disk).toMatchObject(EMPTY_DISK);
+});
+
+test.each([
+  [REJOIN_TERM - 1, 'rejoin'],
+  [REJOIN_TERM, 'append-reply'],
+])('the voter answers a complete snapshot of term %i with %s', (term, kind) => {
+  const cluster = new WipedCluster();
+  const { meta: snapshot, bytes } = createSnapshot({ index: 2, term }, Buffer.from('[]'));
+  const chunk = { kind: 'snapshot-chunk', snapshot, offset: 0, bytes, round: 1 } as const;
+  cluster.deliverCopy(cluster.forge('1', '3', REJOIN_TERM, chunk));
+  const sent = cluster.network.filter(({ from }) => from === '3');
+  expect(sent.map(({ body }) => body.kind)).toEqual([kind]);
+  expect(cluster.host('3').disk.snapshot !== null).toBe(term === REJOIN_TERM);
 });
 
 test('the leader reports and repairs a follower that returns with an outdated disk', () => {

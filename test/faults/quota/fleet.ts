@@ -2,7 +2,7 @@
  * A quota group of real processes: voters with data directories, and lessees. By default they use loopback with mutual
  * TLS. A restarted replica keeps its ports, disk and logs.
  */
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { createDataDirectory } from '../../peers/support/data-directory.ts';
@@ -124,6 +124,13 @@ export class Replica {
   async wipe(): Promise<void> {
     await this.kill();
     rmSync(this.#options.env['QUOTA_DATA_DIR'] as string, { recursive: true });
+  }
+
+  /** The group ID in a voter's data directory, or null. */
+  readGroupId(): string | null {
+    const path = join(this.#options.env['QUOTA_DATA_DIR'] as string, 'identity.json');
+    const { group } = JSON.parse(readFileSync(path, 'utf8')) as { group?: { id: string } };
+    return group?.id ?? null;
   }
 
   /** SIGTERM, as a rollout does. */

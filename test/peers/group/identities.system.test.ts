@@ -107,7 +107,7 @@ describe('a certificate from the peer CA without a peer name', () => {
       reason: "the certificate matches no name in QUOTA_PEER_NAMES for replica 'stranger'",
     });
     expect(leader.group.counts.rejections.name).toBe(4);
-    expect(replica.remaining('a')).toBeGreaterThanOrEqual(0);
+    await replica.waitUntilAllowed('a');
     expect(
       [...leader.group.ledger!.sessions.values()].map(({ instance }) => instance),
     ).not.toContain('stranger');

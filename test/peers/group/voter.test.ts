@@ -101,6 +101,8 @@ class TestDisk implements VoterDisk {
     return Promise.resolve();
   }
 
+  readonly saveGroup = VOLATILE_DISK.saveGroup;
+
   compact(through: number): Promise<void> {
     this.compacted.push(through);
     return this.failure === null ? Promise.resolve() : Promise.reject(this.failure);

@@ -11,8 +11,9 @@ import { decodeCommand } from '../../../src/core/quota/command-codec.ts';
 import type { CountAccount } from '../../../src/core/quota/count-account.ts';
 import { decodeLedger, hashLedger } from '../../../src/core/quota/ledger-codec.ts';
 import { RaftStorage } from '../../../src/peers/storage/raft-storage.ts';
+import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { GroupRig } from '../support/group-rig.ts';
+import { GroupRig, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
 
 const VOTERS = ['voter-1', 'voter-2', 'voter-3'];
 let rig: GroupRig;
@@ -37,25 +38,41 @@ test("restores a group and its quota usage from an earlier release's directories
   const [account] = [...group.ledger!.accounts.values()].filter(({ kind }) => kind === 'count');
   expect(account?.quota.limit).toBe(1_000_000);
   expect((account as CountAccount).taken).toBeGreaterThanOrEqual(252);
-  const after = await readIdentity(join(root, 'voter-1'));
+  const after = await until(
+    () => readIdentity(join(root, 'voter-1')),
+    (file) => 'group' in file,
+    WAIT_TIMEOUT_MS,
+  );
   expect(after).toMatchObject({ voters: VOTERS, starts: 2 });
-  expect(Object.keys(after)).toEqual([...Object.keys(before), 'voters', 'votersChecksum']);
+  expect(Object.keys(after)).toEqual([
+    ...Object.keys(before),
+    'voters',
+    'votersChecksum',
+    'group',
+    'groupChecksum',
+  ]);
 });
 
-test('restores the snapshot and log that 0.5.0 wrote, and does not mistake them for a lost disk', async () => {
-  rig = new GroupRig();
-  const directory = rig.createTempDirectory();
-  cpSync(fileURLToPath(new URL('0.5.0', import.meta.url)), directory, { recursive: true });
-  const owner = { clusterId: 'test', nodeId: 'voter-1', voters: VOTERS };
-  const { storage, restored, notes } = await RaftStorage.open(directory, owner);
-  await storage.close();
-  const ledger = decodeLedger(restored.snapshot!.bytes);
-  for (const { payload, term } of restored.entries)
-    if (payload !== null) ledger.apply(decodeCommand(payload), term);
-  // 0.5.0 reported this fingerprint and this status when the directory was copied.
-  expect([hashLedger(ledger), notes]).toEqual(['b1a7096d337653ee', []]);
-  for (const id of VOTERS) rig.voters.push({ id, host: '127.0.0.1', port: await freePort() });
-  const { group } = await rig.addVoter('voter-1', { directory });
-  expect(group.status.raft).toMatchObject({ term: 4, snapshotIndex: 40, last: 64 });
-  expect(group.whyNotVoting).toBeNull();
-});
+// The fingerprints and statuses are what each release reported for its directory. The voter of 0.6.0 had rejoined.
+test.each([
+  ['0.5.0', 'test', 'voter-1', 'b1a7096d337653ee', { term: 4, snapshotIndex: 40, last: 64 }],
+  ['0.6.0', 'weir', 'voter-2', '58fb94d5447d2491', { term: 6, snapshotIndex: 16, last: 24 }],
+])(
+  'restores the snapshot and log that %s wrote, and does not mistake them for a lost disk',
+  async (release, clusterId, nodeId, fingerprint, status) => {
+    rig = new GroupRig();
+    const directory = rig.createTempDirectory();
+    cpSync(fileURLToPath(new URL(release, import.meta.url)), directory, { recursive: true });
+    const owner = { clusterId, nodeId, voters: VOTERS };
+    const { storage, restored, notes } = await RaftStorage.open(directory, owner);
+    await storage.close();
+    const ledger = decodeLedger(restored.snapshot!.bytes);
+    for (const { payload, term } of restored.entries)
+      if (payload !== null) ledger.apply(decodeCommand(payload), term);
+    expect([hashLedger(ledger), notes]).toEqual([fingerprint, []]);
+    for (const id of VOTERS) rig.voters.push({ id, host: '127.0.0.1', port: await freePort() });
+    const { group } = await rig.addVoter(nodeId, { clusterId, directory });
+    expect(group.status.raft).toMatchObject(status);
+    expect(group.whyNotVoting).toBeNull();
+  },
+);

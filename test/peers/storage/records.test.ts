@@ -211,7 +211,8 @@ describe('a snapshot file', () => {
 });
 
 describe('an identity', () => {
-  const identity = { format: 1, clusterId: 'c', nodeId: 'a', starts: 3, voters: ['a', 'b'] };
+  const group = { id: 'g', rejoinTerms: { b: 77 } };
+  const identity = { format: 1, clusterId: 'c', nodeId: 'a', starts: 3, voters: ['a', 'b'], group };
   const text = new TextDecoder().decode(encodeIdentity(identity));
 
   test('survives a round trip and is human-readable', () => {
@@ -226,6 +227,7 @@ describe('an identity', () => {
     ['{"format": 2}', 'unsupported format 2: this version of Weir reads format 1'],
     ['{"format": 1}', 'clusterId, nodeId or starts is missing'],
     [text.replace('"a"', '"b"'), 'checksum mismatch'],
+    [text.replace('"b": 77', '"b": 7'), 'checksum mismatch'],
   ])('is rejected if the file contains %j', (content, problem) => {
     expect(decodeIdentity(new TextEncoder().encode(content))).toEqual({
       problem: expect.stringContaining(problem),

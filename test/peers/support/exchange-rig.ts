@@ -1,6 +1,7 @@
 /** A peer server and links to it, without Raft nodes behind them. */
 import { create } from '@bufbuild/protobuf';
 import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
+import { NO_GROUP } from '../../../src/core/raft/group-identity.ts';
 import type { Append, Message, MessageBody } from '../../../src/core/raft/message.ts';
 import { CallerSchema } from '../../../src/gen/weir/peer/v1/peer_pb.ts';
 import type { Clocks } from '../../../src/peers/clocks.ts';
@@ -48,6 +49,7 @@ export class TestServer {
       clusterId: 'test',
       ownId: 'own',
       standing: () => 'member',
+      group: () => NO_GROUP,
       term: () => 2,
       names: [],
       endpoints: new Map(['a', 'b'].map((id) => [id, { serverName: 'localhost' }])),
@@ -100,6 +102,7 @@ export class TestLink {
     const endpoint = new VoterEndpoint(voter, new SystemResolver(), CLOCKS.monotonic);
     this.channel = new VoterChannel(endpoint, createClientCredentials(tls));
     this.link = new PeerLink('own', {
+      group: () => NO_GROUP,
       channel: this.channel,
       caller: create(CallerSchema, { clusterId, nodeId, incarnation: 1n }),
       clocks: CLOCKS,

@@ -18,7 +18,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/peer/v1/peer.proto.
  */
 export const file_weir_peer_v1_peer: GenFile = /*@__PURE__*/
-  fileDesc("Chd3ZWlyL3BlZXIvdjEvcGVlci5wcm90bxIMd2Vpci5wZWVyLnYxIlIKBkNhbGxlchISCgpjbHVzdGVyX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkSEwoLaW5jYXJuYXRpb24YAyABKAQSDgoGdm90ZXJzGAQgAygJIi4KCkh5YnJpZFRpbWUSDwoHd2FsbF9tcxgBIAEoARIPCgdjb3VudGVyGAIgASgNIsgBCg9FeGNoYW5nZVJlcXVlc3QSJAoGY2FsbGVyGAEgASgLMhQud2Vpci5wZWVyLnYxLkNhbGxlchINCgVwcm9iZRgCIAEoBBIqCgdtZXNzYWdlGAMgASgLMhkud2Vpci5wZWVyLnYxLlJhZnRNZXNzYWdlEiwKCmNoZWNrcG9pbnQYBCABKAsyGC53ZWlyLnBlZXIudjEuQ2hlY2twb2ludBImCgR0aW1lGAUgASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUitwEKEEV4Y2hhbmdlUmVzcG9uc2USDQoFcHJvYmUYASABKAQSDwoHd2FsbF9tcxgCIAEoARImCgR0aW1lGAMgASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUSKAoIc3RhbmRpbmcYBCABKA4yFi53ZWlyLnBlZXIudjEuU3RhbmRpbmcSFQoNY29tbWFuZF9raW5kcxgFIAEoDRIRCgR0ZXJtGAYgASgESACIAQFCBwoFX3Rlcm0iMAoKQ2hlY2twb2ludBINCgVpbmRleBgBIAEoBBITCgtmaW5nZXJwcmludBgCIAEoCSLNBAoLUmFmdE1lc3NhZ2USDwoHdmVyc2lvbhgBIAEoDRISCgpjbHVzdGVyX2lkGAIgASgJEgwKBGZyb20YAyABKAkSCgoCdG8YBCABKAkSEwoLaW5jYXJuYXRpb24YBSABKAQSDAoEdGVybRgGIAEoBBIpCghwcmVfdm90ZRgKIAEoCzIVLndlaXIucGVlci52MS5QcmVWb3RlSAASNAoOcHJlX3ZvdGVfcmVwbHkYCyABKAsyGi53ZWlyLnBlZXIudjEuUHJlVm90ZVJlcGx5SAASIgoEdm90ZRgMIAEoCzISLndlaXIucGVlci52MS5Wb3RlSAASLQoKdm90ZV9yZXBseRgNIAEoCzIXLndlaXIucGVlci52MS5Wb3RlUmVwbHlIABImCgZhcHBlbmQYDiABKAsyFC53ZWlyLnBlZXIudjEuQXBwZW5kSAASMQoMYXBwZW5kX3JlcGx5GA8gASgLMhkud2Vpci5wZWVyLnYxLkFwcGVuZFJlcGx5SAASNQoOc25hcHNob3RfY2h1bmsYECABKAsyGy53ZWlyLnBlZXIudjEuU25hcHNob3RDaHVua0gAEjUKDnNuYXBzaG90X3JlcGx5GBEgASgLMhsud2Vpci5wZWVyLnYxLlNuYXBzaG90UmVwbHlIABIvCgt0aW1lb3V0X25vdxgSIAEoCzIYLndlaXIucGVlci52MS5UaW1lb3V0Tm93SAASJgoGcmVqb2luGBMgASgLMhQud2Vpci5wZWVyLnYxLlJlam9pbkgAQgYKBGJvZHkiJwoIUG9zaXRpb24SDQoFaW5kZXgYASABKAQSDAoEdGVybRgCIAEoBCJGCgdQcmVWb3RlEhUKDWNhbXBhaWduX3Rlcm0YASABKAQSJAoEbGFzdBgCIAEoCzIWLndlaXIucGVlci52MS5Qb3NpdGlvbiI5CgxQcmVWb3RlUmVwbHkSFQoNY2FtcGFpZ25fdGVybRgBIAEoBBISCgppc19ncmFudGVkGAIgASgIIkEKBFZvdGUSJAoEbGFzdBgBIAEoCzIWLndlaXIucGVlci52MS5Qb3NpdGlvbhITCgtpc190cmFuc2ZlchgCIAEoCCIfCglWb3RlUmVwbHkSEgoKaXNfZ3JhbnRlZBgBIAEoCCJzCgZBcHBlbmQSJAoEcHJldhgBIAEoCzIWLndlaXIucGVlci52MS5Qb3NpdGlvbhIkCgdlbnRyaWVzGAIgAygLMhMud2Vpci5wZWVyLnYxLkVudHJ5Eg4KBmNvbW1pdBgDIAEoBBINCgVyb3VuZBgEIAEoBCI3CgVFbnRyeRIMCgR0ZXJtGAEgASgEEhQKB3BheWxvYWQYAiABKAxIAIgBAUIKCghfcGF5bG9hZCKEAgoLQXBwZW5kUmVwbHkSDQoFcm91bmQYASABKAQSMAoFbWF0Y2gYAiABKAsyHy53ZWlyLnBlZXIudjEuQXBwZW5kUmVwbHkuTWF0Y2hIABI2Cghjb25mbGljdBgDIAEoCzIiLndlaXIucGVlci52MS5BcHBlbmRSZXBseS5Db25mbGljdEgAGicKBU1hdGNoEg0KBWluZGV4GAEgASgEEg8KB2lzX2Z1bGwYAiABKAgaSQoIQ29uZmxpY3QSEgoKcHJldl9pbmRleBgBIAEoBBINCgVpbmRleBgCIAEoBBIRCgR0ZXJtGAMgASgESACIAQFCBwoFX3Rlcm1CCAoGcmVzdWx0IksKDFNuYXBzaG90TWV0YRINCgVpbmRleBgBIAEoBBIMCgR0ZXJtGAIgASgEEgwKBHNpemUYAyABKAQSEAoIY2hlY2tzdW0YBCABKAciawoNU25hcHNob3RDaHVuaxIsCghzbmFwc2hvdBgBIAEoCzIaLndlaXIucGVlci52MS5TbmFwc2hvdE1ldGESDgoGb2Zmc2V0GAIgASgEEg0KBWJ5dGVzGAMgASgMEg0KBXJvdW5kGAQgASgEIl4KDVNuYXBzaG90UmVwbHkSLAoIc25hcHNob3QYASABKAsyGi53ZWlyLnBlZXIudjEuU25hcHNob3RNZXRhEhAKCHJlY2VpdmVkGAIgASgEEg0KBXJvdW5kGAMgASgEIgwKClRpbWVvdXROb3ciHQoGUmVqb2luEhMKC3Jlam9pbl90ZXJtGAEgASgEIjEKDUxlZGdlclZlcnNpb24SDAoEdGVybRgBIAEoBBISCgpnZW5lcmF0aW9uGAIgASgEIsECCgxMZWFzZVJlcXVlc3QSJAoGY2FsbGVyGAEgASgLMhQud2Vpci5wZWVyLnYxLkNhbGxlchIPCgd2ZXJzaW9uGAIgASgNEgoKAmlkGAMgASgEEg8KB3Nlc3Npb24YBCABKAQSKQoEc2VlbhgFIAEoCzIbLndlaXIucGVlci52MS5MZWRnZXJWZXJzaW9uEg4KBmhlYWx0aBgGIAEoARIkCgZyZXBvcnQYByABKAsyFC53ZWlyLnBlZXIudjEuUmVwb3J0EiEKBXdhbnRzGAggAygLMhIud2Vpci5wZWVyLnYxLldhbnQSEgoKaXNfbGVhdmluZxgJIAEoCBImCgR0aW1lGAogASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUSDAoEYmFzZRgLIAEoBBIPCgdkcm9wcGVkGAwgAygJIkMKBlJlcG9ydBIQCghzZXF1ZW5jZRgBIAEoBBInCgVpdGVtcxgCIAMoCzIYLndlaXIucGVlci52MS5SZXBvcnRJdGVtIk4KClJlcG9ydEl0ZW0SEAoIcmVzb3VyY2UYASABKAkSDgoGd2luZG93GAIgASgEEgwKBHVzZWQYAyABKAQSEAoIcmV0dXJuZWQYBCABKAQiYAoFUXVvdGESDQoFbGltaXQYASABKAQSKgoEdW5pdBgCIAEoDjIcLmVudm95LnR5cGUudjMuUmF0ZUxpbWl0VW5pdBISCgVidXJzdBgDIAEoBEgAiAEBQggKBl9idXJzdCJsCgRXYW50EhAKCHJlc291cmNlGAEgASgJEiIKBXF1b3RhGAIgASgLMhMud2Vpci5wZWVyLnYxLlF1b3RhEhIKCnBlcl9zZWNvbmQYAyABKAESDAoEbGVmdBgEIAEoBBIMCgRuZWVkGAUgASgEIrsECg1MZWFzZVJlc3BvbnNlEg8KB3dhbGxfbXMYASABKAESNgoHZ3JhbnRlZBgCIAEoCzIjLndlaXIucGVlci52MS5MZWFzZVJlc3BvbnNlLkdyYW50ZWRIABI2CgdyZWZ1c2VkGAMgASgLMiMud2Vpci5wZWVyLnYxLkxlYXNlUmVzcG9uc2UuUmVmdXNlZEgAEi0KCm5vdF9sZWFkZXIYBCABKAsyFy53ZWlyLnBlZXIudjEuTm90TGVhZGVySAASJgoEdGltZRgFIAEoCzIYLndlaXIucGVlci52MS5IeWJyaWRUaW1lGtQBCgdHcmFudGVkEgoKAmlkGAEgASgEEg8KB3Nlc3Npb24YAiABKAQSLAoHdmVyc2lvbhgDIAEoCzIbLndlaXIucGVlci52MS5MZWRnZXJWZXJzaW9uEhIKCmdyYW50ZWRfbXMYBCABKAESEAoIc2VxdWVuY2UYBSABKAQSIwoGZ3JhbnRzGAYgAygLMhMud2Vpci5wZWVyLnYxLkdyYW50Eg4KBnNlcmlhbBgHIAEoBBISCgppc19wYXJ0aWFsGAggASgIEg8KB3BvbGxfbXMYCSABKAEacAoHUmVmdXNlZBIKCgJpZBgBIAEoBBIsCgd2ZXJzaW9uGAIgASgLMhsud2Vpci5wZWVyLnYxLkxlZGdlclZlcnNpb24SKwoGcmVhc29uGAMgASgOMhsud2Vpci5wZWVyLnYxLlJlZnVzYWxSZWFzb25CCQoHb3V0Y29tZSIbCglOb3RMZWFkZXISDgoGbGVhZGVyGAEgASgJIpwBCgVHcmFudBIQCghyZXNvdXJjZRgBIAEoCRIkCgZiZXlvbmQYAiABKA4yFC53ZWlyLnBlZXIudjEuQmV5b25kEikKBWNvdW50GAMgASgLMhgud2Vpci5wZWVyLnYxLkNvdW50U2hhcmVIABInCgRyYXRlGAQgASgLMhcud2Vpci5wZWVyLnYxLlJhdGVTaGFyZUgAQgcKBXNoYXJlIoMBCgpDb3VudFNoYXJlEg4KBndpbmRvdxgBIAEoBBISCgplbmRzX2luX21zGAIgASgBEg8KB2dyYW50ZWQYAyABKAQSDAoEdXNlZBgEIAEoBBIQCghyZXR1cm5lZBgFIAEoBBISCgppc19yZXZva2VkGAYgASgIEgwKBGZyZWUYByABKAQiOAoJUmF0ZVNoYXJlEgwKBHJhdGUYASABKAQSDQoFYnVyc3QYAiABKAQSDgoGdG9rZW5zGAMgASgEItMBCgxTcGVuZFJlcXVlc3QSJAoGY2FsbGVyGAEgASgLMhQud2Vpci5wZWVyLnYxLkNhbGxlchIPCgd2ZXJzaW9uGAIgASgNEhAKCHJlc291cmNlGAMgASgJEiIKBXF1b3RhGAQgASgLMhMud2Vpci5wZWVyLnYxLlF1b3RhEgwKBGhpdHMYBSABKAQSDQoFbGVhc3QYBiABKAQSEQoJd2l0aGluX21zGAcgASgBEiYKBHRpbWUYCCABKAsyGC53ZWlyLnBlZXIudjEuSHlicmlkVGltZSKyAQoNU3BlbmRSZXNwb25zZRItCgd2ZXJkaWN0GAEgASgOMhoud2Vpci5wZWVyLnYxLlNwZW5kVmVyZGljdEgAEi0KCm5vdF9sZWFkZXIYAiABKAsyFy53ZWlyLnBlZXIudjEuTm90TGVhZGVySAASEAoIYWRtaXR0ZWQYAyABKAQSJgoEdGltZRgEIAEoCzIYLndlaXIucGVlci52MS5IeWJyaWRUaW1lQgkKB291dGNvbWUqYQoIU3RhbmRpbmcSGAoUU1RBTkRJTkdfVU5TUEVDSUZJRUQQABIQCgxTVEFORElOR19ORVcQARIUChBTVEFORElOR19GT1VOREVSEAISEwoPU1RBTkRJTkdfTUVNQkVSEAMqiAEKDVJlZnVzYWxSZWFzb24SHgoaUkVGVVNBTF9SRUFTT05fVU5TUEVDSUZJRUQQABIdChlSRUZVU0FMX1JFQVNPTl9OT19TRVNTSU9OEAESGQoVUkVGVVNBTF9SRUFTT05fRU5ESU5HEAISHQoZUkVGVVNBTF9SRUFTT05fTk9UX09QRU5FRBADKlQKBkJleW9uZBIWChJCRVlPTkRfVU5TUEVDSUZJRUQQABIOCgpCRVlPTkRfQVNLEAESEQoNQkVZT05EX0xFQURFUhACEg8KC0JFWU9ORF9PVkVSEAMqfgoMU3BlbmRWZXJkaWN0Eh0KGVNQRU5EX1ZFUkRJQ1RfVU5TUEVDSUZJRUQQABIaChZTUEVORF9WRVJESUNUX0FETUlUVEVEEAESFgoSU1BFTkRfVkVSRElDVF9PVkVSEAISGwoXU1BFTkRfVkVSRElDVF9VTkRFQ0lERUQQAzLgAQoLUGVlclNlcnZpY2USTQoIRXhjaGFuZ2USHS53ZWlyLnBlZXIudjEuRXhjaGFuZ2VSZXF1ZXN0Gh4ud2Vpci5wZWVyLnYxLkV4Y2hhbmdlUmVzcG9uc2UoATABEkAKBUxlYXNlEhoud2Vpci5wZWVyLnYxLkxlYXNlUmVxdWVzdBobLndlaXIucGVlci52MS5MZWFzZVJlc3BvbnNlEkAKBVNwZW5kEhoud2Vpci5wZWVyLnYxLlNwZW5kUmVxdWVzdBobLndlaXIucGVlci52MS5TcGVuZFJlc3BvbnNlYgZwcm90bzM", [file_envoy_type_v3_ratelimit_unit]);
+  fileDesc("Chd3ZWlyL3BlZXIvdjEvcGVlci5wcm90bxIMd2Vpci5wZWVyLnYxIlIKBkNhbGxlchISCgpjbHVzdGVyX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkSEwoLaW5jYXJuYXRpb24YAyABKAQSDgoGdm90ZXJzGAQgAygJIi4KCkh5YnJpZFRpbWUSDwoHd2FsbF9tcxgBIAEoARIPCgdjb3VudGVyGAIgASgNIvIBCg9FeGNoYW5nZVJlcXVlc3QSJAoGY2FsbGVyGAEgASgLMhQud2Vpci5wZWVyLnYxLkNhbGxlchINCgVwcm9iZRgCIAEoBBIqCgdtZXNzYWdlGAMgASgLMhkud2Vpci5wZWVyLnYxLlJhZnRNZXNzYWdlEiwKCmNoZWNrcG9pbnQYBCABKAsyGC53ZWlyLnBlZXIudjEuQ2hlY2twb2ludBImCgR0aW1lGAUgASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUSKAoFZ3JvdXAYBiABKAsyGS53ZWlyLnBlZXIudjEuR3JvdXBSZWNvcmQi4QEKEEV4Y2hhbmdlUmVzcG9uc2USDQoFcHJvYmUYASABKAQSDwoHd2FsbF9tcxgCIAEoARImCgR0aW1lGAMgASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUSKAoIc3RhbmRpbmcYBCABKA4yFi53ZWlyLnBlZXIudjEuU3RhbmRpbmcSFQoNY29tbWFuZF9raW5kcxgFIAEoDRIRCgR0ZXJtGAYgASgESACIAQESKAoFZ3JvdXAYByABKAsyGS53ZWlyLnBlZXIudjEuR3JvdXBSZWNvcmRCBwoFX3Rlcm0ijwEKC0dyb3VwUmVjb3JkEgoKAmlkGAEgASgJEkAKDHJlam9pbl90ZXJtcxgCIAMoCzIqLndlaXIucGVlci52MS5Hcm91cFJlY29yZC5SZWpvaW5UZXJtc0VudHJ5GjIKEFJlam9pblRlcm1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4ASIwCgpDaGVja3BvaW50Eg0KBWluZGV4GAEgASgEEhMKC2ZpbmdlcnByaW50GAIgASgJIs0ECgtSYWZ0TWVzc2FnZRIPCgd2ZXJzaW9uGAEgASgNEhIKCmNsdXN0ZXJfaWQYAiABKAkSDAoEZnJvbRgDIAEoCRIKCgJ0bxgEIAEoCRITCgtpbmNhcm5hdGlvbhgFIAEoBBIMCgR0ZXJtGAYgASgEEikKCHByZV92b3RlGAogASgLMhUud2Vpci5wZWVyLnYxLlByZVZvdGVIABI0Cg5wcmVfdm90ZV9yZXBseRgLIAEoCzIaLndlaXIucGVlci52MS5QcmVWb3RlUmVwbHlIABIiCgR2b3RlGAwgASgLMhIud2Vpci5wZWVyLnYxLlZvdGVIABItCgp2b3RlX3JlcGx5GA0gASgLMhcud2Vpci5wZWVyLnYxLlZvdGVSZXBseUgAEiYKBmFwcGVuZBgOIAEoCzIULndlaXIucGVlci52MS5BcHBlbmRIABIxCgxhcHBlbmRfcmVwbHkYDyABKAsyGS53ZWlyLnBlZXIudjEuQXBwZW5kUmVwbHlIABI1Cg5zbmFwc2hvdF9jaHVuaxgQIAEoCzIbLndlaXIucGVlci52MS5TbmFwc2hvdENodW5rSAASNQoOc25hcHNob3RfcmVwbHkYESABKAsyGy53ZWlyLnBlZXIudjEuU25hcHNob3RSZXBseUgAEi8KC3RpbWVvdXRfbm93GBIgASgLMhgud2Vpci5wZWVyLnYxLlRpbWVvdXROb3dIABImCgZyZWpvaW4YEyABKAsyFC53ZWlyLnBlZXIudjEuUmVqb2luSABCBgoEYm9keSInCghQb3NpdGlvbhINCgVpbmRleBgBIAEoBBIMCgR0ZXJtGAIgASgEIkYKB1ByZVZvdGUSFQoNY2FtcGFpZ25fdGVybRgBIAEoBBIkCgRsYXN0GAIgASgLMhYud2Vpci5wZWVyLnYxLlBvc2l0aW9uIjkKDFByZVZvdGVSZXBseRIVCg1jYW1wYWlnbl90ZXJtGAEgASgEEhIKCmlzX2dyYW50ZWQYAiABKAgiQQoEVm90ZRIkCgRsYXN0GAEgASgLMhYud2Vpci5wZWVyLnYxLlBvc2l0aW9uEhMKC2lzX3RyYW5zZmVyGAIgASgIIh8KCVZvdGVSZXBseRISCgppc19ncmFudGVkGAEgASgIInMKBkFwcGVuZBIkCgRwcmV2GAEgASgLMhYud2Vpci5wZWVyLnYxLlBvc2l0aW9uEiQKB2VudHJpZXMYAiADKAsyEy53ZWlyLnBlZXIudjEuRW50cnkSDgoGY29tbWl0GAMgASgEEg0KBXJvdW5kGAQgASgEIjcKBUVudHJ5EgwKBHRlcm0YASABKAQSFAoHcGF5bG9hZBgCIAEoDEgAiAEBQgoKCF9wYXlsb2FkIoQCCgtBcHBlbmRSZXBseRINCgVyb3VuZBgBIAEoBBIwCgVtYXRjaBgCIAEoCzIfLndlaXIucGVlci52MS5BcHBlbmRSZXBseS5NYXRjaEgAEjYKCGNvbmZsaWN0GAMgASgLMiIud2Vpci5wZWVyLnYxLkFwcGVuZFJlcGx5LkNvbmZsaWN0SAAaJwoFTWF0Y2gSDQoFaW5kZXgYASABKAQSDwoHaXNfZnVsbBgCIAEoCBpJCghDb25mbGljdBISCgpwcmV2X2luZGV4GAEgASgEEg0KBWluZGV4GAIgASgEEhEKBHRlcm0YAyABKARIAIgBAUIHCgVfdGVybUIICgZyZXN1bHQiSwoMU25hcHNob3RNZXRhEg0KBWluZGV4GAEgASgEEgwKBHRlcm0YAiABKAQSDAoEc2l6ZRgDIAEoBBIQCghjaGVja3N1bRgEIAEoByJrCg1TbmFwc2hvdENodW5rEiwKCHNuYXBzaG90GAEgASgLMhoud2Vpci5wZWVyLnYxLlNuYXBzaG90TWV0YRIOCgZvZmZzZXQYAiABKAQSDQoFYnl0ZXMYAyABKAwSDQoFcm91bmQYBCABKAQiXgoNU25hcHNob3RSZXBseRIsCghzbmFwc2hvdBgBIAEoCzIaLndlaXIucGVlci52MS5TbmFwc2hvdE1ldGESEAoIcmVjZWl2ZWQYAiABKAQSDQoFcm91bmQYAyABKAQiDAoKVGltZW91dE5vdyIdCgZSZWpvaW4SEwoLcmVqb2luX3Rlcm0YASABKAQiMQoNTGVkZ2VyVmVyc2lvbhIMCgR0ZXJtGAEgASgEEhIKCmdlbmVyYXRpb24YAiABKAQiwQIKDExlYXNlUmVxdWVzdBIkCgZjYWxsZXIYASABKAsyFC53ZWlyLnBlZXIudjEuQ2FsbGVyEg8KB3ZlcnNpb24YAiABKA0SCgoCaWQYAyABKAQSDwoHc2Vzc2lvbhgEIAEoBBIpCgRzZWVuGAUgASgLMhsud2Vpci5wZWVyLnYxLkxlZGdlclZlcnNpb24SDgoGaGVhbHRoGAYgASgBEiQKBnJlcG9ydBgHIAEoCzIULndlaXIucGVlci52MS5SZXBvcnQSIQoFd2FudHMYCCADKAsyEi53ZWlyLnBlZXIudjEuV2FudBISCgppc19sZWF2aW5nGAkgASgIEiYKBHRpbWUYCiABKAsyGC53ZWlyLnBlZXIudjEuSHlicmlkVGltZRIMCgRiYXNlGAsgASgEEg8KB2Ryb3BwZWQYDCADKAkiQwoGUmVwb3J0EhAKCHNlcXVlbmNlGAEgASgEEicKBWl0ZW1zGAIgAygLMhgud2Vpci5wZWVyLnYxLlJlcG9ydEl0ZW0iTgoKUmVwb3J0SXRlbRIQCghyZXNvdXJjZRgBIAEoCRIOCgZ3aW5kb3cYAiABKAQSDAoEdXNlZBgDIAEoBBIQCghyZXR1cm5lZBgEIAEoBCJgCgVRdW90YRINCgVsaW1pdBgBIAEoBBIqCgR1bml0GAIgASgOMhwuZW52b3kudHlwZS52My5SYXRlTGltaXRVbml0EhIKBWJ1cnN0GAMgASgESACIAQFCCAoGX2J1cnN0ImwKBFdhbnQSEAoIcmVzb3VyY2UYASABKAkSIgoFcXVvdGEYAiABKAsyEy53ZWlyLnBlZXIudjEuUXVvdGESEgoKcGVyX3NlY29uZBgDIAEoARIMCgRsZWZ0GAQgASgEEgwKBG5lZWQYBSABKAQiuwQKDUxlYXNlUmVzcG9uc2USDwoHd2FsbF9tcxgBIAEoARI2CgdncmFudGVkGAIgASgLMiMud2Vpci5wZWVyLnYxLkxlYXNlUmVzcG9uc2UuR3JhbnRlZEgAEjYKB3JlZnVzZWQYAyABKAsyIy53ZWlyLnBlZXIudjEuTGVhc2VSZXNwb25zZS5SZWZ1c2VkSAASLQoKbm90X2xlYWRlchgEIAEoCzIXLndlaXIucGVlci52MS5Ob3RMZWFkZXJIABImCgR0aW1lGAUgASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWUa1AEKB0dyYW50ZWQSCgoCaWQYASABKAQSDwoHc2Vzc2lvbhgCIAEoBBIsCgd2ZXJzaW9uGAMgASgLMhsud2Vpci5wZWVyLnYxLkxlZGdlclZlcnNpb24SEgoKZ3JhbnRlZF9tcxgEIAEoARIQCghzZXF1ZW5jZRgFIAEoBBIjCgZncmFudHMYBiADKAsyEy53ZWlyLnBlZXIudjEuR3JhbnQSDgoGc2VyaWFsGAcgASgEEhIKCmlzX3BhcnRpYWwYCCABKAgSDwoHcG9sbF9tcxgJIAEoARpwCgdSZWZ1c2VkEgoKAmlkGAEgASgEEiwKB3ZlcnNpb24YAiABKAsyGy53ZWlyLnBlZXIudjEuTGVkZ2VyVmVyc2lvbhIrCgZyZWFzb24YAyABKA4yGy53ZWlyLnBlZXIudjEuUmVmdXNhbFJlYXNvbkIJCgdvdXRjb21lIhsKCU5vdExlYWRlchIOCgZsZWFkZXIYASABKAkinAEKBUdyYW50EhAKCHJlc291cmNlGAEgASgJEiQKBmJleW9uZBgCIAEoDjIULndlaXIucGVlci52MS5CZXlvbmQSKQoFY291bnQYAyABKAsyGC53ZWlyLnBlZXIudjEuQ291bnRTaGFyZUgAEicKBHJhdGUYBCABKAsyFy53ZWlyLnBlZXIudjEuUmF0ZVNoYXJlSABCBwoFc2hhcmUigwEKCkNvdW50U2hhcmUSDgoGd2luZG93GAEgASgEEhIKCmVuZHNfaW5fbXMYAiABKAESDwoHZ3JhbnRlZBgDIAEoBBIMCgR1c2VkGAQgASgEEhAKCHJldHVybmVkGAUgASgEEhIKCmlzX3Jldm9rZWQYBiABKAgSDAoEZnJlZRgHIAEoBCI4CglSYXRlU2hhcmUSDAoEcmF0ZRgBIAEoBBINCgVidXJzdBgCIAEoBBIOCgZ0b2tlbnMYAyABKAQi0wEKDFNwZW5kUmVxdWVzdBIkCgZjYWxsZXIYASABKAsyFC53ZWlyLnBlZXIudjEuQ2FsbGVyEg8KB3ZlcnNpb24YAiABKA0SEAoIcmVzb3VyY2UYAyABKAkSIgoFcXVvdGEYBCABKAsyEy53ZWlyLnBlZXIudjEuUXVvdGESDAoEaGl0cxgFIAEoBBINCgVsZWFzdBgGIAEoBBIRCgl3aXRoaW5fbXMYByABKAESJgoEdGltZRgIIAEoCzIYLndlaXIucGVlci52MS5IeWJyaWRUaW1lIrIBCg1TcGVuZFJlc3BvbnNlEi0KB3ZlcmRpY3QYASABKA4yGi53ZWlyLnBlZXIudjEuU3BlbmRWZXJkaWN0SAASLQoKbm90X2xlYWRlchgCIAEoCzIXLndlaXIucGVlci52MS5Ob3RMZWFkZXJIABIQCghhZG1pdHRlZBgDIAEoBBImCgR0aW1lGAQgASgLMhgud2Vpci5wZWVyLnYxLkh5YnJpZFRpbWVCCQoHb3V0Y29tZSphCghTdGFuZGluZxIYChRTVEFORElOR19VTlNQRUNJRklFRBAAEhAKDFNUQU5ESU5HX05FVxABEhQKEFNUQU5ESU5HX0ZPVU5ERVIQAhITCg9TVEFORElOR19NRU1CRVIQAyqIAQoNUmVmdXNhbFJlYXNvbhIeChpSRUZVU0FMX1JFQVNPTl9VTlNQRUNJRklFRBAAEh0KGVJFRlVTQUxfUkVBU09OX05PX1NFU1NJT04QARIZChVSRUZVU0FMX1JFQVNPTl9FTkRJTkcQAhIdChlSRUZVU0FMX1JFQVNPTl9OT1RfT1BFTkVEEAMqVAoGQmV5b25kEhYKEkJFWU9ORF9VTlNQRUNJRklFRBAAEg4KCkJFWU9ORF9BU0sQARIRCg1CRVlPTkRfTEVBREVSEAISDwoLQkVZT05EX09WRVIQAyp+CgxTcGVuZFZlcmRpY3QSHQoZU1BFTkRfVkVSRElDVF9VTlNQRUNJRklFRBAAEhoKFlNQRU5EX1ZFUkRJQ1RfQURNSVRURUQQARIWChJTUEVORF9WRVJESUNUX09WRVIQAhIbChdTUEVORF9WRVJESUNUX1VOREVDSURFRBADMuABCgtQZWVyU2VydmljZRJNCghFeGNoYW5nZRIdLndlaXIucGVlci52MS5FeGNoYW5nZVJlcXVlc3QaHi53ZWlyLnBlZXIudjEuRXhjaGFuZ2VSZXNwb25zZSgBMAESQAoFTGVhc2USGi53ZWlyLnBlZXIudjEuTGVhc2VSZXF1ZXN0Ghsud2Vpci5wZWVyLnYxLkxlYXNlUmVzcG9uc2USQAoFU3BlbmQSGi53ZWlyLnBlZXIudjEuU3BlbmRSZXF1ZXN0Ghsud2Vpci5wZWVyLnYxLlNwZW5kUmVzcG9uc2ViBnByb3RvMw", [file_envoy_type_v3_ratelimit_unit]);
 
 /**
  * Identifies the sender. It is the same in every request.
@@ -120,6 +120,13 @@ export type ExchangeRequest = Message<"weir.peer.v1.ExchangeRequest"> & {
    * @generated from field: weir.peer.v1.HybridTime time = 5;
    */
   time?: HybridTime | undefined;
+
+  /**
+   * Sent with each Raft message. Absent from 0.6.0 and earlier.
+   *
+   * @generated from field: weir.peer.v1.GroupRecord group = 6;
+   */
+  group?: GroupRecord | undefined;
 };
 
 /**
@@ -172,6 +179,13 @@ export type ExchangeResponse = Message<"weir.peer.v1.ExchangeResponse"> & {
    * @generated from field: optional uint64 term = 6;
    */
   term?: bigint | undefined;
+
+  /**
+   * Absent from 0.6.0 and earlier.
+   *
+   * @generated from field: weir.peer.v1.GroupRecord group = 7;
+   */
+  group?: GroupRecord | undefined;
 };
 
 /**
@@ -180,6 +194,34 @@ export type ExchangeResponse = Message<"weir.peer.v1.ExchangeResponse"> & {
  */
 export const ExchangeResponseSchema: GenMessage<ExchangeResponse> = /*@__PURE__*/
   messageDesc(file_weir_peer_v1_peer, 3);
+
+/**
+ * What a voter has stored about its group. It lets another voter notice that it has the wrong data directory.
+ *
+ * @generated from message weir.peer.v1.GroupRecord
+ */
+export type GroupRecord = Message<"weir.peer.v1.GroupRecord"> & {
+  /**
+   * Random, and new after each reset. Empty until the voter has an ID.
+   *
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * The term of each voter's latest rejoin. A directory of that voter with a lower term is superseded.
+   *
+   * @generated from field: map<string, uint64> rejoin_terms = 2;
+   */
+  rejoinTerms: { [key: string]: bigint };
+};
+
+/**
+ * Describes the message weir.peer.v1.GroupRecord.
+ * Use `create(GroupRecordSchema)` to create a new message.
+ */
+export const GroupRecordSchema: GenMessage<GroupRecord> = /*@__PURE__*/
+  messageDesc(file_weir_peer_v1_peer, 4);
 
 /**
  * Voters apply the same commands, so at the same index they have the same fingerprint.
@@ -203,7 +245,7 @@ export type Checkpoint = Message<"weir.peer.v1.Checkpoint"> & {
  * Use `create(CheckpointSchema)` to create a new message.
  */
 export const CheckpointSchema: GenMessage<Checkpoint> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 4);
+  messageDesc(file_weir_peer_v1_peer, 5);
 
 /**
  * @generated from message weir.peer.v1.RaftMessage
@@ -310,7 +352,7 @@ export type RaftMessage = Message<"weir.peer.v1.RaftMessage"> & {
  * Use `create(RaftMessageSchema)` to create a new message.
  */
 export const RaftMessageSchema: GenMessage<RaftMessage> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 5);
+  messageDesc(file_weir_peer_v1_peer, 6);
 
 /**
  * @generated from message weir.peer.v1.Position
@@ -332,7 +374,7 @@ export type Position = Message<"weir.peer.v1.Position"> & {
  * Use `create(PositionSchema)` to create a new message.
  */
 export const PositionSchema: GenMessage<Position> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 6);
+  messageDesc(file_weir_peer_v1_peer, 7);
 
 /**
  * @generated from message weir.peer.v1.PreVote
@@ -354,7 +396,7 @@ export type PreVote = Message<"weir.peer.v1.PreVote"> & {
  * Use `create(PreVoteSchema)` to create a new message.
  */
 export const PreVoteSchema: GenMessage<PreVote> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 7);
+  messageDesc(file_weir_peer_v1_peer, 8);
 
 /**
  * @generated from message weir.peer.v1.PreVoteReply
@@ -376,7 +418,7 @@ export type PreVoteReply = Message<"weir.peer.v1.PreVoteReply"> & {
  * Use `create(PreVoteReplySchema)` to create a new message.
  */
 export const PreVoteReplySchema: GenMessage<PreVoteReply> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 8);
+  messageDesc(file_weir_peer_v1_peer, 9);
 
 /**
  * @generated from message weir.peer.v1.Vote
@@ -398,7 +440,7 @@ export type Vote = Message<"weir.peer.v1.Vote"> & {
  * Use `create(VoteSchema)` to create a new message.
  */
 export const VoteSchema: GenMessage<Vote> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 9);
+  messageDesc(file_weir_peer_v1_peer, 10);
 
 /**
  * @generated from message weir.peer.v1.VoteReply
@@ -415,7 +457,7 @@ export type VoteReply = Message<"weir.peer.v1.VoteReply"> & {
  * Use `create(VoteReplySchema)` to create a new message.
  */
 export const VoteReplySchema: GenMessage<VoteReply> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 10);
+  messageDesc(file_weir_peer_v1_peer, 11);
 
 /**
  * @generated from message weir.peer.v1.Append
@@ -449,7 +491,7 @@ export type Append = Message<"weir.peer.v1.Append"> & {
  * Use `create(AppendSchema)` to create a new message.
  */
 export const AppendSchema: GenMessage<Append> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 11);
+  messageDesc(file_weir_peer_v1_peer, 12);
 
 /**
  * @generated from message weir.peer.v1.Entry
@@ -473,7 +515,7 @@ export type Entry = Message<"weir.peer.v1.Entry"> & {
  * Use `create(EntrySchema)` to create a new message.
  */
 export const EntrySchema: GenMessage<Entry> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 12);
+  messageDesc(file_weir_peer_v1_peer, 13);
 
 /**
  * @generated from message weir.peer.v1.AppendReply
@@ -507,7 +549,7 @@ export type AppendReply = Message<"weir.peer.v1.AppendReply"> & {
  * Use `create(AppendReplySchema)` to create a new message.
  */
 export const AppendReplySchema: GenMessage<AppendReply> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 13);
+  messageDesc(file_weir_peer_v1_peer, 14);
 
 /**
  * @generated from message weir.peer.v1.AppendReply.Match
@@ -529,7 +571,7 @@ export type AppendReply_Match = Message<"weir.peer.v1.AppendReply.Match"> & {
  * Use `create(AppendReply_MatchSchema)` to create a new message.
  */
 export const AppendReply_MatchSchema: GenMessage<AppendReply_Match> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 13, 0);
+  messageDesc(file_weir_peer_v1_peer, 14, 0);
 
 /**
  * @generated from message weir.peer.v1.AppendReply.Conflict
@@ -556,7 +598,7 @@ export type AppendReply_Conflict = Message<"weir.peer.v1.AppendReply.Conflict"> 
  * Use `create(AppendReply_ConflictSchema)` to create a new message.
  */
 export const AppendReply_ConflictSchema: GenMessage<AppendReply_Conflict> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 13, 1);
+  messageDesc(file_weir_peer_v1_peer, 14, 1);
 
 /**
  * @generated from message weir.peer.v1.SnapshotMeta
@@ -588,7 +630,7 @@ export type SnapshotMeta = Message<"weir.peer.v1.SnapshotMeta"> & {
  * Use `create(SnapshotMetaSchema)` to create a new message.
  */
 export const SnapshotMetaSchema: GenMessage<SnapshotMeta> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 14);
+  messageDesc(file_weir_peer_v1_peer, 15);
 
 /**
  * @generated from message weir.peer.v1.SnapshotChunk
@@ -620,7 +662,7 @@ export type SnapshotChunk = Message<"weir.peer.v1.SnapshotChunk"> & {
  * Use `create(SnapshotChunkSchema)` to create a new message.
  */
 export const SnapshotChunkSchema: GenMessage<SnapshotChunk> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 15);
+  messageDesc(file_weir_peer_v1_peer, 16);
 
 /**
  * @generated from message weir.peer.v1.SnapshotReply
@@ -647,7 +689,7 @@ export type SnapshotReply = Message<"weir.peer.v1.SnapshotReply"> & {
  * Use `create(SnapshotReplySchema)` to create a new message.
  */
 export const SnapshotReplySchema: GenMessage<SnapshotReply> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 16);
+  messageDesc(file_weir_peer_v1_peer, 17);
 
 /**
  * @generated from message weir.peer.v1.TimeoutNow
@@ -660,7 +702,7 @@ export type TimeoutNow = Message<"weir.peer.v1.TimeoutNow"> & {
  * Use `create(TimeoutNowSchema)` to create a new message.
  */
 export const TimeoutNowSchema: GenMessage<TimeoutNow> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 17);
+  messageDesc(file_weir_peer_v1_peer, 18);
 
 /**
  * A voter that lost its disk asks the leader for a snapshot that ends in this term or later.
@@ -679,7 +721,7 @@ export type Rejoin = Message<"weir.peer.v1.Rejoin"> & {
  * Use `create(RejoinSchema)` to create a new message.
  */
 export const RejoinSchema: GenMessage<Rejoin> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 18);
+  messageDesc(file_weir_peer_v1_peer, 19);
 
 /**
  * @generated from message weir.peer.v1.LedgerVersion
@@ -701,7 +743,7 @@ export type LedgerVersion = Message<"weir.peer.v1.LedgerVersion"> & {
  * Use `create(LedgerVersionSchema)` to create a new message.
  */
 export const LedgerVersionSchema: GenMessage<LedgerVersion> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 19);
+  messageDesc(file_weir_peer_v1_peer, 20);
 
 /**
  * @generated from message weir.peer.v1.LeaseRequest
@@ -784,7 +826,7 @@ export type LeaseRequest = Message<"weir.peer.v1.LeaseRequest"> & {
  * Use `create(LeaseRequestSchema)` to create a new message.
  */
 export const LeaseRequestSchema: GenMessage<LeaseRequest> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 20);
+  messageDesc(file_weir_peer_v1_peer, 21);
 
 /**
  * @generated from message weir.peer.v1.Report
@@ -806,7 +848,7 @@ export type Report = Message<"weir.peer.v1.Report"> & {
  * Use `create(ReportSchema)` to create a new message.
  */
 export const ReportSchema: GenMessage<Report> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 21);
+  messageDesc(file_weir_peer_v1_peer, 22);
 
 /**
  * @generated from message weir.peer.v1.ReportItem
@@ -838,7 +880,7 @@ export type ReportItem = Message<"weir.peer.v1.ReportItem"> & {
  * Use `create(ReportItemSchema)` to create a new message.
  */
 export const ReportItemSchema: GenMessage<ReportItem> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 22);
+  messageDesc(file_weir_peer_v1_peer, 23);
 
 /**
  * @generated from message weir.peer.v1.Quota
@@ -867,7 +909,7 @@ export type Quota = Message<"weir.peer.v1.Quota"> & {
  * Use `create(QuotaSchema)` to create a new message.
  */
 export const QuotaSchema: GenMessage<Quota> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 23);
+  messageDesc(file_weir_peer_v1_peer, 24);
 
 /**
  * @generated from message weir.peer.v1.Want
@@ -908,7 +950,7 @@ export type Want = Message<"weir.peer.v1.Want"> & {
  * Use `create(WantSchema)` to create a new message.
  */
 export const WantSchema: GenMessage<Want> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 24);
+  messageDesc(file_weir_peer_v1_peer, 25);
 
 /**
  * @generated from message weir.peer.v1.LeaseResponse
@@ -957,7 +999,7 @@ export type LeaseResponse = Message<"weir.peer.v1.LeaseResponse"> & {
  * Use `create(LeaseResponseSchema)` to create a new message.
  */
 export const LeaseResponseSchema: GenMessage<LeaseResponse> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 25);
+  messageDesc(file_weir_peer_v1_peer, 26);
 
 /**
  * @generated from message weir.peer.v1.LeaseResponse.Granted
@@ -1022,7 +1064,7 @@ export type LeaseResponse_Granted = Message<"weir.peer.v1.LeaseResponse.Granted"
  * Use `create(LeaseResponse_GrantedSchema)` to create a new message.
  */
 export const LeaseResponse_GrantedSchema: GenMessage<LeaseResponse_Granted> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 25, 0);
+  messageDesc(file_weir_peer_v1_peer, 26, 0);
 
 /**
  * @generated from message weir.peer.v1.LeaseResponse.Refused
@@ -1049,7 +1091,7 @@ export type LeaseResponse_Refused = Message<"weir.peer.v1.LeaseResponse.Refused"
  * Use `create(LeaseResponse_RefusedSchema)` to create a new message.
  */
 export const LeaseResponse_RefusedSchema: GenMessage<LeaseResponse_Refused> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 25, 1);
+  messageDesc(file_weir_peer_v1_peer, 26, 1);
 
 /**
  * @generated from message weir.peer.v1.NotLeader
@@ -1068,7 +1110,7 @@ export type NotLeader = Message<"weir.peer.v1.NotLeader"> & {
  * Use `create(NotLeaderSchema)` to create a new message.
  */
 export const NotLeaderSchema: GenMessage<NotLeader> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 26);
+  messageDesc(file_weir_peer_v1_peer, 27);
 
 /**
  * @generated from message weir.peer.v1.Grant
@@ -1107,7 +1149,7 @@ export type Grant = Message<"weir.peer.v1.Grant"> & {
  * Use `create(GrantSchema)` to create a new message.
  */
 export const GrantSchema: GenMessage<Grant> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 27);
+  messageDesc(file_weir_peer_v1_peer, 28);
 
 /**
  * @generated from message weir.peer.v1.CountShare
@@ -1158,7 +1200,7 @@ export type CountShare = Message<"weir.peer.v1.CountShare"> & {
  * Use `create(CountShareSchema)` to create a new message.
  */
 export const CountShareSchema: GenMessage<CountShare> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 28);
+  messageDesc(file_weir_peer_v1_peer, 29);
 
 /**
  * @generated from message weir.peer.v1.RateShare
@@ -1187,7 +1229,7 @@ export type RateShare = Message<"weir.peer.v1.RateShare"> & {
  * Use `create(RateShareSchema)` to create a new message.
  */
 export const RateShareSchema: GenMessage<RateShare> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 29);
+  messageDesc(file_weir_peer_v1_peer, 30);
 
 /**
  * @generated from message weir.peer.v1.SpendRequest
@@ -1247,7 +1289,7 @@ export type SpendRequest = Message<"weir.peer.v1.SpendRequest"> & {
  * Use `create(SpendRequestSchema)` to create a new message.
  */
 export const SpendRequestSchema: GenMessage<SpendRequest> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 30);
+  messageDesc(file_weir_peer_v1_peer, 31);
 
 /**
  * @generated from message weir.peer.v1.SpendResponse
@@ -1290,7 +1332,7 @@ export type SpendResponse = Message<"weir.peer.v1.SpendResponse"> & {
  * Use `create(SpendResponseSchema)` to create a new message.
  */
 export const SpendResponseSchema: GenMessage<SpendResponse> = /*@__PURE__*/
-  messageDesc(file_weir_peer_v1_peer, 31);
+  messageDesc(file_weir_peer_v1_peer, 32);
 
 /**
  * A voter's membership state.
