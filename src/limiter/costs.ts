@@ -180,11 +180,15 @@ export function separatePayments(decision: Decision): void {
  * Whether exceeding this payment's limit prevents the request's other charges. That is so if `charge: all` made an
  * upfront cost a payment. A reported cost prevents nothing, because the work is already done.
  */
-function canPreventOtherCharges({ isBinding, rule, cost }: Check): boolean {
-  return isBinding && rule?.countsRejected === true && cost !== 'reported';
+function canPreventOtherCharges(payment: Check): boolean {
+  return payment.isBinding && isUpfrontPayment(payment);
 }
 
-function createZeroHitCheck(payment: Check): Check {
+export function isUpfrontPayment({ rule, cost }: Check): boolean {
+  return rule?.countsRejected === true && cost !== 'reported';
+}
+
+export function createZeroHitCheck(payment: Check): Check {
   const requiresQuota = payment.limit.isLeased;
   return Object.assign(new Check(), payment, { hits: 0, isPayment: false, requiresQuota });
 }

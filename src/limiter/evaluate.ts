@@ -32,7 +32,7 @@ export function evaluate(decision: Decision, options: EvaluateOptions): Decision
     if (payments !== null) markMissingReadings(payments);
   }
   const { isAllOrNothing } = decision;
-  if (isAllOrNothing) evaluateAllOrNothing(checks);
+  if (isAllOrNothing) evaluateAllOrNothing(checks, decision.isOutOfQuota);
   let isAnyLimitExceeded = false;
   let isAnyShadowLimitExceeded = false;
   for (let i = 0; i < checks.length; i++) {

@@ -107,7 +107,6 @@ describe('while the store is unavailable', () => {
 describe('non-binding rules', () => {
   it.each<[string, Partial<LimiterOptions>, string]>([
     ['shadow', {}, 'OK | OK 0 | OK 8'],
-    ['quota', {}, 'OVER | OVER 0 | OK 8'],
     ['one', { isGlobalShadowMode: true }, 'OK | OVER 0 | OK 8'],
     ['one', { isGlobalQuotaMode: true }, 'OK | OVER 0 | OK 8'],
   ])('%s with %j does not block other charges', (key, options, expected) => {

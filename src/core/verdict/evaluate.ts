@@ -26,10 +26,11 @@ export function evaluateCheck(check: Check): void {
 
 /**
  * Evaluates the checks of an all-or-nothing request. If the request is rejected, each check that caused the rejection
- * records all its hits as over the limit. The other checks record nothing.
+ * records all its hits as over the limit. The other checks record nothing. `isOutOfQuota` means that the limits in
+ * `quota_mode` rejected the request together.
  */
-export function evaluateAllOrNothing(checks: readonly Check[]): void {
-  const isRequestRejected = checks.some(rejectsRequest);
+export function evaluateAllOrNothing(checks: readonly Check[], isOutOfQuota = false): void {
+  const isRequestRejected = isOutOfQuota || checks.some(rejectsRequest);
   for (const check of checks) evaluate(check, isRequestRejected);
 }
 
@@ -47,7 +48,7 @@ function evaluate(check: Check, isRequestRejected: boolean): void {
   } else if (check.isKnownOver) {
     recordCachedOverLimit(stats, rule, check.hits);
   } else if (isRequestRejected) {
-    if (rejectsRequest(check)) recordRejected(stats, rule, check.hits, check.after);
+    if (exceedsLimit(check) && (check.isBinding || !rule.shadowMode)) recordRejected(stats, rule, check.hits, check.after);
   } else if (check.isBlocked) {
     recordBlocked(stats, rule, check.hits, check.after);
   } else if (check.degraded !== null) {

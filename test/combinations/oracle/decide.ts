@@ -113,15 +113,26 @@ function chargeAll(
         : !fits(check, count, isAtomic));
     return { ...check, isOver, isCached, countBefore: count, count, counter };
   });
-  // Limits in shadow mode or quota mode keep no other limit from counting.
+  // A limit in shadow mode or quota mode does not keep other limits from counting by itself.
   const isBinding = ({ limit }: Reading): boolean =>
     !(settings.SHADOW_MODE || limit.isShadow || isQuota(limit, settings));
   const blockers = before.filter(
     (reading) =>
       reading.isOver && isBinding(reading) && (reading.withheld !== undefined || canBlock(reading)),
   );
-  const isBlocked = policy !== 'independent' && blockers.length > 0;
-  const isBlockedByCache = isBlocked && blockers.some(({ isCached }) => isCached);
+  // With all_or_nothing, quotas that are all exhausted do.
+  const quotas = before.filter(({ limit }) => isAtomic && !settings.SHADOW_MODE && isQuota(limit, settings));
+  const areAllQuotas = (isExhausted: (reading: Reading) => boolean): boolean =>
+    quotas.length > 0 &&
+    quotas.every(({ index }) =>
+      quotas.some((quota) => quota.index === index && !quota.limit.isShadow && isExhausted(quota)),
+    );
+  const isKnownOver = ({ isCached, withheld, runningUntil, action }: Reading): boolean =>
+    isCached || withheld !== undefined || (runningUntil !== undefined && action === 'check');
+  const isOutOfQuota = areAllQuotas((quota) => isKnownOver(quota) || (quota.isOver && canBlock(quota)));
+  const isBlocked = policy !== 'independent' && (blockers.length > 0 || isOutOfQuota);
+  const isBlockedByCache =
+    isBlocked && (blockers.some(({ isCached }) => isCached) || areAllQuotas(isKnownOver));
   return before.map((reading) => {
     const { action, limit, hits, count, isOver, isCached } = reading;
     if (isCached || reading.withheld) return reading;
@@ -129,7 +140,8 @@ function chargeAll(
     const isFixed = limit.kind === 'fixed_window';
     if (action === 'payment') return applyHits(reading, now);
     // The other limits of a blocked call are only read, so they report whether they are already over.
-    if (isBlockedByCache || (isBlocked && !isBinding(reading))) {
+    const isTested = isBinding(reading) || (quotas.includes(reading) && !limit.isShadow);
+    if (isBlockedByCache || (isBlocked && !isTested)) {
       return { ...reading, isOver: hits === 0 ? isOver : count > limit.capacity };
     }
     const isCounted = isOver ? isFixed && !(isAtomic && isBlocked) : !isBlocked;

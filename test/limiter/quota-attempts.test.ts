@@ -1,0 +1,89 @@
+/** `charge: all_or_nothing` with `quota_mode`: each team has a share of 3, and may borrow until the pool has served 7. */
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
+import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
+import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
+import { RedisCounterStore } from '../../src/counters/redis/redis-counter-store.ts';
+import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
+import type { LimiterOptions } from '../../src/limiter/limiter.ts';
+import { FailingStore } from '../counters/guarded/failing-store.ts';
+import { BUSY_TIMEOUTS } from '../counters/redis/rig.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { type TestDescriptor, testDescriptor } from '../support/rules.ts';
+import { createWorld, summarize, type World } from './world.ts';
+
+const COMMON = { isAllOrNothing: true, failureMode: 'local' } as const;
+const RULES: TestDescriptor[] = [
+  { key: 'team', limit: '3/year', quotaMode: true, ...COMMON },
+  { key: 'pool', limit: '7/year', quotaMode: true, ...COMMON },
+  { key: 'model', limit: '10/year', ...COMMON },
+  { key: 'other', limit: '100/year', ...COMMON },
+];
+const formatRequest = (team: string): string => `team=${team};pool=all;model=m`;
+
+async function countAllowed(world: World, team: string, requests: number): Promise<number> {
+  const send = () => world.askLater(formatRequest(team)) as Promise<RateLimitResponse>;
+  const responses = await Promise.all(Array.from({ length: requests }, send));
+  return responses.filter(({ overallCode }) => overallCode === Code.OK).length;
+}
+
+async function startRedisStore(): Promise<RedisCounterStore> {
+  const server = await startRedis();
+  const address = { host: '127.0.0.1', port: server.port };
+  const store = new RedisCounterStore({ address, keyFormat: 'exact', ...BUSY_TIMEOUTS });
+  onTestFinished(async () => {
+    await store.close();
+    await server[Symbol.asyncDispose]();
+  });
+  await store.start();
+  return store;
+}
+
+function createOutage(): GuardedCounterStore {
+  const now = (): number => 7_200_000;
+  const inner = new FailingStore(now);
+  inner.failure = { code: 'unavailable', text: 'no connection' };
+  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
+  return new GuardedCounterStore({ inner, local, monotonic: now, callMsMax: 10 });
+}
+
+describe.each<[string, () => Promise<Partial<LimiterOptions>>]>([
+  ['in memory', async () => ({})],
+  ['with the over-limit cache', async () => ({ overLimitCache: new OverLimitCache(10_000) })],
+  ['in Redis', async () => ({ store: await startRedisStore() })],
+  ['during an outage', async () => ({ store: createOutage() })],
+])('%s', (_name, createOptions) => {
+  test("a burst of one team's rejected requests leaves another team its share", async () => {
+    const world = createWorld(RULES, await createOptions());
+    expect(await countAllowed(world, 'a', 50)).toBe(7);
+    expect(summarize(await world.askLater(formatRequest('a')))).toBe('OVER | OVER 0 | OVER 0 | OK 3');
+    expect(await countAllowed(world, 'b', 5)).toBe(3);
+    expect(world.stats.get('model')).toMatchObject({ withinLimit: 10 });
+  });
+});
+
+test('a request takes a second store call only to borrow', () => {
+  const world = createWorld(RULES);
+  const calls = Array.from({ length: 9 }, () => {
+    const before = world.charged();
+    world.ask(formatRequest('a'));
+    return (world.charged() - before) / 3;
+  });
+  expect(calls).toEqual([1, 1, 1, 2, 2, 2, 2, 1, 1]);
+});
+
+test('a retry of the last borrowed request is allowed again, and is not counted twice', () => {
+  const world = createWorld(RULES);
+  for (let request = 0; request < 6; request++) world.ask(formatRequest('a'));
+  for (let attempt = 0; attempt < 2; attempt++)
+    expect(summarize(world.ask(formatRequest('a'), { requestId: 'r' }))).toBe('OK | OVER 0 | OK 0 | OK 3');
+  expect(summarize(world.ask('model=m'))).toBe('OK | OK 2');
+});
+
+test('a refund in a request that borrows applies once', () => {
+  const world = createWorld(RULES);
+  for (let request = 0; request < 3; request++) world.ask('team=a;other=x');
+  const refund = testDescriptor('other=x', { isNegativeHits: true });
+  world.ask('', { descriptors: [testDescriptor('team=a'), testDescriptor('pool=all'), refund] });
+  expect(summarize(world.ask('other=x'))).toBe('OK | OK 97');
+});
