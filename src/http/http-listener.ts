@@ -120,6 +120,11 @@ export class HttpListener {
     (this.#server as SecureServer).setSecureContext(options);
   }
 
+  /** Only for a listener with TLS. */
+  get tlsServer(): Pick<SecureServer, 'on'> {
+    return this.#server as SecureServer;
+  }
+
   onSecure(listener: (socket: HttpSocket) => void): void {
     this.#server.on('secureConnection', listener);
   }

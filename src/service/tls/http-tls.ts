@@ -55,6 +55,7 @@ export class HttpTls {
 
   /** Wraps the listener so that it reloads certificates while it runs. */
   wrap(listener: HttpListener): SideListener {
+    this.#trust.watchHandshakes(listener.tlsServer);
     listener.onSecure((socket) =>
       this.#trust.track(socket as TlsSocket, () => this.#untrustedSockets.add(socket)),
     );

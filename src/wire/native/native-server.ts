@@ -236,6 +236,7 @@ export class NativeServer implements RpcServer {
       handshakeTimeout: this.#tuning.requestMsMax,
       noDelay: true,
     });
+    tls.trust.watchHandshakes(server);
     server.on('secureConnection', (socket) => this.#acceptSecure(socket));
     server.on('tlsClientError', (error, socket) => {
       this.#rejectHandshake(toHandshakeRejection(error, socket), socket);

@@ -40,14 +40,28 @@ export class ClientCas {
     return !this.#anchors.every(isCurrent);
   }
 
-  /** Returns true if a CA in the file, other than a lapsed anchor, issued a certificate of the chain. */
+  /**
+   * Returns the first of the presented certificates, and every direct or indirect issuer of it among the others and in
+   * the file. Node does not reveal which chain OpenSSL verified, but that chain is always part of the result.
+   */
+  buildChain(presented: readonly X509Certificate[]): X509Certificate[] {
+    const candidates = new Set([...this.#certificates, ...presented.slice(1)]);
+    const chain = presented.slice(0, 1);
+    for (const link of chain) {
+      for (const issuer of candidates)
+        if (isIssuedBy(link, issuer) && candidates.delete(issuer)) chain.push(issuer);
+    }
+    return chain;
+  }
+
+  /** Returns true if a certificate in the file, other than a lapsed anchor, is in a chain from `buildChain`. */
   hasIssuer(chain: readonly X509Certificate[]): boolean {
     const cas = this.#certificates.filter((ca) => !this.#anchors.includes(ca) || isCurrent(ca));
-    return chain.some((link) => cas.some((ca) => isIssuedBy(link, ca)));
+    return chain.some((link) => cas.some((ca) => ca.raw.equals(link.raw)));
   }
 }
 
-export function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 }
 

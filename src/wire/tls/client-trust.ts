@@ -1,7 +1,7 @@
 /** Authorizes TLS clients, and rechecks open connections when the CAs or the revocation list change. */
 import type { X509Certificate } from 'node:crypto';
-import type { TLSSocket } from 'node:tls';
-import { CA_VALIDITY_DENIAL, ClientCas, isIssuedBy } from './client-cas.ts';
+import type { Server, TLSSocket } from 'node:tls';
+import { CA_VALIDITY_DENIAL, ClientCas } from './client-cas.ts';
 import { createTlsRejection, type TlsRejection } from './rejection.ts';
 import { Revocations } from './revocations.ts';
 import { hasSubjectAltName, SAN_DENIAL, type ServerTls } from './server-tls.ts';
@@ -10,6 +10,8 @@ import { hasSubjectAltName, SAN_DENIAL, type ServerTls } from './server-tls.ts';
 const RECHECKS_PER_ITERATION = 5;
 /** Far longer than any real certificate chain. */
 const CHAIN_LENGTH_MAX = 10;
+const INCOMPLETE_CHAIN_DENIAL = 'cannot check revocation: add the issuing CA to GRPC_CLIENT_TLS_CACERT';
+const LONG_CHAIN_DENIAL = `cannot check revocation: the client sent more than ${CHAIN_LENGTH_MAX} certificates`;
 
 interface Client {
   readonly socket: TLSSocket;
@@ -23,28 +25,46 @@ export class ClientTrust {
   /** Bounded by the port's connection limit. */
   readonly #clients = new Set<Client>();
   #recheckQueue: Client[] = [];
+  readonly #presented = new WeakMap<TLSSocket, readonly X509Certificate[]>();
+
+  /** The HTTP port verifies each request, so this spares it the signature checks until the next reload. */
+  #unrevoked = new WeakSet<TLSSocket>();
 
   /** `tls` must have passed `assertValidTls`. */
   constructor(tls: ServerTls) {
     this.#load(tls);
   }
 
+  /**
+   * Node returns a client's intermediate certificates only once, and Node 24 discards them itself before
+   * `secureConnection`. `keylog` is the only earlier event that provides the socket, so this listens to it and ignores
+   * the key. Call this before the server accepts connections.
+   */
+  watchHandshakes(server: Pick<Server, 'on'>): void {
+    if (this.#cas === null) return;
+    const watched = new WeakSet<TLSSocket>();
+    server.on('keylog', (_line, socket) => {
+      if (!watched.has(socket)) socket.prependOnceListener('secure', () => this.#readPresented(socket));
+      watched.add(socket);
+    });
+  }
+
   /** Returns why the client is rejected, or null if it is authorized. */
   verify(socket: TLSSocket): TlsRejection | null {
     if (this.#cas === null) return null;
-    const certificate = socket.getPeerX509Certificate();
+    const presented = this.#readPresented(socket);
+    const [certificate] = presented;
     if (certificate === undefined) {
       return createTlsRejection(socket, 'certificate', 'the client presented no certificate');
     }
     if (!socket.authorized) {
       return createTlsRejection(socket, 'certificate', String(socket.authorizationError));
     }
-    if (this.#cas.hasLapsedAnchor() && !this.#isTrusted(certificate)) {
+    if (this.#cas.hasLapsedAnchor() && !this.#isTrusted(presented)) {
       return createTlsRejection(socket, 'certificate', CA_VALIDITY_DENIAL);
     }
-    if (this.#isRevoked(certificate)) {
-      return createTlsRejection(socket, 'certificate', 'the client certificate is revoked');
-    }
+    const denial = this.#checkRevocation(socket);
+    if (denial !== null) return createTlsRejection(socket, 'certificate', denial);
     if (this.#requiredSan === '') return null;
     const names = { sslPeerCertificate: { subjectaltname: certificate.subjectAltName } };
     return hasSubjectAltName(names, this.#requiredSan)
@@ -72,37 +92,45 @@ export class ClientTrust {
     this.#cas = clientCa === null ? null : new ClientCas(clientCa);
     this.#revocations = clientCrl === null ? null : new Revocations(clientCrl);
     this.#requiredSan = clientSan;
+    this.#unrevoked = new WeakSet();
   }
 
   readonly #recheckNextClients = (): void => {
     for (const { socket, disconnect } of this.#recheckQueue.splice(-RECHECKS_PER_ITERATION)) {
-      const certificate = socket.getPeerX509Certificate();
-      if (certificate === undefined) continue;
-      if (!this.#isTrusted(certificate) || this.#isRevoked(certificate)) disconnect();
+      const presented = this.#readPresented(socket);
+      if (presented.length === 0) continue;
+      if (!this.#isTrusted(presented) || this.#checkRevocation(socket) !== null) disconnect();
     }
     if (this.#recheckQueue.length > 0) setImmediate(this.#recheckNextClients);
   };
 
   /** Returns true if the certificate chain still leads to a trusted CA. The handshake did all other validation. */
-  #isTrusted(certificate: X509Certificate): boolean {
-    return this.#cas?.hasIssuer(buildChain(certificate)) === true;
+  #isTrusted(presented: readonly X509Certificate[]): boolean {
+    return this.#cas?.hasIssuer(this.#cas.buildChain(presented)) === true;
   }
 
-  #isRevoked(certificate: X509Certificate): boolean {
-    const revocations = this.#revocations;
-    return revocations !== null && buildChain(certificate).some((link) => revocations.has(link));
+  /** Returns why the client is rejected, or null. */
+  #checkRevocation(socket: TLSSocket): string | null {
+    const [cas, revocations] = [this.#cas, this.#revocations];
+    if (cas === null || revocations === null || this.#unrevoked.has(socket)) return null;
+    const presented = this.#readPresented(socket);
+    if (presented.length > CHAIN_LENGTH_MAX) return LONG_CHAIN_DENIAL;
+    const chain = cas.buildChain(presented);
+    if (chain.some((link) => revocations.has(link))) return 'the client certificate is revoked';
+    if (!cas.hasIssuer(chain)) return INCOMPLETE_CHAIN_DENIAL;
+    this.#unrevoked.add(socket);
+    return null;
   }
-}
 
-/** Returns the certificate and its verified issuers, from the leaf upward. */
-function buildChain(certificate: X509Certificate): X509Certificate[] {
-  const chain = [certificate];
-  let link = certificate;
-  while (chain.length < CHAIN_LENGTH_MAX) {
-    const issuer = link.issuerCertificate;
-    if (issuer === undefined || !isIssuedBy(link, issuer)) break;
-    chain.push(issuer);
-    link = issuer;
+  /** Returns the client's certificate, and then the others that it sent, in its order and up to one beyond the maximum. */
+  #readPresented(socket: TLSSocket): readonly X509Certificate[] {
+    const known = this.#presented.get(socket);
+    if (known !== undefined) return known;
+    const presented: X509Certificate[] = [];
+    let link = socket.getPeerX509Certificate();
+    for (; link && presented.length <= CHAIN_LENGTH_MAX; link = link.issuerCertificate)
+      presented.push(link);
+    this.#presented.set(socket, presented);
+    return presented;
   }
-  return chain;
 }

@@ -29,7 +29,8 @@ export function buildTlsOptions(tls: ServerTls): ServerTlsOptions {
     ...(clientCa === null ? {} : { ca: new ClientCas(clientCa).pem }),
     minVersion,
     ciphers: CIPHER_SUITES,
-    secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
+    // A resumed session has no intermediate certificates, which ClientTrust needs. Node resumes only with tickets.
+    secureOptions: constants.SSL_OP_NO_RENEGOTIATION | (clientCa === null ? 0 : constants.SSL_OP_NO_TICKET),
     requestCert: clientCa !== null,
     rejectUnauthorized: false,
   };
