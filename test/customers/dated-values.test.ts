@@ -159,6 +159,22 @@ describeWithMovedClock('dated values', (faketime) => {
     expect(await shop.readLimit()).toBe(100 + 60 * 500);
   });
 
+  test('the newest receipts are kept when a record has too many', async () => {
+    const shop = await start();
+    const topUps = 257;
+    for (let id = 1; id <= topUps; id += 1) await shop.hook(TOP_UP, { requestId: `${id}` });
+    expect(await shop.hook(TOP_UP, { requestId: `${topUps}` })).toMatchObject({ skipped: true });
+    expect(await shop.readLimit()).toBe(100 + topUps * 500);
+  });
+
+  test('a retry that names another limit does not cancel the first top-up', async () => {
+    const shop = await start();
+    const first = '--cancel tokens --limit tokens=+5 --until period-end --request-id a';
+    await shop.set(first);
+    expect(await shop.set(`${first} --limit requests=+7`)).not.toMatch(/^exit/);
+    expect(await shop.readLimit()).toBe(105);
+  });
+
   test('a top-up in a limit column names the column to use', async () => {
     const shop = await start();
     expect(await shop.sync('customer,tokens\nacme,+5')).toMatch(/^exit 1.*dated_values/s);
