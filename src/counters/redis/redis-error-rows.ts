@@ -284,7 +284,7 @@ export const CONNECTION_ERRORS: readonly RedisErrorRow[] = [
   defineOutage('aws_credentials', ['AWS_CREDENTIALS'], {
     severity: 'ERROR',
     advice:
-      'REDIS_AWS_IAM_AUTH requires a region and AWS credentials in the environment or a file: the error text lists where Weir looked.',
+      'REDIS_AWS_IAM_AUTH requires a region and AWS credentials from the environment, a file or an IAM role: the error text lists where Weir looked.',
   }),
   defineOutage('hung_up', ['HUNG_UP'], {
     advice:

@@ -242,8 +242,8 @@ function noteUnusedTls({ values, isSet, notes }: SettingsContext): void {
 }
 
 /**
- * Returns the settings for ElastiCache IAM authentication, or null if it is disabled. Credentials come from the AWS
- * environment variables, or else from the AWS files. Weir never calls STS or the instance metadata service.
+ * Returns the settings for ElastiCache IAM authentication, or null if it is disabled. The AWS SDK itself reads the
+ * variables that describe a role, such as AWS_WEB_IDENTITY_TOKEN_FILE.
  */
 function buildIamSettings(context: SettingsContext, prefix: RedisPrefix, usesTls: boolean) {
   const { values, problems, notes, getEnv } = context;
@@ -266,7 +266,7 @@ function buildIamSettings(context: SettingsContext, prefix: RedisPrefix, usesTls
     isServerless: values[`${name}_SERVERLESS`],
     /** If '', the region comes from the AWS config file. */
     region: values[`${name}_REGION`] || getEnv('AWS_REGION') || getEnv('AWS_DEFAULT_REGION'),
-    /** The AWS access keys from the environment. If null, they are read from `files`. */
+    /** The AWS access keys from the environment. If null, the SDK looks for credentials, in `files` first. */
     keys: readAwsKeys(getEnv),
     /** The AWS credentials and config files, which are read each time a token is created. */
     files: [

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import type { Redis } from 'ioredis';
 import { classifyReplyError, isReplyError } from '../redis-errors.ts';
-import { createIamToken, type IamLogin } from './iam-token.ts';
+import type { IamLogin } from './iam-token.ts';
 
 export interface RedisLogin {
   readonly username?: string | undefined;
@@ -21,6 +21,8 @@ export interface RedisLogin {
   readonly db?: number | undefined;
 }
 
+type Credentials = Pick<RedisLogin, 'username' | 'password'>;
+
 /** redis-error-rows.ts classifies this error by its `code`. */
 class AuthFileError extends Error {
   readonly code = 'AUTH_FILE';
@@ -32,7 +34,7 @@ const usernames = new WeakMap<Redis, string | undefined>();
 /** Resolves with null, or with a harmless AUTH error to log. Rejects if the connection is unusable. */
 export async function logIn(redis: Redis, login: RedisLogin): Promise<Error | null> {
   const db = login.db ?? 0;
-  const authenticated = authenticate(redis, login);
+  const authenticated = sendAuth(redis, await loadCredentials(login));
   // Both commands are pipelined. Check AUTH first, because its failure also makes SELECT fail.
   const [auth, select] = await Promise.allSettled([
     authenticated,
@@ -44,9 +46,12 @@ export async function logIn(redis: Redis, login: RedisLogin): Promise<Error | nu
   return authError;
 }
 
-/** Rejects with the server's error. Throws synchronously if the credentials cannot be loaded. */
-export function authenticate(redis: Redis, login: RedisLogin): Promise<unknown> {
-  const { username, password } = loadCredentials(login);
+/** Rejects with the server's error. Also rejects if the credentials cannot be loaded. */
+export async function authenticate(redis: Redis, login: RedisLogin): Promise<unknown> {
+  return sendAuth(redis, await loadCredentials(login));
+}
+
+function sendAuth(redis: Redis, { username, password }: Credentials): Promise<unknown> {
   usernames.set(redis, username);
   const user = username === undefined || username === '' ? [] : [username];
   return password === undefined ? Promise.resolve() : redis.call('auth', [...user, password]);
@@ -60,7 +65,7 @@ export function isLoginOutdated(redis: Redis, login: RedisLogin, replyError: str
   if (login.authFile === undefined || classifyReplyError(replyError).name !== 'noperm')
     return false;
   try {
-    return loadCredentials(login).username !== usernames.get(redis);
+    return readPassword(login).username !== usernames.get(redis);
   } catch {
     // A new connection could not log in without the file.
     return false;
@@ -71,8 +76,14 @@ function isNoPasswordError(error: Error): boolean {
   return isReplyError(error) && classifyReplyError(error.message).name === 'no_password';
 }
 
-function loadCredentials({ username, password, authFile, iam }: RedisLogin) {
-  if (iam !== undefined) return { username: iam.userId, password: createIamToken(iam, Date.now()) };
+async function loadCredentials(login: RedisLogin): Promise<Credentials> {
+  const { iam } = login;
+  if (iam === undefined) return readPassword(login);
+  const { createIamToken } = await import('./iam-token.ts');
+  return { username: iam.userId, password: await createIamToken(iam, Date.now) };
+}
+
+function readPassword({ username, password, authFile }: RedisLogin): Credentials {
   if (authFile === undefined) return { username, password };
   const text = readAuthFile(authFile);
   const colon = text.indexOf(':');

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import {
   createIamToken,
   type IamLogin,
@@ -11,6 +11,7 @@ import {
 import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
 import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import { sendCharge } from '../../../contract/charges.ts';
+import { type AwsMock, startAwsMock } from '../../../support/servers/aws-mock.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { BUSY_TIMEOUTS } from '../rig.ts';
 
@@ -26,11 +27,27 @@ interface Recorded {
 const path = new URL('../recordings/iam-tokens.json', import.meta.url);
 const { now, keys, cases } = JSON.parse(readFileSync(path, 'utf8')) as Recorded;
 const NOW = Date.parse(now);
+const atNow = (): number => NOW;
 const HOUR_MS = 3_600_000;
 const home = mkdtempSync(join(tmpdir(), 'weir-iam-'));
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 const credentials = join(home, 'credentials');
 const config = join(home, 'config');
+
+let aws: AwsMock;
+beforeEach(async () => {
+  aws = await startAwsMock();
+  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined);
+  stubEnv(aws.env);
+  return () => {
+    vi.unstubAllEnvs();
+    aws.close();
+  };
+});
+
+function stubEnv(env: Readonly<Record<string, string>>): void {
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+}
 
 function createLogin(overrides: Partial<IamLogin> = {}): IamLogin {
   return {
@@ -55,64 +72,110 @@ function freezeDate(): void {
   onTestFinished(() => void vi.useRealTimers());
 }
 
-test.each(cases)("matches botocore's token for $cacheName, $userId, $region", (recorded) => {
+test.each(cases)("matches botocore's token for $cacheName, $userId, $region", async (recorded) => {
   const { token, sessionToken, ...overrides } = recorded;
   const secretAccessKey = secret(keys.secretAccessKey);
   const login = createLogin({ ...overrides, keys: { ...keys, secretAccessKey, sessionToken } });
-  expect(createIamToken(login, NOW)).toBe(token);
+  const sortQuery = (url: string): string[] => url.split(/[?&]/).toSorted();
+  expect(sortQuery(await createIamToken(login, atNow))).toEqual(sortQuery(token));
 });
 
 describe('a token', () => {
-  test('is signed with credentials that are reread from the file', () => {
+  test('is signed with credentials that are reread from the file', async () => {
     writeFileSync(
       credentials,
       '[other]\naws_access_key_id=X\naws_secret_access_key=Y\n\n[default]\naws_access_key_id = ONE\naws_secret_access_key = s\n',
     );
     const login = createLogin();
-    expect(createIamToken(login, NOW)).toContain(
+    expect(await createIamToken(login, atNow)).toContain(
       'Credential=ONE%2F20261223%2Feu-central-1%2Felasticache',
     );
     writeFileSync(
       credentials,
       '[default]\naws_access_key_id=TWO\naws_secret_access_key=s\naws_session_token=t+\n',
     );
-    const next = createIamToken(login, NOW + 1);
+    const next = await createIamToken(login, atNow);
     expect(next).toContain('Credential=TWO%2F');
-    expect(next).toContain('Security-Token=t%2B&X-Amz-Signature=');
+    expect(next).toContain('Security-Token=t%2B&');
   });
 
-  test('takes the profile and region from the config file', () => {
+  test('takes the profile and region from the config file', async () => {
     rmSync(credentials, { force: true });
     writeFileSync(
       config,
       '[profile prod]\nregion = us-west-2\naws_access_key_id = P\naws_secret_access_key = s\n',
     );
-    const token = createIamToken(createLogin({ region: '', profile: 'prod' }), NOW);
+    const token = await createIamToken(createLogin({ region: '', profile: 'prod' }), atNow);
     expect(token).toContain('Credential=P%2F20261223%2Fus-west-2%2F');
   });
 
-  test('fails with the searched locations if credentials or the region are missing', () => {
+  test('fails with the searched locations if credentials or the region are missing', async () => {
     rmSync(config, { force: true });
-    expect(() => createIamToken(createLogin(), NOW)).toThrow(
-      `no AWS credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add them to profile default in ${credentials} and ${config}`,
+    await expect(createIamToken(createLogin(), atNow)).rejects.toThrow(
+      `set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add them to profile default in ${credentials} or ${config}`,
     );
     const overrides = {
       keys: { ...keys, secretAccessKey: secret('s'), sessionToken: '' },
       region: '',
     };
-    expect(() => createIamToken(createLogin(overrides), NOW)).toThrow('no AWS region');
+    await expect(createIamToken(createLogin(overrides), atNow)).rejects.toThrow('no AWS region');
+  });
+});
+
+describe("a role's credentials", () => {
+  const tokenFile = join(home, 'token');
+  const irsa = () => ({ AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile, AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/weir' });
+  const container = () => ({ AWS_CONTAINER_CREDENTIALS_FULL_URI: `${aws.url}/credentials` });
+  const podIdentity = () => ({ ...container(), AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: tokenFile });
+  const taskRole = () => ({ ...container(), AWS_CONTAINER_AUTHORIZATION_TOKEN: 'first' });
+  beforeEach(() => {
+    for (const file of [credentials, config]) rmSync(file, { force: true });
+    writeFileSync(tokenFile, 'first');
+  });
+
+  test.each([
+    ['IRSA', irsa, 'second'],
+    ['Pod Identity', podIdentity, 'second'],
+    ['a container endpoint', taskRole, 'first'],
+  ])('from %s are reused until they expire', async (_name, getEnv, nextIdentity) => {
+    freezeDate();
+    stubEnv(getEnv());
+    const login = createLogin();
+    for (let logins = 0; logins < 3; logins++)
+      expect(await createIamToken(login, Date.now)).toMatch(/Credential=KEY1%2F.*Security-Token=session1&/);
+    writeFileSync(tokenFile, 'second');
+    vi.setSystemTime(Date.now() + 2 * HOUR_MS);
+    expect(await createIamToken(login, Date.now)).toContain('Credential=KEY2%2F');
+    expect(aws.identities).toEqual(['first', nextIdentity]);
+  });
+
+  test('give way to a credentials file that appears later', async () => {
+    stubEnv(podIdentity());
+    const login = createLogin();
+    expect(await createIamToken(login, Date.now)).toContain('Credential=KEY1%2F');
+    writeFileSync(credentials, '[default]\naws_access_key_id=FILE\naws_secret_access_key=s\n');
+    expect(await createIamToken(login, Date.now)).toContain('Credential=FILE%2F');
+  });
+
+  test('that STS denies fail the login with the reason', async () => {
+    stubEnv(irsa());
+    writeFileSync(tokenFile, 'denied');
+    await expect(createIamToken(createLogin(), Date.now)).rejects.toMatchObject({
+      code: 'AWS_CREDENTIALS',
+      message: expect.stringContaining('no AWS credentials (Not authorized'),
+    });
   });
 });
 
 test('reconnects with credentials that were rotated a moment ago', async () => {
   freezeDate();
-  const rotate = (session: string): string => {
+  const rotate = async (session: string): Promise<string> => {
     const section = `aws_access_key_id=K\naws_secret_access_key=s\naws_session_token=${session}`;
     writeFileSync(credentials, `[default]\n${section}\n`);
-    return `>${createIamToken(createLogin(), Date.now())}`;
+    return `>${await createIamToken(createLogin(), Date.now)}`;
   };
   await using server = await startRedis({
-    args: ['--user', 'weir', 'on', rotate('A'), '~*', '+@all'],
+    args: ['--user', 'weir', 'on', await rotate('A'), '~*', '+@all'],
   });
   const address = { host: '127.0.0.1', port: server.port };
   const options = { keyFormat: 'exact', iam: createLogin(), ...BUSY_TIMEOUTS } as const;
@@ -121,7 +184,7 @@ test('reconnects with credentials that were rotated a moment ago', async () => {
   await store.start();
   const admin = new Redis(address);
   onTestFinished(() => admin.disconnect());
-  await admin.acl('SETUSER', 'weir', 'resetpass', rotate('B'));
+  await admin.acl('SETUSER', 'weir', 'resetpass', await rotate('B'));
   await admin.call('CLIENT', 'KILL', 'USER', 'weir');
   await expect.poll(() => store.reconnects).toBe(1);
   for (let index = 1; index <= 10; index++)
@@ -132,7 +195,7 @@ test('reconnects with credentials that were rotated a moment ago', async () => {
 test('logs in with the token as the password, and renews the login within 6 hours', async () => {
   const login = createLogin({ keys: { ...keys, secretAccessKey: secret('s'), sessionToken: '' } });
   freezeDate();
-  const token = createIamToken(login, Date.now());
+  const token = await createIamToken(login, Date.now);
   const args = ['--user', 'default', 'off', '--user', 'admin', 'on', '>a', '~*', '+@all'];
   const user = ['--user', 'weir', 'on', `>${token}`, '~*', '+@all'];
   await using server = await startRedis({ args: [...args, ...user], password: 'admin:a' });
