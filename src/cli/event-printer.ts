@@ -2,18 +2,22 @@
 import type { EventKind, RecordedEvent } from '../core/events/event.ts';
 import type { DurationMs } from '../core/time.ts';
 import { escapeInvisible } from '../core/visible-text.ts';
+import { createProxyDetector } from '../counters/redis/proxy/proxy-detector.ts';
 import { RedisCommands } from '../counters/redis/redis-commands.ts';
 import { resolveRedisOptions } from '../counters/redis/redis-options.ts';
-import { resolveEventTarget } from '../events/event-redis.ts';
+import { type EventStreamTarget, resolveEventTarget } from '../events/event-redis.ts';
 import { EventReplay, ORDER_WINDOW_MS, type ReplayListener } from '../events/event-replay.ts';
 import { GroupReader } from '../events/group-reader.ts';
 import { ReplayRun } from '../events/replay-run.ts';
+import type { EventKeys } from '../events/stream-entry.ts';
 import { StreamReader } from '../events/stream-reader.ts';
 import { type Context, requireSettings } from './command.ts';
 import { CommandError, ConfigurationError, ExitCode } from './errors.ts';
 import type { Output } from './output.ts';
 
 const REDIS_TIMEOUT_MS = 5000;
+/** How long the command waits to learn whether Redis is behind a proxy. */
+const DETECTION_WAIT_MS = 2000;
 
 export interface EventsQuery {
   readonly kinds: readonly EventKind[];
@@ -41,7 +45,8 @@ export async function printEvents(
   const source = resolveEventTarget(redis, events, quota);
   const timeouts = { startMaxMs: REDIS_TIMEOUT_MS, connectTimeoutMs: REDIS_TIMEOUT_MS };
   const commands = new RedisCommands(resolveRedisOptions({ ...source.redis, ...timeouts }));
-  const streams = kinds.map((kind) => ({ kind, key: source.keys.streams[kind] }));
+  const keys = redis.isProxy ? source.keys : await detectKeys(source);
+  const streams = kinds.map((kind) => ({ kind, key: keys.streams[kind] }));
   try {
     await new ReplayRun({
       reader:
@@ -69,6 +74,17 @@ export async function printEvents(
   } finally {
     commands.close();
   }
+}
+
+/** Chooses the keys as StreamWriter does. If Redis is unavailable, the first read reports that. */
+async function detectKeys({ redis, keys, taggedKeys }: EventStreamTarget): Promise<EventKeys> {
+  let detected = keys;
+  const detector = createProxyDetector({ ...redis, startMaxMs: DETECTION_WAIT_MS }, (kind) => {
+    if (kind === 'hash-slots') detected = taggedKeys;
+  });
+  await detector?.start().catch(() => {});
+  await detector?.close();
+  return detected;
 }
 
 function createListener({ json }: EventsQuery, output: Output): ReplayListener {

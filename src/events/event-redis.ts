@@ -11,6 +11,8 @@ export interface EventStreamTarget {
     'address' | 'tls' | 'username' | 'password' | 'authFile' | 'iam' | 'db' | 'keyFormat'
   >;
   readonly keys: EventKeys;
+  /** Replaces `keys` if the address turns out to be a proxy that enforces hash slots. */
+  readonly taggedKeys: EventKeys;
 }
 
 export function resolveEventTarget(
@@ -19,7 +21,9 @@ export function resolveEventTarget(
   { clusterId }: Settings['quota'],
 ): EventStreamTarget {
   const keys = buildEventKeys(stream, clusterId, redis.target.kind === 'cluster' || redis.isProxy);
-  return { keys, redis: resolveRedisForKey(redis, keys.streams.audit) };
+  const hasOneSlot = computeSlot(keys.streams.audit) === computeSlot(keys.fence);
+  const taggedKeys = hasOneSlot ? keys : buildEventKeys(stream, clusterId, true);
+  return { keys, taggedKeys, redis: resolveRedisForKey(redis, keys.streams.audit) };
 }
 
 /** Returns the options for connecting to the server that holds `key`. */

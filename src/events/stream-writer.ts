@@ -6,7 +6,7 @@ import type { EventKind } from '../core/events/event.ts';
 import type { DurationMs } from '../core/time.ts';
 import type { ArgumentWriter } from '../counters/redis/connection/command-writer.ts';
 import { RedisConnection } from '../counters/redis/connection/redis-connection.ts';
-import { Endpoint } from '../counters/redis/proxy/endpoint.ts';
+import { Endpoint, type ProxyKind } from '../counters/redis/proxy/endpoint.ts';
 import { type RedisStoreOptions, resolveRedisOptions } from '../counters/redis/redis-options.ts';
 import { loadScript } from '../counters/redis/scripts/load.ts';
 import type { EncodedEvent, EventSink, WriteOutcome } from './event-queue.ts';
@@ -28,6 +28,8 @@ const UNEXPECTED_REPLY_MESSAGE = 'UNEXPECTED reply from the append-events script
 export interface StreamWriterOptions {
   readonly redis: RedisStoreOptions;
   readonly keys: EventKeys;
+  /** See EventStreamTarget. */
+  readonly taggedKeys?: EventKeys;
   /** The approximate number of entries that a stream keeps. */
   readonly maxLength: number;
   /** Called on every successful connect. */
@@ -37,16 +39,21 @@ export interface StreamWriterOptions {
 export class StreamWriter implements EventSink {
   readonly #options: StreamWriterOptions;
   readonly #connection: RedisConnection;
+  #keys: EventKeys;
 
   constructor(options: StreamWriterOptions) {
     this.#options = options;
+    this.#keys = options.keys;
+    const onProxy = (kind: ProxyKind): void => {
+      if (kind === 'hash-slots') this.#keys = options.taggedKeys ?? options.keys;
+    };
     const { address } = options.redis;
     const isSentinelOrCluster = 'sentinels' in address || 'slot' in address;
     const redis = resolveRedisOptions({
       ...options.redis,
       script: loadScript('append-events'),
       // A fixed address may be a proxy. `Endpoint` detects proxies, to avoid commands that make them disconnect.
-      endpoint: isSentinelOrCluster ? null : new Endpoint(ENDPOINT_OPTIONS),
+      endpoint: isSentinelOrCluster ? null : new Endpoint({ ...ENDPOINT_OPTIONS, onProxy }),
       silenceMaxMs: SILENCE_MAX_MS,
       retryMaxMs: RETRY_MS_MAX,
     });
@@ -85,7 +92,7 @@ export class StreamWriter implements EventSink {
   }
 
   #encode(writer: ArgumentWriter, kind: EventKind, batch: readonly EncodedEvent[]): void {
-    const { keys, maxLength } = this.#options;
+    const [keys, { maxLength }] = [this.#keys, this.#options];
     writer.integer(2);
     writer.text(keys.streams[kind]);
     // A voter stays in one group for as long as it runs, so one fence serves the whole batch.

@@ -66,7 +66,9 @@ class QuotaAttempts {
       this.#recordExhausted();
       if (!isRejectedByOthers && this.#prepareRetry()) return true;
       for (const [check, reading] of this.#exhausted) Object.assign(check, reading);
-      decision.isOutOfQuota = this.#groups.every((group) => group.some((check) => exceedsLimit(check) || this.#isWithheld(check)));
+      decision.isOutOfQuota = this.#groups.every((group) =>
+        group.some((check) => exceedsLimit(check) || this.#isWithheld(check)),
+      );
     }
     decision.charges = this.#charges;
     decision.requestId = this.#requestId;
@@ -80,7 +82,9 @@ class QuotaAttempts {
       if (check.isPayment || check.isKnownOver) continue;
       const { before, hits, isRefund, limit, left, resetMs, degraded, isGuess } = check;
       // A reading of a leased limit shows only this replica's share.
-      const after = limit.isLeased ? check.after : Math.max(check.after, Math.min(before + hits, COUNT_MAX));
+      const after = limit.isLeased
+        ? check.after
+        : Math.max(check.after, Math.min(before + hits, COUNT_MAX));
       if (isOver({ isRefund, after, limit }))
         this.#exhausted.set(check, { before, after, left, resetMs, degraded, isGuess });
     }
@@ -113,7 +117,9 @@ class QuotaAttempts {
     const index = this.#groups.findIndex((group, i) => i > this.#index && !group.some(isExhausted));
     const group = this.#groups[index];
     if (group === undefined) return false;
-    const paid = group.filter((check) => check.isPayment && isUpfrontPayment(check)).map(createZeroHitCheck);
+    const paid = group
+      .filter((check) => check.isPayment && isUpfrontPayment(check))
+      .map(createZeroHitCheck);
     this.#index = index;
     this.#binding = [...group.filter((check) => charges.includes(check)), ...paid];
     for (const check of this.#binding) check.isBinding = true;

@@ -15,9 +15,11 @@ import {
 } from '../replication/replication-health.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import type { RedisSettings, Settings } from '../settings/settings.ts';
-import type { ReplicaContext, ReplicaSync, Replication } from './replica-sync.ts';
+import { getRedisProxy } from './redis-proxy.ts';
+import type { ReplicaContext, Replication } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
 import type { SharedRedis } from './shared-redis.ts';
+import { SyncRunner } from './sync-runner.ts';
 
 const PROBE_INTERVAL_MS: DurationMs = 500;
 /** How long startup waits for the first poll of Redis. */
@@ -26,7 +28,7 @@ const FIRST_PROBE_TIMEOUT_MS: DurationMs = 1000;
 const NO_KEY = -2;
 
 /**
- * `customerFollower` is the task that loads the customer limits and follows their changes. There is no task without
+ * `customerFollower` is the task that loads the customer limits and follows their changes. It does nothing without
  * Redis or behind a Redis proxy. Startup waits for the limits to load, except in the supervisor process, which serves
  * no requests.
  */
@@ -43,8 +45,9 @@ export function createReplication(
     })),
   );
   const { redis, snapshotDirectory: directory } = settings;
-  if (redis === null || redis.isProxy)
+  if (redis === null)
     return { replication: { health, openCustomerStore: async () => null }, customerFollower: [] };
+  const proxy = getRedisProxy(redis);
   const startFeed = async () => {
     const { openSharedRedis } = await import('./shared-redis.ts');
     const { CustomerLimitFeed } = await import('../customers/store/feed.ts');
@@ -62,6 +65,7 @@ export function createReplication(
   let started: ReturnType<typeof startFeed> | undefined;
   const startOnce = () => (started ??= startFeed());
   const listen = async (): Promise<number> => {
+    if (proxy.splitsKeys) return 0;
     const { loaded } = await startOnce();
     if (role !== 'supervisor') await loaded;
     return 0;
@@ -71,7 +75,13 @@ export function createReplication(
     await running?.feed.stop();
     running?.shared.redis.close();
   };
-  const openCustomerStore = async () => (await startOnce()).feed.store;
+  proxy.onKeysSplit(() => {
+    void close().then(() => {
+      for (const problem of ['customers_out_of_sync', 'customers_lost'] as const)
+        health.report(problem, null);
+    });
+  });
+  const openCustomerStore = async () => (proxy.splitsKeys ? null : (await startOnce()).feed.store);
   return { replication: { health, openCustomerStore }, customerFollower: [{ listen, close }] };
 }
 
@@ -81,12 +91,8 @@ export function createReplication(
  */
 export function createReplicaFollower(settings: Settings, context: ReplicaContext): SideListener[] {
   if (settings.server.admin !== null) return [];
-  let sync: ReplicaSync | null = null;
-  const listen = async (): Promise<number> => {
-    sync = await (await import('./replica-sync.ts')).startReplicaSync(settings, context);
-    return 0;
-  };
-  return [{ listen, close: async () => sync?.stop() }];
+  const sync = new SyncRunner(settings, context);
+  return [{ listen: () => sync.start().then(() => 0), close: () => sync.stop() }];
 }
 
 /**

@@ -2,7 +2,12 @@
 
 import type { AdminContext } from '../admin/api/context.ts';
 import type { ConnectionLimiter } from '../http/connection-limiter.ts';
-import { DEFAULT_HTTP_LIMITS, HttpListener, type Routes } from '../http/http-listener.ts';
+import {
+  DEFAULT_HTTP_LIMITS,
+  HttpListener,
+  type RouteHandler,
+  type Routes,
+} from '../http/http-listener.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import type { AdminSettings, Settings } from '../settings/settings.ts';
 import type { CounterSource } from '../usage/counter-source.ts';
@@ -11,6 +16,7 @@ import type { UsageLister } from '../usage/usage-lister.ts';
 import { createErrorLog } from './monitoring/error-log.ts';
 import type { ReplicaContext, ReplicaSync } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
+import { SyncRunner } from './sync-runner.ts';
 import { findUsageObstacle } from './usage-recording.ts';
 import { getValueHasher } from './value-hasher.ts';
 
@@ -27,7 +33,7 @@ export class AdminServer implements SideListener {
   #listener: SideListener | null = null;
   /** Null until `listen` is called. */
   connections: ConnectionLimiter | null = null;
-  #sync: ReplicaSync | null = null;
+  readonly #sync: SyncRunner;
   #usage: UsageLister | null = null;
   #lockouts: LockoutScanner | null = null;
   #sampledKeys: CounterSource | null = null;
@@ -36,17 +42,20 @@ export class AdminServer implements SideListener {
     this.#settings = settings;
     this.#admin = admin;
     this.#context = context;
+    this.#sync = new SyncRunner(settings, context);
   }
 
   async listen(): Promise<number> {
     const { logger } = this.#context;
-    const { startReplicaSync } = await import('./replica-sync.ts');
-    this.#sync = await startReplicaSync(this.#settings, this.#context);
+    const routes = new Map<string, RouteHandler>();
+    await this.#sync.start(async (sync) => {
+      for (const [path, handler] of await this.#createRoutes(sync)) routes.set(path, handler);
+    });
     const { tls: tlsFiles, ...address } = this.#admin;
     const tls = tlsFiles && new (await import('./tls/http-tls.ts')).HttpTls(tlsFiles, logger);
     const listener = new HttpListener({
       address: { name: 'admin', setting: 'ADMIN_PORT', ...address },
-      routes: await this.#createRoutes(this.#sync),
+      routes,
       ...(tls !== null && { tls: tls.options }),
       log: createErrorLog(logger),
       limits: { ...DEFAULT_HTTP_LIMITS, idleTimeoutMs: IDLE_TIMEOUT_MS },
@@ -61,7 +70,7 @@ export class AdminServer implements SideListener {
     this.#usage?.close();
     this.#lockouts?.close();
     this.#sampledKeys?.close();
-    await this.#sync?.stop();
+    await this.#sync.stop();
   }
 
   async #createRoutes({
@@ -87,6 +96,7 @@ export class AdminServer implements SideListener {
       overrides,
       overrideWriter: overrideSync ?? overrides,
       customerLimits: await this.#context.replication.openCustomerStore(),
+      isBehindProxy: overrideSync !== null && multiKeyRedis === null,
       redisInspector:
         multiKeyRedis &&
         new RedisInspector({

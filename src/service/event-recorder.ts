@@ -54,6 +54,7 @@ export class EventRecorder {
     const sink = new StreamWriter({
       redis: { ...destination.redis, errors: this.errors, onEvent },
       keys: destination.keys,
+      taggedKeys: destination.taggedKeys,
       maxLength: events.maxLength,
       onReady: () => log.flushNow(),
     });

@@ -42,6 +42,7 @@ import { RedisClockMonitor, type RedisClockReading } from './monitoring/redis-cl
 import { CLUSTER_NODE_LABEL, registerRedisMetrics } from './monitoring/redis-metrics.ts';
 import { RedisPings } from './monitoring/redis-pings.ts';
 import type { RedisBackend } from './redis-nodes.ts';
+import { getRedisProxy } from './redis-proxy.ts';
 import { ReplicaCounter } from './replica-counter.ts';
 import { StartupRefusal } from './startup-refusal.ts';
 
@@ -258,7 +259,11 @@ function createBackend(
   }
   const address = toRedisAddress(target);
   const addressText = formatRedisAddress(address);
-  const { store, inner } = createProxiedStore({ ...options, address, db: database }, redis.isProxy);
+  const { store, inner } = createProxiedStore(
+    { ...options, address, db: database },
+    redis.isProxy,
+    getRedisProxy(redis).recordDetection,
+  );
   const breakerStore = new CircuitBreakerStore(
     buildBreakerOptions(store, addressText, redis, deps),
   );

@@ -24,6 +24,7 @@ import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
+import { getRedisProxy } from './redis-proxy.ts';
 import type { SharedRedis } from './shared-redis.ts';
 
 /** Background tasks sync overrides and customer limits from Redis. The admin API reads their state here. */
@@ -73,7 +74,7 @@ export async function startReplicaSync(
   const reporter = new ReplicaReporter(settings, context);
   const { id, name } = reporter;
   const fleet = new Fleet(context.rules);
-  const multiKeyRedis = redis?.isProxy === true ? null : sharedRedis;
+  const multiKeyRedis = redis === null || getRedisProxy(redis).splitsKeys ? null : sharedRedis;
   const overrideSync =
     sharedRedis &&
     new OverrideSync({

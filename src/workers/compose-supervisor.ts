@@ -20,6 +20,7 @@ import { createErrorLog } from '../service/monitoring/error-log.ts';
 import { createLeasedNotice } from '../service/monitoring/leased-notice.ts';
 import { writeLog } from '../service/monitoring/log-output.ts';
 import { createTelemetry, openStatsdReporter } from '../service/monitoring/metrics.ts';
+import { getRedisProxy } from '../service/redis-proxy.ts';
 import type { ReplicaContext } from '../service/replica-sync.ts';
 import type { SideListener } from '../service/service.ts';
 import { createHttpListeners } from '../service/side-listeners.ts';
@@ -34,6 +35,9 @@ import { RuleRollout } from './rule-rollout.ts';
 import { Supervisor } from './supervisor.ts';
 import { WorkerChild } from './worker-child.ts';
 import { WorkerPool } from './worker-pool.ts';
+
+/** How long startup waits to learn whether Redis is behind a proxy. */
+const DETECTION_WAIT_MS = 1000;
 
 export interface WorkerLaunchOptions {
   readonly workers: number;
@@ -120,7 +124,28 @@ async function createSideListeners(
     ...createReplicaFollower(settings, context),
   ];
   const listeners = await createHttpListeners(settings, context);
-  return [...deferUntilAdminSeen(settings, followers), ...listeners];
+  const detection = await createProxyDetection(settings);
+  return [...detection, ...deferUntilAdminSeen(settings, followers), ...listeners];
+}
+
+/** Only the workers have counter stores, so the supervisor detects a Redis proxy with a connection of its own. */
+async function createProxyDetection({
+  redis,
+  counters: { keyPrefix },
+}: Settings): Promise<SideListener[]> {
+  if (redis === null || redis.isProxy) return [];
+  const { resolveRedisForKey } = await import('../events/event-redis.ts');
+  const { createProxyDetector } = await import('../counters/redis/proxy/proxy-detector.ts');
+  const options = { ...resolveRedisForKey(redis, ''), keyPrefix, startMaxMs: DETECTION_WAIT_MS };
+  const detector = createProxyDetector(options, getRedisProxy(redis).recordDetection);
+  if (detector === null) return [];
+  // The workers report an unavailable Redis, and the detector keeps trying.
+  const listen = (): Promise<number> =>
+    detector.start().then(
+      () => 0,
+      () => 0,
+    );
+  return [{ listen, close: () => detector.close() }];
 }
 
 function startProcess(

@@ -56,7 +56,9 @@ describe.each<[string, () => Promise<Partial<LimiterOptions>>]>([
   test("a burst of one team's rejected requests leaves another team its share", async () => {
     const world = createWorld(RULES, await createOptions());
     expect(await countAllowed(world, 'a', 50)).toBe(7);
-    expect(summarize(await world.askLater(formatRequest('a')))).toBe('OVER | OVER 0 | OVER 0 | OK 3');
+    expect(summarize(await world.askLater(formatRequest('a')))).toBe(
+      'OVER | OVER 0 | OVER 0 | OK 3',
+    );
     expect(await countAllowed(world, 'b', 5)).toBe(3);
     expect(world.stats.get('model')).toMatchObject({ withinLimit: 10 });
   });
@@ -76,7 +78,9 @@ test('a retry of the last borrowed request is allowed again, and is not counted 
   const world = createWorld(RULES);
   for (let request = 0; request < 6; request++) world.ask(formatRequest('a'));
   for (let attempt = 0; attempt < 2; attempt++)
-    expect(summarize(world.ask(formatRequest('a'), { requestId: 'r' }))).toBe('OK | OVER 0 | OK 0 | OK 3');
+    expect(summarize(world.ask(formatRequest('a'), { requestId: 'r' }))).toBe(
+      'OK | OVER 0 | OK 0 | OK 3',
+    );
   expect(summarize(world.ask('model=m'))).toBe('OK | OK 2');
 });
 

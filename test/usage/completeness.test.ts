@@ -12,7 +12,14 @@ const NOW = 10.5 * HOUR_MS;
 function createPeriod(hour: number): Period {
   const windowId = HOURLY_LIMIT.window.id;
   const times = { start: hour * HOUR_MS, end: (hour + 1) * HOUR_MS, isOpen: hour === 10 };
-  return { ...parseWindowId(windowId)!, ...times, windowId, keyPrefix: '', scope: 's', descriptorKeys: [] };
+  return {
+    ...parseWindowId(windowId)!,
+    ...times,
+    windowId,
+    keyPrefix: '',
+    scope: 's',
+    descriptorKeys: [],
+  };
 }
 
 test('lists unrecorded hits only of the selected period and limits', () => {
@@ -22,7 +29,11 @@ test('lists unrecorded hits only of the selected period and limits', () => {
   ]);
   const gap = { kind: 'unrecorded_hits', from: NOW - 1, to: NOW } as const;
   const completeness = new Completeness({
-    entries: ['selected', 'earlier', 'of another limit'].map((id, index) => ({ ...gap, id, hits: index + 1 })),
+    entries: ['selected', 'earlier', 'of another limit'].map((id, index) => ({
+      ...gap,
+      id,
+      hits: index + 1,
+    })),
     selector: new PeriodSelector({ periodsAgo: 0, month: '' }, NOW),
     rules: compileDomain('d', [{ key: 'user', limit: '5/hour' }]).rules,
     parsePeriod: (id) => periods.get(id) ?? null,

@@ -26,6 +26,8 @@ export interface AdminContext {
   readonly overrideWriter: OverrideWriter;
   /** Null if Redis is not configured or is behind a proxy. */
   readonly customerLimits: CustomerStore | null;
+  /** Tells those two cases apart. */
+  readonly isBehindProxy?: boolean;
   readonly history: History;
   /** Lists the other replicas. Null if Redis is not configured. */
   readonly registry: Pick<ReplicaRegistry, 'list'> | null;

@@ -48,7 +48,8 @@ function evaluate(check: Check, isRequestRejected: boolean): void {
   } else if (check.isKnownOver) {
     recordCachedOverLimit(stats, rule, check.hits);
   } else if (isRequestRejected) {
-    if (exceedsLimit(check) && (check.isBinding || !rule.shadowMode)) recordRejected(stats, rule, check.hits, check.after);
+    if (exceedsLimit(check) && (check.isBinding || !rule.shadowMode))
+      recordRejected(stats, rule, check.hits, check.after);
   } else if (check.isBlocked) {
     recordBlocked(stats, rule, check.hits, check.after);
   } else if (check.degraded !== null) {

@@ -181,7 +181,10 @@ export class GrpcJsServer implements RpcServer {
   #checkClient(call: BytesCall | BytesStream): Denial | null {
     if (this.#clientCas?.hasLapsedAnchor() === true) {
       const raw = call.getAuthContext().sslPeerCertificate?.raw;
-      if (raw === undefined || !this.#clientCas.hasIssuer(this.#clientCas.buildChain([new X509Certificate(raw)])))
+      if (
+        raw === undefined ||
+        !this.#clientCas.hasIssuer(this.#clientCas.buildChain([new X509Certificate(raw)]))
+      )
         return this.#deny(call, 'certificate', CA_VALIDITY_DENIAL);
     }
     const name = this.#options.tls?.clientSan ?? '';

@@ -10,7 +10,8 @@ import { hasSubjectAltName, SAN_DENIAL, type ServerTls } from './server-tls.ts';
 const RECHECKS_PER_ITERATION = 5;
 /** Far longer than any real certificate chain. */
 const CHAIN_LENGTH_MAX = 10;
-const INCOMPLETE_CHAIN_DENIAL = 'cannot check revocation: add the issuing CA to GRPC_CLIENT_TLS_CACERT';
+const INCOMPLETE_CHAIN_DENIAL =
+  'cannot check revocation: add the issuing CA to GRPC_CLIENT_TLS_CACERT';
 const LONG_CHAIN_DENIAL = `cannot check revocation: the client sent more than ${CHAIN_LENGTH_MAX} certificates`;
 
 interface Client {
@@ -44,7 +45,8 @@ export class ClientTrust {
     if (this.#cas === null) return;
     const watched = new WeakSet<TLSSocket>();
     server.on('keylog', (_line, socket) => {
-      if (!watched.has(socket)) socket.prependOnceListener('secure', () => this.#readPresented(socket));
+      if (!watched.has(socket))
+        socket.prependOnceListener('secure', () => this.#readPresented(socket));
       watched.add(socket);
     });
   }

@@ -30,7 +30,8 @@ export function buildTlsOptions(tls: ServerTls): ServerTlsOptions {
     minVersion,
     ciphers: CIPHER_SUITES,
     // A resumed session has no intermediate certificates, which ClientTrust needs. Node resumes only with tickets.
-    secureOptions: constants.SSL_OP_NO_RENEGOTIATION | (clientCa === null ? 0 : constants.SSL_OP_NO_TICKET),
+    secureOptions:
+      constants.SSL_OP_NO_RENEGOTIATION | (clientCa === null ? 0 : constants.SSL_OP_NO_TICKET),
     requestCert: clientCa !== null,
     rejectUnauthorized: false,
   };

@@ -121,7 +121,9 @@ function chargeAll(
       reading.isOver && isBinding(reading) && (reading.withheld !== undefined || canBlock(reading)),
   );
   // With all_or_nothing, quotas that are all exhausted do.
-  const quotas = before.filter(({ limit }) => isAtomic && !settings.SHADOW_MODE && isQuota(limit, settings));
+  const quotas = before.filter(
+    ({ limit }) => isAtomic && !settings.SHADOW_MODE && isQuota(limit, settings),
+  );
   const areAllQuotas = (isExhausted: (reading: Reading) => boolean): boolean =>
     quotas.length > 0 &&
     quotas.every(({ index }) =>
@@ -129,7 +131,9 @@ function chargeAll(
     );
   const isKnownOver = ({ isCached, withheld, runningUntil, action }: Reading): boolean =>
     isCached || withheld !== undefined || (runningUntil !== undefined && action === 'check');
-  const isOutOfQuota = areAllQuotas((quota) => isKnownOver(quota) || (quota.isOver && canBlock(quota)));
+  const isOutOfQuota = areAllQuotas(
+    (quota) => isKnownOver(quota) || (quota.isOver && canBlock(quota)),
+  );
   const isBlocked = policy !== 'independent' && (blockers.length > 0 || isOutOfQuota);
   const isBlockedByCache =
     isBlocked && (blockers.some(({ isCached }) => isCached) || areAllQuotas(isKnownOver));

@@ -6,10 +6,13 @@ const NOW = 0;
 const HITS = { key: 'k', limit: HOURLY_LIMIT, hits: 3, windowEnd: 3_600_000 };
 const REFUND = { ...HITS, hits: 5, isRefund: true };
 
-test.each(['before', 'after'])('hits that are never replayed absorb a refund that arrives %s them', (order) => {
-  const missed = new MissedWrites(10);
-  if (order === 'before') missed.record(REFUND, NOW);
-  missed.recordUnreplayed(HITS, NOW);
-  if (order === 'after') missed.record(REFUND, NOW);
-  expect(missed.ledger.take(10, NOW)).toMatchObject([{ hits: 2, isRefund: true }]);
-});
+test.each(['before', 'after'])(
+  'hits that are never replayed absorb a refund that arrives %s them',
+  (order) => {
+    const missed = new MissedWrites(10);
+    if (order === 'before') missed.record(REFUND, NOW);
+    missed.recordUnreplayed(HITS, NOW);
+    if (order === 'after') missed.record(REFUND, NOW);
+    expect(missed.ledger.take(10, NOW)).toMatchObject([{ hits: 2, isRefund: true }]);
+  },
+);

@@ -201,7 +201,7 @@ test('reports that Redis is required, and rejects invalid arguments', async () =
   const path = writeTable('customer=a,5\n');
   expect(await weir('override', 'import', 'shop', path, ...REASON)).toEqual([
     1,
-    'weir: customer limits require a direct connection to Redis (no proxy): set the limits in a limits file instead',
+    'weir: customer limits require Redis, which is not configured: set REDIS_URL, or set the limits in a limits file instead',
   ]);
   const misused = [
     ['import', 'shop', ...REASON],

@@ -31,7 +31,9 @@ export async function startAwsMock(): Promise<AwsMock> {
     else {
       const Credentials = toXml({ ...keys, SessionToken: session });
       const AssumeRoleWithWebIdentityResult = toXml({ Credentials });
-      response.end(toXml({ AssumeRoleWithWebIdentityResponse: toXml({ AssumeRoleWithWebIdentityResult }) }));
+      response.end(
+        toXml({ AssumeRoleWithWebIdentityResponse: toXml({ AssumeRoleWithWebIdentityResult }) }),
+      );
     }
   };
   const server = createServer((request, response) => void serve(request, response));
@@ -43,7 +45,7 @@ export async function startAwsMock(): Promise<AwsMock> {
     AWS_ENDPOINT_URL: url,
     AWS_ENDPOINT_URL_STS: url,
   };
-  return { url, env, identities, close: () => void server.close().closeAllConnections() };
+  return { url, env, identities, close: () => server.close().closeAllConnections() };
 }
 
 function toXml(fields: Readonly<Record<string, string>>): string {

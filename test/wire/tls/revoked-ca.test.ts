@@ -1,15 +1,15 @@
 /** The root revokes an issuing CA. The certificates come from make-revoked-ca.sh. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { Agent, request } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type SecureVersion, type TLSSocket } from 'node:tls';
-import { expect, onTestFinished, test } from 'vitest';
 import { fileURLToPath } from 'node:url';
-import { Agent, request } from 'node:https';
-import type { IncomingMessage } from 'node:http';
 import { Client, credentials } from '@grpc/grpc-js';
-import { startInProcessService } from '../../support/in-process-service.ts';
+import { expect, onTestFinished, test } from 'vitest';
 import { TlsContext } from '../../../src/wire/tls/tls-context.ts';
+import { startInProcessService } from '../../support/in-process-service.ts';
 
 const REVOKED = 'the client certificate is revoked';
 
@@ -25,7 +25,13 @@ const key = readPems('leaf.key');
 
 function buildTls(cas: string, hasCrl = true) {
   const clientCrl = hasCrl ? readPems('crl') : null;
-  return { cert: readPems('kept-leaf kept'), key, clientCa: readPems(cas), clientCrl, clientSan: '' };
+  return {
+    cert: readPems('kept-leaf kept'),
+    key,
+    clientCa: readPems(cas),
+    clientCrl,
+    clientSan: '',
+  };
 }
 
 /** Serves TLS with the options and the checks that the gRPC and HTTP ports share. */
@@ -38,7 +44,10 @@ async function listen(tls: ReturnType<typeof buildTls>) {
   const { port } = server.address() as AddressInfo;
   let session: Buffer | undefined;
   /** Returns the server's socket. The client offers the session of the previous connection. */
-  const accept = async (chain: string, maxVersion: SecureVersion = 'TLSv1.3'): Promise<TLSSocket> => {
+  const accept = async (
+    chain: string,
+    maxVersion: SecureVersion = 'TLSv1.3',
+  ): Promise<TLSSocket> => {
     const options = { key, cert: readPems(chain), ca: readPems('root'), maxVersion, session };
     const client = connect({ port, host: '127.0.0.1', ...options });
     onTestFinished(() => void client.destroy());
@@ -48,7 +57,8 @@ async function listen(tls: ReturnType<typeof buildTls>) {
     await once(client, 'data');
     return socket;
   };
-  const findDenial = (socket: TLSSocket): string | null => context.trust.verify(socket)?.reason ?? null;
+  const findDenial = (socket: TLSSocket): string | null =>
+    context.trust.verify(socket)?.reason ?? null;
   return { context, server, accept, findDenial };
 }
 
@@ -68,17 +78,25 @@ test.each([
   expect([findDenial(socket), findDenial(socket)]).toEqual([denial, denial]);
 });
 
-test.each(['TLSv1.2', 'TLSv1.3'] as const)('a client cannot get in by resuming a %s session', async (version) => {
-  const { accept, findDenial } = await listen(buildTls('root'));
-  for (let connection = 0; connection < 3; connection++)
-    expect(findDenial(await accept('revoked-leaf revoked', version))).toBe(REVOKED);
-});
+test.each(['TLSv1.2', 'TLSv1.3'] as const)(
+  'a client cannot get in by resuming a %s session',
+  async (version) => {
+    const { accept, findDenial } = await listen(buildTls('root'));
+    for (let connection = 0; connection < 3; connection++)
+      expect(findDenial(await accept('revoked-leaf revoked', version))).toBe(REVOKED);
+  },
+);
 
 test('reloads keep valid clients, and disconnect those of a CA that is now revoked', async () => {
   const { context, server, accept, findDenial } = await listen(buildTls('root', false));
   const disconnected: string[] = [];
   // Connections are rechecked together, five at a time.
-  const chains = ['kept-leaf kept', 'kept-leaf kept', 'kept-leaf root kept', 'revoked-leaf root revoked'];
+  const chains = [
+    'kept-leaf kept',
+    'kept-leaf kept',
+    'kept-leaf root kept',
+    'revoked-leaf root revoked',
+  ];
   for (const chain of chains) {
     const socket = await accept(chain);
     expect(findDenial(socket)).toBeNull();
@@ -107,21 +125,36 @@ test("the gRPC and HTTP ports reject only the revoked CA's clients", async () =>
     },
   });
   const ca = readPems('kept root');
-  const body = JSON.stringify({ domain: 'shop', descriptors: [{ entries: [{ key: 'a', value: 'b' }] }] });
+  const body = JSON.stringify({
+    domain: 'shop',
+    descriptors: [{ entries: [{ key: 'a', value: 'b' }] }],
+  });
   const callEachPort = async (chain: string): Promise<unknown[]> => {
     const cert = readPems(chain);
     const results: unknown[] = [];
     // The agent opens a connection per request, and tries to resume the previous session.
     const agent = new Agent({ ca, key, cert });
     for (let connection = 0; connection < 2; connection++) {
-      const sent = request(`https://127.0.0.1:${service.ports.http}/json`, { agent, method: 'POST' }).end(body);
+      const sent = request(`https://127.0.0.1:${service.ports.http}/json`, {
+        agent,
+        method: 'POST',
+      }).end(body);
       const [response] = (await once(sent, 'response')) as [IncomingMessage];
       results.push(response.resume().statusCode);
     }
-    const client = new Client(`localhost:${service.ports.grpc}`, credentials.createSsl(ca, key, cert));
+    const client = new Client(
+      `localhost:${service.ports.grpc}`,
+      credentials.createSsl(ca, key, cert),
+    );
     const identity = (bytes: Buffer): Buffer => bytes;
     const error = await new Promise((resolve) => {
-      client.makeUnaryRequest('/grpc.health.v1.Health/Check', identity, identity, Buffer.of(), resolve);
+      client.makeUnaryRequest(
+        '/grpc.health.v1.Health/Check',
+        identity,
+        identity,
+        Buffer.of(),
+        resolve,
+      );
     });
     client.close();
     return [...results, error === null];

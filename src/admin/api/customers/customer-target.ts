@@ -50,10 +50,12 @@ export interface CustomerTarget {
 
 export function requireStore({
   customerLimits,
-}: Pick<AdminContext, 'customerLimits'>): CustomerStore {
+  isBehindProxy,
+}: Pick<AdminContext, 'customerLimits' | 'isBehindProxy'>): CustomerStore {
   if (customerLimits !== null) return customerLimits;
-  const text =
-    'customer limits require a direct connection to Redis (no proxy): set the limits in a limits file instead';
+  const text = isBehindProxy
+    ? 'customer limits require a direct connection to Redis (no proxy): set the limits in a limits file instead'
+    : 'customer limits require Redis, which is not configured: set REDIS_URL, or set the limits in a limits file instead';
   throw new OperationError('unsupported', text);
 }
 

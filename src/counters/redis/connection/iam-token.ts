@@ -45,7 +45,10 @@ const CREDENTIALS_WAIT_MS: DurationMs = 5000;
 const STS_TIMEOUTS = { connectionTimeout: 2000, requestTimeout: 5000, throwOnRequestTimeout: true };
 
 /** A provider caches its credentials and refreshes a role's. It is replaced when the profile in the files changes. */
-const providers = new WeakMap<IamLogin, { readonly profileText: string; readonly provide: CredentialProvider }>();
+const providers = new WeakMap<
+  IamLogin,
+  { readonly profileText: string; readonly provide: CredentialProvider }
+>();
 
 /** Rereads the AWS files, so that a rotation applies at once. Rejects if credentials or the region cannot be found. */
 export async function createIamToken(login: IamLogin, now: () => WallMs): Promise<string> {
@@ -66,10 +69,17 @@ export async function createIamToken(login: IamLogin, now: () => WallMs): Promis
     hostname: host,
     path: '/',
     headers: { host },
-    query: { Action: 'connect', User: userId, ...(isServerless && { ResourceType: 'ServerlessCache' }) },
+    query: {
+      Action: 'connect',
+      User: userId,
+      ...(isServerless && { ResourceType: 'ServerlessCache' }),
+    },
   };
   const signingDate = new Date(now());
-  const { query = {} } = await signer.presign(request, { expiresIn: TOKEN_TTL_SECONDS, signingDate });
+  const { query = {} } = await signer.presign(request, {
+    expiresIn: TOKEN_TTL_SECONDS,
+    signingDate,
+  });
   return `${cacheName}/?${buildQueryString(query)}`;
 }
 
@@ -82,13 +92,20 @@ async function readProfile(login: IamLogin): Promise<Record<string, string | und
   return { ...configFile[login.profile], ...credentialsFile[login.profile] };
 }
 
-async function loadCredentials(login: IamLogin, region: string, profileText: string): Promise<Credentials> {
+async function loadCredentials(
+  login: IamLogin,
+  region: string,
+  profileText: string,
+): Promise<Credentials> {
   const { keys, files, profile } = login;
   if (keys !== null) return { ...keys, secretAccessKey: keys.secretAccessKey.reveal() };
   let provider = providers.get(login);
   if (provider?.profileText !== profileText) {
     const clientConfig = { region, requestHandler: STS_TIMEOUTS };
-    provider = { profileText, provide: defaultProvider({ ...buildFileOptions(login), clientConfig }) };
+    provider = {
+      profileText,
+      provide: defaultProvider({ ...buildFileOptions(login), clientConfig }),
+    };
     providers.set(login, provider);
   }
   let cause = `no response in ${CREDENTIALS_WAIT_MS / 1000} s`;

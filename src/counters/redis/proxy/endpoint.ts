@@ -13,6 +13,9 @@ import type { Redis } from 'ioredis';
 import { BINS_DEFAULT, Bins } from '../cluster/bins.ts';
 import { BinRoutes, buildRoutingKey, CounterRoutes, type PartRoutes } from './part-routes.ts';
 
+/** A proxy either sends each call to the server of its first key, or enforces hash slots as Redis Cluster does. */
+export type ProxyKind = 'first-key' | 'hash-slots';
+
 export interface EndpointOptions {
   readonly keyPrefix: string;
   readonly keyFormat: 'exact' | 'reference';
@@ -22,6 +25,8 @@ export interface EndpointOptions {
   readonly needsScripts?: boolean;
   /** Called when a proxy or a server without scripting is detected. `detail` is for the log. */
   readonly onDetected?: (kind: 'proxy' | 'scriptless', detail: string) => void;
+  /** Called when a proxy is detected, before the connection becomes ready. */
+  readonly onProxy?: ((kind: ProxyKind) => void) | undefined;
 }
 
 /**
@@ -154,6 +159,7 @@ export class Endpoint {
   }
 
   #onProxyDetected(isTagged: boolean, detail: string): void {
+    this.#options.onProxy?.(isTagged ? 'hash-slots' : 'first-key');
     if (this.routes !== null && this.#isTagged === isTagged) return;
     this.#setRoutes(isTagged);
     this.#options.onDetected?.('proxy', detail);

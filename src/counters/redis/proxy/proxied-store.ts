@@ -18,7 +18,7 @@ import { collectInitialCounts, Rollback, RollbackSender } from '../../split/roll
 import { type CallRoute, DEFAULT_ROUTE } from '../call-route.ts';
 import { RedisCounterStore } from '../redis-counter-store.ts';
 import { formatRedisAddress, type RedisStoreOptions } from '../redis-options.ts';
-import { Endpoint } from './endpoint.ts';
+import { Endpoint, type ProxyKind } from './endpoint.ts';
 import { RoutedPart } from './part-routes.ts';
 
 interface ProxiedStoreOptions {
@@ -32,6 +32,7 @@ interface ProxiedStoreOptions {
 export function createProxiedStore(
   options: RedisStoreOptions,
   isProxy: boolean,
+  onProxy?: (kind: ProxyKind) => void,
 ): { readonly store: ProxiedStore; readonly inner: RedisCounterStore } {
   const {
     address,
@@ -43,7 +44,7 @@ export function createProxiedStore(
   const onDetected = (kind: 'proxy' | 'scriptless', text: string): void => {
     onEvent?.({ kind, address: formatRedisAddress(address), text });
   };
-  const endpoint = new Endpoint({ keyFormat, keyPrefix, isProxy, onDetected });
+  const endpoint = new Endpoint({ keyFormat, keyPrefix, isProxy, onDetected, onProxy });
   const inner = new RedisCounterStore({
     ...options,
     getRoute: getPartRoute,

@@ -11,8 +11,8 @@ import {
 import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
 import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import { sendCharge } from '../../../contract/charges.ts';
-import { type AwsMock, startAwsMock } from '../../../support/servers/aws-mock.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
+import { type AwsMock, startAwsMock } from '../../../support/servers/aws-mock.ts';
 import { BUSY_TIMEOUTS } from '../rig.ts';
 
 interface Recorded {
@@ -37,7 +37,8 @@ const config = join(home, 'config');
 let aws: AwsMock;
 beforeEach(async () => {
   aws = await startAwsMock();
-  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined);
+  for (const name of Object.keys(process.env))
+    if (name.startsWith('AWS_')) vi.stubEnv(name, undefined);
   stubEnv(aws.env);
   return () => {
     vi.unstubAllEnvs();
@@ -124,7 +125,10 @@ describe('a token', () => {
 
 describe("a role's credentials", () => {
   const tokenFile = join(home, 'token');
-  const irsa = () => ({ AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile, AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/weir' });
+  const irsa = () => ({
+    AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile,
+    AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/weir',
+  });
   const container = () => ({ AWS_CONTAINER_CREDENTIALS_FULL_URI: `${aws.url}/credentials` });
   const podIdentity = () => ({ ...container(), AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: tokenFile });
   const taskRole = () => ({ ...container(), AWS_CONTAINER_AUTHORIZATION_TOKEN: 'first' });
@@ -142,7 +146,9 @@ describe("a role's credentials", () => {
     stubEnv(getEnv());
     const login = createLogin();
     for (let logins = 0; logins < 3; logins++)
-      expect(await createIamToken(login, Date.now)).toMatch(/Credential=KEY1%2F.*Security-Token=session1&/);
+      expect(await createIamToken(login, Date.now)).toMatch(
+        /Credential=KEY1%2F.*Security-Token=session1&/,
+      );
     writeFileSync(tokenFile, 'second');
     vi.setSystemTime(Date.now() + 2 * HOUR_MS);
     expect(await createIamToken(login, Date.now)).toContain('Credential=KEY2%2F');

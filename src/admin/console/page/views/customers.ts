@@ -45,7 +45,7 @@ export function CustomersView({ params }: ViewProps): JSX.Element {
   if (domain === '') return renderNoDomains('Customers');
   if (caller.hasCustomerStore) return h(CustomerList, { domain, params });
   const advice =
-    'This replica has no direct connection to Redis. You can still search for a client above to see its usage or to override its limit.';
+    'Redis is not configured for this replica, or is behind a proxy. You can still search for a client above to see its usage or to override its limit.';
   return el(
     'div.stack',
     renderHeading('Customers', SUBTITLE),
