@@ -108,10 +108,10 @@ describeWithTwemproxy('behind twemproxy', (program) => {
       env: { BACKEND_TYPE: 'redis', REDIS_URL, ADMIN_PORT, WORKERS: '2' },
     });
     await until(
-      () => runAdminCli({ ADMIN_PORT }, BLOCK),
-      (lines) => lines.join().includes('no proxy'),
+      () => service.child.output,
+      (log) => log.includes('weir serves'),
       TEST_MS_MAX,
-      100,
     );
+    expect(await runAdminCli({ ADMIN_PORT }, BLOCK)).toEqual(REFUSAL);
   });
 });

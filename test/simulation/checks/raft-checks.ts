@@ -272,7 +272,7 @@ export class RaftChecks {
       const vote = body.kind === 'vote' ? from : to;
       const key = `${from} ${term}`;
       const known = this.#votes.get(key) ?? vote;
-      if (known !== vote) violated('one vote', `${from} votes for ${known} and ${vote} in ${term}`);
+      if (known !== vote && !this.#isVoid(from, known, term)) violated('one vote', `${from} votes for ${known} and ${vote} in ${term}`);
       this.#votes.set(key, vote);
       const isOnDisk = shadow.term > term || (shadow.term === term && shadow.vote === vote);
       if (!isOnDisk) violated('durable before sent', `${from} sent a vote before persisting it`);
@@ -280,6 +280,12 @@ export class RaftChecks {
     if (body.kind === 'append-reply' && body.isMatch && shadow.last < body.match) {
       violated('durable before sent', `${from} acknowledges ${body.match}, has ${shadow.last}`);
     }
+  }
+
+  /** If a voter and its candidate both lose their disks before the first election ends, the group may be founded again. */
+  #isVoid(voter: NodeId, candidate: NodeId, term: Term): boolean {
+    const areLost = this.#lostShadows.has(voter) && this.#lostShadows.has(candidate);
+    return term === FIRST_ELECTION_TERM && areLost && this.#leaders.get(term) !== candidate;
   }
 
   /** A voter must not vote without the committed entries of its lost disk. */
