@@ -11,6 +11,7 @@ import type { Logger } from '../telemetry/logger.ts';
 import type { JournalWriter } from '../usage/journal-writer.ts';
 import type { CounterStores } from './counter-stores.ts';
 import { createThrottledLog } from './monitoring/rejection-log.ts';
+import { getRedisProxy } from './redis-proxy.ts';
 
 /** How long it can take until `weir usage` shows a gap that this process has noticed. */
 const POLL_INTERVAL_MS = 500;
@@ -21,6 +22,7 @@ const LEAVE_RETRY_MS = 100;
 const STALL_MS_MIN = 5;
 /** A pause can begin long after the last call. Watching for pauses takes a fast timer, so an idle process stops after this time. */
 const STALL_WATCH_MS = 60_000;
+const PROXY_OBSTACLE = 'a Redis proxy cannot list keys';
 
 export interface UsageRecording {
   readonly recorder: Pick<UsageRecorder, 'record' | 'recordFailure' | 'onRulesLoaded'>;
@@ -36,13 +38,14 @@ export interface UsageRecording {
   close(retryMs?: DurationMs): Promise<void>;
 }
 
-/** Returns the reason if the settings prevent usage reports (`weir usage` and `keep_periods`), otherwise null. */
+/** Returns the reason if the settings or a proxy prevent usage reports (`weir usage` and `keep_periods`), otherwise null. */
 export function findUsageObstacle({ counters, redis, redisPerSecond }: Settings): string | null {
   if (counters.keyFormat === 'reference')
     return 'with KEY_FORMAT=reference, counter keys are ambiguous';
   if (counters.valueHashKeyPath !== '')
     return 'with VALUE_HASH_KEY_FILE, counter keys do not identify customers';
-  return redis?.isProxy || redisPerSecond?.isProxy ? 'a Redis proxy cannot list keys' : null;
+  const hasProxy = [redis, redisPerSecond].some((target) => target !== null && getRedisProxy(target).isPresent);
+  return hasProxy ? PROXY_OBSTACLE : null;
 }
 
 export function createUsageRecording(
@@ -51,7 +54,21 @@ export function createUsageRecording(
   logger: Pick<Logger, 'warn'>,
 ): UsageRecording {
   const obstacle = findUsageObstacle(settings);
-  if (obstacle === null) return createLazyRecording(settings, stores);
+  if (obstacle !== null) return createDisabledRecording(obstacle, logger);
+  const recording = createLazyRecording(settings, stores);
+  const disable = (): void => {
+    void recording.close();
+    // The limiter holds on to `recorder`.
+    const { recorder, ...rest } = createDisabledRecording(PROXY_OBSTACLE, logger);
+    Object.assign(recording.recorder, recorder);
+    Object.assign(recording, rest);
+  };
+  for (const target of [settings.redis, settings.redisPerSecond])
+    if (target !== null) getRedisProxy(target).onDetected(disable);
+  return recording;
+}
+
+function createDisabledRecording(obstacle: string, logger: Pick<Logger, 'warn'>): UsageRecording {
   const log = createThrottledLog(logger, monotonicNow);
   const warn = (): void => log('keep_periods has no effect', obstacle);
   return {

@@ -12,7 +12,7 @@ function defineProxyTest(startProxy: (serverPorts: number[]) => Promise<RedisPro
     const { weir } = await startUsageReplica(rules, { redisPort: proxy.port });
     expect(await weir('usage', 'shop', '--limit', 'customer')).toEqual([
       1,
-      expect.stringContaining('the Redis address is a proxy'),
+      expect.stringContaining('a Redis proxy cannot list keys'),
     ]);
   });
 }
