@@ -88,13 +88,13 @@ describe('a concurrency limit', () => {
     }
   });
 
-  test('releases the slot if quota rules reject the request', () => {
+  test('takes no slot if quota rules reject the request', () => {
     const world = createWorld([...rules, { key: 'quota', limit: '1/hour', quotaMode: true }]);
     world.ask('quota=q');
     for (let turn = 0; turn < 3; turn += 1) {
       const rejected = world.ask('tenant=a;quota=q');
       expect([summarize(rejected), getSlotToken(rejected)]).toEqual([
-        'OVER | OK 1 | OVER 0',
+        'OVER | OK 2 | OVER 0',
         undefined,
       ]);
     }

@@ -1,16 +1,16 @@
 /** `charge: all_or_nothing` with `quota_mode`: each team has a share of 3, and may borrow until the pool has served 7. */
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { RedisCounterStore } from '../../src/counters/redis/redis-counter-store.ts';
-import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
-import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { FailingStore } from '../counters/guarded/failing-store.ts';
-import { BUSY_TIMEOUTS } from '../counters/redis/rig.ts';
-import { startRedis } from '../support/redis/redis-server.ts';
-import { type TestDescriptor, testDescriptor } from '../support/rules.ts';
-import { createWorld, summarize, type World } from './world.ts';
+import { Code, type RateLimitResponse } from '../../../src/core/verdict/response.ts';
+import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
+import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
+import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
+import { FailingStore } from '../../counters/guarded/failing-store.ts';
+import { BUSY_TIMEOUTS } from '../../counters/redis/rig.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { type TestDescriptor, testDescriptor } from '../../support/rules.ts';
+import { createWorld, summarize, type World } from '../world.ts';
 
 const COMMON = { isAllOrNothing: true, failureMode: 'local' } as const;
 const RULES: TestDescriptor[] = [
