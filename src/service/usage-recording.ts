@@ -44,7 +44,9 @@ export function findUsageObstacle({ counters, redis, redisPerSecond }: Settings)
     return 'with KEY_FORMAT=reference, counter keys are ambiguous';
   if (counters.valueHashKeyPath !== '')
     return 'with VALUE_HASH_KEY_FILE, counter keys do not identify customers';
-  const hasProxy = [redis, redisPerSecond].some((target) => target !== null && getRedisProxy(target).isPresent);
+  const hasProxy = [redis, redisPerSecond].some(
+    (target) => target !== null && getRedisProxy(target).isPresent,
+  );
   return hasProxy ? PROXY_OBSTACLE : null;
 }
 

@@ -2,13 +2,13 @@
 
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
+import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { freePort } from '../support/free-ports.ts';
 import { describeWithEnvoy, describeWithTwemproxy } from '../support/parts.ts';
 import { type RedisProxy, startEnvoyProxy, Twemproxy } from '../support/redis/redis-proxies.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
-import { Redis } from 'ioredis';
 import { startService } from '../support/service.ts';
 import { until } from '../support/waiting.ts';
 
@@ -118,7 +118,9 @@ describeWithTwemproxy('behind twemproxy', (program) => {
   });
 });
 
-test('behind a proxy that enforces hash slots, blocks reach both replicas, and events are written', { timeout: TEST_MS_MAX }, async () => {
+test('behind a proxy that enforces hash slots, blocks reach both replicas, and events are written', {
+  timeout: TEST_MS_MAX,
+}, async () => {
   // A cluster of one node serves every slot, and rejects keys of two slots.
   const server = await startRedis({ args: ['--cluster-enabled', 'yes'] });
   const redis = new Redis(server.port, '127.0.0.1');
@@ -127,11 +129,21 @@ test('behind a proxy that enforces hash slots, blocks reach both replicas, and e
     await server[Symbol.asyncDispose]();
   });
   await redis.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383);
-  await until(() => redis.cluster('INFO'), (info) => info.includes('cluster_state:ok'), TEST_MS_MAX, 100);
+  await until(
+    () => redis.cluster('INFO'),
+    (info) => info.includes('cluster_state:ok'),
+    TEST_MS_MAX,
+    100,
+  );
   const env = { EVENTS_STREAM: 'events', REDIS_URL: `127.0.0.1:${server.port}` };
   const options = { files, redisPort: server.port, env };
   const [a, b] = [await startAdminReplica(options), await startAdminReplica(options)];
   expect((await a.weir(...BLOCK))[0]).toBe(0);
-  await until(() => b.check('user', 'bad', 0), (status) => status === 429, TEST_MS_MAX, 100);
+  await until(
+    () => b.check('user', 'bad', 0),
+    (status) => status === 429,
+    TEST_MS_MAX,
+    100,
+  );
   expect((await runAdminCli(env, ['events'])).join()).toContain('service-started');
 });

@@ -164,6 +164,8 @@ function loseDisk(simulation: Simulation, { target }: Fault): void {
 function corruptDisk(simulation: Simulation, { target, ms }: Fault): void | Promise<void> {
   const voter = simulation.voters[target];
   if (!canDamageDisk(simulation, voter) || voter.isCorrupted || voter.hasLostDisk) return;
+  // A corrupt voter never returns, and the first election needs every voter.
+  if (simulation.raftChecks.terms === 0) return;
   voter.isCorrupted = true;
   const downMs = Math.min(ms, DOWN_MS_MAX);
   return simulation.crash(voter.machine, false, downMs, () => voter.disk.rot());

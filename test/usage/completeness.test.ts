@@ -36,6 +36,7 @@ test('lists unrecorded hits only of the selected period and limits', () => {
     })),
     selector: new PeriodSelector({ periodsAgo: 0, month: '' }, NOW),
     rules: compileDomain('d', [{ key: 'user', limit: '5/hour' }]).rules,
+    isWanted: () => true,
     parsePeriod: (id) => periods.get(id) ?? null,
   });
   expect(completeness.listGaps()).toMatchObject([{ note: 'unrecorded_hits', hits: 1 }]);

@@ -272,7 +272,8 @@ export class RaftChecks {
       const vote = body.kind === 'vote' ? from : to;
       const key = `${from} ${term}`;
       const known = this.#votes.get(key) ?? vote;
-      if (known !== vote && !this.#isVoid(from, known, term)) violated('one vote', `${from} votes for ${known} and ${vote} in ${term}`);
+      if (known !== vote && !this.#isVoid(from, known, term))
+        violated('one vote', `${from} votes for ${known} and ${vote} in ${term}`);
       this.#votes.set(key, vote);
       const isOnDisk = shadow.term > term || (shadow.term === term && shadow.vote === vote);
       if (!isOnDisk) violated('durable before sent', `${from} sent a vote before persisting it`);
