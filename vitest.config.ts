@@ -30,6 +30,7 @@ const SCHEDULING: Record<Suite, TestProjectInlineConfiguration['test']> = {
   shipped: { sequence: { groupOrder: 4 } },
   kubernetes: { sequence: { groupOrder: 4 } },
   footprint: { sequence: { groupOrder: 5 } },
+  gateway: { sequence: { groupOrder: 6 } },
 };
 
 export default defineConfig({

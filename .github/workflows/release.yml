@@ -62,6 +62,7 @@ jobs:
           - .ci/run
           - npm run test:release -- footprint
           - npm run test:release -- kubernetes
+          - npm run test:release -- envoy-gateway
           - npm run test:release -- releases
           - npm run test:release -- interop
           - npm run test:release -- extended

@@ -24,6 +24,7 @@ function listFiles(pattern: string, exclude: readonly string[]): string {
 export const PARTS: Readonly<Record<string, Part>> = {
   footprint: { command: 'npm run --silent test:footprint --' },
   kubernetes: { programs: 'kubernetes', command: 'vitest run --project=kubernetes' },
+  'envoy-gateway': { programs: 'system', command: 'vitest run --project=gateway' },
   releases: {
     programs: 'releases',
     env: { RELEASES: 'older' },

@@ -13,8 +13,8 @@ import {
 import { FeatureSet_FieldPresence } from '@bufbuild/protobuf/wkt';
 import type { Client, Transport } from '@connectrpc/connect';
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
-import { shortenNames } from '../core/short-names.ts';
 import type { Entry } from '../core/rules/request.ts';
+import { shortenNames } from '../core/short-names.ts';
 import type { AdminService } from '../gen/weir/admin/v1/admin_pb.ts';
 import { type Environment, readSettings } from '../settings/read-settings.ts';
 import type { Context } from './command.ts';

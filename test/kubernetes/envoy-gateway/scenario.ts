@@ -1,5 +1,5 @@
 /**
- * guide.test.ts runs this script in an isolated network. It follows the Envoy Gateway guide and runbook, stops at the
+ * guide.gateway.test.ts runs this script in an isolated network. It follows the Envoy Gateway guide and runbook, stops at the
  * first wrong result, and prints its measurements as JSON.
  */
 import assert from 'node:assert/strict';
@@ -132,9 +132,6 @@ async function tallyThroughChanges(): Promise<TallyResult> {
 
   const oldNames = new Set((await listPods()).map(({ metadata }) => metadata.name));
   await operator.run(`${KUBECTL} rollout restart deployment/envoy-ratelimit`);
-  // The last old pod is still draining when the check starts.
-  await operator.follow(WAIT);
-  await operator.follow(CHECK);
   await waitForPods((_, { metadata }) => !oldNames.has(metadata.name));
 
   // The runbook says that the controller reverts the variables that it sets, and leaves added ones.

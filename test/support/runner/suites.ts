@@ -11,6 +11,7 @@ const FOLDERS = {
   extended: [],
   shipped: ['shipped'],
   kubernetes: ['kubernetes'],
+  gateway: [],
   footprint: ['footprint'],
 } as const satisfies Record<string, readonly string[]>;
 
