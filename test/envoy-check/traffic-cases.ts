@@ -2,7 +2,7 @@
  * Configurations whose effect shows only in traffic. traffic.test.ts checks the findings, and traffic.system.test.ts counts
  * the requests that a real Envoy and Weir allow.
  */
-import { createHmac } from 'node:crypto';
+import { buildBearer, LOCAL_JWKS } from '../support/jwt.ts';
 import {
   buildFilter,
   FILTER,
@@ -19,14 +19,11 @@ import {
 } from './support.ts';
 
 export const REQUESTS = 8;
-const SECRET = 'example-key-for-a-local-test-only';
-const encode = (value: object): string => Buffer.from(JSON.stringify(value)).toString('base64url');
-const SIGNED = `${encode({ alg: 'HS256' })}.${encode({ sub: 'ann' })}`;
 export const HEADERS = {
   'x-user': 'ann',
   'x-tenant': 'acme',
   'x-plan': 'pro',
-  authorization: `Bearer ${SIGNED}.${createHmac('sha256', SECRET).update(SIGNED).digest('base64url')}`,
+  authorization: buildBearer({ sub: 'ann' }),
 };
 
 export interface Variant extends Setup {
@@ -46,11 +43,7 @@ const jwt = (provider: object = {}, rules: object[] = []): object =>
   http('jwt_authn', 'JwtAuthentication', {
     providers: {
       login: {
-        local_jwks: {
-          inline_string: JSON.stringify({
-            keys: [{ kty: 'oct', alg: 'HS256', k: Buffer.from(SECRET).toString('base64url') }],
-          }),
-        },
+        local_jwks: LOCAL_JWKS,
         payload_in_metadata: 'claims',
         claim_to_headers: [{ header_name: 'x-subject', claim_name: 'sub' }],
         ...provider,

@@ -4,6 +4,7 @@ import { Agent, type IncomingMessage, request as send } from 'node:http';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { type Example, listRecipes, runRecipe } from '../../support/docs/limits-page.ts';
+import { buildBearer } from '../../support/jwt.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
@@ -37,7 +38,8 @@ const RECIPES: readonly Recipe[] = listRecipes().map((recipe, index) => ({
 
 function createListener(template: Listener, { domain, envoy }: Recipe): Listener {
   const listener = cloneListener(domain, template);
-  applyRecipe(listener, envoy);
+  // The test cannot set Envoy's clock, so it sends the time in a header.
+  applyRecipe(listener, envoy.replaceAll('request.time', "timestamp(request.headers['x-time'])"));
   // The test acts as a front proxy that supplies the client address.
   getConnectionConfig(listener).xff_num_trusted_hops = 1;
   return listener;
@@ -48,11 +50,12 @@ function adapt({ static_resources }: Bootstrap): void {
   static_resources.listeners = RECIPES.map((recipe) => createListener(template, recipe));
 }
 
-/** Sends a request written as on the page: `/login from 192.0.2.7, x-answer: 401`. */
+/** Sends a request written as on the page: `/login from 192.0.2.7, x-answer: 401`. `sub` goes into a token, and `model` into the body. */
 class Client {
   readonly #url: string;
   readonly #target: { readonly method: string; readonly path: string };
   readonly #headers: Record<string, string>;
+  readonly #body: string | undefined;
   readonly #agent = new Agent({ keepAlive: true });
 
   constructor(url: string, text: string, isGeneration: boolean) {
@@ -67,13 +70,17 @@ class Client {
       return value === undefined ? [] : [[name, value]];
     });
     if (address !== undefined) fields.push(['x-forwarded-for', address]);
-    this.#headers = Object.fromEntries(fields);
+    const { sub, model, ...others } = Object.fromEntries(fields);
+    this.#headers = others;
+    if (sub) others.authorization = buildBearer({ iss: 'https://login.shop.example', sub });
+    if (model) others['content-type'] = 'application/json';
+    this.#body = model && JSON.stringify({ model: model.replace("''", '') });
   }
 
   /** Returns the response with its body unread. */
   async request(more: Record<string, string> = {}): Promise<IncomingMessage> {
     const headers = { ...this.#headers, ...more };
-    const sent = send(this.#url, { agent: this.#agent, ...this.#target, headers }).end();
+    const sent = send(this.#url, { agent: this.#agent, ...this.#target, headers }).end(this.#body);
     const [answer] = (await once(sent, 'response')) as [IncomingMessage];
     return answer;
   }
@@ -154,8 +161,9 @@ describeWithEnvoy('recipes of the page', (envoyPath) => {
       expect(recipe.outcomes.length, recipe.title).toBeGreaterThan(0);
       // Every window of the recipes ends on the hour.
       await ensureTimeInWindow(3600, ROOM_SECONDS);
-      for (const { request, result } of recipe.outcomes) {
-        const actual = await runExample(recipe, request, result, fixture);
+      for (const { time, request, result } of recipe.outcomes) {
+        const timed = time === '' ? request : `${request}, x-time: 2026-01-01T${time}Z`;
+        const actual = await runExample(recipe, timed, result, fixture);
         expect(actual, `${recipe.title}: ${request}`).toBe(result);
       }
     }

@@ -2,6 +2,7 @@
  * Adds listeners to an Envoy bootstrap, and applies the Envoy configuration of the recipes in docs/guides.
  */
 import { parse } from 'yaml';
+import { LOCAL_JWKS } from '../jwt.ts';
 import { type Bootstrap, listHttpFilters, readBootstrap } from './envoy-bootstrap.ts';
 
 const FILTER = 'envoy.filters.http.ratelimit';
@@ -34,11 +35,14 @@ function addUsageFilter(listener: Listener): void {
   listener.filter_chains[0]?.filters[0]?.typed_config.http_filters.splice(-1, 0, ...lua);
 }
 
-/** Replaces the `routes` or `virtual_hosts` of a listener of envoy/basic.yaml. */
+/** Replaces the `routes` or `virtual_hosts` of a listener of envoy/basic.yaml, and puts any `http_filters` first. */
 export function applyRecipe(listener: Listener, envoyYaml: string): void {
-  const { routes, virtual_hosts } = parse(envoyYaml) as Partial<
-    HttpConnectionConfig['route_config'] & { routes: unknown[] }
-  >;
+  const {
+    routes,
+    virtual_hosts,
+    http_filters = [],
+  } = parse(envoyYaml.replace('{ filename: jwks.json }', JSON.stringify(LOCAL_JWKS)));
+  listener.filter_chains[0]?.filters[0]?.typed_config.http_filters.unshift(...http_filters);
   if (envoyYaml.includes('token.usage')) addUsageFilter(listener);
   const { route_config } = getConnectionConfig(listener);
   if (virtual_hosts !== undefined) route_config.virtual_hosts = virtual_hosts;
