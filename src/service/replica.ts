@@ -50,7 +50,10 @@ export async function createReplica(
     limiter: deps.limiter,
     isGlobalShadowMode,
     sharedKeyPrefix,
-    billing: deps.usage.billing,
+    // Recording ends if a Redis proxy is detected, which can happen after startup.
+    get billing() {
+      return deps.usage.billing;
+    },
   };
   const whyNotVoting = (): string | null => leasing?.group?.whyNotVoting ?? null;
   const jsonOptions = { ...rateLimit, ...settings.server.json };

@@ -89,6 +89,16 @@ function defineTests(startProxy: StartProxy): void {
       );
     await expectProxyBehavior(a, b);
     expect(await a.metrics()).not.toMatch(/^weir_replication_problem.* 1$/m);
+    // Detection closed the usage recorder, so a credit lowers only the counter.
+    const credit = ['counter', 'credit', 'shop', 'user=x', '--hits', '1', '--reason', 'x'];
+    const [, ...effects] = await until(
+      () => a.weir(...credit),
+      ([code]) => code === 0,
+      TEST_MS_MAX,
+      100,
+    );
+    expect(effects.join('\n')).toContain('0 of 10 used');
+    expect(effects.join('\n')).not.toContain('weir usage shows');
   });
 }
 
