@@ -46,19 +46,22 @@ function groupBySelector(patches: readonly Patch[]): [Patch, Patch[]][] {
   ]);
 }
 
-/** Objects with one name in several files, such as those of two environments, are never applied together. */
+/** Objects with one name and namespace in several files, such as those of two environments, are never applied together. */
 function separateCopies(patches: readonly Patch[]): Patch[] {
+  const identify = ({ owner, selector }: Patch): string =>
+    `${selector.get('namespace') ?? ''}/${owner}`;
   const files = new Map<string, string>();
   const copied = new Set<string>();
-  for (const { owner, value } of patches) {
-    const { file } = value.location;
-    if ((files.get(owner) ?? file) !== file) copied.add(owner);
-    files.set(owner, file);
+  for (const patch of patches) {
+    const [id, { file }] = [identify(patch), patch.value.location];
+    if ((files.get(id) ?? file) !== file) copied.add(id);
+    files.set(id, file);
   }
   return patches.map((patch) => {
-    const { owner, selector, value } = patch;
-    return copied.has(owner)
-      ? { ...patch, selector: new Map([...selector, [`copy ${owner}`, value.location.file]]) }
+    const { selector, value } = patch;
+    const id = identify(patch);
+    return copied.has(id)
+      ? { ...patch, selector: new Map([...selector, [`copy ${id}`, value.location.file]]) }
       : patch;
   });
 }

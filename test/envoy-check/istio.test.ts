@@ -152,6 +152,14 @@ test('copies of an EnvoyFilter in two files are alternatives', async () => {
   expect((await check(shop(rule('user')), copy, copy)).problems).toEqual([]);
 });
 
+test('EnvoyFilters with one name in two namespaces apply together', async () => {
+  const root = {
+    ...envoyFilter([insert()]),
+    metadata: { name: 'limits', namespace: 'istio-system' },
+  };
+  expect((await check(shop(rule('user')), root, envoyFilter([limitHost()]))).problems).toEqual([]);
+});
+
 test('items that differ only in a field that Istio drops count twice', async () => {
   const rate_limits = ['a', 'b'].map((descriptor_value) =>
     item(header('user', { descriptor_value })),
