@@ -85,6 +85,18 @@ test('a cluster node fails the health checks, although it accepts the connection
   await replica.stop();
 });
 
+test('a cluster node fails the health checks unless it has the slot of a tagged key prefix', async () => {
+  await using cluster = await startClusterRig({ hasReplicas: false });
+  const probes = [];
+  for (const { port } of cluster.nodes()) {
+    const replica = await startReplica(port, { CACHE_KEY_PREFIX: '{shop}' });
+    probes.push(await replica.probe());
+    await replica.stop();
+  }
+  const refusal = buildRefusal('set REDIS_TYPE=CLUSTER');
+  expect(probes.filter(([ready]) => ready !== '200 OK')).toEqual([refusal, refusal]);
+});
+
 test('a working main Redis does not hide a refusal by the per-second Redis', async () => {
   const [main, perSecond] = await Promise.all([startServer(''), startServer('secret')]);
   const env = {

@@ -122,6 +122,8 @@ export class Endpoint {
       captureError(redis.eval(PROBE_SCRIPT, 0)),
       this.#probeTwoSlots(redis),
     ]);
+    // A hash tag in the key prefix puts both keys in one slot, which another node may have.
+    if (hasErrorCode(twoSlotsError, 'MOVED')) this.redirection = twoSlotsError;
     if (isProxyError(keylessError)) {
       this.#onProxyDetected(false, 'the proxy routes each call by its first key');
     } else if (hasErrorCode(twoSlotsError, 'CROSSSLOT') && (await this.#servesAllSlots(redis))) {
