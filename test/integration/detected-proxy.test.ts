@@ -1,7 +1,10 @@
 /** Two replicas without REDIS_TYPE behave behind a sharding proxy as they do with REDIS_TYPE=PROXY. */
 
 import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
@@ -132,11 +135,14 @@ test('behind a proxy that enforces hash slots, blocks reach both replicas, and e
   timeout: TEST_MS_MAX,
 }, async () => {
   // A cluster of one node serves every slot, and rejects keys of two slots.
-  const server = await startRedis({ args: ['--cluster-enabled', 'yes'] });
+  const directory = mkdtempSync(join(tmpdir(), 'weir-hash-slots-'));
+  const cluster = ['--cluster-enabled', 'yes', '--cluster-port', String(await freePort())];
+  const server = await startRedis({ args: ['--dir', directory, ...cluster] });
   const redis = new Redis(server.port, '127.0.0.1');
   onTestFinished(async () => {
     redis.disconnect();
     await server[Symbol.asyncDispose]();
+    rmSync(directory, { recursive: true });
   });
   await redis.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383);
   await until(
