@@ -30,6 +30,8 @@ import {
   createCounterStores,
   hasProvisionalCounts,
 } from './service/counter-stores.ts';
+import type { EditRecorder } from './service/edits/edit-recorder.ts';
+import { createEditRecorder } from './service/edits/edit-task.ts';
 import { type Events, openEvents } from './service/events.ts';
 import { createGrpcListener, createOverloadControl } from './service/grpc-listener.ts';
 import type { Leasing } from './service/leasing.ts';
@@ -86,7 +88,10 @@ export async function compose(
   const events = await openEvents(settings, { logger, version, workerNumber });
   const { audit, clock: hybridClock } = events;
 
-  const limiting = await composeLimiter(settings, worker, { telemetry, logger, health, events });
+  const edits = createEditRecorder(settings, logger);
+  const observability = { telemetry, logger, health, events, edits };
+
+  const limiting = await composeLimiter(settings, worker, observability);
   const { rateLimit, rules, stores, overrideController, overload } = limiting;
   const overrides = overrideController.active;
 
@@ -144,9 +149,8 @@ export async function compose(
       stores,
       replica,
       rules,
-      logger,
       audit,
-      telemetry,
+      ...observability,
     }),
     logger,
     needsStoreConnection: settings.health.needsStoreConnection,
@@ -163,6 +167,7 @@ interface Observability {
   readonly logger: Logger;
   readonly health: HealthState;
   readonly events: Events;
+  readonly edits: EditRecorder;
 }
 
 async function composeLimiter(
@@ -241,6 +246,7 @@ async function composeLimiter(
     brokenDomains,
     overload,
     sampler,
+    rejectedClients,
     usage,
   };
 }
@@ -298,7 +304,7 @@ async function createRuleSource(
   settings: Settings,
   worker: WorkerContext | null,
   { leasing, blockCode, usage }: RuleListeners,
-  { telemetry, logger, health, events: { audit } }: Observability,
+  { telemetry, logger, health, edits, events: { audit } }: Observability,
 ): Promise<RuleSource> {
   const workerCount = 1;
   // Returns whether a rule set has leased limits, and warns if the settings do not suit them.
@@ -325,6 +331,7 @@ async function createRuleSource(
           telemetry,
           logger,
           audit,
+          edits,
           onLoaded,
           onInitialized,
           prepare,

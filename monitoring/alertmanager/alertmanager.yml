@@ -37,6 +37,8 @@ route:
         - severity="ticket"
         - alertname=~"WeirDefect|WeirRestarts|WeirRedisForgot|WeirCountsLost|WeirEventsLost|WeirSeriesOverflow|WeirCertificateNotTaken"
       receiver: chat
+    - matchers: [severity="ticket", delay="short"]
+      receiver: chat
     # Other tickets wait for working hours.
     - matchers: [severity="ticket"]
       receiver: chat

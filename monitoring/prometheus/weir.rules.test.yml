@@ -347,8 +347,11 @@ tests:
       - { series: 'weir_problem{job="weir",namespace="n",kind="mass_lockouts",domain="shop",severity="warning",runbook="lockouts",summary="Locked out"}', values: "1x20" }
       - { series: 'weir_problem{job="weir",namespace="n",kind="wrong_port",runbook="callers-refused"}', values: "_x11 1x6" }
       - { series: 'weir_problem{job="weir",namespace="n",kind="evictions",runbook="evictions"}', values: "_x19 1x1" }
-      - { series: 'weir_rule_rejected_clients{job="weir",namespace="n",domain="shop",rule="user",outcome="rejected"}', values: "96x20" }
-      - { series: 'weir_rule_rejected_ratio{job="weir",namespace="n",domain="shop",rule="user",outcome="rejected"}', values: "0.9x20" }
+      - { series: 'weir_rule_edit_harm_ratio{job="weir",namespace="n",domain="shop",rule="site_all",undo="weir override set shop"}', values: "0.9x20" }
+      - { series: 'weir_rule_info{job="weir",namespace="n",domain="shop",rule="site_all",name="site=all"}', values: "1x20" }
+      - { series: 'weir_rule_change_timestamp_seconds{job="weir",namespace="n",domain="shop",rule="site_all",change="went from 100/second to 100/hour at 14:02 UTC"}', values: "1x20" }
+      - { series: 'weir_problem{job="weir",namespace="n",kind="limit_lost",domain="old",runbook="lost-limit",summary="Lost"}', values: "1x4 stale" }
+      - { series: 'weir_rule_change_timestamp_seconds{job="weir",namespace="n",domain="old",name="user",effect="unlimited",change="went from 5/day to no limit at 14:02 UTC"}', values: "1x20" }
       # The clusters api.a.com and api.b.com have equal labels.
       - { series: 'envoy_cluster_a_com_ratelimit_error{namespace="gateway",envoy_cluster_name="api"}', values: "0+60x20" }
       - { series: 'envoy_cluster_b_com_ratelimit_error{namespace="gateway",envoy_cluster_name="api"}', values: "0+60x20" }
@@ -363,10 +366,18 @@ tests:
       - eval_time: 6m
         alertname: WeirRejectsManyClients
         exp_alerts:
-          - exp_labels: { severity: page, service: weir, job: weir, namespace: "n", domain: shop, rule: user }
+          - exp_labels: { severity: page, service: weir, job: weir, namespace: "n", domain: shop, rule: site_all }
             exp_annotations:
-              summary: "The rule user in shop rejects most requests, from about 96 clients"
+              summary: "The limit site=all in shop rejects 90% of the traffic that it used to allow. It went from 100/second to 100/hour at 14:02 UTC"
+              action: "To restore service, revert the change, or run this against a replica's ADMIN_PORT: weir override set shop"
               runbook_url: https://weir.example/docs/runbooks.md#wrong-limit
+      - eval_time: 3m
+        alertname: WeirProblem
+        exp_alerts:
+          - exp_labels: { severity: ticket, service: weir, delay: short, job: weir, namespace: "n", kind: limit_lost, domain: old, runbook: lost-limit, summary: Lost }
+            exp_annotations:
+              summary: "Lost (old): user went from 5/day to no limit at 14:02 UTC. Run weir status"
+              runbook_url: https://weir.example/docs/runbooks.md#lost-limit
     promql_expr_test:
       - eval_time: 23m
         expr: group by (alertname, namespace) (ALERTS{alertname=~"WeirGone|WeirBypassed|WeirCountsLost",alertstate="firing"})
@@ -404,12 +415,43 @@ tests:
       - { series: 'weir_rule_hits_total{job="weir",rule="burst",instance="c"}', values: "0x38 0+900x12 10800x30" }
       - { series: 'weir_rule_hits_total{job="weir",rule="burst",instance="d"}', values: "0x38 0+900x12 10800x30" }
       - { series: 'weir_rule_hits_total{job="weir",rule="burst",instance="e"}', values: "0x38 0+900x12 10800x30" }
+      - { series: 'weir_rule_hits_total{job="weir",rule="steady"}', values: "0+90x80" }
       - { series: 'weir_rule_limit{job="weir",rule="stops"}', values: "1x80" }
       - { series: 'weir_rule_limit{job="weir",rule="burst"}', values: "1x80" }
     promql_expr_test:
       - eval_time: 75m
         expr: group by (rule) (ALERTS{alertname="WeirRuleQuiet"})
         exp_samples: [{ labels: '{rule="stops"}', value: 1 }]
+
+  - name: a whole domain that goes quiet opens no ticket
+    interval: 1m
+    input_series:
+      - { series: 'weir_rule_hits_total{job="weir",domain="shop",rule="user"}', values: "0+90x60 5400x30" }
+      - { series: 'weir_rule_limit{job="weir",domain="shop",rule="user"}', values: "1x90" }
+    promql_expr_test:
+      - { eval_time: 85m, expr: 'last_over_time(ALERTS{alertname="WeirRuleQuiet"}[2h])', exp_samples: [] }
+
+  - name: one replica has another Redis and a skewed clock, and an override is about to expire
+    interval: 1m
+    input_series:
+      - { series: 'up{job="weir",instance="a"}', values: "1x20" }
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+60x20" }
+      - { series: 'weir_answers_total{job="weir",instance="b",answer="ok",degraded="false"}', values: "0+60x20" }
+      - { series: 'weir_rules_loaded{job="weir",instance="a",domain="shop"}', values: "1x20" }
+      - { series: 'weir_rules_loaded{job="weir",instance="b",domain="shop"}', values: "1x20" }
+      - { series: 'weir_store_replicas{job="weir",instance="a"}', values: "1x14 2x6" }
+      - { series: 'weir_store_replicas{job="weir",instance="b"}', values: "1x14 2x6" }
+      - { series: 'weir_redis_clock_ahead_seconds{job="weir",instance="a",node="r"}', values: "0x20" }
+      - { series: 'weir_redis_clock_ahead_seconds{job="weir",instance="b",node="r"}', values: "-40x20" }
+      - { series: 'weir_problem{job="weir",instance="a",kind="override_expiring"}', values: "_x10 1x4 stale" }
+    promql_expr_test:
+      - eval_time: 13m
+        expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="WeirCountersSplit"}', value: 1 }
+          - { labels: '{alertname="WeirClockOff", instance="b"}', value: 1 }
+          - { labels: '{alertname="WeirProblem"}', value: 1 }
+      - { eval_time: 17m, expr: 'ALERTS{alertname="WeirCountersSplit"}', exp_samples: [] }
 
   # Metrics and events.
   - name: metrics reached a cardinality cap, and events were dropped

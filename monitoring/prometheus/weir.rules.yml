@@ -343,31 +343,103 @@ groups:
           summary: "{{ $value | humanizePercentage }} of requests are rejected, over 4 times as many as a day ago. Check for abuse or a limit that is too low"
           runbook_url: https://weir.example/docs/runbooks.md#much-turned-away
 
-  - name: weir-problems
+  # An attack adds rejections, but a wrong limit also removes allowed traffic. These rules compare each limit with its own
+  # last half hour, across all replicas. They must stay in one group, because each uses the ones before it.
+  - name: weir-harm
     rules:
-      # One abuser, a limit of 0 and shadow mode cannot meet these conditions.
-      - alert: WeirRejectsManyClients
+      - record: weir:rule_allowed:rate5m
+        expr: sum by (job, namespace, domain, rule) (rate(weir_rule_allowed_total{job="weir"}[5m]))
+      - record: weir:rule_rejected:rate5m
         expr: |
-          max by (job, namespace, domain, rule) (
-            weir_rule_rejected_clients{job="weir",outcome="rejected"} >= 20
-            and weir_rule_rejected_ratio{job="weir",outcome="rejected"} > 0.5
+          sum by (job, namespace, domain, rule) (
+            rate(weir_rule_rejections_total{job="weir",outcome="rejected"}[5m])
+              - ignoring (outcome) rate(weir_rule_deliberate_rejections_total{job="weir"}[5m])
+            or ignoring (outcome) rate(weir_rule_rejections_total{job="weir",outcome="rejected"}[5m])
           )
-        for: 5m
+      # Quartiles keep a burst or a lull from counting as usual.
+      - record: weir:rule_usual_allowed:rate5m
+        expr: |
+          quantile_over_time(0.25, weir:rule_allowed:rate5m{job="weir"}[30m] offset 5m)
+          and weir:rule_rejected:rate5m{job="weir"} > 0
+      - record: weir:rule_usual_rejected:rate5m
+        expr: |
+          (quantile_over_time(0.75, weir:rule_rejected:rate5m{job="weir"}[30m] offset 5m) or 0 * weir:rule_rejected:rate5m{job="weir"})
+          and weir:rule_rejected:rate5m{job="weir"} > 0
+      # The smaller of two changes: the fall of allowed requests, and the rise of rejected ones.
+      - record: weir:rule_lost:rate5m
+        expr: |
+          weir:rule_usual_allowed:rate5m{job="weir"} - weir:rule_allowed:rate5m{job="weir"}
+            <= weir:rule_rejected:rate5m{job="weir"} - weir:rule_usual_rejected:rate5m{job="weir"}
+          or weir:rule_rejected:rate5m{job="weir"} - weir:rule_usual_rejected:rate5m{job="weir"}
+            and weir:rule_usual_allowed:rate5m{job="weir"}
+      # While the alert is active, this keeps its value from before the harm.
+      - record: weir:rule_usual_rejected:ratio
+        expr: |
+          weir:rule_usual_rejected:ratio{job="weir"}
+            and on (job, namespace, domain, rule) ALERTS{job="weir",alertname="WeirRejectsManyClients"}
+          or weir:rule_usual_rejected:rate5m{job="weir"}
+            / (weir:rule_usual_rejected:rate5m{job="weir"} + weir:rule_usual_allowed:rate5m{job="weir"} > 0)
+          or 0 * weir:rule_usual_rejected:rate5m{job="weir"}
+      # Present while a limit does harm. There are three ways to know:
+      # 1. The fleet has lost a fifth of the usual traffic, which is beyond chance, and more than the rejected clients' own quotas explain.
+      # 2. The replicas blame an edit. They also know about a limit that is new, or had no traffic before.
+      # 3. The alert is firing, and the rejections go on. After a day, they are taken to be deliberate.
+      - record: weir:rule_lost:ratio
+        expr: |
+          (
+            weir:rule_lost:rate5m{job="weir"} > 3 * sqrt(weir:rule_usual_allowed:rate5m{job="weir"} / 300)
+              > min by (job, namespace, domain, rule) (weir_rule_tolerated_loss{job="weir"})
+          ) / weir:rule_usual_allowed:rate5m{job="weir"} > 0.2
+          or min by (job, namespace, domain, rule) (weir_rule_edit_harm_ratio{job="weir"}) > 0
+          or max by (job, namespace, domain, rule) (weir_rule_edit_harm_ratio{job="weir"}) > 0
+            unless weir:rule_usual_allowed:rate5m{job="weir"} > 0
+          or weir:rule_rejected:rate5m{job="weir"} / (weir:rule_rejected:rate5m{job="weir"} + weir:rule_allowed:rate5m{job="weir"})
+              - weir:rule_usual_rejected:ratio{job="weir"} > 0.1
+            and on (job, namespace, domain, rule) ALERTS{job="weir",alertname="WeirRejectsManyClients",alertstate="firing"}
+            and on (job, namespace, domain, rule) time() - ALERTS_FOR_STATE{job="weir",alertname="WeirRejectsManyClients"} < 86400
+      # The annotations look up the name and the edit. As labels, they would start a new alert whenever they change.
+      - alert: WeirRejectsManyClients
+        expr: weir:rule_lost:ratio{job="weir"}
+        for: 2m
         labels: { severity: page, service: weir }
         annotations:
-          summary: "The rule {{ $labels.rule }} in {{ $labels.domain }} rejects most requests, from about {{ $value }} clients"
+          summary: >-
+            {{ $limit := printf "{job=%q,namespace=%q,domain=%q,rule=%q}" $labels.job $labels.namespace $labels.domain $labels.rule -}}
+            The limit {{ with query (print "weir_rule_info" $limit) }}{{ . | first | label "name" }}{{ else }}{{ $labels.rule }}{{ end }}
+            in {{ $labels.domain }} rejects {{ $value | humanizePercentage }} of the traffic that it used to allow
+            {{- with query (print "topk(1, weir_rule_change_timestamp_seconds" $limit ")") }}. It {{ . | first | label "change" }}{{ end }}
+          action: >-
+            {{ $limit := printf "{job=%q,namespace=%q,domain=%q,rule=%q,undo!=''}" $labels.job $labels.namespace $labels.domain $labels.rule -}}
+            {{ with query (print "topk(1, weir_rule_edit_harm_ratio" $limit ")") }}To restore service, revert the change, or run
+            this against a replica's ADMIN_PORT: {{ . | first | label "undo" }}{{ else }}Run weir status{{ end }}
           runbook_url: https://weir.example/docs/runbooks.md#wrong-limit
+
+  - name: weir-problems
+    rules:
       # The excluded kinds have alerts of their own. A replica that waits for its first limits is harmless.
       - alert: WeirProblem
         expr: |
           max by (job, namespace, kind, domain, runbook, summary) (
-            weir_problem{job="weir",kind!~"redis_unavailable|fallback|mass_rejections|invalid_limits|unknown_domain|replication|tls_failures|evictions|hits_lost"}
+            weir_problem{job="weir",kind!~"redis_unavailable|fallback|mass_rejections|invalid_limits|unknown_domain|replication|tls_failures|evictions|hits_lost|limit_lost|override_expiring"}
             unless (weir_problem{job="weir",kind="not_ready"} and on (job, namespace, instance) weir_rule_set_version{job="weir"} == 0)
           )
         for: 15m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "{{ $labels.summary }}{{ with $labels.domain }} ({{ . }}){{ end }}. Run weir status"
+          runbook_url: https://weir.example/docs/runbooks.md#{{ $labels.runbook }}
+      # These kinds follow from an operator's change, so they do not pass by themselves. An override is reported only for its last 10 minutes.
+      - alert: WeirProblem
+        expr: |
+          max by (job, namespace, kind, domain, runbook, summary) (weir_problem{job="weir",kind=~"limit_lost|override_expiring"})
+        for: 2m
+        labels: { severity: ticket, service: weir, delay: short }
+        annotations:
+          summary: >-
+            {{ $removed := printf "{job=%q,namespace=%q,domain=%q,effect='unlimited'}" $labels.job $labels.namespace $labels.domain -}}
+            {{ $labels.summary }}{{ with $labels.domain }} ({{ . }}){{ end }}
+            {{- if eq $labels.kind "limit_lost" }}{{ with query (print "topk(1, weir_rule_change_timestamp_seconds" $removed ")") }}:
+            {{ . | first | label "name" }} {{ . | first | label "change" }}{{ end }}{{ end }}. Run weir status
           runbook_url: https://weir.example/docs/runbooks.md#{{ $labels.runbook }}
       # Even a brief loss can make an invoice wrong, so there is no delay.
       - alert: WeirCountsLost
@@ -381,8 +453,9 @@ groups:
   - name: weir-quiet-rules
     interval: 1m
     rules:
-      # Half an hour of steady traffic has stopped abruptly, unlike traffic that fades at night. The alert refers to
-      # itself, so that it lasts until the rule gets a hit or is removed.
+      # Half an hour of steady traffic has stopped abruptly, unlike traffic that fades at night. That is expected if the rule
+      # was also quiet within an hour of this time yesterday or last week, or if its whole domain is quiet or rejected. The alert
+      # refers to itself, so that it lasts until the rule gets a hit or is removed.
       - alert: WeirRuleQuiet
         expr: |
           sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[15m])) == 0
@@ -390,6 +463,11 @@ groups:
             sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[10m] offset 15m)) > 0.5
               and sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[10m] offset 30m)) > 0.5
               and sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[10m] offset 45m)) > 0.5
+              and on (job, namespace, domain) sum by (job, namespace, domain) (rate(weir_rule_hits_total{job="weir",outcome!="over"}[10m]))
+                > 0.1 * sum by (job, namespace, domain) (rate(weir_rule_hits_total{job="weir"}[10m]))
+              unless on (job, namespace, domain) weir:rule_lost:ratio{job="weir"}
+              unless min_over_time(sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[15m]))[75m:15m] offset 23h) == 0
+              unless min_over_time(sum by (job, namespace, domain, rule) (rate(weir_rule_hits_total{job="weir"}[15m]))[75m:15m] offset 167h) == 0
             or ALERTS{job="weir",alertname="WeirRuleQuiet"}
           )
           and on (job, namespace, domain, rule) weir_rule_limit{job="weir",mode!~"open|closed"}
@@ -475,6 +553,23 @@ groups:
         annotations:
           summary: "Redis{{ with $labels.node }} {{ . }}{{ end }} is unavailable or slow. Failure modes are deciding requests"
           runbook_url: https://weir.example/docs/runbooks.md#redis
+      # Prometheus sees more replicas serving a domain than any of them finds in its counter store. The delay outlasts a rollout.
+      - alert: WeirCountersSplit
+        expr: |
+          max by (job, namespace) (
+            count by (job, namespace, domain) (
+              weir_rules_loaded{job="weir"}
+              and on (job, namespace, instance) weir_store_replicas{job="weir"}
+              and on (job, namespace, instance) sum by (job, namespace, instance) (rate(weir_answers_total{job="weir"}[5m])) > 0
+            ) > max by (job, namespace, domain) (
+              weir_store_replicas{job="weir"} + on (job, namespace, instance) group_right () 0 * weir_rules_loaded{job="weir"}
+            )
+          )
+        for: 10m
+        labels: { severity: ticket, service: weir }
+        annotations:
+          summary: "{{ $value }} replicas serve the same limits, but not all share their counters. Clients get more than their limits"
+          runbook_url: https://weir.example/docs/runbooks.md#split-counters
       - alert: WeirRedisForgot
         expr: |
           sum by (job, namespace, redis) (increase(weir_redis_forgotten_total{job="weir"}[15m])) > 0
@@ -491,13 +586,13 @@ groups:
         annotations:
           summary: "Customer limits or overrides are at risk: {{ $labels.problem }}"
           runbook_url: https://weir.example/docs/runbooks.md#replication
-      # The threshold is half of the shortest window.
+      # The threshold is half of the shortest window. If only some replicas differ from Redis, WeirClockOff names them.
       - alert: WeirRedisClockOff
-        expr: max by (job, namespace, node) (abs(weir_redis_clock_ahead_seconds{job="weir"})) > 0.5
+        expr: min by (job, namespace, node) (abs(weir_redis_clock_ahead_seconds{job="weir"})) > 0.5
         for: 10m
         labels: { severity: ticket, service: weir }
         annotations:
-          summary: "The Redis clock on {{ $labels.node }} is skewed by {{ $value | humanizeDuration }}. Windows end at the wrong time"
+          summary: "The Redis clock on {{ $labels.node }} differs from every replica's clock by {{ $value | humanizeDuration }}. If Redis is wrong, windows end at the wrong time"
           runbook_url: https://weir.example/docs/runbooks.md#clock
 
   # These alerts cover limits with `quota: leased`. Without such limits, no replica requests a lease, and a missing leader
@@ -565,7 +660,12 @@ groups:
           summary: "Some leased counters fell back to Redis because there are too many or their keys are too long. They may allow twice their limit"
           runbook_url: https://weir.example/docs/runbooks.md#quota-untracked
       - alert: WeirClockOff
-        expr: max by (job, namespace, instance) (weir_quota_clock{job="weir",state=~"off|passive|fenced"}) == 1
+        expr: |
+          max by (job, namespace, instance) (weir_quota_clock{job="weir",state=~"off|passive|fenced"}) == 1
+          or max by (job, namespace, instance) (
+            abs(weir_redis_clock_ahead_seconds{job="weir"}) > 0.5
+            and on (job, namespace, node) min by (job, namespace, node) (abs(weir_redis_clock_ahead_seconds{job="weir"})) < 0.25
+          )
         for: 5m
         labels: { severity: ticket, service: weir }
         annotations:

@@ -3,9 +3,10 @@
 export interface ProblemKindRow {
   /**
    * `critical`: many requests get the wrong decision now. `warning`: someone should act. `info`: a setting that may be
-   * deliberate, which leaves the exit code of `weir status` at 0.
+   * deliberate, which leaves the exit code of `weir status` at 0. `note`: a fact that needs no action yet, which only
+   * `weir status` and the console show.
    */
-  readonly severity: 'critical' | 'warning' | 'info';
+  readonly severity: 'critical' | 'warning' | 'info' | 'note';
   /** An anchor in docs/runbooks.md. */
   readonly runbook: string;
   /** The title in alerts and dashboards. */
@@ -19,13 +20,16 @@ const createRowFactory =
 const critical = createRowFactory('critical');
 const warning = createRowFactory('warning');
 const info = createRowFactory('info');
+const note = createRowFactory('note');
 
 /** The names are label values, so a released name must not change. */
 export const PROBLEM_KINDS = {
   redis_unavailable: critical('redis', 'Redis is unavailable'),
   not_ready: critical('gone', 'A replica is not ready'),
   fallback: critical('answers-degraded', 'Decisions are made without the shared counters'),
-  mass_rejections: critical('wrong-limit', 'A limit rejects most requests of many clients'),
+  mass_rejections: critical('wrong-limit', 'A limit rejects traffic that it used to allow'),
+  limit_lost: warning('lost-limit', 'An edit took the limit from traffic that keeps arriving'),
+  second_call_missing: warning('second-call', 'A limit gets no releases or no costs'),
   mass_lockouts: warning('lockouts', 'Many clients are locked out'),
   wrong_port: warning('callers-refused', 'Callers send gRPC to an HTTP port'),
   wrong_protocol: warning('callers-refused', 'Callers use HTTP/1 on the gRPC port'),
@@ -45,12 +49,14 @@ export const PROBLEM_KINDS = {
   costs_dropped: info('dropped-costs', 'Costs above the remaining quota are not counted'),
   cpu_throttled: warning('cpu-throttling', 'The CPU limit delays responses'),
   shadow_mode: info('shadow-mode', 'SHADOW_MODE is on, so no limit is enforced'),
+  second_call_awaited: note('second-call', 'A limit has had no release or no cost yet'),
 
   // Finding these takes a comparison of all replicas, so no single replica exports or logs them.
   replica_missing: critical('gone', 'A replica has crashed or cannot reach Redis'),
   voter_missing: warning('quota-voter', 'A quota voter is missing'),
   rules_differ: warning('rules-differ', 'Replicas have different limits'),
   old_replicas: warning('rules-differ', 'Replicas of an old release delay requests'),
+  idle_limits: note('quiet-rule', 'Limits have had no request since they were loaded'),
 } as const;
 
 export type ProblemKind = keyof typeof PROBLEM_KINDS;
@@ -61,6 +67,8 @@ export interface ServiceProblem {
   readonly domain?: string;
   /** What is wrong and why, in lowercase and without a final period. */
   readonly text: string;
+  /** Shell commands that restore service. */
+  readonly commands?: readonly string[];
 }
 
 /** Returns the current problems. It is called every few seconds, so it must be fast and must not wait for I/O. */

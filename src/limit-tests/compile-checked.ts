@@ -1,16 +1,12 @@
 /** Compiles limits files that have passed validation. The result is what the service builds with default settings. */
 
+import { compileDescriptors, NEAR_LIMIT_RATIO } from '../config/edits/compile-descriptors.ts';
 import type { CompiledDomain, Domains } from '../config/edits/samples.ts';
 import { mergeDomainSettings, type ParsedLimits } from '../config/parsed-limits.ts';
-import { RuleStats } from '../core/counting/rule-stats.ts';
-import { DomainCompiler } from '../core/rules/domain-rules.ts';
-import { createExactKeyFormat, type KeyFormat } from '../core/rules/key-format.ts';
-import { EPOCH_CALENDAR } from '../core/rules/window.ts';
-
-/** The default of the NEAR_LIMIT_RATIO setting. */
-export const NEAR_LIMIT_RATIO = 0.8;
+import type { KeyFormat } from '../core/rules/key-format.ts';
 
 export type { CompiledDomain, Domains };
+export { NEAR_LIMIT_RATIO };
 
 /** Whether both versions give every customer the same limits. */
 export function hasSameLimits(
@@ -39,17 +35,8 @@ export function compileDomains(files: readonly ParsedLimits[]): Domains {
 export function compileChecked(
   domain: string,
   files: readonly ParsedLimits[],
-  keyFormat: KeyFormat = createExactKeyFormat(''),
+  keyFormat?: KeyFormat,
 ): CompiledDomain {
-  const compiler = new DomainCompiler(domain, {
-    keyFormat,
-    calendar: EPOCH_CALENDAR,
-    nearLimitRatio: NEAR_LIMIT_RATIO,
-    bindStats: () => new RuleStats(),
-    failureMode: 'error',
-    bindCallerSuppliedStats: () => new RuleStats(),
-  });
   const descriptors = files.flatMap(({ config }) => config?.descriptors ?? []);
-  for (const descriptor of descriptors) compiler.add(descriptor);
-  return { rules: compiler.finish(mergeDomainSettings(files)), descriptors };
+  return compileDescriptors(domain, descriptors, mergeDomainSettings(files), keyFormat);
 }

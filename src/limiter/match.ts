@@ -33,7 +33,10 @@ export interface MatchOptions {
   readonly brokenDomains: BrokenDomains;
   readonly observer: Observer;
   /** Records descriptors that match no limit, for `weir status`. */
-  readonly unmatched?: { record(domain: string, entries: readonly Entry[]): void };
+  readonly unmatched?: {
+    record(domain: string, entries: readonly Entry[]): void;
+    recordUnknownDomain(domain: string, descriptors: readonly Descriptor[]): void;
+  };
   /**
    * Records request-supplied limits for `weir explain` and `weir counter`. Absent where those commands cannot be used.
    */
@@ -110,7 +113,7 @@ function createUnknownDomainChecks(
   { domain, descriptors }: RateLimitRequest,
   { observer, unmatched }: MatchOptions,
 ): Check[] {
-  unmatched?.record(domain, []);
+  unmatched?.recordUnknownDomain(domain, descriptors);
   return descriptors.map(() => {
     observer.domainNotFound(domain);
     return new Check();

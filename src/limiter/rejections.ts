@@ -41,7 +41,7 @@ export interface RejectionLog {
   record(decision: Decision, index: number, times: number): void;
 }
 
-/** Receives each check that rejects a request, if its rule has a tally. It must not throw. */
+/** Receives each check that rejects a request, if its rule has a tally and the rejection is not deliberate. It must not throw. */
 export interface RejectedClientLog {
   record(domain: string, check: Check, isShadow: boolean, requests: number): void;
 }
@@ -102,10 +102,21 @@ function countPerLimit(decision: Decision, options: RejectionOptions, times: num
     if (!isCause || tally === null || counted?.has(tally)) continue;
     counted?.add(tally);
     const isShadow = shadowMode || isGlobalShadowMode;
-    options.rejectedClients?.record(decision.request.domain, check, isShadow, times);
-    if (isShadow) tally.shadowRejections += times;
-    else tally.rejections += times;
+    if (!isDeliberate(check))
+      options.rejectedClients?.record(decision.request.domain, check, isShadow, times);
+    addRejections(tally, check, isShadow, times);
   }
+}
+
+function addRejections(tally: RuleTally, check: Check, isShadow: boolean, times: number): void {
+  if (isShadow) tally.shadowRejections += times;
+  else tally.rejections += times;
+  if (!isShadow && isDeliberate(check)) tally.deliberateRejections += times;
+}
+
+/** Whether an operator has singled out the client, or a failure mode or a forced mode has decided instead of the limit. */
+function isDeliberate({ degraded, rule }: Check): boolean {
+  return degraded !== null || rule?.isKeyOverride === true || rule?.whenUnblocked !== undefined;
 }
 
 /** Counts one key per descriptor: the key of the limit that the response reports. */

@@ -131,6 +131,8 @@ export interface LimitReport {
   readonly refusedPerSecond: number;
 }
 
+export const IDLE_LIMITS_REPORTED_MAX = 50;
+
 export interface ReplicaReport {
   /** Unique per process start. */
   readonly id: string;
@@ -167,6 +169,10 @@ export interface ReplicaReport {
   readonly candidates?: readonly CandidateCounts[] | undefined;
   readonly limits: readonly LimitReport[];
   readonly limitsTotal: number;
+  /** The first limits without a request since they were loaded. Absent before 0.7.0. */
+  readonly idleLimits?: readonly (readonly [domain: string, name: string])[];
+  /** Where the counters are, such as `Redis 10.0.0.1:6379`. Absent before 0.7.0. */
+  readonly store?: string;
   readonly refused: readonly (Omit<RejectedKey, 'requests'> & { readonly perSecond: number })[];
 }
 

@@ -3,6 +3,7 @@
  * implement it in `src/service/replica.ts` and add a route. The supervisor forwards queries to workers by method name.
  */
 
+import type { EntryPattern, LimitSize } from '../core/limits-edit.ts';
 import type { ServiceProblem } from '../core/problem-kinds.ts';
 import type { DurationMs } from '../core/time.ts';
 import type { CreditedCounter } from '../overrides/override-set.ts';
@@ -74,10 +75,37 @@ export interface CounterReading {
   readonly isOutcomeUnknown?: boolean;
 }
 
+/** A limit with rejections in the last one to two minutes. */
+export interface RejectingLimit {
+  readonly domain: string;
+  readonly rule: string;
+  readonly clients: number;
+  readonly hasLockouts: boolean;
+  /** The limit depends on the customer's record. */
+  readonly hasPlans: boolean;
+  /** The largest limit among the rejected clients, whose plans may differ. */
+  readonly size: LimitSize;
+}
+
+/** The descriptor of a limit that an edit has removed. */
+export interface WatchedDescriptor {
+  readonly id: string;
+  readonly domain: string;
+  readonly entries: readonly EntryPattern[];
+}
+
+/** With workers, the lists hold the entries of each worker. */
 export interface Diagnosis {
   readonly problems: readonly ServiceProblem[];
   readonly unmatched: readonly UnmatchedKeys[];
   readonly isDraining: boolean;
+  readonly rejecting: readonly RejectingLimit[];
+  /** The unmatched requests of each watched descriptor. */
+  readonly watched: readonly (readonly [id: string, total: number])[];
+  /** The requests that lacked a required key. */
+  readonly missingKeys: readonly (readonly [domain: string, total: number])[];
+  /** The replicas that share the counters, and thus the traffic. */
+  readonly replicas: number;
 }
 
 /** The queries that a supervisor can forward to a worker. Arguments and results are plain data. */
@@ -94,8 +122,8 @@ export interface ReplicaQueries {
   live(query: LiveQuery): Promise<LiveSample>;
   /** Returns this replica's recent rejections of a client. Never rejects. */
   rejections(query: RejectionQuery): Promise<RejectionReport>;
-  /** Asks the problem sources of every process. Never rejects. */
-  diagnose(): Promise<Diagnosis>;
+  /** Asks the problem sources of every process. `watched` replaces the watched descriptors. Never rejects. */
+  diagnose(watched?: readonly WatchedDescriptor[]): Promise<Diagnosis>;
   /** Returns JSON for DevTools. `signal` ends the recording early, but is not forwarded to workers. */
   profile(kind: ProfileKind, seconds: number, signal?: AbortSignal): Promise<string>;
 }

@@ -1,6 +1,7 @@
 /** The admin port (ADMIN_PORT). The API and the web console are loaded only when the port opens. */
 
 import type { AdminContext } from '../admin/api/context.ts';
+import { type Change, MemoryHistory, toHistoryNote } from '../admin/api/history.ts';
 import type { ConnectionLimiter } from '../http/connection-limiter.ts';
 import {
   DEFAULT_HTTP_LIMITS,
@@ -73,6 +74,14 @@ export class AdminServer implements SideListener {
     await this.#sync.stop();
   }
 
+  /** Without Redis, and behind a proxy, each replica has its own history. */
+  #createOwnHistory(): MemoryHistory {
+    const history = new MemoryHistory(wallNow);
+    const append = (edit: Change) => history.appendHistory(toHistoryNote(edit));
+    this.#context.edits.recordIn({ isShared: false, append });
+    return history;
+  }
+
   async #createRoutes({
     live,
     registry,
@@ -90,12 +99,14 @@ export class AdminServer implements SideListener {
       tokenPath === ''
         ? null
         : new AdminTokens(tokenPath, (text, fields) => logger.warn(text, fields));
-    const context: Omit<AdminContext, 'history'> = {
+    const customerLimits = await this.#context.replication.openCustomerStore();
+    const context: AdminContext = {
+      history: customerLimits ?? this.#createOwnHistory(),
       ruleSource: rules,
       replica,
       overrides,
       overrideWriter: overrideSync ?? overrides,
-      customerLimits: await this.#context.replication.openCustomerStore(),
+      customerLimits,
       isBehindProxy: overrideSync !== null && multiKeyRedis === null,
       redisInspector:
         multiKeyRedis &&

@@ -17,6 +17,7 @@ import { runMinorGc } from '../runtime/garbage.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
+import type { EditRecorder } from './edits/edit-recorder.ts';
 import { createLoadListener } from './monitoring/load-listener.ts';
 import { getValueHasher } from './value-hasher.ts';
 
@@ -24,6 +25,7 @@ export interface LimitsSourceDependencies {
   readonly telemetry: Telemetry;
   readonly logger: Logger;
   readonly audit: Audit;
+  readonly edits: EditRecorder;
   readonly onLoaded: (set: RuleSet) => void;
   /** Called when the initial load is complete, even if it found no limits. */
   readonly onInitialized: () => void;
@@ -37,7 +39,7 @@ export async function createLimitsSource(
   deps: LimitsSourceDependencies,
 ): Promise<RuleRegistry> {
   const { xds, directory, watchRoot, ignoreDotFiles, mergeDomains, failureMode } = settings.limits;
-  const { telemetry, tap, prepare } = deps;
+  const { telemetry, edits, tap, prepare } = deps;
   const hash = new RuleSetHash();
   telemetry.register('weir_rule_set_hash', () => hash.value);
   telemetry.register('weir_rule_set_info', () =>
@@ -45,6 +47,7 @@ export async function createLimitsSource(
   );
   const onLoaded = (set: RuleSet): void => {
     void hash.update(set);
+    void edits.activate(set);
     deps.onLoaded(set);
   };
   const registry = new RuleRegistry({
@@ -62,7 +65,7 @@ export async function createLimitsSource(
     keepsTexts: settings.server.admin !== null,
     compile: buildCompileOptions(settings, telemetry),
     listener: createLoadListener({ ...deps, onLoaded, failureMode }),
-    ...(tap !== undefined && { tap }),
+    tap: (domain, slices) => edits.tap(domain, tap?.(domain, slices) ?? slices),
     ...(prepare !== undefined && { prepare }),
   });
   if (xds === null) registerRuntimeStats(telemetry, registry);

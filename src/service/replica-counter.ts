@@ -72,6 +72,8 @@ export class ReplicaCounter {
   #lacksTime = false;
   /** The setting, or the count if the setting is `auto`. At least 1. */
   replicas: number;
+  /** The latest count, whatever the setting. Null until Redis has responded. */
+  counted: number | null = null;
 
   constructor(settings: Settings, logger: Logger) {
     this.#settings = settings;
@@ -126,6 +128,7 @@ export class ReplicaCounter {
     const shared = (this.#shared ??= openSharedRedis(redis as RedisSettings, this.#settings));
     try {
       const listed = await this.#sendHeartbeat(shared, hasServed || quota.listen === null);
+      this.counted = Math.max(1, listed);
       if (counters.localReplicas === 'auto' && !this.#isStopped) await this.#record(listed, shared);
     } catch (error) {
       this.#warnIfForbidden(error);

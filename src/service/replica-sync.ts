@@ -3,6 +3,7 @@
  * overrides, sends heartbeats, and reports to `weir status`, `weir top` and `weir tail`.
  */
 
+import { toHistoryNote } from '../admin/api/history.ts';
 import { Fleet } from '../admin/live/fleet.ts';
 import { createLiveChannel } from '../admin/live/live-channel.ts';
 import { LiveMonitor } from '../admin/live/live-monitor.ts';
@@ -24,12 +25,15 @@ import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
+import type { EditRecorder } from './edits/edit-recorder.ts';
 import { getRedisProxy } from './redis-proxy.ts';
 import type { SharedRedis } from './shared-redis.ts';
 
 /** Background tasks sync overrides and customer limits from Redis. The admin API reads their state here. */
 export interface Replication {
   readonly health: ReplicationHealth;
+  /** Set when the sync starts. Absent without Redis. */
+  registry?: Pick<ReplicaRegistry, 'isServedElsewhere'>;
   /** Starts the sync of customer limits, unless it has started. Resolves with null without Redis or behind a proxy. */
   openCustomerStore(): Promise<CustomerStore | null>;
 }
@@ -39,6 +43,7 @@ export interface ReplicaContext {
   readonly overrides: OverrideController;
   readonly replica: Replica;
   readonly rules: RuleSource;
+  readonly edits: EditRecorder;
   /** Absent in the supervisor process, because only its workers have counters. */
   readonly memory?: MemoryCounterStore;
   readonly logger: Logger;
@@ -107,7 +112,15 @@ export async function startReplicaSync(
       onError: (error) =>
         logger.warn('heartbeat failed: weir status may report this replica as missing', { error }),
     });
+  if (registry !== null) context.replication.registry = registry;
   await Promise.all([overrideSync?.start(), registry?.start()]);
+  if (multiKeyRedis !== null) {
+    const stream = new HistoryStream(formatKeys(multiKeyRedis.key).history, multiKeyRedis.redis);
+    context.edits.recordIn({
+      isShared: true,
+      append: (edit) => stream.append(toHistoryNote(edit)),
+    });
+  }
   const channel = multiKeyRedis && createLiveChannel({ ...multiKeyRedis, id, fleet, monotonicNow });
   const live = new LiveMonitor({ replica, reporter, channel, monotonicNow });
   const stop = async (): Promise<void> => {

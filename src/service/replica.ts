@@ -17,7 +17,9 @@ import type { Settings } from '../settings/settings.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
 import type { CounterStores } from './counter-stores.ts';
 import { getSharedKeyPrefix } from './limiter-options.ts';
+import { createDiagnose } from './monitoring/diagnose.ts';
 import { addProblemSources } from './monitoring/problem-sources.ts';
+import type { RejectedClients } from './monitoring/rejected-clients.ts';
 import type { UsageRecording } from './usage-recording.ts';
 
 export interface ReplicaDependencies {
@@ -29,6 +31,7 @@ export interface ReplicaDependencies {
   /** Null if tracing is disabled. */
   readonly tracer: RequestTracer | null;
   readonly sampler: DecisionSampler;
+  readonly rejectedClients: RejectedClients;
   readonly usage: Pick<UsageRecording, 'billing'>;
   readonly health: HealthState;
   readonly telemetry: Telemetry;
@@ -58,6 +61,11 @@ export async function createReplica(
   const whyNotVoting = (): string | null => leasing?.group?.whyNotVoting ?? null;
   const jsonOptions = { ...rateLimit, ...settings.server.json };
   addProblemSources(settings, telemetry, stores);
+  telemetry.register('weir_store_replicas', () => {
+    // A quota group shares its leased limits without Redis.
+    const alone = settings.quota.peers.length > 0 ? null : 1;
+    return redis === null ? alone : redis.replicaCounter.counted;
+  });
   return {
     json:
       tracer === null
@@ -80,10 +88,10 @@ export async function createReplica(
       });
     },
     rejections: (query) => sampler.rejections.find(query),
-    diagnose: async () => ({
-      problems: telemetry.findProblems(),
-      unmatched: sampler.unmatched.list(),
-      isDraining: health.isDraining,
+    diagnose: createDiagnose({
+      ...deps,
+      unmatched: sampler.unmatched,
+      countReplicas: () => redis?.replicaCounter.counted ?? 1,
     }),
     profile: recordProfile,
     isHealthy: () => health.isHealthy,

@@ -11,9 +11,10 @@ import { wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { PAGE_CONTENT_TYPE } from '../telemetry/telemetry.ts';
+import { createEditTask } from './edits/edit-task.ts';
 import { createErrorLog } from './monitoring/error-log.ts';
 import { registerCertificateMetrics, registerHttpMetrics } from './monitoring/listener-metrics.ts';
-import { ProblemMonitor } from './monitoring/problem-monitor.ts';
+import { createProblemTask } from './monitoring/problem-metrics.ts';
 import { RECURRING, watchTotal } from './monitoring/problem-sources.ts';
 import { addRulePage } from './monitoring/rule-metrics.ts';
 import type { ReplicaContext } from './replica-sync.ts';
@@ -94,7 +95,8 @@ export async function createHttpListeners(
   registerHttpMetrics(telemetry, ports, bodies, tls);
   return [
     await createCertificateMonitor(settings, context),
-    new ProblemMonitor(context),
+    createEditTask(settings, context.edits),
+    createProblemTask(context),
     ...listeners,
   ];
 }

@@ -30,6 +30,11 @@ export function describeSettings(settings: Settings): Record<string, string | nu
   };
 }
 
+/** Names where the counters are. The text contains no secrets. */
+export function describeStore({ redis }: Settings): string {
+  return redis === null ? 'memory' : `Redis ${formatRedisTarget(redis.target)}`;
+}
+
 function formatMetricsAddress({ metrics, server }: Settings): string {
   if (!metrics.isEnabled) return 'off';
   if (metrics.address?.host === '') return `:${metrics.address.port}${metrics.path}`;

@@ -54,6 +54,9 @@ const SUM_FIELDS = [
   'rejections',
   'shadowRejections',
   'blocks',
+  'allowedCharges',
+  'refunds',
+  'deliberateRejections',
 ] as const;
 const PEAK_FIELDS = ['peakUtilization', 'previousPeakUtilization'] as const;
 const TALLY_FIELDS = [...SUM_FIELDS, ...PEAK_FIELDS] as const;
@@ -170,7 +173,8 @@ export class CountsReporter {
 
   #takeTally(pathIndex: number, tally: RuleTally, changed: TallyReport[]): void {
     const { within, over, shadowed, rejections, shadowRejections, peakUtilization } = tally;
-    const activity = within + over + shadowed + rejections + shadowRejections + peakUtilization;
+    const calls = rejections + shadowRejections + tally.allowedCharges + tally.refunds;
+    const activity = within + over + shadowed + calls + peakUtilization;
     // Most limits in large files are never hit.
     if (this.#reportedTallies === null || activity === 0) return;
     const reported = this.#reportedTallies.get(tally) ?? TALLY_FIELDS.map(() => 0);

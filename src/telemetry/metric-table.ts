@@ -53,6 +53,10 @@ export const WEIR_METRICS = [
     workerAggregation: 'min',
     help: '1 while the counter store accepts charges.',
   }),
+  gauge('weir_store_replicas', [], {
+    workerAggregation: 'max',
+    help: 'Serving replicas that share the counters of this one, including itself, as seen in Redis. 1 with in-memory counters. Absent if Redis has not told yet, or if a quota group shares in-memory limits.',
+  }),
   counter('weir_store_failures_total', ['code'], {
     help: 'Requests that got an error because the counter store failed and no failure mode decided them, by code: breaker, unavailable, timeout, overloaded, refused.',
   }),

@@ -32,6 +32,28 @@ export const RULE_METRICS = [
     workerAggregation: 'max',
     help: "Always 1, for each limit that has weir_rule_… series. name: the limit's name in the CLI and the console, which is its `name` or else its descriptor.",
   }),
+  counter('weir_rule_allowed_total', ['domain', 'rule', 'limit'], {
+    help: 'Calls that each limit allowed, regardless of their cost, including those that only shadow mode allowed.',
+  }),
+  counter('weir_rule_deliberate_rejections_total', ['domain', 'rule', 'limit'], {
+    help: "The part of `weir_rule_rejections_total` that a customer's block, an override of one descriptor, a forced mode or a failure mode decided. Absent while it is 0.",
+  }),
+  gauge('weir_rule_tolerated_loss', ['domain', 'rule'], {
+    workerAggregation: 'max',
+    help: "Allowed requests per second that a limit may lose without harm, because the rejected clients' own quotas explain them. 1e9 stands for any number. Covers up to 200 limits with recent rejections.",
+  }),
+  gauge('weir_rule_edit_harm_ratio', ['domain', 'rule', 'undo'], {
+    workerAggregation: 'max',
+    help: "Fraction of a limit's requests that it rejects because of an edit, or 0. undo: the command that would restore service. Covers the limits in `weir_rule_tolerated_loss`, and `required_keys` as a rule of that name.",
+  }),
+  gauge(
+    'weir_rule_change_timestamp_seconds',
+    ['domain', 'rule', 'name', 'change', 'effect', 'undo'],
+    {
+      workerAggregation: 'max',
+      help: 'When a limit last changed, for up to 200 limits that changed in the last 24 hours. change: what happened, in words. effect: changed, or unlimited if its requests now have no limit. undo: the command that reverses a reduction, if the limit has traffic.',
+    },
+  ),
   gauge('weir_rule_set_info', ['rule_set'], {
     workerAggregation: 'max',
     help: 'Always 1. rule_set: the hash of the active rules, as `weir status` shows it. Absent if no rules are loaded.',

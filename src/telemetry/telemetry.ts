@@ -132,6 +132,10 @@ export class Telemetry implements Observer, RpcObserver {
     this.#unmatched.key.add(domain);
   }
 
+  listMissingKeys(): [domain: string, total: number][] {
+    return this.#unmatched.key.list().map(({ domain, count }) => [domain, count]);
+  }
+
   /** Counts a request that lacks the customer's billing day for a `starts_on` limit. */
   startDayMissing(domain: string): void {
     this.#startDayMissing.add(domain);

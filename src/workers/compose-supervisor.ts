@@ -13,6 +13,7 @@ import {
   createReplication,
   deferUntilAdminSeen,
 } from '../service/admin-follower.ts';
+import { createEditRecorder } from '../service/edits/edit-task.ts';
 import { openEvents } from '../service/events.ts';
 import { createLimitsSource } from '../service/limits-source.ts';
 import { buildListenerOptions } from '../service/listener-options.ts';
@@ -56,7 +57,9 @@ export async function composeSupervisor(settings: Settings, launch: WorkerLaunch
   const retainedRules = new RetainedRules();
   const rollout = new RuleRollout({ onCommitted: createRolloutLog(logger) });
   const warnAboutLeasedLimits = createLeasedNotice(settings, workers, logger);
+  const edits = createEditRecorder(settings, logger);
   const rules = await createLimitsSource(settings, {
+    edits,
     telemetry,
     logger,
     audit: events.audit,
@@ -94,6 +97,7 @@ export async function composeSupervisor(settings: Settings, launch: WorkerLaunch
     sideListeners: await createSideListeners(settings, {
       overrides,
       rules,
+      edits,
       logger,
       audit,
       telemetry,

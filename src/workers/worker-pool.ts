@@ -11,7 +11,7 @@ import {
   type RejectionQuery,
   type RejectionReport,
 } from '../replica/rejections.ts';
-import type { Diagnosis, HttpResult, Replica } from '../replica/replica.ts';
+import type { Diagnosis, HttpResult, Replica, WatchedDescriptor } from '../replica/replica.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import { CountsReceiver } from '../telemetry/counts-exchange.ts';
 import { MetricAggregator } from '../telemetry/metric-aggregator.ts';
@@ -147,7 +147,7 @@ export class WorkerPool {
         }),
       live: (query) => this.#collectLiveSamples(query),
       rejections: (query) => this.#collectRejections(query),
-      diagnose: () => this.#diagnose(),
+      diagnose: (watched) => this.#diagnose(watched),
       profile: async (kind, seconds) => await this.#findBusiest().query('profile', kind, seconds),
       role: () => null,
       isStoreUnresponsive: () => this.#listServing().some((worker) => worker.isStoreUnresponsive),
@@ -218,13 +218,18 @@ export class WorkerPool {
     );
   }
 
-  async #diagnose(): Promise<Diagnosis> {
-    const results = await this.#queryEachInTime((worker) => worker.query('diagnose'));
-    const problems = results.flatMap((result) => result?.problems ?? []);
+  async #diagnose(watched?: readonly WatchedDescriptor[]): Promise<Diagnosis> {
+    const answers = await this.#queryEachInTime((worker) => worker.query('diagnose', watched));
+    const results = answers.filter((result) => result !== null);
+    const problems = indexProblems(results.flatMap((result) => result.problems));
     return {
-      problems: [...indexProblems([...this.#telemetry.findProblems(), ...problems]).values()],
-      unmatched: results.flatMap((result) => result?.unmatched ?? []),
+      problems: [...this.#telemetry.findProblems(), ...problems.values()],
+      unmatched: results.flatMap((result) => result.unmatched),
       isDraining: this.count('draining') > 0,
+      rejecting: results.flatMap((result) => result.rejecting),
+      watched: results.flatMap((result) => result.watched),
+      missingKeys: results.flatMap((result) => result.missingKeys),
+      replicas: Math.max(1, ...results.map(({ replicas }) => replicas)),
     };
   }
 

@@ -234,7 +234,15 @@ test.each([false, true])(
         rules: { current: world.rules, problem: '' },
         telemetry: createTestTelemetry().telemetry,
         replica: {
-          diagnose: async () => ({ problems: [], unmatched: [], isDraining: false }),
+          diagnose: async () => ({
+            problems: [],
+            unmatched: [],
+            isDraining: false,
+            rejecting: [],
+            watched: [],
+            missingKeys: [],
+            replicas: 1,
+          }),
           role: () => null,
           whyNotReady: () => null,
         },

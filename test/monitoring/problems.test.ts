@@ -26,7 +26,7 @@ const readStatus = async ({ weir }: Replica): Promise<string> => (await weir('st
 test('the runbook for a wrong limit ends its lockouts and leaves no override', async () => {
   const login = (amount: number) =>
     buildLimits(`name: login, requests_per_unit: ${amount}, block_for: 1h`);
-  const { a, b } = await startReplicaPair(login(1));
+  const { a, b } = await startReplicaPair(login(100));
   const countAllowed = async (times: number): Promise<number> => {
     let allowed = 0;
     for (let user = 0; user < 40; user++) allowed += await b.allowed(`user=u${user}`, times);
@@ -34,10 +34,12 @@ test('the runbook for a wrong limit ends its lockouts and leaves no override', a
   };
   const expectLimit = (amount: number) =>
     expect.poll(b.metrics).toMatch(new RegExp(`^weir_rule_limit.* ${amount}$`, 'm'));
+  for (const { directory } of [a, b]) writeFileSync(join(directory, 'limits.yaml'), login(1));
+  await expectLimit(1);
   expect(await countAllowed(6)).toBe(40);
-  await expect.poll(() => readStatus(a)).toContain('2 replicas');
+  await expect.poll(() => readStatus(a)).toMatch(/2 replicas.*#wrong-limit/s);
   const next = followRunbook('wrong-limit', a);
-  expect(await next()).toMatch(/^1\n.*'login' in shop rejects most.*#wrong-limit.*#lockouts/s);
+  expect(await next()).toMatch(/^1\n.*'login' in shop rejects traffic.*#wrong-limit.*#lockouts/s);
   expect(await next()).toMatch(/^0\n.*1\/day/s);
   expect(await next()).toMatch(/^0\n/);
   await expectLimit(100);

@@ -20,7 +20,7 @@ async function observeStartup(env: Readonly<Record<string, string>>) {
 async function readRedisUsage(port: number): Promise<{ read: number; keys: string[] }> {
   const client = new Redis(port);
   const stats = await client.info('commandstats');
-  const keys = (await client.keys('*')).filter((key) => !key.startsWith('weir:serving'));
+  const keys = (await client.keys('*')).filter((key) => !/^weir:(?:serving|limits)/.test(key));
   client.disconnect();
   const count = (command: string): number =>
     Number(new RegExp(`^cmdstat_${command}:calls=(\\d+)`, 'm').exec(stats)?.[1] ?? 0);

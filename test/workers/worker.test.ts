@@ -80,7 +80,15 @@ function startWorker(deps: Partial<WorkerDependencies> = {}) {
       live: () => Promise.resolve({ decisions: {}, leftOut: {}, refused: [] }),
       // A real profile would stop coverage collection in this process. integration/workers.test.ts records one.
       profile: async (kind, seconds) => JSON.stringify({ kind, seconds }),
-      diagnose: async () => ({ problems: [], unmatched: [], isDraining: false }),
+      diagnose: async () => ({
+        problems: [],
+        unmatched: [],
+        isDraining: false,
+        rejecting: [],
+        watched: [],
+        missingKeys: [],
+        replicas: 1,
+      }),
       isStoreUnresponsive: () => false,
       whyUnhealthy: () => null,
     },

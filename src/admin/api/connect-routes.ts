@@ -32,7 +32,6 @@ import { createStandingLimitService } from './customers/standing-limit-service.t
 import { createUndoService } from './customers/undo-service.ts';
 import { CALLER, restrictDomains } from './domain-access.ts';
 import { createMalformedRequestError, mapErrors } from './errors.ts';
-import { MemoryHistory } from './history.ts';
 import { createLimitsService } from './limits-service.ts';
 import { createLiveService } from './live-service.ts';
 import { createLockoutService } from './lockout-service.ts';
@@ -57,12 +56,10 @@ interface Reply {
 }
 
 export function createConnectRoutes(
-  dependencies: Omit<AdminContext, 'history'>,
+  context: AdminContext,
   tokens: AdminTokens | null,
   log: ErrorLog,
 ): Routes {
-  const history = dependencies.customerLimits ?? new MemoryHistory(dependencies.wallNow);
-  const context: AdminContext = { ...dependencies, history };
   // Node loads its fetch classes on first use, which takes 30 ms. Load them now, so that no request is delayed.
   void new Headers();
   const router = createConnectRouter({

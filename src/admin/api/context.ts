@@ -30,7 +30,7 @@ export interface AdminContext {
   readonly isBehindProxy?: boolean;
   readonly history: History;
   /** Lists the other replicas. Null if Redis is not configured. */
-  readonly registry: Pick<ReplicaRegistry, 'list'> | null;
+  readonly registry: Pick<ReplicaRegistry, 'list' | 'isServedElsewhere'> | null;
   /** Null if Redis is not configured or is behind a proxy. */
   readonly redisInspector: Pick<RedisInspector, 'inspect'> | null;
   readonly live: Pick<LiveMonitor, 'collectReports' | 'tail' | 'askForRejections'>;

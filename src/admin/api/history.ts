@@ -31,6 +31,7 @@ export interface ChangeDetails extends OverrideAuthor {
     // Weir itself writes these two after Redis has lost data.
     | 'customer-merged'
     | 'redis-restored'
+    | 'limits-changed'
     | 'override-set'
     | 'override-cleared'
     | 'lockout-lifted'
@@ -48,6 +49,10 @@ export interface ChangeDetails extends OverrideAuthor {
   readonly fields?: readonly string[];
   /** When the change happened in the caller's system, if the caller said so. */
   readonly eventAtMs?: WallMs;
+  /** The first lines of `weir diff` for an edit of the limits. */
+  readonly diff?: readonly string[];
+  /** When the limits were edited. The entry is written later if Redis was unavailable. */
+  readonly changedAtMs?: WallMs;
 }
 
 export interface Change extends ChangeDetails {

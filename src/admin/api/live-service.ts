@@ -37,9 +37,9 @@ import {
   TAIL_SELECTORS,
   type TailFilter,
 } from '../../replica/live.ts';
-import { buildNotices } from '../live/notices.ts';
 import type { TailPage } from '../live/tail-buffer.ts';
 import { computeTop } from '../live/top.ts';
+import { buildNotices } from '../problems/find-problems.ts';
 import type { AdminContext, Methods } from './context.ts';
 import { CALLER, checkDomainAccess, getCallerDomains, selectDomains } from './domain-access.ts';
 
@@ -123,10 +123,17 @@ export function pollTail(
   return page;
 }
 
-function toNoticeMessage({ kind, domain = '', text }: ServiceProblem) {
+function toNoticeMessage({ kind, domain = '', text, commands = [] }: ServiceProblem) {
   // A replica of a later release can report a kind that this one does not know.
   const row: ProblemKindRow | undefined = PROBLEM_KINDS[kind];
-  return { text, kind, domain, severity: row?.severity ?? 'warning', runbook: row?.runbook ?? '' };
+  return {
+    text,
+    kind,
+    domain,
+    commands: [...commands],
+    severity: row?.severity ?? 'warning',
+    runbook: row?.runbook ?? '',
+  };
 }
 
 function parseFilter({ target, only, perSecond }: TailRequest): TailFilter {
@@ -156,6 +163,7 @@ function toReplicaMessage({ startedMs, whyNotReady, redisMs, ...report }: Replic
     startedAt: timestampFromMs(startedMs),
     ruleSet: report.ruleSet,
     role: report.role,
+    store: report.store ?? '',
     notReady: whyNotReady,
     requestsPerSecond: report.requestsPerSecond,
     refusedPerSecond: report.refusedPerSecond,
@@ -233,14 +241,17 @@ async function getStatus(
     context.redisInspector?.inspect(),
   ]);
   const recoveries = fleetReports.reports.flatMap((report) => report.replicationNotes ?? []);
-  const problems = (await buildNotices(fleetReports, context, domains)).map(toNoticeMessage);
+  const isServedElsewhere = async (domain: string) =>
+    (await context.registry?.isServedElsewhere(domain)) === true;
+  const deps = { ...context, isServedElsewhere };
+  const problems = (await buildNotices(fleetReports, deps, domains)).map(toNoticeMessage);
   const select = (severity: ProblemKindRow['severity']) =>
     problems.filter((problem) => problem.severity === severity);
   return create(GetStatusResponseSchema, {
     fleet,
     notices: [...select('critical'), ...select('warning')],
     advisories: select('info'),
-    notes: [...new Set(recoveries), ...redisNotes],
+    notes: [...new Set(recoveries), ...redisNotes, ...select('note').map(({ text }) => text)],
     replicas: fleetReports.reports
       .map(toReplicaMessage)
       .toSorted((a, b) => (a.name < b.name ? -1 : 1)),

@@ -44,7 +44,7 @@ import {
 } from '../../overrides/override-set.ts';
 import { nextTurn } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
-import { describeReplicaCoverage, formatNames } from '../live/replica-notices.ts';
+import { describeReplicaCoverage, formatNames } from '../problems/replicas.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import { describeMeterScope, resolveNamedLimit } from './customers/customer-meters.ts';
 import { describeMissingLimit } from './customers/customer-target.ts';

@@ -29,8 +29,8 @@ import {
   type RejectionRow,
 } from '../../replica/rejections.ts';
 import { buildRejectionQuery } from '../live/rejection-table.ts';
-import { formatNames } from '../live/replica-notices.ts';
 import { RUNNING_MS } from '../live/replica-registry.ts';
+import { formatNames } from '../problems/replicas.ts';
 import type { AdminContext } from './context.ts';
 
 export function createRejectionService(

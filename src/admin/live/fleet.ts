@@ -59,6 +59,10 @@ export class Fleet {
   }
 }
 
+export function hasDomain(signature: string, domain: string): boolean {
+  return splitSignature(signature).includes(hashDomain(domain));
+}
+
 function hashDomain(domain: string): string {
   return crc32(domain).toString(16).padStart(HASH_DIGITS, '0');
 }

@@ -7,8 +7,9 @@ import { getErrorMessage } from '../../core/error-text.ts';
 import { formatHashTag } from '../../core/hash-tag.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { RedisCaller } from '../../customers/store/redis-layout.ts';
+import { monotonicNow } from '../../runtime/clocks.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
-import type { Fleet } from './fleet.ts';
+import { type Fleet, hasDomain } from './fleet.ts';
 
 const HEARTBEAT_INTERVAL_MS: DurationMs = 1000;
 /** A replica counts as running for this long after a heartbeat. */
@@ -71,6 +72,8 @@ export class ReplicaRegistry {
   #timer: NodeJS.Timeout | undefined;
   /** The latest heartbeat write. The promise never rejects. */
   #heartbeat: Promise<void> = Promise.resolve();
+  /** The signatures of other deployments, and when they were read. */
+  #others = { signatures: [] as readonly string[], scannedAt: -Infinity };
   #hasPruned = false;
   #isFailing = false;
   #isStopped = false;
@@ -113,6 +116,23 @@ export class ReplicaRegistry {
     } catch (error) {
       return { kind: 'unavailable', error: getErrorMessage(error) };
     }
+  }
+
+  /** Whether another deployment on this Redis has the domain. During an outage, the last scan decides. Never rejects. */
+  async isServedElsewhere(domain: string): Promise<boolean> {
+    if (monotonicNow() - this.#others.scannedAt > RUNNING_MS) {
+      const all = await awaitWithin(this.#scan(), REDIS_WAIT_MS).catch(() => {});
+      const signatures = all
+        ?.filter(({ silentMs }) => silentMs < STALE_ENTRY_RETENTION_MS)
+        .flatMap(({ signature = '' }) =>
+          this.#options.fleet.includes(signature) ? [] : signature,
+        );
+      this.#others = {
+        signatures: signatures ?? this.#others.signatures,
+        scannedAt: monotonicNow(),
+      };
+    }
+    return this.#others.signatures.some((signature) => hasDomain(signature, domain));
   }
 
   async #sendHeartbeat(): Promise<void> {

@@ -4,15 +4,17 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { hostname } from 'node:os';
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { MonotonicMs } from '../../core/time.ts';
+import { truncate } from '../../core/visible-text.ts';
 import { RuleSetHash } from '../../inspect/rule-set-hash.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import type { OverrideController } from '../../overrides/override-controller.ts';
 import {
+  IDLE_LIMITS_REPORTED_MAX,
   type LimitReport,
   type RejectedKey,
   type ReplicaReport,
@@ -23,8 +25,10 @@ import type { ReplicationHealth } from '../../replication/replication-health.ts'
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { version } from '../../runtime/version.ts';
+import { describeStore } from '../../settings/describe-settings.ts';
 import type { Settings } from '../../settings/settings.ts';
 import type { Telemetry, Totals } from '../../telemetry/telemetry.ts';
+import { formatReplicaName } from './replica-name.ts';
 
 export interface ReporterDependencies {
   readonly rules: Pick<RuleSource, 'current' | 'problem'>;
@@ -34,7 +38,7 @@ export interface ReporterDependencies {
   readonly replication?: { readonly health: Pick<ReplicationHealth, 'messages' | 'notes'> };
 }
 
-const DEFAULT_GRPC_PORT = 8081;
+const NAME_LENGTH_MAX = 200;
 /** Limits examined per event loop turn. */
 const LIMITS_PER_TURN = 2000;
 
@@ -56,16 +60,17 @@ export class ReplicaReporter {
   readonly name: string;
   readonly #deps: ReporterDependencies;
   readonly #isGlobalShadowMode: boolean;
+  readonly #store: string;
   readonly #voters: readonly string[];
   readonly #startedMs = wallNow() - Math.round(process.uptime() * 1000);
   readonly #hash = new RuleSetHash();
   #hashedRuleSet: RuleSet | null = null;
   #baseline: Baseline | null = null;
 
-  constructor({ quota, modes, server: { grpc } }: Settings, deps: ReporterDependencies) {
-    // The port distinguishes replicas on the same host.
-    const port = grpc.kind === 'tcp' && grpc.port !== DEFAULT_GRPC_PORT ? `:${grpc.port}` : '';
-    this.name = quota.peers.length > 0 ? quota.nodeId : `${hostname()}${port}`;
+  constructor(settings: Settings, deps: ReporterDependencies) {
+    const { quota, modes } = settings;
+    this.name = formatReplicaName(settings);
+    this.#store = describeStore(settings);
     this.#deps = deps;
     this.#voters = quota.peers.map(({ id }) => id).toSorted();
     this.#isGlobalShadowMode = modes.shadow;
@@ -108,6 +113,7 @@ export class ReplicaReporter {
       replicationNotes: replication?.health.notes ?? [],
       role: replica.role() ?? '',
       voters: this.#voters,
+      store: this.#store,
       whyNotReady: replica.whyNotReady() ?? '',
       requestsPerSecond: requests / seconds,
       refusedPerSecond: (currentTotals.rejected - previousTotals.rejected) / seconds,
@@ -128,8 +134,9 @@ export class ReplicaReporter {
       currentTotals,
       seconds,
     }: { previousTotals: Baseline | null; currentTotals: Baseline; seconds: number },
-  ): Promise<Pick<ReplicaReport, 'limits' | 'limitsTotal'>> {
+  ): Promise<Pick<ReplicaReport, 'limits' | 'limitsTotal' | 'idleLimits'>> {
     const busy: LimitReport[] = [];
+    const idleLimits: [string, string][] = [];
     let total = 0;
     for (const { domain, rules } of ruleSet?.domains.values() ?? []) {
       for (const rule of rules) {
@@ -140,6 +147,9 @@ export class ReplicaReporter {
         const utilization = Math.max(tally.peakUtilization, tally.previousPeakUtilization);
         const hits = tally.within + tally.over + tally.shadowed;
         const rejections = tally.rejections + tally.shadowRejections;
+        const calls = hits + rejections + tally.allowedCharges + tally.refunds;
+        if (calls === 0 && idleLimits.length < IDLE_LIMITS_REPORTED_MAX)
+          idleLimits.push([domain, truncate(formatLimitName(rule), NAME_LENGTH_MAX)]);
         // Rules with the same path and limit share one tally (usage statistics). Report each tally only once.
         if (utilization + hits + rejections === 0 || currentTotals.tallies.has(tally)) continue;
         currentTotals.tallies.set(tally, { hits, rejections });
@@ -161,6 +171,6 @@ export class ReplicaReporter {
         });
       }
     }
-    return { limits: selectBusiest(busy), limitsTotal: total };
+    return { limits: selectBusiest(busy), limitsTotal: total, idleLimits };
   }
 }

@@ -3,15 +3,18 @@
  * gateway. Values are not kept. In a domain with a blocklist, most requests arrive here, so recording a known sequence
  * of keys allocates nothing.
  */
-import type { Entry } from '../../core/rules/request.ts';
+import type { Descriptor, Entry } from '../../core/rules/request.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { UnmatchedKeys } from '../../replica/live.ts';
+import { WatchedDescriptors } from './watched-descriptors.ts';
 
 const RETENTION_MS: DurationMs = 300_000;
 /** A full log starts over. Descriptors that still arrive are then recorded again. */
 const NAMES_MAX = 1000;
 /** The total length of the names in one report, which every replica publishes each second while it is watched. */
 const REPORTED_LENGTH_MAX = 20_000;
+
+const NO_ENTRIES: readonly Entry[] = [];
 
 /** A node of a trie. The first level holds domains, and each further level holds keys. */
 class NameNode {
@@ -21,6 +24,7 @@ class NameNode {
 }
 
 export class UnmatchedLog {
+  readonly watched = new WatchedDescriptors();
   readonly #now: () => MonotonicMs;
   #root = new NameNode();
   #size = 0;
@@ -30,6 +34,7 @@ export class UnmatchedLog {
   }
 
   record(domain: string, entries: readonly Entry[]): void {
+    this.watched.record(domain, entries);
     if (this.#size >= NAMES_MAX) {
       this.#root = new NameNode();
       this.#size = 0;
@@ -37,6 +42,12 @@ export class UnmatchedLog {
     let node = this.#ensureChild(this.#root, domain);
     for (const { key } of entries) node = this.#ensureChild(node, key);
     node.seenAt = this.#now();
+  }
+
+  /** The keys are left out, because it is the domain that is wrong. */
+  recordUnknownDomain(domain: string, descriptors: readonly Descriptor[]): void {
+    this.record(domain, NO_ENTRIES);
+    for (const { entries } of descriptors) this.watched.record(domain, entries);
   }
 
   /** Returns the most recent first. */

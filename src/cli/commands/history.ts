@@ -15,7 +15,7 @@ const LISTED_MAX = 10_000;
 
 export const historyCommand = defineCommand({
   name: 'history',
-  summary: 'Show who changed customers, overrides and counters, newest first',
+  summary: 'Show the changes to limits, customers, overrides and counters, newest first',
   details:
     "A large import appears in every customer's history only if it can no longer be undone, because its changes are then unknown.",
   arguments: {

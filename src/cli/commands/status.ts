@@ -1,8 +1,9 @@
 import { timestampMs } from '@bufbuild/protobuf/wkt';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
+import { quoteForShell } from '../../core/visible-text.ts';
 import type { GetStatusResponse, Notice, Replica } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { connectAdmin, getReceivedJson } from '../admin-client.ts';
-import { defineCommand } from '../command.ts';
+import { defineCommand, type OptionValues } from '../command.ts';
 import { ExitCode } from '../errors.ts';
 import { ADMIN_OPTIONS } from '../options.ts';
 import { formatRate, pluralize, printJson, printLines } from '../output.ts';
@@ -18,7 +19,7 @@ export const statusCommand = defineCommand({
     const { output, terminal } = context;
     const response = await (await connectAdmin(options, context)).getStatus({});
     if (options.json) printJson(getReceivedJson(response), output);
-    else printLines(formatStatus(response, terminal.width), output);
+    else printLines(formatStatus(response, terminal.width, formatConnection(options)), output);
     return response.notices.length === 0 ? ExitCode.OK : ExitCode.FAILED;
   },
 });
@@ -26,6 +27,7 @@ export const statusCommand = defineCommand({
 function formatStatus(
   { fleet, notices, advisories, notes, replicas }: GetStatusResponse,
   width: number,
+  connection: string,
 ): string[] {
   const sum = (field: 'requestsPerSecond' | 'refusedPerSecond'): string =>
     formatRate(replicas.reduce((total, replica) => total + replica[field], 0));
@@ -35,13 +37,34 @@ function formatStatus(
   const headers = ['REPLICA', 'ROLE', 'VERSION', 'RULE SET', ...numeric];
   return [
     `${fleet && `${fleet}: `}${pluralize(replicas.length, 'replica')}, ${ruleSets}, ${rates}`,
-    ...notices.map((notice) => `! ${formatNotice(notice)}`),
+    ...notices.flatMap((notice) => [
+      `! ${formatNotice(notice)}`,
+      ...(notice.commands.length === 0 ? [] : ['  To restore service, run:']),
+      ...notice.commands.map((command) => `    ${command}${connection}`),
+    ]),
     ...advisories.map((notice) => `Note: ${formatNotice(notice)}`),
     '',
     ...formatTable(headers, replicas.map(formatReplica), width),
+    ...formatStores(replicas),
     ...formatClusterCalls(replicas),
     ...(notes.length === 0 ? [] : ['', ...notes.map((note) => `Note: ${note}`)]),
   ];
+}
+
+/** Returns the flags that let another command reach the same replica. */
+function formatConnection({ server, tokenFile }: OptionValues<typeof ADMIN_OPTIONS>): string {
+  return [
+    server === undefined ? '' : ` --server ${quoteForShell(server)}`,
+    tokenFile === undefined ? '' : ` --token-file ${quoteForShell(tokenFile)}`,
+  ].join('');
+}
+
+function formatStores(replicas: readonly Replica[]): string[] {
+  const stores = new Set(replicas.flatMap(({ store }) => store || []));
+  const names = Array.from(stores, (store) =>
+    store === 'memory' ? 'in memory, not shared with other replicas' : store,
+  );
+  return names.length === 0 ? [] : ['', `Counters: ${names.join('; ')}`];
 }
 
 function formatNotice({ text, runbook }: Notice): string {

@@ -67,7 +67,14 @@ export function describeNewCounters(customers: number): string {
 }
 
 /** The table ignores the terminal's width, because truncation would cut the change and its reason. */
+/** An edit of the limits is followed by its diff. */
 export function formatHistory(entries: readonly HistoryEntry[]): string[] {
+  const [header = '', ...rows] = formatHistoryTable(entries);
+  const diffs = entries.map(({ diff }) => diff.map((line) => `  ${line}`));
+  return [header, ...rows.flatMap((row, index) => [row, ...(diffs[index] ?? [])])];
+}
+
+function formatHistoryTable(entries: readonly HistoryEntry[]): string[] {
   return formatTable(
     ['TIME (UTC)', 'BY', 'ACTION', 'TARGET', 'CHANGE', 'REASON'],
     entries.map(
@@ -76,11 +83,14 @@ export function formatHistory(entries: readonly HistoryEntry[]): string[] {
         by,
         undoId === '' ? action : `${action} ${undoId}`,
         [domain, descriptor, rule].filter(Boolean).join(' '),
-        counts === undefined
-          ? (before || after) && `${before || 'none'} → ${after || 'none'}`
-          : formatCounts(counts),
+        counts === undefined ? describeChange(action, before, after) : formatCounts(counts),
         reason,
       ],
     ),
   );
+}
+
+function describeChange(action: string, before: string, after: string): string {
+  if (action === 'limits-changed') return after;
+  return (before || after) && `${before || 'none'} → ${after || 'none'}`;
 }

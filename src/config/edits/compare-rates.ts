@@ -1,19 +1,18 @@
 /** Says by what factor an edit raises or lowers a descriptor's limits. */
+
+import { convertRequests, measureLimit } from '../../core/limit-size.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import { pairLimits } from './compare-plans.ts';
 
 /** A smaller factor would be rounded to 1. */
 const FACTOR_SHOWN_MIN = 1.05;
 
 /** Returns how many times as much `next` allows over time as `old`, or null if the two cannot be compared. */
-export function computeRateFactor(old: Rule, next: Rule): number | null {
-  const [before, after] = [old.limit.window, next.limit.window];
-  if (isConcurrencyWindow(before) !== isConcurrencyWindow(after)) return null;
-  if (old.requestsPerUnit === 0 || next.requestsPerUnit === 0) return null;
-  const windowFactor = isConcurrencyWindow(after) ? 1 : before.lengthMs / after.lengthMs;
-  return (next.requestsPerUnit / old.requestsPerUnit) * windowFactor;
+function computeRateFactor(old: Rule, next: Rule): number | null {
+  const [before, after] = [measureLimit(old), measureLimit(next)];
+  if ((before.windowMs === 0) !== (after.windowMs === 0) || before.requests === 0) return null;
+  return after.requests / convertRequests(before, after.windowMs);
 }
 
 /** Returns text such as `, 60 times higher`, or '' if no rate changes. */

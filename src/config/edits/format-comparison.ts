@@ -22,11 +22,15 @@ export function formatChange({ change, domain, name, text, plans = [] }: LimitsC
   ];
 }
 
-export function formatTotals({ changes, unchanged }: Comparison): string {
-  if (changes.length === 0) return `No changes: ${unchanged} unchanged`;
+export function formatTotals({
+  changes,
+  unchanged,
+}: Pick<Comparison, 'changes'> & Partial<Comparison>): string {
+  if (changes.length === 0 && unchanged !== undefined) return `No changes: ${unchanged} unchanged`;
   const count = (kind: LimitsChange['change']): number =>
     changes.filter(({ change }) => change === kind).length;
   const resets = changes.filter(({ countersGoOn }) => countersGoOn === false).length;
-  const totals = `${count('new')} new, ${count('changed')} changed, ${count('gone')} removed, ${unchanged} unchanged`;
+  const rest = unchanged === undefined ? '' : `, ${unchanged} unchanged`;
+  const totals = `${count('new')} new, ${count('changed')} changed, ${count('gone')} removed${rest}`;
   return resets === 0 ? totals : `${totals}. Counters reset for ${formatCount(resets, 'rule')}`;
 }

@@ -29,14 +29,18 @@ export class RuleTally {
   within = 0;
   over = 0;
   shadowed = 0;
-  /** Charges within the limit, whatever their cost. Workers do not send this to their supervisor. */
+  /** Charges within the limit, whatever their cost. */
   allowedCharges = 0;
+  /** Hits that were refunded, and concurrency slots that were released. */
+  refunds = 0;
   /**
    * Requests that the limit rejected, and requests that it would have rejected without shadow mode. Payments (costs
    * charged after the response) are excluded.
    */
   rejections = 0;
   shadowRejections = 0;
+  /** The part of `rejections` that says nothing about the limit: see `isDeliberate` in limiter/rejections.ts. */
+  deliberateRejections = 0;
   /** Blocks that `block_for` started, including those in shadow mode. */
   blocks = 0;
   /** Peak utilization (count ÷ limit) of any counter in this minute and the previous one. */

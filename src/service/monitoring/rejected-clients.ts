@@ -4,12 +4,15 @@
  */
 import { ClientSample, hashClient } from '../../core/counting/client-sample.ts';
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
+import { measureLimit } from '../../core/limit-size.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { getListedPath, type Rule } from '../../core/rules/rule.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import type { RejectedClientLog } from '../../limiter/rejections.ts';
+import type { RejectingLimit } from '../../replica/replica.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import { buildRuleLabels } from './rule-page.ts';
 
@@ -19,9 +22,7 @@ const LIMITS_TRACKED_MAX = 1000;
 /** Only the limits that reject the most clients get metrics. */
 const LIMITS_EXPORTED_MAX = 100;
 const PROBLEMS_MAX = 10;
-/** The alert WeirRejectsManyClients has the same two thresholds. */
 const MANY_CLIENTS = 20;
-const MASS_REJECTION_RATIO = 0.5;
 /** A busy login page always has some lockouts, so they must also affect this fraction of the requests. */
 const MASS_LOCKOUT_RATIO = 0.1;
 
@@ -29,7 +30,8 @@ class Period {
   readonly rejected = new ClientSample();
   readonly lockedOut = new ClientSample();
   readonly allowedAtStart: number;
-  isEmpty = true;
+  /** The largest limit that has rejected a client. Null if none has. */
+  largest: Rule | null = null;
 
   constructor(tally: RuleTally) {
     this.allowedAtStart = tally.allowedCharges;
@@ -74,21 +76,42 @@ export class RejectedClients implements RejectedClientLog {
   }
 
   record(domain: string, check: Check, isShadow: boolean, requests: number): void {
-    // A limit of 0 rejects on purpose, and failure modes and forced modes are problems of their own.
-    if (check.limit.capacity === 0 || check.degraded !== null) return;
     const rule = check.rule as Rule;
     const tally = rule.tally as RuleTally;
     let limit = this.#limits.get(tally);
     if (limit === undefined && this.#limits.size >= LIMITS_TRACKED_MAX) return;
     if (limit?.isShadow !== isShadow) {
       const [current, previous] = [new Period(tally), new Period(tally)];
-      limit = { domain, path: getListedPath(rule), name: rule.name, isShadow, current, previous };
+      limit = {
+        domain,
+        path: getListedPath(rule),
+        name: formatLimitName(rule),
+        isShadow,
+        current,
+        previous,
+      };
       this.#limits.set(tally, limit);
     }
     const hash = hashClient(check.key, this.#seed);
-    limit.current.isEmpty = false;
+    const { largest } = limit.current;
+    if (largest === null || rule.limit.capacity > largest.limit.capacity)
+      limit.current.largest = rule;
     limit.current.rejected.add(hash, requests);
     if (check.isBlocked && !isShadow) limit.current.lockedOut.add(hash, requests);
+  }
+
+  /** Returns the enforced limits with recent rejections. */
+  list(): RejectingLimit[] {
+    return this.#measure()
+      .filter(({ limit }) => !limit.isShadow)
+      .map(({ limit, rejected, lockedOut }) => ({
+        domain: limit.domain,
+        rule: limit.path,
+        clients: rejected.clients,
+        hasLockouts: lockedOut.clients > 0,
+        hasPlans: findLargest(limit).plans !== null || findLargest(limit).changedBy === 'customer',
+        size: measureLimit(findLargest(limit)),
+      }));
   }
 
   /** Lets `weir status` confirm a lift at once. A client that is still locked out reappears with its next request. */
@@ -117,13 +140,14 @@ export class RejectedClients implements RejectedClientLog {
   #startPeriod(): void {
     this.#periodStartedAt = this.#now();
     for (const [tally, limit] of this.#limits) {
-      if (limit.current.isEmpty) this.#limits.delete(tally);
+      if (limit.current.largest === null) this.#limits.delete(tally);
       else [limit.previous, limit.current] = [limit.current, new Period(tally)];
     }
   }
 
   #listSamples(field: keyof Impact) {
     return this.#measure()
+      .filter(({ limit }) => findLargest(limit).limit.capacity > 0)
       .slice(0, LIMITS_EXPORTED_MAX)
       .flatMap(({ limit: { domain, path, isShadow }, tally, rejected, lockedOut }) => {
         const labels = buildRuleLabels(domain, path, tally);
@@ -136,20 +160,13 @@ export class RejectedClients implements RejectedClientLog {
   }
 }
 
-/** The texts have no counts, so that `weir status` can merge those of all replicas. */
-function findProblems({ limit, rejected, lockedOut }: LimitImpact): ServiceProblem[] {
-  const { domain, name, path, isShadow } = limit;
-  if (isShadow || rejected.clients < MANY_CLIENTS) return [];
-  const subject = escapeInvisible(`the limit '${name || path}' in ${domain}`);
-  const clients = `${MANY_CLIENTS} or more clients`;
-  const problems: ServiceProblem[] = [];
-  if (rejected.ratio > MASS_REJECTION_RATIO) {
-    const text = `${subject} rejects most requests, from ${clients}`;
-    problems.push({ kind: 'mass_rejections', domain, text });
-  }
-  if (lockedOut.clients >= MANY_CLIENTS && lockedOut.ratio > MASS_LOCKOUT_RATIO) {
-    const text = `${subject} has locked out ${clients}. Raising the limit does not lift lockouts`;
-    problems.push({ kind: 'mass_lockouts', domain, text });
-  }
-  return problems;
+function findLargest({ current, previous }: TrackedLimit): Rule {
+  return (current.largest ?? previous.largest) as Rule;
+}
+
+/** The text has no counts, so that `weir status` can merge those of all replicas. */
+function findProblems({ limit: { domain, name }, lockedOut }: LimitImpact): ServiceProblem[] {
+  if (lockedOut.clients < MANY_CLIENTS || lockedOut.ratio <= MASS_LOCKOUT_RATIO) return [];
+  const text = `the limit '${name}' in ${domain} has locked out ${MANY_CLIENTS} or more clients. Raising the limit does not lift lockouts`;
+  return [{ kind: 'mass_lockouts', domain, text: escapeInvisible(text) }];
 }

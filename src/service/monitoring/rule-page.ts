@@ -20,7 +20,10 @@ import { formatFamilyHeader, formatSample, withLabels } from '../../telemetry/pa
 import { RULE_METRICS } from '../../telemetry/rule-metrics.ts';
 import { escapeLabelValue } from '../../telemetry/stat-name.ts';
 
-const [HITS, REJECTIONS, BLOCKS, LIMIT, PEAK_UTILIZATION, , , OMITTED, INFO] = RULE_METRICS;
+const [HITS, REJECTIONS, BLOCKS, LIMIT, PEAK_UTILIZATION, , , OMITTED, INFO, ALLOWED, DELIBERATE] =
+  RULE_METRICS;
+
+type RuleMetric = (typeof RULE_METRICS)[number];
 
 /** How many rules are scanned, and how many are rendered, per event loop turn. */
 const SCANNED_PER_TURN = 2000;
@@ -56,12 +59,20 @@ export async function* renderRuleMetrics(
     const outcomes = { rejected: tally.rejections, shadowed: tally.shadowRejections };
     return formatOutcomes(REJECTIONS.name, labels, outcomes, tags);
   });
-  const seriesWithBlockFor = selected.filter(({ rule }) => rule.options.blockMs !== undefined);
-  if (seriesWithBlockFor.length > 0) {
-    yield* renderFamily(BLOCKS, seriesWithBlockFor, ({ tally, labels }) => {
-      return `${BLOCKS.name}${withLabels(`{${labels}}`, tags)} ${formatSample(tally.blocks)}\n`;
+  const renderTotals = (
+    row: RuleMetric,
+    series: readonly RuleSeries[],
+    read: (tally: RuleTally) => number,
+  ) =>
+    renderFamily(row, series, ({ tally, labels }) => {
+      return `${row.name}${withLabels(`{${labels}}`, tags)} ${formatSample(read(tally))}\n`;
     });
-  }
+  yield* renderTotals(ALLOWED, selected, (tally) => tally.allowedCharges + tally.shadowRejections);
+  const deliberate = selected.filter(({ tally }) => tally.deliberateRejections > 0);
+  if (deliberate.length > 0)
+    yield* renderTotals(DELIBERATE, deliberate, (tally) => tally.deliberateRejections);
+  const withLockouts = selected.filter(({ rule }) => rule.options.blockMs !== undefined);
+  if (withLockouts.length > 0) yield* renderTotals(BLOCKS, withLockouts, (tally) => tally.blocks);
   yield* renderFamily(LIMIT, selected, ({ domain, rule, labels }) => {
     const { requestsPerUnit } = options.overrides?.applyRuleOverride(domain, rule) ?? rule;
     const { window } = rule.limit;
@@ -83,7 +94,7 @@ export async function* renderRuleMetrics(
 }
 
 async function* renderFamily(
-  row: (typeof RULE_METRICS)[number],
+  row: RuleMetric,
   selected: readonly RuleSeries[],
   formatLines: (series: RuleSeries) => string,
 ): AsyncGenerator<string> {
@@ -206,10 +217,14 @@ export function buildRuleLabels(
   path: string,
   { limit }: RuleTally,
 ): Record<'domain' | 'rule' | 'limit', string> {
-  return { domain: truncateLabelValue(domain, DOMAIN_BYTES_MAX), rule: toRuleLabel(path), limit };
+  return { ...buildPathLabels(domain, path), limit };
 }
 
-function toRuleLabel(pathOrName: string): string {
+export function buildPathLabels(domain: string, path: string): Record<'domain' | 'rule', string> {
+  return { domain: truncateLabelValue(domain, DOMAIN_BYTES_MAX), rule: toRuleLabel(path) };
+}
+
+export function toRuleLabel(pathOrName: string): string {
   return truncateLabelValue(escapeInvisible(pathOrName), RULE_BYTES_MAX);
 }
 

@@ -40,3 +40,34 @@ test('each reports only itself, and keeps its whole limit during an outage', asy
   const allowed = await Promise.all([own, ownPeer].map((one) => one.allowed('user=ann', 150)));
   expect(allowed).toEqual([50, 50]);
 });
+
+test("a mode and a customer of one deployment are no problem of the other's", async () => {
+  const { gateway, own } = await startDeployments();
+  const reason = ['--reason', 'test'];
+  await own.weir('override', 'set', 'envoy-gateway', '--mode', 'open', ...reason);
+  await own.weir(
+    'override',
+    'set',
+    '--standing',
+    'envoy-gateway',
+    'user=ann',
+    '--limit',
+    '5',
+    ...reason,
+  );
+  await expect
+    .poll(async () => (await gateway.weir('override', 'list')).join())
+    .toMatch(/open.*1 customer limit/);
+  await expect.poll(() => readStatus(own)).toContainEqual(expect.stringContaining('is open'));
+  await expect.poll(() => readStatus(gateway)).toEqual(['0: 2 replicas, 1 rule set']);
+});
+
+test('a draining replica is no problem', async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const start = (env = {}) => startReplica(buildLimits('shop'), { redisPort, env });
+  const [staying, leaving] = await Promise.all([start(), start({ DRAIN_DELAY: '3s' })]);
+  await expect.poll(() => readStatus(staying)).toEqual(['0: 2 replicas, 1 rule set']);
+  void leaving.stop();
+  const readJson = async () => (await staying.weir('status', '--json')).join('');
+  await expect.poll(readJson).toMatch(/^0.*"draining"/);
+});

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { UnmatchedLog } from '../../../src/admin/live/unmatched-log.ts';
-import { buildUnmatchedNotices } from '../../../src/admin/live/unmatched-notices.ts';
+import { buildUnmatchedNotices } from '../../../src/admin/problems/unmatched.ts';
 import { formatRequest, startReplicaPair } from '../../support/replica-pair.ts';
 
 const LIMITS = `domain: shop

@@ -1,5 +1,4 @@
 /** Stages incidents with a real Weir, Redis and Envoy, and checks which alerts fire and what the dashboards show. */
-import { dirname, join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { PROBLEM_KINDS, type ProblemKind } from '../../../src/core/problem-kinds.ts';
@@ -32,6 +31,8 @@ interface Incident {
   };
   readonly redisDelayMs?: number;
   readonly begin?: (stage: Stage) => Promise<unknown>;
+  /** One minute's worth of requests before the incident. */
+  readonly usual?: (stage: Stage) => Promise<unknown>;
   /** One minute's worth of requests during the incident. */
   readonly traffic?: (stage: Stage) => Promise<unknown>;
   /** The minutes before and after the incident begins. Defaults to 5 and 20. */
@@ -53,6 +54,9 @@ const send =
     for (let n = 0; n < 40; n++) await envoy.get('/', { [header]: getValue(n) });
   };
 const sendUsual = send('x-user');
+const sendSteady = send('x-user', () => 'steady');
+const STEADY_RULE =
+  '{ key: user, value: steady, rate_limit: { unit: year, requests_per_unit: 1000 } }';
 
 const edit =
   (amount: string) =>
@@ -116,7 +120,9 @@ const INCIDENTS: readonly Incident[] = [
   },
   {
     name: 'a route no longer sends its descriptor',
-    traffic: send('x-other'),
+    options: () => ({ limits: buildLimits('1000').replace('[', `[${STEADY_RULE}, `) }),
+    usual: (stage) => sendSteady(stage).then(() => sendUsual(stage)),
+    traffic: (stage) => sendSteady(stage).then(() => send('x-other')(stage)),
     minutes: [40, 20],
     alerts: ['WeirRuleQuiet'],
     panel: ['Firing alerts', '== 1', 'alertname="WeirRuleQuiet"'],
@@ -189,7 +195,7 @@ const INCIDENTS: readonly Incident[] = [
   },
   {
     name: 'a deny rule',
-    begin: edit('0'),
+    begin: edit('1000 } }, { key: user, value: u1, rate_limit: { unit: year, requests_per_unit: 0'),
     alerts: [],
     panel: ['Rejections by domain', '> 0', 'domain="shop"'],
   },
@@ -228,7 +234,7 @@ async function record(stage: Stage, incident: Incident): Promise<Phase[]> {
   };
   // The replay would repeat the slow first call every minute.
   await stage.envoy.get('/', { 'x-user': 'first' });
-  const healthy = await recordPhase(sendUsual, healthyMinutes);
+  const healthy = await recordPhase(incident.usual ?? sendUsual, healthyMinutes);
   await incident.begin?.(stage);
   await until(
     () => traffic(stage).then(() => stage.weir.child.output),
@@ -307,18 +313,13 @@ async function startStage(
 }
 
 describeWithEnvoy('with a real Envoy', (envoyPath) => {
-  describeWithPrometheus('and promtool', (prometheus) => {
-    const promtool = join(dirname(prometheus), 'promtool');
+  describeWithPrometheus('and promtool', () => {
     for (const incident of INCIDENTS) {
       const isTimed = incident.redisDelayMs !== undefined;
       // Most of each test is a wait for Weir's next check for problems.
       test(incident.name, { concurrent: !isTimed }, async () => {
         await using stage = await startStage(envoyPath, incident);
-        const complaints = await replay(
-          promtool,
-          await record(stage, incident),
-          listExpectations(incident),
-        );
+        const complaints = await replay(await record(stage, incident), listExpectations(incident));
         if (isTimed) expectTiming(() => expect(complaints).toBe(''));
         else expect(complaints).toBe('');
       });

@@ -2,8 +2,9 @@
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { MONITORING } from '../../monitoring/shipped.ts';
+import { dirname, join } from 'node:path';
+import { readRules } from '../../monitoring/shipped.ts';
+import { readParts } from '../../support/parts.ts';
 
 /** Values by series, such as `up{job="weir"}`. */
 export type Scrape = ReadonlyMap<string, number>;
@@ -49,7 +50,6 @@ function stretch(series: string, phases: readonly Phase[]): string {
 
 /** Returns promtool's complaints, or '' if every expectation is met. */
 export function replay(
-  promtool: string,
   phases: readonly Phase[],
   expectations: readonly Expectation[],
 ): Promise<string> {
@@ -63,12 +63,16 @@ export function replay(
       exp_samples: labels.map((set) => ({ labels: `{${set}}`, value: 1 })),
     })),
   };
+  return runPromtool(test);
+}
+
+/** Runs one test of promtool's format on the given rule groups. Returns its complaints, or ''. */
+export function runPromtool(test: object, groups = readRules().groups): Promise<string> {
+  const promtool = join(dirname((readParts().prometheus as { path: string }).path), 'promtool');
   const folder = mkdtempSync(join(tmpdir(), 'weir-replay-'));
   const file = join(folder, 'test.yml');
-  writeFileSync(
-    file,
-    JSON.stringify({ rule_files: [join(MONITORING, 'prometheus/weir.rules.yml')], tests: [test] }),
-  );
+  writeFileSync(join(folder, 'rules.yml'), JSON.stringify({ groups }));
+  writeFileSync(file, JSON.stringify({ rule_files: ['rules.yml'], tests: [test] }));
   return new Promise((resolve) => {
     execFile(promtool, ['test', 'rules', file], (error, stdout) => {
       rmSync(folder, { recursive: true });

@@ -132,6 +132,9 @@ async function tallyThroughChanges(): Promise<TallyResult> {
 
   const oldNames = new Set((await listPods()).map(({ metadata }) => metadata.name));
   await operator.run(`${KUBECTL} rollout restart deployment/envoy-ratelimit`);
+  // The last old pod is still draining when the check starts.
+  await operator.follow(WAIT);
+  await operator.follow(CHECK);
   await waitForPods((_, { metadata }) => !oldNames.has(metadata.name));
 
   // The runbook says that the controller reverts the variables that it sets, and leaves added ones.

@@ -16,7 +16,13 @@ function createRig() {
   const clock = { now: 0 };
   const log = new RejectedClients(telemetry, () => clock.now);
   const addLimit = (path: string) => {
-    const rule = { path, name: '', limit, tally: new RuleTally('5000/day') } as Rule;
+    const rule = {
+      path,
+      descriptorPath: path,
+      name: '',
+      limit,
+      tally: new RuleTally('5000/day'),
+    } as Rule;
     return {
       reject(clients: number, requests: number, fields: Partial<Check> = {}, isShadow = false) {
         for (let n = 0; n < clients; n++)
@@ -37,11 +43,8 @@ function createRig() {
 }
 
 test.each([
-  ['20 clients', 20, 39, {}, ['mass_rejections']],
-  ['19 clients', 19, 0, {}, []],
-  ['exactly half of the requests', 20, 40, {}, []],
-  ['a limit of 0', 50, 0, { limit: { ...limit, capacity: 0 } }, []],
-  ['a forced mode', 50, 0, { degraded: 'override' }, []],
+  ['rejections without lockouts', 20, 0, {}, []],
+  ['lockouts of 19 clients', 19, 0, { isBlocked: true }, []],
   ['lockouts of over a tenth', 20, 359, { isBlocked: true }, ['mass_lockouts']],
   ['lockouts of a tenth', 20, 360, { isBlocked: true }, []],
 ] as const)('%s', (_, clients, allowed, fields, kinds) => {
@@ -53,17 +56,17 @@ test.each([
 
 test('an abuser among occasionally rejected clients is no problem', () => {
   const { reject, allow, listKinds } = createRig();
-  reject(30, 1);
-  reject(1, 1_000_000);
+  reject(30, 1, { isBlocked: true });
+  reject(1, 1_000_000, { isBlocked: true });
   allow(300);
   expect(listKinds()).toEqual([]);
 });
 
 test('a problem ends after a whole minute without a rejection', () => {
   const { reject, clock, listKinds } = createRig();
-  reject(20, 1);
+  reject(20, 1, { isBlocked: true });
   clock.now += 60_000;
-  expect(listKinds()).toEqual(['mass_rejections']);
+  expect(listKinds()).toEqual(['mass_lockouts']);
   clock.now += 60_000;
   expect(listKinds()).toEqual([]);
 });

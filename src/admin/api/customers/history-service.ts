@@ -144,6 +144,7 @@ async function readUndone(
 }
 
 function toHistoryMessage({ atMs, domain, descriptor, text }: HistoryEntry): HistoryMessage {
-  const details = parseHistoryText(text) ?? { after: text };
-  return create(HistoryEntrySchema, { ...details, at: timestampFromMs(atMs), domain, descriptor });
+  const details: Partial<ChangeDetails> = parseHistoryText(text) ?? { after: text };
+  const [at, diff] = [timestampFromMs(details.changedAtMs ?? atMs), [...(details.diff ?? [])]];
+  return create(HistoryEntrySchema, { ...details, at, diff, domain, descriptor });
 }

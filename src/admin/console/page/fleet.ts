@@ -34,7 +34,8 @@ export interface Snapshot {
 export interface Health {
   readonly level: 'connecting' | 'healthy' | 'paused' | 'warning' | 'critical' | 'stale';
   readonly title: string;
-  readonly notices: readonly (Pick<Notice, 'text' | 'runbook'> & { readonly kind?: string })[];
+  readonly notices: readonly (Pick<Notice, 'text' | 'runbook'> &
+    Partial<Pick<Notice, 'kind' | 'commands'>>)[];
 }
 
 /** The fleet is all replicas of this Weir deployment. */

@@ -153,22 +153,21 @@ function Sidebar({
 
 function renderBanner({ level, title, notices }: Health): JSX.Element | null {
   if (notices.length === 0) return null;
-  const items = notices
-    .slice(0, NOTICES_SHOWN_MAX)
-    .map(({ text, runbook, kind }) =>
-      el(
-        'li',
-        toSentence(text),
-        runbook !== '' && [
-          ' ',
-          el('a', { href: formatLink('runbooks', { section: runbook }) }, 'Open runbook'),
-        ],
-        kind === 'mode_override' && [
-          ' ',
-          el('a', { href: formatLink('overrides') }, 'Show override'),
-        ],
-      ),
-    );
+  const items = notices.slice(0, NOTICES_SHOWN_MAX).map(({ text, runbook, kind, commands = [] }) =>
+    el(
+      'li',
+      toSentence(text),
+      runbook !== '' && [
+        ' ',
+        el('a', { href: formatLink('runbooks', { section: runbook }) }, 'Open runbook'),
+      ],
+      kind === 'mode_override' && [
+        ' ',
+        el('a', { href: formatLink('overrides') }, 'Show override'),
+      ],
+      commands.map((command) => el('div', 'To restore service, run ', el('code', command))),
+    ),
+  );
   const omittedCount = notices.length - items.length;
   if (omittedCount > 0)
     items.push(

@@ -33,6 +33,7 @@ const ACTION_TITLES: Readonly<Record<string, string>> = {
   'customers-imported': 'Customers imported',
   'customer-merged': 'Conflict resolved',
   'redis-restored': 'Redis restored',
+  'limits-changed': 'Limits changed',
   'override-set': 'Override set',
   'override-cleared': 'Override cleared',
   'lockout-lifted': 'Lockout lifted',
@@ -84,6 +85,7 @@ export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boo
     el('strong', describeAction(entry)),
     showsTarget && el('div.phone', renderTarget(entry)),
     el('small', localizeTimes(describeDifference(entry))),
+    entry.diff.map((line) => el('small', el('code', line))),
     !showsTarget &&
       entry.counts !== undefined &&
       el('small', 'It is unknown whether this import changed this customer.'),
@@ -93,7 +95,7 @@ export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boo
     rows: entries,
     empty: renderEmpty(
       'No changes yet',
-      'Changes to customers, overrides and counters appear here.',
+      'Changes to limits, customers, overrides and counters appear here.',
     ),
     columns: [
       {

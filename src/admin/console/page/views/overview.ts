@@ -13,6 +13,7 @@ import {
   renderHeading,
   renderLoading,
   renderMeter,
+  renderNote,
   renderStat,
   renderTime,
   type ViewProps,
@@ -20,7 +21,7 @@ import {
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { type Snapshot, sumRates } from '../fleet.ts';
-import { formatPercent, formatRate, formatTarget, groupDigits } from '../format.ts';
+import { formatPercent, formatRate, formatTarget, groupDigits, toSentence } from '../format.ts';
 import { formatLink } from '../route.ts';
 
 const TOP_ROWS = 8;
@@ -56,6 +57,7 @@ export function OverviewView({ fleet: { snapshot, health } }: ViewProps): JSX.El
       ),
     ),
     renderCard('Replicas', null, renderReplicas(status.replicas)),
+    status.notes.map((note) => renderNote('neutral', toSentence(note))),
   );
 }
 

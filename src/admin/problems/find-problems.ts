@@ -11,17 +11,20 @@ import type { OverrideController } from '../../overrides/override-controller.ts'
 import type { Override } from '../../overrides/override-set.ts';
 import type { ReplicaReport } from '../../replica/live.ts';
 import type { Replica } from '../../replica/replica.ts';
-import { type CustomerSummary, POLLED_LAG, summarizeCustomers } from './customer-summary.ts';
-import { buildOutageNotices, buildVoterNotices } from './enforcement-notices.ts';
-import type { FleetReports } from './live-monitor.ts';
-import { buildReplicaNotices, mergeReportedProblems } from './replica-notices.ts';
-import type { ReplicaRegistry } from './replica-registry.ts';
-import { buildUnmatchedNotices } from './unmatched-notices.ts';
+import { type CustomerSummary, POLLED_LAG, summarizeCustomers } from '../live/customer-summary.ts';
+import type { FleetReports } from '../live/live-monitor.ts';
+import type { ReplicaRegistry } from '../live/replica-registry.ts';
+import { buildOutageNotices, buildVoterNotices } from './enforcement.ts';
+import { findIdleLimits } from './limit-notes.ts';
+import { buildReplicaNotices, mergeReportedProblems } from './replicas.ts';
+import { buildUnmatchedNotices } from './unmatched.ts';
 
 export interface NoticeDependencies {
   readonly overrides: Pick<OverrideController, 'set' | 'active'>;
   readonly replica: Pick<Replica, 'counters'>;
   readonly ruleSource: Pick<RuleSource, 'current'>;
+  /** Whether another deployment on the same Redis has the domain. */
+  readonly isServedElsewhere: (domain: string) => Promise<boolean>;
   readonly wallNow: () => WallMs;
 }
 
@@ -65,6 +68,7 @@ export async function buildNotices(
       .filter(({ domain }) => domain === undefined || canSeeDomain(domain))
       .filter(({ kind }) => kind !== 'redis_unavailable' || channelError === null),
     ...reportRuleSetDrift(reports),
+    ...findIdleLimits(reports, canSeeDomain),
     ...(await findStateProblems(reports.map(hideProblem), deps, canSeeDomain)),
     ...(await buildUnmatchedNotices(reports, deps.ruleSource.current, canSeeDomain)),
   ];
@@ -87,7 +91,10 @@ async function findStateProblems(
   deps: NoticeDependencies,
   canSeeDomain: DomainFilter,
 ): Promise<ServiceProblem[]> {
-  const isAnyModeForced = deps.overrides.set.overrides.some(({ what }) => what.kind === 'force');
+  const isAnyModeForced = deps.overrides.set.overrides.some(
+    ({ domain, what }) =>
+      what.kind === 'force' && findDomain(deps.ruleSource, domain) !== undefined,
+  );
   return [
     ...reportForcedModes(deps, canSeeDomain),
     ...states.flatMap((state) => reportReplicaHealth(state, isAnyModeForced)),
@@ -97,11 +104,13 @@ async function findStateProblems(
 }
 
 function reportForcedModes(
-  { overrides, wallNow }: NoticeDependencies,
+  { overrides, ruleSource, wallNow }: NoticeDependencies,
   canSeeDomain: DomainFilter,
 ): ServiceProblem[] {
   return overrides.set.overrides.flatMap(({ domain, what: effect, untilMs, by, reason }) => {
     if (effect.kind !== 'force' || !canSeeDomain(domain)) return [];
+    // Overrides are stored per Redis, so the domain may be another deployment's.
+    if (findDomain(ruleSource, domain) === undefined) return [];
     const remaining = formatRoughDuration(Math.ceil((untilMs - wallNow()) / 1000));
     const text = `${domain} is ${effect.mode} for ${remaining}: ${reason} (${by})`;
     return [{ kind: 'mode_override', domain, text }];
@@ -119,7 +128,8 @@ function reportReplicaHealth(
   const percent = Math.round(100 * degraded);
   const text = `${name}: ${percent}% of its decisions were made without the shared counters`;
   const problems: ServiceProblem[] = [];
-  if (whyNotReady !== '')
+  // Every rollout drains replicas.
+  if (whyNotReady !== '' && whyNotReady !== 'draining')
     problems.push({ kind: 'not_ready', text: `${name} is not ready: ${whyNotReady}` });
   if (limitsProblem !== '')
     problems.push({
@@ -142,13 +152,14 @@ function reportRuleSetDrift(reports: readonly ReplicaReport[]): ServiceProblem[]
 
 /** Reports customer records that a change to the limits files made ineffective. */
 async function reportOrphanedCustomers(
-  { overrides, ruleSource }: NoticeDependencies,
+  { overrides, ruleSource, isServedElsewhere }: NoticeDependencies,
   canSeeDomain: DomainFilter,
 ): Promise<ServiceProblem[]> {
   const problems: ServiceProblem[] = [];
   for (const [domain, customers] of overrides.active.customerLimits) {
     if (!canSeeDomain(domain)) continue;
     const rules = findDomain(ruleSource, domain);
+    if (rules === undefined && (await isServedElsewhere(domain))) continue;
     const texts =
       rules === undefined
         ? [`${domain}: the domain has ${customers.size} customer limits but no limits file`]

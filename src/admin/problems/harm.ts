@@ -1,0 +1,159 @@
+/**
+ * Decides whether a limit harms its users. An attack adds rejections, but a wrong limit also removes allowed traffic.
+ * So a limit's loss is the smaller of two changes: the fall of its allowed requests, and the rise of its rejected ones.
+ * The alert WeirRejectsManyClients applies the same test to the whole fleet, with the same thresholds.
+ */
+import type { LimitSize } from '../../core/limits-edit.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { Period, Traffic, TrafficHistory } from './traffic-history.ts';
+
+/** The fraction of the usual allowed traffic whose loss is harm. */
+const LOSS_RATIO_MIN = 0.2;
+/** A loss must exceed this many standard deviations of random arrivals. */
+const DEVIATIONS_MIN = 3;
+/** One minute covers a whole window of a per-minute limit. Sparse traffic needs the longer period. */
+const PERIODS_MS: readonly DurationMs[] = [60_000, 300_000];
+const USUAL_SPAN_MS: DurationMs = 1_800_000;
+/** The usual traffic is a lower quartile, so it has lasted for at least this fraction of the history. */
+const USUAL_FRACTION = 0.5;
+/** Just after an edit, only the minutes before it count as usual. */
+const USUAL_SPAN_AT_EDIT_MS: DurationMs = 300_000;
+/** For this long, a loss is blamed on the edit, even if the clients are merely held to their new limit. */
+const EDIT_BLAME_MS: DurationMs = 3_600_000;
+/** More clients than this do not exhaust their quotas or get locked out at once by chance. */
+const EXHAUSTED_CLIENTS_MAX = 3;
+/** An edit that holds back a single client is deliberate, unless hardly any other traffic is left. */
+const SINGLE_CLIENT_RATIO = 0.9;
+/** Harm has ended when the rejected fraction is back within this of its usual value. */
+const RECOVERY_MARGIN = 0.1;
+
+/** An edit that reduced the limit. */
+export interface Tightening {
+  readonly atMs: MonotonicMs;
+  /** Above 1. Infinity for a limit that is new or 0. */
+  readonly factor: number;
+  readonly isException: boolean;
+}
+
+export interface LimitFacts {
+  /** Scaled to the whole fleet, so that adding replicas does not look like a loss. */
+  readonly history: TrafficHistory;
+  readonly replicas: number;
+  /** The counters with recent rejections, and the largest limit among them. */
+  readonly clients: number;
+  readonly size: LimitSize;
+  readonly hasLockouts: boolean;
+  /** The limit depends on the customer's record. */
+  readonly hasPlans: boolean;
+  /** `shared`: one counter for everyone. `single`: one counter that may be one customer's own. */
+  readonly counters: 'shared' | 'single' | 'perClient';
+  readonly hitsPerRequest: number;
+  readonly tightening: Tightening | null;
+}
+
+export interface Harm {
+  readonly usual: Traffic;
+  readonly isFromEdit: boolean;
+}
+
+/** Returns null if the limit does no harm. */
+export function findHarm(facts: LimitFacts, now: MonotonicMs): Harm | null {
+  const { history, replicas, tightening } = facts;
+  for (const lengthMs of PERIODS_MS) {
+    const recent = history.measureRecent(lengthMs, tightening?.atMs);
+    const { usual, isAssumed } = findUsual(facts, recent, lengthMs);
+    const lost = Math.min(usual.allowed - recent.allowed, recent.rejected - usual.rejected);
+    const noise = DEVIATIONS_MIN * Math.sqrt((usual.allowed * replicas) / recent.seconds);
+    const isFromEdit = isAssumed || isBlamedOnEdit(facts, usual, now);
+    const tolerated = computeToleratedLoss(facts, usual.allowed, isFromEdit);
+    if (lost > Math.max(LOSS_RATIO_MIN * usual.allowed, noise, tolerated))
+      return { usual, isFromEdit };
+  }
+  return null;
+}
+
+/** Returns the fraction of requests that the harm still rejects, or 0 if it has ended. */
+export function measureHarm({ usual, isFromEdit }: Harm, history: TrafficHistory): number {
+  const periods = PERIODS_MS.map((lengthMs) => history.measureRecent(lengthMs));
+  const recent = periods.find(({ allowed, rejected }) => allowed + rejected > 0);
+  if (recent === undefined) return 0;
+  // Without an edit to blame, the rejections that remain are an attack.
+  if (!isFromEdit && recent.allowed > (1 - RECOVERY_MARGIN) * usual.allowed) return 0;
+  const excess = computeRejectedRatio(recent) - computeRejectedRatio(usual);
+  return excess > RECOVERY_MARGIN ? excess : 0;
+}
+
+/** Returns the requests per second that the fleet may lose without harm, for the alert. */
+export function findToleratedLoss(facts: LimitFacts, now: MonotonicMs): number {
+  const lengthMs = PERIODS_MS.at(-1) as DurationMs;
+  const recent = facts.history.measureRecent(lengthMs, facts.tightening?.atMs);
+  const { usual, isAssumed } = findUsual(facts, recent, lengthMs);
+  const isFromEdit = isAssumed || isBlamedOnEdit(facts, usual, now);
+  // Prometheus has its own idea of the usual traffic, so what depends on that is left to the replicas.
+  return computeToleratedLoss(facts, Infinity, isFromEdit);
+}
+
+/**
+ * A new limit, a new pod and the first traffic of the morning have no history. If the limit was reduced, the requests
+ * that its previous size would allow count as usual.
+ */
+function findUsual(
+  facts: LimitFacts,
+  recent: Period,
+  lengthMs: DurationMs,
+): { readonly usual: Traffic; readonly isAssumed: boolean } {
+  const { history, tightening } = facts;
+  const isAtEdit = tightening !== null && recent.startMs - tightening.atMs < lengthMs;
+  const usual = isAtEdit
+    ? history.measureUsual(tightening.atMs, lengthMs, USUAL_SPAN_AT_EDIT_MS)
+    : history.measureUsual(recent.startMs, lengthMs, USUAL_SPAN_MS);
+  if (usual !== null && usual.allowed > 0) return { usual, isAssumed: false };
+  const taken = Math.min(recent.rejected - (usual?.rejected ?? 0), computeTakenByEdit(facts));
+  if (taken <= 0) return { usual: recent, isAssumed: false };
+  const assumed = { allowed: recent.allowed + taken, rejected: recent.rejected - taken };
+  return { usual: assumed, isAssumed: true };
+}
+
+function isBlamedOnEdit(facts: LimitFacts, usual: Traffic, now: MonotonicMs): boolean {
+  const isRecent = now - (facts.tightening?.atMs ?? -Infinity) < EDIT_BLAME_MS;
+  return isRecent && computeTakenByEdit(facts) > LOSS_RATIO_MIN * usual.allowed;
+}
+
+/** Returns the most requests per second that the edit can have taken from the rejected clients. */
+function computeTakenByEdit(facts: LimitFacts): number {
+  const { tightening, hasLockouts, clients, size } = facts;
+  if (tightening === null) return 0;
+  if (hasLockouts || tightening.factor === Infinity || size.windowMs === 0) return Infinity;
+  return clients * computeAllowance(facts) * (tightening.factor - 1);
+}
+
+/**
+ * Clients that use up their own quota lose traffic too, but no more than their limit let them have. A larger loss
+ * means that other clients' requests are being counted as theirs, as behind a load balancer that hides addresses.
+ */
+function computeToleratedLoss(
+  facts: LimitFacts,
+  usualAllowed: number,
+  isFromEdit: boolean,
+): number {
+  const { clients, size, hasLockouts, counters, tightening } = facts;
+  if (tightening?.isException === true) return Infinity;
+  if (counters === 'shared' || (counters === 'single' && isFromEdit)) return 0;
+  if (isFromEdit) return clients === 1 ? SINGLE_CLIENT_RATIO * usualAllowed : 0;
+  // Slots have no rate, and a customer who was moved to a smaller plan had more than the limit now allows.
+  if ((size.windowMs === 0 || facts.hasPlans) && clients <= EXHAUSTED_CLIENTS_MAX) return Infinity;
+  if (size.windowMs === 0) return 0;
+  const canRunOut = hasLockouts || size.windowMs > (PERIODS_MS[0] as number);
+  return Math.min(clients, canRunOut ? EXHAUSTED_CLIENTS_MAX : Infinity) * computeAllowance(facts);
+}
+
+/** Returns the highest rate of requests that one client can have kept up for as long as the usual traffic has lasted. */
+function computeAllowance({ size, history, hitsPerRequest }: LimitFacts): number {
+  const spanMs = USUAL_FRACTION * Math.min(history.spanMs, USUAL_SPAN_MS);
+  const burstMs = Math.max(spanMs, PERIODS_MS[0] as number);
+  return (1000 * Math.max(size.requests / size.windowMs, size.capacity / burstMs)) / hitsPerRequest;
+}
+
+function computeRejectedRatio({ allowed, rejected }: Traffic): number {
+  return rejected / (allowed + rejected);
+}

@@ -1,0 +1,40 @@
+/** Indexes the last change of each limit, from the recent edits. */
+
+import { computeShortfall } from '../../core/limit-size.ts';
+import type { EditedLimit, LimitsEdit } from '../../core/limits-edit.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+
+/** Changes of one limit within this time are attempts at one goal, so the way back leads to the largest earlier size. */
+const ATTEMPTS_MS: DurationMs = 3_600_000;
+
+export interface LastChange extends EditedLimit {
+  readonly domain: string;
+  readonly atMs: WallMs;
+}
+
+export function identifyLimit(domain: string, rule: string): string {
+  return `${domain.length}:${domain}${rule}`;
+}
+
+/** Returns the changes by `identifyLimit`. `edits` must be in order, oldest first. */
+export function indexLastChanges(edits: readonly LimitsEdit[]): Map<string, LastChange> {
+  const changes = new Map<string, LastChange>();
+  for (const { domain, atMs, limits } of edits) {
+    for (const limit of limits) {
+      const id = identifyLimit(domain, limit.rule);
+      const earlier = changes.get(id);
+      const keepsEarlier =
+        earlier?.previous &&
+        limit.previous &&
+        atMs - earlier.atMs < ATTEMPTS_MS &&
+        computeShortfall(limit.previous, earlier.previous) === 1;
+      changes.set(id, {
+        ...limit,
+        domain,
+        atMs,
+        ...(keepsEarlier && { previous: earlier.previous }),
+      });
+    }
+  }
+  return changes;
+}

@@ -1,0 +1,141 @@
+/**
+ * Reduces two versions of a domain to the descriptors that an edit can affect, so that the service can compare 100,000
+ * rules between requests. Those are the changed descriptors, their ancestors, and their siblings that match many
+ * values, which gain or lose the requests of a changed one.
+ */
+import {
+  DEFAULT_DOMAIN_SETTINGS,
+  type DescriptorConfig,
+  type DomainSettings,
+} from '../../core/rules/limits-file.ts';
+import { pace } from '../../runtime/pacer.ts';
+import { formatMatcherName, matchesManyValues } from '../descriptors/matchers.ts';
+import { decodeSlice } from '../reload/descriptor-slice.ts';
+import { type LimitsVersion, readSlices } from './limits-version.ts';
+
+/** Further changed descriptors of each version are left out. */
+const CHANGED_MAX = 200;
+/** Compiling this many descriptors and listed values blocks the event loop for about 10 ms. */
+const SELECTED_MAX = 1000;
+/** A longer list is reduced to its first values, and those that the other version lacks. */
+const LISTED_VALUES_MAX = 20;
+
+export interface Selection {
+  readonly descriptors: readonly DescriptorConfig[];
+  readonly settings: DomainSettings;
+}
+
+export interface ChangedDescriptors {
+  readonly old: Selection;
+  readonly next: Selection;
+  /** The edit changes more than the selections show. */
+  readonly isPartial: boolean;
+}
+
+interface Visit {
+  readonly descriptor: DescriptorConfig;
+  readonly settings: DomainSettings;
+  /** The paths of the root and of each level down to the descriptor. The array is reused. */
+  readonly paths: readonly string[];
+  /** Equal in both versions if the descriptor is unchanged. A list has one for each value. */
+  readonly signatures: readonly string[];
+}
+
+type Walk = (visit: (visited: Visit) => void) => Promise<void>;
+
+/** Returns null if the edit affects too many descriptors to compare any. */
+export async function selectChangedDescriptors(
+  old: LimitsVersion,
+  next: LimitsVersion,
+): Promise<ChangedDescriptors | null> {
+  const ids = new Map<string, number>();
+  const [walkOld, walkNext] = [createWalk(old, ids), createWalk(next, ids)];
+  const [oldSignatures, nextSignatures] = [await sign(walkOld), await sign(walkNext)];
+  const changed = { paths: new Set<string>(), parents: new Set<string>(), isPartial: false };
+  const findChanges = (walk: Walk, other: ReadonlySet<string>): Promise<void> => {
+    let count = 0;
+    return walk(({ paths, signatures }) => {
+      if (signatures.every((signature) => other.has(signature))) return;
+      changed.isPartial ||= ++count > CHANGED_MAX;
+      if (count > CHANGED_MAX) return;
+      for (const path of paths) changed.paths.add(path);
+      changed.parents.add(paths.at(-2) as string);
+    });
+  };
+  await findChanges(walkOld, nextSignatures);
+  await findChanges(walkNext, oldSignatures);
+  const before = await select(walkOld, changed, nextSignatures);
+  const after = await select(walkNext, changed, oldSignatures);
+  return before && after && { old: before, next: after, isPartial: changed.isPartial };
+}
+
+/** `ids` numbers the distinct settings of both versions, which keeps the signatures short. */
+function createWalk(version: LimitsVersion, ids: Map<string, number>): Walk {
+  const identify = (value: unknown): number => {
+    const json = JSON.stringify(value);
+    if (!ids.has(json)) ids.set(json, ids.size);
+    return ids.get(json) as number;
+  };
+  return async (visit) => {
+    const paths = [''];
+    /** The order of wildcards matters, so each one's signature names the previous one. */
+    const previousWildcards: string[] = [];
+    for (const slice of readSlices(version)) {
+      const settingsIds = slice.settings.map(({ values: _values, cidr: _cidr, ...rest }) =>
+        identify([rest, slice.domain]),
+      );
+      let index = 0;
+      for (const descriptor of decodeSlice(slice)) {
+        const { depth, key, value, cidr, values = cidr } = descriptor;
+        const name = formatMatcherName(descriptor);
+        const path = `${paths[depth]}\0${key.length} ${name}`;
+        paths.splice(depth + 1, Infinity, path);
+        previousWildcards.length = depth + 1;
+        const isOrdered = values === undefined ? name.includes('*') : cidr === undefined;
+        const place = isOrdered ? (previousWildcards[depth] ?? '') : '';
+        if (isOrdered) previousWildcards[depth] = name;
+        const prefix = `${path}\0${settingsIds[slice.settingsIndexes[index++] as number]} ${place}\0`;
+        const signatures = (values ?? [value]).map((listed) => prefix + listed);
+        visit({ descriptor, settings: slice.domain, paths, signatures });
+      }
+      await pace();
+    }
+  };
+}
+
+async function sign(walk: Walk): Promise<Set<string>> {
+  const all = new Set<string>();
+  await walk(({ signatures }) => {
+    for (const signature of signatures) all.add(signature);
+  });
+  return all;
+}
+
+async function select(
+  walk: Walk,
+  changed: { readonly paths: ReadonlySet<string>; readonly parents: ReadonlySet<string> },
+  other: ReadonlySet<string>,
+): Promise<Selection | null> {
+  const descriptors: DescriptorConfig[] = [];
+  let settings = DEFAULT_DOMAIN_SETTINGS;
+  let size = 0;
+  /** The depth of the descriptor whose whole subtree is being selected. */
+  let subtreeDepth = Infinity;
+  await walk((visited) => {
+    const { descriptor, paths, signatures } = visited;
+    const { depth, values, cidr } = descriptor;
+    settings = visited.settings;
+    if (depth <= subtreeDepth) {
+      const isBroad = values !== undefined || matchesManyValues(descriptor);
+      subtreeDepth = isBroad && changed.parents.has(paths.at(-2) as string) ? depth : Infinity;
+    }
+    if (subtreeDepth === Infinity && !changed.paths.has(paths.at(-1) as string)) return;
+    const listed = (values ?? cidr)?.filter(
+      (_, index) => index < LISTED_VALUES_MAX || !other.has(signatures[index] as string),
+    );
+    size += listed?.length ?? 1;
+    if (size > SELECTED_MAX) return;
+    descriptors.push({ ...descriptor, ...(listed && { [values ? 'values' : 'cidr']: listed }) });
+  });
+  return size > SELECTED_MAX ? null : { descriptors, settings };
+}

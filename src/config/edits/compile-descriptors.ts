@@ -1,0 +1,28 @@
+/** Compiles descriptors to inspect them. The result is what the service builds with default settings. */
+import { RuleStats } from '../../core/counting/rule-stats.ts';
+import { DomainCompiler } from '../../core/rules/domain-rules.ts';
+import { createExactKeyFormat, type KeyFormat } from '../../core/rules/key-format.ts';
+import type { DescriptorConfig, DomainSettings } from '../../core/rules/limits-file.ts';
+import { EPOCH_CALENDAR } from '../../core/rules/window.ts';
+import type { CompiledDomain } from './samples.ts';
+
+/** The default of the NEAR_LIMIT_RATIO setting. */
+export const NEAR_LIMIT_RATIO = 0.8;
+
+export function compileDescriptors(
+  domain: string,
+  descriptors: readonly DescriptorConfig[],
+  settings: DomainSettings,
+  keyFormat: KeyFormat = createExactKeyFormat(''),
+): CompiledDomain {
+  const compiler = new DomainCompiler(domain, {
+    keyFormat,
+    calendar: EPOCH_CALENDAR,
+    nearLimitRatio: NEAR_LIMIT_RATIO,
+    bindStats: () => new RuleStats(),
+    failureMode: 'error',
+    bindCallerSuppliedStats: () => new RuleStats(),
+  });
+  for (const descriptor of descriptors) compiler.add(descriptor);
+  return { rules: compiler.finish(settings), descriptors };
+}

@@ -1,0 +1,169 @@
+/** Compares two versions of a domain in the service, and yields to requests while it works. */
+
+import { measureLimit } from '../../core/limit-size.ts';
+import {
+  type EditedLimit,
+  type EntryPattern,
+  type LimitSize,
+  REQUIRED_KEYS_RULE,
+} from '../../core/limits-edit.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName, listLevels } from '../../core/rules/limit-name.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
+import { truncate } from '../../core/visible-text.ts';
+import { pace } from '../../runtime/pacer.ts';
+import { selectChangedDescriptors } from './changed-descriptors.ts';
+import { compareDomain, type LimitsChange, type SampleComparison } from './compare-limits.ts';
+import { formatPlanChange, pairLimits } from './compare-plans.ts';
+import { compileDescriptors } from './compile-descriptors.ts';
+import { formatChange, formatTotals } from './format-comparison.ts';
+import type { LimitsVersion } from './limits-version.ts';
+import type { Entries } from './samples.ts';
+
+const LINES_MAX = 20;
+const TEXT_LENGTH_MAX = 300;
+/** Replicas share this many of an edit's limits through Redis. */
+const LIMITS_MAX = 50;
+/** A limit with longer keys and values is listed in the diff, but not named in problems. */
+const LIMIT_JSON_LENGTH_MAX = 2000;
+
+export interface EditSummary {
+  /** Such as `0 new, 1 changed, 0 removed`. */
+  readonly totals: string;
+  /** The first lines that `weir diff` prints for the edit. */
+  readonly lines: readonly string[];
+  readonly limits: readonly EditedLimit[];
+}
+
+/** Returns null if the edit has no effect. */
+export async function summarizeEdit(
+  domain: string,
+  before: LimitsVersion,
+  after: LimitsVersion,
+): Promise<EditSummary | null> {
+  const selected = await selectChangedDescriptors(before, after);
+  if (selected === null)
+    return { totals: 'too many rules are affected to list: use weir diff', lines: [], limits: [] };
+  const old = compileDescriptors(domain, selected.old.descriptors, selected.old.settings);
+  await pace();
+  const next = compileDescriptors(domain, selected.next.descriptors, selected.next.settings);
+  const changes: LimitsChange[] = [];
+  const limits = listAddedKeys(old.rules, next.rules);
+  for (const sample of compareDomain(domain, old, next)) {
+    changes.push(...sample.changes);
+    limits.push(...listEditedLimits(sample, next.rules));
+    await pace();
+  }
+  if (changes.length === 0 && !selected.isPartial) return null;
+  const lines = changes.flatMap(formatChange);
+  return {
+    totals: `${selected.isPartial ? 'at least ' : ''}${formatTotals({ changes })}`,
+    lines: [
+      ...lines.slice(0, LINES_MAX).map((line) => truncate(line, TEXT_LENGTH_MAX)),
+      ...(lines.length > LINES_MAX ? [`and ${lines.length - LINES_MAX} more lines`] : []),
+    ],
+    limits: limits
+      .filter((limit) => JSON.stringify(limit).length <= LIMIT_JSON_LENGTH_MAX)
+      .slice(0, LIMITS_MAX),
+  };
+}
+
+/** A request without a newly required key is rejected, as if by a new limit. */
+function listAddedKeys(old: DomainRules, next: DomainRules): EditedLimit[] {
+  const [before, after] = [old, next].map(({ requiredKeys }) =>
+    (requiredKeys ?? []).filter(({ isOpen }) => !isOpen).map(({ key }) => key),
+  ) as [string[], string[]];
+  if (after.every((key) => before.includes(key))) return [];
+  const change = `went from ${before.join(', ') || 'none'} to ${after.join(', ')}`;
+  return [{ rule: REQUIRED_KEYS_RULE, name: REQUIRED_KEYS_RULE, change, previous: null }];
+}
+
+function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedLimit[] {
+  const [change] = sample.changes;
+  if (change === undefined) return [];
+  const pairs = pairLimits(sample.old, sample.next);
+  const resized = pairs.filter(([old, next]) => formatSize(old) !== formatSize(next));
+  return (resized.length > 0 ? resized : pairs).flatMap(([old, next]): EditedLimit[] => {
+    if (next === undefined) return [describeRemoved(old as Rule, sample, rules)];
+    const isForOneValue = sample.entries.every(({ isExact }) => isExact === true);
+    const isAdded = old?.descriptorPath !== next.descriptorPath;
+    const isException = isAdded && (next.limit.capacity === 0 || (isForOneValue && !!old));
+    const planFactor = old && computePlanFactor(old, next);
+    return [
+      {
+        rule: next.path,
+        name: formatLimitName(next),
+        change: truncate(describeChange(old, next, change), TEXT_LENGTH_MAX),
+        previous: findEnforcedSize(old),
+        ...(planFactor !== undefined && { planFactor }),
+        ...(isException && { isException }),
+        ...(change.change === 'new' && { isAdded: true }),
+      },
+    ];
+  });
+}
+
+function describeRemoved(
+  old: Rule,
+  { entries, next }: SampleComparison,
+  rules: DomainRules,
+): EditedLimit {
+  // Lifting a ban, or dropping a limit in shadow mode, takes no protection away.
+  const previous = findEnforcedSize(old);
+  const isLost = next.length === 0 && !!previous?.capacity && !isDeclared(entries, rules);
+  return {
+    rule: old.path,
+    name: formatLimitName(old),
+    change: `went from ${formatSize(old)} to no limit`,
+    previous,
+    ...(isLost && { unlimited: toPatterns(entries, old) }),
+  };
+}
+
+/** Whether the file has a descriptor for the request, which says that it is meant to have no limit. */
+function isDeclared(entries: Entries, { root }: DomainRules): boolean {
+  let node: RuleNode | null = root;
+  for (const entry of entries) node = node?.step(entry) ?? null;
+  return node !== null && (node.rule !== null || node.children().next().done === true);
+}
+
+function toPatterns(entries: Entries, { position }: Rule): EntryPattern[] {
+  const levels = position === undefined ? [] : (listLevels(position) as RuleNode[]);
+  return entries.map(({ key, value, pattern = value, isExact }, depth) => ({
+    key,
+    value: pattern,
+    ...(isExact === undefined && levels[depth]?.spec.values && { isNetwork: true }),
+  }));
+}
+
+function describeChange(old: Rule | undefined, next: Rule, { plans = [] }: LimitsChange): string {
+  const [before, after] = [formatSize(old), formatSize(next)];
+  if (before !== after) return `went from ${before} to ${after}`;
+  if (plans.length === 0) return 'had its settings changed';
+  return `had its plans changed (${plans.map(formatPlanChange).join(', ')})`;
+}
+
+function formatSize(rule: Rule | undefined): string {
+  if (rule === undefined) return 'no limit';
+  const { capacity } = rule.limit;
+  const burst = capacity === rule.requestsPerUnit ? '' : ` with a burst of ${capacity}`;
+  return `${formatRuleLimit(rule)}${burst}${rule.shadowMode ? ' in shadow mode' : ''}`;
+}
+
+function findEnforcedSize(rule: Rule | undefined): LimitSize | null {
+  return rule === undefined || rule.shadowMode ? null : measureLimit(rule);
+}
+
+/** A customer whose plan is no longer defined gets the limit's own number. */
+function computePlanFactor(old: Rule, next: Rule): number | undefined {
+  let largest = 1;
+  for (const [plan, before] of Object.entries(old.plans ?? {})) {
+    const isDefined = Object.hasOwn(next.plans ?? {}, plan);
+    const after = isDefined ? (next.plans?.[plan] as number) : next.requestsPerUnit;
+    if (before > 0) largest = Math.max(largest, before / after);
+  }
+  if (largest === 1) return undefined;
+  return largest === Infinity ? 0 : largest;
+}

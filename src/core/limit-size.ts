@@ -1,0 +1,24 @@
+/** Compares the sizes of limits with different windows. */
+import type { LimitSize } from './limits-edit.ts';
+import type { Rule } from './rules/rule.ts';
+import { isConcurrencyWindow } from './rules/window.ts';
+
+export function measureLimit({ requestsPerUnit, limit: { window, capacity } }: Rule): LimitSize {
+  const windowMs = isConcurrencyWindow(window) ? 0 : window.lengthMs;
+  return { requests: requestsPerUnit, windowMs, capacity };
+}
+
+/** Converts `size` to the number that allows as much over time in a window of `windowMs`. */
+export function convertRequests(size: LimitSize, windowMs: number): number {
+  return size.windowMs === 0 || windowMs === 0
+    ? size.requests
+    : (size.requests * windowMs) / size.windowMs;
+}
+
+/** Returns the factor by which `current` must grow to allow all that `previous` allowed. Null stands for no limit. */
+export function computeShortfall(previous: LimitSize | null, current: LimitSize): number {
+  if (previous === null) return Infinity;
+  if (previous.capacity === 0) return 1;
+  const rateFactor = convertRequests(previous, current.windowMs) / current.requests;
+  return Math.max(1, rateFactor, previous.capacity / current.capacity);
+}

@@ -1,0 +1,59 @@
+/**
+ * An edit of one domain's active limits. Replicas of later releases read these objects from Redis as JSON, so never
+ * rename or remove a field.
+ */
+import type { DurationMs, WallMs } from './time.ts';
+
+/** After this long, an edit no longer explains a problem. */
+export const EDIT_RETENTION_MS: DurationMs = 24 * 3_600_000;
+
+/** Stands for a domain's `required_keys` where a limit's path is expected. */
+export const REQUIRED_KEYS_RULE = 'required_keys';
+
+/** The size of a limit, without customers' records or overrides. */
+export interface LimitSize {
+  readonly requests: number;
+  /** 0 for a concurrency limit. */
+  readonly windowMs: DurationMs;
+  /** The most hits at once. */
+  readonly capacity: number;
+}
+
+/** A level of a descriptor as the limits file has it. `value` is a literal, a wildcard, a network, or '' for any value. */
+export interface EntryPattern {
+  readonly key: string;
+  readonly value: string;
+  readonly isNetwork?: true;
+}
+
+export interface EditedLimit {
+  /** The limit's path, as in the `rule` label. */
+  readonly rule: string;
+  readonly name: string;
+  /** The predicate of a sentence about the limit, such as `went from 100/second to 100/hour`. */
+  readonly change: string;
+  /** What the same requests were allowed before. Null if no limit was enforced on them. */
+  readonly previous: LimitSize | null;
+  /** How many times lower the most reduced plan is, or 0 if a plan became 0. Absent if no plan was reduced. */
+  readonly planFactor?: number;
+  /** The edit added the rule for one value, as a ban or as an exception to the rule for all values. */
+  readonly isException?: true;
+  readonly isAdded?: true;
+  /** Set if the limit was removed, and the file no longer mentions its descriptors. */
+  readonly unlimited?: readonly EntryPattern[];
+}
+
+export interface LimitsEdit {
+  readonly domain: string;
+  readonly atMs: WallMs;
+  /** Identifies the domain's limits after the edit. It is '' if the edit removed the domain. */
+  readonly fingerprint: string;
+  readonly limits: readonly EditedLimit[];
+}
+
+/** Formats as `went from 100/second to 100/hour at 14:02 UTC`. */
+export function describeEdit({ change }: Pick<EditedLimit, 'change'>, atMs: WallMs): string {
+  const minutes = Math.floor(atMs / 60_000);
+  const parts = [Math.floor(minutes / 60) % 24, minutes % 60];
+  return `${change} at ${parts.map((part) => String(part).padStart(2, '0')).join(':')} UTC`;
+}

@@ -1,0 +1,89 @@
+/** Runs the problem monitor, and exports what it finds for the alerts and dashboards. */
+import { ProblemMonitor } from '../../admin/problems/problem-monitor.ts';
+import { describeEdit } from '../../core/limits-edit.ts';
+import { PROBLEM_KINDS } from '../../core/problem-kinds.ts';
+import type { DurationMs } from '../../core/time.ts';
+import { escapeInvisible } from '../../core/visible-text.ts';
+import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
+import { Poller } from '../../runtime/poller.ts';
+import type { Telemetry } from '../../telemetry/telemetry.ts';
+import type { ReplicaContext } from '../replica-sync.ts';
+import type { SideListener } from '../service.ts';
+import { buildPathLabels, toRuleLabel } from './rule-page.ts';
+
+const POLL_INTERVAL_MS: DurationMs = 5000;
+/** The most harmful limits and the latest changes take priority. */
+const SERIES_MAX = 200;
+/** A longer command is left out, because a truncated one would not run. */
+const COMMAND_LENGTH_MAX = 500;
+/** Stands for any loss, as a number that every consumer of the metric accepts. */
+const LOSS_MAX = 1e9;
+
+export function createProblemTask(context: ReplicaContext): SideListener {
+  const { rules: ruleSource, edits, telemetry } = context;
+  const listEdits = () => edits.list();
+  const isServedElsewhere = async (domain: string): Promise<boolean> =>
+    (await context.replication.registry?.isServedElsewhere(domain)) === true;
+  const monitor = new ProblemMonitor({
+    ...context,
+    ruleSource,
+    listEdits,
+    isServedElsewhere,
+    monotonicNow,
+    wallNow,
+  });
+  registerProblemMetrics(telemetry, monitor);
+  const poller = new Poller(() => void monitor.poll());
+  return {
+    listen: async () => {
+      poller.start(POLL_INTERVAL_MS);
+      return 0;
+    },
+    close: async () => poller.stop(),
+  };
+}
+
+export function registerProblemMetrics(
+  telemetry: Pick<Telemetry, 'register'>,
+  problemMonitor: ProblemMonitor,
+): void {
+  telemetry.register('weir_problem', () =>
+    Array.from(problemMonitor.problems, ({ kind, domain = '' }) => ({
+      labels: { kind, domain, ...PROBLEM_KINDS[kind] },
+      value: 1,
+    })),
+  );
+  const monitor = problemMonitor.limits;
+  telemetry.register('weir_rule_tolerated_loss', () =>
+    monitor.verdicts.slice(0, SERIES_MAX).map(({ domain, rule, toleratedLoss }) => ({
+      labels: buildPathLabels(domain, rule),
+      value: Math.min(toleratedLoss, LOSS_MAX),
+    })),
+  );
+  telemetry.register('weir_rule_edit_harm_ratio', () =>
+    monitor.verdicts.slice(0, SERIES_MAX).map(({ domain, rule, undo, harmRatio, isExplained }) => ({
+      labels: { ...buildPathLabels(domain, rule), undo: toCommandLabel(undo) },
+      value: isExplained ? harmRatio : 0,
+    })),
+  );
+  telemetry.register('weir_rule_change_timestamp_seconds', () =>
+    monitor
+      .listChanges()
+      .toSorted((a, b) => b.atMs - a.atMs)
+      .slice(0, SERIES_MAX)
+      .map((change) => ({
+        labels: {
+          ...buildPathLabels(change.domain, change.rule),
+          name: toRuleLabel(change.name),
+          change: escapeInvisible(describeEdit(change, change.atMs)),
+          effect: change.unlimited === undefined ? 'changed' : 'unlimited',
+          undo: toCommandLabel(change.undo),
+        },
+        value: change.atMs / 1000,
+      })),
+  );
+}
+
+function toCommandLabel(undo: string): string {
+  return undo.length > COMMAND_LENGTH_MAX ? '' : undo;
+}

@@ -1,0 +1,155 @@
+/** Checks what pages, what opens a ticket and what `weir status` reports, over up to 90 simulated minutes each. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { readSettings } from '../../../src/settings/read-settings.ts';
+import type { Settings } from '../../../src/settings/settings.ts';
+import { describeWithPrometheus } from '../../support/parts.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { file, HARMLESS, KEYS, limit, OUTAGES, PER_KEY, reload } from './situations.ts';
+import { ONSET, play, type Situation } from './stage.ts';
+
+const PAGING = 'group by (rule) (ALERTS{severity="page",alertstate="firing"})';
+const EVER_PAGED =
+  'group by (rule) (last_over_time(ALERTS{severity="page",alertstate="firing"}[1d]))';
+const EVER_FIRED = 'group by (alertname, kind) (last_over_time(ALERTS{alertstate="firing"}[1d]))';
+
+describeWithPrometheus('with promtool', () => {
+  let redis: Awaited<ReturnType<typeof startRedis>>;
+  let fleets = 0;
+  beforeAll(async () => {
+    redis = await startRedis();
+  });
+  afterAll(() => redis[Symbol.asyncDispose]());
+
+  function stage(situation: Situation) {
+    const env = { REDIS_URL: `127.0.0.1:${redis.port}`, CACHE_KEY_PREFIX: `${++fleets}:` };
+    return play(situation, (readSettings(env) as { settings: Settings }).settings);
+  }
+
+  test.each(OUTAGES)('$name: a page, with the cause and the way back', async (outage) => {
+    const { minutes: [onset, end] = [ONSET, ONSET + 25], within: [seconds, minutes] = [60, 7] } =
+      outage;
+    const { problems, evaluate } = await stage(outage);
+    const harms = problems.filter(({ kind }) => kind === 'mass_rejections');
+    expect.soft(harms[0]?.seconds).toBeGreaterThanOrEqual(0);
+    expect.soft(harms[0]?.seconds).toBeLessThanOrEqual(seconds);
+    expect.soft(harms[0]?.text).toContain(outage.says);
+    expect
+      .soft(harms[0]?.commands?.join('\n'))
+      .toContain(outage.command ?? 'weir override set shop');
+    const label = `rule="${outage.rule}"`;
+    const complaints = await evaluate([
+      [onset, EVER_PAGED],
+      [onset + minutes, PAGING, label],
+      [end, PAGING, label],
+      [end, 'group(changes(ALERTS_FOR_STATE{severity="page"}[1d]) > 0)'],
+      [end, 'group(last_over_time(ALERTS{alertname="WeirRuleQuiet"}[1d]))'],
+    ]);
+    expect(complaints).toBe('');
+  });
+
+  test.each(HARMLESS)('$name: no page', async (situation) => {
+    const { problems, evaluate } = await stage(situation);
+    expect.soft(problems.filter(({ kind }) => kind === 'mass_rejections').slice(0, 1)).toEqual([]);
+    const end = situation.minutes?.[1] ?? ONSET + 25;
+    const rejecting = 'group(max_over_time(weir_rule_rejections_total[1d]) > 1000)';
+    expect(
+      await evaluate([
+        [end, EVER_PAGED],
+        [end, rejecting, ''],
+      ]),
+    ).toBe('');
+  });
+
+  test('the page and the problem end after the repair, although bots are still rejected', async () => {
+    const { problems, evaluate } = await stage({
+      name: 'repair',
+      limits: PER_KEY,
+      traffic: [KEYS, { send: 'api_key=bot', rate: 10 }],
+      events: { ...reload('60', '1'), [ONSET + 40]: (fleet) => fleet.reload(': 1,', ': 60,') },
+      minutes: [ONSET, ONSET + 50],
+    });
+    const last = problems.findLast(({ kind }) => kind === 'mass_rejections');
+    expect(last?.seconds).toBeGreaterThanOrEqual(40 * 60);
+    expect(last?.seconds).toBeLessThanOrEqual(41 * 60);
+    expect(
+      await evaluate([
+        [ONSET + 40, PAGING, 'rule="api_key"'],
+        [ONSET + 46, PAGING],
+      ]),
+    ).toBe('');
+  });
+
+  const checkout = (value: string) =>
+    `{ key: route, value: ${value}, descriptors: [{ key: api_key, ${limit(30, 'minute')} }] }`;
+  const ROUTES = file(`${checkout('checkout')}, { key: api_key, ${limit(60, 'minute')} }`);
+  const ROUTE_TRAFFIC = [
+    KEYS,
+    { send: 'route=checkout,api_key=k#', clients: 50, rate: 2 },
+    { send: 'route=other,api_key=k#', clients: 50, rate: 20 },
+  ];
+  const LOST =
+    "requests keep arriving for the limit 'route=checkout,api_key' in shop, which went from 30/minute to no limit at 13:20 UTC";
+
+  test.each([
+    [
+      'a mistyped value',
+      reload('checkout', 'chekout'),
+      `${LOST}. The new limit 'route=chekout,api_key' has had no request`,
+    ],
+    [
+      'a mistyped value in new pods',
+      { [ONSET]: (fleet) => fleet.rollOut('checkout', 'chekout') },
+      LOST,
+    ],
+    ['a rule that is deleted', reload(`${checkout('checkout')}, `, ''), LOST],
+    ['a renamed domain', reload('shop', 'store'), 'in shop, which went from 30/minute to no limit'],
+  ] satisfies [string, Situation['events'], string][])(
+    '%s: a ticket',
+    async (name, events, text) => {
+      const { problems, evaluate } = await stage({
+        name,
+        limits: ROUTES,
+        traffic: ROUTE_TRAFFIC,
+        events,
+        minutes: [ONSET, ONSET + 4],
+      });
+      const early = problems.filter(({ kind, seconds }) => kind === 'limit_lost' && seconds <= 60);
+      expect(early.map((problem) => problem.text)).toContainEqual(expect.stringContaining(text));
+      expect(
+        await evaluate([[ONSET + 4, EVER_FIRED, 'alertname="WeirProblem",kind="limit_lost"']]),
+      ).toBe('');
+    },
+  );
+
+  test.each([
+    [
+      'a limit that becomes unlimited',
+      limit(30, 'minute'),
+      'rate_limit: { unlimited: true }',
+      'no limit (was 30/minute)',
+    ],
+    [
+      'a limit that is narrowed to clients with traffic',
+      `key: api_key, ${limit(30, 'minute')}`,
+      `key: api_key, value: k1*, ${limit(30, 'minute')}`,
+      '1 new',
+    ],
+    [
+      'second for minute',
+      '60, unit: minute',
+      '60, unit: second',
+      '60/second (was 60/minute), 60 times higher',
+    ],
+  ])('%s: no alert, and one line in each log', async (name, from, to, logged) => {
+    const { problems, log, evaluate } = await stage({
+      name,
+      limits: ROUTES,
+      traffic: ROUTE_TRAFFIC,
+      events: reload(from, to),
+    });
+    expect(problems).toEqual([]);
+    const line = expect.stringContaining(logged);
+    expect(log).toEqual([line, line]);
+    expect(await evaluate([[ONSET + 25, EVER_FIRED]])).toBe('');
+  });
+});

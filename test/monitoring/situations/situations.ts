@@ -1,0 +1,300 @@
+/** Situations, each with the response that an operator expects. The expectations are model-labelled. */
+import { ONSET, type Situation, type Stream } from './stage.ts';
+
+export interface Outage extends Situation {
+  /** The `rule` label of the page. */
+  readonly rule: string;
+  /** What `weir status` says about the cause. */
+  readonly says: string;
+  readonly command?: string;
+  /** The seconds within which `weir status` reports the harm, and the minutes within which the page fires. */
+  readonly within?: readonly [seconds: number, minutes: number];
+}
+
+export const file = (descriptors: string, top = ''): string =>
+  `domain: shop\n${top}descriptors: [${descriptors}]`;
+export const limit = (requests: number, unit: string, more = ''): string =>
+  `rate_limit: { requests_per_unit: ${requests}, unit: ${unit}${more} }`;
+export const reload = (from: string, to: string): NonNullable<Situation['events']> => ({
+  [ONSET]: (fleet) => fleet.reload(from, to),
+});
+
+const SHARED = file(`{ key: site, value: all, ${limit(100, 'second')} }`);
+const SITE: Stream = { send: 'site=all', rate: 15 };
+export const PER_KEY = file(`{ key: api_key, ${limit(60, 'minute')} }`);
+export const KEYS: Stream = { send: 'api_key=k#', clients: 150, rate: 15 };
+const PER_ADDRESS = file(`{ key: remote_address, ${limit(300, 'minute')} }`);
+const LOGIN = file(
+  `{ key: address, ${limit(5, 'minute', ', name: failed-logins, block_for: 1h')} }`,
+);
+const PLANS = file(
+  `{ key: api_key, ${limit(20_000, 'day', ', plans: { free: 100, pro: 1000000 }')} }`,
+);
+const TWO_ROUTES = file(
+  `{ key: route, value: search, ${limit(100, 'second')} }, { key: route, value: checkout, ${limit(10, 'second')} }`,
+);
+const HIDDEN_ADDRESSES: Stream[] = [
+  { send: 'remote_address=10.0.0.#', clients: 150, rate: 15, until: ONSET },
+  { send: 'remote_address=192.0.2.1', rate: 15, from: ONSET },
+];
+const ABUSE: Stream = { send: 'api_key=abuser#', clients: 25, rate: 45, from: ONSET };
+
+export const OUTAGES: readonly Outage[] = [
+  {
+    name: 'a shared limit gets hour for second',
+    limits: SHARED,
+    traffic: [SITE],
+    events: reload('second', 'hour'),
+    rule: 'site_all',
+    says: "the limit 'site=all' in shop rejects traffic that used to be allowed. It went from 100/second to 100/hour at 13:20 UTC",
+    command:
+      "weir override set shop site_all.rate_limit --limit 360000/hour --for 24h --reason 'wrong limit'",
+    minutes: [ONSET, ONSET + 70],
+  },
+  {
+    name: 'a shared limit gets minute for second',
+    limits: SHARED.replace('100', '500'),
+    traffic: [SITE],
+    events: reload('second', 'minute'),
+    rule: 'site_all',
+    says: 'went from 500/second to 500/minute',
+  },
+  {
+    name: 'a shared limit is too low',
+    limits: SHARED,
+    traffic: [SITE],
+    events: reload('100', '7'),
+    rule: 'site_all',
+    says: 'went from 100/second to 7/second',
+    command: '--limit 100/second',
+  },
+  {
+    name: 'a per-key limit becomes 0',
+    limits: PER_KEY,
+    traffic: [KEYS],
+    events: reload('60', '0'),
+    rule: 'api_key',
+    says: 'went from 60/minute to 0/minute',
+    command: '--limit 60/minute',
+  },
+  {
+    name: 'a per-key limit is 20 times too low',
+    limits: PER_KEY,
+    traffic: [KEYS],
+    events: reload('60', '3'),
+    rule: 'api_key',
+    says: 'went from 60/minute to 3/minute',
+  },
+  {
+    name: 'a per-key limit is 10 times too low',
+    limits: PER_KEY,
+    traffic: [{ ...KEYS, clients: 115 }],
+    events: reload('60', '6'),
+    rule: 'api_key',
+    says: 'went from 60/minute to 6/minute',
+  },
+  {
+    name: 'a wrong limit on a service with few customers',
+    limits: PER_KEY.replace('60', '600'),
+    traffic: [{ ...KEYS, clients: 4 }],
+    events: reload('600', '2'),
+    rule: 'api_key',
+    says: 'went from 600/minute to 2/minute',
+  },
+  {
+    name: 'a limit is 100 times too low for many clients',
+    limits: PER_KEY.replace('60', '100'),
+    traffic: [KEYS],
+    events: reload('100', '1'),
+    rule: 'api_key',
+    says: 'went from 100/minute to 1/minute',
+  },
+  {
+    name: 'an edit locks out most clients',
+    limits: PER_KEY,
+    traffic: [KEYS],
+    events: reload('60, unit: minute', '2, unit: minute, block_for: 1h'),
+    rule: 'api_key',
+    says: 'went from 60/minute to 2/minute',
+    command:
+      "weir lockout lift shop --all --limit=api_key.rate_limit --reset --reason 'wrong limit'",
+  },
+  {
+    name: "a new load balancer hides the clients' addresses",
+    limits: PER_ADDRESS,
+    traffic: HIDDEN_ADDRESSES,
+    rule: 'remote_address',
+    says: 'It has no recent edit',
+    command: '--scale 1000',
+    within: [90, 7],
+    minutes: [ONSET, ONSET + 70],
+  },
+  {
+    name: 'the addresses are hidden from an hourly limit, and the replicas restart',
+    limits: PER_ADDRESS.replace('300, unit: minute', '1000, unit: hour'),
+    traffic: HIDDEN_ADDRESSES,
+    events: { [ONSET + 10]: (fleet) => fleet.rollOut() },
+    rule: 'remote_address',
+    says: 'It has no recent edit',
+    within: [150, 7],
+  },
+  {
+    name: 'a small route gets a wrong limit',
+    limits: TWO_ROUTES,
+    traffic: [
+      { send: 'route=search', rate: 30 },
+      { send: 'route=checkout', rate: 0.5 },
+    ],
+    events: reload('10, unit: second', '10, unit: hour'),
+    rule: 'route_checkout',
+    says: "the limit 'route=checkout' in shop",
+    within: [120, 7],
+  },
+  {
+    name: 'one of two domains gets a wrong limit',
+    limits: `${SHARED.replace('shop', 'big').replace('100', '999')}\n---\n${SHARED}`,
+    traffic: [
+      { ...SITE, domain: 'big', rate: 30 },
+      { ...SITE, rate: 2 },
+    ],
+    events: reload('100, unit: second', '10, unit: hour'),
+    rule: 'site_all',
+    says: "'site=all' in shop",
+  },
+  {
+    name: 'three new pods bring a wrong limit at night',
+    limits: SHARED,
+    replicas: 3,
+    traffic: [{ ...SITE, rate: 0.2 }],
+    events: { [ONSET]: (fleet) => fleet.rollOut('100, unit: second', '1, unit: hour') },
+    rule: 'site_all',
+    says: 'went from 100/second to 1/hour at 13:20 UTC',
+    within: [300, 7],
+  },
+  {
+    name: 'a wrong limit from the night meets the first traffic',
+    limits: SHARED,
+    traffic: [{ ...SITE, from: 80 }],
+    events: reload('second', 'hour'),
+    minutes: [80, 95],
+    rule: 'site_all',
+    says: 'at 13:20 UTC',
+  },
+  {
+    name: 'a new limit is too low',
+    limits: PER_KEY,
+    traffic: [{ ...KEYS, send: 'api_key=k# + site=all' }],
+    events: reload('[', `[{ key: site, value: all, ${limit(100, 'minute')} }, `),
+    rule: 'site_all',
+    says: 'went from no limit to 100/minute',
+    command: '--scale 1000',
+  },
+  {
+    name: 'a misspelled key is required',
+    limits: PER_KEY,
+    traffic: [KEYS],
+    events: reload('descriptors', 'required_keys: [apikey]\ndescriptors'),
+    rule: 'required_keys',
+    says: 'went from none to apikey',
+    command: '--mode open',
+  },
+  {
+    name: 'an override has a wrong factor',
+    limits: SHARED,
+    traffic: [SITE],
+    events: {
+      [ONSET]: (fleet) => fleet.override({ kind: 'scale', rule: 'site_all', factor: 0.02 }),
+    },
+    rule: 'site_all',
+    says: 'An override has lowered it to 2/second',
+    command: '--scale 1 ',
+  },
+];
+
+export const HARMLESS: readonly Situation[] = [
+  {
+    name: 'one tenant abuses 25 keys',
+    limits: PER_KEY.replace('60', '20'),
+    traffic: [KEYS, ABUSE],
+  },
+  {
+    name: 'password guessing from 30 addresses',
+    limits: LOGIN,
+    traffic: [
+      { send: 'address=a#', clients: 5000, rate: 1 },
+      { send: 'address=guesser#', clients: 30, rate: 15, from: ONSET },
+    ],
+  },
+  {
+    name: 'an attack triples the replicas',
+    limits: PER_KEY.replace('60', '20'),
+    traffic: [KEYS, ABUSE],
+    events: { [ONSET + 2]: (fleet) => fleet.addReplicas(4) },
+  },
+  {
+    name: 'an attack at night',
+    limits: PER_KEY.replace('60', '2'),
+    traffic: [
+      { ...KEYS, clients: 1000, rate: 0.2 },
+      { ...ABUSE, clients: 1, rate: 10 },
+    ],
+    minutes: [ONSET, ONSET + 60],
+  },
+  {
+    name: 'an attack follows a harmless reduction',
+    limits: PER_KEY,
+    traffic: [KEYS, { ...ABUSE, from: ONSET + 5 }],
+    events: reload('60', '30'),
+  },
+  {
+    name: 'the largest customer exhausts a plan',
+    limits: PLANS.replace('20000', '12000'),
+    traffic: [
+      { ...KEYS, rate: 5 },
+      { send: 'api_key=acme', rate: 10 },
+    ],
+  },
+  {
+    name: "the only active customer exhausts a rule's quota",
+    limits: file(
+      `{ key: api_key, value: acme, ${limit(12_000, 'day')} }, { key: api_key, ${limit(100, 'day')} }`,
+    ),
+    traffic: [{ send: 'api_key=acme', rate: 10 }],
+  },
+  {
+    name: 'the largest customer is blocked',
+    limits: PER_KEY.replace('60', '6000'),
+    traffic: [
+      { ...KEYS, rate: 5 },
+      { send: 'api_key=acme', rate: 10 },
+    ],
+    events: { [ONSET]: (fleet) => fleet.setCustomer('api_key=acme', '{"blocked":true}') },
+  },
+  ...[
+    ['an edit bans a scraper', '[', `[{ key: api_key, value: bot, ${limit(0, 'second')} }, `],
+    ['an edit slows a scraper down', '6000', '60'],
+  ].map(([name = '', from = '', to = '']) => ({
+    name,
+    limits: PER_KEY.replace('60', '6000'),
+    traffic: [
+      { ...KEYS, rate: 5 },
+      { send: 'api_key=bot', rate: 10 },
+    ],
+    events: reload(from, to),
+  })),
+  {
+    name: 'new pods lower a limit slightly, and bots are rejected as always',
+    limits: PER_KEY,
+    traffic: [KEYS, { ...ABUSE, clients: 5, rate: 20, from: 0 }],
+    events: { [ONSET]: (fleet) => fleet.rollOut('60', '50') },
+  },
+  {
+    name: 'a batch job ends while a scraper is rejected',
+    limits: PER_KEY,
+    traffic: [
+      { ...KEYS, rate: 5 },
+      { ...KEYS, rate: 10, until: ONSET },
+      { send: 'api_key=bot', rate: 10 },
+    ],
+  },
+];
