@@ -9,8 +9,7 @@ export type AcceptedNotes = ReadonlyMap<string, number>;
 
 /** Parses lists such as `estimated_costs,data_loss=100`. Throws a UsageError if one is invalid. */
 export function parseAcceptedNotes(lists: readonly string[]): AcceptedNotes {
-  // An Envoy that fails open, as by default, serves the requests whose responses it did not read.
-  const accepted = new Map<string, number>([['unread_responses' satisfies UsageNote, Infinity]]);
+  const accepted = new Map<string, number>();
   for (const text of lists.flatMap((list) => list.split(','))) {
     const [note = '', bound] = text.split(/=(.*)/s);
     if (!Object.hasOwn(USAGE_NOTES, note))
@@ -21,9 +20,15 @@ export function parseAcceptedNotes(lists: readonly string[]): AcceptedNotes {
       throw new UsageError(
         `invalid --accept '${text}': expected a number of hits, as in ${note}=100`,
       );
-    accepted.set(note, Number(bound ?? Infinity));
+    const maxHits = Number(bound ?? Infinity);
+    if (accepted.has(note) && accepted.get(note) !== maxHits)
+      throw new UsageError(
+        `invalid --accept '${text}': ${note} is already listed with a different bound. List it once`,
+      );
+    accepted.set(note, maxHits);
   }
-  return accepted;
+  // An Envoy that fails open, as by default, serves the requests whose responses it did not read.
+  return new Map([['unread_responses' satisfies UsageNote, Infinity], ...accepted]);
 }
 
 /** Returns why the notes fail `--strict` and how to accept them, or null if they pass. */

@@ -111,6 +111,9 @@ describeWithMovedClock('the usage journal', (faketime) => {
     expect(await runStrict('data_loss=6')).toMatch(/^1 .*\(7 hits, but at most 6 are accepted\)/);
     for (const bound of ['', '-1', '1e3', '7=7'])
       expect(await runStrict(`data_loss=${bound}`)).toMatch(/^2 .*expected a number of hits/);
+    for (const list of ['data_loss=6,data_loss', 'data_loss=6 --accept data_loss=7'])
+      expect(await runStrict(list)).toMatch(/^2 .*data_loss is already listed/);
+    expect(await runStrict('data_loss,data_loss,unread_responses=0')).toBe('passed');
     await redis.hset(JOURNAL_KEY, 'data_loss emptied', `[0,${Date.parse('2028-03-25')},0,0]`);
     expect(await runStrict('data_loss=1000')).toMatch(/^1 .*unknown number.*--accept data_loss$/);
     expect(await runStrict('data_loss')).toBe('passed');
