@@ -165,6 +165,11 @@ export class RedisCounterStore implements CounterStore {
     return this.#connection.evaluate(script, key, args);
   }
 
+  /** See {@link RedisConnection.readInfo}. */
+  readInfo(section: string): Promise<unknown> {
+    return this.#connection.readInfo(section);
+  }
+
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
     const { monotonic, timeoutMs } = this.#options;
     const now = monotonic();

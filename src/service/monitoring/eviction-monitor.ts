@@ -1,6 +1,8 @@
-/** Polls every Redis primary for evicted keys and its eviction policy, over the connections that carry the charges. */
+/** Polls every Redis primary for evicted keys, its eviction policy and its memory use, over the connections that carry the charges. */
+import type { RedisMemory } from '../../admin/problems/redis-memory.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { RedisCounterStore } from '../../counters/redis/redis-counter-store.ts';
+import { isReplyError } from '../../counters/redis/redis-errors.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import { Poller } from '../../runtime/poller.ts';
 import type { RedisBackend } from '../redis-nodes.ts';
@@ -11,22 +13,23 @@ const READ_INTERVAL_MS: DurationMs = 5000;
 /** Applies if the server denies INFO, which adds an entry to its ACL log. */
 const DENIED_INTERVAL_MS: DurationMs = 3_600_000;
 /** A proxy that has not been detected may close the connection on INFO, but forwards a script that has a key. */
-const SCRIPT = `local stats = redis.pcall('INFO', 'stats')
-if type(stats) ~= 'string' then return { -1 } end
-local memory = tostring(redis.pcall('INFO', 'memory'))
-local policy = memory:find('%smaxmemory:[1-9]') and memory:match('maxmemory_policy:([%w-]+)')
-return { tonumber(stats:match('evicted_keys:(%d+)')) or -1, policy or nil }`;
-/** These policies evict nothing, or the keys that expire soonest. */
-const SAFE_POLICIES = ['noeviction', 'volatile-ttl'];
+const SCRIPT = `local stats, memory = redis.pcall('INFO', 'stats'), redis.pcall('INFO', 'memory')
+return type(stats) == 'string' and type(memory) == 'string' and stats .. memory or ''`;
+
+const UNKNOWN_MEMORY: RedisMemory = { policy: null, usedRatio: null };
 
 interface NodeState {
   /** A new connection may reach another server, whose total is unrelated. */
   readonly reconnects: number;
   total: number | null;
-  /** Absent if the server has no `maxmemory`. */
-  policy?: string | undefined;
+  /** Null before the first reading. */
+  memory: RedisMemory | null;
   /** Infinity while a reading is in flight. */
   nextReadAt: MonotonicMs;
+  /** Scripts may not call INFO, as on Redis Cloud and Redis Enterprise. */
+  needsDirectInfo: boolean;
+  /** Outlives the connection, because an undetected proxy would otherwise close each new one. */
+  nextDirectInfoAt: MonotonicMs;
 }
 
 export class EvictionMonitor {
@@ -50,20 +53,17 @@ export class EvictionMonitor {
     this.#poller.stop();
   }
 
-  /** Returns a policy with which the main Redis can evict long-lived keys before short-lived ones. */
-  findUnsafePolicy(): string | undefined {
-    return [...(this.#backends[0]?.nodes() ?? [])]
-      .map(({ store }) => this.#states.get(store)?.policy)
-      .find((policy) => policy !== undefined && !SAFE_POLICIES.includes(policy));
+  /** Returns the last reading of each of the backend's servers. A proxy hides its servers. */
+  listMemory(backend: RedisBackend): RedisMemory[] {
+    if (isProxied(backend)) return [UNKNOWN_MEMORY];
+    return backend.nodes().flatMap(({ store }) => this.#states.get(store)?.memory ?? []);
   }
 
   #poll(): void {
     for (const backend of this.#backends) {
-      const isCluster = backend.cluster !== null;
-      // A proxy hides its servers.
-      if (!isCluster && backend.isSharded()) continue;
+      if (isProxied(backend)) continue;
       for (const { store } of backend.nodes())
-        if (store.isHealthy) void this.#read(store, isCluster ? null : this.#key);
+        if (store.isHealthy) void this.#read(store, backend.cluster === null ? this.#key : null);
     }
   }
 
@@ -71,17 +71,77 @@ export class EvictionMonitor {
     const { reconnects } = store;
     const known = this.#states.get(store);
     const state: NodeState =
-      known?.reconnects === reconnects ? known : { reconnects, total: null, nextReadAt: 0 };
+      known?.reconnects === reconnects
+        ? known
+        : {
+            memory: null,
+            nextDirectInfoAt: 0,
+            ...known,
+            reconnects,
+            total: null,
+            nextReadAt: 0,
+            needsDirectInfo: false,
+          };
     this.#states.set(store, state);
     if (monotonicNow() < state.nextReadAt) return;
     state.nextReadAt = Infinity;
+    const info = await readInfo(store, key, state);
+    state.nextReadAt = monotonicNow() + READ_INTERVAL_MS;
     // The counter store reports a failing Redis.
-    const reply = await store.evaluate(SCRIPT, key, []).catch(() => null);
-    const [total = null, policy] = (Array.isArray(reply) ? reply : []) as [number?, string?];
-    state.nextReadAt = monotonicNow() + (total === -1 ? DENIED_INTERVAL_MS : READ_INTERVAL_MS);
-    if (total === null || !(total >= 0)) return;
+    if (info === null) return;
+    const fields = new Map(
+      [...info.matchAll(/^(\w+):(\S+)/gm)].map(([, name, text]) => [name, text]),
+    );
+    state.memory = parseMemory(fields);
+    const total = Number(fields.get('evicted_keys'));
+    if (!(total >= 0)) return;
     this.evictedKeys += Math.max(0, total - (state.total ?? total));
     state.total = total;
-    state.policy = policy;
   }
+}
+
+function isProxied(backend: RedisBackend): boolean {
+  return backend.cluster === null && backend.isSharded();
+}
+
+/** Returns the sections `stats` and `memory`, '' if the server denies them, or null if it did not reply. */
+async function readInfo(
+  store: RedisCounterStore,
+  key: string | null,
+  state: NodeState,
+): Promise<string | null> {
+  try {
+    const text = state.needsDirectInfo ? '' : String(await store.evaluate(SCRIPT, key, []));
+    if (text !== '') return text;
+  } catch (error) {
+    if (!isDenial(error)) return null;
+  }
+  state.needsDirectInfo = true;
+  if (monotonicNow() < state.nextDirectInfoAt) return '';
+  state.nextDirectInfoAt = monotonicNow() + DENIED_INTERVAL_MS;
+  try {
+    const sections = await Promise.all(['stats', 'memory'].map((name) => store.readInfo(name)));
+    state.nextDirectInfoAt = 0;
+    return sections.join('\n');
+  } catch (error) {
+    if (isDenial(error) || !isReplyError(error)) return '';
+    state.nextDirectInfoAt = 0;
+    return null;
+  }
+}
+
+/** Other error replies, such as BUSY, are temporary. */
+function isDenial(error: unknown): boolean {
+  return isReplyError(error) && /^(?:NOPERM|ERR) /.test(error.message);
+}
+
+function parseMemory(fields: ReadonlyMap<string | undefined, string | undefined>): RedisMemory {
+  const maxBytes = Number(fields.get('maxmemory'));
+  const usedBytes =
+    Number(fields.get('used_memory')) - Number(fields.get('mem_not_counted_for_evict') ?? 0);
+  const usedRatio = maxBytes === 0 ? 0 : usedBytes / maxBytes;
+  return {
+    policy: fields.get('maxmemory_policy') ?? null,
+    usedRatio: Number.isNaN(usedRatio) ? null : usedRatio,
+  };
 }

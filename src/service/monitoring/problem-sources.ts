@@ -1,4 +1,5 @@
 /** Finds the problems that only a process which serves requests can see. */
+import { findMemoryProblems } from '../../admin/problems/redis-memory.ts';
 import type { ProblemSource, ServiceProblem } from '../../core/problem-kinds.ts';
 import { RecentIncrease } from '../../core/recent-increase.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
@@ -90,11 +91,15 @@ export function addDurabilitySources(
   if (redis === null) return;
   const isEndangered = new WeakMap<RuleSet, boolean>();
   telemetry.addProblemSource(() => {
-    const [policy, set] = [redis.evictions.findUnsafePolicy(), rules.current];
-    if (policy === undefined || set === null) return [];
-    if (!isEndangered.has(set)) isEndangered.set(set, hasLastingCounters(set));
-    const text = `when Redis is full, its maxmemory-policy ${policy} can evict usage and the counters of long windows. Set it to volatile-ttl`;
-    return isEndangered.get(set) ? [{ kind: 'eviction_policy', text }] : [];
+    const set = rules.current;
+    if (set !== null && !isEndangered.has(set)) isEndangered.set(set, hasLastingCounters(set));
+    return redis.backends.flatMap((backend) =>
+      findMemoryProblems(redis.evictions.listMemory(backend), {
+        name: backend.name === 'main' ? 'Redis' : 'the per-second Redis',
+        hasLastingCounters:
+          backend.name === 'main' && set !== null && isEndangered.get(set) === true,
+      }),
+    );
   });
   telemetry.addProblemSource(() => {
     const failure = usage.getJournalFailure();

@@ -103,22 +103,26 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
   });
 });
 
-test('an eviction policy is a problem only while it endangers usage or long windows', async () => {
-  const { port } = await startOwnRedis();
-  const redis = new Redis({ host: '127.0.0.1', port });
-  onTestFinished(() => redis.disconnect());
-  await redis.config('SET', 'maxmemory', '100mb', 'maxmemory-policy', 'volatile-lru');
+test('an eviction policy is a note only while it endangers usage or long windows', async () => {
+  // The status covers every replica of a Redis, so each has its own.
   const start = async (keys: string) => {
-    const { metrics } = await startAdminReplica({
-      files: { 'shop.yaml': formatLimits(keys) },
-      redisPort: port,
-    });
-    return async () => /^weir_problem\{.*eviction_policy.* 1$/m.test(await metrics());
+    const { port } = await startOwnRedis();
+    const redis = new Redis({ host: '127.0.0.1', port });
+    onTestFinished(() => redis.disconnect());
+    await redis.config('SET', 'maxmemory', '100mb', 'maxmemory-policy', 'volatile-lru');
+    const files = { 'shop.yaml': formatLimits(keys) };
+    const { weir } = await startAdminReplica({ files, redisPort: port });
+    const hasNote = async (): Promise<boolean> => {
+      const [code, ...lines] = await weir('status');
+      expect(code).toBe(0);
+      return lines.join().includes('maxmemory-policy volatile-lru');
+    };
+    return { redis, hasNote };
   };
   const hourly = await start('unit: hour');
   const endangered = [await start('unit: day'), await start('unit: hour, keep_periods: 1')];
-  for (const hasProblem of endangered) await until(hasProblem, Boolean);
-  expect(await hourly()).toBe(false);
-  await redis.config('SET', 'maxmemory-policy', 'volatile-ttl');
-  for (const hasProblem of endangered) await until(hasProblem, (isReported) => !isReported);
+  for (const { hasNote } of endangered) await until(hasNote, Boolean);
+  expect(await hourly.hasNote()).toBe(false);
+  for (const { redis } of endangered) await redis.config('SET', 'maxmemory-policy', 'volatile-ttl');
+  for (const { hasNote } of endangered) await until(hasNote, (isReported) => !isReported);
 });

@@ -197,6 +197,12 @@ export class RedisConnection {
     return this.#redis.call('eval', [script, ...(key === null ? [0] : [1, key]), ...args]);
   }
 
+  /** Returns a section of INFO. Errors reject the promise, and are not reported. A proxy may close the connection. */
+  readInfo(section: string): Promise<unknown> {
+    if (!this.#isReady || this.#redis === null) return Promise.reject(new NotConnectedError());
+    return this.#redis.call('info', [section]);
+  }
+
   /** Logs an exception that no caller can catch, such as one from a listener. */
   reportBug(error: unknown): void {
     this.#reporter.reportBug(error, this.#nodeAddress);
