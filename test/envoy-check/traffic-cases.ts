@@ -2,7 +2,7 @@
  * Configurations whose effect shows only in traffic. traffic.test.ts checks the findings, and traffic.system.test.ts counts
  * the requests that a real Envoy and Weir allow.
  */
-import { buildBearer, LOCAL_JWKS } from '../support/jwt.ts';
+import { buildBearer, LOCAL_JWKS } from '../support/clients/jwt.ts';
 import {
   buildFilter,
   FILTER,

@@ -4,7 +4,7 @@ import { Agent, type IncomingMessage, request as send } from 'node:http';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { type Example, listRecipes, runRecipe } from '../../support/docs/limits-page.ts';
-import { buildBearer } from '../../support/jwt.ts';
+import { buildBearer } from '../../support/clients/jwt.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';

@@ -2,7 +2,7 @@
  * Adds listeners to an Envoy bootstrap, and applies the Envoy configuration of the recipes in docs/guides.
  */
 import { parse } from 'yaml';
-import { LOCAL_JWKS } from '../jwt.ts';
+import { LOCAL_JWKS } from '../clients/jwt.ts';
 import { type Bootstrap, listHttpFilters, readBootstrap } from './envoy-bootstrap.ts';
 
 const FILTER = 'envoy.filters.http.ratelimit';
