@@ -63,8 +63,8 @@ test('rejects arguments instead of ignoring a directory', () => {
 
 test.each([
   [['serve', '--help'], 'Usage: weir serve [options]\n'],
-  [['check', '--help'], 'Usage: weir check [options] <paths...>'],
-  [['check', 'DIR', '-h'], 'Usage: weir check [options] <paths...>'],
+  [['check', '--help'], 'Usage: weir check [options] [paths...]'],
+  [['check', 'DIR', '-h'], 'Usage: weir check [options] [paths...]'],
   [['explain', '--help'], 'Usage: weir explain [options] <domain> <descriptor>'],
   [['events', '--help'], 'Usage: weir events ['],
   [['raft', 'inspect', '--help'], 'Usage: weir raft inspect [options] <directory>'],
