@@ -41,6 +41,7 @@ test('the runbook for a wrong limit ends its lockouts and leaves no override', a
   const next = followRunbook('wrong-limit', a);
   expect(await next()).toMatch(/^1\n.*'login' in shop rejects traffic.*#wrong-limit.*#lockouts/s);
   expect(await next()).toMatch(/^0\n.*1\/day/s);
+  expect(await next()).toMatch(/^0\n.*login: 1\/day \(was 100\/day\)/s);
   expect(await next()).toMatch(/^0\n/);
   await expectLimit(100);
   await expect.poll(async () => (await a.weir('top')).join()).toContain('100/day (override)');

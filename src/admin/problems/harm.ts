@@ -72,9 +72,13 @@ export function findHarm(facts: LimitFacts, now: MonotonicMs): Harm | null {
   return null;
 }
 
-/** Returns the fraction of requests that the harm still rejects, or 0 if it has ended. */
-export function measureHarm({ usual, isFromEdit }: Harm, history: TrafficHistory): number {
-  const periods = PERIODS_MS.map((lengthMs) => history.measureRecent(lengthMs));
+/** Returns the fraction of requests that the harm still rejects, or 0 if it has ended. It ignores the time before `sinceMs`. */
+export function measureHarm(
+  { usual, isFromEdit }: Harm,
+  history: TrafficHistory,
+  sinceMs?: MonotonicMs,
+): number {
+  const periods = PERIODS_MS.map((lengthMs) => history.measureRecent(lengthMs, sinceMs));
   const recent = periods.find(({ allowed, rejected }) => allowed + rejected > 0);
   if (recent === undefined) return 0;
   // Without an edit to blame, the rejections that remain are an attack.

@@ -32,6 +32,7 @@ import {
   computeTightening,
 } from './remedy.ts';
 import { SecondCallWatch } from './second-call.ts';
+import { STEP_MS } from './traffic-history.ts';
 
 const PROBLEMS_PER_KIND_MAX = 10;
 /** Envoy's actions with these keys send constants, which name no client. */
@@ -60,6 +61,13 @@ export interface LimitVerdict {
   readonly undo: string;
 }
 
+interface OngoingHarm extends Harm {
+  readonly sinceMs: MonotonicMs;
+  /** The limit in effect, and when it last changed during the harm. Earlier rejections say nothing about a repair. */
+  size: string;
+  resizedMs: MonotonicMs;
+}
+
 interface Subject {
   readonly limit: ActiveLimit;
   readonly change: LastChange | undefined;
@@ -70,7 +78,7 @@ export class LimitMonitor {
   readonly #traffic: LimitTraffic;
   readonly #lostLimits = new LostLimits();
   /** A harm lasts although the history comes to see it as usual. After a day, it is taken to be deliberate. */
-  readonly #harms = new WeakMap<ActiveLimit, Harm & { readonly sinceMs: MonotonicMs }>();
+  readonly #harms = new WeakMap<ActiveLimit, OngoingHarm>();
   readonly #secondCalls = new WeakMap<RuleTally, SecondCallWatch>();
   #missingKeys: ReadonlyMap<string, number> = new Map();
   #changes: ReadonlyMap<string, LastChange> = new Map();
@@ -147,14 +155,16 @@ export class LimitMonitor {
     let harm = this.#harms.get(limit);
     if (!isRejecting && harm === undefined) return null;
     const facts = this.#collectFacts(subject, rejecting, replicas);
+    const { domain, rule } = limit;
+    const size = rule ? formatRuleLimit(this.#deps.overrides.applyRuleOverride(domain, rule)) : '';
     const isCurrent = harm !== undefined && now - harm.sinceMs < EDIT_RETENTION_MS;
     if (!isCurrent || measureHarm(harm as Harm, limit.history) === 0) {
       const found = isRejecting ? findHarm(facts, now) : null;
-      harm = found === null ? undefined : { ...found, sinceMs: now };
+      harm = found === null ? undefined : { ...found, sinceMs: now, size, resizedMs: -Infinity };
     }
-    const harmRatio = harm === undefined ? 0 : measureHarm(harm, limit.history);
-    if (harm !== undefined && harmRatio > 0) this.#harms.set(limit, harm);
-    else this.#harms.delete(limit);
+    if (harm === undefined) this.#harms.delete(limit);
+    else this.#harms.set(limit, harm);
+    const harmRatio = harm === undefined ? 0 : measureSinceResize(harm, limit, size, now);
     return {
       domain: limit.domain,
       rule: limit.rule?.path ?? REQUIRED_KEYS_RULE,
@@ -234,6 +244,17 @@ export class LimitMonitor {
       { ...found, domain, text: escapeInvisible(`${nameSubject(domain, rule)} ${found.text}`) },
     ];
   }
+}
+
+function measureSinceResize(
+  harm: OngoingHarm,
+  { history }: ActiveLimit,
+  size: string,
+  now: MonotonicMs,
+): number {
+  if (harm.size !== size) Object.assign(harm, { size, resizedMs: now });
+  // The step in which the limit changed may begin before the change.
+  return measureHarm(harm, history, harm.resizedMs + STEP_MS);
 }
 
 function nameSubject(domain: string, rule: Rule | null): string {

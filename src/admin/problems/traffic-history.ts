@@ -1,7 +1,7 @@
 /** A limit's allowed and rejected requests over the last half hour. */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
-const STEP_MS: DurationMs = 10_000;
+export const STEP_MS: DurationMs = 10_000;
 const STEPS_MAX = 210;
 /** A shorter period could show only the start of a per-minute window, when even an attacker is allowed. */
 const USUAL_SPAN_MS_MIN: DurationMs = 60_000;

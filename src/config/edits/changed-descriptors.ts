@@ -56,7 +56,8 @@ export async function selectChangedDescriptors(
     let count = 0;
     return walk(({ paths, signatures }) => {
       if (signatures.every((signature) => other.has(signature))) return;
-      changed.isPartial ||= ++count > CHANGED_MAX;
+      count += 1;
+      changed.isPartial ||= count > CHANGED_MAX;
       if (count > CHANGED_MAX) return;
       for (const path of paths) changed.paths.add(path);
       changed.parents.add(paths.at(-2) as string);

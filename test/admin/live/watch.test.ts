@@ -72,7 +72,8 @@ test('one replica reports the traffic and rejections of both', async () => {
 
   const [code, summary, , , ...replicas] = await readFullStatus(first, 2);
   expect([code, summary]).toEqual([0, expect.stringMatching(/^2 replicas, 1 rule set, /)]);
-  expect(replicas).toHaveLength(2);
+  const row = expect.stringMatching(/%$/);
+  expect(replicas).toEqual([row, row, '', expect.stringMatching(/^Counters: Redis /)]);
   tailed.end();
   expect(await tailed.ended).toBe(0);
 });
@@ -109,7 +110,12 @@ test('status reports differing limits and an override whose expiry will cause re
 
 test('a replica reports its own status without Redis and during a Redis outage', async () => {
   const standalone = await startAdminReplica({ files: FILES });
-  expect(await readFullStatus(standalone, 1)).toHaveLength(5);
+  expect((await readFullStatus(standalone, 1)).slice(5)).toEqual([
+    '',
+    'Counters: in memory, not shared with other replicas',
+    '',
+    expect.stringMatching(/^Note: 2 limits had no request/),
+  ]);
   const redis = await startOwnRedis();
   const replica = await startAdminReplica({ files: FILES, redisPort: redis.port });
   await redis.stop();

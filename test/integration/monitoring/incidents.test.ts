@@ -188,8 +188,8 @@ const INCIDENTS: readonly Incident[] = [
   },
   {
     name: 'one abuser',
-    begin: edit('2'),
-    traffic: send('x-user', () => 'eve'),
+    options: () => ({ limits: buildLimits('20') }),
+    traffic: (stage) => sendUsual(stage).then(() => send('x-user', () => 'eve')(stage)),
     alerts: [],
     panel: ['Rejected clients', '== 1', 'rule="user"'],
   },

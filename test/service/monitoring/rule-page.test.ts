@@ -60,6 +60,7 @@ test('exports every limit from the start, and keeps the dots in names', async ()
     `weir_rule_hits_total{${labels},outcome="shadowed"} 0`,
     `weir_rule_rejections_total{${labels},outcome="rejected"} 0`,
     `weir_rule_rejections_total{${labels},outcome="shadowed"} 0`,
+    `weir_rule_allowed_total{${labels}} 0`,
     `weir_rule_limit{${labels},unit="minute",mode="enforced"} 100`,
     `weir_rule_fullest_ratio{${labels}} 0`,
     `weir_rule_info{${labels},name="user"} 1`,
@@ -165,7 +166,7 @@ test('lines never exceed 400 bytes plus the name label, and truncated names stay
   for (const line of lines) {
     expect(Buffer.byteLength(line)).toBeLessThanOrEqual(line.includes(',name="') ? 600 : 400);
   }
-  expect(lines).toHaveLength(8 * 2 * hostile.length + 1);
+  expect(lines).toHaveLength(9 * 2 * hostile.length + 1);
   expect(new Set(lines.map((line) => line.split(' ').slice(0, -1).join(' '))).size).toBe(
     lines.length,
   );
