@@ -102,7 +102,10 @@ export class Supervisor implements WorkerListener {
     const { workers, events, rules, sideListeners, logger, description } = this.#deps;
     events.start();
     this.#deps.reporter?.start();
-    for (const listener of sideListeners) await listener.listenForProbes?.();
+    for (const listener of sideListeners) {
+      if (this.#isStopping) return;
+      await listener.listenForProbes?.();
+    }
     if (this.#isStopping) return;
     await rules.start();
     for (const listener of sideListeners) {
