@@ -101,7 +101,9 @@ test('stores only per-second limits in the per-second Redis', async () => {
     service.metricSum('weir_redis_charges_total', `redis="${name}"`);
   expect([await charged('main'), await charged('per_second')]).toEqual([4, 4]);
   const redis = new Redis(main.port);
-  const keys = (await redis.keys('*')).filter((key) => !/weir:(?:sequence|serving)/.test(key));
+  const keys = (await redis.keys('*')).filter(
+    (key) => !/weir:(?:sequence|serving|limits)/.test(key),
+  );
   redis.disconnect();
   expect(keys).toHaveLength(1);
 });

@@ -24,8 +24,8 @@ async function readRedisUsage(port: number): Promise<{ read: number; keys: strin
   client.disconnect();
   const count = (command: string): number =>
     Number(new RegExp(`^cmdstat_${command}:calls=(\\d+)`, 'm').exec(stats)?.[1] ?? 0);
-  // Each heartbeat has one GET and one SET.
-  return { read: count('get') - count('set'), keys };
+  // Only counters are read with EVALSHA. Each heartbeat has one GET and one SET.
+  return { read: count('evalsha') === 0 ? 0 : count('get') - count('set'), keys };
 }
 
 test('reads counters from Redis if there is enough time', async () => {

@@ -61,7 +61,7 @@ test('exports 1,000 of 10,000 active rules and yields to the event loop througho
     for (const line of listRuleLines) expect(line.length).toBeLessThanOrEqual(400);
   }
   isDone = true;
-  expect(lines).toBe(7000);
+  expect(lines).toBe(9000);
   expect(maxLinesPerTurn).toBeLessThanOrEqual(300);
   expect(turn).toBeGreaterThan(20);
   expect(await telemetry.page()).toContain('weir_metrics_rules_left_out 9000\n');

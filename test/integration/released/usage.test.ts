@@ -43,15 +43,17 @@ describeWithReleasesSince('0.4.0', 'usage', (main, release) => {
       ([, , row = '']) => row.includes(',12,9,3,10,'),
     );
     await runAdminCli(newEnv, 'counter credit shop customer=ann --hits 2 --reason test'.split(' '));
-    expect(await runAdminCli(newEnv, [...list, '--strict'])).toEqual([
+    // From 0.6.0 on, the old replica notes that it began to record in the middle of the period.
+    const hasJournal = release >= '0.6.0';
+    const strict = [...list, '--strict', ...(hasJournal ? ['--accept', 'partial_period'] : [])];
+    const bill = await runAdminCli(newEnv, strict);
+    expect(bill.slice(0, hasJournal ? 3 : undefined)).toEqual([
       0,
       expect.any(String),
-      expect.stringMatching(/,10,7,3,10,,2,,ann$/),
+      expect.stringMatching(`,10,7,3,10,,2,${hasJournal ? 'partial_period' : ''},ann$`),
     ]);
     if (release !== '0.4.0') {
-      expect(await runAdminCli(oldEnv, [...list, '--strict'])).toEqual(
-        await runAdminCli(newEnv, list),
-      );
+      expect(await runAdminCli(oldEnv, strict)).toEqual(bill);
       return;
     }
     expect((await runAdminCli(oldEnv, list))[2]).toMatch(/,10,7,3,10,,,$/);

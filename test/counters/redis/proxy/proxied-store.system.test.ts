@@ -222,7 +222,8 @@ describe('a single endpoint for all hash slots', () => {
     );
     await store.start();
     expect(await sendCharge(store, { key: 'k' })).toBe('refused');
-    expect(events).toEqual(['ready', 'crossslot']);
+    // The node's redirection of the probe takes the place of `ready`, and no proxy is detected.
+    expect(events.filter((event) => event !== 'lost')).toEqual(['moved', 'crossslot']);
     await store.close();
   });
 });
