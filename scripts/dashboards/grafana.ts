@@ -30,8 +30,11 @@ interface VariableQuery {
 }
 
 const VARIABLES: Record<Variable, VariableQuery> = {
-  // Lists only the scrape jobs that run Weir.
-  job: { label: 'Service', query: 'label_values(weir_build_info, job)' },
+  // Lists only the scrape jobs that run Weir. If Weir has never been scraped, only its alerts name the job.
+  job: {
+    label: 'Service',
+    query: 'label_values({__name__=~"weir_build_info|ALERTS",alertname=~"|Weir.*"}, job)',
+  },
   domain: {
     label: 'Domain',
     query: 'label_values(weir_rules_loaded{job=~"$job"}, domain)',
@@ -44,8 +47,15 @@ const VARIABLES: Record<Variable, VariableQuery> = {
   },
 };
 
+interface Annotation {
+  readonly name: string;
+  readonly color: string;
+  readonly title: string;
+  readonly expr: string;
+}
+
 /** Annotations on every chart, to correlate an incident with a change. */
-const ANNOTATIONS = [
+const ANNOTATIONS: readonly Annotation[] = [
   {
     name: 'Limits changed',
     color: 'blue',
@@ -65,7 +75,7 @@ const ANNOTATIONS = [
     title: '{{instance}} started with version {{version}}',
     expr: 'weir_build_info{job=~"$job"} unless last_over_time(weir_build_info{job=~"$job"}[$__rate_interval] offset $__rate_interval)',
   },
-] as const;
+];
 
 export function renderDashboard(dashboard: Dashboard): string {
   const { uid, title, variables, rows } = dashboard;

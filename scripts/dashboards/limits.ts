@@ -1,12 +1,13 @@
 /** The dashboard for limit utilization, rejections and configuration status. */
-import { type Dashboard, lowIsGood, neutral, type Row } from './panel.ts';
+import { addLimitName } from './names.ts';
+import { type Dashboard, lowIsGood, neutral, type Query, type Row } from './panel.ts';
 
 const JOB = 'job=~"$job"';
 const DOMAIN_SELECTOR = `${JOB},domain=~"$domain"`;
 /** Per-minute limits reject in bursts, so a shorter range would draw a sawtooth. */
 const SMOOTHING_RANGE = '[5m]';
 const LIMIT_LABELS = 'domain, rule, limit';
-const LIMIT_LEGEND = '{{domain}} {{rule}} {{limit}}';
+const LIMIT_LEGEND = '{{domain}} {{name}} {{limit}}';
 
 const buildHitsExpr = (extraSelector = ''): string =>
   `sum by (${LIMIT_LABELS}) (rate(weir_rule_hits_total{${DOMAIN_SELECTOR}${extraSelector}}${SMOOTHING_RANGE}))`;
@@ -16,6 +17,14 @@ const buildRejectionsExpr = (outcome: 'rejected' | 'shadowed'): string =>
 const buildClientsExpr = (outcomes: string): string =>
   `max by (${LIMIT_LABELS}) (weir_rule_rejected_clients{${DOMAIN_SELECTOR},outcome=~"${outcomes}"})`;
 const PEAK_UTILIZATION = `max by (${LIMIT_LABELS}) (weir_rule_fullest_ratio{${DOMAIN_SELECTOR}})`;
+/** An edit changes the label `limit`, and the rates of the former series last for the smoothing range. */
+const selectActive = (expr: string): string =>
+  `${expr} and on (${LIMIT_LABELS}) weir_rule_limit{${DOMAIN_SELECTOR}}`;
+const IN_SHADOW_MODE = ` and on (${LIMIT_LABELS}) weir_rule_limit{${DOMAIN_SELECTOR},mode="shadow"}`;
+const buildLimitQuery = (expr: string, filter = ''): Query => ({
+  expr: addLimitName(expr) + filter,
+  legend: LIMIT_LEGEND,
+});
 /** 80% is the default NEAR_LIMIT_RATIO. Above 100%, requests are rejected. */
 const utilizationThresholds = lowIsGood(0.8, 1, 'rule-exhausted');
 
@@ -32,13 +41,20 @@ const UTILIZATION: Row = {
       height: 9,
       unit: 'none',
       thresholds: utilizationThresholds,
-      labels: ['domain', 'rule', 'limit', 'mode', 'unit'],
       columns: [
+        { name: 'Domain', label: 'domain' },
+        { name: 'Rule', label: 'rule', isHidden: true },
+        { name: 'Limit', label: 'name' },
+        { name: 'Configured', label: 'limit' },
+        { name: 'Mode', label: 'mode' },
         {
           name: 'In effect',
-          expr: `max by (${LIMIT_LABELS}, mode, unit) (weir_rule_limit{${DOMAIN_SELECTOR}})`,
+          expr: addLimitName(
+            `max by (${LIMIT_LABELS}, mode, unit) (weir_rule_limit{${DOMAIN_SELECTOR}})`,
+          ),
           unit: 'none',
         },
+        { name: 'Per', label: 'unit' },
         {
           name: 'Utilization',
           expr: PEAK_UTILIZATION,
@@ -46,10 +62,10 @@ const UTILIZATION: Row = {
           decimals: 0,
           thresholds: utilizationThresholds,
         },
-        { name: 'Hits/s', expr: buildHitsExpr(), unit: 'none', decimals: 2 },
+        { name: 'Hits/s', expr: selectActive(buildHitsExpr()), unit: 'none', decimals: 2 },
         {
           name: 'Rejected/s',
-          expr: buildRejectionsExpr('rejected'),
+          expr: selectActive(buildRejectionsExpr('rejected')),
           unit: 'none',
           decimals: 2,
         },
@@ -65,7 +81,7 @@ const UTILIZATION: Row = {
       unit: 'percentunit',
       min: 0,
       thresholds: utilizationThresholds,
-      queries: [{ expr: `topk(10, ${PEAK_UTILIZATION}) > 0`, legend: LIMIT_LEGEND }],
+      queries: [buildLimitQuery(`topk(10, ${PEAK_UTILIZATION})`, ' > 0')],
     },
     {
       kind: 'timeseries',
@@ -78,7 +94,7 @@ const UTILIZATION: Row = {
       min: 0,
       thresholds: neutral('much-turned-away'),
       isStacked: true,
-      queries: [{ expr: `topk(10, ${buildRejectionsExpr('rejected')}) > 0`, legend: LIMIT_LEGEND }],
+      queries: [buildLimitQuery(`topk(10, ${buildRejectionsExpr('rejected')})`, ' > 0')],
     },
   ],
 };
@@ -96,7 +112,7 @@ const CLIENTS: Row = {
       unit: 'none',
       min: 0,
       thresholds: neutral('wrong-limit'),
-      queries: [{ expr: `topk(10, ${buildClientsExpr('rejected')})`, legend: LIMIT_LEGEND }],
+      queries: [buildLimitQuery(`topk(10, ${buildClientsExpr('rejected')})`)],
     },
     {
       kind: 'timeseries',
@@ -107,7 +123,7 @@ const CLIENTS: Row = {
       unit: 'none',
       min: 0,
       thresholds: neutral('lockouts'),
-      queries: [{ expr: `topk(10, ${buildClientsExpr('locked_out')})`, legend: LIMIT_LEGEND }],
+      queries: [buildLimitQuery(`topk(10, ${buildClientsExpr('locked_out')})`)],
     },
     {
       kind: 'timeseries',
@@ -118,7 +134,7 @@ const CLIENTS: Row = {
       unit: 'none',
       min: 0,
       thresholds: neutral('enforce-a-shadow-limit'),
-      queries: [{ expr: `topk(10, ${buildClientsExpr('shadowed')})`, legend: LIMIT_LEGEND }],
+      queries: [buildLimitQuery(`topk(10, ${buildClientsExpr('shadowed')})`)],
     },
   ],
 };
@@ -137,12 +153,10 @@ const REJECTIONS: Row = {
       min: 0,
       thresholds: neutral(),
       queries: [
-        {
-          expr:
-            `${buildHitsExpr(',outcome="shadowed"')} / (${buildHitsExpr()} > 0) ` +
-            `and on (${LIMIT_LABELS}) weir_rule_limit{${DOMAIN_SELECTOR},mode="shadow"}`,
-          legend: LIMIT_LEGEND,
-        },
+        buildLimitQuery(
+          `${buildHitsExpr(',outcome="shadowed"')} / (${buildHitsExpr()} > 0)`,
+          IN_SHADOW_MODE,
+        ),
       ],
     },
     {
@@ -154,12 +168,7 @@ const REJECTIONS: Row = {
       unit: 'reqps',
       min: 0,
       thresholds: neutral(),
-      queries: [
-        {
-          expr: `${buildRejectionsExpr('shadowed')} > 0 and on (${LIMIT_LABELS}) weir_rule_limit{${DOMAIN_SELECTOR},mode="shadow"}`,
-          legend: LIMIT_LEGEND,
-        },
-      ],
+      queries: [buildLimitQuery(buildRejectionsExpr('shadowed'), ` > 0${IN_SHADOW_MODE}`)],
     },
     {
       kind: 'timeseries',
@@ -213,7 +222,7 @@ const CONFIGURATION: Row = {
       height: 4,
       unit: 'ops',
       thresholds: lowIsGood(0.1, 1, 'unknown-domain'),
-      expr: `sum(rate(weir_unmatched_descriptors_total{${JOB},cause="domain"}${SMOOTHING_RANGE})) or vector(0)`,
+      expr: `sum(rate(weir_unmatched_descriptors_total{${JOB},cause="domain"}${SMOOTHING_RANGE})) or 0 * (sum(rate(weir_answers_total{${JOB}}${SMOOTHING_RANGE})) > 0)`,
     },
     {
       kind: 'stat',

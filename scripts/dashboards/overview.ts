@@ -1,5 +1,7 @@
 /** The on-call dashboard. Rows follow the order of triage: problems, symptoms, Envoy's view, causes, error budget. */
+import { RULE_SETS } from './names.ts';
 import { type Dashboard, highIsGood, lowIsGood, neutral, type Row } from './panel.ts';
+import { STATUS_PANELS } from './status.ts';
 
 const JOB = 'job=~"$job"';
 const RATE_INTERVAL = '[$__rate_interval]';
@@ -14,6 +16,8 @@ const ENVOY_LATENCY_BUCKETS =
   `rate(envoy_cluster_upstream_rq_time_bucket{envoy_cluster_name=~${WEIR_CLUSTER_REGEX}}${RATE_INTERVAL}) or ` +
   `label_replace(rate(envoy_cluster_upstream_rq_time_bucket{cluster_name=~${WEIR_CLUSTER_REGEX}}${RATE_INTERVAL}), ` +
   '"envoy_cluster_name", "$1", "cluster_name", "(.*)")';
+
+const TILE = { width: 4, height: 3 } as const;
 
 const RESPONSES = [
   { answer: 'ok', legend: 'allowed', color: 'green' },
@@ -44,64 +48,6 @@ function buildEnvoyRateExpr(outcomes: string): string {
   const series = `label_replace({__name__=~"envoy_cluster_(.+_)?ratelimit_(${outcomes})"}, "stat", "$1", "__name__", "(.+)")`;
   return `(sum(rate(${series}[$__rate_interval:15s])) or vector(0))`;
 }
-
-/** Shows the row "None" while `proof` has data, so that "No data" never means that all is well. */
-function addNoneRow(expr: string, label: string, proof: string): string {
-  return `${expr} or on () label_replace(0 * count(${proof}), "${label}", "None", "", "")`;
-}
-
-const PROBLEMS: Row = {
-  title: 'What is wrong',
-  panels: [
-    {
-      kind: 'table',
-      title: 'Problems',
-      question:
-        'What do the replicas report? Run weir status for the details. Some problems stay listed for several minutes after the fix.',
-      width: 14,
-      height: 6,
-      unit: 'none',
-      thresholds: neutral('problems'),
-      labels: ['summary', 'domain', 'severity', 'runbook'],
-      labelWidths: { summary: 380, domain: 120, severity: 90 },
-      columns: [
-        {
-          name: 'Replicas',
-          expr: addNoneRow(
-            `count by (summary, domain, severity, runbook) (weir_problem{${JOB}})`,
-            'summary',
-            `weir_answers_late_total{${JOB}}`,
-          ),
-          unit: 'none',
-          thresholds: lowIsGood(1, 1, 'problems'),
-        },
-      ],
-    },
-    {
-      kind: 'table',
-      title: 'Firing alerts',
-      question: 'Which alerts are firing? Search the runbooks for the name.',
-      width: 10,
-      height: 6,
-      unit: 'none',
-      thresholds: neutral(''),
-      labels: ['alertname', 'severity', 'domain'],
-      labelWidths: { alertname: 220, severity: 90 },
-      columns: [
-        {
-          name: 'Alerts',
-          expr: addNoneRow(
-            `count by (alertname, severity, domain) (ALERTS{${JOB},service="weir",alertstate="firing"})`,
-            'alertname',
-            'weir_slo:objective:ratio',
-          ),
-          unit: 'none',
-          thresholds: lowIsGood(1, 1, ''),
-        },
-      ],
-    },
-  ],
-};
 
 const DOMAINS: Row = {
   title: 'Domains',
@@ -162,13 +108,13 @@ const DOMAINS: Row = {
 const HEALTH: Row = {
   title: 'Service health',
   panels: [
+    ...STATUS_PANELS,
     {
       kind: 'stat',
       title: 'Requests',
       question:
         'How many rate limit requests does Weir receive? If there is no data, check the Prometheus targets, and that the data source has the same scrape interval as Prometheus.',
-      width: 4,
-      height: 4,
+      ...TILE,
       unit: 'reqps',
       thresholds: neutral(),
       expr: `sum(rate(weir_answers_total{${JOB}}${RATE_INTERVAL}))`,
@@ -177,8 +123,7 @@ const HEALTH: Row = {
       kind: 'stat',
       title: 'Availability',
       question: 'What percentage of valid requests gets a decision instead of an error?',
-      width: 4,
-      height: 4,
+      ...TILE,
       unit: 'percentunit',
       decimals: 2,
       thresholds: highIsGood(0.999, 0.99, 'answers-fail'),
@@ -188,8 +133,7 @@ const HEALTH: Row = {
       kind: 'stat',
       title: 'Within deadline',
       question: 'What percentage of responses meets the timeout that the caller sent?',
-      width: 4,
-      height: 4,
+      ...TILE,
       unit: 'percentunit',
       decimals: 2,
       thresholds: highIsGood(0.999, 0.99, 'answers-slow'),
@@ -201,8 +145,7 @@ const HEALTH: Row = {
       kind: 'stat',
       title: 'Exact decisions',
       question: 'What percentage of decisions uses the shared counters instead of a failure mode?',
-      width: 4,
-      height: 4,
+      ...TILE,
       unit: 'percentunit',
       decimals: 2,
       thresholds: highIsGood(0.995, 0.95, 'answers-degraded'),
@@ -213,11 +156,17 @@ const HEALTH: Row = {
       title: 'Rejected',
       question:
         'What percentage of calls results in a 429? Costs charged after the response never count as rejections.',
-      width: 4,
-      height: 4,
+      ...TILE,
       unit: 'percentunit',
       decimals: 1,
-      thresholds: neutral('much-turned-away'),
+      // Rejections are what Weir is for, so they never turn this panel red. 10% is the floor of WeirRefusesMuchMore.
+      thresholds: {
+        steps: [
+          { from: null, color: 'blue' },
+          { from: 0.1, color: 'orange' },
+        ],
+        runbook: 'much-turned-away',
+      },
       expr:
         `(sum(rate(weir_answers_total{${JOB},answer="over_limit"}${SMOOTHING_RANGE})) - ` +
         `(sum(rate(weir_payments_over_limit_total{${JOB}}${SMOOTHING_RANGE})) or vector(0))) / ` +
@@ -227,13 +176,18 @@ const HEALTH: Row = {
       kind: 'bargauge',
       title: 'Replicas by version',
       question: 'Which versions are running?',
-      width: 4,
-      height: 4,
+      ...TILE,
       unit: 'none',
       min: 0,
       thresholds: neutral(),
       query: { expr: `count by (version) (weir_build_info{${JOB}})`, legend: '{{version}}' },
     },
+  ],
+};
+
+const TRAFFIC: Row = {
+  title: 'Traffic',
+  panels: [
     {
       kind: 'timeseries',
       title: 'Responses',
@@ -368,7 +322,7 @@ const CAUSES: Row = {
       title: 'Circuit breakers',
       question: 'Which Redis servers have an open circuit breaker, and since when?',
       width: 10,
-      height: 8,
+      height: 6,
       unit: 'none',
       thresholds: highIsGood(1, 1, 'redis'),
       zeroLabel: 'open',
@@ -383,31 +337,36 @@ const CAUSES: Row = {
       title: 'Replicas',
       question: 'Does any replica differ from the others?',
       width: 14,
-      height: 8,
+      height: 6,
       unit: 'none',
       thresholds: neutral('rules-differ'),
-      labels: ['instance', 'version'],
-      labelWidths: { instance: 150, version: 80 },
       columns: [
+        {
+          name: 'State',
+          width: 85,
+          expr: `max by (instance) (up{${JOB}})`,
+          unit: 'none',
+          states: [
+            { value: 0, text: 'Down', color: 'red' },
+            { value: 1, text: 'Up', color: 'green' },
+          ],
+        },
+        { name: 'Replica', label: 'instance' },
+        { name: 'Version', label: 'version', width: 90 },
+        { name: 'Rule set', label: 'rule_set', width: 140 },
         {
           name: 'Build',
           expr: `max by (instance, version) (weir_build_info{${JOB}})`,
           unit: 'none',
           isHidden: true,
         },
-        {
-          name: 'Up',
-          expr: `max by (instance) (up{${JOB}})`,
-          unit: 'none',
-          thresholds: highIsGood(1, 1, 'gone'),
-        },
+        { name: 'Rules', expr: RULE_SETS, unit: 'none', isHidden: true },
         {
           name: 'Requests/s',
           expr: `sum by (instance) (rate(weir_answers_total{${JOB}}${RATE_INTERVAL}))`,
           unit: 'none',
           decimals: 1,
         },
-        { name: 'Rule set', expr: `max by (instance) (weir_rule_set_hash{${JOB}})`, unit: 'hex' },
         {
           name: 'Memory',
           expr: `max by (instance) (process_resident_memory_bytes{${JOB}})`,
@@ -465,5 +424,5 @@ export const OVERVIEW: Dashboard = {
   uid: 'weir-overview',
   title: 'Weir / Overview',
   variables: ['job'],
-  rows: [PROBLEMS, HEALTH, DOMAINS, SEEN_BY_ENVOY, CAUSES, SLOS],
+  rows: [HEALTH, TRAFFIC, DOMAINS, SEEN_BY_ENVOY, CAUSES, SLOS],
 };

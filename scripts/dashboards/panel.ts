@@ -4,7 +4,7 @@
 export const RUNBOOKS = 'https://weir.example/docs/runbooks.md';
 
 /** Grafana unit IDs. */
-export type Unit = 'none' | 'reqps' | 'ops' | 'percentunit' | 's' | 'ms' | 'bytes' | 'hex';
+export type Unit = 'none' | 'reqps' | 'ops' | 'percentunit' | 's' | 'ms' | 'bytes';
 
 type Color = 'green' | 'orange' | 'red' | 'blue' | 'yellow' | 'purple';
 
@@ -64,6 +64,13 @@ export function oneIsGood(runbook: string): Thresholds {
   };
 }
 
+/** A value that is shown as a word on a colored background. */
+export interface State {
+  readonly value: number;
+  readonly text: string;
+  readonly color: Color;
+}
+
 export interface Query {
   readonly expr: string;
   /** The series name, with labels as `{{label}}`. */
@@ -91,6 +98,9 @@ interface BasePanel {
 export interface StatPanel extends BasePanel {
   readonly kind: 'stat';
   readonly expr: string;
+  readonly states?: readonly State[];
+  /** Shows the value larger than all others. */
+  readonly isHeadline?: true;
 }
 
 export interface BarGaugePanel extends BasePanel {
@@ -113,25 +123,34 @@ export interface StateTimelinePanel extends BasePanel {
   readonly oneLabel: string;
 }
 
-export interface Column {
+interface BaseColumn {
+  /** The heading. */
   readonly name: string;
-  readonly expr: string;
-  readonly unit: Unit;
-  readonly decimals?: number;
-  /** Colors the cells. */
-  readonly thresholds?: Thresholds;
-  /** Hides the column's values. The labels that its query returns still appear in the table. */
+  /** In pixels. The columns without a width share the rest. */
+  readonly width?: number;
+  /** Hides a label that only joins the queries, or the value of a query that only provides labels. */
   readonly isHidden?: true;
 }
 
-/** Query results with equal labels are merged into one row. */
+export interface LabelColumn extends BaseColumn {
+  readonly label: string;
+  /** Lets users open a long text and copy it. */
+  readonly isInspectable?: true;
+}
+
+export interface ValueColumn extends BaseColumn {
+  readonly expr: string;
+  readonly unit: Unit;
+  readonly decimals?: number;
+  /** Colors the text. */
+  readonly thresholds?: Thresholds;
+  readonly states?: readonly State[];
+}
+
+/** Query results with equal labels are merged into one row. Every label needs a column. */
 export interface TablePanel extends BasePanel {
   readonly kind: 'table';
-  /** Labels in the order of their columns. */
-  readonly labels: readonly string[];
-  /** Widths in pixels, by label. The other columns share the rest. */
-  readonly labelWidths?: Readonly<Record<string, number>>;
-  readonly columns: readonly Column[];
+  readonly columns: readonly (LabelColumn | ValueColumn)[];
   /** The name of the column to sort by, in descending order. */
   readonly sortedBy?: string;
 }

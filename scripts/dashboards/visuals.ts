@@ -18,15 +18,17 @@ import { PanelBuilder as TableBuilder } from '@grafana/grafana-foundation-sdk/ta
 import { PanelBuilder as TimeSeriesBuilder } from '@grafana/grafana-foundation-sdk/timeseries';
 import type {
   BarGaugePanel,
-  Column,
+  LabelColumn,
   Panel,
   Query,
+  State,
   StateTimelinePanel,
   StatPanel,
   Step,
   TablePanel,
   Thresholds,
   TimeSeriesPanel,
+  ValueColumn,
 } from './panel.ts';
 import { RUNBOOKS } from './panel.ts';
 
@@ -72,6 +74,12 @@ const THRESHOLD_HEADROOM = 1.1;
 /** Without a maximum, Grafana extends the axis of an all-zero series to 10000%. */
 const PERCENT_SOFT_MAX = 0.01;
 
+/** In pixels. Grafana would fit each value to its panel, which makes the shortest number the largest. */
+const HEADLINE_SIZE = 48;
+const VALUE_SIZE = 22;
+
+const buildTextSize = (pixels: number) =>
+  new common.VizTextDisplayOptionsBuilder().valueSize(pixels);
 const toThresholdStep = ({ from, color }: Step) => ({ value: from, color });
 const reduceToLast = () => new common.ReduceDataOptionsBuilder().calcs(['last']);
 const colorByThresholds = () => new FieldColorBuilder().mode(FieldColorModeId.Thresholds);
@@ -83,13 +91,19 @@ const buildRangeQuery = ({ expr, legend }: Query, index = 0): DataqueryBuilder =
 const buildInstantQuery = ({ expr, legend }: Query): DataqueryBuilder =>
   new DataqueryBuilder().refId('A').expr(expr).legendFormat(legend).instant();
 
-function buildStat({ expr }: StatPanel): StatBuilder {
+function mapStates(states: readonly State[]): ValueMapping {
+  const entries = states.map(({ value, text, color }, index) => [value, { text, color, index }]);
+  return { type: MappingType.ValueToText, options: Object.fromEntries(entries) };
+}
+
+function buildStat({ expr, states, isHeadline }: StatPanel): StatBuilder {
   return new StatBuilder()
+    .text(buildTextSize(isHeadline ? HEADLINE_SIZE : VALUE_SIZE))
     .graphMode(common.BigValueGraphMode.None)
     .colorMode(common.BigValueColorMode.Value)
     .reduceOptions(reduceToLast())
     .colorScheme(colorByThresholds())
-    .mappings([NO_VALUE_MAPPING])
+    .mappings([NO_VALUE_MAPPING, ...(states === undefined ? [] : [mapStates(states)])])
     .withTarget(buildInstantQuery({ expr, legend: '' }));
 }
 
@@ -100,6 +114,7 @@ function buildBarGauge({ query }: BarGaugePanel): BarGaugeBuilder {
     (_, label) => `\${__field.labels.${label}}`,
   );
   return new BarGaugeBuilder()
+    .text(buildTextSize(VALUE_SIZE))
     .displayMode(common.BarGaugeDisplayMode.Basic)
     .orientation(common.VizOrientation.Horizontal)
     .reduceOptions(reduceToLast())
@@ -167,67 +182,80 @@ function buildStateTimeline({
   zeroLabel,
   oneLabel,
 }: StateTimelinePanel): StateTimelineBuilder {
-  const options = {
-    0: { text: zeroLabel, color: 'red', index: 0 },
-    1: { text: oneLabel, color: 'green', index: 1 },
-  };
-  // The color scheme is fixed, because coloring by thresholds would make Grafana ignore the labels in `options`.
+  const states = mapStates([
+    { value: 0, text: zeroLabel, color: 'red' },
+    { value: 1, text: oneLabel, color: 'green' },
+  ]);
+  // The color scheme is fixed, because coloring by thresholds would make Grafana ignore the labels in `states`.
   return new StateTimelineBuilder()
     .colorScheme(new FieldColorBuilder().mode(FieldColorModeId.Fixed).fixedColor('gray'))
-    .mappings([{ type: MappingType.ValueToText, options }])
+    .mappings([states])
     .withTarget(buildRangeQuery(query));
 }
 
-function buildTable({ labels, labelWidths = {}, columns, sortedBy }: TablePanel): TableBuilder {
-  // Grafana adds the query's letter only if there are several queries.
-  const getValueField = (index: number): string =>
-    columns.length === 1 ? 'Value' : `Value #${refId(index)}`;
-  const order = [...labels, ...columns.map((_, index) => getValueField(index))];
-  const hidden = [
-    'Time',
-    ...order.slice(labels.length).filter((_, index) => columns[index]?.isHidden),
-  ];
+function buildTable({ columns, sortedBy }: TablePanel): TableBuilder {
+  const queried = columns.filter((column) => 'expr' in column);
+  const fields = columns.flatMap((column) => {
+    const { name, isHidden } = column;
+    if ('label' in column) return [{ name, isHidden, field: column.label }];
+    const index = queried.indexOf(column);
+    // Grafana adds the query's letter only if it has results for several queries.
+    const names = [`Value #${refId(index)}`, ...(index === 0 ? ['Value'] : [])];
+    return names.map((field) => ({ name, isHidden, field }));
+  });
+  const hidden = ['Time', ...fields.filter(({ isHidden }) => isHidden).map(({ field }) => field)];
   const builder = new TableBuilder()
     // Merge the rows that have equal labels, then rename the columns.
     .withTransformation({ id: 'merge', options: {} })
     .withTransformation({
       id: 'organize',
       options: {
-        excludeByName: Object.fromEntries(hidden.map((name) => [name, true])),
-        indexByName: Object.fromEntries(order.map((name, index) => [name, index])),
-        renameByName: Object.fromEntries(
-          columns.map(({ name }, index) => [getValueField(index), name]),
-        ),
+        excludeByName: Object.fromEntries(hidden.map((field) => [field, true])),
+        indexByName: Object.fromEntries(fields.map(({ field }, index) => [field, index])),
+        renameByName: Object.fromEntries(fields.map(({ field, name }) => [field, name])),
       },
     });
   if (sortedBy !== undefined) {
     builder.sortBy([new common.TableSortByFieldStateBuilder().displayName(sortedBy).desc(true)]);
   }
-  for (const [index, column] of columns.entries()) {
-    const query = new DataqueryBuilder().refId(refId(index)).expr(column.expr).instant();
+  for (const [index, { expr }] of queried.entries()) {
+    const query = new DataqueryBuilder().refId(refId(index)).expr(expr).instant();
     builder.withTarget(query.format(PromQueryFormat.Table));
-    if (!column.isHidden) builder.overrideByName(column.name, buildColumnOverrides(column));
   }
-  for (const [label, value] of Object.entries(labelWidths))
-    builder.overrideByName(label, [{ id: 'custom.width', value }]);
-  if (labels.includes('runbook')) {
-    const link = { title: 'Open runbook', url: `${RUNBOOKS}#\${__value.text}`, targetBlank: true };
-    builder.overrideByName('runbook', [{ id: 'links', value: [link] }]);
+  for (const column of columns.filter(({ isHidden }) => !isHidden)) {
+    const overrides = 'label' in column ? styleLabels(column) : styleValues(column);
+    if (column.width !== undefined) overrides.push({ id: 'custom.width', value: column.width });
+    if (overrides.length > 0) builder.overrideByName(column.name, overrides);
   }
   return builder;
 }
 
-function buildColumnOverrides({
-  unit,
-  decimals,
-  thresholds,
-}: Column): { id: string; value: unknown }[] {
-  const overrides: { id: string; value: unknown }[] = [{ id: 'unit', value: unit }];
+interface FieldOverride {
+  readonly id: string;
+  readonly value: unknown;
+}
+
+function styleLabels({ label, isInspectable }: LabelColumn): FieldOverride[] {
+  if (isInspectable) return [{ id: 'custom.inspect', value: true }];
+  if (label !== 'runbook') return [];
+  const link = { title: 'Open runbook', url: `${RUNBOOKS}#\${__value.text}`, targetBlank: true };
+  return [{ id: 'links', value: [link] }];
+}
+
+function styleValues({ unit, decimals, thresholds, states }: ValueColumn): FieldOverride[] {
+  const overrides: FieldOverride[] = [{ id: 'unit', value: unit }];
   if (decimals !== undefined) overrides.push({ id: 'decimals', value: decimals });
   if (thresholds !== undefined) {
     overrides.push(
       { id: 'thresholds', value: buildThresholds(thresholds).build() },
       { id: 'custom.cellOptions', value: { type: 'color-text' } },
+    );
+  }
+  if (states !== undefined) {
+    overrides.push(
+      { id: 'mappings', value: [mapStates(states)] },
+      { id: 'custom.cellOptions', value: { type: 'color-background', mode: 'basic' } },
+      { id: 'custom.align', value: 'center' },
     );
   }
   return overrides;

@@ -37,7 +37,7 @@ const panels = DASHBOARDS.flatMap(({ title, rows }) =>
 
 /** Includes the thresholds of table columns. */
 function listThresholds(panel: Panel) {
-  const columns = panel.kind === 'table' ? panel.columns : [];
+  const columns = panel.kind === 'table' ? panel.columns.filter((column) => 'expr' in column) : [];
   return [panel, ...columns].flatMap(({ thresholds }) => thresholds ?? []);
 }
 

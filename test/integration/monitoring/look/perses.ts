@@ -4,7 +4,12 @@ interface Threshold {
   readonly color: string;
   readonly value: number | null;
 }
+interface Mapping {
+  readonly type: string;
+  readonly options: Readonly<Record<string, { readonly text: string; readonly color: string }>>;
+}
 interface FieldOptions {
+  readonly mappings?: readonly Mapping[];
   readonly unit?: string;
   readonly decimals?: number;
   readonly min?: number;
@@ -24,6 +29,10 @@ interface GrafanaPanel {
     readonly h: number;
   };
   readonly panels?: readonly GrafanaPanel[];
+  readonly options?: {
+    readonly text?: { readonly valueSize: number };
+    readonly sortBy?: readonly { readonly displayName: string }[];
+  };
   readonly targets?: readonly {
     readonly refId: string;
     readonly expr: string;
@@ -78,13 +87,20 @@ const COLORS: Readonly<Record<string, string>> = {
   purple: '#8f4bb8',
 };
 
-/** Returns undefined for a value that is shown unformatted. */
-function toFormat({ unit = 'none', decimals }: FieldOptions): object | undefined {
-  if (unit === 'hex') return undefined;
+function toFormat({ unit = 'none', decimals }: FieldOptions): object {
   return {
     unit: UNITS[unit] ?? 'decimal',
     ...(decimals === undefined ? {} : { decimalPlaces: decimals }),
   };
+}
+
+function listStates({ mappings = [] }: FieldOptions) {
+  const { options = {} } = mappings.find(({ type }) => type === 'value') ?? {};
+  return Object.entries(options).map(([value, { text, color }]) => ({
+    value: Number(value),
+    text,
+    color: COLORS[color],
+  }));
 }
 
 function toThresholds({ thresholds }: FieldOptions): object {
@@ -108,6 +124,11 @@ function toChart(panel: GrafanaPanel): readonly [string, object] {
         calculation: 'last-number',
         format,
         thresholds,
+        valueFontSize: panel.options?.text?.valueSize,
+        mappings: listStates(options).map(({ value, text, color }) => ({
+          kind: 'Value',
+          spec: { value: String(value), result: { value: text, color } },
+        })),
       },
     ];
   }
@@ -146,38 +167,77 @@ function findOverride(config: GrafanaPanel['fieldConfig'], name: string, id: str
   return own?.properties.find((property) => property.id === id)?.value;
 }
 
-function toTable({ transformations = [], targets = [], fieldConfig }: GrafanaPanel): object {
+/** Perses styles cells by their value in any column, so a column of states is shifted to values that no other has. */
+const STATE_OFFSET = 1e15;
+/** At the page width of draw.mjs. */
+const GRID_COLUMN_PIXELS = 56;
+
+function listColumns({ transformations = [], targets = [], fieldConfig }: GrafanaPanel) {
   const organized = transformations.find(({ id }) => id === 'organize')?.options ?? {};
-  const { renameByName = {}, indexByName = {}, excludeByName = {} } = organized;
-  const labels = Object.keys(indexByName).filter((name) => !name.startsWith('Value'));
-  const columns = targets.map(({ refId }, index) => {
-    const field = targets.length === 1 ? 'Value' : `Value #${refId}`;
-    const header = renameByName[field] as string;
+  const { renameByName = {}, excludeByName = {} } = organized;
+  const renames = Object.entries(renameByName).filter(([field]) => field !== 'Value');
+  return renames.map(([field, header]) => {
     const own = fieldConfig?.overrides.find(({ matcher }) => matcher.options === header);
     const options = Object.fromEntries((own?.properties ?? []).map(({ id, value }) => [id, value]));
-    const hide = excludeByName[field] === true;
-    return {
-      name: targets.length === 1 ? 'value' : `value #${index + 1}`,
-      header,
-      hide,
-      width: 120,
-      format: toFormat(options),
-    };
+    const query = targets.findIndex(({ refId }) => field === `Value #${refId}`);
+    return { field, header, query, options, hide: excludeByName[field] === true };
   });
-  // Grafana joins rows on shared labels implicitly. Perses needs them listed.
+}
+
+function listQueries(panel: GrafanaPanel): NonNullable<GrafanaPanel['targets']> {
+  const shifted = listColumns(panel).filter(({ options }) => listStates(options).length > 0);
+  return (panel.targets ?? []).map((target, index) =>
+    shifted.some(({ query }) => query === index)
+      ? { ...target, expr: `(${target.expr}) + ${STATE_OFFSET}` }
+      : target,
+  );
+}
+
+function toTable(panel: GrafanaPanel): object {
+  const { targets = [] } = panel;
+  const columns = listColumns(panel);
+  // Grafana joins rows on shared labels implicitly. Perses needs them listed, and each query's first `by` has them.
   const isInAll = (label: string): boolean =>
-    targets.every(({ expr }) => new RegExp(`by \\([^)]*\\b${label}\\b`).test(expr));
+    targets.every(({ expr }) => /by \(([^)]*)/.exec(expr)?.[1]?.split(', ').includes(label));
+  const toValueName = (query: number): string =>
+    targets.length === 1 ? 'value' : `value #${query + 1}`;
+  // Grafana divides the remaining width among the columns without one.
+  const widths = columns.filter(({ hide }) => !hide).map(({ options }) => options['custom.width']);
+  const fixed = widths.filter((width) => typeof width === 'number');
+  const remaining =
+    panel.gridPos.w * GRID_COLUMN_PIXELS - fixed.reduce((sum, width) => sum + width, 0);
   return {
     density: 'compact',
     transforms: [
       { kind: 'MergeSeries', spec: {} },
-      { kind: 'JoinByColumnValue', spec: { columns: labels.filter(isInAll) } },
+      {
+        kind: 'JoinByColumnValue',
+        spec: { columns: columns.map(({ field }) => field).filter(isInAll) },
+      },
     ],
     columnSettings: [
       { name: 'timestamp', hide: true },
-      ...labels.map((name) => ({ name, width: findOverride(fieldConfig, name, 'custom.width') })),
-      ...columns,
+      ...columns.map(({ field, header, query, options, hide }) => ({
+        name: query === -1 ? field : toValueName(query),
+        header,
+        hide,
+        width: options['custom.width'] ?? Math.floor(remaining / (widths.length - fixed.length)),
+        align: options['custom.align'],
+        format: toFormat(options),
+        ...(header === panel.options?.sortBy?.[0]?.displayName && {
+          enableSorting: true,
+          sort: 'desc',
+        }),
+      })),
     ],
+    cellSettings: columns
+      .flatMap(({ options }) => listStates(options))
+      .map(({ value, text, color }) => ({
+        condition: { kind: 'Value', spec: { value: String(value + STATE_OFFSET) } },
+        text,
+        textColor: '#ffffff',
+        backgroundColor: color,
+      })),
   };
 }
 
@@ -188,7 +248,7 @@ function toPanel(panel: GrafanaPanel): object {
     spec: {
       display: { name: panel.title },
       plugin: { kind, spec },
-      queries: (panel.targets ?? []).map(({ expr, legendFormat }) => ({
+      queries: listQueries(panel).map(({ expr, legendFormat }) => ({
         kind: 'TimeSeriesQuery',
         spec: {
           plugin: {
@@ -216,17 +276,6 @@ function groupByRow(
 
 const toPanelRef = ({ id }: GrafanaPanel): string => `panel${id}`;
 
-/**
- * Perses clips a legend after one line unless the chart is at least 300 px high, which takes 10 grid rows. This factor
- * stretches the dashboards' 8-row charts to that height.
- */
-const ROW_SCALE = 1.25;
-
-function scaleRows(top: number, height: number): { y: number; height: number } {
-  const y = Math.round(top * ROW_SCALE);
-  return { y, height: Math.round((top + height) * ROW_SCALE) - y };
-}
-
 /** Expands all rows. `duration` is the time range, such as `15m`. */
 export function toPerses(board: GrafanaDashboard, duration: string): object {
   const rows = groupByRow(board.panels);
@@ -246,7 +295,8 @@ export function toPerses(board: GrafanaDashboard, duration: string): object {
           items: own.map((panel) => ({
             x: panel.gridPos.x,
             width: panel.gridPos.w,
-            ...scaleRows(panel.gridPos.y - row.gridPos.y - 1, panel.gridPos.h),
+            y: panel.gridPos.y - row.gridPos.y - 1,
+            height: panel.gridPos.h,
             content: { $ref: `#/spec/panels/${toPanelRef(panel)}` },
           })),
         },

@@ -1,0 +1,134 @@
+/** Evaluates the panels that give verdicts or names with promtool, including cases in which data is missing. */
+import { spawnSync } from 'node:child_process';
+import { dirname, join } from 'node:path';
+import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../config/support.ts';
+import {
+  listAnnotationAndVariableQueries,
+  listPanelQueries,
+} from '../integration/monitoring/queries.ts';
+import { describeWithPrometheus } from '../support/parts.ts';
+
+/** Values by series, in promtool's notation. A number is constant. */
+type Series = Readonly<Record<string, number | string>>;
+/** The expected values by label set. */
+type Rows = Readonly<Record<string, number>>;
+
+const A = 'job="weir",instance="a"';
+const B = 'job="weir",instance="b"';
+const SITE = 'domain="shop",rule="site_all"';
+const FIRING = 'job="weir",service="weir",alertstate="firing"';
+const ONE_PER_SECOND = '0+60x10';
+
+const RULES: Series = { 'weir_slo:objective:ratio{slo="answers"}': 0.999 };
+const TRAFFIC: Series = { [`weir_answers_total{${A},answer="ok"}`]: ONE_PER_SECOND };
+const OLD_REPLICA: Series = {
+  [`weir_build_info{${A}}`]: 1,
+  [`weir_answers_late_total{${A}}`]: 0,
+  [`weir_rule_set_hash{${A}}`]: 255,
+  [`weir_rule_rejections_total{${A},${SITE},limit="1/hour",outcome="rejected"}`]: ONE_PER_SECOND,
+};
+const REPLICA: Series = {
+  ...OLD_REPLICA,
+  [`weir_rule_set_info{${A},rule_set="0000000000ff"}`]: 1,
+  [`weir_rule_info{${A},${SITE},limit="1/hour",name="site=all"}`]: 1,
+};
+const HEALTHY: Series = { ...RULES, ...REPLICA, ...TRAFFIC };
+
+const CASES: readonly (readonly [name: string, Series, Readonly<Record<string, Rows>>])[] = [
+  [
+    'Weir was never scraped',
+    { ...RULES, [`ALERTS{${FIRING},alertname="WeirGone",severity="page"}`]: 1 },
+    {
+      $job: { 'job="weir"': 1 },
+      Status: { '': 2 },
+      'Firing alerts': { 'alertname="WeirGone"': 2 },
+      Problems: {},
+      'Unknown domains': {},
+    },
+  ],
+  [
+    'the selected job has no series',
+    { ...RULES, 'ALERTS{job="shop",alertname="ShopDown"}': 1 },
+    { $job: {}, Status: {}, 'Firing alerts': {} },
+  ],
+  [
+    'the alert rules are not loaded',
+    { ...REPLICA, ...TRAFFIC },
+    { Status: { '': -2 }, 'Firing alerts': {} },
+  ],
+  ['there is no traffic', { ...RULES, ...REPLICA }, { Status: { '': 0 } }],
+  [
+    'all is well',
+    HEALTHY,
+    {
+      Status: { '': -1 },
+      Problems: { 'summary="None"': -1 },
+      'Firing alerts': { 'alertname="None"': -1 },
+      'Rejections by limit': { [`${SITE},limit="1/hour",name="site=all"`]: 1 },
+    },
+  ],
+  [
+    'problems have different severities',
+    {
+      ...HEALTHY,
+      [`weir_problem{${A},severity="critical",summary="Rejections"}`]: 1,
+      [`weir_problem{${A},severity="warning",summary="Lockouts"}`]: 1,
+    },
+    {
+      Status: { '': 2 },
+      Problems: { 'summary="Rejections"': 2, 'summary="Lockouts"': 1 },
+    },
+  ],
+  [
+    'all replicas are of 0.6.0',
+    { ...RULES, ...OLD_REPLICA, ...TRAFFIC },
+    {
+      'Rejections by limit': { [`${SITE},limit="1/hour",name="site_all"`]: 1 },
+      'Replicas#2': { 'instance="a",rule_set="255"': 1 },
+    },
+  ],
+  [
+    'one replica is of 0.6.0',
+    { ...HEALTHY, [`weir_rule_set_hash{${B}}`]: 255 },
+    {
+      'Replicas#2': {
+        'instance="a",rule_set="0000000000ff"': 1,
+        'instance="b",rule_set="0000000000ff"': 1,
+      },
+    },
+  ],
+];
+
+/** `subject` is a variable, or a panel's title with the index of its query, as in `Replicas#2`. */
+function findExpression(subject: string): string {
+  const [title, index = 0] = subject.split('#');
+  const queries = [...listPanelQueries('2m'), ...listAnnotationAndVariableQueries('2m')];
+  const query = queries.filter(({ source }) => source.endsWith(`, ${title}`))[Number(index)];
+  return String(query?.expression).replace(/^label_values\((.*), (\w+)\)$/, 'group by ($2) ($1)');
+}
+
+describeWithPrometheus('with promtool', (prometheus) => {
+  test.each(CASES)('%s', (_, series, panels) => {
+    const input = Object.entries(series).map(([name, values]) => ({
+      series: name,
+      values: typeof values === 'number' ? `${values}x10` : values,
+    }));
+    const expectations = Object.entries(panels).map(([subject, rows]) => ({
+      expr: findExpression(subject),
+      eval_time: '10m',
+      exp_samples: Object.entries(rows).map(([labels, value]) => ({
+        labels: `{${labels}}`,
+        value,
+      })),
+    }));
+    const tests = [{ interval: '1m', input_series: input, promql_expr_test: expectations }];
+    const folder = createLimitsDirectory({ 'test.yml': JSON.stringify({ tests }) });
+    const { status, stdout, stderr } = spawnSync(
+      join(dirname(prometheus), 'promtool'),
+      ['test', 'rules', join(folder, 'test.yml')],
+      { encoding: 'utf8' },
+    );
+    expect(status, stdout + stderr).toBe(0);
+  });
+});
