@@ -17,6 +17,7 @@ import {
   validateAddress,
 } from '../admin-client.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
+import { findDescriptorByValue } from '../descriptor-by-value.ts';
 import { CommandError, ExitCode, NoResponseError } from '../errors.ts';
 import {
   ADMIN_OPTIONS,
@@ -61,7 +62,8 @@ export const explainCommand = defineCommand({
   summary: "Show a descriptor's recent rejections, and the rule, limit and counter that it matches",
   details:
     'With --config, the command reads limits files. Otherwise it uses the active rules of a running replica, and also ' +
-    'shows the current count. Only the admin port reports recent rejections. Nothing is charged.',
+    'shows the current count. Only the admin port reports recent rejections, and finds the descriptor of a bare value, ' +
+    'such as an IP address. Nothing is charged.',
   arguments: { domain: DOMAIN, descriptor: DESCRIPTOR },
   options: OPTIONS,
   exitCodes: {
@@ -122,6 +124,10 @@ async function explainViaAdminPort(query: Query, context: Context): Promise<Exit
     entries: [...requireDescriptor(query.descriptor).entries],
   };
   const response = await (await connectAdmin(query, context)).getCounters({ target });
+  if (response.counters.length === 0 && !query.descriptor.includes('=')) {
+    const descriptor = await findDescriptorByValue(query, context);
+    if (descriptor !== null) return explainViaAdminPort({ ...query, descriptor }, context);
+  }
   const rejections = await fetchRecentRejections(query, context);
   if (query.json) printJson({ ...getReceivedJson(response), ...rejections.json }, context.output);
   else printLines([...rejections.lines, ...response.explanation], context.output);

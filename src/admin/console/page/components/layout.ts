@@ -88,7 +88,7 @@ export function renderMeter(fraction: number): JSX.Element {
   return el(
     'span.meter',
     el('span.track', bar),
-    el('span', `${formatNumber(Math.floor(100 * Math.min(1, fraction)))}%`),
+    el('span', `${formatNumber(Math.floor(100 * fraction))}%`),
   );
 }
 
