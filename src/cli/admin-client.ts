@@ -219,3 +219,14 @@ export function formatTarget({
 } = {}): string {
   return shortenNames([domain, formatDescriptor(entries), rule].filter(Boolean).join(' '));
 }
+
+interface ReportedLimit {
+  readonly displayName: string;
+  readonly name?: string;
+  readonly target?: { readonly rule: string } | undefined;
+}
+
+/** Returns the name to print for a limit in an API response. Replicas before 0.7.0 send no display name. */
+export function getLimitName({ displayName, name, target }: ReportedLimit): string {
+  return displayName || name || shortenNames(target?.rule ?? '');
+}

@@ -12,6 +12,7 @@ import {
   formatKnownDomains,
 } from '../core/rules/explanation-lines.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../core/rules/limit-name.ts';
 import { describeInvalidDescriptor, parseDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import { ANY_DOMAIN } from '../core/rules/rule-set.ts';
@@ -85,7 +86,7 @@ export async function explainDescriptor(
     ...formatExplanation(withEffectiveRules(explanation, found), rules, formatFailureMode),
   ];
   for (const { check, failure, blockedSeconds } of counts.filter((count) => count !== null)) {
-    const label = counts.length === 1 ? '' : ` of ${check.rule?.path}`;
+    const label = counts.length === 1 ? '' : ` of ${formatLimitName(check.rule as Rule)}`;
     lines.push(`count${label}: ${formatUsage(check, failure)}`);
     lines.push(...describeBlock(label, check, blockedSeconds));
     lines.push(...describeChange(label, check, found, explanation));
@@ -209,7 +210,7 @@ function describeEffectiveLimits(found: DescriptorChecks, forced: string | null)
   if (checks.every(({ rule }) => rule?.changedBy === undefined)) return [];
   const limits = checks.map((check) => {
     const rule = check.rule as Rule;
-    const notes = [checks.length > 1 && (rule.name || rule.path), formatChangeSource(check, found)];
+    const notes = [checks.length > 1 && formatLimitName(rule), formatChangeSource(check, found)];
     return `${formatRuleLimit(rule)} (${notes.filter(Boolean).join(', ')})`;
   });
   return [`effective limit: ${limits.join(', ')}`];

@@ -4,6 +4,7 @@ import { createInvalidError, createNotFoundError } from '../core/operation-error
 import { extractCostEntry } from '../core/rules/cost-entry.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../core/rules/limit-name.ts';
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Descriptor } from '../core/rules/request.ts';
 import { getListedPath, type Rule } from '../core/rules/rule.ts';
@@ -60,10 +61,10 @@ export async function inspectCounters(
   if (counted.length === 0)
     throw createNotFoundError(`descriptor: '${text}' has no limit in the domain '${domain}'`);
   const selected = counted.filter(
-    ({ rule }) => limit === '' || [rule?.name, getListedPath(rule as Rule)].includes(limit),
+    ({ rule }) => limit === '' || listNames(rule as Rule).includes(limit),
   );
   if (selected.length === 0) {
-    const names = counted.map(({ rule }) => rule?.name || getListedPath(rule as Rule)).join(', ');
+    const names = counted.map(({ rule }) => formatLimitName(rule as Rule)).join(', ');
     throw createNotFoundError(
       `limit: '${text}' has no limit named '${limit}'; available: ${names}`,
     );
@@ -168,11 +169,16 @@ function buildLookupFailureReading(error: string): CounterReading {
   const limit = {
     rule: 'request-supplied limits',
     name: '',
+    displayName: '',
     allows: '',
     capacity: 0,
     isShadowMode: false,
   };
   return { ...limit, isFromRequest: true, before: 0, after: 0, resetMs: 0, error };
+}
+
+function listNames(rule: Rule): string[] {
+  return [formatLimitName(rule), getListedPath(rule)];
 }
 
 async function readAndCreditCounter(
@@ -186,6 +192,7 @@ async function readAndCreditCounter(
   const limitFields = {
     rule: getListedPath(rule),
     name,
+    displayName: formatLimitName(rule),
     allows: formatRuleLimit(rule),
     capacity,
     isShadowMode,

@@ -6,6 +6,7 @@
 
 import { type PlanChange, pairLimits } from '../config/edits/compare-plans.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
+import { formatLimitName } from '../core/rules/limit-name.ts';
 import { applyCustomerLimit } from '../core/rules/overridden-limits.ts';
 import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Rule } from '../core/rules/rule.ts';
@@ -116,12 +117,12 @@ function describeCoverageChange(
   return [
     ...(lost ?? [])
       .filter(isChanged)
-      .map(({ name, path }) => `the record would no longer apply to ${name || path}`),
+      .map((rule) => `the record would no longer apply to ${formatLimitName(rule)}`),
     ...(gained ?? [])
       .filter(hasBillingDay)
       .map(
-        ({ name, path }) =>
-          `the billing day would apply to ${name || path}, which can start a new counter`,
+        (rule) =>
+          `the billing day would apply to ${formatLimitName(rule)}, which can start a new counter`,
       ),
   ];
 }

@@ -6,6 +6,7 @@ import { isError, type Problem } from '../config/problem.ts';
 import { findClosestName } from '../core/edit-distance.ts';
 import type { Invalid } from '../core/error-text.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
+import { formatLimitName } from '../core/rules/limit-name.ts';
 import { listLimitNames } from '../core/rules/overridden-limits.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import { compileChecked } from './compile-checked.ts';
@@ -53,7 +54,9 @@ function compileTestedDomain(domain: string, limits: CheckedLimits): DomainRules
 function runFile({ domain, tests }: TestsFile, rules: DomainRules): Problem[] {
   const domains = new Map([[domain, rules]]);
   const set: RuleSet = { version: 1, domains, brokenDomains: new Set() };
-  const names = new Set(rules.rules.flatMap(listLimitNames));
+  const names = new Set(
+    rules.rules.flatMap((rule) => [...listLimitNames(rule), formatLimitName(rule)]),
+  );
   return tests.flatMap((lines) => {
     const runner = new TestRunner(domain, set);
     for (const { step, result, position, text } of lines) {

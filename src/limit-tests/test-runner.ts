@@ -2,10 +2,12 @@
  * Runs one user-written test of a limits file against the real limiter, with empty in-memory counters and a clock that
  * only the test advances.
  */
+
 import { RuleStats } from '../core/counting/rule-stats.ts';
 import { OperationError } from '../core/operation-error.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
-import { listLimitNames } from '../core/rules/overridden-limits.ts';
+import { formatLimitName } from '../core/rules/limit-name.ts';
+import { hasLimitName } from '../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Descriptor, RateLimitRequest } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
@@ -144,7 +146,7 @@ export class TestRunner {
     if (decision.isRejectedForMissingKey) return MISSING_KEY_RESULT;
     const rules = decision.checks.flatMap(({ rule }) => (rule?.unlimited === false ? [rule] : []));
     const isExpected =
-      by === '' ? rules.length === 0 : rules.some((rule) => listLimitNames(rule).includes(by));
+      by === '' ? rules.length === 0 : rules.some((rule) => hasLimitName(rule, by));
     if (isExpected) return null;
     return rules.length === 0 ? 'no limit' : `limited by ${formatRules(rules)}`;
   }
@@ -163,7 +165,7 @@ export class TestRunner {
       if (outcome.kind === 'passed') continue;
       const { by } = outcome;
       const name = expectsRejection ? expected.by : '';
-      const isExpectedLimit = name === '' || by.some((rule) => listLimitNames(rule).includes(name));
+      const isExpectedLimit = name === '' || by.some((rule) => hasLimitName(rule, name));
       if (expectsRejection && passed === expectedPasses && isExpectedLimit) return null;
       if (by.length === 0) return MISSING_KEY_RESULT;
       const prefix = passed === 0 ? '' : `${passed} ${passed === 1 ? 'passes' : 'pass'}, then `;
@@ -209,5 +211,5 @@ export const NOOP_LISTENER: DecisionListener = {
 
 /** Formats rules as `checkout (5/minute)`. */
 function formatRules(rules: readonly Rule[]): string {
-  return rules.map((rule) => `${rule.name || rule.path} (${formatRuleLimit(rule)})`).join(' and ');
+  return rules.map((rule) => `${formatLimitName(rule)} (${formatRuleLimit(rule)})`).join(' and ');
 }

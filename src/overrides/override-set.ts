@@ -11,6 +11,7 @@ import {
 } from '../core/operation-error.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { findCapacityProblem, REQUESTS_MAX } from '../core/rules/limit.ts';
+import { formatLimitName } from '../core/rules/limit-name.ts';
 import {
   findBlockedValue,
   findTargetedLimits,
@@ -20,6 +21,7 @@ import {
   type TargetedLimit,
 } from '../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
+import type { Rule } from '../core/rules/rule.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
 import { truncate } from '../core/visible-text.ts';
 import type { WriteId } from '../replication/version-vector.ts';
@@ -332,7 +334,7 @@ function checkTarget(effect: LimitChange, rules: DomainRules): void {
   // If one descriptor has several limits, a positive `--limit` must select exactly one. A limit of 0 blocks the
   // descriptor, so it may apply to all of its limits.
   if (requests > 0 && isSingleDescriptor && limited.length > 1) {
-    const names = limited.map((item) => item.rule.name || formatLimitPath(item.rule));
+    const names = limited.map((item) => formatSelector(item.rule));
     throw createInvalidError(
       `${formatTarget(effect)} has several limits; specify one of: ${names.join(', ')}`,
     );
@@ -353,13 +355,19 @@ function describeMissingLimit(domain: DomainRules, target: LimitTarget): string 
       return `rule: ${formatValue(formatDescriptor(descriptor))} has no limit named ${formatValue(rule)}; available: ${formatLimitNames(available)}`;
     }
   }
-  const paths = [...new Set(domain.rules.map(({ descriptorPath }) => descriptorPath))];
-  const pathList = `${paths.slice(0, LISTED_PATHS_MAX).join(', ')}${paths.length > LISTED_PATHS_MAX ? ', …' : ''}`;
+  const names = [...new Set(domain.rules.slice(0, LISTED_PATHS_MAX).map(formatLimitName))];
+  const pathList = `${names.join(', ')}${domain.rules.length > LISTED_PATHS_MAX ? ', …' : ''}`;
   return `rule: the domain ${name} has no rule named ${formatValue(rule)}; available: ${pathList}`;
 }
 
 const formatLimitNames = (limits: readonly TargetedLimit[]): string =>
-  limits.map(({ rule }) => rule.name || rule.path).join(', ');
+  limits.map(({ rule }) => formatLimitName(rule)).join(', ');
+
+/** A name that equals the descriptor's path would select the descriptor's other limits too. */
+function formatSelector(rule: Rule): string {
+  const name = formatLimitName(rule);
+  return name === rule.descriptorPath ? formatLimitPath(rule) : name;
+}
 
 function checkExpiry(untilMs: WallMs, now: WallMs): void {
   if (!Number.isSafeInteger(untilMs)) {

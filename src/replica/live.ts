@@ -69,6 +69,8 @@ export interface SampledCounter {
   /** `rule`, `name` and `allows` are empty if no rule matches. */
   readonly rule: string;
   readonly name: string;
+  /** Absent before 0.7.0. */
+  readonly displayName?: string;
   readonly allows: string;
   readonly capacity: number;
   readonly used: number;
@@ -84,6 +86,8 @@ export interface SampledCounter {
 export interface RejectedKey {
   readonly domain: string;
   readonly rule: string;
+  /** Absent before 0.7.0. */
+  readonly displayName?: string;
   readonly entries: readonly SampledEntry[];
   /** Requests rejected since the last poll. */
   requests: number;
@@ -121,6 +125,8 @@ export interface LimitReport {
   readonly domain: string;
   readonly rule: string;
   readonly name: string;
+  /** Absent before 0.7.0. */
+  readonly displayName?: string;
   readonly allows: string;
   /** The limit in effect, if an override changes the whole rule. Absent before 0.6.0. */
   readonly overriddenTo?: string;

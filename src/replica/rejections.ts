@@ -28,6 +28,8 @@ export interface RejectionRow {
   readonly entries: readonly (SampledEntry & { readonly checksum?: number })[];
   readonly rule: string;
   readonly name: string;
+  /** Absent before 0.7.0. */
+  readonly displayName?: string;
   readonly allows: string;
   readonly cause: RejectionCause;
   readonly isShadow: boolean;
@@ -65,6 +67,7 @@ export function mergeRejectionReports(all: readonly (RejectionReport | null)[]):
     ]);
     const { requests = 0, firstMs = Infinity, lastMs = 0 } = merged.get(key) ?? {};
     merged.set(key, {
+      ...merged.get(key),
       ...row,
       requests: requests + row.requests,
       firstMs: Math.min(firstMs, row.firstMs),

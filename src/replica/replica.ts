@@ -45,6 +45,7 @@ export interface CounterQuery {
 export interface CounterReading {
   readonly rule: string;
   readonly name: string;
+  readonly displayName: string;
   /** For example, `1000/hour` or `20 at once`. */
   readonly allows: string;
   readonly capacity: number;

@@ -1,12 +1,14 @@
 /** Finds the limits that match a name given to `weir usage`, and checks that their usage can be listed. */
+
 import {
   createInvalidError,
   createNotFoundError,
   OperationError,
 } from '../core/operation-error.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
+import { formatLimitName } from '../core/rules/limit-name.ts';
 import { findSharedValue, listPathNodes } from '../core/rules/node-compiler.ts';
-import { listLimitNames } from '../core/rules/overridden-limits.ts';
+import { hasLimitName } from '../core/rules/overridden-limits.ts';
 import { createDescriptor, type Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import type { RuleNode } from '../core/rules/rule-node.ts';
@@ -152,7 +154,7 @@ export function hasLastingUsage(node: LimitNode): boolean {
 /** A descriptor's first limit is on the descriptor's own node, and each further limit is on a copy. */
 function findNamedLimit(node: RuleNode, name: string): RuleNode[] {
   const named = [node, ...node.additionalNodes].filter(
-    ({ rule }) => rule !== null && listLimitNames(rule).includes(name),
+    ({ rule }) => rule !== null && hasLimitName(rule, name),
   );
   if (named.length <= 1) return named;
   const names = formatNames(named.map(({ rule }) => rule as Rule));
@@ -183,8 +185,8 @@ function checkListable(
     unlistable.find(({ rule }) => !rule?.unlimited) ?? (isAnyListable ? undefined : unlistable[0]);
   if (node === undefined) return null;
   const reason = explainUnlistable(node, periodsAgo);
-  const { path } = node.rule as Rule;
-  const subject = path === name ? `'${name}'` : `'${name}' (${path})`;
+  const limit = formatLimitName(node.rule as Rule);
+  const subject = limit === name ? `'${name}'` : `'${name}' (${limit})`;
   const problem = new OperationError(
     'unsupported',
     `cannot list the usage of ${subject}: ${reason}`,

@@ -170,7 +170,7 @@ descriptors:
         '2. path=/api/v1',
         '     ✗ path_/api/v1',
         '     ✓ path_/api/*',
-        'rule: tenant.path_/api/* (name: api)',
+        'rule: api (tenant,path=/api/*)',
         'limit: 5 per minute, shadow mode',
         'counter: m1:x,6:tenant,4:path=1:t,/api/v1',
         'replaces: other',
@@ -191,7 +191,7 @@ descriptors:
 
   test('an unlimited rule has no counter', () => {
     expect(explain('tenant=t,path=/free').printed.slice(-2)).toEqual([
-      'rule: tenant.path_/free',
+      'rule: tenant,path=/free',
       'limit: unlimited',
     ]);
   });

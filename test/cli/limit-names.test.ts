@@ -36,3 +36,45 @@ test('weir explain finds the descriptor of a bare address, but not of a mistyped
   expect(explanation).toContain('a lockout after exceeding failed-logins');
   expect(await run('explain shop ruote')).toContain("'ruote' is read as a key without a value");
 });
+
+test.each([
+  ['failed-logins', LOGIN],
+  ['route=checkout,api_key', 'route=checkout,api_key=k'],
+  ['path=/api/*', 'path=/api/orders'],
+])('every command shows and accepts %s', async (name, descriptor) => {
+  const { replica, run } = await start();
+  await replica.allowed(descriptor, 3);
+  const [outputs, reason] = [[] as string[], '--reason test'];
+  for (const command of [
+    `explain shop ${descriptor}`,
+    `counter get shop ${descriptor} --limit ${name}`,
+    `lockout list shop --limit ${name}`,
+    `lockout lift shop ${descriptor} --limit ${name} --reset ${reason}`,
+    `override set shop ${name} --limit 4 ${reason}`,
+    'override list',
+    'top',
+    'history',
+  ])
+    outputs.push(await run(command));
+  for (const output of outputs) {
+    expect(output).toMatch(/^0\n/);
+    expect(output).toContain(name);
+    expect(output).not.toMatch(/(?<![✓✗] )(?:route|path)_/);
+  }
+  expect(await replica.allowed(descriptor, 5)).toBe(4);
+  expect(await run(`override clear shop ${name} ${reason}`)).toContain(name);
+  expect(await replica.allowed(`${descriptor}0`.replace('660', '67'), 2)).toBe(1);
+});
+
+test('an override is stored by path, which 0.6.0 understands, and an empty value selects no whole limit', async () => {
+  const { replica, run } = await start();
+  await run('override set shop route=checkout,api_key= --limit 0 --reason test');
+  expect(await replica.allowed('route=checkout,api_key=k', 1)).toBe(1);
+  await run('override set shop route=checkout,api_key --scale 2 --reason test');
+  expect(JSON.parse((await run('override list --json')).slice(2)).overrides).toContainEqual(
+    expect.objectContaining({
+      target: { domain: 'shop', rule: 'route_checkout.api_key', entries: [] },
+      displayName: 'route=checkout,api_key',
+    }),
+  );
+});

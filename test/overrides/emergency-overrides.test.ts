@@ -276,8 +276,8 @@ describe('validation', () => {
   });
 
   it.each([
-    ['b', "rule: the domain 'd' has no rule named 'b'; available: a, a.b, "],
-    ['', "rule: the domain 'd' has no rule named ''; available: a, a.b, "],
+    ['b', "rule: the domain 'd' has no rule named 'b'; available: a, deep, "],
+    ['', "rule: the domain 'd' has no rule named ''; available: a, deep, "],
     ['free', "rule: 'free' is unlimited and cannot be overridden"],
     ['gratis', "rule: 'gratis' is unlimited and cannot be overridden"],
   ])('rejects the rule %j', (rule, error) => {

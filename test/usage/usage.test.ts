@@ -230,7 +230,7 @@ test('says why a listing is impossible, and prints no table', async () => {
   const cases = [
     ['shop --limit customer --period previous', 1, 'Add keep_periods to the limit'],
     ['shop --limit free', 1, 'it is unlimited'],
-    ['shop --limit leased', 1, "'leased' (hot_x): it is leased"],
+    ['shop --limit leased', 1, "'leased': it is leased"],
     ['shop --limit bucket', 1, 'only fixed windows have periods'],
     ['shop --limit x-*', 1, 'wildcard in a key'],
     ['shop --limit two', 1, 'choose one of: daily, long'],

@@ -16,7 +16,6 @@ import {
   parseDescriptor,
 } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
-import { shortenNames } from '../../core/short-names.ts';
 import type { WallMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import {
@@ -222,6 +221,7 @@ function describeCredit(
     domain,
     descriptor: formatDescriptor(withoutBillingDay.entries),
     rule,
+    displayName: rule && (readings[0]?.displayName ?? rule),
     before: list(
       ({ before, billed, blockedMs }) =>
         `${before} used${formatBilled(billed?.before)}${blockedMs ? ', blocked' : ''}`,
@@ -268,6 +268,7 @@ function toCounterMessage(
   {
     rule,
     name,
+    displayName,
     allows,
     capacity,
     after,
@@ -287,6 +288,7 @@ function toCounterMessage(
   return create(CounterSchema, {
     target: { domain, rule, entries },
     name,
+    displayName,
     allows,
     capacity,
     ...(error === null && { used: after }),
@@ -335,7 +337,6 @@ function describeBlock({ blockedMs, isBlockLifted }: CounterReading): string {
   return `, still locked out for ${duration} (weir counter reset lifts the lockout)`;
 }
 
-function formatLimitName({ name, rule, allows, isFromRequest }: CounterReading): string {
-  const path = shortenNames(rule);
-  return isFromRequest && allows !== '' ? `${path} (${allows} from the request)` : name || path;
+function formatLimitName({ displayName: name, allows, isFromRequest }: CounterReading): string {
+  return isFromRequest && allows !== '' ? `${name} (${allows} from the request)` : name;
 }

@@ -38,6 +38,8 @@ export interface ChangeDetails extends OverrideAuthor {
     | 'counter-reset'
     | 'counter-refunded';
   readonly rule?: string;
+  /** What people called `rule` at the time. Absent before 0.7.0. */
+  readonly displayName?: string;
   readonly before?: string;
   readonly after?: string;
   readonly counts?: ChangeCounts;

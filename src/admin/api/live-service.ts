@@ -68,7 +68,8 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         limitsTotal: callerRuleCounts?.reduce((sum, count) => sum + count, 0) ?? limitsTotal,
         notHeard: channelError ?? '',
         ...(domain !== '' && { suggestions: toSuggestionsMessage(reports, domain) }),
-        refused: rejectedKeys.map(({ perSecond, ...key }) => ({
+        refused: rejectedKeys.map(({ perSecond, displayName = '', ...key }) => ({
+          displayName,
           target: { ...key, entries: [...key.entries] },
           refusedPerSecond: perSecond,
         })),
@@ -213,10 +214,11 @@ function toCounterMessage(
   domain: string,
   { entries, rule, degraded, ...state }: SampledCounter,
 ): Counter {
-  const { name, allows, capacity, used, isOver, isTrial } = state;
+  const { name, displayName = '', allows, capacity, used, isOver, isTrial } = state;
   return create(CounterSchema, {
     target: { domain, rule, entries: [...entries] },
     name,
+    displayName,
     allows,
     capacity,
     ...(degraded === '' && { used }),

@@ -29,10 +29,10 @@ export async function describeLockouts(
   const query = { domain, entries, limit: '', credit: 0, lockouts: 'read' } as const;
   const lookup = context.replica.counters(query).catch(() => []);
   return ((await awaitWithin(lookup, LOOKUP_MS_MAX)) ?? []).flatMap(
-    ({ rule, blockedMs, isShadowMode }) => {
+    ({ displayName, blockedMs, isShadowMode }) => {
       if (blockedMs === undefined || isShadowMode) return [];
       const duration = formatRoughDuration(Math.ceil(blockedMs / 1000));
-      return `${formatDescriptor(entries)} is still locked out by the limit ${rule} for ${duration}: weir lockout lift or weir counter reset ends the lockout`;
+      return `${formatDescriptor(entries)} is still locked out by the limit ${displayName} for ${duration}: weir lockout lift or weir counter reset ends the lockout`;
     },
   );
 }

@@ -1,4 +1,5 @@
 /** The admin API methods that list and lift the lockouts that `block_for` starts. */
+
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { ServiceImpl } from '@connectrpc/connect';
@@ -9,6 +10,7 @@ import {
   OperationError,
   rethrowAsUnavailable,
 } from '../../core/operation-error.ts';
+import { isLimitName } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
 import { type Target, TargetSchema } from '../../gen/weir/admin/v1/admin_pb.ts';
@@ -94,14 +96,16 @@ function isAtLimit({ used, capacity }: Pick<Lockout, 'used' | 'capacity'>): bool
 /** Names the counters that `reset_counters` leaves alone, although they may reject the client's next request. */
 function warnAboutKeptCounts({ lockouts, readings }: Found): string[] {
   if (lockouts.some(isAtLimit)) return [];
-  return readings.flatMap(({ rule, after: used, capacity, blockedMs, isShadowMode }) => {
-    if (isShadowMode || used === 0 || capacity === 0) return [];
-    const advice = 'To reset it, run weir counter reset';
-    if (blockedMs !== undefined)
-      return `the counter of ${rule} is kept, because it is below its limit. A cost above ${capacity - used} starts a new lockout. ${advice}`;
-    if (!isAtLimit({ used, capacity })) return [];
-    return `the counter of ${rule} is kept, because it has no lockout, but ${used} of ${capacity} are used. ${advice}`;
-  });
+  return readings.flatMap(
+    ({ displayName: name, after: used, capacity, blockedMs, isShadowMode }) => {
+      if (isShadowMode || used === 0 || capacity === 0) return [];
+      const advice = 'To reset it, run weir counter reset';
+      if (blockedMs !== undefined)
+        return `the counter of ${name} is kept, because it is below its limit. A cost above ${capacity - used} starts a new lockout. ${advice}`;
+      if (!isAtLimit({ used, capacity })) return [];
+      return `the counter of ${name} is kept, because it has no lockout, but ${used} of ${capacity} are used. ${advice}`;
+    },
+  );
 }
 
 /**
@@ -127,7 +131,7 @@ async function findLockouts(context: AdminContext, target: Target, pageToken: st
     const entries = target.entries.map(({ key, value }) => ({ key, value }));
     return { found: await read(entries), nextPageToken: '', skipped: 0 };
   }
-  if (limit !== '' && !rules.some(({ name, path }) => name === limit || path === limit))
+  if (limit !== '' && !rules.some((rule) => rule.path === limit || isLimitName(rule, limit)))
     throw createNotFoundError(
       `limit: the domain '${domain}' has no limit with the name or path '${limit}'`,
     );
@@ -150,12 +154,20 @@ async function readCounters(
 function toLockoutMessage(
   { wallNow }: AdminContext,
   entries: readonly Entry[],
-  { rule, blockedMs = 0, after: used, capacity, isShadowMode: isShadow }: CounterReading,
+  {
+    rule,
+    displayName,
+    blockedMs = 0,
+    after: used,
+    capacity,
+    isShadowMode: isShadow,
+  }: CounterReading,
 ): Lockout {
   const until = timestampFromMs(wallNow() + Math.ceil(blockedMs));
   return create(LockoutSchema, {
     descriptor: formatDescriptor(entries),
     rule,
+    displayName,
     until,
     used,
     capacity,
@@ -186,7 +198,8 @@ async function recordLifts(
   const change = { ...author, domain, action: 'lockout-lifted' } as const;
   if (lockouts.length > ENTRIES_PER_REQUEST_MAX) {
     const [before, after] = [`${lockouts.length} lockouts`, `lifted, ${reset} counters reset`];
-    return await recordChanges(context, [{ ...change, rule, before, after }]);
+    const displayName = rule && (lockouts[0] as Lockout).displayName;
+    return await recordChanges(context, [{ ...change, rule, displayName, before, after }]);
   }
   const rules = requireDomain(context.ruleSource, domain);
   const changes = lifted.flatMap(({ query, lockouts: ended }) =>
@@ -197,6 +210,7 @@ async function recordLifts(
         rules.extractStartDays(createDescriptor(query.entries), null).entries,
       ),
       rule: lockout.rule,
+      displayName: lockout.displayName,
       before: `${lockout.used} used, locked out`,
       after: `${isAtLimit(lockout) ? 0 : lockout.used} used`,
     })),

@@ -1,8 +1,10 @@
 /** Converts overrides to the API's messages and to history entries. */
+
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
 import {
   findTargetedLimits,
   type LimitTarget,
@@ -25,11 +27,19 @@ export function toOverrideMessage(
   const target = { domain, rule, entries: [...descriptor] };
   return create(OverrideSchema, {
     target,
+    displayName: formatTargetedNames(effect, rules),
     effect: toEffectMessage(effect, rules),
     until: timestampFromMs(untilMs),
     by,
     reason,
   });
+}
+
+/** Returns '' if the override names no limit, and the stored name if that limit no longer exists. */
+function formatTargetedNames(effect: Override['what'], rules: DomainRules | undefined): string {
+  if (effect.kind === 'force' || effect.rule === '') return '';
+  const limits = rules === undefined ? [] : findTargetedLimits(rules, effect);
+  return [...new Set(limits.map(({ rule }) => formatLimitName(rule)))].join(' and ') || effect.rule;
 }
 
 function toEffectMessage(
@@ -58,7 +68,7 @@ export function describeSetOverride(
   const { by, reason } = override;
   const before = replaced === undefined ? '' : formatOverride(replaced, rules);
   return {
-    ...toHistoryTarget(override),
+    ...toHistoryTarget(override, rules),
     by,
     reason,
     action: 'override-set',
@@ -80,17 +90,18 @@ export function describeClearedOverrides(
     ];
   return cleared.map((override) => ({
     ...common,
-    ...toHistoryTarget(override),
+    ...toHistoryTarget(override, rules),
     before: formatOverride(override, rules),
   }));
 }
 
-function toHistoryTarget({
-  domain,
-  what: effect,
-}: Override): Pick<Change, 'domain' | 'descriptor' | 'rule'> {
+function toHistoryTarget(
+  { domain, what: effect }: Override,
+  rules: DomainRules | undefined,
+): Pick<Change, 'domain' | 'descriptor' | 'rule' | 'displayName'> {
   if (effect.kind === 'force') return { domain };
-  return { domain, descriptor: formatDescriptor(effect.descriptor ?? []), rule: effect.rule };
+  const descriptor = formatDescriptor(effect.descriptor ?? []);
+  return { domain, descriptor, rule: effect.rule, displayName: formatTargetedNames(effect, rules) };
 }
 
 /** Returns text such as `limit 5000/hour until 2026-03-15T10:00:00Z`. */

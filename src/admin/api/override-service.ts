@@ -5,6 +5,7 @@ import { getErrorMessage } from '../../core/error-text.ts';
 import { createInvalidError, createNotFoundError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
 import {
   applyLimitChange,
   findBlockedValue,
@@ -13,13 +14,14 @@ import {
   type LimitChange,
   type LimitTarget,
   type TargetedLimit,
+  toStoredLimitName,
 } from '../../core/rules/overridden-limits.ts';
 import {
   findAnyKeyValue,
   formatDescriptor,
   parseDescriptor,
 } from '../../core/rules/parse-descriptor.ts';
-import { createDescriptor } from '../../core/rules/request.ts';
+import { createDescriptor, type Entry } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { formatUnit } from '../../core/rules/unit.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
@@ -281,9 +283,15 @@ async function countCustomerLimits(
  * or without that entry. A customer's named limit resolves to its meter.
  */
 function resolveTarget(target: Target, rules: DomainRules | undefined): LimitTarget | null {
-  const rule = expandRulePath(rules, target.rule);
+  if (target.entries.length === 0)
+    return target.rule === '' ? null : resolveRuleTarget(target.rule, rules);
+  const rule = resolveLimitName(target.rule, rules);
   const entries = expandEntries(rules, target.entries);
-  if (entries.length === 0) return rule === '' ? null : resolveRuleTarget(rule, rules);
+  if (rule === '' && rules !== undefined && isPattern(entries, rules)) {
+    const name = shortenNames(formatDescriptor(entries));
+    const stored = toStoredLimitName(rules, name);
+    if (stored !== name) return { rule: stored };
+  }
   const countedEntries = rules?.extractStartDays(createDescriptor(entries), null).entries ?? [];
   const effectiveEntries = resolveNamedLimit(
     rules,
@@ -293,11 +301,30 @@ function resolveTarget(target: Target, rules: DomainRules | undefined): LimitTar
   return { rule, descriptor: effectiveEntries.map(({ key, value }) => ({ key, value })) };
 }
 
-/** A short descriptor may contain no `=`, and then arrives as a rule path. */
-function resolveRuleTarget(rule: string, rules: DomainRules | undefined): LimitTarget {
-  const descriptor = expandEntries(rules, parseDescriptor(rule)?.entries ?? []);
-  const isShort = descriptor.length > 1 && descriptor.every(({ key, value }) => key === value);
-  return isShort ? { rule: '', descriptor } : { rule };
+/** Whether the entries can only be a limit's name, such as `path=/api/*`, and not a client's descriptor. */
+function isPattern(entries: readonly Entry[], rules: DomainRules): boolean {
+  if (entries.some(({ value }) => value === '')) return false;
+  if (entries.some(({ value }) => value.includes('*'))) return true;
+  return findTargetedLimits(rules, { rule: '', descriptor: entries }).length === 0;
+}
+
+/** A descriptor with a key that has no `=`, such as a short one, looks like a limit's name and arrives as one. */
+function resolveRuleTarget(text: string, rules: DomainRules | undefined): LimitTarget | null {
+  const entries = [...(parseDescriptor(text)?.entries ?? [])];
+  const descriptor = expandEntries(rules, entries);
+  if (descriptor.length > 1 && descriptor.every(({ key, value }) => key === value))
+    return { rule: '', descriptor };
+  const rule = resolveLimitName(text, rules);
+  const isName = !text.includes('=') || (rules && findTargetedLimits(rules, { rule }).length > 0);
+  return isName || entries.length < 2
+    ? { rule }
+    : resolveTarget(create(TargetSchema, { entries }), rules);
+}
+
+function resolveLimitName(name: string, rules: DomainRules | undefined): string {
+  return rules === undefined || name === ''
+    ? name
+    : toStoredLimitName(rules, expandRulePath(rules, name));
 }
 
 function parseEffect(
@@ -369,9 +396,8 @@ function describeImpact(
   const texts = finiteLimits.slice(0, EFFECTS_MAX).map(({ rule: fileRule }) => {
     const rule =
       (descriptor && customerLimits?.apply(descriptor, fileRule, rules.customerKey)) ?? fileRule;
-    const { path, name } = rule;
     const newLimit = formatRuleLimit(applyLimitChange(rule, effect, 0));
-    return `${name || shortenNames(path)}: ${newLimit} instead of ${formatRuleLimit(rule)}`;
+    return `${formatLimitName(rule)}: ${newLimit} instead of ${formatRuleLimit(rule)}`;
   });
   const others = finiteLimits.length - texts.length;
   if (others > 0) texts.push(`and ${others} more`);

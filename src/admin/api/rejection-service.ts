@@ -132,8 +132,8 @@ function describeDescriptor(
   return { descriptor: formatDescriptor(shown), isPartial };
 }
 
-function summarize({ rule, name, allows, cause }: RejectionRow): string {
-  const limit = name || shortenNames(rule);
+function summarize({ rule, name, displayName, allows, cause }: RejectionRow): string {
+  const limit = name || displayName || shortenNames(rule);
   const summaries: Record<RejectionCause, string> = {
     limit: `the limit ${limit} (${allows})`,
     customer_limit: `the customer's limit ${limit} (${allows})`,

@@ -1,8 +1,10 @@
 /** The admin API methods that list and search a domain's compiled rules. There is no search index, to save memory. */
+
 import { create } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
 import { createNotFoundError, createPageTokenError } from '../../core/operation-error.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
@@ -86,8 +88,16 @@ function* walkRules(parent: RuleNode): Generator<readonly [RuleNode, Rule]> {
   }
 }
 
-function matchesSearch(node: RuleNode, { path, name }: Rule, needle: string): boolean {
-  return `${formatPattern(node)}\n${path}\n${name}`.toLowerCase().includes(needle);
+function matchesSearch(
+  node: RuleNode,
+  { path, name, descriptorPath }: Rule,
+  needle: string,
+): boolean {
+  // The label completes the display name of a limit without a name.
+  const label = path.slice(descriptorPath.length + 1);
+  return `${formatPattern(node)}${label && ` (${label})`}\n${path}\n${name}`
+    .toLowerCase()
+    .includes(needle);
 }
 
 function formatPattern(node: RuleNode): string {
@@ -102,6 +112,7 @@ function toRuleMessage(node: RuleNode, rule: Rule) {
     descriptor: formatPattern(node),
     path,
     name,
+    displayName: formatLimitName(rule),
     allows: unlimited ? '' : formatRuleLimit(rule),
     isTrial: shadowMode,
     full: tally === null ? 0 : Math.max(tally.peakUtilization, tally.previousPeakUtilization),

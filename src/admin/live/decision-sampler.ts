@@ -6,6 +6,7 @@
 
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import type { ValueHasher } from '../../core/rules/key-format.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { type Descriptor, getPrintableValue } from '../../core/rules/request.ts';
 import { getListedPath } from '../../core/rules/rule.ts';
 import type { DurationMs } from '../../core/time.ts';
@@ -147,6 +148,7 @@ export class DecisionSampler implements DecisionObserver {
       this.#rejectedKeys.set(key, {
         domain,
         rule: rule === null ? '' : getListedPath(rule),
+        displayName: rule === null ? '' : formatLimitName(rule),
         entries,
         requests,
       });
@@ -253,6 +255,7 @@ function toSampledCounter(
     entries: toSampledEntries(descriptor, hashValue),
     rule: rule === null ? '' : getListedPath(rule),
     name: rule?.name ?? '',
+    displayName: rule === null ? '' : formatLimitName(rule),
     allows: isCounted ? formatRuleLimit(rule) : rule === null ? '' : 'unlimited',
     capacity: isCounted ? rule.limit.capacity : 0,
     used: isCounted ? computeUsage(check) : 0,

@@ -2,7 +2,9 @@
  * The names that many rows of the rejection table share. A source copies them from the rule, because a reference would
  * keep replaced rules alive, and a request-supplied rule holds the request's values.
  */
+
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { Entry } from '../../core/rules/request.ts';
 import { getListedPath, type Rule } from '../../core/rules/rule.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
@@ -21,6 +23,7 @@ export interface Source {
   readonly keys: readonly string[];
   readonly path: string;
   readonly name: string;
+  readonly displayName: string;
   /** Such as `/hour`, or '' without a rule. */
   readonly unitText: string;
   readonly unitId: number;
@@ -50,7 +53,8 @@ export class SourceIndex {
     if (domain.length + keys.join().length > NAMES_LENGTH_MAX) return null;
     const unitText = rule === null ? '' : formatRuleLimit(rule, 0).slice(1);
     const seed = (Math.random() * 2 ** 32) | 0;
-    const source = { seed, domain, keys, path, name, unitText, unitId };
+    const displayName = rule === null ? '' : formatLimitName(rule);
+    const source = { seed, domain, keys, path, name, displayName, unitText, unitId };
     if (this.#size % SOURCES_MAX === 0) this.#sources.clear();
     this.#size += 1;
     const paths = this.#sources.get(domain) ?? new Map<string, Source[]>();

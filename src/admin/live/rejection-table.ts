@@ -260,7 +260,7 @@ export class RejectionTable implements RejectionLog {
   }
 
   #toRow(slot: number): RejectionRow {
-    const { keys, path, name, unitText } = this.#sources[slot] as Source;
+    const { keys, path, name, displayName, unitText } = this.#sources[slot] as Source;
     const text = this.#text;
     let at = TEXT_UNITS * slot;
     const entries = keys
@@ -279,6 +279,7 @@ export class RejectionTable implements RejectionLog {
       entries,
       rule: path,
       name,
+      displayName,
       allows: unitText && `${this.#read(slot, Field.AMOUNT)}${unitText}`,
       cause: REJECTION_CAUSES[kind >> 1] as RejectionCause,
       isShadow: kind % 2 === 1,

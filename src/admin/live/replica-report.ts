@@ -164,6 +164,7 @@ export class ReplicaReporter {
           domain,
           rule: path,
           name,
+          displayName: formatLimitName(rule),
           allows: formatRuleLimit(rule),
           ...(applied !== rule && { overriddenTo: formatRuleLimit(applied) }),
           isTrial: isShadowMode,

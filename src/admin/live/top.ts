@@ -26,8 +26,9 @@ export function computeTop(
     }
     for (const rejected of report.refused.filter(isIncluded)) {
       const key = JSON.stringify([rejected.domain, rejected.rule, rejected.entries]);
-      const { perSecond = 0 } = rejectedKeys.get(key) ?? {};
-      rejectedKeys.set(key, { ...rejected, perSecond: perSecond + rejected.perSecond });
+      const known = rejectedKeys.get(key);
+      const perSecond = (known?.perSecond ?? 0) + rejected.perSecond;
+      rejectedKeys.set(key, { ...known, ...rejected, perSecond });
     }
   }
   return {

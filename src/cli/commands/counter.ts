@@ -1,9 +1,8 @@
 import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import { findAnyKeyValue } from '../../core/rules/parse-descriptor.ts';
-import { shortenNames } from '../../core/short-names.ts';
 import type { Counter, GetCountersResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
-import { connectAdmin, getReceivedJson } from '../admin-client.ts';
+import { connectAdmin, getLimitName, getReceivedJson } from '../admin-client.ts';
 import { findClientCounters } from '../client-counters.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
 import { ExitCode } from '../errors.ts';
@@ -110,9 +109,9 @@ async function credit(
   if (values.json) printJson(getReceivedJson(response), context.output);
   else printLines(response.effects, context.output);
   if (amount.case === 'all' && values.limit === undefined && response.counters.length > 1) {
-    for (const { name, target, allows } of response.counters.filter(wasQuotaReset)) {
+    for (const counter of response.counters.filter(wasQuotaReset)) {
       context.output.printError(
-        `warning: the reset includes the quota ${name || target?.rule} (${allows}). To reset only one limit, use --limit NAME`,
+        `warning: the reset includes the quota ${getLimitName(counter)} (${counter.allows}). To reset only one limit, use --limit NAME`,
       );
     }
   }
@@ -162,7 +161,7 @@ function formatCounter({
 }: Counter): string[] {
   const source = flags.fromRequest && allows !== '' ? ', from the request' : '';
   return [
-    shortenNames(target?.rule ?? ''),
+    getLimitName({ target, ...flags }),
     `${allows}${flags.isTrial ? ', shadow mode' : ''}${source}${flags.isBlocked ? ', blocked' : ''}`,
     unknown === '' ? String(used) : `unknown: ${unknown}`,
     formatTimeLeft(resetsAt),

@@ -5,7 +5,7 @@ import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { RowChange } from '../../customers/csv/row-change.ts';
 import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { GetCustomerResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
-import { getReceivedJson } from '../admin-client.ts';
+import { getLimitName, getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand, formatFlag, type OptionValues } from '../command.ts';
 import { connectCustomers } from '../customers/connect.ts';
 import { formatHistory, formatRecord } from '../customers/format.ts';
@@ -232,9 +232,9 @@ function describeNoLimit(descriptor: string): string {
 function formatCoveredCounters(counters: readonly Counter[]): string[] {
   const table = formatTable(
     ['DESCRIPTOR', 'LIMIT', 'ALLOWS', '>USED'],
-    counters.map(({ target, name, allows, isTrial, isBlocked, used, unknown }) => [
+    counters.map(({ target, allows, isTrial, isBlocked, used, unknown, ...names }) => [
       formatDescriptor(target?.entries ?? []),
-      name || (target?.rule ?? ''),
+      getLimitName({ target, ...names }),
       `${allows}${isTrial ? ', shadow mode' : ''}${isBlocked ? ', blocked' : ''}`,
       unknown === '' ? String(used ?? 'per value') : `unknown: ${unknown}`,
     ]),

@@ -135,7 +135,7 @@ class LockoutSet {
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
       .map(([, { lockout }]) => [
         lockout.descriptor,
-        `${lockout.rule}${lockout.isShadow ? ', shadow mode' : ''}`,
+        `${lockout.displayName || lockout.rule}${lockout.isShadow ? ', shadow mode' : ''}`,
         `${lockout.used} of ${lockout.capacity}`,
         formatTimeLeft(lockout.until),
       ]);
@@ -143,16 +143,19 @@ class LockoutSet {
   }
 }
 
-function describeLifted({ descriptor, rule, used, capacity }: Lockout, isDryRun: boolean): string {
+function describeLifted(
+  { descriptor, rule, displayName, used, capacity }: Lockout,
+  isDryRun: boolean,
+): string {
   const count =
     capacity > 0 && used >= capacity
       ? `counter reset (was ${used})`
       : `${used} of ${capacity} used`;
-  return `${descriptor}: ${rule}: lockout ${isDryRun ? 'would be lifted' : 'lifted'}, ${count}`;
+  return `${descriptor}: ${displayName || rule}: lockout ${isDryRun ? 'would be lifted' : 'lifted'}, ${count}`;
 }
 
-function describeKept({ descriptor, rule, used, capacity }: Lockout): string {
-  return `${descriptor}: ${rule}: lockout kept, because ${used} of ${capacity} are used and the next request would start a new one. Raise the limit, or add --reset`;
+function describeKept({ descriptor, rule, displayName, used, capacity }: Lockout): string {
+  return `${descriptor}: ${displayName || rule}: lockout kept, because ${used} of ${capacity} are used and the next request would start a new one. Raise the limit, or add --reset`;
 }
 
 function describeSkipped(count: number): string {

@@ -3,7 +3,13 @@ import { type JsonValue, type Message, toJson } from '@bufbuild/protobuf';
 import { durationFromMs, type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
 import type { ClearOverridesResponse, Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
-import { type AdminClient, connectAdmin, formatTarget, getReceivedJson } from '../admin-client.ts';
+import {
+  type AdminClient,
+  connectAdmin,
+  formatTarget,
+  getLimitName,
+  getReceivedJson,
+} from '../admin-client.ts';
 import { changeEachDomain, DOMAIN_OR_ALL, expandDomain } from '../all-domains.ts';
 import { defineCommand } from '../command.ts';
 import { importCustomerLimits, listCustomerLimits, setCustomerLimit } from '../customer-limits.ts';
@@ -26,7 +32,7 @@ const PAGE_SIZE = 200;
 const ARGUMENTS = {
   domain: DOMAIN_OR_ALL,
   target: {
-    help: "rule path, or descriptor as 'key=value,key=value'; omit it for the whole domain",
+    help: "limit name or rule path, or descriptor as 'key=value,key=value'; omit it for the whole domain",
     optional: true,
   },
 } as const;
@@ -251,10 +257,14 @@ function requireCustomerDescriptor(target: string | undefined): string {
   return target;
 }
 
-/** A target that contains `=` is a descriptor. Any other target is a rule path. */
+/** Matches a key without `=`, or a label in parentheses, as in `route=checkout,api_key` or `site=all (concurrent)`. */
+const LIMIT_NAME = /(?:^|(?<!\\),)[^=,]+(?:,|$)| \((?:concurrent|\d+\/[^)]+)\)$/;
+
+/** A target with `=` after every key is a descriptor. The server resolves any other target, starting with the limits' names. */
 function parseTarget(domain: string, target: string | undefined, limitName: string) {
   if (target === undefined) return { domain, rule: limitName };
   if (!target.includes('=')) return { domain, rule: joinRulePath(target, limitName) };
+  if (limitName === '' && LIMIT_NAME.test(target)) return { domain, rule: target };
   return { domain, rule: limitName, entries: [...requireDescriptor(target).entries] };
 }
 
@@ -294,12 +304,13 @@ function parseEffect(
   return { name, effect: { case: 'scale', value: Number(value) } };
 }
 
-export function formatOverride({ target, effect, until, by, reason }: Override): string {
+export function formatOverride(override: Override): string {
+  const { target, effect, until, by, reason } = override;
   const value =
     effect.case === 'scale'
       ? `${effect.value} times the limit`
       : (effect.value ?? 'unknown effect');
-  return `${formatTarget(target)}: ${value}, until ${formatTime(until)} (${by}: ${reason})`;
+  return `${formatTarget({ ...target, rule: getLimitName(override) })}: ${value}, until ${formatTime(until)} (${by}: ${reason})`;
 }
 
 function formatTime(time: Timestamp | undefined): string {

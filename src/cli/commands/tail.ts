@@ -1,9 +1,8 @@
 import type { JsonValue } from '@bufbuild/protobuf';
 import { timestampDate } from '@bufbuild/protobuf/wkt';
-import { shortenNames } from '../../core/short-names.ts';
 import type { Counter, Decision, TailResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { pause } from '../../runtime/waits.ts';
-import { connectAdmin, formatTarget, getReceivedJson } from '../admin-client.ts';
+import { connectAdmin, formatTarget, getLimitName, getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand } from '../command.ts';
 import { ExitCode, ignoreInterrupt, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, DESCRIPTOR, requireDescriptor } from '../options.ts';
@@ -146,12 +145,13 @@ function formatDecision({ at, replica, answer, counters }: Decision): string {
   return `${time}  ${answer.padEnd(10)}  ${domain} ${descriptors.join(' + ')}  ${limit}  ${replica}`;
 }
 
-function formatLimit({ target, allows, used = 0, unknown, isOver, fromRequest }: Counter): string {
+function formatLimit(counter: Counter): string {
+  const { allows, used = 0, unknown, isOver, fromRequest } = counter;
   if (allows === '' && isOver) return 'a required key is missing, or the limits file is invalid';
   if (allows === '') return 'no limit';
   const limit = fromRequest ? `${allows} from the request` : allows;
   const usage = unknown === '' ? `${used} of ${limit}` : `${limit}, degraded: ${unknown}`;
-  return `${shortenNames(target?.rule ?? '')}: ${usage}`;
+  return `${getLimitName(counter)}: ${usage}`;
 }
 
 function rankCounter({ used = 0, capacity, isOver, allows }: Counter): number {

@@ -1,6 +1,6 @@
 import type { GetTopResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { pause } from '../../runtime/waits.ts';
-import { connectAdmin, formatTarget, getReceivedJson } from '../admin-client.ts';
+import { connectAdmin, formatTarget, getLimitName, getReceivedJson } from '../admin-client.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode, ignoreInterrupt } from '../errors.ts';
 import { ADMIN_OPTIONS } from '../options.ts';
@@ -40,7 +40,7 @@ function formatTop(
   width: number,
 ): string[] {
   const limitRows = limits.map(({ target, allows, overriddenTo, isTrial: isShadow, ...usage }) => [
-    formatTarget(target),
+    formatTarget({ ...target, rule: getLimitName({ target, ...usage }) }),
     (overriddenTo ? `${overriddenTo} (override)` : allows) + (isShadow ? ', shadow mode' : ''),
     `${Math.floor(100 * usage.full)}%`,
     formatRate(usage.hitsPerSecond),

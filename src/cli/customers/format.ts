@@ -78,11 +78,24 @@ function formatHistoryTable(entries: readonly HistoryEntry[]): string[] {
   return formatTable(
     ['TIME (UTC)', 'BY', 'ACTION', 'TARGET', 'CHANGE', 'REASON'],
     entries.map(
-      ({ at, by, action, domain, descriptor, rule, before, after, counts, undoId, reason }) => [
+      ({
+        at,
+        by,
+        action,
+        domain,
+        descriptor,
+        rule,
+        displayName,
+        before,
+        after,
+        counts,
+        undoId,
+        reason,
+      }) => [
         at === undefined ? '' : timestampDate(at).toISOString().slice(0, 19).replace('T', ' '),
         by,
         undoId === '' ? action : `${action} ${undoId}`,
-        [domain, descriptor, rule].filter(Boolean).join(' '),
+        [domain, descriptor, displayName || rule].filter(Boolean).join(' '),
         counts === undefined ? describeChange(action, before, after) : formatCounts(counts),
         reason,
       ],

@@ -1,9 +1,11 @@
 /** Formats how a descriptor was matched, as text or JSON, for `weir explain` and a replica's APIs. */
+
 import { isValidName, NAME_BYTES_MAX } from '../quota/bounds.ts';
 import { toLeasedQuota } from '../quota/quota.ts';
 import type { DomainRules } from './domain-rules.ts';
 import type { ExplainedLimit, Explanation } from './explain.ts';
 import { formatCostTreatment } from './explain-costs.ts';
+import { formatLimitName } from './limit-name.ts';
 import type { Rule } from './rule.ts';
 import { formatUnit, UNIT_NAMES } from './unit.ts';
 import { isConcurrencyWindow } from './window.ts';
@@ -66,11 +68,17 @@ export function explanationToJson(
   };
 }
 
+/** A name does not say which descriptor matched, so the descriptor follows it. */
+function formatRuleHeading(rule: Rule): string {
+  const descriptor = formatLimitName({ ...rule, name: '', path: rule.descriptorPath });
+  return rule.name === '' ? formatLimitName(rule) : `${rule.name} (${descriptor})`;
+}
+
 function formatLimitLines(
   { rule, counterKey }: ExplainedLimit,
   describeFailureMode: (rule: Rule) => string,
 ): string[] {
-  const lines = [`rule: ${rule.path}${rule.name === '' ? '' : ` (name: ${rule.name})`}`];
+  const lines = [`rule: ${formatRuleHeading(rule)}`];
   lines.push(`limit: ${describeLimit(rule, counterKey)}`);
   if (counterKey !== '') lines.push(`counter: ${counterKey}`);
   if (rule.replaces.length > 0) lines.push(`replaces: ${rule.replaces.join(', ')}`);

@@ -1,4 +1,5 @@
 /** The one name by which people see a limit, in the CLI, the console, alerts and dashboards. */
+import { shortenNames } from '../short-names.ts';
 import { formatDescriptor } from './parse-descriptor.ts';
 import type { Rule, RulePosition } from './rule.ts';
 
@@ -9,9 +10,19 @@ import type { Rule, RulePosition } from './rule.ts';
 export function formatLimitName({ name, position, path, descriptorPath }: Rule): string {
   if (name !== '') return name;
   if (position === undefined) return descriptorPath;
-  const descriptor = formatDescriptor(listLevels(position).map(({ spec }) => spec));
+  const descriptor = shortenNames(formatDescriptor(listLevels(position).map(({ spec }) => spec)));
   const hasLabel = path.startsWith(`${descriptorPath}.`);
   return hasLabel ? `${descriptor} (${path.slice(descriptorPath.length + 1)})` : descriptor;
+}
+
+/** Whether `formatLimitName` returns `text`. Most rules are ruled out without formatting, so a whole domain can be searched. */
+export function isLimitName(rule: Rule, text: string): boolean {
+  // A backslash escapes part of a value, which then does not appear verbatim.
+  if (rule.name === '' && !text.includes('\\')) {
+    for (let level = rule.position; level?.parent; level = level.parent)
+      if (!text.includes(level.spec.value)) return false;
+  }
+  return formatLimitName(rule) === text;
 }
 
 /** Returns the descriptors from the domain's first level down to `position`. */

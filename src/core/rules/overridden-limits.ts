@@ -3,6 +3,7 @@
 import { computeNearThreshold } from '../counting/rule-stats.ts';
 import type { DomainRules } from './domain-rules.ts';
 import { getCapacityMax, UNLIMITED } from './limit.ts';
+import { isLimitName } from './limit-name.ts';
 import { findAnyKeyValue } from './parse-descriptor.ts';
 import { createDescriptor, type Entry } from './request.ts';
 import type { Rule } from './rule.ts';
@@ -50,7 +51,23 @@ export function findTargetedLimits(
     );
 }
 
-/** Returns the names by which an operator can address a limit, the most specific first. */
+/** Whether an operator who types `name` addresses this limit. */
+export function hasLimitName(rule: Rule, name: string): boolean {
+  return listLimitNames(rule).includes(name) || isLimitName(rule, name);
+}
+
+/** Translates the name that people see into one of `listLimitNames`. Any other text is returned unchanged. */
+export function toStoredLimitName({ rules }: DomainRules, name: string): string {
+  if (rules.some((rule) => listLimitNames(rule).includes(name))) return name;
+  const rule = rules.find((candidate) => isLimitName(candidate, name));
+  if (rule === undefined) return name;
+  const hasSiblings = rules.some(
+    (other) => other !== rule && other.descriptorPath === rule.descriptorPath,
+  );
+  return hasSiblings ? formatLimitPath(rule) : rule.path;
+}
+
+/** Returns the names by which a stored override selects a limit in every release, the most specific first. */
 export function listLimitNames(rule: Rule): readonly string[] {
   return [formatLimitPath(rule), rule.name, rule.descriptorPath];
 }

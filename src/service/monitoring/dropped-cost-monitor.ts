@@ -3,6 +3,7 @@
  * remaining quota, it is dropped: the counter does not increase.
  */
 import type { ProblemSource } from '../../core/problem-kinds.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
@@ -33,13 +34,13 @@ export function createDroppedCostMonitor(
   telemetry: Pick<Telemetry, 'register' | 'addProblemSource'>,
   logger: Pick<Logger, 'warn'>,
   now: () => MonotonicMs,
-): (domain: string, rule: Pick<Rule, 'descriptorPath'>) => void {
+): (domain: string, rule: Rule) => void {
   const seriesByName = new Map<string, Series>();
   telemetry.register('weir_costs_dropped_total', () => [...seriesByName.values()]);
   const sources: ProblemSource[] = [];
   telemetry.addProblemSource(() => sources.flatMap((source) => source()).slice(0, PROBLEMS_MAX));
 
-  const getOrCreateSeries = (domain: string, rule: string): Series => {
+  const getOrCreateSeries = (domain: string, rule: string, limit?: Rule): Series => {
     const name = `${domain.length}:${domain}${rule}`;
     const known = seriesByName.get(name);
     if (known !== undefined) return known;
@@ -48,7 +49,7 @@ export function createDroppedCostMonitor(
     const series = { labels: { domain, rule }, value: 0, valueAtLastHint: 0, nextHintAt: 0 };
     seriesByName.set(name, series);
     const text = escapeInvisible(
-      `the rule '${rule}' in ${domain} does not count costs above the remaining quota. Declare them as upfront or reported`,
+      `the limit '${limit === undefined ? rule : formatLimitName(limit)}' in ${domain} does not count costs above the remaining quota. Declare them as upfront or reported`,
     );
     sources.push(
       watchTotal(() => series.value, RECURRING, { kind: 'costs_dropped', domain, text }),
@@ -56,8 +57,8 @@ export function createDroppedCostMonitor(
     return series;
   };
 
-  return (domain, { descriptorPath }) => {
-    const series = getOrCreateSeries(domain, descriptorPath);
+  return (domain, rule) => {
+    const series = getOrCreateSeries(domain, rule.descriptorPath, rule);
     series.value += 1;
     const dropped = series.value - series.valueAtLastHint;
     if (dropped < DROPS_PER_HINT_MIN || now() < series.nextHintAt) return;

@@ -35,7 +35,7 @@ test.each(['memory', 'Redis'])(
     for (const key of Object.keys(KINDS)) {
       const counter = (command: string, ...args: string[]) =>
         weir('counter', command, 'shop', `${key}=ann`, ...args);
-      const rule = key === 'places' ? 'places.concurrent' : key;
+      const rule = key === 'places' ? 'places (concurrent)' : key;
       const statuses: number[] = [];
       for (let i = 0; i < 6; i += 1) statuses.push(await check(key, 'ann'));
       expect(statuses, key).toEqual([200, 200, 200, 200, 200, 429]);
@@ -46,7 +46,9 @@ test.each(['memory', 'Redis'])(
       ]);
       // Fixed windows also count rejected hits.
       const used = key === 'plain' || key === 'calendar' ? 6 : 5;
-      expect(row, key).toMatch(new RegExp(`^${rule} +5[/ ].+ ${used} +\\d+ \\w+$`));
+      expect(row, key).toMatch(
+        new RegExp(`^${rule.replaceAll(/[()]/g, '\\$&')} +5[/ ].+ ${used} +\\d+ \\w+$`),
+      );
       const dryRun = await counter('credit', '--hits', '3', ...REASON_ARGS, '--dry-run');
       const effect = `${rule}: ${used - 3} of 5 used (was ${used})`;
       expect(dryRun, key).toEqual([0, effect, 'nothing was changed']);
@@ -105,13 +107,13 @@ test('credits one or all limits of a descriptor and reports each', async () => {
   expect(await credit('--limit', 'slow')).toEqual([0, 'slow: 3 of 50 used (was 4)']);
   expect(await credit()).toEqual([0, 'quick: 3 of 5 used (was 4)', 'slow: 2 of 50 used (was 3)']);
   const [, , , slow] = await weir('counter', 'get', 'shop', 'two=1');
-  expect(slow).toMatch(/^two\.slow +50\/month, shadow mode +2 /);
+  expect(slow).toMatch(/^slow +50\/month, shadow mode +2 /);
   const [, ...json] = await weir('counter', 'get', 'shop', 'two=2', '--json');
   expect(JSON.parse(json.join('')).counters).toMatchObject([
     { name: 'quick', used: 0, isOver: false },
     { name: 'slow', used: 0, isTrial: true },
   ]);
-  expect((await weir('explain', 'shop', 'two=1')).join('\n')).toContain('count of two.quick: 3, ');
+  expect((await weir('explain', 'shop', 'two=1')).join('\n')).toContain('count of quick: 3, ');
 });
 
 test('reports why a counter cannot be read or credited', async () => {

@@ -79,7 +79,7 @@ test("counter get finds a client's counters without their generated keys", async
   const [code, , ...rows] = await weir('counter', 'get', '*', '*=ann');
   expect([code, ...rows.map((row) => row.split(/ {2,}/).slice(0, 4))]).toEqual([
     0,
-    [HTTP, `${DAILY}.rule-0-match-0`, '2/day', '1'],
+    [HTTP, `${DAILY},rule-0-match-0`, '2/day', '1'],
   ]);
   expect(await weir('counter', 'get', '*', '*=bob')).toEqual([0, "no hits are counted for 'bob'"]);
 });
@@ -92,7 +92,9 @@ test.each([
   const { weir, send } = await startGateway();
   expect((await weir('override', 'set', HTTP, short, '--limit', '0', ...REASON))[0]).toBe(0);
   expect(await send(HTTP, descriptor)).toBe(429);
-  expect((await weir('override', 'list'))[1]).toContain(`${HTTP} ${short}: 0/day`);
+  // A rule path is listed by its limit's name.
+  const listed = short.replace('.rule-0', ',rule-0');
+  expect((await weir('override', 'list'))[1]).toContain(`${HTTP} ${listed}: 0/day`);
   expect((await weir('override', 'clear', HTTP, short, ...REASON))[0]).toBe(0);
   expect(await send(HTTP, descriptor)).toBe(200);
   expect((await weir('counter', 'get', HTTP, shortenNames(descriptor)))[2]).toMatch(/2\/day +2 /);

@@ -43,5 +43,5 @@ test('a number without a unit is rejected with the names that select one limit',
     '--reason',
     'test',
   );
-  expect(output.join(' ')).toContain('user.rate_limit, user.concurrent');
+  expect(output.join(' ')).toContain('user.rate_limit, user (concurrent)');
 });

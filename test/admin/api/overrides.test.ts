@@ -108,7 +108,7 @@ test('describes each effect in the unit of its limit', async () => {
   const set = async (...args: string[]) =>
     (await override('set', 'shop', ...args, ...AUTHOR_ARGS)).slice(1, -1);
   expect(await set('job.concurrent', '--limit', '0')).toEqual([
-    'job.concurrent: 0 at once instead of 2 at once',
+    'job (concurrent): 0 at once instead of 2 at once',
     localOnly,
   ]);
   expect(await explain('job=1')).toContain('override: 0 at once');
@@ -131,7 +131,7 @@ test('describes each effect in the unit of its limit', async () => {
   expect([await check('user', 'ann'), await check('user', 'ann')]).toEqual([200, 200]);
   const [, ...lines] = await override('list', 'shop');
   expect(lines.map((line) => line.split(', until')[0])).toEqual([
-    'shop job.concurrent: 0 at once',
+    'shop job (concurrent): 0 at once',
     'shop two=1: 0.5 times the limit',
     'shop: open',
   ]);

@@ -18,7 +18,7 @@ test('counter get --limit shows only that limit, and fails if there is none', as
   const get = (descriptor: string, limit: string) =>
     weir('counter', 'get', 'shop', descriptor, '--limit', limit);
   const [code, , ...rows] = await get('user=ann', 'slow');
-  expect([code, rows]).toEqual([0, [expect.stringMatching(/^user\.slow +50\/month /)]]);
+  expect([code, rows]).toEqual([0, [expect.stringMatching(/^slow +50\/month /)]]);
   expect(await get('user=ann', 'fast')).toEqual([1, expect.stringContaining('quick, slow')]);
   expect(await get('other=ann', 'slow')).toEqual([1, expect.stringContaining('has no limit')]);
 });
@@ -32,7 +32,7 @@ test('override set and clear change only the limit that is named', async () => {
   await override('clear shop user=ann --limit slow');
   expect(await weir('override', 'list')).toEqual([
     0,
-    expect.stringMatching(/^shop user\.slow: 2 times/),
+    expect.stringMatching(/^shop slow: 2 times/),
     expect.stringMatching(/^shop user=ann quick: 7\/day/),
   ]);
 });

@@ -58,7 +58,7 @@ test('weir explain shows the limit and its own counter key, regardless of KEY_FO
   const args = ['explain', '--config', 'DIR', 'd', 'k=v', '--reference-keys'];
   expect(weir(args, { a: file(CONCURRENT) }).printed).toEqual(
     expect.arrayContaining([
-      'rule: k.concurrent',
+      'rule: k (concurrent)',
       'limit: 20 in flight at once',
       'counter: 300if1:d,1:k=v',
       'concurrent: {requests: 20, expires: 5m}',

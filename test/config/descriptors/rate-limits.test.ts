@@ -44,10 +44,10 @@ test('weir explain shows each limit with its name and its own counter', () => {
   const explain = ['explain', '--config', 'DIR', 'd', 'k=v'];
   const { printed } = weir(explain, { a: file(fields) });
   expect(printed.filter((line) => /^(rule|limit|counter|a request)/.test(line))).toEqual([
-    'rule: k.1/hour',
+    'rule: k (1/hour)',
     'limit: 1 per hour',
     'counter: h1:d,1:k=v',
-    'rule: k.next (name: next)',
+    'rule: next (k)',
     'limit: 2 per hour, shadow mode',
     'counter: h#4:next,1:d,1:k=v',
     'a request must be within all of these limits',

@@ -49,8 +49,6 @@ describeWithEnvoy('block_for on a cluster', (envoyPath) => {
       await refillBurst('ann');
       expect(await sendBurst('ann')).toBe(expected);
     }
-    expect(await weir('lockout', 'list', 'basic')).toMatch(
-      /^0\n.*\nuser=ann +user\.quota +8 of 8 .*$/,
-    );
+    expect(await weir('lockout', 'list', 'basic')).toMatch(/^0\n.*\nuser=ann +quota +8 of 8 .*$/);
   });
 });

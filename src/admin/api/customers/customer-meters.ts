@@ -2,7 +2,7 @@
 import { createInvalidError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { listPathNodes } from '../../../core/rules/node-compiler.ts';
-import { listLimitNames } from '../../../core/rules/overridden-limits.ts';
+import { hasLimitName } from '../../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../../core/rules/request.ts';
 import { NodeKind, type RuleNode } from '../../../core/rules/rule-node.ts';
@@ -38,9 +38,7 @@ export function resolveNamedLimit(
 ): readonly Entry[] {
   const [customer, second] = entries;
   if (name === '' || second || !customer || customer.key !== rules?.customerKey) return entries;
-  const named = findCoveredRules(rules, customer).filter((rule) =>
-    listLimitNames(rule).includes(name),
-  );
+  const named = findCoveredRules(rules, customer).filter((rule) => hasLimitName(rule, name));
   const nodes = [...new Set(named.map((rule) => rule.longerDescriptor))];
   if (!nodes.every((node) => node !== undefined)) return entries;
   const meters = nodes.slice(0, METERS_NAMED_MAX).map((node) => locateMeter(node, customer));

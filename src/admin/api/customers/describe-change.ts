@@ -4,6 +4,7 @@ import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
 import { COUNT_MAX, getCapacityMax, UNLIMITED } from '../../../core/rules/limit.ts';
+import { formatLimitName } from '../../../core/rules/limit-name.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import { formatStartDay } from '../../../core/rules/start-day.ts';
 import type { WallMs } from '../../../core/time.ts';
@@ -154,8 +155,8 @@ export function warnAboutZeroLimits({ rules }: CustomerTarget, { after }: Record
   return rules
     .filter((rule) => resolveRecordRequests(record, rule) === 0)
     .map(
-      ({ name, path }) =>
-        `${name || path}: the customer's limit is still 0: change it with weir customer set`,
+      (rule) =>
+        `${formatLimitName(rule)}: the customer's limit is still 0: change it with weir customer set`,
     );
 }
 
@@ -181,7 +182,7 @@ function describeLimitEffect(rule: Rule, before: CustomerRecord, after: Customer
   const [from, to] = [before, after].map((record) =>
     formatRuleLimit(rule, resolveRecordRequests(record, rule) ?? undefined),
   );
-  const name = rule.name || rule.path;
+  const name = formatLimitName(rule);
   const isCapped =
     resolveRecordRequests(after, rule) === UNLIMITED && getCapacityMax(rule.limit) === COUNT_MAX;
   const cap = isCapped ? `, up to this limit's maximum of ${formatRuleLimit(rule, COUNT_MAX)}` : '';
@@ -224,7 +225,7 @@ export function switchesCounter(
 
 function describeNewCounter(rule: Rule, before: CustomerRecord, after: CustomerRecord): string {
   const [from, to] = [resolveBillingDay(before, rule), resolveBillingDay(after, rule)];
-  const text = `${rule.name || rule.path}: a new counter starts, and usage so far no longer counts`;
+  const text = `${formatLimitName(rule)}: a new counter starts, and usage so far no longer counts`;
   const key = rule.startsOn?.key ?? '';
   if (key === '' || (from > 0 && to > 0)) return text;
   return `${text}, unless requests send ${formatStartDay(from || to)} as their ${key}`;

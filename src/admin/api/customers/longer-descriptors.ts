@@ -1,7 +1,9 @@
 /** Reports how a customer's record relates to the longer descriptors that contain the customer's entry. */
+
 import { create } from '@bufbuild/protobuf';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../../core/rules/request.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
@@ -72,7 +74,7 @@ export function describeCoverage(
   );
   if (missed === undefined) return [];
   return [
-    `the record does not cover longer descriptors, such as the limit ${missed.name || missed.path}: to cover them, add customer_key: ${entry.key} to the limits file`,
+    `the record does not cover longer descriptors, such as the limit ${formatLimitName(missed)}: to cover them, add customer_key: ${entry.key} to the limits file`,
   ];
 }
 
@@ -128,6 +130,7 @@ function describeLimit(
   return create(CounterSchema, {
     target: { domain: rules.domain, rule: fileRule.path, entries },
     name: fileRule.name,
+    displayName: formatLimitName(fileRule),
     allows: formatRuleLimit(check.rule),
     capacity: check.limit.capacity,
     isTrial: fileRule.shadowMode && !isBlocked,

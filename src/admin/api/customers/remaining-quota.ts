@@ -1,7 +1,9 @@
 /** Tells an operator when a customer cannot use a new limit in full, because of what the counter already holds. */
+
 import { formatRoughDuration } from '../../../core/rough-duration.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { UNLIMITED } from '../../../core/rules/limit.ts';
+import { formatLimitName } from '../../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import { quoteForShell } from '../../../core/visible-text.ts';
@@ -60,7 +62,7 @@ function describeRemainingQuota(
   // Any other capacity comes from an override, which decides instead of the record.
   if (capacity !== from && capacity !== to) return [];
   if (used === 0 || (used < to && excess <= 0)) return [];
-  const name = rule.name || rule.path;
+  const name = formatLimitName(rule);
   const seconds = Math.max(1, Number(resetsAt?.seconds ?? 0) - Math.floor(now / 1000));
   const state =
     used < to

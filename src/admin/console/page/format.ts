@@ -92,8 +92,18 @@ export function formatTarget(target: {
   return shortenNames(parts.filter(Boolean).join(' '));
 }
 
-export function getLimitName({ name, target }: Counter): string {
-  return name || shortenNames(target?.rule ?? '');
+/** Replicas before 0.7.0 report no display name. */
+export function getLimitName(limit: {
+  displayName: string;
+  name?: string;
+  target?: { rule: string } | undefined;
+}): string {
+  return limit.displayName || limit.name || shortenNames(limit.target?.rule ?? '');
+}
+
+/** Returns the name under which a customer record stores its own value for the limit. */
+export function getStoredLimitName({ name, target }: Counter): string {
+  return name || (target?.rule ?? '');
 }
 
 const MODE_TITLES: Readonly<Record<string, string>> = {

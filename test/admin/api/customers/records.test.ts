@@ -83,7 +83,7 @@ test('a blocked customer is always rejected and uses no quota, also after a chan
   await shop.send(7, ACME, 'all=1');
   expect((await shop.update(ACME, { blocked: true })).effects).toEqual([
     'the customer is blocked: requests with this descriptor are rejected and use no quota',
-    expect.stringContaining('does not cover longer descriptors, such as the limit customer.path'),
+    expect.stringContaining('does not cover longer descriptors, such as the limit customer,path'),
   ]);
   const override = {
     target: { domain: 'shop', entries: [{ key: 'customer', value: 'acme' }] },

@@ -12,6 +12,7 @@ import {
   formatImportCounts,
   formatRecord,
   getLimitName,
+  getStoredLimitName,
   groupDigits,
   localizeTimes,
 } from '../format.ts';
@@ -168,7 +169,7 @@ export function buildRecordChange(
     ...new Set([
       ...[...counters, ...coveredCounters]
         .filter(({ fromRequest }) => !fromRequest)
-        .map(getLimitName),
+        .map(getStoredLimitName),
       ...limits.map(({ name }) => name),
     ]),
   ];

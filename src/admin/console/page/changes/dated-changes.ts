@@ -1,7 +1,7 @@
 /** Defines the dialogs that schedule a plan, add a top-up and cancel a dated value. */
 import type { Counter } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import type { DatedValue } from '../../../../gen/weir/admin/v1/customer_pb.ts';
-import { getLimitName, groupDigits } from '../format.ts';
+import { getStoredLimitName, groupDigits } from '../format.ts';
 import type { Change, Values } from './change.ts';
 import {
   type DomainDescriptor,
@@ -52,7 +52,7 @@ export function buildDatedPlan(target: DomainDescriptor, plans: readonly string[
 /** The first of `counters` is preselected. */
 export function buildTopUp(target: DomainDescriptor, counters: readonly Counter[]): Change {
   const { domain, descriptor } = target;
-  const allows = new Map(counters.map((counter) => [getLimitName(counter), counter.allows]));
+  const allows = new Map(counters.map((counter) => [getStoredLimitName(counter), counter.allows]));
   const choices = [...allows].map(
     ([name, text]) => [name, `${name} (${groupDigits(text)})`] as const,
   );

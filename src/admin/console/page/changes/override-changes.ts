@@ -157,7 +157,7 @@ export function buildClear(override: Override): Change {
   const limitArguments = entries.length > 0 && rule !== '' ? ['--limit', rule] : [];
   return {
     title: isBlockingOverride(override) ? 'Unblock' : 'Clear override',
-    subject: formatTarget(target),
+    subject: formatTarget({ ...target, rule: override.displayName }),
     successTitle: 'Override cleared',
     fields: [],
     toCommand: () => ['override', 'clear', ...toArguments(target), ...limitArguments],
@@ -186,9 +186,12 @@ export function buildClearAll(domains: readonly string[]): Change {
   };
 }
 
-/** Writes a descriptor without a value as `key=`, because the CLI would read a bare `key` as a rule name. */
+/** Writes an entry without a value as `key=`, because the CLI would read a bare `key` as part of a limit's name. */
 function toArguments({ domain, rule, entries }: ChangeTarget): string[] {
-  const target = entries.length === 0 ? rule : formatDescriptor(entries).replace(/^[^=]+$/, '$&=');
+  const target =
+    entries.length === 0
+      ? rule
+      : entries.map((entry) => formatDescriptor([entry]) + (entry.value === '' ? '=' : '')).join();
   return target === '' ? [domain] : [domain, target];
 }
 
@@ -236,7 +239,8 @@ async function clearOverrides(
     ...metadata,
   });
   const texts = cleared.map(
-    (override) => `${formatTarget(override.target ?? target)}: removes “${formatEffect(override)}”`,
+    (override) =>
+      `${formatTarget({ ...(override.target ?? target), rule: override.displayName })}: removes “${formatEffect(override)}”`,
   );
   if (clearedTotal > texts.length) texts.push(`and ${clearedTotal - texts.length} more`);
   return [...texts, ...warnings];

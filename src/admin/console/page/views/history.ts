@@ -120,7 +120,8 @@ export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boo
   });
 }
 
-function renderTarget({ domain, descriptor, rule }: HistoryEntry): Content {
+function renderTarget({ domain, descriptor, ...entry }: HistoryEntry): Content {
+  const rule = entry.displayName || entry.rule;
   if (descriptor !== '')
     return [
       renderClientLink(domain, descriptor),

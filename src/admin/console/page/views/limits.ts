@@ -117,7 +117,7 @@ export function LimitsView({ params, fleet }: ViewProps): JSX.Element {
       .filter(({ candidates }) => candidates.length > 0)
       .map((rule) =>
         renderCard(
-          `Choose a value for ${rule.name || rule.path}`,
+          `Choose a value for ${rule.displayName}`,
           rule.name !== '' && el('span.name', rule.descriptor),
           h(SuggestionTable, {
             key: `${domain} ${rule.path}`,
@@ -148,12 +148,11 @@ function renderRules(
     { title: files.join(', ') },
     files.length === 1 ? files[0]?.split('/').at(-1) : formatCount(files.length, 'file'),
   );
-  const renderAction = ({ rule: { path, name, allows } }: Row): Content =>
+  const renderAction = ({ rule: { path, displayName: name, allows } }: Row): Content =>
     allows !== '' &&
     renderChangeButton(
       'Override',
-      () =>
-        buildLimitOverride({ domain, entries: [] }, [{ rule: path, name: name || path, allows }]),
+      () => buildLimitOverride({ domain, entries: [] }, [{ rule: path, name, allows }]),
       'small',
     );
   return renderTable({
@@ -192,8 +191,8 @@ function renderRules(
 }
 
 function renderRule(rule: Rule, domain: string): Content {
-  const { descriptor, name, path, options, keptPeriods } = rule;
-  const usageLink = formatLink('usage', { domain, limit: name || path });
+  const { descriptor, name, displayName, options, keptPeriods } = rule;
+  const usageLink = formatLink('usage', { domain, limit: displayName });
   return [
     el('span.name', shortenNames(descriptor)),
     el('small.phone', name),

@@ -89,9 +89,9 @@ function renderLockouts(
       columns: [
         {
           title: 'Client',
-          render: ({ descriptor, rule, isShadow }) => [
+          render: ({ descriptor, displayName, isShadow }) => [
             renderClientLink(domain, descriptor),
-            el('small', rule),
+            el('small', displayName),
             isShadow && renderBadge('Shadow mode'),
           ],
         },
@@ -111,8 +111,8 @@ function renderLockouts(
         canChange && {
           title: 'Actions',
           kind: 'buttons',
-          render: ({ descriptor, rule }) =>
-            renderChangeButton('Lift', () => buildLift(domain, descriptor, rule), 'small'),
+          render: ({ descriptor, displayName }) =>
+            renderChangeButton('Lift', () => buildLift(domain, descriptor, displayName), 'small'),
         },
       ],
     }),

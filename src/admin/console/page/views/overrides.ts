@@ -97,8 +97,8 @@ export function renderOverrides(overrides: readonly Override[], canChange: boole
   });
 }
 
-function renderTarget({ target, by, reason }: Override): Content {
-  const { domain = '', rule = '', entries = [] } = target ?? {};
+function renderTarget({ target, displayName: rule, by, reason }: Override): Content {
+  const { domain = '', entries = [] } = target ?? {};
   const authorship = el('small.phone', `${by}: ${reason}`);
   if (entries.length > 0)
     return [

@@ -2,7 +2,6 @@ import type { Duration } from '@bufbuild/protobuf/wkt';
 import { h, type JSX } from 'preact';
 import { formatCount } from '../../../../core/format-count.ts';
 import { formatDescriptor } from '../../../../core/rules/parse-descriptor.ts';
-import { shortenNames } from '../../../../core/short-names.ts';
 import type { BusyLimit, RefusedKey, Replica } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import { RateChart } from '../components/chart.ts';
 import {
@@ -21,7 +20,14 @@ import {
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { type Snapshot, sumRates } from '../fleet.ts';
-import { formatPercent, formatRate, formatTarget, groupDigits, toSentence } from '../format.ts';
+import {
+  formatPercent,
+  formatRate,
+  formatTarget,
+  getLimitName,
+  groupDigits,
+  toSentence,
+} from '../format.ts';
 import { formatLink } from '../route.ts';
 
 const TOP_ROWS = 8;
@@ -141,9 +147,7 @@ function renderBusiestLimits(limits: readonly BusyLimit[]): JSX.Element {
 function renderRejectedClients(keys: readonly RefusedKey[]): JSX.Element {
   const rows = keys
     .slice(0, TOP_ROWS)
-    .flatMap(({ target, refusedPerSecond }) =>
-      target === undefined ? [] : [{ target, refusedPerSecond }],
-    );
+    .flatMap(({ target, ...key }) => (target === undefined ? [] : [{ ...key, target }]));
   return renderTable({
     rows,
     getKey: ({ target }) => formatTarget(target),
@@ -151,9 +155,9 @@ function renderRejectedClients(keys: readonly RefusedKey[]): JSX.Element {
     columns: [
       {
         title: 'Client',
-        render: ({ target }) => [
+        render: ({ target, displayName }) => [
           renderCustomerLink(target.domain, formatDescriptor(target.entries)),
-          el('small', `${target.domain} · ${shortenNames(target.rule)}`),
+          el('small', `${target.domain} · ${getLimitName({ target, displayName })}`),
         ],
       },
       {
@@ -207,13 +211,14 @@ function renderReplicas(replicas: readonly Replica[]): JSX.Element {
   });
 }
 
-function renderLimitName({ target, name, allows, overriddenTo, isTrial }: BusyLimit): Content {
+function renderLimitName(limit: BusyLimit): Content {
+  const { target, allows, overriddenTo, isTrial } = limit;
   const amount = overriddenTo ? `${overriddenTo} (override)` : allows;
   return [
     el(
       'a.name',
       { href: formatLink('limits', { domain: target?.domain ?? '', search: target?.rule ?? '' }) },
-      name || shortenNames(target?.rule ?? ''),
+      getLimitName(limit),
     ),
     el('small', `${target?.domain} · ${groupDigits(amount)}${isTrial ? ' · shadow mode' : ''}`),
   ];

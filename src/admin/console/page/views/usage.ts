@@ -117,7 +117,7 @@ async function listLimits(domain: string, signal: AbortSignal): Promise<Map<stri
     { signal },
   );
   rules.sort((a, b) => b.keptPeriods - a.keptPeriods);
-  return new Map(rules.map((rule) => [rule.name || rule.path, rule]));
+  return new Map(rules.map((rule) => [rule.displayName, rule]));
 }
 
 function renderSelectors(
