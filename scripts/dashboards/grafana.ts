@@ -52,6 +52,9 @@ interface Annotation {
   readonly color: string;
   readonly title: string;
   readonly expr: string;
+  /** The value is the time of the event. By default, each sample is an event. */
+  readonly isValueTimeMs?: true;
+  readonly isToggleHidden?: true;
 }
 
 /** Annotations on every chart, to correlate an incident with a change. */
@@ -59,8 +62,16 @@ const ANNOTATIONS: readonly Annotation[] = [
   {
     name: 'Limits changed',
     color: 'blue',
+    title: '{{name}} in {{domain}} {{change}}',
+    expr: 'min by (domain, name, change) (weir_rule_change_timestamp_seconds{job=~"$job"}) * 1000',
+    isValueTimeMs: true,
+  },
+  {
+    name: 'Reloads before 0.7.0',
+    color: 'blue',
     title: 'Limits changed',
-    expr: 'sum by (job) (changes(weir_rule_set_version{job=~"$job"}[$__rate_interval])) > 0',
+    expr: 'sum by (job) (changes(weir_rule_set_version{job=~"$job"}[$__rate_interval]) unless on (job, instance) weir_rule_set_info{job=~"$job"}) > 0',
+    isToggleHidden: true,
   },
   {
     name: 'Restarts',
@@ -97,8 +108,17 @@ export function renderDashboard(dashboard: Dashboard): string {
       new DatasourceVariableBuilder('datasource').label('Prometheus').type('prometheus'),
     );
   for (const name of variables) builder.withVariable(buildVariable(name));
-  for (const { name, color, title: titleFormat, expr } of ANNOTATIONS) {
+  for (const {
+    name,
+    color,
+    title: titleFormat,
+    expr,
+    isValueTimeMs,
+    isToggleHidden,
+  } of ANNOTATIONS) {
     const annotation = new AnnotationQueryBuilder().name(name).datasource(DATA_SOURCE).enable(true);
+    if (isValueTimeMs) annotation.useValueForTime(true);
+    if (isToggleHidden) annotation.hide(true);
     builder.annotation(annotation.iconColor(color).expr(expr).titleFormat(titleFormat).step('15s'));
   }
   let id = 0;

@@ -1,9 +1,14 @@
-/** The top of the Overview: whether someone must act, and what is wrong. */
-import { neutral, type Panel, type State } from './panel.ts';
+/** The top of the Overview: whether someone must act, what is wrong, and which edit caused it. */
+import { addLimitName } from './names.ts';
+import { lowIsGood, neutral, type Panel, type State } from './panel.ts';
 
 const JOB = 'job=~"$job"';
+const RATE_INTERVAL = '[$__rate_interval]';
 const TILE_WIDTH = 4;
 const HEIGHT = 5;
+const LIMITS_HEIGHT = 4;
+/** One edit can change thousands of limits. */
+const CHANGES_SHOWN_MAX = 10;
 
 /** Tables sort by these values, so the worst row comes first. */
 const Level = { NONE: -1, INFO: 0, WARNING: 1, CRITICAL: 2 } as const;
@@ -13,6 +18,7 @@ const ALL_CLEAR: State = { value: Level.NONE, text: 'OK', color: 'green' };
 /** These have data only if Prometheus evaluates Weir's rules, or scrapes replicas that export the series in question. */
 const HAS_RULES = `(weir_slo:objective:ratio and on () weir_build_info{${JOB}})`;
 const REPORTS_PROBLEMS = `weir_answers_late_total{${JOB}}`;
+const REPORTS_CHANGES = `weir_rule_set_info{${JOB}}`;
 const HAS_TRAFFIC = `(sum(rate(weir_answers_total{${JOB}}[5m])) > 0)`;
 
 const selectProblems = (severity: string): string => `weir_problem{${JOB},severity="${severity}"}`;
@@ -20,6 +26,8 @@ const selectAlerts = (severity: string): string =>
   `ALERTS{${JOB},service="weir",alertstate="firing",severity${severity}}`;
 const PAGES = selectAlerts('="page"');
 const TICKETS = selectAlerts('!="page"');
+/** Present only for limits that do harm. */
+const LOST = `max by (domain, rule) (weir:rule_lost:ratio{${JOB}})`;
 
 /** Gives each group of series the value of the first case that has such series. */
 function classify(
@@ -38,14 +46,14 @@ const STATUS: Panel = {
   kind: 'stat',
   title: 'Status',
   question:
-    'Must someone act? Critical means a page or a critical problem, and Warning means a ticket or a warning. Healthy requires traffic and the alert rules.',
+    'Must someone act? Critical means a page, a critical problem or a harmful limit, and Warning means a ticket or a warning. Healthy requires traffic and the alert rules.',
   width: TILE_WIDTH,
   height: HEIGHT,
   unit: 'none',
   thresholds: neutral(''),
   isHeadline: true,
   expr: classify('', [
-    [Level.CRITICAL, `${PAGES} or ${selectProblems('critical')}`],
+    [Level.CRITICAL, `${PAGES} or ${selectProblems('critical')} or ${LOST}`],
     [Level.WARNING, `${TICKETS} or ${selectProblems('warning')}`],
     [Level.NONE, `${HAS_TRAFFIC} and on () ${HAS_RULES}`],
     [Level.INFO, HAS_RULES],
@@ -138,4 +146,68 @@ const ALERTS: Panel = {
   sortedBy: 'Severity',
 };
 
-export const STATUS_PANELS: readonly Panel[] = [STATUS, PROBLEMS, ALERTS];
+/** Replicas can report different changes of one limit, for example during a rollout. The latest one counts. */
+const CHANGES = `topk by (domain, rule) (1, max by (domain, rule, name, change, undo) (weir_rule_change_timestamp_seconds{${JOB}}))`;
+const SUSPECTS =
+  `${Level.CRITICAL} * (${CHANGES} and on (domain, rule) ${LOST}) ^ 0 ` +
+  `or on (domain, rule) label_replace(${Level.CRITICAL} * ${addLimitName(LOST)} ^ 0, "change", "no change seen in 24 hours", "", "") ` +
+  `or on (domain, rule) ${Level.INFO} * topk(${CHANGES_SHOWN_MAX}, ${CHANGES})`;
+
+const sumByRule = (metric: string, selector = ''): string =>
+  `sum by (domain, rule) (rate(${metric}{${JOB}${selector}}${RATE_INTERVAL}))`;
+const REJECTIONS = sumByRule('weir_rule_rejections_total', ',outcome="rejected"');
+
+const TRAFFIC_LOST: Panel = {
+  kind: 'stat',
+  title: 'Usual traffic lost',
+  question:
+    'How much of the traffic that it usually allows does the most harmful limit now reject? An attack only adds rejections, so it does not count.',
+  width: TILE_WIDTH,
+  height: LIMITS_HEIGHT,
+  unit: 'percentunit',
+  decimals: 0,
+  // Every ratio that the rule records is harmful.
+  thresholds: lowIsGood(0.001, 0.001, 'wrong-limit'),
+  isHeadline: true,
+  expr: `max(${LOST}) or 0 * group(${HAS_TRAFFIC} and on () ${HAS_RULES} and on () ${REPORTS_CHANGES})`,
+};
+
+const LIMITS: Panel = {
+  kind: 'table',
+  title: 'Harmful and recently changed limits',
+  question: `Which limits reject their usual traffic, and did an edit cause that? The table also lists the last ${CHANGES_SHOWN_MAX} changes within 24 hours.`,
+  width: 20,
+  height: LIMITS_HEIGHT,
+  unit: 'none',
+  thresholds: neutral('wrong-limit'),
+  columns: [
+    {
+      name: 'Effect',
+      width: 85,
+      unit: 'none',
+      expr: addNoneRow(SUSPECTS, 'name', `${REPORTS_CHANGES} and on () ${HAS_RULES}`),
+      states: [
+        { value: Level.CRITICAL, text: 'Harmful', color: 'red' },
+        { value: Level.INFO, text: 'Changed', color: 'blue' },
+        ALL_CLEAR,
+      ],
+    },
+    { name: 'Domain', label: 'domain', width: 80 },
+    { name: 'Rule', label: 'rule', isHidden: true },
+    { name: 'Limit', label: 'name', width: 130 },
+    {
+      name: 'Rejected',
+      width: 80,
+      unit: 'percentunit',
+      decimals: 0,
+      expr:
+        `${REJECTIONS} / (${REJECTIONS} + ${sumByRule('weir_rule_allowed_total')} > 0) ` +
+        `and on (domain, rule) (${LOST} or topk(${CHANGES_SHOWN_MAX}, ${CHANGES}))`,
+    },
+    { name: 'Last change', label: 'change', width: 340 },
+    { name: 'Command to undo it', label: 'undo', isInspectable: true },
+  ],
+  sortedBy: 'Effect',
+};
+
+export const STATUS_PANELS: readonly Panel[] = [STATUS, PROBLEMS, ALERTS, TRAFFIC_LOST, LIMITS];

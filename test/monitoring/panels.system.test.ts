@@ -34,6 +34,10 @@ const REPLICA: Series = {
   [`weir_rule_info{${A},${SITE},limit="1/hour",name="site=all"}`]: 1,
 };
 const HEALTHY: Series = { ...RULES, ...REPLICA, ...TRAFFIC };
+const HARM: Series = { [`weir:rule_lost:ratio{job="weir",${SITE}}`]: 0.9 };
+const CUT = `${SITE},name="site=all",change="was cut",undo="weir override set"`;
+const RAISED = 'domain="shop",rule="user",name="user",change="was raised"';
+const LIMITS_TABLE = 'Harmful and recently changed limits';
 
 const CASES: readonly (readonly [name: string, Series, Readonly<Record<string, Rows>>])[] = [
   [
@@ -44,20 +48,25 @@ const CASES: readonly (readonly [name: string, Series, Readonly<Record<string, R
       Status: { '': 2 },
       'Firing alerts': { 'alertname="WeirGone"': 2 },
       Problems: {},
+      'Usual traffic lost': {},
       'Unknown domains': {},
     },
   ],
   [
     'the selected job has no series',
     { ...RULES, 'ALERTS{job="shop",alertname="ShopDown"}': 1 },
-    { $job: {}, Status: {}, 'Firing alerts': {} },
+    { $job: {}, Status: {}, 'Firing alerts': {}, [LIMITS_TABLE]: {} },
   ],
   [
     'the alert rules are not loaded',
     { ...REPLICA, ...TRAFFIC },
-    { Status: { '': -2 }, 'Firing alerts': {} },
+    { Status: { '': -2 }, 'Firing alerts': {}, 'Usual traffic lost': {}, [LIMITS_TABLE]: {} },
   ],
-  ['there is no traffic', { ...RULES, ...REPLICA }, { Status: { '': 0 } }],
+  [
+    'there is no traffic',
+    { ...RULES, ...REPLICA },
+    { Status: { '': 0 }, 'Usual traffic lost': {} },
+  ],
   [
     'all is well',
     HEALTHY,
@@ -65,25 +74,48 @@ const CASES: readonly (readonly [name: string, Series, Readonly<Record<string, R
       Status: { '': -1 },
       Problems: { 'summary="None"': -1 },
       'Firing alerts': { 'alertname="None"': -1 },
+      'Usual traffic lost': { '': 0 },
+      [LIMITS_TABLE]: { 'name="None"': -1 },
       'Rejections by limit': { [`${SITE},limit="1/hour",name="site=all"`]: 1 },
     },
   ],
   [
-    'problems have different severities',
+    'an edit does harm',
     {
       ...HEALTHY,
+      ...HARM,
       [`weir_problem{${A},severity="critical",summary="Rejections"}`]: 1,
       [`weir_problem{${A},severity="warning",summary="Lockouts"}`]: 1,
+      [`weir_rule_change_timestamp_seconds{${A},${CUT}}`]: 200,
+      [`weir_rule_change_timestamp_seconds{${B},${SITE},name="site=all",change="was added"}`]: 100,
+      [`weir_rule_change_timestamp_seconds{${A},${RAISED}}`]: 300,
     },
     {
       Status: { '': 2 },
       Problems: { 'summary="Rejections"': 2, 'summary="Lockouts"': 1 },
+      'Usual traffic lost': { '': 0.9 },
+      [LIMITS_TABLE]: { [CUT]: 2, [RAISED]: 0 },
+    },
+  ],
+  [
+    'a limit does harm without an edit',
+    {
+      ...HEALTHY,
+      ...HARM,
+      [`weir_rule_allowed_total{${A},${SITE},limit="1/hour"}`]: ONE_PER_SECOND,
+    },
+    {
+      Status: { '': 2 },
+      [`${LIMITS_TABLE}#1`]: { [SITE]: 0.5 },
+      [LIMITS_TABLE]: { [`${SITE},name="site=all",change="no change seen in 24 hours"`]: 2 },
     },
   ],
   [
     'all replicas are of 0.6.0',
     { ...RULES, ...OLD_REPLICA, ...TRAFFIC },
     {
+      'Usual traffic lost': {},
+      [LIMITS_TABLE]: {},
       'Rejections by limit': { [`${SITE},limit="1/hour",name="site_all"`]: 1 },
       'Replicas#2': { 'instance="a",rule_set="255"': 1 },
     },

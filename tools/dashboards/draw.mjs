@@ -7,7 +7,7 @@ const HEIGHT = 3400;
 const TITLE = 52;
 const MARGIN = 8;
 /* This allows for a busy machine. */
-const TIMEOUT_MS = 120_000;
+const TIMEOUT_MS = 300_000;
 
 const [executablePath, ...pairs] = process.argv.slice(2);
 const browser = await chromium.launch({
@@ -27,7 +27,7 @@ try {
   page.on('pageerror', (error) => console.error(`page: ${error}`));
   for (let index = 0; index < pairs.length; index += 2) {
     await page.goto(pairs[index]);
-    await page.waitForSelector('canvas');
+    await page.waitForSelector('canvas, table');
     await page.waitForLoadState('networkidle');
     await page.waitForFunction(() => document.querySelector('[role=progressbar]') === null);
     /* Wait for the chart animations. */

@@ -26,7 +26,7 @@ const SOURCE = {
     default: true,
     plugin: {
       kind: 'PrometheusDatasource',
-      spec: { directUrl: '/prometheus', scrapeInterval: '2s' },
+      spec: { directUrl: '/prometheus', scrapeInterval: '5s' },
     },
   },
 };

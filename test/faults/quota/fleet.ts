@@ -138,6 +138,11 @@ export class Replica {
     await this.#service.child.stop('SIGTERM');
   }
 
+  /** Replaces a limits file of the running process. */
+  write(name: string, text: string): void {
+    this.#service.write(name, text);
+  }
+
   freeze(): void {
     this.#service.child.signal('SIGSTOP');
   }

@@ -46,6 +46,7 @@ describeWithEnvoy('with a real Envoy', (envoy) => {
         await startMonitoringFixture({ envoy, prometheus, interval: '1s', others }),
       );
       await fixture.sendTraffic(3000);
+      fixture.edit('basic.yaml', 'second, requests_per_unit: 100', 'hour, requests_per_unit: 100');
       fixture.redis.freeze();
       await fixture.sendTraffic(3000);
       // A counter that appears with its final value has no rate, so Redis fails twice.

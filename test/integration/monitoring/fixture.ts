@@ -63,8 +63,8 @@ export interface MonitoringFixture extends AsyncDisposable {
   readonly prometheus: Prometheus;
   /** Sends traffic to the replicas and to Envoy. */
   sendTraffic(durationMs: number): Promise<void>;
-  /** Makes the traffic through Envoy come from 40 users, and locks them out. */
-  startMassLockout(): Promise<void>;
+  /** Replaces a text in a limits file on every replica. */
+  edit(file: keyof typeof FILES, text: string, replacement: string): void;
   /** Freezes all replicas until Envoy fails open. */
   hang(): Promise<void>;
 }
@@ -111,7 +111,6 @@ export async function startMonitoringFixture(
   const prometheus = started.use(await Prometheus.start(options.prometheus, { targets, interval }));
   const resources = started.move();
   let isFirstLoad = true;
-  let userCount = Infinity;
   return {
     redis,
     prometheus,
@@ -129,19 +128,16 @@ export async function startMonitoringFixture(
         isFirstLoad && (turn < OVER_LIMIT_TURNS || next < REQUESTS.length);
       for (let turn = 0; performance.now() < endsAt || isIncomplete(turn); turn += 1) {
         // Each user sends one request, except eve, who exceeds the limit.
-        const user = turn < OVER_LIMIT_TURNS || turn % 10 === 0 ? 'eve' : `user${turn % userCount}`;
+        const user = turn < OVER_LIMIT_TURNS || turn % 10 === 0 ? 'eve' : `user${turn}`;
         await envoy.get('/', { 'x-user-id': user, 'x-tenant-id': 'red' });
         await pause(PAUSE_MS);
       }
       clearInterval(timer);
       isFirstLoad = false;
     },
-    async startMassLockout() {
-      userCount = 40;
-      for (let user = 0; user < userCount; user += 1) {
-        for (let turn = 0; turn < OVER_LIMIT_TURNS; turn += 1)
-          await clients[0]?.shouldRateLimit(buildRequest('basic', 'user', `user${user}`));
-      }
+    edit(file, text, replacement) {
+      for (const replica of fleet.replicas)
+        replica.write(file, FILES[file].replace(text, replacement));
     },
     async hang() {
       for (const replica of fleet.replicas) replica.freeze();

@@ -1,11 +1,12 @@
 /**
- * `npm run dashboards:look` renders the dashboards during a mass lockout, then the overview during a Redis outage as
- * `trouble.png`. Images go to the given directory or .cache/dashboards.
+ * `npm run dashboards:look` renders the dashboards after an edit has cut a shared limit from 100/second to 100/hour,
+ * then the overview during a Redis outage as `trouble.png`. Images go to the given directory or .cache/dashboards.
+ * The pictures show real latencies, so they need an idle machine.
  */
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { pause } from '../../../support/child.ts';
+import { pause, until } from '../../../support/child.ts';
 import { type Part, readParts } from '../../../support/parts.ts';
 import { startMonitoringFixture } from '../fixture.ts';
 import type { GrafanaDashboard } from './perses.ts';
@@ -14,6 +15,7 @@ import { buildViewer, draw } from './viewer.ts';
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const BOARDS = join(ROOT, 'monitoring/grafana/dashboards');
 const MINUTE_MS = 60_000;
+const PAGE = 'ALERTS{alertname="WeirRejectsManyClients",alertstate="firing"}';
 
 function requirePath(part: Part): string {
   if (part.kind === 'absent') throw new Error(part.reason);
@@ -25,36 +27,46 @@ mkdirSync(folder, { recursive: true });
 const boards = readdirSync(BOARDS).map(
   (file) => JSON.parse(readFileSync(join(BOARDS, file), 'utf8')) as GrafanaDashboard,
 );
+const overview = boards.find(({ uid }) => uid === 'weir-overview') as GrafanaDashboard;
 const files = new Map(boards.map((board) => [board, join(folder, `${board.uid}.png`)]));
+// The README shows the overview's first row.
+const secondRow = overview.panels.findIndex(({ type }, index) => index > 0 && type === 'row');
+const top = { ...overview, uid: 'top', panels: overview.panels.slice(0, secondRow) };
+files.set(top, join(folder, 'overview-problems.png'));
+const outageFiles = new Map([[overview, join(folder, 'trouble.png')]]);
 
 buildViewer();
 const { envoy, prometheus } = readParts();
 await using fixture = await startMonitoringFixture({
   envoy: requirePath(envoy),
   prometheus: requirePath(prometheus),
-  interval: '2s',
+  interval: '5s',
 });
-console.error('weir: sending traffic for about 12 minutes');
-const prometheusUrl = fixture.prometheus.url;
+console.error('weir: sending traffic for about 9 minutes');
+const view = { prometheusUrl: fixture.prometheus.url, duration: '6m' };
 // The load is continuous, because a gap would look like an outage.
 const rendered = new AbortController();
 const load = (async () => {
   while (!rendered.signal.aborted) await fixture.sendTraffic(MINUTE_MS / 6);
 })();
-await pause(MINUTE_MS);
-await fixture.startMassLockout();
-// Long enough for the page to fire.
-await pause(6.5 * MINUTE_MS);
-await draw({ files, prometheusUrl, duration: '10m' });
-fixture.redis.freeze();
-await pause(0.7 * MINUTE_MS);
-const outageFiles = new Map(
-  [...files.keys()]
-    .filter(({ uid }) => uid === 'weir-overview')
-    .map((board) => [board, join(folder, 'trouble.png')]),
-);
-await draw({ files: outageFiles, prometheusUrl, duration: '10m' });
-fixture.redis.thaw();
-rendered.abort();
-await load;
+try {
+  await pause(2 * MINUTE_MS);
+  fixture.edit('shop.yaml', 'requests_per_unit: 15', 'requests_per_unit: 30');
+  await pause(2 * MINUTE_MS);
+  fixture.edit('basic.yaml', 'second, requests_per_unit: 100', 'hour, requests_per_unit: 100');
+  await until(
+    () => fixture.prometheus.query(PAGE),
+    (alerts) => alerts.length > 0,
+    10 * MINUTE_MS,
+    1000,
+  );
+  await draw({ files, ...view });
+  fixture.redis.freeze();
+  await pause(0.7 * MINUTE_MS);
+  await draw({ files: outageFiles, ...view });
+} finally {
+  fixture.redis.thaw();
+  rendered.abort();
+  await load;
+}
 for (const file of [...files.values(), ...outageFiles.values()]) console.log(file);
