@@ -60,10 +60,11 @@ interface Annotation {
 /** Annotations on every chart, to correlate an incident with a change. */
 const ANNOTATIONS: readonly Annotation[] = [
   {
+    // The next edit of a limit ends the series, so an edit that was soon reverted can fall between two steps.
     name: 'Limits changed',
     color: 'blue',
     title: '{{name}} in {{domain}} {{change}}',
-    expr: 'min by (domain, name, change) (weir_rule_change_timestamp_seconds{job=~"$job"}) * 1000',
+    expr: 'min by (domain, name, change) (last_over_time(weir_rule_change_timestamp_seconds{job=~"$job"}[$__rate_interval])) * 1000',
     isValueTimeMs: true,
   },
   {

@@ -36,7 +36,6 @@ interface Panel {
     readonly id: string;
     readonly options: {
       readonly renameByName?: Record<string, string>;
-      readonly indexByName?: Record<string, number>;
       readonly excludeByName?: Record<string, boolean>;
     };
   }[];
@@ -78,9 +77,11 @@ test('a state timeline with value mappings is not colored by thresholds', () => 
 // createNoValuesFieldDisplay colors "No data" with the base threshold: green or red, though nothing is known.
 test('missing data has a neutral color', () => {
   for (const { title, defaults } of findPanels(['stat', 'bargauge'])) {
-    expect(defaults.mappings, title).toMatchObject([
-      { type: 'special', options: { match: 'null+nan', result: { color: 'text' } } },
-    ]);
+    // The first mapping that matches applies.
+    expect(defaults.mappings?.[0], title).toMatchObject({
+      type: 'special',
+      options: { match: 'null+nan', result: { color: 'text' } },
+    });
   }
 });
 
@@ -135,17 +136,15 @@ test('the label columns of a table have no unit', () => {
 test('table overrides and sorting name visible columns', () => {
   for (const { title, fieldConfig, options, transformations } of findPanels(['table'])) {
     const organize = transformations.find(({ id }) => id === 'organize')?.options;
-    const visible = Object.entries(organize?.renameByName ?? {})
-      .filter(([field]) => organize?.excludeByName?.[field] !== true)
-      .map(([, name]) => name);
-    const overridden = fieldConfig.overrides.map(({ matcher }) => matcher.options);
-    const labels = Object.keys(organize?.indexByName ?? {}).filter(
-      (name) => !name.startsWith('Value'),
+    const columns = Object.entries(organize?.renameByName ?? {}).filter(
+      ([field]) => organize?.excludeByName?.[field] !== true,
     );
-    expect(
-      overridden.filter((name) => !labels.includes(name)),
-      title,
-    ).toEqual(visible);
+    const visible = columns.map(([, name]) => name);
+    const overridden = fieldConfig.overrides.map(({ matcher }) => matcher.options);
+    for (const name of overridden) expect(visible, title).toContain(name);
+    // A value column gets its unit from an override.
+    for (const [field, name] of columns)
+      if (field.startsWith('Value')) expect(overridden, title).toContain(name);
     for (const { displayName } of options.sortBy ?? [])
       expect(visible, title).toContain(displayName);
   }
