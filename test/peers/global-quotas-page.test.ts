@@ -1,4 +1,4 @@
-/** Checks that docs/guides/global-quotas.md matches the code. */
+/** Checks that docs/guides/global-quotas.md and the guarantees for leased limits match the code. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { RESOURCES_MAX, SHARES_PER_SESSION_MAX } from '../../src/core/quota/bounds.ts';
@@ -9,7 +9,10 @@ import { PEERS_ROWS } from '../../src/settings/rows/peers.ts';
 import { SETTINGS_TABLE } from '../../src/settings/table.ts';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
 
-const page = readFileSync(new URL('../../docs/guides/global-quotas.md', import.meta.url), 'utf8');
+const read = (path: string): string =>
+  readFileSync(new URL(`../../docs/${path}`, import.meta.url), 'utf8');
+const guide = read('guides/global-quotas.md');
+const page = guide + read('reference/guarantees.md');
 
 function findInPage(pattern: RegExp): string[] {
   return [...new Set(page.match(pattern) ?? [])];
@@ -24,7 +27,7 @@ test('the guide mentions only settings that exist', () => {
 
 test('the guide mentions every quota group setting', () => {
   const names = PEERS_ROWS.map(({ name }) => name);
-  expect(names.filter((name) => !page.includes(name))).toEqual([]);
+  expect(names.filter((name) => !guide.includes(name))).toEqual([]);
 });
 
 test('the guide mentions only metrics that exist', () => {
