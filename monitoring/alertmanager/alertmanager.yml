@@ -1,7 +1,9 @@
 # Routing for Weir's alerts, for Alertmanager 0.28 and newer.
 #
-# Keys and webhook URLs are read from the secrets/ directory next to this file. Delete the receivers that you do not use, and check the
-# rest with `amtool check-config alertmanager.yml`.
+# Keys and URLs are read from the secrets/ directory next to this file. Keep all three receivers, because the routes name them, but
+# delete the `…_configs` that you do not use. Check the result with `amtool check-config alertmanager.yml`.
+#
+# For a plain webhook, keep only `webhook_configs`, and write its URL to secrets/webhook-url. It gets pages, tickets and escalations.
 global:
   slack_api_url_file: secrets/slack-url
   # Opsgenie shuts down on April 5, 2027. Its successor, Jira Service Management, accepts the same messages at
@@ -66,6 +68,7 @@ inhibit_rules:
     equal: [job, namespace]
 
 receivers:
+  # This receiver has no webhook, because `chat` gets every page too.
   - name: on-call
     pagerduty_configs:
       - routing_key_file: secrets/pagerduty-key
@@ -88,6 +91,8 @@ receivers:
       - priority: P1
         message: '{{ template "weir.title" . }}'
         description: '{{ template "weir.text" . }}'
+    webhook_configs:
+      - url_file: secrets/webhook-url
   - name: chat
     slack_configs:
       - channel: "#weir"
@@ -99,3 +104,5 @@ receivers:
         send_resolved: true
         title: '{{ template "weir.title" . }}'
         text: '{{ template "weir.text" . }}'
+    webhook_configs:
+      - url_file: secrets/webhook-url

@@ -70,6 +70,13 @@ function listExpected(job: string, to: Receiver, isNight: boolean): string[] {
   if (to === 'slack' || to === 'teams') {
     return messages('', isNight ? pages : [...pages, ...tickets]).toSorted();
   }
+  if (to === 'webhook') {
+    return [
+      ...messages('page ', pages),
+      ...messages('ticket ', isNight ? [] : tickets),
+      ...messages('escalate ', escalations),
+    ].toSorted();
+  }
   const { first, second } = LINES[to];
   return [...messages(`${first} `, pages), ...messages(`${second} `, escalations)].toSorted();
 }
@@ -83,7 +90,7 @@ function listReceived(sinks: Sinks, job: string, to: Receiver): string[] {
     .toSorted();
 }
 
-const RECEIVERS: readonly Receiver[] = ['pagerduty', 'opsgenie', 'slack', 'teams'];
+const RECEIVERS: readonly Receiver[] = ['pagerduty', 'opsgenie', 'slack', 'teams', 'webhook'];
 /** Takes about 30 s on an idle machine. */
 const NOTIFY_MS_MAX = 150_000;
 const POLL_MS = 250;
@@ -95,10 +102,16 @@ describeWithPrometheus('with Prometheus', (prometheus) => {
     const resources = new AsyncDisposableStack();
     let byDay: Sinks;
     let byNight: Sinks;
+    let webhookOnly: Sinks;
 
     /** Lists the notifications still outstanding for a job. */
-    const listMissing = (sinks: Sinks, job: string, isNight: boolean): string[] =>
-      RECEIVERS.flatMap((to) => {
+    const listMissing = (
+      sinks: Sinks,
+      job: string,
+      isNight: boolean,
+      receivers = RECEIVERS,
+    ): string[] =>
+      receivers.flatMap((to) => {
         const known = listReceived(sinks, job, to);
         return listExpected(job, to, isNight)
           .filter((message) => !known.includes(message))
@@ -108,9 +121,11 @@ describeWithPrometheus('with Prometheus', (prometheus) => {
     beforeAll(async () => {
       byDay = resources.use(await Sinks.start());
       byNight = resources.use(await Sinks.start());
+      webhookOnly = resources.use(await Sinks.start());
       const alertmanagers = [
-        resources.use(await startAlertmanager(alertmanager, byDay, false)),
-        resources.use(await startAlertmanager(alertmanager, byNight, true)),
+        resources.use(await startAlertmanager(alertmanager, byDay, 'day')),
+        resources.use(await startAlertmanager(alertmanager, byNight, 'night')),
+        resources.use(await startAlertmanager(alertmanager, webhookOnly, 'webhook-only')),
       ];
       // Starting ten processes concurrently would exceed their startup timeouts.
       const fleets: (AlertScenario & { readonly job: string })[] = [];
@@ -132,7 +147,11 @@ describeWithPrometheus('with Prometheus', (prometheus) => {
             );
           });
           await until(
-            () => [...listMissing(byDay, job, false), ...listMissing(byNight, job, true)],
+            () => [
+              ...listMissing(byDay, job, false),
+              ...listMissing(byNight, job, true),
+              ...listMissing(webhookOnly, job, false, ['webhook']),
+            ],
             (messages) => messages.length === 0,
             NOTIFY_MS_MAX,
             POLL_MS,
@@ -149,6 +168,12 @@ describeWithPrometheus('with Prometheus', (prometheus) => {
           listExpected(job, to, true),
         );
       }
+    });
+
+    test.each(JOBS)('%s: notifies a plain webhook that is the only integration', (job) => {
+      expect(listReceived(webhookOnly, job, 'webhook')).toEqual(
+        listExpected(job, 'webhook', false),
+      );
     });
 
     test('links each notification to an existing runbook', () => {

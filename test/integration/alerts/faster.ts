@@ -56,14 +56,18 @@ interface Route {
 interface Routes {
   readonly global: Record<string, string>;
   readonly route: Route;
+  readonly receivers: readonly { readonly name: string; readonly webhook_configs?: unknown }[];
   readonly time_intervals: readonly { readonly name: string }[];
 }
 
-/** Routes every receiver to `sinks`. `isNight` activates the quiet hours. */
-export function buildRoutes(sinks: string, isNight: boolean): string {
+/** `night` activates the quiet hours. `webhook-only` deletes the other integrations, as the file's header describes. */
+export type Variant = 'day' | 'night' | 'webhook-only';
+
+/** Routes every receiver to `sinks`. */
+export function buildRoutes(sinks: string, variant: Variant): string {
   const text = readFileSync(join(MONITORING, 'alertmanager/alertmanager.yml'), 'utf8');
   const config = parse(text) as Routes;
-  const years = isNight ? ['2000:2999'] : ['2000'];
+  const years = variant === 'night' ? ['2000:2999'] : ['2000'];
   return JSON.stringify({
     ...config,
     global: {
@@ -72,6 +76,11 @@ export function buildRoutes(sinks: string, isNight: boolean): string {
       pagerduty_url: `${sinks}/pagerduty`,
     },
     route: speedUpRoute(config.route),
+    receivers: config.receivers.map((receiver) =>
+      variant === 'webhook-only'
+        ? { name: receiver.name, webhook_configs: receiver.webhook_configs }
+        : receiver,
+    ),
     time_intervals: config.time_intervals.map(({ name }) => ({
       name,
       time_intervals: [{ years }],

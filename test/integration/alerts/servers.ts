@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { MONITORING } from '../../monitoring/shipped.ts';
 import { Child } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { buildRoutes, buildRules, MINUTE_MS } from './faster.ts';
+import { buildRoutes, buildRules, MINUTE_MS, type Variant } from './faster.ts';
 import type { Sinks } from './sinks.ts';
 
 /** The longest interval that the rules allow: 30 simulated seconds. */
@@ -50,23 +50,24 @@ async function start(
   return server.ready();
 }
 
-/** `isNight` activates the quiet hours. */
 export function startAlertmanager(
   program: string,
   sinks: Sinks,
-  isNight: boolean,
+  variant: Variant,
 ): Promise<MonitoringServer> {
   const folder = mkdtempSync(join(tmpdir(), 'weir-alertmanager-'));
   copyFileSync(join(MONITORING, 'alertmanager/weir.tmpl'), join(folder, 'weir.tmpl'));
-  writeFileSync(join(folder, 'alertmanager.yml'), buildRoutes(sinks.url, isNight));
+  writeFileSync(join(folder, 'alertmanager.yml'), buildRoutes(sinks.url, variant));
   mkdirSync(join(folder, 'secrets'));
-  for (const [name, text] of Object.entries({
+  writeFileSync(join(folder, 'secrets/webhook-url'), `${sinks.url}/webhook\n`);
+  const otherSecrets = {
     'pagerduty-key': 'first-line',
     'pagerduty-second-line-key': 'second-line',
     'opsgenie-key': 'any',
     'slack-url': `${sinks.url}/slack`,
     'teams-url': `${sinks.url}/teams`,
-  })) {
+  };
+  for (const [name, text] of Object.entries(variant === 'webhook-only' ? {} : otherSecrets)) {
     writeFileSync(join(folder, 'secrets', name), text);
   }
   return start(program, folder, {

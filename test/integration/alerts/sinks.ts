@@ -1,15 +1,15 @@
-/** Loopback stand-ins for PagerDuty, Opsgenie, Slack and Teams that record notifications. */
+/** Loopback stand-ins for PagerDuty, Opsgenie, Slack, Teams and a plain webhook that record notifications. */
 
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { readAlerts } from '../../monitoring/shipped.ts';
 
-export type Receiver = 'pagerduty' | 'opsgenie' | 'slack' | 'teams';
+export type Receiver = 'pagerduty' | 'opsgenie' | 'slack' | 'teams' | 'webhook';
 
 export interface Message {
   readonly to: Receiver;
-  /** The PagerDuty routing key or Opsgenie priority. Empty for chat. */
+  /** The PagerDuty routing key, the Opsgenie priority or the webhook's severity. Empty for chat. */
   readonly recipient: string;
   readonly title: string;
   /** The raw request body. */
@@ -35,6 +35,25 @@ interface TeamsMessage {
   readonly attachments: readonly [
     { readonly content: { readonly body: readonly [{ text: string }] } },
   ];
+}
+
+interface WebhookMessage {
+  readonly status: string;
+  readonly commonLabels: { readonly job: string; readonly severity: string };
+  readonly alerts: readonly {
+    readonly status: string;
+    readonly annotations: { readonly summary: string };
+  }[];
+}
+
+/** A webhook gets the alerts without a title, so this builds the title that the template gives the other receivers. */
+function readWebhook(text: string): Message {
+  const { status, commonLabels, alerts } = JSON.parse(text) as WebhookMessage;
+  const [first, ...others] = alerts.filter((alert) => alert.status === status);
+  const prefix = status === 'resolved' ? 'Resolved: ' : '';
+  const more = others.length > 0 ? ` (and ${others.length} more)` : '';
+  const title = `${prefix}${commonLabels.job}: ${first?.annotations.summary}${more}`;
+  return { to: 'webhook', recipient: commonLabels.severity, title, text };
 }
 
 export class Sinks {
@@ -83,6 +102,7 @@ export class Sinks {
   }
 
   #read(path: string, text: string): Message {
+    if (path === '/webhook') return readWebhook(text);
     const body: unknown = JSON.parse(text);
     if (path === '/slack') {
       const { title } = (body as SlackMessage).attachments[0];
