@@ -1,6 +1,6 @@
 /**
- * Installs missing packages, and a newer Node if the current one cannot run TypeScript. The npm scripts run this file
- * first, so that each of them works on a fresh clone.
+ * Installs missing packages, and a newer Node if the current one cannot run TypeScript. scripts/run.sh runs this file
+ * first, so that every npm script works on a fresh clone.
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  *
  * npm writes node_modules/.package-lock.json last, so that file lists only completed installs, including manual ones.

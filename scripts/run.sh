@@ -1,0 +1,26 @@
+#!/bin/sh
+# Usage: sh scripts/run.sh [--runtime] [--fetch=GROUP] COMMAND [ARGUMENT...]
+#
+# Installs what COMMAND needs, and then runs it, so that every npm script works on a fresh clone.
+#   --runtime      COMMAND needs only the production dependencies.
+#   --fetch=GROUP  COMMAND also needs this group of external programs, such as Redis and Envoy.
+set -eu
+
+scripts=$(dirname "$0")
+if [ "$1" = --runtime ]; then
+  node "$scripts/install-packages.mjs" --runtime
+  shift
+else
+  node "$scripts/install-packages.mjs"
+fi
+# The installation may have put a newer Node on the PATH, but the shell remembers where it found the old one.
+hash -r
+
+case $1 in --fetch=*)
+  node "$scripts/fetch-parts.mjs" "${1#--fetch=}"
+  shift
+  ;;
+esac
+
+# COMMAND replaces this shell, so it receives the signals that npm forwards, and npm sees its exit code.
+exec "$@"
