@@ -85,8 +85,8 @@ async function supervise(): Promise<void> {
  * immediately.
  */
 function setUpProcess(logger: Logger, server: { stop(): void; kill(): void }): void {
-  for (const note of warnings) logger.announce('setting', { note }, 'WARN');
-  for (const note of notes) logger.announce('setting', { note });
+  for (const note of warnings) logger.announce('configuration warning', { note }, 'WARN');
+  for (const note of notes) logger.announce('configuration note', { note });
   onSignal = () => {
     onSignal = (signal) => {
       logger.warn('received a second signal: exiting immediately', { signal });

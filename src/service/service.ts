@@ -213,7 +213,7 @@ export class Service {
   async #stop(): Promise<void> {
     const { events, rules, store, quota, health, rpcServer, sideListeners, logger } = this.#deps;
     const { drainDelayMs, drainTimeoutMs } = this.#deps;
-    logger.announce('weir drains', { drainDelayMs, drainTimeoutMs });
+    logger.announce('draining connections', { drainDelayMs, drainTimeoutMs });
     events.recordStopping();
     health.startDraining();
     // Closing the rule source unblocks a startup that hangs while loading limits. The active rules remain.

@@ -240,7 +240,7 @@ export class Supervisor implements WorkerListener {
   async #stop(): Promise<void> {
     const { events, pool, rules, sideListeners, rollout, logger } = this.#deps;
     const { drainDelayMs, drainTimeoutMs } = this.#deps;
-    logger.announce('weir drains', { drainDelayMs, drainTimeoutMs });
+    logger.announce('draining connections', { drainDelayMs, drainTimeoutMs });
     events.recordStopping();
     this.#allServing.resolve(undefined);
     for (const timer of this.#restartTimers) clearTimeout(timer);

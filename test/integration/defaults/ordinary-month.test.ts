@@ -119,7 +119,7 @@ describeWithEnvoy('an ordinary month', (envoyPath) => {
     await redis.stop();
     const drained = replicas[1];
     const restarted = deployment.restart(1);
-    await until(() => drained?.child.output.includes('weir drains'), Boolean);
+    await until(() => drained?.child.output.includes('draining connections'), Boolean);
     await withTraffic(async () => {
       await pause(2500);
       redis = await startRedis(redisOptions);
