@@ -1,4 +1,4 @@
 domain: shop
 tests:
-  user=bits: 10 pass, then refused
-  user=acme: 50 pass, then refused
+  user=bits: 10 allowed, then rejected
+  user=acme: 50 allowed, then rejected

@@ -1,4 +1,4 @@
 domain: shop
 tests:
-  period=peak,user=ann: 10 pass, then refused
-  period=off-peak,user=ann: 50 pass, then refused
+  period=peak,user=ann: 10 allowed, then rejected
+  period=off-peak,user=ann: 50 allowed, then rejected

@@ -1,3 +1,3 @@
 domain: shop
 tests:
-  host=api: 20 pass, then refused
+  host=api: 20 allowed, then rejected

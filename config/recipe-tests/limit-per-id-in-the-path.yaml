@@ -1,5 +1,5 @@
 domain: shop
 tests:
   each project has its own limit:
-    - project=7: 20 pass, then refused
-    - project=8: passes
+    - project=7: 20 allowed, then rejected
+    - project=8: allowed

@@ -1,5 +1,5 @@
 domain: shop
 tests:
   each subject has its own limit:
-    - user=ann: 20 pass, then refused
-    - user=bob: passes
+    - user=ann: 20 allowed, then rejected
+    - user=bob: allowed

@@ -1,3 +1,3 @@
 domain: shop
 tests:
-  route=checkout: 20 pass, then refused
+  route=checkout: 20 allowed, then rejected

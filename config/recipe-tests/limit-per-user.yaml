@@ -1,5 +1,5 @@
 domain: shop
 tests:
   each user has a separate counter:
-    - user=ann: 100 pass, then refused
-    - user=bob: 100 pass, then refused
+    - user=ann: 100 allowed, then rejected
+    - user=bob: 100 allowed, then rejected

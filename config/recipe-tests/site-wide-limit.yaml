@@ -1,3 +1,3 @@
 domain: shop
 tests:
-  site=all: 150 pass, then refused
+  site=all: 150 allowed, then rejected

@@ -1,3 +1,3 @@
 domain: shop
 tests:
-  user=ann: 100 pass, then refused by now
+  user=ann: 100 allowed, then rejected by now

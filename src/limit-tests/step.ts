@@ -11,12 +11,12 @@ import type { CustomerChange } from '../customers/customer-change.ts';
 import { parseCustomerAmount } from '../customers/customer-record.ts';
 
 export type Expected =
-  | { readonly kind: 'passes'; readonly times: number }
+  | { readonly kind: 'allowed'; readonly times: number }
   /**
    * The first `after` requests are allowed, and the next is rejected. `by` names the limit that must reject it, or is
    * '' for any limit.
    */
-  | { readonly kind: 'refused'; readonly after: number; readonly by: string }
+  | { readonly kind: 'rejected'; readonly after: number; readonly by: string }
   /** The request matches the limit named `by`. If `by` is '', the request matches no limit. */
   | { readonly kind: 'limited'; readonly by: string }
   /** Any response is accepted. Used for refunds, and for a `costs 5` step that states no result. */
@@ -40,7 +40,7 @@ const WAIT_SYNTAX = /^\d+[smhd]$/;
 const FIELD_EXAMPLES =
   "'plan NAME', '5000/hour', 'NAME=5000', 'billing day 15', 'blocked' or 'unblocked'";
 const RESULT_EXAMPLES =
-  "'passes', 'refused', '5 pass, then refused', 'no limit' or 'limited by NAME'";
+  "'allowed', 'rejected', '5 allowed, then rejected', 'no limit' or 'limited by NAME'";
 
 /** Parses one line of a test. `text` is the part before the colon and `result` the part after it. */
 export function parseStep(text: string, result: string): Step | Invalid {
@@ -126,21 +126,23 @@ function parseTime(text: string): Step | Invalid {
   return { kind: 'at', at: new TimeZone(zone).toInstant(local) };
 }
 
+/** Also accepts `passes` and `5 pass, then refused`, which existing test files use. */
 function parseExpected(text: string): Expected | Invalid {
   if (text === 'no limit') return { kind: 'limited', by: '' };
   const [, limit] = /^limited by (.+)$/.exec(text) ?? [];
   if (limit !== undefined) return { kind: 'limited', by: limit };
-  const refused = /^(?:(\d+) pass(?:es)?, then )?refused(?: by (.+))?$/.exec(text);
-  const passes = /^(?:(\d+) )?pass(?:es)?$/.exec(text);
-  if (refused === null && (passes === null || text === 'pass')) {
+  const rejected =
+    /^(?:(\d+) (?:allowed|pass(?:es)?), then )?(?:rejected|refused)(?: by (.+))?$/.exec(text);
+  const allowed = /^(?:(\d+) )?(?:allowed|pass(?:es)?)$/.exec(text);
+  if (rejected === null && (allowed === null || text === 'pass')) {
     return { problem: `invalid result '${text}': use ${RESULT_EXAMPLES}` };
   }
-  const times = Number((refused ?? passes)?.[1] ?? (refused === null ? 1 : 0));
+  const times = Number((rejected ?? allowed)?.[1] ?? (rejected === null ? 1 : 0));
   if (times > STEP_REQUESTS_MAX) {
     return {
-      problem: `a step can send at most ${STEP_REQUESTS_MAX} requests: give each a higher cost, as in: costs 1000, 50 pass, then refused`,
+      problem: `a step can send at most ${STEP_REQUESTS_MAX} requests: give each a higher cost, as in: costs 1000, 50 allowed, then rejected`,
     };
   }
-  if (refused === null) return { kind: 'passes', times };
-  return { kind: 'refused', after: times, by: refused[2] ?? '' };
+  if (rejected === null) return { kind: 'allowed', times };
+  return { kind: 'rejected', after: times, by: rejected[2] ?? '' };
 }

@@ -33,7 +33,7 @@ import { NEAR_LIMIT_RATIO } from './compile-checked.ts';
 import { type Expected, STEP_REQUESTS_MAX, type Step } from './step.ts';
 
 const START_TIME: WallMs = Date.UTC(2026, 0);
-const MISSING_KEY_RESULT = 'refused, because a key in required_keys is missing';
+const MISSING_KEY_RESULT = 'rejected, because a key in required_keys is missing';
 
 const NOOP_OBSERVER: Observer = {
   getRuleStats: () => new RuleStats(),
@@ -72,7 +72,7 @@ export function createLimiterOptions(
 type Outcome =
   | { readonly kind: 'passed' }
   | { readonly kind: 'no-limit' }
-  | { readonly kind: 'refused'; readonly by: readonly Rule[] }
+  | { readonly kind: 'rejected'; readonly by: readonly Rule[] }
   | { readonly kind: 'failed'; readonly text: string };
 
 const NO_RESPONSE = { kind: 'failed', text: 'no response' } as Outcome;
@@ -153,9 +153,9 @@ export class TestRunner {
 
   #findUnexpectedResponse(
     descriptors: readonly Descriptor[],
-    expected: Extract<Expected, { kind: 'passes' | 'refused' }>,
+    expected: Extract<Expected, { kind: 'allowed' | 'rejected' }>,
   ): string | null {
-    const expectsRejection = expected.kind === 'refused';
+    const expectsRejection = expected.kind === 'rejected';
     const expectedPasses = expectsRejection ? expected.after : expected.times;
     for (let passed = 0; passed <= STEP_REQUESTS_MAX; passed += 1) {
       if (!expectsRejection && passed === expectedPasses) return null;
@@ -168,10 +168,10 @@ export class TestRunner {
       const isExpectedLimit = name === '' || by.some((rule) => hasLimitName(rule, name));
       if (expectsRejection && passed === expectedPasses && isExpectedLimit) return null;
       if (by.length === 0) return MISSING_KEY_RESULT;
-      const prefix = passed === 0 ? '' : `${passed} ${passed === 1 ? 'passes' : 'pass'}, then `;
-      return `${prefix}refused by ${formatRules(by)}`;
+      const prefix = passed === 0 ? '' : `${passed} allowed, then `;
+      return `${prefix}rejected by ${formatRules(by)}`;
     }
-    return `more than ${STEP_REQUESTS_MAX} pass`;
+    return `more than ${STEP_REQUESTS_MAX} allowed`;
   }
 
   #send(descriptors: readonly Descriptor[]): Outcome {
@@ -184,7 +184,7 @@ export class TestRunner {
           code === Code.OVER_LIMIT && rule !== null ? [rule] : [],
         );
         const hasLimit = checks.some(({ rule }) => rule?.unlimited === false);
-        if (response.overallCode === Code.OVER_LIMIT) outcome = { kind: 'refused', by: exceeded };
+        if (response.overallCode === Code.OVER_LIMIT) outcome = { kind: 'rejected', by: exceeded };
         else outcome = { kind: hasLimit ? 'passed' : 'no-limit' };
       },
       failed: ({ text }: DecisionFailure) => {

@@ -86,7 +86,7 @@ class TestsReader {
       this.#reportError(
         this.#locateNode(node),
         'tests',
-        "expected a map of tests, such as 'path=/a: passes'",
+        "expected a map of tests, such as 'path=/a: allowed'",
       );
       return [];
     }
@@ -109,7 +109,7 @@ class TestsReader {
         this.#reportError(
           this.#locateNode(item),
           readString(item),
-          "invalid step: expected a line such as 'path=/a: passes'",
+          "invalid step: expected a line such as 'path=/a: allowed'",
         );
         return [];
       }

@@ -51,11 +51,11 @@ test('the command and the tests in docs/guides/testing-limits.md pass', () => {
 
 /** One test for each limits file on the pages that show no results. */
 const TESTS: Readonly<Record<string, readonly Readonly<Record<string, string>>[]>> = {
-  'docs/getting-started/concepts.md': [{ 'path=/login': '3 pass, then refused' }],
-  'docs/getting-started/envoy.md': [{ 'user=ann': '3 pass, then refused' }],
-  'docs/guides/global-quotas.md': [{ 'path=/search': '5000 pass, then refused' }],
-  'docs/guides/customer-limits.md': [{ 'customer=acme': '60 pass, then refused' }],
-  'docs/guides/usage.md': [{ 'customer=acme': '1000 pass, then refused' }],
+  'docs/getting-started/concepts.md': [{ 'path=/login': '3 allowed, then rejected' }],
+  'docs/getting-started/envoy.md': [{ 'user=ann': '3 allowed, then rejected' }],
+  'docs/guides/global-quotas.md': [{ 'path=/search': '5000 allowed, then rejected' }],
+  'docs/guides/customer-limits.md': [{ 'customer=acme': '60 allowed, then rejected' }],
+  'docs/guides/usage.md': [{ 'customer=acme': '1000 allowed, then rejected' }],
 };
 const TESTED_ELSEWHERE = [
   'docs/reference/limits.md',

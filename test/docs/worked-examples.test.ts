@@ -46,6 +46,6 @@ test('one of three replicas allows the documented share during a Redis outage', 
   expect(await replica.check('user', 'ann', before)).toBe(200);
   await redis[Symbol.asyncDispose]();
   const result = await sendUntilRejected(async () => (await replica.check('user', 'ann')) === 429);
-  expect(result).toBe(`${share} pass, then refused`);
+  expect(result).toBe(`${share} allowed, then rejected`);
   expect(before + 3 * share).toBe(total);
 });

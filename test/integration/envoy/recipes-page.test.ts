@@ -100,7 +100,7 @@ class Client {
 async function measureConcurrency(client: Client): Promise<string> {
   for (let passed = 0; ; passed += 1) {
     const { statusCode } = await client.request({ 'x-seconds': LONG_SECONDS });
-    if (statusCode === 429) return `${passed} at once pass, then refused`;
+    if (statusCode === 429) return `${passed} allowed at once, then rejected`;
   }
 }
 
@@ -124,7 +124,7 @@ async function runExample(
   const isPaid = recipe.envoy.includes('response.code >= 500')
     ? request.includes('x-answer: 5')
     : recipe.envoy.includes('apply_on_stream_done') &&
-      result.endsWith('then refused') &&
+      result.endsWith('then rejected') &&
       !isSuccessfulLogin;
   return await runRecipe(recipe, result, async () => {
     const callsBefore = isPaid ? await envoy.stat(CALLS) : 0;

@@ -89,9 +89,9 @@ export async function sendUntilRejected(
   isRejected: () => boolean | Promise<boolean>,
 ): Promise<string> {
   for (let allowed = 0; allowed < REQUESTS_MAX; allowed++) {
-    if (await isRejected()) return allowed === 0 ? 'refused' : `${allowed} pass, then refused`;
+    if (await isRejected()) return allowed === 0 ? 'rejected' : `${allowed} allowed, then rejected`;
   }
-  return 'all pass';
+  return 'all allowed';
 }
 
 /** Repeats an example with a per-second limit if its window ended before all requests were sent. */
