@@ -22,5 +22,5 @@ case $1 in --fetch=*)
   ;;
 esac
 
-# COMMAND replaces this shell, so it receives the signals that npm forwards, and npm sees its exit code.
+# COMMAND replaces this shell. `npm start` also replaces npm's own shell, which would not pass SIGTERM on to the server.
 exec "$@"

@@ -12,6 +12,8 @@ const EXIT_INVALID_SETTINGS = 2;
 const EXIT_FAILURE = 1;
 /** If shutdown hangs, the process exits after the drain delay, the drain timeout and this extra time. */
 const FORCE_EXIT_AFTER_MS = 5000;
+/** Under `npm start`, one Ctrl-C arrives twice: from the terminal, and again from npm within this time. */
+const REPEATED_SIGNAL_MS = process.env['npm_lifecycle_event'] === 'start' ? 1000 : 0;
 
 // Otherwise Node opens a debugger on SIGUSR1, through which any local user could run code.
 process.on('SIGUSR1', () => {});
@@ -88,7 +90,9 @@ function setUpProcess(logger: Logger, server: { stop(): void; kill(): void }): v
   for (const note of warnings) logger.announce('configuration warning', { note }, 'WARN');
   for (const note of notes) logger.announce('configuration note', { note });
   onSignal = () => {
+    const firstAt = performance.now();
     onSignal = (signal) => {
+      if (performance.now() - firstAt < REPEATED_SIGNAL_MS) return;
       logger.warn('received a second signal: exiting immediately', { signal });
       server.kill();
       process.exit(EXIT_FAILURE);

@@ -100,6 +100,16 @@ test.each(LISTENERS)(
   },
 );
 
+test.each([
+  ['exits immediately', {}, { code: 1, signal: null }],
+  ['is ignored if npm may have repeated the first', { npm_lifecycle_event: 'start' }, STOPPED],
+])('a second signal %s', async (_, env, exit) => {
+  await using service = await startService({ files: FILES, env: { ...env, DRAIN_DELAY: '2s' } });
+  // The signals differ, because the kernel merges equal ones.
+  service.child.signal('SIGINT');
+  expect(await service.stop('SIGTERM')).toEqual(exit);
+});
+
 test('cuts a hanging call after DRAIN_TIMEOUT and exits', async () => {
   await using redis = await startRedis();
   await using gate = await Gate.open(redis.port);

@@ -35,7 +35,7 @@ test('the image has the V8 options of `weir serve`', () => {
 
 test('`npm start -- --help` prints the help of the service', () => {
   // npm appends the arguments after `--` to the script.
-  const [program = '', ...args] = `${packageJson.scripts.start} --help`.split(' ');
+  const args = ['-c', `${packageJson.scripts.start} --help`];
   const cwd = fileURLToPath(new URL('../..', import.meta.url));
-  expect(execFileSync(program, args, { cwd, encoding: 'utf8' })).toMatch(/^Usage: weir serve /);
+  expect(execFileSync('sh', args, { cwd, encoding: 'utf8' })).toMatch(/^Usage: weir serve /);
 });

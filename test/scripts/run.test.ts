@@ -48,7 +48,7 @@ test('uses the Node that the installation has just added', () => {
 
 test('every npm script goes through the runner, except the hook that npm itself runs', () => {
   const others = Object.entries(packageJson.scripts)
-    .filter(([, command]) => !/^(\w+=\S+ )?sh scripts\/run\.sh /.test(command))
+    .filter(([, command]) => !/^(\w+=\S+ |exec )?sh scripts\/run\.sh /.test(command))
     .map(([name]) => name);
   expect(others).toEqual(['prepare']);
 });
