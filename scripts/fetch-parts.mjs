@@ -201,15 +201,15 @@ const PARTS = {
 
 /** The parts for `npm test`. A unit test that asks for another part fails (test/support/parts.ts). */
 const QUICK_PARTS = ['redis', 'redis6', 'redis8', 'valkey', 'faketime'];
-const OLDER_RELEASES = ['weir01', 'weir02', 'weir03', 'weir04'];
+const OLDER_RELEASES = ['weir01', 'weir02', 'weir03', 'weir04', 'weir05'];
 const DEFAULT_PARTS = Object.keys(PARTS).filter((part) => !OLDER_RELEASES.includes(part));
 /** The parts that each command in package.json uses. */
 const GROUPS = {
   test: QUICK_PARTS,
   seeds: [...QUICK_PARTS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir05', 'weir06'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir06'],
   system: DEFAULT_PARTS,
-  faults: ['redis', 'redis6', 'redis8', 'valkey', 'toxiproxy', 'flood', 'weir05', 'weir06'],
+  faults: ['redis', 'redis6', 'redis8', 'valkey', 'toxiproxy', 'flood', 'weir06'],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],

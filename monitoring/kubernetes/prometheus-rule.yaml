@@ -298,18 +298,13 @@ spec:
             summary: "Callers cannot connect to the gRPC port ({{ $labels.cause }}). Their requests are not rate limited"
             runbook_url: https://weir.example/docs/runbooks.md#callers-refused
         # Fires 14 days before expiry. Short-lived certificates are renewed later than that, so less than 25% of the lifetime
-        # must also remain. Version 0.2.0 reports no start time, so the longest observed validity stands in for the lifetime.
+        # must also remain.
         - alert: WeirCertificateEnds
           expr: |
             min by (job, namespace, certificate) (weir_certificate_end_timestamp_seconds{job="weir"}) - time() < 14 * 86400
             and min by (job, namespace, certificate) (weir_certificate_end_timestamp_seconds{job="weir"}) - time()
-              < 0.25 * (
-                min by (job, namespace, certificate) (
-                  weir_certificate_end_timestamp_seconds{job="weir"} - weir_certificate_begin_timestamp_seconds{job="weir"}
-                )
-                or max by (job, namespace, certificate) (
-                  max_over_time((weir_certificate_end_timestamp_seconds{job="weir"} - time())[30d:1h])
-                )
+              < 0.25 * min by (job, namespace, certificate) (
+                weir_certificate_end_timestamp_seconds{job="weir"} - weir_certificate_begin_timestamp_seconds{job="weir"}
               )
           for: 1h
           labels: { severity: ticket, service: weir }

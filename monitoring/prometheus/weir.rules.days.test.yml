@@ -60,8 +60,6 @@ tests:
       - { series: 'up{job="weir",instance="a"}', values: "1x720" }
       - { series: 'weir_certificate_end_timestamp_seconds{job="weir",instance="a",certificate="grpc"}', values: "2592000x720" }
       - { series: 'weir_certificate_begin_timestamp_seconds{job="weir",instance="a",certificate="grpc"}', values: "0x720" }
-      # A 0.2.0 replica, which reports no start time.
-      - { series: 'weir_certificate_end_timestamp_seconds{job="weir",instance="b",certificate="http"}', values: "2592000x720" }
       - { series: 'weir_certificate_end_timestamp_seconds{job="weir",instance="a",certificate="peers"}', values: "172800x23 259200x23 345600x23 432000x23" }
       - { series: 'weir_certificate_begin_timestamp_seconds{job="weir",instance="a",certificate="peers"}', values: "0x23 86400x23 172800x23 259200x23" }
     alert_rule_test:
@@ -73,8 +71,4 @@ tests:
           - exp_labels: { severity: ticket, service: weir, job: weir, certificate: grpc }
             exp_annotations:
               summary: "The grpc certificate expires in 5d 0h 0m 0s and has not been renewed"
-              runbook_url: https://weir.example/docs/runbooks.md#certificate
-          - exp_labels: { severity: ticket, service: weir, job: weir, certificate: http }
-            exp_annotations:
-              summary: "The http certificate expires in 5d 0h 0m 0s and has not been renewed"
               runbook_url: https://weir.example/docs/runbooks.md#certificate

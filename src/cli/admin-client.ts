@@ -102,15 +102,13 @@ function createTransport(
           redirect: 'manual',
           signal: AbortSignal.any([AbortSignal.timeout(timeoutMs), signal]),
         });
-        // Release 0.3.0 has only AdminService, and responds to other paths in plain text.
+        // Release 0.6.0 lacks TrafficService, and responds to unknown paths in plain text.
         const isUnknownPath =
           response.status === 404 && !response.headers.get('content-type')?.includes('json');
-        if (isUnknownPath && service.name !== 'AdminService') {
+        if (isUnknownPath && service.name === 'TrafficService') {
           await response.body?.cancel();
-          const isNew = /^(?:Lockout|Rejection)/.test(service.name) || method.name === 'UndoImport';
-          const release = service.name === 'TrafficService' ? '0.7.0' : isNew ? '0.5.0' : '0.4.0';
           throw new UnsupportedMethodError(
-            `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir ${release} or later`,
+            `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir 0.7.0 or later`,
           );
         }
         const json = await readJson(response, method.output);

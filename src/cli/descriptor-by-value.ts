@@ -21,7 +21,7 @@ export async function findDescriptorByValue(
   const { descriptors } = await client
     .findDescriptors({ domain, search: value })
     .catch((error: unknown) => {
-      // An older replica lacks the method, and the text can still be explained as it was typed.
+      // If the search fails, the text can still be explained as it was typed.
       if (!(error instanceof CommandError) || error instanceof InterruptedError) throw error;
       return { descriptors: [] };
     });

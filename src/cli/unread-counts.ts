@@ -10,13 +10,8 @@ export interface JsonExplanation {
   readonly limits?: readonly { readonly leased?: boolean; readonly countFailure?: string }[];
 }
 
-/** Release 0.4.0 does not send `isLeased`. It gives this reason for the missing count of a leased limit. */
-const LEASED_IN_0_4_0 = 'the limit is leased: see /leases on the debug port';
-
 export function hasUnreadCounter({ counters }: Pick<GetCountersResponse, 'counters'>): boolean {
-  return counters.some(
-    ({ unknown, isLeased }) => unknown !== '' && !isLeased && unknown !== LEASED_IN_0_4_0,
-  );
+  return counters.some(({ unknown, isLeased }) => unknown !== '' && !isLeased);
 }
 
 export function hasUnreadLimit({ requestLimitsFailure, limits = [] }: JsonExplanation): boolean {

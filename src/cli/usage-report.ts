@@ -17,7 +17,6 @@ import { type Connection, connectService, getReceivedJson } from './admin-client
 import type { Context } from './command.ts';
 import { printCsv } from './csv-writer.ts';
 import { DigestSet } from './digest-set.ts';
-import { CommandError } from './errors.ts';
 import { pluralize, printLines, printPage } from './output.ts';
 import { withProgress } from './progress.ts';
 import { formatTable } from './table.ts';
@@ -68,13 +67,8 @@ export async function printUsage(
     let pageToken = '';
     do {
       const page = await client.listUsage({ ...query, pageToken });
-      const { usages, notes, gaps = [] } = getReceivedJson(page);
+      const { usages, gaps = [] } = getReceivedJson(page);
       allGaps.push(...(gaps as JsonValue[]));
-      // A 0.4.0 server would ignore the month and the customer, and has no notes.
-      if (notes === undefined && (strict || query.month !== '' || query.customer !== ''))
-        throw new CommandError(
-          '--strict, --customer and --period YYYY-MM need Weir 0.5.0 or later: upgrade the server',
-        );
       pageToken = page.nextPageToken;
       const added = summary.addPage(page);
       if (added === null) continue;

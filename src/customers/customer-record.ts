@@ -143,8 +143,7 @@ export function formatCustomerRecord(record: CustomerRecord): string {
     ? dated.filter((value) => getDatedField(value) === TEMPORARY_PLAN)
     : [];
   return JSON.stringify({
-    // Release 0.5.0 would drop a valid record without undated values whenever it loads or restores the records. A null
-    // plan makes the text invalid for that release, which then keeps it and applies the limits file.
+    // Release 0.6.0 writes a null plan in a record without undated values, and equal records need equal texts.
     plan: isEmptyRecord({ ...record, dated: [] }) ? null : plan || undefined,
     limits: limits.length > 0 ? limits : undefined,
     billingDay: billingDay || undefined,
@@ -220,7 +219,7 @@ export function formatCustomerAmount(amount: CustomerAmount): string {
   return (amount.name === '' ? '' : `${amount.name}=`) + formatAmountValue(amount);
 }
 
-/** Writes `unlimited` as its number, because release 0.4.0 would ignore the whole record otherwise. */
+/** Writes `unlimited` as its number, as in the stored records of every release. */
 function formatStoredAmount({ name, requests, per }: CustomerAmount): string {
   return name === '' ? `${requests}${per}` : `${name}=${requests}${per}`;
 }

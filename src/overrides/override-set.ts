@@ -101,7 +101,7 @@ export interface CreditedCounter {
 
 /**
  * A credit with this key names no counter, and announces that lockouts were lifted. Each announcement has a new
- * `untilMs`. Weir 0.4.0 keeps such an entry when it rewrites the set, but would drop a new field.
+ * `untilMs`.
  */
 export const LOCKOUTS_LIFTED_KEY = 'weir:lockouts-lifted';
 

@@ -129,8 +129,8 @@ type Shape = Readonly<Record<string, (value: unknown) => boolean>>;
 const OVERRIDES_PER_CHUNK = 200;
 
 /**
- * Formats a set in chunks, so that a large set can be built and sent over several event loop turns. Weir 0.3.0 reads
- * the same format. `headerId` distinguishes two writes that have the same version.
+ * Formats a set in chunks, so that a large set can be built and sent over several event loop turns.
+ * `headerId` distinguishes two writes that have the same version.
  */
 export function* formatOverrides(
   { version, overrides, givenBack: creditedCounters }: OverrideSet,

@@ -19,7 +19,6 @@ import { TaskQueue } from '../replication/task-queue.ts';
 import {
   addWrite,
   includesAll,
-  includesWrite,
   joinVectors,
   type VersionVector,
   Writer,
@@ -355,9 +354,7 @@ export class OverrideSync implements OverrideWriter {
     const remaining = local.set.overrides.filter((override) => stored.has(override));
     const givenBack = this.#clock.toLocal(rest.givenBack);
     local.follow({ ...rest, givenBack, overrides: remaining.concat(added) });
-    // When Weir 0.3.0 writes the set, it drops the version vector but keeps the write ID of each override.
-    this.#vector =
-      vector === null ? addOverrideWrites(this.#vector, stored) : joinVectors(this.#vector, vector);
+    this.#vector = joinVectors(this.#vector, vector ?? {});
     if (addedCount === 0 && stored.size === before.length) return;
     // Logged regardless of LOG_LEVEL, because an override may be why every request is rejected.
     const details = { overrides: stored.size, advice: 'weir override list' };
@@ -378,15 +375,6 @@ async function formatText(set: OverrideSet, vector: VersionVector): Promise<Stor
     await yieldToEventLoop();
   }
   return text;
-}
-
-function addOverrideWrites(start: VersionVector, overrides: Iterable<Override>): VersionVector {
-  let vector = start;
-  // Add the newest writes first. The vector then already includes most of the older ones.
-  for (const { writeId } of [...overrides].reverse())
-    if (writeId !== undefined && !includesWrite(vector, writeId))
-      vector = addWrite(vector, writeId);
-  return vector;
 }
 
 /**

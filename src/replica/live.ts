@@ -77,7 +77,7 @@ export interface SampledCounter {
   readonly isOver: boolean;
   /** True if the limit is in shadow mode. */
   readonly isTrial: boolean;
-  /** Present if the request supplied the limit. Replicas before 0.4.0 omit it. */
+  /** Present if the request supplied the limit. */
   readonly isFromRequest?: true;
   /** Why the decision was made without the shared counters, or ''. */
   readonly degraded: string;
@@ -128,7 +128,7 @@ export interface LimitReport {
   /** Absent before 0.7.0. */
   readonly displayName?: string;
   readonly allows: string;
-  /** The limit in effect, if an override changes the whole rule. Absent before 0.6.0. */
+  /** The limit in effect, if an override changes the whole rule. */
   readonly overriddenTo?: string;
   readonly isTrial: boolean;
   /** The utilization of the fullest counter in the last 1 to 2 minutes. 1 means at the limit. */
@@ -149,15 +149,15 @@ export interface ReplicaReport {
   readonly ruleSet: string;
   /** Why the latest limits files could not be loaded, or ''. */
   readonly limitsProblem: string;
-  /** What the replica's problem sources have found. Absent before 0.6.0, and a later release may add kinds. */
+  /** What the replica's problem sources have found. A later release may add kinds. */
   readonly problems?: readonly ServiceProblem[];
-  /** Problems with the replication of customer limits and overrides. Release 0.3.0 omits this. */
+  /** Problems with the replication of customer limits and overrides. */
   readonly replicationProblems?: readonly string[];
-  /** Recent recoveries from a Redis data loss. Absent before 0.5.0. */
+  /** Recent recoveries from a Redis data loss. */
   readonly replicationNotes?: readonly string[];
   /** The Raft role, such as `leader`, or '' outside a quota group. */
   readonly role: string;
-  /** The sorted IDs in QUOTA_PEERS. Replicas before 0.5.0 omit this. */
+  /** The sorted IDs in QUOTA_PEERS. */
   readonly voters?: readonly string[];
   /** Empty if the replica is ready. */
   readonly whyNotReady: string;
@@ -167,11 +167,9 @@ export interface ReplicaReport {
   readonly degraded: number;
   /** The mean Redis call latency, or null if there were no calls. */
   readonly redisMs: DurationMs | null;
-  /** Absent without a connected Redis Cluster, and before 0.4.0. */
+  /** Absent without a connected Redis Cluster. */
   readonly clusterCalls?: ClusterCalls | undefined;
-  /** Replicas before 0.5.0 omit this. */
   readonly unmatched?: readonly UnmatchedKeys[] | undefined;
-  /** Replicas before 0.5.0 omit this. */
   readonly candidates?: readonly CandidateCounts[] | undefined;
   readonly limits: readonly LimitReport[];
   readonly limitsTotal: number;

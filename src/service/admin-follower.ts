@@ -148,7 +148,7 @@ class AdminProbe implements SideListener {
     const { key, redis } = shared;
     const tag = formatHashTag(key);
     // The keys hold the replica registry, the overrides and the customer limits. If any key exists, some replica has an
-    // admin port. The registry alone is not enough, because Weir 0.3.0 does not write it.
+    // admin port. The registry alone is not enough, because it expires, while the records still apply.
     const keys = [`${key}:replicas${tag}`, key, `${key}:standing${tag}`];
     // Errors are ignored, because the counter store already logs when Redis is unavailable.
     const ttls = await Promise.all(

@@ -2,12 +2,10 @@
  * Counts the serving replicas of this fleet for LOCAL_LIMITER_REPLICAS=auto. Each process renews its entry in one Redis
  * key and gets the list in return. During an outage, the last count stays in effect.
  *
- * The key is a string, so the script needs no permissions beyond those for counters, and works behind a proxy. Replicas
- * of release 0.4.0 don't write it. They are counted through the replica registry, which exists if any has ADMIN_PORT.
+ * The key is a string, so the script needs no permissions beyond those for counters, and works behind a proxy.
  */
 import { randomBytes } from 'node:crypto';
 import { Fleet } from '../admin/live/fleet.ts';
-import { countOlderReplicas } from '../admin/live/replica-registry.ts';
 import { formatHashTag } from '../core/hash-tag.ts';
 import type { DurationMs } from '../core/time.ts';
 import { RedisCommandError } from '../counters/redis/redis-commands.ts';
@@ -62,7 +60,6 @@ export class ReplicaCounter {
   fleet = new Fleet({ current: null });
   /** The latest counts, oldest first. */
   #readings: readonly number[] = [];
-  #readingCount = 0;
   #intervalMs = INTERVAL_MS_MIN;
   #timer: NodeJS.Timeout | undefined;
   /** Opened by the first heartbeat. */
@@ -95,7 +92,7 @@ export class ReplicaCounter {
 
   /** Whether `replicas` is only an assumption, because Redis has not responded yet. */
   get isUnknown(): boolean {
-    return this.#settings.counters.localReplicas === 'auto' && this.#readingCount === 0;
+    return this.#settings.counters.localReplicas === 'auto' && this.#readings.length === 0;
   }
 
   /** Never rejects. `hasServed` tells whether this process has received a request. */
@@ -129,7 +126,7 @@ export class ReplicaCounter {
     try {
       const listed = await this.#sendHeartbeat(shared, hasServed || quota.listen === null);
       this.counted = Math.max(1, listed);
-      if (counters.localReplicas === 'auto' && !this.#isStopped) await this.#record(listed, shared);
+      if (counters.localReplicas === 'auto' && !this.#isStopped) this.#record(listed);
     } catch (error) {
       this.#warnIfForbidden(error);
     }
@@ -161,12 +158,8 @@ export class ReplicaCounter {
     return Math.max(0, Math.ceil(replicas - 1e-6));
   }
 
-  async #record(listed: number, shared: SharedRedis): Promise<void> {
-    // One scan of the registry per INTERVALS_KEPT readings is enough, because the highest reading counts.
-    const older =
-      this.#readingCount % INTERVALS_KEPT === 0 ? await countOlderReplicas(shared, wallNow) : 0;
-    this.#readingCount += 1;
-    this.#readings = [...this.#readings, listed + older].slice(-INTERVALS_KEPT);
+  #record(listed: number): void {
+    this.#readings = [...this.#readings, listed].slice(-INTERVALS_KEPT);
     this.replicas = Math.max(1, ...this.#readings);
   }
 

@@ -174,7 +174,6 @@ test('a store failure makes an explanation incomplete, but a leased limit does n
     false,
     false,
   ]);
-  expect(isUnread('the limit is leased: see /leases on the debug port'), 'from 0.4.0').toBe(false);
 });
 
 test('during a Redis outage, counts are reported as unknown and the exit code is not 0', async () => {

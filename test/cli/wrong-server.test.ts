@@ -80,11 +80,11 @@ test.each<RequestListener>([
   expect(errors[1]).toContain('the change may have been applied');
 });
 
-test('a replica without the customer API is named as the cause', async () => {
+test('a port without the customer API is named as the cause', async () => {
   const { errors } = await run('override import shop - --reason r', (_request, response) =>
     response.writeHead(404).end('404 page not found'),
   );
-  expect(errors).toEqual([expect.stringContaining('Weir 0.4.0 or later')]);
+  expect(errors).toEqual([expect.stringContaining('Check that this is the ADMIN_PORT')]);
 });
 
 test('an export that fails midway says that it is incomplete', async () => {

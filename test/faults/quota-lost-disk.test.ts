@@ -92,38 +92,6 @@ test(
   TEST_MS_MAX,
 );
 
-describeWithReleased('0.5.0', 'a voter that lost its disk', (main) => {
-  test(
-    'waits until every voter is upgraded, and can be rolled back afterward',
-    async () => {
-      await using fleet = await Fleet.start({ voters: 3, lessees: 0, files: FILES });
-      const [lost, old, other] = fleet.voters as [Replica, Replica, Replica];
-      const traffic = new Traffic(fleet);
-      await traffic.exhaust('exhausted');
-      await restart(old, main);
-      await lost.wipe();
-      await lost.start();
-      const advice = `Upgrade '${old.id}'`;
-      await until(
-        () => lost.log,
-        (log) => log.includes(advice),
-        WAIT_MS_MAX,
-      );
-      await expect.poll(() => lost.readReadiness()).toMatch(new RegExp(`^500 .*${advice}`));
-
-      await restart(old);
-      await traffic.sendUntilReady(lost);
-      await restart(lost, main);
-      // Every commit now needs the rolled-back voter.
-      await other.stop();
-      await traffic.exhaust('late');
-      expect(await traffic.send('exhausted', LIMIT / 3)).toBeLessThanOrEqual(LIMIT);
-      await expectSound(fleet);
-    },
-    TEST_MS_MAX,
-  );
-});
-
 describeWithReleased('0.6.0', 'a group without an ID', (main) => {
   test(
     'gets one during a rolling upgrade, and can be rolled back',

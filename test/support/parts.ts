@@ -120,8 +120,8 @@ export type Release = keyof typeof RELEASES;
 const ALL_RELEASES = Object.keys(RELEASES) as Release[];
 export const PREVIOUS_RELEASE = ALL_RELEASES.at(-1) as Release;
 
-/** Returns the releases that run beside this version. `npm run test:release` sets RELEASES=older. */
-function selectReleases(): readonly Release[] {
+/** Returns the releases whose data and commands are tested. `npm run test:release` sets RELEASES=older. */
+export function selectReleases(): readonly Release[] {
   const selection = process.env['RELEASES'] ?? 'previous';
   if (selection === 'previous') return [PREVIOUS_RELEASE];
   if (selection === 'older') return ALL_RELEASES.slice(0, -1);
@@ -138,7 +138,7 @@ export function describeWithReleased(
   describeWith(RELEASES[release], `${name} (${release})`, body);
 }
 
-/** Declares the tests once for each selected release from `first` on. */
+/** Declares the tests once for each selected release from `first` on. Only PREVIOUS_RELEASE may run beside this version. */
 export function describeWithReleasesSince(
   first: Release,
   name: string,

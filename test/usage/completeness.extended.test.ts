@@ -1,19 +1,8 @@
 /** Keeps its own tally of allowed hits through each fault. Every loss must have a note, and a harmless fault none. */
 import { describe, expect, test } from 'vitest';
-import { describeWithReleased } from '../support/parts.ts';
 import { until } from '../support/waiting.ts';
-import { ensureTimeInWindow } from '../support/window.ts';
-import { JOURNAL_KEY, type Server, startServers } from './faulty-redis.ts';
-import {
-  COMPLETE,
-  CUSTOMERS,
-  defineRestartTests,
-  ROUND,
-  setUp,
-  startWeir,
-  sumAllowed,
-  type Weir,
-} from './tally.ts';
+import { JOURNAL_KEY, type Server } from './faulty-redis.ts';
+import { COMPLETE, defineRestartTests, setUp, startWeir, type Weir } from './tally.ts';
 
 async function fill(server: Server, weir: Weir, policy: string): Promise<void> {
   const used = Number(/used_memory:(\d+)/.exec(await server.call('INFO memory'))?.[1]);
@@ -111,34 +100,3 @@ describe.each([
 
 describe('the cluster node with the journal', () => defineRestartTests(true, 0));
 describe('another cluster node', () => defineRestartTests(true, 1));
-
-describeWithReleased('0.5.0', 'usage', (main) => {
-  test('an upgrade adds no note, both versions list all usage, and inherited usage is verified', async () => {
-    await ensureTimeInWindow(86_400, 300);
-    const servers = await startServers(true);
-    const old = await startWeir(servers, { main });
-    await old.send('customer', CUSTOMERS);
-    await until(
-      () => old.list(),
-      (listing) => sumAllowed(listing) === ROUND,
-    );
-    const current = await startWeir(servers);
-    await servers[0]?.waitFor(`HVALS ${JOURNAL_KEY}`, `,${ROUND},`);
-    for (const weir of [old, current]) await weir.send('customer', CUSTOMERS);
-    for (const weir of [old, current]) {
-      const { notes, usages } = await until(
-        () => weir.list(),
-        (listing) => sumAllowed(listing) === 3 * ROUND,
-      );
-      expect([...notes, ...usages.flatMap((row) => row.notes)]).toEqual([]);
-    }
-    // The inherited total and the new one expire at different times.
-    await until(
-      () => (servers[0] as Server).call(`HVALS ${JOURNAL_KEY}`),
-      (text) => text.split(`,${ROUND},`).length === 3,
-    );
-    await old.service.stop();
-    await servers[1]?.call('FLUSHALL');
-    expect((await current.list()).notes).toContain('data_loss');
-  });
-});

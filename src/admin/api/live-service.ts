@@ -84,15 +84,9 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         filter.domain || (callerDomains?.length === 1 ? (callerDomains[0] as string) : '');
       checkDomainAccess(call, domain);
       const page = pollTail(context, call, request.listener, { ...filter, domain });
-      // Replicas before 0.5.0 ignore the filter `shadowed`.
-      const isSelected = ({ answer }: { answer: string }): boolean =>
-        filter.only !== 'shadowed' || answer === 'shadowed';
       return create(TailResponseSchema, {
         // Each replica sends its own batch, so the decisions arrive out of order.
-        decisions: page.decisions
-          .filter(isSelected)
-          .toSorted((a, b) => a.atMs - b.atMs)
-          .map(toDecisionMessage),
+        decisions: page.decisions.toSorted((a, b) => a.atMs - b.atMs).map(toDecisionMessage),
         leftOut: page.leftOut,
         gaps: [...page.gaps],
         isNewListener: page.isNewListener,

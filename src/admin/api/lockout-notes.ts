@@ -14,7 +14,7 @@ import type { CustomerTarget } from './customers/customer-target.ts';
 
 /** The note is only informational, so it must not hold up a change during a Redis outage. */
 const LOOKUP_MS_MAX = 2000;
-/** Weir 0.5.0 drops an announcement after this time. */
+/** How long the announcement of a lift stays in the override set. */
 const ANNOUNCEMENT_MS = 3_600_000;
 
 /** Returns a sentence for each lockout that still rejects the client. Never throws. */

@@ -84,14 +84,11 @@ async function askOtherReplicas(
   const listing = (await registry?.list()) ?? { kind: 'listed', replicas: [] };
   if (listing.kind === 'unavailable')
     return { reports: [], gaps: [`other replicas are unreachable: ${listing.error}`] };
-  const older = listing.replicas.filter(({ isCounted }) => !isCounted);
-  const current = listing.replicas.filter(({ isCounted }) => isCounted);
-  const running = current.filter(({ silentMs }) => silentMs < RUNNING_MS).map(({ id }) => id);
+  const { replicas } = listing;
+  const running = replicas.filter(({ silentMs }) => silentMs < RUNNING_MS).map(({ id }) => id);
   const { answers, error } = await live.askForRejections(query, running);
-  const silent = current.filter(({ id }) => !answers.has(id));
+  const silent = replicas.filter(({ id }) => !answers.has(id));
   const gaps = [];
-  if (older.length > 0)
-    gaps.push(`release 0.4.0 keeps no rejections: upgrade ${formatNames(older)}`);
   if (silent.length > 0)
     gaps.push(`no response from ${formatNames(silent)}: ${error ?? 'see weir status'}`);
   return { reports: [...answers.values()], gaps };

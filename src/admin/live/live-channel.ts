@@ -25,10 +25,10 @@ export interface LiveMessage {
   readonly signature?: string;
   /**
    * For each tail, the sender's running total of matching decisions. The receiver uses it to count the decisions in
-   * lost messages. A total is null if the sender has too many tails to serve this one. Release 0.3.0 omits this field.
+   * lost messages. A total is null if the sender has too many tails to serve this one.
    */
   readonly matched?: Readonly<Record<string, number | null>>;
-  /** The answers to open queries, by query ID. Absent before 0.5.0. */
+  /** The answers to open queries, by query ID. */
   readonly rejections?: Readonly<Record<string, RejectionReport>>;
 }
 
@@ -59,7 +59,6 @@ interface Subscription {
   /** Increases with each renewal. */
   readonly beat: number;
   readonly tails: Tails;
-  /** Absent before 0.5.0. */
   readonly queries?: Queries;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Tracks the replicas that share a Redis server, in a hash with one heartbeat per process. A replica removes its entry
- * when it shuts down, so a stale entry means a crash or a lost connection. Replicas of release 0.3.0 have no entry.
+ * when it shuts down, so a stale entry means a crash or a lost connection.
  */
 
 import { getErrorMessage } from '../../core/error-text.ts';
@@ -38,8 +38,6 @@ interface ReplicaState {
   readonly name: string;
   /** Why the replica cannot read the shared overrides, or null. */
   readonly overridesError: string | null;
-  /** The replica counts itself for LOCAL_LIMITER_REPLICAS=auto, and keeps recent rejections. Release 0.4.0 omits this. */
-  readonly isCounted?: true;
   /** See fleet.ts. Absent before 0.7.0. */
   readonly signature?: string;
 }
@@ -80,7 +78,7 @@ export class ReplicaRegistry {
 
   constructor(options: ReplicaRegistryOptions) {
     this.#options = options;
-    this.#key = buildRegistryKey(options.key);
+    this.#key = `${options.key}:replicas${formatHashTag(options.key)}`;
   }
 
   /** Registers this replica. Never rejects. */
@@ -144,6 +142,7 @@ export class ReplicaRegistry {
         this.#key,
         wallNow(),
         id,
+        // Without `isCounted`, release 0.6.0 would count this replica twice, and not ask it for rejections.
         JSON.stringify({ ...state(), isCounted: true, signature: fleet.signature }),
       ]);
       if (!this.#hasPruned) await this.#prune();
@@ -177,26 +176,6 @@ export class ReplicaRegistry {
     const { redis, wallNow, id: ownId } = this.#options;
     return (await scanRegistry(redis, this.#key, wallNow)).filter(({ id }) => id !== ownId);
   }
-}
-
-/** Counts the running replicas of release 0.4.0. Returns 0 if the registry cannot be read. */
-export async function countOlderReplicas(
-  { key, redis }: Pick<ReplicaRegistryOptions, 'key' | 'redis'>,
-  wallNow: () => WallMs,
-): Promise<number> {
-  const registryKey = buildRegistryKey(key);
-  try {
-    // Without a registry, the Redis user may lack the permission to scan one.
-    if (Number(await redis.call('PTTL', [registryKey])) < 0) return 0;
-    const replicas = await scanRegistry(redis, registryKey, wallNow);
-    return replicas.filter(({ isCounted, silentMs }) => !isCounted && silentMs < RUNNING_MS).length;
-  } catch {
-    return 0;
-  }
-}
-
-function buildRegistryKey(key: string): string {
-  return `${key}:replicas${formatHashTag(key)}`;
 }
 
 async function scanRegistry(

@@ -42,7 +42,7 @@ export function computeTop(
 
 function mergeLimitReports(first: LimitReport, second: LimitReport): LimitReport {
   return {
-    // A replica of an older release omits some fields.
+    // A 0.6.0 replica omits some fields.
     ...second,
     ...first,
     full: Math.max(first.full, second.full),

@@ -35,14 +35,12 @@ export function buildOutageNotices(
 
 /**
  * Reports each voter list (QUOTA_PEERS) that names a voter which is down, has another list, or has no Raft role. A
- * replica in a quota group is named after its node ID. Reports of release 0.4.0 have no list, and match every list.
+ * replica in a quota group is named after its node ID.
  */
 export function buildVoterNotices(reports: readonly ReplicaReport[]): ServiceProblem[] {
   const lists = new Set(reports.flatMap(({ voters = [] }) => voters.join() || []));
   return [...lists].flatMap((list) => {
-    const working = reports.filter(
-      ({ role, voters }) => role !== '' && (voters?.join() ?? list) === list,
-    );
+    const working = reports.filter(({ role, voters }) => role !== '' && voters?.join() === list);
     const ids = list.split(',');
     const missing = ids.filter((id) => !working.some(({ name }) => name === id));
     if (missing.length === 0) return [];

@@ -63,7 +63,7 @@ export async function buildNotices(
       ? []
       : [unreachable, ...buildOutageNotices(deps.ruleSource.current, canSeeDomain)]),
     ...(isComplete ? buildVoterNotices(reports) : []),
-    ...(listing ? buildReplicaNotices(listing, reports, deps.overrides.set.overrides.length) : []),
+    ...(listing ? buildReplicaNotices(listing, reports) : []),
     ...mergeReportedProblems(reports)
       .filter(({ domain }) => domain === undefined || canSeeDomain(domain))
       .filter(({ kind }) => kind !== 'redis_unavailable' || channelError === null),

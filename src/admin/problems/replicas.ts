@@ -10,14 +10,11 @@ import { type RegistryListing, STALE_ENTRY_RETENTION_MS } from '../live/replica-
 const MISSING_AFTER_MS: DurationMs = 2000;
 /** The threshold for `weir override set`. It is higher, because that command has only heartbeats and no reports. */
 const UNCONFIRMED_AFTER_MS: DurationMs = 3000;
-/** Release 0.3.0 processes all overrides in one event loop turn. Above this count, that turn delays requests. */
-const OVERRIDES_MAX_FOR_0_3 = 500;
 const NAMES_SHOWN_MAX = 10;
 
 export function buildReplicaNotices(
   listing: RegistryListing,
   reports: readonly ReplicaReport[],
-  overrideCount: number,
 ): ServiceProblem[] {
   if (listing.kind === 'unavailable') {
     return [
@@ -27,28 +24,20 @@ export function buildReplicaNotices(
   const reporting = new Set(reports.map(({ id }) => id));
   // `mergeReportedProblems` already reports these problems, so they are not repeated here.
   const problems = reports.flatMap((report) => report.replicationProblems ?? []);
-  const notices = listing.replicas.flatMap(
-    ({ id, name, silentMs, overridesError }): ServiceProblem[] => {
-      if (silentMs > MISSING_AFTER_MS && !reporting.has(id)) {
-        const text = `${name} has been missing for ${formatMs(silentMs)}: it crashed or cannot reach Redis. This notice clears when it returns, or in ${formatMs(STALE_ENTRY_RETENTION_MS - silentMs)}`;
-        return [{ text, kind: 'replica_missing' }];
-      }
-      if (overridesError === null || problems.some((text) => text.endsWith(overridesError)))
-        return [];
-      return [
-        {
-          text: `${name} does not receive overrides: ${overridesError}`,
-          kind: 'redis_unavailable',
-        },
-      ];
-    },
-  );
-  const oldReplicas = reports.filter(({ version }) => version.startsWith('0.3.'));
-  if (oldReplicas.length > 0 && overrideCount > OVERRIDES_MAX_FOR_0_3) {
-    const text = `with ${overrideCount} overrides, each override change delays requests on replicas that run release 0.3. Upgrade ${formatNames(oldReplicas)}`;
-    notices.push({ text, kind: 'old_replicas' });
-  }
-  return notices;
+  return listing.replicas.flatMap(({ id, name, silentMs, overridesError }): ServiceProblem[] => {
+    if (silentMs > MISSING_AFTER_MS && !reporting.has(id)) {
+      const text = `${name} has been missing for ${formatMs(silentMs)}: it crashed or cannot reach Redis. This notice clears when it returns, or in ${formatMs(STALE_ENTRY_RETENTION_MS - silentMs)}`;
+      return [{ text, kind: 'replica_missing' }];
+    }
+    if (overridesError === null || problems.some((text) => text.endsWith(overridesError)))
+      return [];
+    return [
+      {
+        text: `${name} does not receive overrides: ${overridesError}`,
+        kind: 'redis_unavailable',
+      },
+    ];
+  });
 }
 
 /** Lists each problem that replicas have found themselves once, with the names of those replicas. */

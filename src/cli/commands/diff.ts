@@ -9,7 +9,7 @@ import { parseGoDuration } from '../../settings/go-duration.ts';
 import { type AdminClient, connectAdmin } from '../admin-client.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
 import { type CustomerComparison, compareCustomers } from '../customers/compare-customers.ts';
-import { CommandError, ExitCode, InterruptedError, UsageError } from '../errors.ts';
+import { CommandError, ExitCode, UsageError } from '../errors.ts';
 import { withLimitsInput } from '../limits-input.ts';
 import { ADMIN_OPTIONS, FILE_OPTIONS, rejectOptions } from '../options.ts';
 import { type Output, pluralize, printJson, printLines } from '../output.ts';
@@ -134,13 +134,8 @@ async function diffWithServer(
 
 /** Throws if the token cannot read one of `domains`, because the diff would wrongly show that domain as new. */
 async function checkTokenDomains(client: AdminClient, domains: Domains): Promise<void> {
-  const caller = await client.getCaller({}).catch((error: unknown) => {
-    if (!(error instanceof CommandError) || error instanceof InterruptedError) throw error;
-    // A 0.3.0 server lacks `getCaller`, but it has no restricted tokens either. Any other failure also affects the next
-    // request, which reports it.
-    return null;
-  });
-  if (caller?.isRestricted !== true) return;
+  const caller = await client.getCaller({});
+  if (!caller.isRestricted) return;
   const hidden = [...domains.keys()].find((domain) => !caller.domains.includes(domain));
   if (hidden === undefined) return;
   throw new CommandError(

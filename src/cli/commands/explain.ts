@@ -195,7 +195,7 @@ function parseExplanation(lines: readonly string[]): JsonExplanation {
   try {
     return JSON.parse(lines.join('\n')) ?? {};
   } catch {
-    // An older server ignores `format=json` and returns text.
+    // The server may be another program.
     return {};
   }
 }

@@ -26,7 +26,7 @@ import {
 } from '../options.ts';
 import { type Output, pluralize, printJson, printLines, printWarnings } from '../output.ts';
 
-/** Overrides per response. A 0.3.0 server ignores the page size and returns all overrides. */
+/** Overrides per response. */
 const PAGE_SIZE = 200;
 
 const ARGUMENTS = {

@@ -11,7 +11,7 @@ import { CustomerImpact, type VoidedCustomerLimit } from '../../limit-tests/cust
 import type { RuleSets } from '../../limit-tests/prediction/changed-rules.ts';
 import type { Connection } from '../admin-client.ts';
 import type { Context } from '../command.ts';
-import { ApiError, UnsupportedMethodError } from '../errors.ts';
+import { ApiError } from '../errors.ts';
 import { withProgress } from '../progress.ts';
 import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from './connect.ts';
 
@@ -55,11 +55,9 @@ export async function compareCustomers(
       for (const domain of old.keys()) await compareDomain(domain, report);
     });
   } catch (error) {
-    if (error instanceof UnsupportedMethodError)
-      context.output.printError(`customers were not compared: ${error.message}`);
-    else if (!(error instanceof ApiError)) throw error;
+    if (!(error instanceof ApiError)) throw error;
     // `failed_precondition` means that Redis is not configured, so there are no customers to compare.
-    else if (error.code !== 'failed_precondition') customersUnknown = error.message;
+    if (error.code !== 'failed_precondition') customersUnknown = error.message;
   }
   return {
     report: {

@@ -4,7 +4,6 @@ import { type Timestamp, timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { formatCount } from '../../core/format-count.ts';
 import type { TableErrorCode } from '../../customers/csv/cell-values.ts';
 import type { TableOptions } from '../../customers/csv/layout.ts';
-import type { CustomerRow } from '../../customers/csv/table-reader.ts';
 import { type Upload, uploadTable } from '../../customers/csv/upload-table.ts';
 import { parseExportTime, TIME_EXAMPLE } from '../../customers/dated-value.ts';
 import { describeRemovals, needsConfirmation } from '../../customers/removals.ts';
@@ -12,15 +11,8 @@ import type {
   BeginImportResponse,
   CommitImportResponse,
 } from '../../gen/weir/admin/v1/customer_pb.ts';
-import { getReceivedJson } from '../admin-client.ts';
 import type { Context, OptionValues } from '../command.ts';
-import {
-  CommandError,
-  ConfigurationError,
-  InterruptedError,
-  UnsupportedMethodError,
-  UsageError,
-} from '../errors.ts';
+import { CommandError, ConfigurationError, InterruptedError, UsageError } from '../errors.ts';
 import type { CHANGE_OPTIONS } from '../options.ts';
 import { NOTHING_CHANGED } from '../output.ts';
 import { withProgress } from '../progress.ts';
@@ -95,14 +87,6 @@ function parseAsOf(text: string): Timestamp {
   );
 }
 
-/** Lets a replica before 0.6.0 restore an export, as long as no customer has dated values. */
-function dropDatedValues({ change: { datedValues, ...change }, ...row }: CustomerRow): CustomerRow {
-  if (!datedValues) return { ...row, change };
-  throw new UnsupportedMethodError(
-    `row ${row.row} has dated values: use a replica with Weir 0.6.0 or later, or ignore them with --column dated_values=`,
-  );
-}
-
 function parseRemovalLimit(text: string | undefined): RemovalLimit | null {
   if (text === undefined) return null;
   if (/^\d{1,9}$/.test(text)) return { maxRemovals: Number(text) };
@@ -125,12 +109,7 @@ async function uploadAndReport(
       table,
       { ...options, isReplace, keys, limitNames, plans },
       {
-        send: (rows) =>
-          client.addImportRows({
-            importId,
-            rows: begun.acceptsDatedValues ? rows : rows.map(dropDatedValues),
-            allowOrphaned,
-          }),
+        send: (rows) => client.addImportRows({ importId, rows, allowOrphaned }),
         report: (rows) => report(`checked ${formatCount(rows, 'row')}`),
       },
     ),
@@ -156,15 +135,6 @@ async function commit(
   limit: RemovalLimit | null,
   { terminal, output }: Context,
 ): Promise<CommitImportResponse> {
-  const { replaceKeys = [], keepBlocked = false } = commitFields;
-  // Release 0.4.0 would reject the new fields with a decoding error. Its response has no `plans`.
-  if (
-    (replaceKeys.length > 0 || keepBlocked || limit !== null) &&
-    !('plans' in getReceivedJson(begun))
-  )
-    throw new UnsupportedMethodError(
-      `${NOTHING_CHANGED}: this replica cannot limit what an import removes. Use a replica with Weir 0.5.0 or later`,
-    );
   const request = { importId: begun.importId, ...commitFields };
   const send = (validateOnly: boolean, removalLimit: RemovalLimit | null) =>
     withProgress(terminal, (report) => {
@@ -177,9 +147,7 @@ async function commit(
   if (options.dryRun || !options.replace || limit !== null || terminal.confirm === undefined)
     return send(options.dryRun, limit);
   const preview = await send(true, null);
-  const { changed = 0, unchanged = 0, removed = 0 } = preview.counts ?? {};
-  // Release 0.4.0 does not send `covered`.
-  const covered = preview.covered || changed + unchanged + removed;
+  const { covered, counts: { removed = 0 } = {} } = preview;
   if (needsConfirmation(removed, covered)) {
     for (const line of [...formatRemoved(preview), ...preview.warnings]) output.printError(line);
     if (!(await terminal.confirm(`Remove ${describeRemovals(removed, covered)}?`)))

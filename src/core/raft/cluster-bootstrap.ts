@@ -39,8 +39,7 @@ export const BOOTSTRAPPED_STATE: RestoredState = { ...EMPTY_DISK, term: BOOTSTRA
 /** What a voter tells the others in a probe response. */
 export interface PeerReport {
   readonly standing: Standing;
-  /** Null from a version that cannot restore a lost disk. */
-  readonly term: Term | null;
+  readonly term: Term;
   /** Null from a version without group IDs. */
   readonly group: GroupRecord | null;
 }
@@ -67,7 +66,7 @@ export type DirectoryRefusal =
 
 /** Why a voter that lost its disk cannot rejoin yet, and the peers that are the cause. */
 export interface RejoinObstacle {
-  readonly kind: 'majority-lost' | 'unreachable' | 'old-version' | 'wrong-directory';
+  readonly kind: 'majority-lost' | 'unreachable' | 'wrong-directory';
   readonly peers: readonly NodeId[];
 }
 
@@ -150,7 +149,7 @@ export class ClusterBootstrap {
   hasWrongDirectory(peer: NodeId): boolean {
     const report = this.#reports.get(peer);
     if (report === undefined || report.standing === 'new') return false;
-    const isSuperseded = (report.term ?? Infinity) < getRejoinTerm(this.identity.current, peer);
+    const isSuperseded = report.term < getRejoinTerm(this.identity.current, peer);
     return isSuperseded || this.#isOtherGroup(report);
   }
 
@@ -166,9 +165,7 @@ export class ClusterBootstrap {
         : this.#peers.filter((peer) => this.hasWrongDirectory(peer));
     if (wrong.length > 0) return { kind: 'wrong-directory', peers: wrong };
     const empty = this.#listPeers(({ standing }) => standing === 'new');
-    if (empty.length * 2 >= this.#peers.length) return { kind: 'majority-lost', peers: empty };
-    const old = this.#listPeers(({ term }) => term === null);
-    return old.length > 0 ? { kind: 'old-version', peers: old } : null;
+    return empty.length * 2 >= this.#peers.length ? { kind: 'majority-lost', peers: empty } : null;
   }
 
   /**
@@ -238,7 +235,7 @@ export class ClusterBootstrap {
 
   #chooseRejoinTerm(): void {
     if (this.existingMember === null || this.findRejoinObstacle() !== null) return;
-    const terms = [...this.#reports.values()].map(({ term }) => term ?? 0);
+    const terms = [...this.#reports.values()].map(({ term }) => term);
     // The term is chosen once, or the elections that it causes would keep raising it.
     const chosen = this.#rejoinTerm ?? Math.max(...terms) + REJOIN_TERM_GAP;
     // An interrupted rejoin may have announced a higher term.

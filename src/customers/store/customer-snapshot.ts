@@ -18,8 +18,6 @@ import type { Replicator } from './replicator.ts';
 interface Header extends Pick<Copy, 'vector' | 'lost'> {
   /** Absent in a snapshot of 0.4.0. */
   readonly intents?: readonly Intent[];
-  /** Release 0.4.0 requires this field. Empty texts mean an unknown position in the change stream. */
-  readonly position: { readonly id: string; readonly epoch: string };
   readonly count: number;
 }
 
@@ -58,7 +56,7 @@ export class CustomerSnapshot {
     if (Object.keys(vector).length === 0) return null;
     return {
       state: copy,
-      header: { count: records.count, vector, lost, intents, position: { id: '', epoch: '' } },
+      header: { count: records.count, vector, lost, intents },
       texts: listPacked(records),
       isIncludedIn: (stored) => includesAll(stored.vector, vector),
     };

@@ -23,7 +23,6 @@ import {
   formatValues,
   parseEntry,
   type RawEntry,
-  RELOAD_EPOCH_PREFIX,
   type RedisCaller,
   type Stamp,
   UNDATED_ID,
@@ -68,11 +67,6 @@ export interface Patch extends Write {
   /** Turns the records at `head` into `copy`. Names are unique. */
   readonly changes: readonly StoredRecord[];
   readonly defaultId: WriteId;
-  /**
-   * True if the write restores lost changes. Replicas of 0.3.0 may have newer data than `head`, and would write their
-   * own copy back. So a repair starts an epoch that makes them reload from Redis.
-   */
-  readonly isRepair: boolean;
 }
 
 /** Nothing was written, because another replica holds the lock (`locked`) or has written first (`moved`). */
@@ -182,13 +176,12 @@ export class RecordTable {
   }
 
   /** Writes a few changes in place. Returns the new head. */
-  patch({ changes, defaultId, isRepair, ...write }: Patch): Promise<Head> {
-    const { entry, recordCount, detailCount } = write.head;
+  patch({ changes, defaultId, ...write }: Patch): Promise<Head> {
+    const { recordCount, detailCount } = write.head;
     const rows = changes.map((change) => [change.name, ...formatValues(change, defaultId)]);
     const news = JSON.stringify(rows.flatMap((row) => row.slice(0, 2)));
     const details = JSON.stringify(rows.map(([, , detail]) => detail || defaultId));
-    const next = { epoch: entry.epoch || randomUUID(), number: entry.number + 1 };
-    const fields = { ...(isRepair ? startReloadEpoch() : next), news, details, defaultId };
+    const fields = { news, details, defaultId };
     return this.#append(PATCH_SCRIPT, write, fields, [recordCount, detailCount, ...rows.flat()]);
   }
 
@@ -202,7 +195,7 @@ export class RecordTable {
       const defaultId = await findCommonWriteId(records);
       await this.#run(LOCK_SCRIPT, []);
       const detailCount = await this.#stage(write.head.entry, records, defaultId);
-      const fields = { ...startReloadEpoch(), news: '[]', details: '[]', defaultId };
+      const fields = { news: '[]', details: '[]', defaultId };
       return this.#append(SWAP_SCRIPT, write, fields, [records.count, detailCount]);
     });
   }
@@ -227,10 +220,11 @@ export class RecordTable {
   async #append(
     script: string,
     { head, copy: { records, vector, lost }, history, intents, recovery }: Write,
-    fields: { epoch: string; number: number; news: string; details: string; defaultId: WriteId },
+    fields: { news: string; details: string; defaultId: WriteId },
     extraArgs: readonly (string | number)[],
   ): Promise<Head> {
-    const { epoch, number, news, details, defaultId } = fields;
+    const { news, details, defaultId } = fields;
+    const [epoch, number] = [head.entry.epoch || randomUUID(), head.entry.number + 1];
     const { count, digest } = records;
     const stamp: Stamp = { vector, lost, count, digest, defaultId, recovery };
     const stampText = JSON.stringify(stamp);
@@ -263,10 +257,6 @@ export class RecordTable {
     if (reply === 'incomplete') throw new IncompleteWrite();
     return reply;
   }
-}
-
-function startReloadEpoch(): { epoch: string; number: number } {
-  return { epoch: `${RELOAD_EPOCH_PREFIX}${randomUUID()}`, number: 1 };
 }
 
 /**

@@ -113,8 +113,7 @@ export class RedisCustomerStore implements CustomerStore {
   }
 
   /**
-   * The page token is `b` and the index of the next bucket (a packed group of records). The `b` distinguishes it from
-   * the HSCAN cursors that 0.3.0 uses as tokens.
+   * The page token is `b` and the index of the next bucket (a packed group of records).
    */
   async readPage(domain: string, pageToken: string): Promise<RecordPage> {
     let index = Number(pageToken.slice(1));

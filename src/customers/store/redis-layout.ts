@@ -3,7 +3,7 @@
  * what release 0.3.0 cannot parse. Replicas follow a stream of changes. Each stream entry has a stamp: a summary of the
  * whole set after the write.
  *
- * Release 0.3.0 reads only the records hash and the stream, and its entries have no stamp. No key has a TTL, so the
+ * Release 0.6.0 verifies both hashes, and entries that 0.3.0 wrote have no stamp. No key has a TTL, so the
  * `volatile-*` policies evict none.
  */
 
@@ -84,12 +84,6 @@ export interface Entry extends EntryHeader {
  * 0.4.0, `details`, `stamp` and `detailCount`.
  */
 export type RawEntry = readonly [id: string, fields: readonly string[]];
-
-/**
- * A replica of 0.3.0 that sees a new epoch normally writes its own copy back to Redis. If the epoch starts with this
- * prefix, the replica reloads from Redis instead.
- */
-export const RELOAD_EPOCH_PREFIX = 'again ';
 
 export function parseEntry([id, fields]: RawEntry): Entry {
   const [, epoch = '', , number, , news = '[]', , details = '[]', , stampText = ''] = fields;

@@ -3,7 +3,7 @@
  * verified against the stamp, the summary of the whole set in the last stream entry (redis-layout.ts).
  */
 
-import { addWrite, type VersionVector, type WriteId } from '../../replication/version-vector.ts';
+import { addWrite, type WriteId } from '../../replication/version-vector.ts';
 import { toLegacyText } from '../customer-record.ts';
 import { compressBucket } from './compression.ts';
 import type { Copy } from './copy.ts';
@@ -50,20 +50,15 @@ export async function followStream(
 }
 
 /**
- * `entry` is the newest stream entry when the scan begins. If 0.3.0 wrote that entry, it has no stamp, and the records
- * are assumed to include the writes in `assumed`.
+ * `entry` is the newest stream entry when the scan begins. If 0.3.0 wrote that entry, it has no stamp.
  */
-export async function loadTable(
-  table: RecordTable,
-  entry: EntryHeader,
-  assumed: VersionVector,
-): Promise<LoadResult> {
+export async function loadTable(table: RecordTable, entry: EntryHeader): Promise<LoadResult> {
   const { stamp, epoch } = entry;
   // Without a stamp, the records' age is unknown. They get version 1, so that any concurrent write wins.
   const defaultId = stamp?.defaultId ?? formatLegacyWriteId(epoch, 1);
   const records = await scanRecords(table, defaultId);
   const vector =
-    stamp?.vector ?? addWrite(assumed, formatLegacyWriteId(epoch, toVersion(entry.id) || 1));
+    stamp?.vector ?? addWrite({}, formatLegacyWriteId(epoch, toVersion(entry.id) || 1));
   const copy = { records, vector, lost: stamp?.lost ?? null };
   const head = await table.readHead();
   const stored = await replay(table, { entry, copy, defaultId }, head.entry);

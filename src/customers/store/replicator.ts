@@ -140,7 +140,7 @@ export class Replicator {
   ): Promise<void> {
     const copy = { records, lost, vector: addWrite(this.#copy.vector, writeId) };
     const write = { head: this.#head as Head, copy, history, intents, recovery: this.recovery };
-    await this.#publish(write, await listChanges(this.#stored, records), false);
+    await this.#publish(write, await listChanges(this.#stored, records));
     await this.#adopt(copy);
   }
 
@@ -153,9 +153,7 @@ export class Replicator {
       this.#stampedWrites = joinVectors(this.#stampedWrites, entry.stamp?.vector ?? {});
       const readResult = await this.#readWithoutLoading(head);
       if (readResult !== null) return readResult;
-      // An entry without a stamp is from 0.3.0. Within one epoch, it follows the writes that this process has read.
-      const isSameEpoch = entry.id !== '' && entry.epoch === this.#head?.entry.epoch;
-      const result = await loadTable(table, entry, isSameEpoch ? this.#copy.vector : {});
+      const result = await loadTable(table, entry);
       if (result.kind === 'interrupted') continue;
       if (result.kind === 'loaded') return result;
       // A failover during the scan also fails the verification, so the records count as damaged only after two failures
@@ -250,7 +248,7 @@ export class Replicator {
       recovery: isRecovery ? recovery : head.entry.stamp?.recovery,
     };
     try {
-      await this.#publish(write, changes, isRestore);
+      await this.#publish(write, changes);
     } catch (cause) {
       if (cause instanceof WriteConflict) throw cause;
       const reason = cause instanceof IncompleteWrite ? cause.reason : (cause as Error).message;
@@ -260,12 +258,12 @@ export class Replicator {
   }
 
   /** `changes` turn `#stored` into the copy to write. If they are null, all records are rewritten. */
-  async #publish(write: Write, changes: StoredRecord[] | null, isRepair: boolean): Promise<void> {
+  async #publish(write: Write, changes: StoredRecord[] | null): Promise<void> {
     const { table } = this.#options;
     const defaultId = this.#stored?.defaultId ?? UNDATED_ID;
     this.#head = await (changes === null
       ? table.rewrite(write)
-      : table.patch({ ...write, changes, defaultId, isRepair }));
+      : table.patch({ ...write, changes, defaultId }));
     const { entry } = this.#head;
     this.#stored = { entry, copy: write.copy, defaultId: entry.stamp?.defaultId ?? '' };
   }

@@ -252,8 +252,7 @@ export class StagedImports {
 }
 
 /**
- * The name includes the domain, so a caller cannot reach another domain's import. Its form differs from the one in
- * 0.4.0, which would take a shared import for one without rows.
+ * The name includes the domain, so a caller cannot reach another domain's import.
  */
 function formatName({ id, domain }: ImportTarget): string {
   return JSON.stringify([domain, id]);

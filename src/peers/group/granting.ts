@@ -40,8 +40,6 @@ export interface GrantingDependencies {
    * is granted while it is null.
    */
   readonly time: () => WallMs | null;
-  /** Whether every connected voter can apply `set-time`, the command that moves the ledger's time back. */
-  readonly maySetTime: () => boolean;
   readonly onEvent: (event: GroupEvent) => void;
 }
 
@@ -157,9 +155,7 @@ export class Granting {
   #tick(): void {
     const moment = this.#readClocks();
     if (this.#grantor === null || moment === null) return;
-    const commands = this.#grantor
-      .tick(moment)
-      .filter(({ kind }) => kind !== 'set-time' || this.#deps.maySetTime());
+    const commands = this.#grantor.tick(moment);
     if (commands.length > 0) void this.#proposeTick(commands);
   }
 

@@ -84,8 +84,6 @@ function describeObstacle(obstacle: RejoinObstacle | null): string {
   switch (obstacle.kind) {
     case 'unreachable':
       return `it needs a response from every other voter. Start or reconnect ${peers}`;
-    case 'old-version':
-      return `rejoining needs Weir 0.6.0 or later on every voter. Upgrade ${peers}`;
     case 'wrong-directory':
       return `another voter has a directory that is superseded or belongs to another group. Check ${peers}. ${WRONG_VOLUME_ADVICE}`;
     case 'majority-lost':

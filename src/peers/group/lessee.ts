@@ -87,7 +87,7 @@ export class Lessee {
   #scheduledAt: MonotonicMs = Infinity;
   /**
    * The voter that sent the last accepted response. Only this voter receives partial lease requests, which list only
-   * changes. Another voter may run an older version that needs the full request.
+   * changes. Another voter lacks the earlier request that the changes refer to.
    */
   #lastAcceptedVoter: NodeId | null = null;
   #inFlight = 0;

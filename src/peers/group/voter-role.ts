@@ -5,7 +5,6 @@
 
 import { randomUUID } from 'node:crypto';
 import { create } from '@bufbuild/protobuf';
-import { COMMAND_KIND_COUNT } from '../../core/quota/command-codec.ts';
 import { BOOTSTRAPPED_STATE, ClusterBootstrap } from '../../core/raft/cluster-bootstrap.ts';
 import { type GroupRecord, NO_GROUP } from '../../core/raft/group-identity.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
@@ -130,7 +129,6 @@ export class VoterRole implements LocalVoter {
       clocks,
       counts,
       time: () => skew.majorityTime,
-      maySetTime: () => [...this.#links.values()].every(canSetTime),
       onEvent,
     });
     this.#server = this.#createServer();
@@ -229,7 +227,7 @@ export class VoterRole implements LocalVoter {
     skew.observe(from, sentAt, wallMs);
     const report = {
       standing: decodeStanding(standing),
-      term: term === undefined ? null : Number(term),
+      term: Number(term ?? 0),
       group: group === undefined ? null : decodeGroup(group),
     };
     const times = { sentAt, receivedAt: options.clocks.monotonic() };
@@ -314,13 +312,4 @@ function buildRaftOptions(options: GroupOptions, incarnation: number): RaftOptio
 
 function listVoterIds({ nodeId, voters }: GroupOptions): NodeId[] {
   return voters.length === 0 ? [nodeId] : voters.map(({ id }) => id);
-}
-
-/**
- * Whether this peer allows the leader to propose `set-time`, the command that moves the ledger's time back. Older
- * versions cannot decode that command. A disconnected voter never has to, because it receives a snapshot instead of the
- * log entry when it reconnects (see Voter).
- */
-function canSetTime({ isConnected, commandKinds }: PeerLink): boolean {
-  return !isConnected || commandKinds >= COMMAND_KIND_COUNT;
 }

@@ -282,14 +282,11 @@ export class Voter {
       const outcome = this.#ledger.apply(command, term);
       if (outcome.kind === 'reported') this.#deps.counts.excessHits += outcome.excess;
     }
-    // Older versions cannot decode the `set-time` command. An immediate snapshot replaces that log entry, so neither a
-    // downgraded voter nor a lagging peer has to read the command.
-    const isSetTime = command?.kind === 'set-time';
     this.#bytesSinceSnapshot += computeEntryBytes(entry);
     if (index % CHECKPOINT_ENTRIES === 0) {
       this.#checkpoint = { index, fingerprint: hashLedger(this.#ledger) };
       this.#takeSnapshot(index);
-    } else if (isSetTime || this.#bytesSinceSnapshot >= SNAPSHOT_BYTES) this.#takeSnapshot(index);
+    } else if (this.#bytesSinceSnapshot >= SNAPSHOT_BYTES) this.#takeSnapshot(index);
     this.#proposals.onApplied(entry);
   }
 

@@ -16,7 +16,6 @@ import {
 } from '../../gen/weir/peer/v1/peer_pb.ts';
 import type { PeerCounts } from '../group/peer-counts.ts';
 
-/** Older versions send no `time`. */
 export interface Timestamped {
   time?: HybridTime | undefined;
 }
@@ -98,7 +97,7 @@ export function encodeStanding(standing: Standing): WireStanding {
   return WIRE_STANDINGS[standing];
 }
 
-/** A voter on an older version sends no bootstrap phase. It counts as a member, because it may have voted. */
+/** An unknown phase counts as `member`, because the voter may have voted. */
 export function decodeStanding(wire: WireStanding): Standing {
   if (wire === WireStanding.NEW) return 'new';
   return wire === WireStanding.FOUNDER ? 'founder' : 'member';

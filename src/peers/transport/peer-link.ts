@@ -69,7 +69,6 @@ export class PeerLink {
   #stream: ExchangeStream | null = null;
   #isWritable = false;
   #hasResponded = false;
-  #commandKinds = 0;
   #queue: QueuedMessage[] = [];
   #queueBytes = 0;
   #probeId = 0;
@@ -88,11 +87,6 @@ export class PeerLink {
   /** True once the peer has responded on the current stream. */
   get isConnected(): boolean {
     return this.#stream !== null && this.#hasResponded;
-  }
-
-  /** How many kinds of ledger command the peer supports, as it last reported. Older versions support fewer. */
-  get commandKinds(): number {
-    return this.#commandKinds;
   }
 
   get queued(): number {
@@ -164,7 +158,7 @@ export class PeerLink {
   }
 
   #onResponse(response: ExchangeResponse): void {
-    const { probe, commandKinds } = response;
+    const { probe } = response;
     this.#options.time.observe(response);
     const pending = this.#pendingProbe;
     if (pending === null || Number(probe) !== pending.probe) return;
@@ -172,7 +166,6 @@ export class PeerLink {
     this.#overdueTicks = 0;
     if (!this.#hasResponded) this.#options.onConnected();
     this.#hasResponded = true;
-    this.#commandKinds = commandKinds;
     this.#retryMs = RETRY_MS_MIN;
     this.#options.onProbeResponse(pending.sentAt, response);
   }

@@ -220,6 +220,7 @@ export class PeerServer {
           standing: encodeStanding(standing()),
           term: BigInt(term()),
           group: encodeGroup(group()),
+          // A 0.6.0 leader proposes `set-time` only if every connected voter reports this number.
           commandKinds: COMMAND_KIND_COUNT,
         };
         stream.write(create(ExchangeResponseSchema, response));

@@ -15,7 +15,7 @@ const USED_DISK: RestoredState = { ...EMPTY_DISK, term: 5 };
 const NEW: PeerReport = { standing: 'new', term: 1, group: NO_GROUP };
 const FOUNDER: PeerReport = { standing: 'founder', term: 1, group: GROUP };
 /** Without `group`, the member runs a version that has no group IDs. */
-const member = (term: number | null, group: GroupRecord | null = null): PeerReport => ({
+const member = (term: number, group: GroupRecord | null = null): PeerReport => ({
   standing: 'member',
   term,
   group,
@@ -103,7 +103,6 @@ describe('a voter that lost its disk', () => {
 
   test.each([
     ['unreachable', [member(5), null], ['c']],
-    ['old-version', [member(null), member(5)], ['b']],
     ['majority-lost', [member(5), NEW], ['c']],
     ['majority-lost', [member(5), member(5), NEW, NEW], ['d', 'e']],
     ['wrong-directory', [member(5, GROUP), member(5, OTHER_GROUP)], ['b', 'c']],

@@ -63,18 +63,14 @@ test.each([true, false])(
   },
 );
 
-test.each(['running', 'starting'])(
-  'a %s replica lets a write of 0.3.0 replace the whole record',
-  async (state) => {
-    const { open, writeAsOld } = await start();
-    const running = open();
-    await setRecords(running, { 'user=acme': BLOCKED, 'user=kept': BLOCKED, 'user=gone': BLOCKED });
-    await writeAsOld({ 'user=acme': '9', 'user=gone': '' });
-    const expected = { ...STORED, 'user=acme': '9', 'user=kept': BLOCKED };
-    expect(await listRecords(state === 'running' ? running : open())).toEqual(expected);
-    expect(await listRecords(open())).toEqual(expected);
-  },
-);
+test('a record that 0.3.0 wrote after a rollback replaces the whole record', async () => {
+  const { open, writeAsOld } = await start();
+  await setRecords(open(), { 'user=acme': BLOCKED, 'user=kept': BLOCKED, 'user=gone': BLOCKED });
+  await writeAsOld({ 'user=acme': '9', 'user=gone': '' });
+  const expected = { ...STORED, 'user=acme': '9', 'user=kept': BLOCKED };
+  expect(await listRecords(open())).toEqual(expected);
+  expect(await listRecords(open())).toEqual(expected);
+});
 
 test('a snapshot is merged with what 0.3.0 wrote to an empty Redis', async () => {
   const { redis, open, restart, writeAsOld } = await start();

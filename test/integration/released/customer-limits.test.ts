@@ -1,4 +1,4 @@
-/** Replicas of an earlier release and of this version share customer limits and overrides, in both directions. */
+/** Replicas of the previous release and of this version share customer limits and overrides, in both directions. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,12 +14,12 @@ import {
   setRecords,
 } from '../../customers/store/rig.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
-import { describeWithReleasesSince } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
 import { until } from '../../support/waiting.ts';
 
 const BLOCKED = '{"plan":"pro","blocked":true}';
 
-describeWithReleasesSince('0.4.0', 'a rolling upgrade', (main) => {
+describeWithReleased(PREVIOUS_RELEASE, 'a rolling upgrade', (main) => {
   test('each version follows the writes and restores of the other', async () => {
     const { port } = await startOwnRedis();
     const { redis, caller } = connect(port);

@@ -6,7 +6,11 @@ import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleasesSince } from '../../support/parts.ts';
+import {
+  describeWithReleased,
+  describeWithReleasesSince,
+  PREVIOUS_RELEASE,
+} from '../../support/parts.ts';
 import { startService } from '../../support/service.ts';
 
 const LIMITS = `domain: shop
@@ -14,25 +18,39 @@ descriptors:
   - { key: customer, rate_limit: { unit: year, requests_per_unit: 3, plans: { pro: 50 } } }
 `;
 
-describeWithReleasesSince('0.4.0', 'a sync during an upgrade', (main, release) => {
+function buildSync(): string[] {
+  const file = join(createLimitsDirectory({ 'a.csv': 'customer,plan\nacme,pro\n' }), 'a.csv');
+  return ['customer', 'import', 'shop', file, '--reason', 'r', '--replace'];
+}
+
+describeWithReleased(PREVIOUS_RELEASE, 'a sync during an upgrade', (main) => {
   test('lifts no block, and the earlier release reads its history', async () => {
     const options = { files: { 'shop.yaml': LIMITS }, redisPort: (await startOwnRedis()).port };
     const replica = await startAdminReplica(options);
     const env = { ADMIN_PORT: String(await freePort()) };
     await using _ = await startService({ ...options, main, env });
-    const file = join(createLimitsDirectory({ 'a.csv': 'customer,plan\nacme,pro\n' }), 'a.csv');
-    const sync = ['customer', 'import', 'shop', file, '--reason', 'r', '--replace'];
+    const sync = buildSync();
     await replica.weir('customer', 'block', 'shop', 'customer=eve', '--reason', 'r');
 
-    if (release === '0.4.0') {
-      expect(await runAdminCli(env, sync)).toEqual([1, expect.stringContaining('0.5.0 or later')]);
-    }
     const oldCli = main.replace(/main(\.[jt]s)$/, 'cli/weir$1');
     const server = ['--server', new URL(replica.url).host];
     const { stdout } = await promisify(execFile)(process.execPath, [oldCli, ...sync, ...server]);
     expect(stdout).toContain('1 new, 0 changed, 0 unchanged, 0 removed');
-    expect((await runAdminCli(env, release === '0.4.0' ? sync.slice(0, -1) : sync))[0]).toBe(0);
+    expect((await runAdminCli(env, sync))[0]).toBe(0);
     expect((await runAdminCli(env, ['history', 'shop'])).join('\n')).toContain('1 new, 0 changed');
+    expect(await replica.check('customer', 'eve')).toBe(429);
+  });
+});
+
+describeWithReleasesSince('0.4.0', 'a sync with an earlier CLI', (main) => {
+  test('lifts no block', async () => {
+    const options = { files: { 'shop.yaml': LIMITS }, redisPort: (await startOwnRedis()).port };
+    const replica = await startAdminReplica(options);
+    await replica.weir('customer', 'block', 'shop', 'customer=eve', '--reason', 'r');
+    const oldCli = main.replace(/main(\.[jt]s)$/, 'cli/weir$1');
+    const args = [oldCli, ...buildSync(), '--server', new URL(replica.url).host];
+    const { stdout } = await promisify(execFile)(process.execPath, args);
+    expect(stdout).toContain('1 new, 0 changed, 0 unchanged, 0 removed');
     expect(await replica.check('customer', 'eve')).toBe(429);
   });
 });

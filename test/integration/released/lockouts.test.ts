@@ -1,8 +1,8 @@
-/** Lockouts in a fleet that also has a replica of an earlier release. */
+/** Lockouts in a fleet that also has a replica of the previous release. */
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleasesSince } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { formatRequest, startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
@@ -12,7 +12,7 @@ descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: 1, block_for: 1h } }
 `;
 
-describeWithReleasesSince('0.4.0', 'lockouts', (main, release) => {
+describeWithReleased(PREVIOUS_RELEASE, 'lockouts', (main) => {
   test('of the old replica are listed and lifted by the new one', async () => {
     await using redis = await startRedis();
     const env = { ADMIN_PORT: String(await freePort()) };
@@ -28,9 +28,7 @@ describeWithReleasesSince('0.4.0', 'lockouts', (main, release) => {
       return (await fetch(`http://127.0.0.1:${old.ports.http}/json`, request)).status;
     };
     expect([await sendToOld(), await sendToOld()]).toEqual([200, 429]);
-    expect((await runAdminCli(env, ['lockout', 'list', 'shop'])).join()).toMatch(
-      release === '0.4.0' ? /^1,.*0\.5\.0 or later/ : /^0,.*user=ann/,
-    );
+    expect((await runAdminCli(env, ['lockout', 'list', 'shop'])).join()).toMatch(/^0,.*user=ann/);
     expect(
       await replica.weir('lockout', 'lift', 'shop', '--all', '--reset', '--reason', 'test'),
     ).toEqual([0, 'user=ann: user: lockout lifted, counter reset (was 2)']);

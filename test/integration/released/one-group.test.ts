@@ -9,7 +9,11 @@ import { expectSound } from '../../faults/quota/group-guarantees.ts';
 import { LibraryCaller } from '../../faults/quota/library-caller.ts';
 import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
-import { describeWithReleasesSince } from '../../support/parts.ts';
+import {
+  describeWithReleased,
+  describeWithReleasesSince,
+  PREVIOUS_RELEASE,
+} from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 
 const READY_MS_MAX = 60_000;
@@ -89,7 +93,28 @@ async function moveGroup(fleet: Fleet, main: Main): Promise<number> {
   }
 }
 
-describeWithReleasesSince('0.1.0', 'one group with replicas of two versions', (main) => {
+/** Spending the remainder shows that no version forgot earlier hits. */
+async function expectRemainder(fleet: Fleet, allowed: number): Promise<void> {
+  using resources = new DisposableStack();
+  const clients = fleet.targets.map(({ port }) => resources.use(new RlsClient(port)));
+  let admitted = allowed;
+  let consecutiveRejections = 0;
+  const rotation = Array.from({ length: 10 }, () => clients).flat();
+  const spend = async (): Promise<number> => {
+    for (const client of rotation) {
+      const isAllowed = await isAdmitted(client, 'count');
+      if (isAllowed) admitted += 1;
+      consecutiveRejections = isAllowed ? 0 : consecutiveRejections + 1;
+    }
+    return admitted;
+  };
+  const isExhausted = (): boolean => consecutiveRejections >= rotation.length;
+  await until(spend, (hits) => hits >= USED_MIN && isExhausted(), SPENT_MS_MAX, SPEND_MS);
+  expect(admitted).toBeLessThanOrEqual(COUNT_MAX);
+  await expectSound(fleet);
+}
+
+describeWithReleased(PREVIOUS_RELEASE, 'one group with replicas of two versions', (main) => {
   test(
     'shares its limits during rolling upgrades and rollbacks',
     async () => {
@@ -110,27 +135,29 @@ describeWithReleasesSince('0.1.0', 'one group with replicas of two versions', (m
       admitted += await moveGroup(fleet, main);
       const { OK: calls = 0, ...failed } = await kept.stop();
       expect(failed).toEqual({});
-      using resources = new DisposableStack();
-      const clients = fleet.targets.map(({ port }) => resources.use(new RlsClient(port)));
-      expect(await clients[0]?.shouldRateLimit(buildRequest('kept'))).toMatchObject({
+      using client = new RlsClient(fleet.targets[0]?.port as number);
+      expect(await client.shouldRateLimit(buildRequest('kept'))).toMatchObject({
         response: { statuses: [{ limitRemaining: KEPT_MAX - calls - 1 }] },
       });
 
-      // Spending the remainder shows that no version forgot earlier hits.
-      let consecutiveRejections = 0;
-      const rotation = Array.from({ length: 10 }, () => clients).flat();
-      const spend = async (): Promise<number> => {
-        for (const client of rotation) {
-          const isAllowed = await isAdmitted(client, 'count');
-          if (isAllowed) admitted += 1;
-          consecutiveRejections = isAllowed ? 0 : consecutiveRejections + 1;
-        }
-        return admitted;
-      };
-      const isExhausted = (): boolean => consecutiveRejections >= rotation.length;
-      await until(spend, (hits) => hits >= USED_MIN && isExhausted(), SPENT_MS_MAX, SPEND_MS);
-      expect(admitted).toBeLessThanOrEqual(COUNT_MAX);
-      await expectSound(fleet);
+      await expectRemainder(fleet, admitted);
+    },
+    TEST_MS_MAX,
+  );
+});
+
+describeWithReleasesSince('0.1.0', 'the data directories of a stopped group', (main) => {
+  test(
+    'open with the hits that the release allowed',
+    async () => {
+      await using fleet = await Fleet.start({ voters: 3, lessees: 0, files: FILES, main });
+      const admitted = await checkAllReplicas(fleet);
+      for (const replica of fleet.replicas) {
+        await replica.stop();
+        replica.main = undefined;
+      }
+      await Promise.all(fleet.replicas.map((replica) => replica.start()));
+      await expectRemainder(fleet, admitted + (await checkAllReplicas(fleet)));
     },
     TEST_MS_MAX,
   );

@@ -5,7 +5,11 @@ import type { JsonObject } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
-import { describeWithReleasesSince, type Release } from '../../support/parts.ts';
+import {
+  describeWithReleased,
+  describeWithReleasesSince,
+  PREVIOUS_RELEASE,
+} from '../../support/parts.ts';
 import { startClusterRig } from '../../support/redis/cluster-rig.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { SERVICE_MAIN, startService } from '../../support/service.ts';
@@ -17,6 +21,8 @@ const limit = (unit: string): string =>
 const UNITS = ['minute', 'hour', 'day', 'week', 'month', 'year'];
 /** Longer than the 6 calls for one counter take. */
 const ROOM_SECONDS = 5;
+/** Longer than two replicas take to start, one after the other. */
+const RESTART_SECONDS = 30;
 
 /** Covers every way in which a release builds a key or charges a counter. */
 const FILES = {
@@ -160,20 +166,25 @@ async function expectOneCount(
   }
 }
 
-function expectOneRedis(releasedMain: string, release: Release): void {
-  const [files, requests] =
-    release === '0.1.0' ? [FILES, REQUESTS] : [FILES_WITH_KINDS, REQUESTS_WITH_KINDS];
-  test.each<[string, () => Promise<RedisEndpoint>, Record<string, string>]>([
-    ['a single server', startRedis, {}],
-    ['keys of envoyproxy/ratelimit', startRedis, { KEY_FORMAT: 'reference' }],
-    ['a cluster', startCluster, { REDIS_TYPE: 'CLUSTER' }],
-  ])('%s: enforces one limit across versions', async (_name, start, settings) => {
+const SETUPS: [string, () => Promise<RedisEndpoint>, Record<string, string>][] = [
+  ['a single server', startRedis, {}],
+  ['keys of envoyproxy/ratelimit', startRedis, { KEY_FORMAT: 'reference' }],
+  ['a cluster', startCluster, { REDIS_TYPE: 'CLUSTER' }],
+];
+
+function buildEnv({ port }: RedisEndpoint, settings: Record<string, string>) {
+  const address = `127.0.0.1:${port}`;
+  // A cluster URL must list two nodes, although one suffices for discovery.
+  const isCluster = settings['REDIS_TYPE'] === 'CLUSTER';
+  return { ...settings, REDIS_URL: isCluster ? `${address},${address}` : address };
+}
+
+function expectOneRedis(releasedMain: string): void {
+  const [files, requests] = [FILES_WITH_KINDS, REQUESTS_WITH_KINDS];
+  test.each(SETUPS)('%s: enforces one limit across versions', async (_name, start, settings) => {
     await using resources = new AsyncDisposableStack();
     const redis = resources.use(await start());
-    const address = `127.0.0.1:${redis.port}`;
-    // A cluster URL must list two nodes, although one suffices for discovery.
-    const isCluster = settings['REDIS_TYPE'] === 'CLUSTER';
-    const env = { ...settings, REDIS_URL: isCluster ? `${address},${address}` : address };
+    const env = buildEnv(redis, settings);
     const startClient = async (main?: string): Promise<RlsClient> => {
       const options = { files, redisPort: redis.port, env: { ...env, ...STREAM }, main };
       const service = resources.use(await startService(options));
@@ -191,4 +202,22 @@ function expectOneRedis(releasedMain: string, release: Release): void {
   });
 }
 
-describeWithReleasesSince('0.1.0', 'one Redis with replicas of two versions', expectOneRedis);
+describeWithReleased(PREVIOUS_RELEASE, 'one Redis with replicas of two versions', expectOneRedis);
+
+describeWithReleasesSince('0.1.0', 'the counters of a stopped release', (released, release) => {
+  const [files, all] =
+    release === '0.1.0' ? [FILES, REQUESTS] : [FILES_WITH_KINDS, REQUESTS_WITH_KINDS];
+  // A minute could end during the restart.
+  const requests = all.filter(([, text]) => !text.startsWith('minute='));
+  test.each(SETUPS)('%s: are continued', async (_name, start, settings) => {
+    await using redis = await start();
+    await ensureTimeInWindow(3600, RESTART_SECONDS);
+    const options = { files, redisPort: redis.port, env: buildEnv(redis, settings) };
+    for (const [index, main] of [released, undefined].entries()) {
+      await using service = await startService({ ...options, main });
+      using client = new RlsClient(service.ports.grpc);
+      for (const [domain, text] of requests)
+        expect(await check(client, buildRequest(domain, text)), text).toBe(EXPECTED[index]);
+    }
+  });
+});

@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
-import { runAdminCli } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleasesSince } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { formatRequest, startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
@@ -12,8 +11,8 @@ descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: 0 } }
 `;
 
-describeWithReleasesSince('0.4.0', 'recent rejections', (main, release) => {
-  test('cover all workers, and name any replica that keeps none', async () => {
+describeWithReleased(PREVIOUS_RELEASE, 'recent rejections', (main) => {
+  test('cover all workers and both releases', async () => {
     await using redis = await startRedis();
     const options = { files: { 'shop.yaml': LIMITS }, redisPort: redis.port };
     const env = { ADMIN_PORT: String(await freePort()) };
@@ -30,20 +29,7 @@ describeWithReleasesSince('0.4.0', 'recent rejections', (main, release) => {
       () => replica.weir(...explain),
       (lines) => !/respon|timed out/.test(lines.join()),
     );
-    if (release !== '0.4.0') {
-      expect(row).toMatch(/^ +21 {2}the limit user \(0\/year\) /);
-      expect(gap).toBe('');
-      return;
-    }
-    expect(row).toMatch(/^ +20 {2}the limit user \(0\/year\) /);
-    expect(gap).toMatch(
-      new RegExp(`^! release 0.4.0 keeps no rejections: upgrade .*:${old.ports.grpc}$`),
-    );
-    expect((await runAdminCli(env, explain)).slice(0, 4)).toEqual([
-      0,
-      expect.stringMatching(/^recent rejections are unknown: .* Weir 0\.5\.0 or later$/),
-      '',
-      '1. user=ann',
-    ]);
+    expect(row).toMatch(/^ +21 {2}the limit user \(0\/year\) /);
+    expect(gap).toBe('');
   });
 });

@@ -1,7 +1,7 @@
-/** LOCAL_LIMITER_REPLICAS=auto in a fleet with workers and a replica of an earlier release. */
+/** LOCAL_LIMITER_REPLICAS=auto in a fleet with workers and a replica of the previous release. */
 import { expect, test } from 'vitest';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleasesSince } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
@@ -11,7 +11,7 @@ descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: 30 } }
 `;
 
-describeWithReleasesSince('0.4.0', 'replicas count each other', (main) => {
+describeWithReleased(PREVIOUS_RELEASE, 'replicas count each other', (main) => {
   test('and each allows its share during an outage', async () => {
     await using redis = await startRedis();
     const options = { files: { 'shop.yaml': LIMITS }, redisPort: redis.port };

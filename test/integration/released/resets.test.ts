@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { H2Client } from '../../support/clients/h2-client.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
 import { type ServiceOptions, startService } from '../../support/service.ts';
 
 const LIMITS = `domain: shop
@@ -28,7 +28,7 @@ async function startCachingReplica(options: ServiceOptions) {
   return { env: { ADMIN_PORT: env.ADMIN_PORT }, clients };
 }
 
-describeWithReleased('0.5.0', 'a reset', (main) => {
+describeWithReleased(PREVIOUS_RELEASE, 'a reset', (main) => {
   test('through either release reaches the old replica and each new worker', async () => {
     const redisPort = (await startOwnRedis()).port;
     const replicas = await Promise.all([

@@ -1,8 +1,8 @@
-/** Earlier releases apply and preserve a record with `unlimited`, which 0.4.0 reads as the largest limit. */
+/** The previous release applies and preserves a record with `unlimited`. */
 import { expect, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleasesSince } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
 import { startService } from '../../support/service.ts';
 
 const LIMITS = `domain: shop
@@ -14,7 +14,7 @@ descriptors:
       - { name: monthly, unit: month, starts_on: 1, requests_per_unit: 3, plans: { pro: 50 } }
 `;
 
-describeWithReleasesSince('0.4.0', 'a record with unlimited values', (main, release) => {
+describeWithReleased(PREVIOUS_RELEASE, 'a record with unlimited values', (main) => {
   test('applies in the earlier release, and survives its writes', async () => {
     const options = { files: { 'shop.yaml': LIMITS }, redisPort: (await startOwnRedis()).port };
     const replica = await startAdminReplica(options);
@@ -24,13 +24,11 @@ describeWithReleasesSince('0.4.0', 'a record with unlimited values', (main, rele
     );
     const env = { ADMIN_PORT: String(await freePort()) };
     await using _ = await startService({ ...options, main, env });
-    const unlimited =
-      release === '0.4.0'
-        ? [' 1000000000000000/year', ' 4294967295/year']
-        : ['burst=unlimited, yearly=unlimited'];
     expect(await runAdminCli(env, customer('get'))).toEqual(
       expect.arrayContaining(
-        [...unlimited, ' 50/month'].map((text) => expect.stringContaining(text)),
+        ['burst=unlimited, yearly=unlimited', ' 50/month'].map((text) =>
+          expect.stringContaining(text),
+        ),
       ),
     );
     await runAdminCli(env, customer('set --billing-day 15 --reason r'));

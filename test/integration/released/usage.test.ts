@@ -1,8 +1,8 @@
-/** Checks that an earlier release and this version record usage side by side, and that each lists the other's. */
+/** Checks that the previous release and this version record usage side by side, and that each lists the other's. */
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleasesSince } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startService } from '../../support/service.ts';
 import { until } from '../../support/waiting.ts';
@@ -15,7 +15,7 @@ descriptors:
 `,
 };
 
-describeWithReleasesSince('0.4.0', 'usage', (main, release) => {
+describeWithReleased(PREVIOUS_RELEASE, 'usage', (main) => {
   test('both versions show the same bill, with workers in this one', async () => {
     await ensureTimeInWindow(86_400, 120);
     await using redis = await startRedis();
@@ -43,23 +43,14 @@ describeWithReleasesSince('0.4.0', 'usage', (main, release) => {
       ([, , row = '']) => row.includes(',12,9,3,10,'),
     );
     await runAdminCli(newEnv, 'counter credit shop customer=ann --hits 2 --reason test'.split(' '));
-    // From 0.6.0 on, the old replica notes that it began to record in the middle of the period.
-    const hasJournal = release >= '0.6.0';
-    const strict = [...list, '--strict', ...(hasJournal ? ['--accept', 'partial_period'] : [])];
+    // The old replica notes that it began to record in the middle of the period.
+    const strict = [...list, '--strict', '--accept', 'partial_period'];
     const bill = await runAdminCli(newEnv, strict);
-    expect(bill.slice(0, hasJournal ? 3 : undefined)).toEqual([
+    expect(bill.slice(0, 3)).toEqual([
       0,
       expect.any(String),
-      expect.stringMatching(`,10,7,3,10,,2,${hasJournal ? 'partial_period' : ''},ann$`),
+      expect.stringMatching(',10,7,3,10,,2,partial_period,ann$'),
     ]);
-    if (release !== '0.4.0') {
-      expect(await runAdminCli(oldEnv, strict)).toEqual(bill);
-      return;
-    }
-    expect((await runAdminCli(oldEnv, list))[2]).toMatch(/,10,7,3,10,,,$/);
-    expect(await runAdminCli(oldEnv, [...list, '--strict'])).toEqual([
-      1,
-      expect.stringContaining('upgrade the server'),
-    ]);
+    expect(await runAdminCli(oldEnv, strict)).toEqual(bill);
   });
 });

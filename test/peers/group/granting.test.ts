@@ -30,7 +30,6 @@ function createLeader() {
     clocks: { monotonic: now, wall: now, random: () => 0 },
     counts: new PeerCounts(),
     time: now,
-    maySetTime: () => true,
     onEvent: (event) => events.push(event),
   });
   onTestFinished(() => granting.close());

@@ -8,7 +8,7 @@ import { RaftStorage } from '../../../src/peers/storage/raft-storage.ts';
 import type { PeerTls } from '../../../src/peers/transport/peer-tls.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { GroupRig, type Member, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
+import { GroupRig, LARGE_QUOTA, type Member, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
 
 let rig: GroupRig;
 afterEach(() => rig.stop());
@@ -177,14 +177,18 @@ describe('a temporarily unusable directory', () => {
     rig = new GroupRig();
     const directory = join(rig.createTempDirectory(), 'raft');
     const alone = await rig.add({ nodeId: 'a', voters: [], directory });
-    alone.wallShiftMs = 3_600_000;
     alone.track('r');
     await alone.waitUntilAllowed('r');
     rmSync(directory, { recursive: true });
-    // Rewinding the clock triggers a snapshot, which writes to the removed directory.
-    alone.wallShiftMs = 0;
+    // Changing many limits fills the log up to its next snapshot, which writes to the removed directory.
+    let limit = 1000;
     await until(
-      () => alone.eventKinds(),
+      () => {
+        limit += 1;
+        for (let index = 0; index < 1000; index += 1)
+          alone.track(`r${index}`, { ...LARGE_QUOTA, limit });
+        return alone.eventKinds();
+      },
       (kinds) => kinds.includes('voter-failed'),
       WAIT_TIMEOUT_MS,
     );

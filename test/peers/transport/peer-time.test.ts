@@ -113,7 +113,7 @@ describe.each([
     expect(compareTimes({ wallMs, counter }, cause)).toBeGreaterThan(0);
   });
 
-  it('succeeds if an older version sends no time', async () => {
+  it('succeeds if the caller sends no time', async () => {
     const { peer, client } = await open();
     const { time } = await call(client, null);
     expect(time?.wallMs).toBeGreaterThan(0);

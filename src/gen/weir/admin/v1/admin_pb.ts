@@ -933,7 +933,7 @@ export type Suggestions = Message<"weir.admin.v1.Suggestions"> & {
   limits: CandidateCounts[];
 
   /**
-   * The number of replicas in the sum. Replicas before 0.5.0 do not report these counts.
+   * The number of replicas in the sum.
    *
    * @generated from field: uint32 replicas = 2;
    */

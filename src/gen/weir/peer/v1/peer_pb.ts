@@ -44,7 +44,7 @@ export type Caller = Message<"weir.peer.v1.Caller"> & {
   incarnation: bigint;
 
   /**
-   * The IDs of all voters, sent only between voters. Empty from versions that do not compare voter lists.
+   * The IDs of all voters, sent only between voters.
    *
    * @generated from field: repeated string voters = 4;
    */
@@ -115,8 +115,6 @@ export type ExchangeRequest = Message<"weir.peer.v1.ExchangeRequest"> & {
   checkpoint?: Checkpoint | undefined;
 
   /**
-   * Absent from versions without a hybrid logical clock.
-   *
    * @generated from field: weir.peer.v1.HybridTime time = 5;
    */
   time?: HybridTime | undefined;
@@ -153,8 +151,6 @@ export type ExchangeResponse = Message<"weir.peer.v1.ExchangeResponse"> & {
   wallMs: number;
 
   /**
-   * Absent from versions without a hybrid logical clock.
-   *
    * @generated from field: weir.peer.v1.HybridTime time = 3;
    */
   time?: HybridTime | undefined;
@@ -167,14 +163,14 @@ export type ExchangeResponse = Message<"weir.peer.v1.ExchangeResponse"> & {
   standing: Standing;
 
   /**
-   * The number of command kinds that the receiver can apply. Older versions send 0 and support 9.
+   * The number of command kinds that the receiver can apply. Only 0.6.0 and earlier read it.
    *
    * @generated from field: uint32 command_kinds = 5;
    */
   commandKinds: number;
 
   /**
-   * The receiver's Raft term. Absent from versions that do not support `Rejoin`.
+   * The receiver's Raft term.
    *
    * @generated from field: optional uint64 term = 6;
    */
@@ -799,8 +795,6 @@ export type LeaseRequest = Message<"weir.peer.v1.LeaseRequest"> & {
   isLeaving: boolean;
 
   /**
-   * Absent from versions without a hybrid logical clock.
-   *
    * @generated from field: weir.peer.v1.HybridTime time = 10;
    */
   time?: HybridTime | undefined;
@@ -987,8 +981,6 @@ export type LeaseResponse = Message<"weir.peer.v1.LeaseResponse"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * Absent from versions without a hybrid logical clock.
-   *
    * @generated from field: weir.peer.v1.HybridTime time = 5;
    */
   time?: HybridTime | undefined;
@@ -1038,7 +1030,7 @@ export type LeaseResponse_Granted = Message<"weir.peer.v1.LeaseResponse.Granted"
   grants: Grant[];
 
   /**
-   * The `base` for the next request to this leader. 0 requires a full request, and older versions always send 0.
+   * The `base` for the next request to this leader. 0 requires a full request.
    *
    * @generated from field: uint64 serial = 7;
    */
@@ -1277,8 +1269,6 @@ export type SpendRequest = Message<"weir.peer.v1.SpendRequest"> & {
   withinMs: number;
 
   /**
-   * Absent from versions without a hybrid logical clock.
-   *
    * @generated from field: weir.peer.v1.HybridTime time = 8;
    */
   time?: HybridTime | undefined;
@@ -1320,8 +1310,6 @@ export type SpendResponse = Message<"weir.peer.v1.SpendResponse"> & {
   admitted: bigint;
 
   /**
-   * Absent from versions without a hybrid logical clock.
-   *
    * @generated from field: weir.peer.v1.HybridTime time = 4;
    */
   time?: HybridTime | undefined;
@@ -1341,7 +1329,7 @@ export const SpendResponseSchema: GenMessage<SpendResponse> = /*@__PURE__*/
  */
 export const Standing = {
   /**
-   * Sent by older versions. The voter may have participated already.
+   * Unknown. The voter may have participated already.
    *
    * @generated from enum value: STANDING_UNSPECIFIED = 0;
    */
