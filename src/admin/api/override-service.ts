@@ -26,6 +26,7 @@ import type { Rule } from '../../core/rules/rule.ts';
 import { formatUnit } from '../../core/rules/unit.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import { shortenNames } from '../../core/short-names.ts';
+import { quoteForShell } from '../../core/visible-text.ts';
 import type { CustomerLimits } from '../../customers/store/customer-limits.ts';
 import {
   type ClearOverridesRequest,
@@ -174,7 +175,7 @@ async function clearOverrides(
 ) {
   const { domain } = target;
   const rules = findDomain(context.ruleSource, domain);
-  const limitTarget = resolveTarget(target, rules);
+  const limitTarget = resolveClearedTarget(context, target, rules);
   const change = { kind: 'clear', domain, target: limitTarget, all, by, reason } as const;
   const cleared = await applyOrPreview(context, change, validateOnly);
   const warnings = await recordChanges(
@@ -212,7 +213,12 @@ async function checkEffect(
 ): Promise<MatchReport> {
   if (rules === undefined || effect.kind === 'force') return NO_PROBLEM;
   if (findBlockedValue(effect) !== null) return checkValueBlock(context, rules.domain);
-  const report = await checkMatch(context, rules, effect.descriptor ?? [], 'override');
+  const { descriptor = [] } = effect;
+  const match = await checkMatch(context, rules, descriptor, 'override');
+  const named = match.warnings.length === 0 ? null : findNamedLimit(rules, descriptor);
+  const advice =
+    named && `to change the limit for all clients, use the target ${quoteForShell(named.rule)}`;
+  const report = advice === null ? match : { ...match, warnings: [...match.warnings, advice] };
   if (effect.kind !== 'limit' || effect.requests > 0) return report;
   const warnings = [...report.warnings, ...warnAboutModes(context, rules.domain)];
   if (findFiniteLimits(rules, effect).every(({ rule }) => rule.shadowMode))
@@ -287,10 +293,13 @@ function resolveTarget(target: Target, rules: DomainRules | undefined): LimitTar
     return target.rule === '' ? null : resolveRuleTarget(target.rule, rules);
   const rule = resolveLimitName(target.rule, rules);
   const entries = expandEntries(rules, target.entries);
-  if (rule === '' && rules !== undefined && isPattern(entries, rules)) {
-    const name = shortenNames(formatDescriptor(entries));
-    const stored = toStoredLimitName(rules, name);
-    if (stored !== name) return { rule: stored };
+  if (
+    rule === '' &&
+    rules &&
+    findTargetedLimits(rules, { rule, descriptor: entries }).length === 0
+  ) {
+    const named = findNamedLimit(rules, entries);
+    if (named !== null) return named;
   }
   const countedEntries = rules?.extractStartDays(createDescriptor(entries), null).entries ?? [];
   const effectiveEntries = resolveNamedLimit(
@@ -301,24 +310,40 @@ function resolveTarget(target: Target, rules: DomainRules | undefined): LimitTar
   return { rule, descriptor: effectiveEntries.map(({ key, value }) => ({ key, value })) };
 }
 
-/** Whether the entries can only be a limit's name, such as `path=/api/*`, and not a client's descriptor. */
-function isPattern(entries: readonly Entry[], rules: DomainRules): boolean {
-  if (entries.some(({ value }) => value === '')) return false;
-  if (entries.some(({ value }) => value.includes('*'))) return true;
-  return findTargetedLimits(rules, { rule: '', descriptor: entries }).length === 0;
+/**
+ * Returns the limit whose name reads like this descriptor. `route=checkout,api_key` and `path=/api/*` are such names, but
+ * also the descriptors of one client each. The descriptor takes precedence, so that blocking it never blocks everyone.
+ */
+function findNamedLimit(rules: DomainRules, entries: readonly Entry[]): LimitTarget | null {
+  const name = shortenNames(formatDescriptor(entries));
+  const rule = toStoredLimitName(rules, name);
+  return rule === name ? null : { rule };
 }
 
-/** A descriptor with a key that has no `=`, such as a short one, looks like a limit's name and arrives as one. */
-function resolveRuleTarget(text: string, rules: DomainRules | undefined): LimitTarget | null {
-  const entries = [...(parseDescriptor(text)?.entries ?? [])];
-  const descriptor = expandEntries(rules, entries);
-  if (descriptor.length > 1 && descriptor.every(({ key, value }) => key === value))
-    return { rule: '', descriptor };
-  const rule = resolveLimitName(text, rules);
-  const isName = !text.includes('=') || (rules && findTargetedLimits(rules, { rule }).length > 0);
-  return isName || entries.length < 2
-    ? { rule }
-    : resolveTarget(create(TargetSchema, { entries }), rules);
+/** A short descriptor may contain no `=`, and then arrives as a rule path. */
+function resolveRuleTarget(text: string, rules: DomainRules | undefined): LimitTarget {
+  const descriptor = expandEntries(rules, parseDescriptor(text)?.entries ?? []);
+  const isShort = descriptor.length > 1 && descriptor.every(({ key, value }) => key === value);
+  return isShort ? { rule: '', descriptor } : { rule: resolveLimitName(text, rules) };
+}
+
+/** `weir override list` shows a whole limit by its name, so that name clears it unless the descriptor has an override. */
+function resolveClearedTarget(
+  { overrides }: OverrideContext,
+  target: Target,
+  rules: DomainRules | undefined,
+): LimitTarget | null {
+  const resolved = resolveTarget(target, rules);
+  if (rules === undefined || resolved?.descriptor === undefined || resolved.rule !== '')
+    return resolved;
+  const text = formatDescriptor(resolved.descriptor);
+  const hasOwn = overrides.set.overrides.some(
+    ({ domain, what }) =>
+      domain === target.domain &&
+      what.kind !== 'force' &&
+      formatDescriptor(what.descriptor ?? []) === text,
+  );
+  return hasOwn ? resolved : (findNamedLimit(rules, resolved.descriptor) ?? resolved);
 }
 
 function resolveLimitName(name: string, rules: DomainRules | undefined): string {

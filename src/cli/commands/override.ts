@@ -257,14 +257,10 @@ function requireCustomerDescriptor(target: string | undefined): string {
   return target;
 }
 
-/** Matches a key without `=`, or a label in parentheses, as in `route=checkout,api_key` or `site=all (concurrent)`. */
-const LIMIT_NAME = /(?:^|(?<!\\),)[^=,]+(?:,|$)| \((?:concurrent|\d+\/[^)]+)\)$/;
-
-/** A target with `=` after every key is a descriptor. The server resolves any other target, starting with the limits' names. */
+/** A target that contains `=` is a descriptor, unless the server finds no limit for it. Any other target is a name or path. */
 function parseTarget(domain: string, target: string | undefined, limitName: string) {
   if (target === undefined) return { domain, rule: limitName };
   if (!target.includes('=')) return { domain, rule: joinRulePath(target, limitName) };
-  if (limitName === '' && LIMIT_NAME.test(target)) return { domain, rule: target };
   return { domain, rule: limitName, entries: [...requireDescriptor(target).entries] };
 }
 
