@@ -79,8 +79,8 @@ function formatDescriptors({ descriptors, unverified }: RouteReport): string[] {
 function listLimits(descriptor: DescriptorReport): string[] {
   const { suppliesLimit, limits, limitCount, partial, knownDomain } = descriptor;
   const texts = limits.map(
-    ({ rule, limit, shadowMode }) =>
-      `${limit}${shadowMode ? ' in shadow mode' : ''}${limitCount > 1 || partial ? ` (${rule})` : ''}`,
+    ({ displayName, limit, shadowMode }) =>
+      `${limit}${shadowMode ? ' in shadow mode' : ''}${limitCount > 1 || partial ? ` (${displayName})` : ''}`,
   );
   if (limitCount > limits.length) texts.push(`and ${limitCount - limits.length} more`);
   if (partial) texts.push('otherwise no limit');

@@ -6,6 +6,7 @@ import { createInvalidError } from '../core/operation-error.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
 import { findCapacityProblem, UNLIMITED } from '../core/rules/limit.ts';
+import { formatLimitName, isLimitName } from '../core/rules/limit-name.ts';
 import { createDescriptor, type Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import { normalizeStartDay, parseStartDay } from '../core/rules/start-day.ts';
@@ -75,6 +76,26 @@ export function findCustomerRules(
     return findCoveredRules(rules, entry);
   const checks = rules?.matchEach(createDescriptor(entries)) ?? [];
   return checks.flatMap(({ rule }) => (rule === null || rule.unlimited ? [] : [rule]));
+}
+
+/** Records select a limit by its `name` or path, which every release reads. Other text is returned unchanged. */
+function toRecordLimitName(name: string, rules: readonly Rule[]): string {
+  if (name === '' || rules.some((rule) => rule.name === name || rule.path === name)) return name;
+  return rules.find((rule) => isLimitName(rule, name))?.path ?? name;
+}
+
+/** Replaces the names that people see with those that a record stores. */
+export function resolveLimitNames(change: CustomerChange, rules: readonly Rule[]): CustomerChange {
+  // Callers recognize a deletion by its identity.
+  if (change === REMOVE_ALL_FIELDS) return change;
+  return {
+    ...change,
+    limits: change.limits?.map((limit) => ({
+      ...limit,
+      name: toRecordLimitName(limit.name, rules),
+    })),
+    cancel: change.cancel?.map((name) => toRecordLimitName(name, rules)),
+  };
 }
 
 /**
@@ -209,7 +230,7 @@ export function resolveBillingDay(
 
 function listLimits(rules: readonly CustomerRule[]): string {
   const texts = rules.slice(0, LIMITS_SHOWN_MAX).map((rule) => {
-    const name = rule.name || (rule.longerDescriptor ? rule.path : '');
+    const name = rule.longerDescriptor ? formatLimitName(rule) : rule.name;
     return (name === '' ? '' : `${name}=`) + formatRuleLimit(rule);
   });
   return texts.join(', ') + (rules.length > texts.length ? ' and more' : '');

@@ -1,6 +1,7 @@
 /** Resolves the `from` and `until` of a change, each of which is a time or `period-end`. */
 import { createInvalidError } from '../core/operation-error.ts';
 import { formatInstant } from '../core/rules/civil-month.ts';
+import { formatLimitName } from '../core/rules/limit-name.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
 import { type CustomerChange, LIMITS_SHOWN_MAX, resolveBillingDay } from './customer-change.ts';
@@ -63,7 +64,7 @@ function selectPeriodEnd({ rules, billingDay }: Periods, at: WallMs): WallMs {
   ];
   const names = new Map<WallMs, string>();
   for (const rule of candidates.find(({ length }) => length > 0) ?? fixed) {
-    const [end, name] = [findPeriodEnd(rule, billingDay, at), rule.name || rule.path];
+    const [end, name] = [findPeriodEnd(rule, billingDay, at), formatLimitName(rule)];
     if (end === null)
       throw createInvalidError(
         `period-end is unknown, because requests supply the billing day of ${name}: give a time, or set --billing-day first`,

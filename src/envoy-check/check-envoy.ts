@@ -1,6 +1,7 @@
 /** `weir check --envoy`: follows every route from its actions to the limits. The service never loads this folder. */
 import type { CheckedLimits } from '../config/check-limits.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../core/rules/limit-name.ts';
 import { compileDomains } from '../limit-tests/compile-checked.ts';
 import { formatEntries, predictEntries, readStaticEntries } from './actions.ts';
 import { CallPairs } from './call-pairs.ts';
@@ -26,6 +27,7 @@ export interface DescriptorReport {
   /** The first LIMITS_SHOWN_MAX of the `limitCount` limits that the descriptor can match. */
   readonly limits: readonly {
     readonly rule: string;
+    readonly displayName: string;
     readonly limit: string;
     readonly shadowMode: boolean;
   }[];
@@ -120,6 +122,7 @@ function describe(
     suppliesLimit: sent.item.has('limit'),
     limits: rules.slice(0, LIMITS_SHOWN_MAX).map((rule) => ({
       rule: rule.path,
+      displayName: formatLimitName(rule),
       limit: rule.unlimited ? 'unlimited' : formatRuleLimit(rule),
       shadowMode: rule.shadowMode,
     })),

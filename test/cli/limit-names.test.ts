@@ -38,10 +38,10 @@ test('weir explain finds the descriptor of a bare address, but not of a mistyped
 });
 
 test.each([
-  ['failed-logins', LOGIN],
-  ['route=checkout,api_key', 'route=checkout,api_key=k'],
-  ['path=/api/*', 'path=/api/orders'],
-])('every command shows and accepts %s', async (name, descriptor) => {
+  ['failed-logins', LOGIN, 'failed-logins --limit 4'],
+  ['route=checkout,api_key', 'route=checkout,api_key=k', '--limit route=checkout,api_key=4'],
+  ['path=/api/*', 'path=/api/orders', '--limit path=/api/*=4'],
+])('every command shows and accepts %s', async (name, descriptor, override) => {
   const { replica, run } = await start();
   await replica.allowed(descriptor, 3);
   const [outputs, reason] = [[] as string[], '--reason test'];
@@ -50,7 +50,7 @@ test.each([
     `counter get shop ${descriptor} --limit ${name}`,
     `lockout list shop --limit ${name}`,
     `lockout lift shop ${descriptor} --limit ${name} --reset ${reason}`,
-    `override set shop ${name} --limit 4 ${reason}`,
+    `override set shop ${override} ${reason}`,
     'override list',
     'top',
     'history',
@@ -66,15 +66,39 @@ test.each([
   expect(await replica.allowed(`${descriptor}0`.replace('660', '67'), 2)).toBe(1);
 });
 
-test('an override is stored by path, which 0.6.0 understands, and an empty value selects no whole limit', async () => {
+test.each([
+  ['route=checkout,api_key', 'route=checkout,api_key=k', 'route_checkout.api_key'],
+  ['route=checkout,api_key=', 'route=checkout,api_key=k', 'route_checkout.api_key'],
+  ['path=/api/*', 'path=/api/orders', "'path_/api/*'"],
+])('blocking %s blocks only the client that sends this descriptor', async (target, other, path) => {
   const { replica, run } = await start();
-  await run('override set shop route=checkout,api_key= --limit 0 --reason test');
-  expect(await replica.allowed('route=checkout,api_key=k', 1)).toBe(1);
-  await run('override set shop route=checkout,api_key --scale 2 --reason test');
+  const output = await run(`override set shop ${target} --limit 0 --reason test`);
+  expect(output).toContain(`to change the limit for all clients, use the target ${path}`);
+  expect(await replica.allowed(target, 1)).toBe(0);
+  expect(await replica.allowed(other, 1)).toBe(1);
+
+  await run(`override set shop ${path.replaceAll("'", '')} --limit 3 --reason test`);
+  expect(await run(`override clear shop ${target} --reason test`)).toMatch(/cleared: .*: 0/);
+  expect(await replica.allowed(other, 5)).toBe(2);
+});
+
+test('an override is stored by path, which 0.6.0 understands', async () => {
+  const { run } = await start();
+  await run('override set shop --scale route=checkout,api_key=2 --reason test');
   expect(JSON.parse((await run('override list --json')).slice(2)).overrides).toContainEqual(
     expect.objectContaining({
       target: { domain: 'shop', rule: 'route_checkout.api_key', entries: [] },
       displayName: 'route=checkout,api_key',
     }),
   );
+});
+
+test("a customer's limit is set and removed by its name, and stored by path", async () => {
+  const { replica, run } = await start();
+  const [customer, name] = ['route=checkout,api_key=k', 'route=checkout,api_key'];
+  const set = (flags: string) => run(`customer set shop ${customer} ${flags} --reason test`);
+  expect(await set(`--limit ${name}=3`)).toContain('route_checkout.api_key=3');
+  expect(await set(`--limit ${name}=+2 --until period-end --request-id 1`)).toMatch(/^0\n/);
+  expect(await replica.allowed(customer, 9)).toBe(5);
+  expect(await set(`--unset ${name} --cancel ${name}`)).toContain('→ no record');
 });

@@ -7,8 +7,8 @@ const ANN = rule('user', { value: 'ann' });
 test.each<[string, object[], string[]]>([
   ['every value', [rule('user')], ['3/day']],
   ['every value, by wildcard', [rule('user', { value: '*' })], ['3/day']],
-  ['one value', [ANN], ['3/day (user_ann)', 'otherwise no limit']],
-  ['one value and the rest', [ANN, rule('user')], ['3/day (user_ann)', '3/day (user)']],
+  ['one value', [ANN], ['3/day (user=ann)', 'otherwise no limit']],
+  ['one value and the rest', [ANN, rule('user')], ['3/day (user=ann)', '3/day (user)']],
   ['no value', [rule('tenant')], ['no limit']],
 ])('the table shows limits that cover %s', async (_, rules, texts) => {
   const { routes } = await check(shop(...rules), buildBootstrap({ routes: [plainList(USER)] }));
@@ -40,5 +40,5 @@ test('routes that send the same descriptors form one group, which fits 120 colum
   expect(lines).toContain('and 123 more, which --json lists');
   expect(lines.slice(-3)).toEqual(['Listener http, host all: /services/7', '  no limit', '']);
   expect(lines.join('\n')).toContain(' 1234567890/day');
-  expect(lines.join('').replaceAll(' ', '')).toContain(`(${key}_${'v'.repeat(200)})`);
+  expect(lines.join('').replaceAll(' ', '')).toContain(`(${key}=${'v'.repeat(200)})`);
 });

@@ -14,6 +14,7 @@ import {
   isTopUp,
   listPlans,
   REMOVE_ALL_FIELDS,
+  resolveLimitNames,
 } from '../../../customers/customer-change.ts';
 import { findCustomerEntry } from '../../../customers/customer-record.ts';
 import { toVisibleText } from '../../../customers/record-timeline.ts';
@@ -100,12 +101,12 @@ function findRules(
 async function apply(
   context: AdminContext,
   request: Omit<DeleteCustomerRequest, '$typeName'> & { readonly requestId?: string },
-  change: CustomerChange,
+  given: CustomerChange,
   call: HandlerContext,
 ) {
   const { domain, descriptor, by, reason, validateOnly, eventTime, requestId = '' } = request;
   requireStore(context);
-  const rules = setsAnyValue(change)
+  const rules = setsAnyValue(given)
     ? requireDomain(context.ruleSource, domain)
     : findRules(context, domain);
   const now = context.wallNow();
@@ -118,6 +119,7 @@ async function apply(
   };
   checkAuthor(origin);
   const requested = resolveCustomer(rules, descriptor);
+  const change = resolveLimitNames(given, requested.rules);
   if (rules !== undefined && requested.rules.length === 0 && setsAnyValue(change)) {
     const error = createInvalidError(describeMissingLimit(descriptor, domain));
     throw await addSuggestions(context, rules, requested.entries, error);
