@@ -196,6 +196,12 @@ export function describeCustomerRecord(record: CustomerRecord): string {
   ].join(', ');
 }
 
+/** Takes the stored texts of a record, and returns the history fields that say whether it has a block. */
+export function compareBlocks(before: string, after: string) {
+  const hasBlock = (text: string): boolean => parseCustomerRecord(text)?.isBlocked === true;
+  return { wasBlocked: hasBlock(before), isBlocked: hasBlock(after) };
+}
+
 const UNLIMITED_PATTERN = /(?<=^|=)unlimited(?=$|\/[^=]+$| at once$)/i;
 
 /** Replaces the word in `unlimited`, `unlimited/hour` or `steady=unlimited` with its number. */

@@ -3,7 +3,7 @@
 import { createInvalidError, createNotFoundError } from '../core/operation-error.ts';
 import { extractCostEntry } from '../core/rules/cost-entry.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
-import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import { formatRuleLimit, getLimitFacts } from '../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../core/rules/limit-name.ts';
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Descriptor } from '../core/rules/request.ts';
@@ -194,6 +194,7 @@ async function readAndCreditCounter(
     name,
     displayName: formatLimitName(rule),
     allows: formatRuleLimit(rule),
+    ...getLimitFacts(rule),
     capacity,
     isShadowMode,
     isFromRequest,

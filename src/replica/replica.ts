@@ -48,6 +48,9 @@ export interface CounterReading {
   readonly displayName: string;
   /** For example, `1000/hour` or `20 at once`. */
   readonly allows: string;
+  /** For example, `month`. Empty for a concurrency limit. */
+  readonly unit?: string;
+  readonly isUnlimited?: boolean;
   readonly capacity: number;
   readonly isShadowMode: boolean;
   /** True if the limit came from recent requests, and not from a limits file. */

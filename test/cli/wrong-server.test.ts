@@ -98,7 +98,7 @@ test('an export that fails midway says that it is incomplete', async () => {
   ]);
 });
 
-test('counter reset warns if it includes a monthly quota', async () => {
+test('counter reset warns if it includes a monthly quota of a 0.6.0 server, which sends no unit', async () => {
   const counters = [
     { name: 'burst', allows: '5/second' },
     { name: 'monthly', allows: '100/month' },
@@ -112,4 +112,15 @@ test('counter reset warns if it includes a monthly quota', async () => {
     'warning: the reset includes the quota monthly (100/month). To reset only one limit, use --limit NAME',
   ]);
   expect(await reset(' --limit monthly')).toEqual([]);
+});
+
+test('counter reset finds a monthly quota by its unit, whatever the wording', async () => {
+  const counters = [
+    { name: 'burst', unit: 'second', allows: '5/second, all year' },
+    { name: 'billed', unit: 'month', allows: '100 per billing period' },
+  ];
+  const { errors } = await run('counter reset shop a=1 --reason r', (_request, response) =>
+    response.end(JSON.stringify({ counters })),
+  );
+  expect(errors).toEqual([expect.stringContaining('the reset includes the quota billed')]);
 });

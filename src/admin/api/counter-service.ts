@@ -74,7 +74,13 @@ export function createCounterService(
       const advice =
         readings.length === 0 ? suggestMeters(findDomain(context.ruleSource, domain), entries) : [];
       const explanation = [...lines, ...advice, ...warnings.map(formatWarning)];
-      return create(GetCountersResponseSchema, { counters, explanation, isIncomplete });
+      return create(GetCountersResponseSchema, {
+        counters,
+        explanation,
+        isIncomplete,
+        domainMode: context.overrides.active.find(domain)?.forced ?? '',
+        isShadowMode: context.isShadowMode,
+      });
     },
 
     creditCounters: async ({ validateOnly, ...request }, call) => {
@@ -270,6 +276,8 @@ function toCounterMessage(
     name,
     displayName,
     allows,
+    unit = '',
+    isUnlimited = false,
     capacity,
     after,
     resetMs,
@@ -290,6 +298,8 @@ function toCounterMessage(
     name,
     displayName,
     allows,
+    unit,
+    isUnlimited,
     capacity,
     ...(error === null && { used: after }),
     ...(after > 0 && { resetsAt: timestampFromMs(now + Math.ceil(resetMs)) }),

@@ -42,6 +42,9 @@ export interface ChangeDetails extends OverrideAuthor {
   readonly displayName?: string;
   readonly before?: string;
   readonly after?: string;
+  /** Whether a customer record has a block before and after the change. Absent before 0.7.0. */
+  readonly wasBlocked?: boolean;
+  readonly isBlocked?: boolean;
   readonly counts?: ChangeCounts;
   /** Every change of an import, with the stored texts of the records. Absent if the list would be too long. */
   readonly changes?: readonly (readonly [descriptor: string, before: string, after: string])[];

@@ -123,6 +123,10 @@ function toRuleMessage(node: RuleNode, rule: Rule) {
       ]),
     ),
     options: [...displayLines],
+    optionEntries: displayLines.map((line) => {
+      const [key = '', value = ''] = line.split(/: (.*)/s);
+      return { key, value };
+    }),
     candidates: [...(rule.thresholds?.candidateLimits ?? [])],
     keptPeriods: rule.options.keptPeriods ?? 0,
     windowSeconds: rule.limit.window.lengthMs / 1000,

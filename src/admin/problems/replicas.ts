@@ -29,7 +29,7 @@ export function buildReplicaNotices(
       const text = `${name} has been missing for ${formatMs(silentMs)}: it crashed or cannot reach Redis. This notice clears when it returns, or in ${formatMs(STALE_ENTRY_RETENTION_MS - silentMs)}`;
       return [{ text, kind: 'replica_missing' }];
     }
-    if (overridesError === null || problems.some((text) => text.endsWith(overridesError)))
+    if (overridesError === null || problems.some((text) => text.includes(overridesError)))
       return [];
     return [
       {

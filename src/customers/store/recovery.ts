@@ -2,7 +2,7 @@
 
 import type { WallMs } from '../../core/time.ts';
 import { buildRecoveryNote } from '../../replication/replication-health.ts';
-import { describeCustomerRecord, parseCustomerRecord } from '../customer-record.ts';
+import { compareBlocks, describeCustomerRecord, parseCustomerRecord } from '../customer-record.ts';
 import type { HistoryNote } from './customer-store.ts';
 import type { Conflict } from './merge-copies.ts';
 import { parseRecordName } from './record-bucket.ts';
@@ -37,6 +37,7 @@ export function buildRecoveryNotes(
       reason: `Redis lost data, and a replica had: ${describe(own) || 'no record'}`,
       before: describe(stored),
       after: describe(merged),
+      ...compareBlocks(stored, merged),
     });
     return { ...parseRecordName(name), text };
   });

@@ -16,6 +16,7 @@ import {
 } from '../../../customers/customer-change.ts';
 import {
   type CustomerRecord,
+  compareBlocks,
   describeCustomerRecord,
   EMPTY_RECORD,
   findPlanRequests,
@@ -262,6 +263,7 @@ export function buildHistoryNotes(
     toHistoryNote({
       ...origin,
       ...summarizeChange(change),
+      ...compareBlocks(change.before, change.after),
       // A new plan would have ended a dated plan whose event has not arrived yet.
       fields:
         readRecord(change.before).plan === readRecord(change.after).plan

@@ -3,7 +3,7 @@ import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../../core/operation-error.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
-import { findCustomerEntry } from '../../../customers/customer-record.ts';
+import { compareBlocks, findCustomerEntry } from '../../../customers/customer-record.ts';
 import type {
   HistoryEntry,
   HistoryQuery,
@@ -95,7 +95,15 @@ export async function readCustomerHistory(
     if (first === undefined || last === undefined) return null;
     const change = summarizeChange({ descriptor, before: first[1], after: last[2] });
     const at = timestampFromMs(entry.atMs);
-    return create(HistoryEntrySchema, { at, by, reason, action, domain, ...change });
+    return create(HistoryEntrySchema, {
+      at,
+      by,
+      reason,
+      action,
+      domain,
+      ...change,
+      ...compareBlocks(first[1], last[2]),
+    });
   };
   const found: HistoryMessage[] = [];
   let nextPageToken = pageToken;
@@ -143,8 +151,23 @@ async function readUndone(
   return changes;
 }
 
+/** An entry that an earlier release stored shows a block only in its summary. */
+const BLOCKED_BEFORE_0_7 = /^blocked(?:$|,)/;
+
 function toHistoryMessage({ atMs, domain, descriptor, text }: HistoryEntry): HistoryMessage {
   const details: Partial<ChangeDetails> = parseHistoryText(text) ?? { after: text };
   const [at, diff] = [timestampFromMs(details.changedAtMs ?? atMs), [...(details.diff ?? [])]];
-  return create(HistoryEntrySchema, { ...details, at, diff, domain, descriptor });
+  const {
+    wasBlocked = BLOCKED_BEFORE_0_7.test(details.before ?? ''),
+    isBlocked = BLOCKED_BEFORE_0_7.test(details.after ?? ''),
+  } = details;
+  return create(HistoryEntrySchema, {
+    ...details,
+    wasBlocked,
+    isBlocked,
+    at,
+    diff,
+    domain,
+    descriptor,
+  });
 }

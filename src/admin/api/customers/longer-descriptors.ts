@@ -2,7 +2,7 @@
 
 import { create } from '@bufbuild/protobuf';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
-import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
+import { formatRuleLimit, getLimitFacts } from '../../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../../core/rules/request.ts';
@@ -132,6 +132,7 @@ function describeLimit(
     name: fileRule.name,
     displayName: formatLimitName(fileRule),
     allows: formatRuleLimit(check.rule),
+    ...getLimitFacts(check.rule),
     capacity: check.limit.capacity,
     isTrial: fileRule.shadowMode && !isBlocked,
     isBlocked,

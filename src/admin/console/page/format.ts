@@ -58,11 +58,6 @@ export function toSentence(text: string): string {
   );
 }
 
-/** `summary` is the API's text for a customer record. */
-export function isBlockedRecord(summary: string): boolean {
-  return /^blocked(?:$|,)/.test(summary);
-}
-
 /** Converts the RFC 3339 times in the API's text to the browser's time zone. */
 export function localizeTimes(text: string): string {
   return text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) =>

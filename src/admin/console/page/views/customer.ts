@@ -432,10 +432,10 @@ function renderName(counter: Counter): Content {
   ];
 }
 
-function renderUsage({ used, capacity, unknown, allows }: Counter): Content {
+function renderUsage({ used, capacity, unknown, isUnlimited }: Counter): Content {
   if (used === undefined)
     return [renderBadge('Unknown', 'warning'), el('small.secondary', unknown)];
-  if (allows === 'unlimited') return formatNumber(used);
+  if (isUnlimited) return formatNumber(used);
   return [
     renderMeter(capacity === 0 ? 1 : used / capacity),
     el('small', `${formatNumber(used)} of ${formatNumber(capacity)}`),

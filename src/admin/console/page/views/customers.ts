@@ -203,9 +203,8 @@ export function formatOwnLimits({ limits }: Customer): string {
 
 function renderUsage(counter: Counter | undefined): Content {
   if (counter === undefined || counter.isBlocked) return '–';
-  const { used, capacity, allows } = counter;
+  const { used, capacity, allows, isUnlimited } = counter;
   if (used === undefined) return renderBadge('Unknown', 'warning');
-  const isUnlimited = allows === 'unlimited';
   const amount = isUnlimited
     ? `${formatNumber(used)} used`
     : `${formatNumber(used)} of ${groupDigits(allows)}`;

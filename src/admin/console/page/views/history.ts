@@ -16,13 +16,7 @@ import {
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import {
-  formatDateTime,
-  formatImportCounts,
-  formatRecord,
-  isBlockedRecord,
-  localizeTimes,
-} from '../format.ts';
+import { formatDateTime, formatImportCounts, formatRecord, localizeTimes } from '../format.ts';
 import { SLOW_REFRESH_MS, usePages } from '../polling.ts';
 import { formatLink, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
@@ -130,9 +124,9 @@ function renderTarget({ domain, descriptor, ...entry }: HistoryEntry): Content {
   return [el('span.name', rule || domain), rule !== '' && el('small', domain)];
 }
 
-function describeAction({ action, before, after }: HistoryEntry): string {
-  if (action === 'customer-set' && isBlockedRecord(before) !== isBlockedRecord(after))
-    return isBlockedRecord(after) ? 'Customer blocked' : 'Customer unblocked';
+function describeAction({ action, wasBlocked, isBlocked }: HistoryEntry): string {
+  if (action === 'customer-set' && wasBlocked !== isBlocked)
+    return isBlocked ? 'Customer blocked' : 'Customer unblocked';
   return ACTION_TITLES[action] ?? action;
 }
 

@@ -1,8 +1,9 @@
 import { h, type JSX } from 'preact';
 import { formatCount } from '../../../../core/format-count.ts';
+import { formatRoughDuration } from '../../../../core/rough-duration.ts';
 import { shortenNames } from '../../../../core/short-names.ts';
 import type { BusyLimit, Override } from '../../../../gen/weir/admin/v1/admin_pb.ts';
-import type { Rule } from '../../../../gen/weir/admin/v1/rule_pb.ts';
+import type { Rule, RuleOption } from '../../../../gen/weir/admin/v1/rule_pb.ts';
 import { adminApi, ruleApi } from '../api.ts';
 import { renderChangeButton } from '../changes/change-dialog.ts';
 import { buildLimitOverride, buildModeOverride } from '../changes/override-changes.ts';
@@ -29,7 +30,7 @@ import { OVERRIDES_PER_PAGE } from './overrides.ts';
 import { renderRejectionRate } from './overview.ts';
 import { SuggestionTable } from './suggestions.ts';
 
-const OPTION_TEXTS: Readonly<Record<string, (value: string) => string>> = {
+const OPTION_TEXTS: Readonly<Record<string, (value: string, rule: Rule) => string>> = {
   plans: () => '',
   unit_multiplier: () => '',
   suggest: () => '',
@@ -46,7 +47,7 @@ const OPTION_TEXTS: Readonly<Record<string, (value: string) => string>> = {
   hidden: () => 'hidden from clients',
   on_limit: () => 'custom response',
   quota: (value) => `${value} quota`,
-  concurrent: (value) => `slots expire after ${/expires: (\w+)/.exec(value)?.[1]}`,
+  concurrent: (_value, rule) => `slots expire after ${formatRoughDuration(rule.windowSeconds)}`,
 };
 
 interface Row {
@@ -191,21 +192,25 @@ function renderRules(
 }
 
 function renderRule(rule: Rule, domain: string): Content {
-  const { descriptor, name, displayName, options, keptPeriods } = rule;
+  const { descriptor, name, displayName, optionEntries, keptPeriods } = rule;
   const usageLink = formatLink('usage', { domain, limit: displayName });
   return [
     el('span.name', shortenNames(descriptor)),
     el('small.phone', name),
-    el('small.secondary', [name, ...options.map(describeOption)].filter(Boolean).join(' · ')),
+    el(
+      'small.secondary',
+      [name, ...optionEntries.map((option) => describeOption(option, rule))]
+        .filter(Boolean)
+        .join(' · '),
+    ),
     keptPeriods > 0 && el('small', el('a', { href: usageLink }, 'Show usage')),
   ];
 }
 
-/** Describes an option, which the API sends as `key: value`. Returns '' if the view shows the option elsewhere. */
-function describeOption(option: string): string {
-  const [, key = '', value = ''] = /^(\w+): (.*)$/s.exec(option) ?? [];
+/** Returns '' if the view shows the option elsewhere. */
+function describeOption({ key, value }: RuleOption, rule: Rule): string {
   if (value === 'false') return '';
-  return OPTION_TEXTS[key]?.(value) ?? option;
+  return OPTION_TEXTS[key]?.(value, rule) ?? `${key}: ${value}`;
 }
 
 function renderUsage({ rule, busy }: Row): Content {

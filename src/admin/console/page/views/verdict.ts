@@ -14,7 +14,6 @@ import {
   formatDistance,
   getLimitName,
   groupDigits,
-  isBlockedRecord,
   isBlockingOverride,
   toSentence,
 } from '../format.ts';
@@ -55,7 +54,7 @@ export function describeVerdict(
 }
 
 function describeCounters(
-  { counters: own, explanation }: GetCountersResponse,
+  { counters: own, domainMode, isShadowMode }: GetCountersResponse,
   record: GetCustomerResponse | undefined,
   owner: GetCustomerResponse | undefined,
 ): Verdict {
@@ -65,20 +64,20 @@ function describeCounters(
     ...(record?.coveredCounters ?? []).filter(({ isOver, isTrial }) => isOver && !isTrial),
   ];
   if (counters.length === 0) return describeNoCounters(record);
-  // SHADOW_MODE and a domain's mode take precedence over the counters. If `explanation` has both, the later line wins.
-  const modeLine = explanation.findLast((line) =>
-    /^(?:SHADOW_MODE is on|override: the domain is (?:open|closed))/.test(line),
-  );
-  if (modeLine?.startsWith('SHADOW_MODE') === true)
-    return { tone: 'warning', title: 'Allowed', text: `${modeLine}.` };
-  if (modeLine?.includes('is open') === true)
+  if (isShadowMode)
+    return {
+      tone: 'warning',
+      title: 'Allowed',
+      text: 'SHADOW_MODE is on: no request is rejected.',
+    };
+  if (domainMode === 'open')
     return {
       tone: 'warning',
       title: 'Allowed',
       text: 'The domain is open, so no limit is enforced.',
     };
   const enforced = counters.filter(({ isTrial }) => !isTrial);
-  if (modeLine !== undefined && enforced.length > 0)
+  if (domainMode === 'closed' && enforced.length > 0)
     return {
       tone: 'bad',
       title: 'Rejected',
@@ -127,9 +126,7 @@ function describeNoCounters(record: GetCustomerResponse | undefined): Verdict {
 }
 
 function describeBlock(history: readonly HistoryEntry[]): string {
-  const entry = history.find(
-    ({ before, after }) => isBlockedRecord(after) && !isBlockedRecord(before),
-  );
+  const entry = history.find(({ wasBlocked, isBlocked }) => isBlocked && !wasBlocked);
   if (entry?.at === undefined) return 'Every request is rejected until the customer is unblocked.';
   return `${entry.by} blocked this customer on ${formatDateTime(entry.at)}: ${entry.reason}`;
 }

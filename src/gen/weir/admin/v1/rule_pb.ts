@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/rule.proto.
  */
 export const file_weir_admin_v1_rule: GenFile = /*@__PURE__*/
-  fileDesc("Chh3ZWlyL2FkbWluL3YxL3J1bGUucHJvdG8SDXdlaXIuYWRtaW4udjEibAoQTGlzdFJ1bGVzUmVxdWVzdBIOCgZkb21haW4YASABKAkSDgoGc2VhcmNoGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoDRISCgpwYWdlX3Rva2VuGAQgASgJEhEKCWhhc191c2FnZRgFIAEoCCKJAQoRTGlzdFJ1bGVzUmVzcG9uc2USIgoFcnVsZXMYASADKAsyEy53ZWlyLmFkbWluLnYxLlJ1bGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3J1bGVzX3RvdGFsGAMgASgBEg0KBWZpbGVzGAQgAygJEhMKC2NsaWVudF9rZXlzGAUgAygJIqwCCgRSdWxlEhIKCmRlc2NyaXB0b3IYASABKAkSDAoEcGF0aBgCIAEoCRIMCgRuYW1lGAMgASgJEg4KBmFsbG93cxgEIAEoCRIQCghpc190cmlhbBgFIAEoCBIMCgRmdWxsGAYgASgBEi0KBXBsYW5zGAcgAygLMh4ud2Vpci5hZG1pbi52MS5SdWxlLlBsYW5zRW50cnkSDwoHb3B0aW9ucxgIIAMoCRISCgpjYW5kaWRhdGVzGAkgAygBEhQKDGtlcHRfcGVyaW9kcxgKIAEoDRIWCg53aW5kb3dfc2Vjb25kcxgLIAEoARIUCgxkaXNwbGF5X25hbWUYDCABKAkaLAoKUGxhbnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjgKFkZpbmREZXNjcmlwdG9yc1JlcXVlc3QSDgoGZG9tYWluGAEgASgJEg4KBnNlYXJjaBgCIAEoCSJkChdGaW5kRGVzY3JpcHRvcnNSZXNwb25zZRIzCgtkZXNjcmlwdG9ycxgBIAMoCzIeLndlaXIuYWRtaW4udjEuRm91bmREZXNjcmlwdG9yEhQKDGlzX3RydW5jYXRlZBgCIAEoCCKhAQoPRm91bmREZXNjcmlwdG9yEhIKCmRlc2NyaXB0b3IYASABKAkSKAoIY291bnRlcnMYAiADKAsyFi53ZWlyLmFkbWluLnYxLkNvdW50ZXISEgoKaXNfcGFydGlhbBgDIAEoCBIiChVhc3N1bWVkX3ByZWZpeF9sZW5ndGgYBCABKA1IAIgBAUIYChZfYXNzdW1lZF9wcmVmaXhfbGVuZ3RoMr8BCgtSdWxlU2VydmljZRJOCglMaXN0UnVsZXMSHy53ZWlyLmFkbWluLnYxLkxpc3RSdWxlc1JlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkxpc3RSdWxlc1Jlc3BvbnNlEmAKD0ZpbmREZXNjcmlwdG9ycxIlLndlaXIuYWRtaW4udjEuRmluZERlc2NyaXB0b3JzUmVxdWVzdBomLndlaXIuYWRtaW4udjEuRmluZERlc2NyaXB0b3JzUmVzcG9uc2ViBnByb3RvMw", [file_weir_admin_v1_admin]);
+  fileDesc("Chh3ZWlyL2FkbWluL3YxL3J1bGUucHJvdG8SDXdlaXIuYWRtaW4udjEibAoQTGlzdFJ1bGVzUmVxdWVzdBIOCgZkb21haW4YASABKAkSDgoGc2VhcmNoGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoDRISCgpwYWdlX3Rva2VuGAQgASgJEhEKCWhhc191c2FnZRgFIAEoCCKJAQoRTGlzdFJ1bGVzUmVzcG9uc2USIgoFcnVsZXMYASADKAsyEy53ZWlyLmFkbWluLnYxLlJ1bGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3J1bGVzX3RvdGFsGAMgASgBEg0KBWZpbGVzGAQgAygJEhMKC2NsaWVudF9rZXlzGAUgAygJIt8CCgRSdWxlEhIKCmRlc2NyaXB0b3IYASABKAkSDAoEcGF0aBgCIAEoCRIMCgRuYW1lGAMgASgJEg4KBmFsbG93cxgEIAEoCRIQCghpc190cmlhbBgFIAEoCBIMCgRmdWxsGAYgASgBEi0KBXBsYW5zGAcgAygLMh4ud2Vpci5hZG1pbi52MS5SdWxlLlBsYW5zRW50cnkSDwoHb3B0aW9ucxgIIAMoCRISCgpjYW5kaWRhdGVzGAkgAygBEhQKDGtlcHRfcGVyaW9kcxgKIAEoDRIWCg53aW5kb3dfc2Vjb25kcxgLIAEoARIUCgxkaXNwbGF5X25hbWUYDCABKAkSMQoOb3B0aW9uX2VudHJpZXMYDSADKAsyGS53ZWlyLmFkbWluLnYxLlJ1bGVPcHRpb24aLAoKUGxhbnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIigKClJ1bGVPcHRpb24SCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJIjgKFkZpbmREZXNjcmlwdG9yc1JlcXVlc3QSDgoGZG9tYWluGAEgASgJEg4KBnNlYXJjaBgCIAEoCSJkChdGaW5kRGVzY3JpcHRvcnNSZXNwb25zZRIzCgtkZXNjcmlwdG9ycxgBIAMoCzIeLndlaXIuYWRtaW4udjEuRm91bmREZXNjcmlwdG9yEhQKDGlzX3RydW5jYXRlZBgCIAEoCCKhAQoPRm91bmREZXNjcmlwdG9yEhIKCmRlc2NyaXB0b3IYASABKAkSKAoIY291bnRlcnMYAiADKAsyFi53ZWlyLmFkbWluLnYxLkNvdW50ZXISEgoKaXNfcGFydGlhbBgDIAEoCBIiChVhc3N1bWVkX3ByZWZpeF9sZW5ndGgYBCABKA1IAIgBAUIYChZfYXNzdW1lZF9wcmVmaXhfbGVuZ3RoMr8BCgtSdWxlU2VydmljZRJOCglMaXN0UnVsZXMSHy53ZWlyLmFkbWluLnYxLkxpc3RSdWxlc1JlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkxpc3RSdWxlc1Jlc3BvbnNlEmAKD0ZpbmREZXNjcmlwdG9ycxIlLndlaXIuYWRtaW4udjEuRmluZERlc2NyaXB0b3JzUmVxdWVzdBomLndlaXIuYWRtaW4udjEuRmluZERlc2NyaXB0b3JzUmVzcG9uc2ViBnByb3RvMw", [file_weir_admin_v1_admin]);
 
 /**
  * @generated from message weir.admin.v1.ListRulesRequest
@@ -193,6 +193,13 @@ export type Rule = Message<"weir.admin.v1.Rule"> & {
    * @generated from field: string display_name = 12;
    */
   displayName: string;
+
+  /**
+   * `options` as keys and values.
+   *
+   * @generated from field: repeated weir.admin.v1.RuleOption option_entries = 13;
+   */
+  optionEntries: RuleOption[];
 };
 
 /**
@@ -201,6 +208,34 @@ export type Rule = Message<"weir.admin.v1.Rule"> & {
  */
 export const RuleSchema: GenMessage<Rule> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_rule, 2);
+
+/**
+ * An optional key of a limit.
+ *
+ * @generated from message weir.admin.v1.RuleOption
+ */
+export type RuleOption = Message<"weir.admin.v1.RuleOption"> & {
+  /**
+   * As in the limits file, such as `block_for`.
+   *
+   * @generated from field: string key = 1;
+   */
+  key: string;
+
+  /**
+   * As in the limits file, such as `1h`. A list or map is in flow style, and may be truncated.
+   *
+   * @generated from field: string value = 2;
+   */
+  value: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.RuleOption.
+ * Use `create(RuleOptionSchema)` to create a new message.
+ */
+export const RuleOptionSchema: GenMessage<RuleOption> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_rule, 3);
 
 /**
  * @generated from message weir.admin.v1.FindDescriptorsRequest
@@ -224,7 +259,7 @@ export type FindDescriptorsRequest = Message<"weir.admin.v1.FindDescriptorsReque
  * Use `create(FindDescriptorsRequestSchema)` to create a new message.
  */
 export const FindDescriptorsRequestSchema: GenMessage<FindDescriptorsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_rule, 3);
+  messageDesc(file_weir_admin_v1_rule, 4);
 
 /**
  * @generated from message weir.admin.v1.FindDescriptorsResponse
@@ -248,7 +283,7 @@ export type FindDescriptorsResponse = Message<"weir.admin.v1.FindDescriptorsResp
  * Use `create(FindDescriptorsResponseSchema)` to create a new message.
  */
 export const FindDescriptorsResponseSchema: GenMessage<FindDescriptorsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_rule, 4);
+  messageDesc(file_weir_admin_v1_rule, 5);
 
 /**
  * @generated from message weir.admin.v1.FoundDescriptor
@@ -288,7 +323,7 @@ export type FoundDescriptor = Message<"weir.admin.v1.FoundDescriptor"> & {
  * Use `create(FoundDescriptorSchema)` to create a new message.
  */
 export const FoundDescriptorSchema: GenMessage<FoundDescriptor> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_rule, 5);
+  messageDesc(file_weir_admin_v1_rule, 6);
 
 /**
  * @generated from service weir.admin.v1.RuleService
