@@ -11,6 +11,7 @@ import {
   rethrowAsUnavailable,
 } from '../../core/operation-error.ts';
 import { isLimitName } from '../../core/rules/limit-name.ts';
+import { formatLimitPath } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
 import { type Target, TargetSchema } from '../../gen/weir/admin/v1/admin_pb.ts';
@@ -113,8 +114,10 @@ function warnAboutKeptCounts({ lockouts, readings }: Found): string[] {
  * restored `block_for`.
  */
 async function findLockouts(context: AdminContext, target: Target, pageToken: string) {
-  const { domain, rule: limit } = target;
+  const { domain } = target;
   const { rules } = requireDomain(context.ruleSource, domain);
+  // `weir status` prints the path that overrides use, which may end in `.rate_limit`.
+  const limit = rules.find((rule) => formatLimitPath(rule) === target.rule)?.path ?? target.rule;
   checkCountersShared(context, domain);
   const read = async (entries: readonly Entry[]): Promise<Found[]> => {
     const query = { domain, entries, limit, credit: 0, lockouts: 'read' } as const;

@@ -25,7 +25,9 @@ export function buildRaiseCommand(domain: string, rule: Rule, edit: EditedLimit 
   if (edit?.planFactor === 0) return buildOpenCommand(domain);
   const factor = edit === null ? Infinity : computeTightening(rule, edit);
   const isZero = rule.requestsPerUnit === 0;
-  if (!isZero && (rule.plans !== null || factor === Infinity))
+  // A limit with plans may be 0 on purpose, to admit only the customers who have a plan.
+  const wasZero = edit === null || edit.previous?.requests === 0;
+  if (rule.plans === null ? !isZero && factor === Infinity : !isZero || wasZero)
     return buildScaleCommand(domain, rule, Math.min(Math.ceil(factor), SCALE_FACTOR_MAX));
   const { previous = null } = edit ?? {};
   const restored = previous && convertRequests(previous, measureLimit(rule).windowMs);

@@ -1,0 +1,50 @@
+/** Runs the commands that `weir status` prints for a wrong limit, and checks who is allowed afterward. */
+import { expect, test } from 'vitest';
+import { buildLiftCommand, buildRaiseCommand } from '../../src/admin/problems/remedy.ts';
+import { measureLimit } from '../../src/core/limit-size.ts';
+import type { EditedLimit } from '../../src/core/limits-edit.ts';
+import type { Rule } from '../../src/core/rules/rule.ts';
+import { compile } from '../limit-tests/prediction/simulated-fleet.ts';
+import { startOwnRedis } from '../support/admin-replica.ts';
+import { parseCommand } from '../support/docs/commands.ts';
+import { startReplica } from '../support/replica-pair.ts';
+
+const limit = (requests: number, more = ''): string =>
+  `rate_limit: { unit: year, requests_per_unit: ${requests}, ${more} }`;
+
+/** The edit has made the descriptor's first limit `factor` times lower. */
+async function start(descriptor: string, factor: number, more: Partial<EditedLimit> = {}) {
+  const text = `descriptors: [{ ${descriptor} }]`;
+  const replica = await startReplica(`domain: shop\n${text}`, {
+    redisPort: (await startOwnRedis()).port,
+  });
+  const rule = compile(text).get('shop')?.rules.rules[0] as Rule;
+  const { requests, capacity, windowMs } = measureLimit(rule);
+  const previous = { requests: requests * factor, capacity: capacity * factor, windowMs };
+  const edit = { rule: rule.path, name: '', change: '', previous, ...more };
+  const run = async (command: string): Promise<void> =>
+    expect((await replica.weir(...parseCommand(command).args)).join('\n')).toMatch(/^0\n/);
+  return { replica, rule, run, raise: buildRaiseCommand('shop', rule, edit) };
+}
+
+test.each([
+  ['key: user', 'user=ann'],
+  ['key: path, value: "/a b*"', 'path=/a bc'],
+  ['key: -tier, value: a', '-tier=a'],
+])('the commands raise the limit of { %s } and lift its lockouts', async (matcher, client) => {
+  const { replica, rule, run, raise } = await start(`${matcher}, ${limit(1, 'block_for: 1h')}`, 5);
+  expect(await replica.allowed(client, 3)).toBe(1);
+  await run(raise);
+  await run(buildLiftCommand('shop', rule));
+  expect(await replica.allowed(client, 1)).toBe(1);
+});
+
+test('the command restores a plan of a limit that allows nothing without a plan', async () => {
+  const { replica, run, raise } = await start(`key: user, ${limit(0, 'plans: { pro: 1 }')}`, 1, {
+    planFactor: 5,
+  });
+  await run('weir customer set shop user=ann --plan pro --reason test');
+  await run(raise);
+  expect(await replica.allowed('user=ann', 9)).toBe(5);
+  expect(await replica.allowed('user=bob', 1)).toBe(0);
+});
