@@ -56,3 +56,13 @@ test('slots that expire without a release are a problem', async () => {
   await replica.allowed('user=ann', 10);
   await expect.poll(() => readStatus(replica)).toMatch(/^1\n.*slots but no releases/s);
 });
+
+test('an edit of many domains has an entry for each', async () => {
+  const replica = await startReplica(buildLimits(5));
+  for (let n = 0; n < 40; n += 1)
+    writeFileSync(join(replica.directory, `d${n}.yaml`), buildLimits(5).replace('shop', `d${n}`));
+  const countEntries = async () =>
+    (await replica.weir('history')).filter((line) => String(line).includes('limits-changed'))
+      .length;
+  await expect.poll(countEntries).toBe(40);
+});

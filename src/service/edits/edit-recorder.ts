@@ -227,7 +227,7 @@ export class EditRecorder {
     // An edit is the first suspect in an incident, so it is logged at the default level too.
     if (this.#options.logger.isEnabled('WARN'))
       this.#options.logger.announce('limits changed', fields);
-    this.#unrecorded = [...this.#unrecorded, { transition }].slice(-EDITS_KEPT_MAX);
+    this.#unrecorded = [...this.#unrecorded, { transition }].slice(-PENDING_MAX);
   }
 
   #toChange({ domain, atMs, summary, isStart }: Transition): Change {
