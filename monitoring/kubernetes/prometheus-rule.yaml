@@ -398,12 +398,13 @@ spec:
             summary: >-
               {{ $limit := printf "{job=%q,namespace=%q,domain=%q,rule=%q}" $labels.job $labels.namespace $labels.domain $labels.rule -}}
               The limit {{ with query (print "weir_rule_info" $limit) }}{{ . | first | label "name" }}{{ else }}{{ $labels.rule }}{{ end }}
-              in {{ $labels.domain }} rejects {{ $value | humanizePercentage }} of the traffic that it used to allow
+              in {{ $labels.domain }} rejects {{ $value | printf "%.2f" | humanizePercentage }} of the traffic that it used to allow
               {{- with query (print "topk(1, weir_rule_change_timestamp_seconds" $limit ")") }}. It {{ . | first | label "change" }}{{ end }}
             action: >-
               {{ $limit := printf "{job=%q,namespace=%q,domain=%q,rule=%q,undo!=''}" $labels.job $labels.namespace $labels.domain $labels.rule -}}
               {{ with query (print "topk(1, weir_rule_edit_harm_ratio" $limit ")") }}To restore service, revert the change, or run
-              this against a replica's ADMIN_PORT: {{ . | first | label "undo" }}{{ else }}Run weir status{{ end }}
+              this in a replica's container (elsewhere, first export WEIR_SERVER=HOST:ADMIN_PORT):
+              {{ . | first | label "undo" }}{{ else }}Run weir status{{ end }}
             runbook_url: https://weir.example/docs/runbooks.md#wrong-limit
 
     - name: weir-problems

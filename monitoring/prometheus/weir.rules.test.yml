@@ -347,7 +347,7 @@ tests:
       - { series: 'weir_problem{job="weir",namespace="n",kind="mass_lockouts",domain="shop",severity="warning",runbook="lockouts",summary="Locked out"}', values: "1x20" }
       - { series: 'weir_problem{job="weir",namespace="n",kind="wrong_port",runbook="callers-refused"}', values: "_x11 1x6" }
       - { series: 'weir_problem{job="weir",namespace="n",kind="evictions",runbook="evictions"}', values: "_x19 1x1" }
-      - { series: 'weir_rule_edit_harm_ratio{job="weir",namespace="n",domain="shop",rule="site_all",undo="weir override set shop"}', values: "0.9x20" }
+      - { series: 'weir_rule_edit_harm_ratio{job="weir",namespace="n",domain="shop",rule="site_all",undo="weir override set shop"}', values: "0.8182x20" }
       - { series: 'weir_rule_info{job="weir",namespace="n",domain="shop",rule="site_all",name="site=all"}', values: "1x20" }
       - { series: 'weir_rule_change_timestamp_seconds{job="weir",namespace="n",domain="shop",rule="site_all",change="went from 100/second to 100/hour at 14:02 UTC"}', values: "1x20" }
       - { series: 'weir_problem{job="weir",namespace="n",kind="limit_lost",domain="old",runbook="lost-limit",summary="Lost"}', values: "1x4 stale" }
@@ -368,8 +368,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, service: weir, job: weir, namespace: "n", domain: shop, rule: site_all }
             exp_annotations:
-              summary: "The limit site=all in shop rejects 90% of the traffic that it used to allow. It went from 100/second to 100/hour at 14:02 UTC"
-              action: "To restore service, revert the change, or run this against a replica's ADMIN_PORT: weir override set shop"
+              summary: "The limit site=all in shop rejects 82% of the traffic that it used to allow. It went from 100/second to 100/hour at 14:02 UTC"
+              action: "To restore service, revert the change, or run this in a replica's container (elsewhere, first export WEIR_SERVER=HOST:ADMIN_PORT): weir override set shop"
               runbook_url: https://weir.example/docs/runbooks.md#wrong-limit
       - eval_time: 3m
         alertname: WeirProblem

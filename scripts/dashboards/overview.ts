@@ -1,7 +1,7 @@
 /** The on-call dashboard. Rows follow the order of triage: problems, symptoms, Envoy's view, causes, error budget. */
 import { RULE_SETS } from './names.ts';
 import { type Dashboard, highIsGood, lowIsGood, neutral, type Row } from './panel.ts';
-import { STATUS_PANELS } from './status.ts';
+import { STATUS_PANELS, TILE_HEIGHT } from './status.ts';
 
 const JOB = 'job=~"$job"';
 const RATE_INTERVAL = '[$__rate_interval]';
@@ -17,7 +17,8 @@ const ENVOY_LATENCY_BUCKETS =
   `label_replace(rate(envoy_cluster_upstream_rq_time_bucket{cluster_name=~${WEIR_CLUSTER_REGEX}}${RATE_INTERVAL}), ` +
   '"envoy_cluster_name", "$1", "cluster_name", "(.*)")';
 
-const TILE = { width: 4, height: 3 } as const;
+const TILE = { width: 3, height: TILE_HEIGHT } as const;
+const WIDE_TILE = { ...TILE, width: 4 } as const;
 
 const RESPONSES = [
   { answer: 'ok', legend: 'allowed', color: 'green' },
@@ -114,7 +115,7 @@ const HEALTH: Row = {
       title: 'Requests',
       question:
         'How many rate limit requests does Weir receive? If there is no data, check the Prometheus targets, and that the data source has the same scrape interval as Prometheus.',
-      ...TILE,
+      ...WIDE_TILE,
       unit: 'reqps',
       thresholds: neutral(),
       expr: `sum(rate(weir_answers_total{${JOB}}${RATE_INTERVAL}))`,
@@ -176,7 +177,7 @@ const HEALTH: Row = {
       kind: 'bargauge',
       title: 'Replicas by version',
       question: 'Which versions are running?',
-      ...TILE,
+      ...WIDE_TILE,
       unit: 'none',
       min: 0,
       thresholds: neutral(),

@@ -134,8 +134,8 @@ interface BaseColumn {
 
 export interface LabelColumn extends BaseColumn {
   readonly label: string;
-  /** Lets users open a long text and copy it. */
-  readonly isInspectable?: true;
+  /** Wraps the text, and lets users open it and copy it. */
+  readonly isLong?: true;
 }
 
 export interface ValueColumn extends BaseColumn {

@@ -5,8 +5,9 @@ import { lowIsGood, neutral, type Panel, type State } from './panel.ts';
 const JOB = 'job=~"$job"';
 const RATE_INTERVAL = '[$__rate_interval]';
 const TILE_WIDTH = 4;
-const HEIGHT = 5;
-const LIMITS_HEIGHT = 4;
+/** A table of this height shows its two worst rows, and scrolls to the others. */
+const HEIGHT = 4;
+export const TILE_HEIGHT = 3;
 /** One edit can change thousands of limits. */
 const CHANGES_SHOWN_MAX = 10;
 
@@ -148,10 +149,12 @@ const ALERTS: Panel = {
 
 /** Replicas can report different changes of one limit, for example during a rollout. The latest one counts. */
 const CHANGES = `topk by (domain, rule) (1, max by (domain, rule, name, change, undo) (weir_rule_change_timestamp_seconds{${JOB}}))`;
+/** An edit that does no harm needs no command. */
+const RECENT_CHANGES = `topk(${CHANGES_SHOWN_MAX}, max without (undo) (${CHANGES}))`;
 const SUSPECTS =
   `${Level.CRITICAL} * (${CHANGES} and on (domain, rule) ${LOST}) ^ 0 ` +
   `or on (domain, rule) label_replace(${Level.CRITICAL} * ${addLimitName(LOST)} ^ 0, "change", "no change seen in 24 hours", "", "") ` +
-  `or on (domain, rule) ${Level.INFO} * topk(${CHANGES_SHOWN_MAX}, ${CHANGES})`;
+  `or on (domain, rule) ${Level.INFO} * ${RECENT_CHANGES}`;
 
 const sumByRule = (metric: string, selector = ''): string =>
   `sum by (domain, rule) (rate(${metric}{${JOB}${selector}}${RATE_INTERVAL}))`;
@@ -163,7 +166,7 @@ const TRAFFIC_LOST: Panel = {
   question:
     'How much of the traffic that it usually allows does the most harmful limit now reject? An attack only adds rejections, so it does not count.',
   width: TILE_WIDTH,
-  height: LIMITS_HEIGHT,
+  height: TILE_HEIGHT,
   unit: 'percentunit',
   decimals: 0,
   // Every ratio that the rule records is harmful.
@@ -176,8 +179,8 @@ const LIMITS: Panel = {
   kind: 'table',
   title: 'Harmful and recently changed limits',
   question: `Which limits reject their usual traffic, and did an edit cause that? The table also lists the last ${CHANGES_SHOWN_MAX} changes within 24 hours.`,
-  width: 20,
-  height: LIMITS_HEIGHT,
+  width: 24,
+  height: HEIGHT,
   unit: 'none',
   thresholds: neutral('wrong-limit'),
   columns: [
@@ -194,7 +197,7 @@ const LIMITS: Panel = {
     },
     { name: 'Domain', label: 'domain', width: 80 },
     { name: 'Rule', label: 'rule', isHidden: true },
-    { name: 'Limit', label: 'name', width: 130 },
+    { name: 'Limit', label: 'name', width: 120 },
     {
       name: 'Rejected',
       width: 80,
@@ -202,12 +205,12 @@ const LIMITS: Panel = {
       decimals: 0,
       expr:
         `${REJECTIONS} / (${REJECTIONS} + ${sumByRule('weir_rule_allowed_total')} > 0) ` +
-        `and on (domain, rule) (${LOST} or topk(${CHANGES_SHOWN_MAX}, ${CHANGES}))`,
+        `and on (domain, rule) (${LOST} or ${RECENT_CHANGES})`,
     },
-    { name: 'Last change', label: 'change', width: 340 },
-    { name: 'Command to undo it', label: 'undo', isInspectable: true },
+    { name: 'Last change', label: 'change', width: 440, isLong: true },
+    { name: 'Command to undo it', label: 'undo', isLong: true },
   ],
   sortedBy: 'Effect',
 };
 
-export const STATUS_PANELS: readonly Panel[] = [STATUS, PROBLEMS, ALERTS, TRAFFIC_LOST, LIMITS];
+export const STATUS_PANELS: readonly Panel[] = [STATUS, PROBLEMS, ALERTS, LIMITS, TRAFFIC_LOST];

@@ -235,8 +235,13 @@ interface FieldOverride {
   readonly value: unknown;
 }
 
-function styleLabels({ label, isInspectable }: LabelColumn): FieldOverride[] {
-  if (isInspectable) return [{ id: 'custom.inspect', value: true }];
+function styleLabels({ label, isLong }: LabelColumn): FieldOverride[] {
+  if (isLong) {
+    return [
+      { id: 'custom.inspect', value: true },
+      { id: 'custom.cellOptions', value: { type: 'auto', wrapText: true } },
+    ];
+  }
   if (label !== 'runbook') return [];
   const link = { title: 'Open runbook', url: `${RUNBOOKS}#\${__value.text}`, targetBlank: true };
   return [{ id: 'links', value: [link] }];

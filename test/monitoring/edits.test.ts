@@ -49,6 +49,19 @@ test('without Redis, the history has the edit, and the status names its store an
   await expect.poll(() => readStatus(replica)).not.toContain('had no request');
 });
 
+test('a lowered limit has a command to undo the edit, unless it is in shadow mode', async () => {
+  const buildBoth = (requests: number): string => `domain: shop
+descriptors:
+  - { key: trial, shadow_mode: true, rate_limit: { unit: day, requests_per_unit: ${requests} } }
+  - { key: user, rate_limit: { unit: day, requests_per_unit: ${requests} } }`;
+  const replica = await startReplica(buildBoth(30));
+  write(replica, buildBoth(15));
+  await expect.poll(replica.metrics).toMatch(/^weir_rule_limit.* 15$/m);
+  for (const descriptor of ['trial=ann', 'user=ann']) await replica.allowed(descriptor, 1);
+  await expect.poll(replica.metrics).toContain('undo="weir override set shop user');
+  expect(await replica.metrics()).not.toContain('weir override set shop trial');
+});
+
 test('slots that expire without a release are a problem', async () => {
   const replica = await startReplica(
     'domain: shop\ndescriptors: [{ key: user, concurrent: { requests: 3, expires: 1s } }]',

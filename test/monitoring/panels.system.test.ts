@@ -36,7 +36,7 @@ const REPLICA: Series = {
 const HEALTHY: Series = { ...RULES, ...REPLICA, ...TRAFFIC };
 const HARM: Series = { [`weir:rule_lost:ratio{job="weir",${SITE}}`]: 0.9 };
 const CUT = `${SITE},name="site=all",change="was cut",undo="weir override set"`;
-const RAISED = 'domain="shop",rule="user",name="user",change="was raised"';
+const HARMLESS = 'domain="shop",rule="user",name="user",change="was lowered"';
 const LIMITS_TABLE = 'Harmful and recently changed limits';
 
 const CASES: readonly (readonly [name: string, Series, Readonly<Record<string, Rows>>])[] = [
@@ -88,13 +88,13 @@ const CASES: readonly (readonly [name: string, Series, Readonly<Record<string, R
       [`weir_problem{${A},severity="warning",summary="Lockouts"}`]: 1,
       [`weir_rule_change_timestamp_seconds{${A},${CUT}}`]: 200,
       [`weir_rule_change_timestamp_seconds{${B},${SITE},name="site=all",change="was added"}`]: 100,
-      [`weir_rule_change_timestamp_seconds{${A},${RAISED}}`]: 300,
+      [`weir_rule_change_timestamp_seconds{${A},${HARMLESS},undo="weir override set"}`]: 300,
     },
     {
       Status: { '': 2 },
       Problems: { 'summary="Rejections"': 2, 'summary="Lockouts"': 1 },
       'Usual traffic lost': { '': 0.9 },
-      [LIMITS_TABLE]: { [CUT]: 2, [RAISED]: 0 },
+      [LIMITS_TABLE]: { [CUT]: 2, [HARMLESS]: 0 },
     },
   ],
   [

@@ -17,6 +17,8 @@ const GENEROUS_REQUESTS = 1_000_000_000;
 
 /** Returns how many times lower the edit has made the limit or one of its plans: 1 if it has not. */
 export function computeTightening(rule: Rule, { previous, planFactor = 1 }: EditedLimit): number {
+  // A limit in shadow mode rejects nothing, whatever its size.
+  if (rule.shadowMode) return 1;
   return Math.max(computeShortfall(previous, measureLimit(rule)), planFactor || Infinity);
 }
 
