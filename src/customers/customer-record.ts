@@ -198,8 +198,10 @@ export function describeCustomerRecord(record: CustomerRecord): string {
 
 /** Takes the stored texts of a record, and returns the history fields that say whether it has a block. */
 export function compareBlocks(before: string, after: string) {
-  const hasBlock = (text: string): boolean => parseCustomerRecord(text)?.isBlocked === true;
-  return { wasBlocked: hasBlock(before), isBlocked: hasBlock(after) };
+  return {
+    wasBlocked: parseCustomerRecord(before)?.isBlocked === true,
+    isBlocked: parseCustomerRecord(after)?.isBlocked === true,
+  };
 }
 
 const UNLIMITED_PATTERN = /(?<=^|=)unlimited(?=$|\/[^=]+$| at once$)/i;

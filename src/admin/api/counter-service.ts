@@ -108,15 +108,7 @@ export function createCounterService(
           await recordCredit(context, target, change, readings);
         throw new OperationError('unavailable', readings.map(describeEffect).join('\n'));
       }
-      const changed = readings.map((reading) =>
-        validateOnly
-          ? {
-              ...reading,
-              after: Math.max(0, reading.before - hits),
-              isBlockLifted: hits === Infinity,
-            }
-          : reading,
-      );
+      const changed = validateOnly ? previewCredit(readings, hits) : readings;
       const effects = changed.flatMap((reading) => [
         describeEffect(reading),
         ...describeRefund(reading, hits),
@@ -132,6 +124,15 @@ export function createCounterService(
       return create(CreditCountersResponseSchema, { counters, effects });
     },
   };
+}
+
+/** Returns the readings as they would be after a credit of `hits`, which is Infinity for a reset. */
+function previewCredit(readings: readonly CounterReading[], hits: number): CounterReading[] {
+  return readings.map((reading) => ({
+    ...reading,
+    after: Math.max(0, reading.before - hits),
+    isBlockLifted: hits === Infinity,
+  }));
 }
 
 async function readAndCredit(
