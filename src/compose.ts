@@ -5,6 +5,7 @@
  */
 
 import { Fleet } from './admin/live/fleet.ts';
+import { addDurabilitySources } from './admin/problems/problem-sources.ts';
 import type { RuleSet } from './core/rules/rule-set.ts';
 import { viewLastReadings } from './counters/guarded/last-readings.ts';
 import { BlockLoader } from './limiter/blocks/block-loader.ts';
@@ -49,7 +50,6 @@ import {
   openStatsdReporter,
   registerMetrics,
 } from './service/monitoring/metrics.ts';
-import { addDurabilitySources } from './service/monitoring/problem-sources.ts';
 import { RejectedClients } from './service/monitoring/rejected-clients.ts';
 import { createThrottledLog } from './service/monitoring/rejection-log.ts';
 import { createTracer } from './service/monitoring/tracer.ts';

@@ -1,8 +1,8 @@
 /** `weir check --envoy`: follows every route from its actions to the limits. The service never loads this folder. */
 import type { CheckedLimits } from '../config/check-limits.ts';
+import { compileDomains } from '../config/edits/compile-descriptors.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../core/rules/limit-name.ts';
-import { compileDomains } from '../limit-tests/compile-checked.ts';
 import { formatEntries, predictEntries, readStaticEntries } from './actions.ts';
 import { CallPairs } from './call-pairs.ts';
 import { findContradiction, readItemConditions, readRouteConditions } from './conditions.ts';

@@ -5,6 +5,7 @@
  */
 
 import { type PlanChange, pairLimits } from '../config/edits/compare-plans.ts';
+import { NEAR_LIMIT_RATIO } from '../config/edits/compile-descriptors.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { formatLimitName } from '../core/rules/limit-name.ts';
 import { applyCustomerLimit } from '../core/rules/overridden-limits.ts';
@@ -24,7 +25,6 @@ import {
   resolveRecordRequests,
 } from '../customers/customer-record.ts';
 import { overlay } from '../customers/record-timeline.ts';
-import { NEAR_LIMIT_RATIO } from './compile-checked.ts';
 
 /** Part of the JSON output of `weir diff`. */
 export interface VoidedCustomerLimit {

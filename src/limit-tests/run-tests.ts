@@ -1,6 +1,7 @@
 /** Runs the tests that users write for their limits files, for `weir check DIR --tests DIR`. */
 
 import type { CheckedLimits } from '../config/check-limits.ts';
+import { compileChecked } from '../config/edits/compile-descriptors.ts';
 import type { LimitsFile } from '../config/files/read-limits-file.ts';
 import { isError, type Problem } from '../config/problem.ts';
 import { findClosestName } from '../core/edit-distance.ts';
@@ -9,7 +10,6 @@ import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { formatLimitName } from '../core/rules/limit-name.ts';
 import { listLimitNames } from '../core/rules/overridden-limits.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
-import { compileChecked } from './compile-checked.ts';
 import type { Step } from './step.ts';
 import { TestRunner } from './test-runner.ts';
 import { createTestProblem, readTests, type TestsFile } from './tests-file.ts';

@@ -3,6 +3,7 @@
  * only the test advances.
  */
 
+import { NEAR_LIMIT_RATIO } from '../config/edits/compile-descriptors.ts';
 import { RuleStats } from '../core/counting/rule-stats.ts';
 import { OperationError } from '../core/operation-error.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
@@ -29,7 +30,6 @@ import { Limiter, type LimiterOptions } from '../limiter/limiter.ts';
 import { match } from '../limiter/match.ts';
 import type { Observer } from '../limiter/observer.ts';
 import { ActiveOverrides } from '../overrides/active-overrides.ts';
-import { NEAR_LIMIT_RATIO } from './compile-checked.ts';
 import { type Expected, STEP_REQUESTS_MAX, type Step } from './step.ts';
 
 const START_TIME: WallMs = Date.UTC(2026, 0);

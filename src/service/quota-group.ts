@@ -2,9 +2,9 @@
  * Builds the quota group: the replicas that agree through Raft on their shares of leased limits. A replica without
  * peers runs the same code as a group of one, which elects itself immediately.
  */
+import { findMissingVoters } from '../admin/problems/problem-sources.ts';
 import type { Audit } from '../core/events/event.ts';
 import type { HybridClock } from '../core/hlc/hybrid-clock.ts';
-import type { ServiceProblem } from '../core/problem-kinds.ts';
 import { QUOTA_DEFAULTS } from '../core/quota/options.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
 import { SystemResolver } from '../peers/discovery/resolver.ts';
@@ -69,13 +69,6 @@ export function createQuotaGroup(
   });
   group.lessee.onResponse(() => reporter.reportSession(group.lessee.session));
   // With Redis, `weir status` finds missing voters in the reports of all replicas.
-  if (isVoter && redis === null) telemetry.addProblemSource(() => findMissingVoters(group));
+  if (isVoter && redis === null) telemetry.addProblemSource(() => findMissingVoters(group.status));
   return group;
-}
-
-function findMissingVoters({ status }: QuotaGroup): ServiceProblem[] {
-  const reached = status.connectedPeers + 1;
-  if (!status.isStarted || reached === status.voters) return [];
-  const text = `only ${reached} of ${status.voters} quota voters can be reached`;
-  return [{ kind: 'voter_missing', text }];
 }

@@ -1,6 +1,7 @@
 /** Implements the queries that the HTTP ports or the supervisor send to this process. */
 
 import type { DecisionSampler } from '../admin/live/decision-sampler.ts';
+import { addProblemSources } from '../admin/problems/problem-sources.ts';
 import { mergeClusterCalls } from '../core/cluster-calls.ts';
 import { recordProfile } from '../http/profile.ts';
 import { formatQuotaLines } from '../inspect/quota-lines.ts';
@@ -18,7 +19,6 @@ import type { Telemetry } from '../telemetry/telemetry.ts';
 import type { CounterStores } from './counter-stores.ts';
 import { getSharedKeyPrefix } from './limiter-options.ts';
 import { createDiagnose } from './monitoring/diagnose.ts';
-import { addProblemSources } from './monitoring/problem-sources.ts';
 import type { RejectedClients } from './monitoring/rejected-clients.ts';
 import type { UsageRecording } from './usage-recording.ts';
 

@@ -1,9 +1,9 @@
 /** Builds the HTTP, debug, metrics and admin listeners. */
 
+import { watchGrpcCallers } from '../admin/problems/problem-sources.ts';
 import { BodyMemory } from '../http/body-memory.ts';
 import type { ConnectionLimiter } from '../http/connection-limiter.ts';
 import { createDebugServer } from '../http/debug-server.ts';
-import type { HttpListener } from '../http/http-listener.ts';
 import { createHttpServer } from '../http/http-server.ts';
 import { createMetricsServer } from '../http/metrics-server.ts';
 import { formatRuleLines } from '../inspect/rule-lines.ts';
@@ -15,7 +15,6 @@ import { createEditTask } from './edits/edit-task.ts';
 import { createErrorLog } from './monitoring/error-log.ts';
 import { registerCertificateMetrics, registerHttpMetrics } from './monitoring/listener-metrics.ts';
 import { createProblemTask } from './monitoring/problem-metrics.ts';
-import { RECURRING, watchTotal } from './monitoring/problem-sources.ts';
 import { addRulePage } from './monitoring/rule-metrics.ts';
 import type { ReplicaContext } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
@@ -76,7 +75,7 @@ export async function createHttpListeners(
     const address = { name: 'metrics', setting: 'PROMETHEUS_ADDR', ...metrics.address };
     const listener = createMetricsServer({ address, path: metrics.path, page: metricsPage, log });
     ports.set('metrics', listener);
-    watchForGrpcCallers(listener, 'PROMETHEUS_ADDR', context);
+    telemetry.addProblemSource(watchGrpcCallers('PROMETHEUS_ADDR', listener));
     listeners.push(logPortIfEphemeral(listener, 'metrics', metrics.address.port));
   }
   if (server.admin !== null) {
@@ -89,8 +88,8 @@ export async function createHttpListeners(
   listeners.push(
     logPortIfEphemeral(gate.wrap(tls === null ? http : tls.wrap(http)), 'HTTP', server.http.port),
   );
-  watchForGrpcCallers(http, 'PORT', context);
-  watchForGrpcCallers(debug, 'DEBUG_PORT', context);
+  telemetry.addProblemSource(watchGrpcCallers('PORT', http));
+  telemetry.addProblemSource(watchGrpcCallers('DEBUG_PORT', debug));
   if (metrics.isEnabled) addRulePage(settings, context);
   registerHttpMetrics(telemetry, ports, bodies, tls);
   return [
@@ -99,17 +98,6 @@ export async function createHttpListeners(
     createProblemTask(context),
     ...listeners,
   ];
-}
-
-function watchForGrpcCallers(
-  listener: HttpListener,
-  setting: string,
-  { telemetry }: ReplicaContext,
-): void {
-  const text = `callers send gRPC to ${setting} instead of GRPC_PORT, so their requests are not limited`;
-  telemetry.addProblemSource(
-    watchTotal(() => listener.http2Connections, RECURRING, { kind: 'wrong_port', text }),
-  );
 }
 
 /** Logs the port that the system chose for port 0. */

@@ -1,11 +1,12 @@
 /** Chooses how the service warms up, and whether it watches for throttling, from the CPU limit at startup. */
+
+import { watchCpuThrottling } from '../admin/problems/cpu-throttling.ts';
 import type { HealthState } from '../rpc/health-state.ts';
 import { findCpuLimit } from '../runtime/cgroup.ts';
 import { monotonicNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import { watchCpuThrottling } from './monitoring/cpu-throttling.ts';
 import type { ServiceDependencies } from './service.ts';
 import { type WarmUpDependencies, warmUpFully, warmUpOnce } from './warm-up.ts';
 

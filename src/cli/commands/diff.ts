@@ -1,10 +1,11 @@
 import { type Comparison, compareLimits } from '../../config/edits/compare-limits.ts';
+import { compileDomains } from '../../config/edits/compile-descriptors.ts';
 import { formatChange, formatTotals } from '../../config/edits/format-comparison.ts';
+import type { Domains } from '../../config/edits/samples.ts';
 import type { LimitsFile } from '../../config/files/read-limits-file.ts';
 import { parseLimits } from '../../config/parse-limits.ts';
 import { formatProblem, isError, type Problem, sortByPosition } from '../../config/problem.ts';
 import { formatCount } from '../../core/format-count.ts';
-import { compileDomains, type Domains } from '../../limit-tests/compile-checked.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { type AdminClient, connectAdmin } from '../admin-client.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';

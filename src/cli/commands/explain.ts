@@ -1,4 +1,5 @@
 import { CheckedLimits } from '../../config/check-limits.ts';
+import { compileChecked } from '../../config/edits/compile-descriptors.ts';
 import { readLimitsDirectory } from '../../config/files/limits-directory.ts';
 import { formatProblem, isError } from '../../config/problem.ts';
 import { explainMatch } from '../../core/rules/explain.ts';
@@ -9,7 +10,6 @@ import {
 } from '../../core/rules/explanation-lines.ts';
 import { createExactKeyFormat, createReferenceKeyFormat } from '../../core/rules/key-format.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import { compileChecked } from '../../limit-tests/compile-checked.ts';
 import {
   connectAdmin,
   describeFetchError,

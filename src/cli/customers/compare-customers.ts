@@ -4,9 +4,9 @@
  */
 
 import type { LimitsChange } from '../../config/edits/compare-limits.ts';
+import type { CompiledDomain } from '../../config/edits/samples.ts';
 import { formatCount } from '../../core/format-count.ts';
 import { toCustomerRecord } from '../../customers/customer-change.ts';
-import { hasSameLimits } from '../../limit-tests/compile-checked.ts';
 import { CustomerImpact, type VoidedCustomerLimit } from '../../limit-tests/customer-impact.ts';
 import type { RuleSets } from '../../limit-tests/prediction/changed-rules.ts';
 import type { Connection } from '../admin-client.ts';
@@ -66,6 +66,14 @@ export async function compareCustomers(
     },
     addCounts: (changes) => changes.map((change) => addCount(change, impacts.get(change.domain))),
   };
+}
+
+/** Whether both versions give every customer the same limits. */
+function hasSameLimits(a: CompiledDomain | undefined, b: CompiledDomain | undefined): boolean {
+  return (
+    a?.rules.customerKey === b?.rules.customerKey &&
+    JSON.stringify(a?.descriptors) === JSON.stringify(b?.descriptors)
+  );
 }
 
 function addCount(change: LimitsChange, impact: CustomerImpact | undefined): LimitsChange {

@@ -1,10 +1,10 @@
 /** Relates the changes that `compareLimits` lists to rules and to clients. */
 
 import { compareDomain, type LimitsChange } from '../../config/edits/compare-limits.ts';
+import type { Domains } from '../../config/edits/samples.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import type { Domains } from '../compile-checked.ts';
 import { computeSustainedRate } from './projection.ts';
 
 export interface RuleSets {

@@ -1,9 +1,10 @@
 /** Rebuilds a server's overrides and customer limits, which an edit of the limits files does not change. */
+
+import { NEAR_LIMIT_RATIO } from '../../config/edits/compile-descriptors.ts';
 import { parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { type CustomerRecord, formatCustomerRecord } from '../../customers/customer-record.ts';
 import { ActiveOverrides } from '../../overrides/active-overrides.ts';
 import { NO_OVERRIDES, type Override } from '../../overrides/override-set.ts';
-import { NEAR_LIMIT_RATIO } from '../compile-checked.ts';
 
 export type LiveOverride = Pick<Override, 'domain' | 'what'>;
 

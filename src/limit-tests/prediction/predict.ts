@@ -4,13 +4,13 @@ import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { isConcurrencyCheck } from '../../limiter/in-flight.ts';
 import type { ActiveOverrides } from '../../overrides/active-overrides.ts';
+import { AppliedLimits, isSharedLimit } from './applied-limits.ts';
 import {
   type ChangedRule,
   type ChangedRules,
   isOnlyLoosened,
   type RuleSets,
 } from './changed-rules.ts';
-import { LimitsVersion } from './limits-version.ts';
 import { computeMemoryMs } from './projection.ts';
 import type { Shares } from './replay.ts';
 import { type Client, computeHoldMs, type Traffic } from './traffic.ts';
@@ -87,8 +87,8 @@ interface Outcome {
 }
 
 interface Versions {
-  readonly old: LimitsVersion;
-  readonly next: LimitsVersion;
+  readonly old: AppliedLimits;
+  readonly next: AppliedLimits;
   readonly overrides: ActiveOverrides;
   readonly durationMs: number;
 }
@@ -99,8 +99,8 @@ export function predict(
   traffic: Traffic,
   overrides: ActiveOverrides,
 ): Prediction {
-  const old = new LimitsVersion(ruleSets.old, traffic, overrides);
-  const next = new LimitsVersion(ruleSets.next, traffic, overrides);
+  const old = new AppliedLimits(ruleSets.old, traffic, overrides);
+  const next = new AppliedLimits(ruleSets.next, traffic, overrides);
   const versions = { old, next, overrides, durationMs: traffic.durationMs };
   const [now = [], after = []] = [old, next].map((version) =>
     (['low', 'high'] as const).map((bound) => version.replay(old.counts, bound)),
@@ -172,8 +172,7 @@ function summarize(
   const perSecond = (some: readonly Outcome[]): number => (1000 * countRequests(some)) / durationMs;
   const limits = outcomes.flatMap(({ client }) => next.listLimits(client));
   // The only counter of a shared limit is not a client.
-  const isShared =
-    outcomes.length === 1 && limits.every((check) => next.isShared(domain, check.rule));
+  const isShared = outcomes.length === 1 && limits.every((check) => isSharedLimit(check.rule));
   const affected = (isShared ? [] : outcomes)
     .filter(
       (outcome) =>

@@ -2,15 +2,14 @@
  * Counts dropped costs, and logs a hint if they recur. A cost is a hits_addend above 1. If a cost exceeds the counter's
  * remaining quota, it is dropped: the counter does not increase.
  */
+import { watchDroppedCosts } from '../../admin/problems/problem-sources.ts';
 import type { ProblemSource } from '../../core/problem-kinds.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import { escapeInvisible } from '../../core/visible-text.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { OTHER } from '../../telemetry/rule-stats-registry.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
-import { RECURRING, watchTotal } from './problem-sources.ts';
 
 /** Rules beyond this number share one metric series, with `other` in both labels. */
 const SERIES_MAX = 200;
@@ -48,12 +47,8 @@ export function createDroppedCostMonitor(
       return getOrCreateSeries(OTHER, OTHER);
     const series = { labels: { domain, rule }, value: 0, valueAtLastHint: 0, nextHintAt: 0 };
     seriesByName.set(name, series);
-    const text = escapeInvisible(
-      `the limit '${limit === undefined ? rule : formatLimitName(limit)}' in ${domain} does not count costs above the remaining quota. Declare them as upfront or reported`,
-    );
-    sources.push(
-      watchTotal(() => series.value, RECURRING, { kind: 'costs_dropped', domain, text }),
-    );
+    const limitName = limit === undefined ? rule : formatLimitName(limit);
+    sources.push(watchDroppedCosts(domain, limitName, () => series.value));
     return series;
   };
 

@@ -1,5 +1,6 @@
 /** Metrics for the gRPC and HTTP ports and their certificates. The grpc-js listener provides no gRPC metrics. */
 
+import { addCallerSources } from '../../admin/problems/problem-sources.ts';
 import type { BodyMemory } from '../../http/body-memory.ts';
 import type { ConnectionLimiter } from '../../http/connection-limiter.ts';
 import { byLabel } from '../../telemetry/metric-registry.ts';
@@ -8,7 +9,6 @@ import type { NativeServer } from '../../wire/native/native-server.ts';
 import type { CertificateMonitor } from '../tls/certificate-monitor.ts';
 import type { HttpTls } from '../tls/http-tls.ts';
 import type { TlsReloader } from '../tls/tls-reload.ts';
-import { addCallerSources } from './problem-sources.ts';
 
 export function registerGrpcMetrics(telemetry: Telemetry, server: NativeServer): void {
   const { http2, grpc } = server.counters;
@@ -50,7 +50,7 @@ export function registerGrpcMetrics(telemetry: Telemetry, server: NativeServer):
     byLabel('cause', server.counters.tlsRejections),
   );
   registerFloodAndCapMetrics(telemetry, server);
-  addCallerSources(telemetry, server);
+  addCallerSources(telemetry, server.counters);
   const { overload } = server;
   telemetry.register('weir_overloaded', () => Number(overload.isActive));
   telemetry.register('weir_overload_turn_seconds', () => overload.lastTurnMs / 1000);

@@ -9,6 +9,8 @@ import { createTrafficService } from '../../../src/admin/api/traffic-service.ts'
 import { RequestCapture } from '../../../src/admin/live/request-capture.ts';
 import { observeTraffic } from '../../../src/cli/prediction/observe-traffic.ts';
 import type { EditPrediction } from '../../../src/cli/prediction/predict-edit.ts';
+import { compileDomains } from '../../../src/config/edits/compile-descriptors.ts';
+import type { Domains } from '../../../src/config/edits/samples.ts';
 import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
 import type { Descriptor } from '../../../src/core/rules/request.ts';
@@ -17,7 +19,6 @@ import {
   TailRequestsRequestSchema,
   type TrafficService,
 } from '../../../src/gen/weir/admin/v1/traffic_pb.ts';
-import { compileDomains, type Domains } from '../../../src/limit-tests/compile-checked.ts';
 import { ChangedRules, isOnlyLoosened } from '../../../src/limit-tests/prediction/changed-rules.ts';
 import { predict } from '../../../src/limit-tests/prediction/predict.ts';
 import { createLimiterOptions, NOOP_LISTENER } from '../../../src/limit-tests/test-runner.ts';

@@ -1,14 +1,17 @@
 /** One version of the limits, applied to the observed clients. */
-import { formatMatcherName, matchesManyValues } from '../../config/descriptors/matchers.ts';
+
+import type { Domains } from '../../config/edits/samples.ts';
+import { listLevels } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
+import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
+import { isWildcard } from '../../core/rules/wildcard.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { hasCounter } from '../../limiter/costs.ts';
 import { Decision } from '../../limiter/decision.ts';
 import { match } from '../../limiter/match.ts';
 import type { ActiveOverrides } from '../../overrides/active-overrides.ts';
-import type { CompiledDomain, Domains } from '../compile-checked.ts';
 import { createLimiterOptions, NOOP_LISTENER } from '../test-runner.ts';
 import {
   type Activity,
@@ -36,20 +39,15 @@ type MatchedLimit = Check & { readonly rule: Rule };
  */
 const SHARED_REQUESTS_MIN = 100;
 
-export class LimitsVersion {
+export class AppliedLimits {
   /** The stored counts by counter key. Only the active version has them. */
   readonly counts = new Map<string, StoredCount>();
-  /** By domain. */
-  readonly #sharedPaths: ReadonlyMap<string, ReadonlySet<string>>;
   readonly #ruleSet: RuleSet;
   readonly #traffic: Traffic;
   readonly #overrides: ActiveOverrides;
   readonly #matches = new Map<Client, readonly Check[]>();
 
   constructor(domains: Domains, traffic: Traffic, overrides: ActiveOverrides) {
-    this.#sharedPaths = new Map(
-      [...domains].map(([name, domain]) => [name, listSharedPaths(domain)]),
-    );
     this.#traffic = traffic;
     this.#overrides = overrides;
     const rules = new Map([...domains].map(([name, domain]) => [name, domain.rules]));
@@ -78,24 +76,20 @@ export class LimitsVersion {
   }
 
   /** Whether the client would exceed a new counter if it came back regularly, which only a stored count could tell. */
-  lacksHistory(client: Client, counts: LimitsVersion['counts']): boolean {
+  lacksHistory(client: Client, counts: AppliedLimits['counts']): boolean {
     const { durationMs } = this.#traffic;
     return this.listLimits(client).some(
       ({ key, rule, limit }) =>
         !counts.has(key) &&
         !isConcurrencyWindow(limit.window) &&
-        !this.isShared(client.domain, rule) &&
+        !isSharedLimit(rule) &&
         computeMemoryMs(limit) > durationMs &&
         computeSustainedRate(limit) * durationMs < sumHits(client),
     );
   }
 
-  isShared(domain: string, { descriptorPath }: Rule): boolean {
-    return this.#sharedPaths.get(domain)?.has(descriptorPath) === true;
-  }
-
   /** `counts` comes from the active version. */
-  replay(counts: LimitsVersion['counts'], bound: Bound): Replay {
+  replay(counts: AppliedLimits['counts'], bound: Bound): Replay {
     const { durationMs } = this.#traffic;
     const counters = new Map<string, { activity: Activity; factor: number; scale: number }>();
     for (const { isShared, clients: byKey } of this.#groupCounters()) {
@@ -153,7 +147,7 @@ export class LimitsVersion {
     for (const client of this.#traffic.clients) {
       for (const { key, rule, limit } of this.listLimits(client)) {
         const id = `${client.domain} ${rule.path}`;
-        const isShared = this.isShared(client.domain, rule);
+        const isShared = isSharedLimit(rule);
         const group = limits.get(id) ?? { isShared, clients: new Map() };
         const counter = group.clients.get(key) ?? { limit, clients: [] };
         counter.clients.push(client);
@@ -170,15 +164,13 @@ function sumHits(client: Client): number {
   return client.hits + client.requests * computeLaterHits(client);
 }
 
-/** Returns the paths of the rules that have a counter only for the values that the file lists. */
-function listSharedPaths({ descriptors }: CompiledDomain): Set<string> {
-  const paths = new Set<string>();
-  const names: (string | null)[] = [];
-  for (const descriptor of descriptors) {
-    names.length = descriptor.depth;
-    const isShared = descriptor.shareThreshold || !matchesManyValues(descriptor);
-    names.push(isShared ? formatMatcherName(descriptor) : null);
-    if (!names.includes(null)) paths.add(names.join('.'));
-  }
-  return paths;
+/** Whether the rule has counters only for the values that the file lists. */
+export function isSharedLimit({ position }: Rule): boolean {
+  if (position === undefined) return false;
+  return (listLevels(position) as RuleNode[]).every(
+    ({ spec: { kind, values = [], shareThreshold } }) =>
+      shareThreshold ||
+      kind === NodeKind.LITERAL ||
+      (kind === NodeKind.LIST && !values.some(isWildcard)),
+  );
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { watchCpuThrottling } from '../../../src/admin/problems/cpu-throttling.ts';
 import { type CpuLimit, findCpuLimit } from '../../../src/runtime/cgroup.ts';
-import { watchCpuThrottling } from '../../../src/service/monitoring/cpu-throttling.ts';
 import { CgroupFiles } from '../../support/cgroup-files.ts';
 
 test.each([

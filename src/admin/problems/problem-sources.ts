@@ -1,17 +1,43 @@
-/** Finds the problems that only a process which serves requests can see. */
-import { findMemoryProblems } from '../../admin/problems/redis-memory.ts';
+/** Finds the problems that only a process which serves requests can see. The service passes in what it counts. */
 import type { ProblemSource, ServiceProblem } from '../../core/problem-kinds.ts';
 import { RecentIncrease } from '../../core/recent-increase.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs } from '../../core/time.ts';
+import { escapeInvisible } from '../../core/visible-text.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import type { Settings } from '../../settings/settings.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
-import type { NativeServer } from '../../wire/native/native-server.ts';
-import type { CounterStores } from '../counter-stores.ts';
-import type { RedisStore } from '../redis-store.ts';
-import type { UsageRecording } from '../usage-recording.ts';
+import { findMemoryProblems, type RedisMemory } from './redis-memory.ts';
+
+type Registry = Pick<Telemetry, 'addProblemSource'>;
+
+interface Backend {
+  readonly name: string;
+  readonly lost: { readonly lostHits: number; readonly historyLosses: number };
+}
+
+interface RedisReadings {
+  readonly guard: {
+    readonly isHealthy: boolean;
+    readonly replay: { readonly missingHits: number };
+  };
+  readonly backends: readonly Backend[];
+  readonly evictions: {
+    readonly evictedKeys: number;
+    listMemory(backend: Backend): readonly RedisMemory[];
+  };
+}
+
+interface StoreReadings {
+  readonly redis: RedisReadings | null;
+  readonly memory: { readonly evictions: number };
+}
+
+interface CallerReadings {
+  readonly http2: { readonly nonHttp2Connections: number; readonly tlsConnections: number };
+  readonly tlsRejections: Readonly<Record<string, number>>;
+}
 
 /** How much a total must grow within how long to be a problem. */
 interface Threshold {
@@ -21,11 +47,11 @@ interface Threshold {
 
 const ANY_LOSS: Threshold = { countMin: 1, windowMs: 600_000 };
 /** Ignores a stray `curl`. The window is shorter than the delay of the alert WeirProblem, so a port scan opens no ticket. */
-export const RECURRING: Threshold = { countMin: 5, windowMs: 300_000 };
+const RECURRING: Threshold = { countMin: 5, windowMs: 300_000 };
 /** A day that changes to daylight saving time has 23 hours. */
 const LONG_WINDOW_MS: DurationMs = 23 * 3_600_000;
 
-export function watchTotal(
+function watchTotal(
   read: () => number,
   { countMin, windowMs }: Threshold,
   problem: ServiceProblem,
@@ -36,8 +62,8 @@ export function watchTotal(
 
 export function addProblemSources(
   { modes }: Settings,
-  telemetry: Telemetry,
-  { redis, memory }: CounterStores,
+  telemetry: Registry,
+  { redis, memory }: StoreReadings,
 ): void {
   if (modes.shadow) {
     const text = 'SHADOW_MODE is on, so no limit is enforced';
@@ -59,7 +85,7 @@ export function addProblemSources(
   );
 }
 
-function addLossSources(telemetry: Telemetry, { guard, backends, evictions }: RedisStore): void {
+function addLossSources(telemetry: Registry, { guard, backends, evictions }: RedisReadings): void {
   const watch = (kind: ServiceProblem['kind'], read: () => number, what: string): void =>
     telemetry.addProblemSource(
       watchTotal(read, ANY_LOSS, { kind, text: `in the last 10 minutes, ${what}` }),
@@ -83,10 +109,10 @@ function addLossSources(telemetry: Telemetry, { guard, backends, evictions }: Re
 
 /** Warns before usage or long-lived counters are lost. */
 export function addDurabilitySources(
-  telemetry: Telemetry,
-  { redis }: CounterStores,
+  telemetry: Registry,
+  { redis }: StoreReadings,
   rules: Pick<RuleSource, 'current'>,
-  usage: Pick<UsageRecording, 'getJournalFailure'>,
+  usage: { getJournalFailure(): string | null },
 ): void {
   if (redis === null) return;
   const isEndangered = new WeakMap<RuleSet, boolean>();
@@ -123,7 +149,7 @@ function hasLastingCounters({ domains }: RuleSet): boolean {
   );
 }
 
-export function addCallerSources(telemetry: Telemetry, { counters }: NativeServer): void {
+export function addCallerSources(telemetry: Registry, counters: CallerReadings): void {
   const watch = (kind: ServiceProblem['kind'], read: () => number, what: string): void =>
     telemetry.addProblemSource(
       watchTotal(read, RECURRING, {
@@ -146,4 +172,35 @@ export function addCallerSources(telemetry: Telemetry, { counters }: NativeServe
     () => Object.values(counters.tlsRejections).reduce((sum, count) => sum + count),
     'fail the TLS handshake on the gRPC port',
   );
+}
+
+/** `setting` names an HTTP port. */
+export function watchGrpcCallers(
+  setting: string,
+  listener: { readonly http2Connections: number },
+): ProblemSource {
+  const text = `callers send gRPC to ${setting} instead of GRPC_PORT, so their requests are not limited`;
+  return watchTotal(() => listener.http2Connections, RECURRING, { kind: 'wrong_port', text });
+}
+
+export function watchDroppedCosts(
+  domain: string,
+  limit: string,
+  countDrops: () => number,
+): ProblemSource {
+  const text = escapeInvisible(
+    `the limit '${limit}' in ${domain} does not count costs above the remaining quota. Declare them as upfront or reported`,
+  );
+  return watchTotal(countDrops, RECURRING, { kind: 'costs_dropped', domain, text });
+}
+
+export function findMissingVoters(status: {
+  readonly isStarted: boolean;
+  readonly connectedPeers: number;
+  readonly voters: number;
+}): ServiceProblem[] {
+  const reached = status.connectedPeers + 1;
+  if (!status.isStarted || reached === status.voters) return [];
+  const text = `only ${reached} of ${status.voters} quota voters can be reached`;
+  return [{ kind: 'voter_missing', text }];
 }
