@@ -64,9 +64,11 @@ export class EditPublisher {
   readonly #options: EditPublisherOptions;
   /** The IDs of the shared edits that cannot stand for a later edit at this replica. Null before the first publication. */
   #accountedFor: ReadonlySet<string> | null = null;
+  readonly #startMs: WallMs;
 
   constructor(options: EditPublisherOptions) {
     this.#options = options;
+    this.#startMs = options.wallNow();
   }
 
   /** Resolves with null if another replica wrote at the same time. Rejects if Redis fails. */
@@ -77,7 +79,11 @@ export class EditPublisher {
     const domains = new Map(state.domains.map((entry) => [entry.domain, entry]));
     const deployment = state.domains.find(({ domain }) => local.versions.has(domain))?.deployment;
     const isFirst = this.#accountedFor === null;
-    const accountedFor = new Set(this.#accountedFor ?? state.edits.map(({ id }) => id));
+    // If Redis was unavailable at the start, other replicas may since have recorded the edits that are pending here.
+    const earlier = state.edits.filter(
+      ({ atMs }) => local.pending.length === 0 || atMs <= this.#startMs,
+    );
+    const accountedFor = new Set(this.#accountedFor ?? earlier.map(({ id }) => id));
     const starts = isFirst ? await this.#findRollout(local, state, deployment) : [];
     const edits = state.edits.filter(({ atMs }) => now - atMs < EDIT_RETENTION_MS);
     const recorded: Transition[] = [];
