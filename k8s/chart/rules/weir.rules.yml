@@ -308,7 +308,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to reload its TLS files and is still using the previous certificate"
           runbook_url: https://weir.example/docs/runbooks.md#certificate
-      # A payment that exceeds its limit receives OVER_LIMIT but rejects no request.
+      # A payment that exceeds its limit receives OVER_LIMIT but rejects no request. Last week's figure excuses a Monday.
       - alert: WeirRefusesMuchMore
         expr: |
           sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
@@ -316,6 +316,8 @@ groups:
           and sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
             > 4 * sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m] offset 1d))
           and sum by (job, namespace) (increase(weir_answers_total{job="weir",answer="over_limit"}[15m])) > 100
+          unless sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
+            <= 4 * sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m] offset 1w))
           unless (
             sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
               - sum by (job, namespace) (rate(weir_payments_over_limit_total{job="weir"}[15m]))

@@ -67,12 +67,17 @@ export function replay(
 }
 
 /** Runs one test of promtool's format on the given rule groups. Returns its complaints, or ''. */
-export function runPromtool(test: object, groups = readRules().groups): Promise<string> {
+export function runPromtool(
+  test: object,
+  groups = readRules().groups,
+  evaluationInterval = '1m',
+): Promise<string> {
   const promtool = join(dirname((readParts().prometheus as { path: string }).path), 'promtool');
   const folder = mkdtempSync(join(tmpdir(), 'weir-replay-'));
   const file = join(folder, 'test.yml');
   writeFileSync(join(folder, 'rules.yml'), JSON.stringify({ groups }));
-  writeFileSync(file, JSON.stringify({ rule_files: ['rules.yml'], tests: [test] }));
+  const settings = { rule_files: ['rules.yml'], evaluation_interval: evaluationInterval };
+  writeFileSync(file, JSON.stringify({ ...settings, tests: [test] }));
   return new Promise((resolve) => {
     execFile(promtool, ['test', 'rules', file], (error, stdout) => {
       rmSync(folder, { recursive: true });
