@@ -136,6 +136,7 @@ export class AdminServer implements SideListener {
         const { keys } = await this.#sampledKeys.scan([counters.keyPrefix], '', filter);
         return keys.map(({ key }) => key);
       },
+      hasQuotaPeers: this.#settings.quota.peers.length > 1,
       isShadowMode: this.#settings.modes.shadow,
       fleet: metrics.tags.map(([, value]) => value).join(' '),
       hasOverLimitCache: counters.overLimitCacheBytes > 0,

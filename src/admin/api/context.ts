@@ -40,6 +40,8 @@ export interface AdminContext {
   readonly scanLockouts: LockoutScanner['scan'];
   /** Returns some stored keys that contain `infix`, or none if the settings make a scan impossible. */
   readonly sampleKeys: (infix: string) => Promise<readonly string[]>;
+  /** Whether QUOTA_PEERS names other replicas, which share the leased limits even without Redis. */
+  readonly hasQuotaPeers?: boolean;
   /** The value of SHADOW_MODE. */
   readonly isShadowMode: boolean;
   /** The display name of this deployment: the values of EXTRA_TAGS. It may be empty. */

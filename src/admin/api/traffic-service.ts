@@ -14,6 +14,8 @@ import { pollTail } from './live-service.ts';
 
 /** Every replica reads the filter from Redis twice a second, so its lists must be short. */
 const LIST_LENGTH_MAX = 100;
+const NO_RELAY =
+  'without Redis, the requests of the other replicas in the quota group are not seen';
 
 export function createTrafficService(context: AdminContext): ServiceImpl<typeof TrafficService> {
   return {
@@ -51,7 +53,10 @@ export function createTrafficService(context: AdminContext): ServiceImpl<typeof 
           at: timestampFromMs(atMs),
         })),
         leftOut: page.leftOut,
-        gaps: [...page.gaps],
+        gaps: [
+          ...page.gaps,
+          ...(context.registry === null && context.hasQuotaPeers ? [NO_RELAY] : []),
+        ],
         silentReplicas: others
           .filter(({ id, silentMs }) => silentMs < RUNNING_MS && !page.senders.includes(id))
           .map(({ name }) => name),

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { type Comparison, compareLimits } from '../../config/edits/compare-limits.ts';
 import { compileDomains } from '../../config/edits/compile-descriptors.ts';
 import { formatChange, formatTotals } from '../../config/edits/format-comparison.ts';
@@ -6,6 +7,7 @@ import type { LimitsFile } from '../../config/files/read-limits-file.ts';
 import { parseLimits } from '../../config/parse-limits.ts';
 import { formatProblem, isError, type Problem, sortByPosition } from '../../config/problem.ts';
 import { formatCount } from '../../core/format-count.ts';
+import { ChangedRules } from '../../limit-tests/prediction/changed-rules.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { type AdminClient, connectAdmin } from '../admin-client.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
@@ -104,10 +106,12 @@ async function diffWithServer(
     options,
     context,
   ) as [Domains, Domains?];
-  const active = await fetchActiveLimits(client, output);
+  const files = await fetchActiveFiles(client);
+  const active = compileActiveFiles(files, output);
   await checkTokenDomains(client, next);
   const customers = await compareCustomers({ old: active, next }, options, context);
-  const { changes, unchanged } = compareLimits(old ?? active, next);
+  const changed = new ChangedRules({ old: active, next });
+  const { changes, unchanged } = old === undefined ? changed.comparison : compareLimits(old, next);
   const comparison = { changes: customers.addCounts(changes), unchanged };
   const { voidedCustomerLimits, customersUnknown } = customers.report;
   // The changes are shown while the traffic is observed.
@@ -115,7 +119,8 @@ async function diffWithServer(
     printLines([...formatComparison(comparison), ...formatCustomers(customers)], output);
   const { predictEdit } = await import('../prediction/predict-edit.ts');
   const { durationMs, maxShare } = options;
-  const prediction = await predictEdit({ old: active, next, durationMs }, options, context);
+  const isCurrent = async () => isDeepStrictEqual(await fetchActiveFiles(client), files);
+  const prediction = await predictEdit({ changed, isCurrent, durationMs }, options, context);
   const { clients = NO_CLIENTS, ...predicted } = prediction ?? {};
   if (options.json)
     printJson(
@@ -210,8 +215,14 @@ function compilePaths(
   return all;
 }
 
-async function fetchActiveLimits(client: AdminClient, output: Output): Promise<Domains> {
-  const files: { domain: string; name: string; text: string }[] = [];
+interface ActiveFile {
+  readonly domain: string;
+  readonly name: string;
+  text: string;
+}
+
+async function fetchActiveFiles(client: AdminClient): Promise<ActiveFile[]> {
+  const files: ActiveFile[] = [];
   let pageToken = '';
   do {
     const page = await client.listLimits({ pageToken });
@@ -223,6 +234,10 @@ async function fetchActiveLimits(client: AdminClient, output: Output): Promise<D
     }
     pageToken = page.nextPageToken;
   } while (pageToken !== '');
+  return files;
+}
+
+function compileActiveFiles(files: readonly ActiveFile[], output: Output): Domains {
   const parsed = files.map(({ name, text }) => parseLimits(name, text));
   const errors = parsed.flatMap(({ problems }) => problems).filter(isError);
   if (errors.length === 0) return compileDomains(parsed);

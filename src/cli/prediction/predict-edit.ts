@@ -5,11 +5,7 @@ import type { DurationMs } from '../../core/time.ts';
 import { toCustomerRecord } from '../../customers/customer-change.ts';
 import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
-import {
-  ChangedRules,
-  isOnlyLoosened,
-  type RuleSets,
-} from '../../limit-tests/prediction/changed-rules.ts';
+import type { ChangedRules } from '../../limit-tests/prediction/changed-rules.ts';
 import {
   buildOverrides,
   type LiveCustomer,
@@ -23,21 +19,23 @@ import type { Context } from '../command.ts';
 import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from '../customers/connect.ts';
 import { ApiError, UnsupportedMethodError } from '../errors.ts';
 import { withProgress } from '../progress.ts';
-import { observeTraffic } from './observe-traffic.ts';
+import { type Observation, observeTraffic } from './observe-traffic.ts';
 
 /** Part of the JSON output of `weir diff`, except for `clients`. */
 export interface EditPrediction extends Prediction {
   readonly observedSeconds: number;
   /** Of the busiest rules, one client in this many was sampled. */
   readonly sampledOneIn: number;
-  /** Why the prediction is missing or incomplete. */
-  readonly gaps: readonly string[];
   /** No changed limit can reject more than it does now, whatever the traffic. */
   readonly isOnlyLoosened: boolean;
   readonly isShadowMode: boolean;
 }
 
-export interface Edit extends RuleSets {
+export interface Edit {
+  /** The old rules must be the server's active ones. */
+  readonly changed: ChangedRules;
+  /** Whether the server still has those rules. */
+  readonly isCurrent: () => Promise<boolean>;
   /** Null for the default. */
   readonly durationMs: DurationMs | null;
 }
@@ -47,27 +45,27 @@ const LONG_OBSERVATION_MS: DurationMs = 60_000;
 const SHORT_OBSERVATION_MS: DurationMs = 10_000;
 const OVERRIDES_PAGE_SIZE = 200;
 
-/** `edit.old` must be the server's active rules. Returns null if no limit changes, or if the duration is 0. */
+/** Returns null if no limit changes, or if the duration is 0. */
 export async function predictEdit(
   edit: Edit,
   connection: Connection,
   context: Context,
 ): Promise<EditPrediction | null> {
-  const changed = new ChangedRules(edit);
-  if (changed.all.length === 0 || edit.durationMs === 0) return null;
-  const domains = [...new Set(changed.all.map(({ change }) => change.domain))];
+  const { changed } = edit;
+  const { domains } = changed;
+  if (domains.length === 0 || edit.durationMs === 0) return null;
   const isShort = changed.all.every(({ old, next }) =>
     [...old, ...next].every(
       ({ limit }) => Math.max(computeMemoryMs(limit), limit.blockMs) <= SHORT_OBSERVATION_MS,
     ),
   );
   const durationMs = edit.durationMs ?? (isShort ? SHORT_OBSERVATION_MS : LONG_OBSERVATION_MS);
-  const common = { isOnlyLoosened: changed.all.every(isOnlyLoosened) };
   try {
     const client = await connectService(TrafficService, connection, context);
-    const { traffic, oneIn, gaps, isShadowMode } = await withProgress(context.terminal, (report) =>
+    const observation = await withProgress(context.terminal, (report) =>
       observeTraffic(client, { domains, durationMs, report, sleep }),
     );
+    const { traffic, gaps } = observation;
     const overrides = buildOverrides(
       await fetchOverrides(domains, connection, context),
       await fetchCustomers(domains, traffic, connection, context).catch((error: unknown) => {
@@ -78,15 +76,10 @@ export async function predictEdit(
         return [];
       }),
     );
-    const observedSeconds = traffic.durationMs / 1000;
-    return {
-      observedSeconds,
-      sampledOneIn: oneIn,
-      gaps,
-      isShadowMode,
-      ...common,
-      ...predict(edit, changed, traffic, overrides),
-    };
+    const prediction = buildPrediction(changed, observation, overrides);
+    if (await edit.isCurrent()) return prediction;
+    const gap = "the server's limits changed during the observation. Run the command again";
+    return { ...prediction, gaps: [gap, ...prediction.gaps], isOnlyLoosened: false };
   } catch (error) {
     if (!(error instanceof UnsupportedMethodError || error instanceof ApiError)) throw error;
     const clients = { wouldPass: [], wouldBeRefused: [], countUnknown: [] };
@@ -95,12 +88,28 @@ export async function predictEdit(
       sampledOneIn: 1,
       gaps: [error.message],
       isShadowMode: false,
-      ...common,
+      isOnlyLoosened: changed.isOnlyLoosened,
       limits: [],
       unpredicted: [],
       clients,
     };
   }
+}
+
+export function buildPrediction(
+  changed: ChangedRules,
+  { traffic, oneIn, gaps, isShadowMode }: Observation,
+  overrides: ReturnType<typeof buildOverrides>,
+): EditPrediction {
+  const prediction = predict(changed, traffic, overrides);
+  return {
+    observedSeconds: traffic.durationMs / 1000,
+    sampledOneIn: oneIn,
+    isShadowMode,
+    isOnlyLoosened: changed.isOnlyLoosened,
+    ...prediction,
+    gaps: [...gaps, ...prediction.gaps],
+  };
 }
 
 async function fetchOverrides(

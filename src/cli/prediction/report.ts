@@ -36,6 +36,9 @@ export function formatPrediction(prediction: EditPrediction): string[] {
   return [
     `Prediction from ${observedSeconds} s of traffic${sample}:`,
     ...(shown.length > 0 ? [header] : []),
+    ...(limits.length + unpredicted.length + gaps.length === 0
+      ? ['No limit would reject more']
+      : []),
     ...shown.flatMap((limit, index) => [
       rows[index] ?? '',
       ...listNotes(limit, observedSeconds).map((note) => `    ${note}`),

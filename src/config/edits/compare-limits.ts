@@ -3,6 +3,7 @@
  * another. A sample request is therefore generated for every rule in either version, and matched against both versions.
  */
 
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName, listLevels } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
@@ -48,12 +49,17 @@ export interface SampleComparison {
   readonly isUnchanged: boolean;
 }
 
-export function compareLimits(before: Domains, after: Domains): Comparison {
+export function compareLimits(
+  before: Domains,
+  after: Domains,
+  onChange?: (change: LimitsChange, sample: SampleComparison) => void,
+): Comparison {
   const changes: LimitsChange[] = [];
   let unchanged = 0;
   for (const domain of new Set([...before.keys(), ...after.keys()])) {
     for (const sample of compareDomain(domain, before.get(domain), after.get(domain))) {
       changes.push(...sample.changes);
+      for (const change of sample.changes) onChange?.(change, sample);
       if (sample.isUnchanged) unchanged += 1;
     }
   }
@@ -266,4 +272,16 @@ function describeSettingsChange(old: MatchResult, next: MatchResult): ChangeDeta
 function formatResult({ rule, name, displayText: text }: MatchResult, sampledRule: string): string {
   if (text === '') return 'no limit';
   return rule === sampledRule || sampledRule.includes('=') ? text : `${text} under rule ${name}`;
+}
+
+/** Returns the keys without which a request is rejected. */
+export function listEnforcedKeys(rules: DomainRules | undefined): string[] {
+  return (rules?.requiredKeys ?? []).filter(({ isOpen }) => !isOpen).map(({ key }) => key);
+}
+
+export function requiresMoreKeys(
+  old: DomainRules | undefined,
+  next: DomainRules | undefined,
+): boolean {
+  return listEnforcedKeys(next).some((key) => !listEnforcedKeys(old).includes(key));
 }

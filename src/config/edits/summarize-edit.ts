@@ -15,7 +15,13 @@ import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { truncate } from '../../core/visible-text.ts';
 import { pace } from '../../runtime/pacer.ts';
 import { selectChangedDescriptors } from './changed-descriptors.ts';
-import { compareDomain, type LimitsChange, type SampleComparison } from './compare-limits.ts';
+import {
+  compareDomain,
+  type LimitsChange,
+  listEnforcedKeys,
+  requiresMoreKeys,
+  type SampleComparison,
+} from './compare-limits.ts';
 import { formatPlanChange, pairLimits } from './compare-plans.ts';
 import { compileDescriptors } from './compile-descriptors.ts';
 import { formatChange, formatTotals } from './format-comparison.ts';
@@ -50,14 +56,18 @@ export async function summarizeEdit(
   await pace();
   const next = compileDescriptors(domain, selected.next.descriptors, selected.next.settings);
   const changes: LimitsChange[] = [];
-  const limits = listAddedKeys(old.rules, next.rules);
+  const keys = listAddedKeys(old.rules, next.rules);
+  const limits = [...keys];
   for (const sample of compareDomain(domain, old, next)) {
     changes.push(...sample.changes);
     limits.push(...listEditedLimits(sample, next.rules));
     await pace();
   }
-  if (changes.length === 0 && !selected.isPartial) return null;
-  const lines = changes.flatMap(formatChange);
+  const lines = [
+    ...keys.map(({ name, change }) => `! ${domain} ${name} ${change}`),
+    ...changes.flatMap(formatChange),
+  ];
+  if (lines.length === 0 && !selected.isPartial) return null;
   return {
     totals: `${selected.isPartial ? 'at least ' : ''}${formatTotals({ changes })}`,
     lines: [
@@ -72,10 +82,8 @@ export async function summarizeEdit(
 
 /** A request without a newly required key is rejected, as if by a new limit. */
 function listAddedKeys(old: DomainRules, next: DomainRules): EditedLimit[] {
-  const [before, after] = [old, next].map(({ requiredKeys }) =>
-    (requiredKeys ?? []).filter(({ isOpen }) => !isOpen).map(({ key }) => key),
-  ) as [string[], string[]];
-  if (after.every((key) => before.includes(key))) return [];
+  if (!requiresMoreKeys(old, next)) return [];
+  const [before, after] = [listEnforcedKeys(old), listEnforcedKeys(next)];
   const change = `went from ${before.join(', ') || 'none'} to ${after.join(', ')}`;
   return [{ rule: REQUIRED_KEYS_RULE, name: REQUIRED_KEYS_RULE, change, previous: null }];
 }

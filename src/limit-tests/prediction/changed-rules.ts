@@ -1,11 +1,19 @@
 /** Relates the changes that `compareLimits` lists to rules and to clients. */
 
-import { compareDomain, type LimitsChange } from '../../config/edits/compare-limits.ts';
+import {
+  type Comparison,
+  compareLimits,
+  type LimitsChange,
+  requiresMoreKeys,
+} from '../../config/edits/compare-limits.ts';
 import type { Domains } from '../../config/edits/samples.ts';
+import { computeShortfall, measureLimit } from '../../core/limit-size.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { listLevels } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import { computeSustainedRate } from './projection.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
 
 export interface RuleSets {
   readonly old: Domains;
@@ -17,30 +25,58 @@ export interface ChangedRule {
   /** The limits of the rule in each version, without `unlimited` ones. */
   readonly old: readonly Rule[];
   readonly next: readonly Rule[];
+  /** The new limits are known to reject nothing that the old ones allow, whatever the traffic. */
+  readonly isOnlyLoosened: boolean;
 }
 
 export class ChangedRules {
+  readonly ruleSets: RuleSets;
+  readonly comparison: Comparison;
   readonly all: ChangedRule[] = [];
+  /** The domains that may reject more although no rule changes, through `required_keys` or request-supplied limits. */
+  readonly stricterDomains: readonly string[];
   /** By domain and name. A change that is named by a sample request is also listed under the rules that it matches. */
   readonly #index = new Map<string, ChangedRule>();
 
   constructor(ruleSets: RuleSets) {
-    for (const domain of new Set([...ruleSets.old.keys(), ...ruleSets.next.keys()])) {
-      const versions = [ruleSets.old.get(domain), ruleSets.next.get(domain)] as const;
-      for (const { entries, old, next, changes } of compareDomain(domain, ...versions)) {
-        for (const change of changes) {
-          const changed = { change, old, next };
-          this.all.push(changed);
-          this.#index.set(`${domain} ${change.rule}`, changed);
-          const paths = versions.map(
-            (version) =>
-              version?.rules.matchEach(createDescriptor(entries))[0]?.rule?.descriptorPath ?? '',
-          );
-          if (!paths.includes(change.rule))
-            this.#index.set(`${domain} ${paths.join('\n')}`, changed);
-        }
-      }
-    }
+    this.ruleSets = ruleSets;
+    const getVersions = (domain: string) =>
+      [ruleSets.old.get(domain)?.rules, ruleSets.next.get(domain)?.rules] as const;
+    this.comparison = compareLimits(ruleSets.old, ruleSets.next, (change, sample) => {
+      const { domain, rule, allows, before } = change;
+      const { entries, old, next } = sample;
+      const versions = getVersions(domain);
+      const matches = versions.map((rules) => rules?.matchEach(createDescriptor(entries)) ?? []);
+      const [replaced = [], stillReplaced = []] = matches.map((checks) =>
+        checks.flatMap((check) => check.rule?.replaces ?? []),
+      );
+      const isOnlyLoosened =
+        // If the rates are the same, another setting has changed.
+        allows !== before &&
+        !hasStricterSettings(...versions) &&
+        replaced.every((name) => stillReplaced.includes(name)) &&
+        next.every((limit) => limit.shadowMode || old.some((other) => isLooser(limit, other)));
+      const changed = { change, old, next, isOnlyLoosened };
+      this.all.push(changed);
+      this.#index.set(`${domain} ${rule}`, changed);
+      const paths = matches.map(([check]) => check?.rule?.descriptorPath ?? '');
+      if (!paths.includes(rule)) this.#index.set(`${domain} ${paths.join('\n')}`, changed);
+    });
+    const listed = new Set(this.all.map(({ change }) => change.domain));
+    this.stricterDomains = [...ruleSets.next.keys()].filter(
+      (domain) =>
+        !listed.has(domain) &&
+        (!ruleSets.old.has(domain) || hasStricterSettings(...getVersions(domain))),
+    );
+  }
+
+  /** The domains whose traffic the edit can affect. */
+  get domains(): string[] {
+    return [...new Set(this.all.map(({ change }) => change.domain)), ...this.stricterDomains];
+  }
+
+  get isOnlyLoosened(): boolean {
+    return this.stricterDomains.length === 0 && this.all.every((rule) => rule.isOnlyLoosened);
   }
 
   /** Returns the changes that apply to a client, the most specific first. An edit can both add and remove its rule. */
@@ -60,20 +96,27 @@ export class ChangedRules {
   }
 }
 
-/** Whether the new limits are known to reject nothing that the old ones allow, whatever the traffic. */
-export function isOnlyLoosened({ change, old, next }: ChangedRule): boolean {
-  // The rates are the same, so another setting has changed.
-  if (change.allows === change.before) return false;
-  return next.every((after) => after.shadowMode || old.some((before) => isLooser(after, before)));
+function hasStricterSettings(old: DomainRules | undefined, next: DomainRules | undefined): boolean {
+  if (requiresMoreKeys(old, next)) return true;
+  if (old === undefined || next === undefined) return false;
+  return (old.isAllOrNothing && !next.isAllOrNothing) || old.customerKey !== next.customerKey;
 }
 
 function isLooser(after: Rule, before: Rule): boolean {
   return (
     !before.shadowMode &&
-    after.limit.window.meter?.algorithm === before.limit.window.meter?.algorithm &&
-    after.limit.capacity >= before.limit.capacity &&
+    computeShortfall(measureLimit(before), measureLimit(after)) === 1 &&
     after.limit.blockMs <= before.limit.blockMs &&
-    computeSustainedRate(after.limit) >= computeSustainedRate(before.limit) &&
-    JSON.stringify(after.plans) === JSON.stringify(before.plans)
+    describeCounting(after) === describeCounting(before)
   );
+}
+
+/** Returns what, besides its size, decides which requests a limit rejects. Customer limits refer to the name. */
+function describeCounting(rule: Rule): string {
+  const { limit, name, plans, costs, countsRejected, quotaMode, position } = rule;
+  const pools = (listLevels(position as RuleNode) as RuleNode[])
+    .filter(({ spec }) => spec.shareThreshold)
+    .map(({ spec }) => [spec.key, spec.value]);
+  const algorithm = limit.window.meter?.algorithm;
+  return JSON.stringify([algorithm, name, plans, costs, countsRejected, quotaMode, pools]);
 }

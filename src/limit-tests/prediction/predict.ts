@@ -1,16 +1,12 @@
 /** Predicts what an edit of the limits does to observed traffic, by replaying the traffic against both versions. */
 
+import { requiresMoreKeys } from '../../config/edits/compare-limits.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { isConcurrencyCheck } from '../../limiter/in-flight.ts';
 import type { ActiveOverrides } from '../../overrides/active-overrides.ts';
 import { AppliedLimits, isSharedLimit } from './applied-limits.ts';
-import {
-  type ChangedRule,
-  type ChangedRules,
-  isOnlyLoosened,
-  type RuleSets,
-} from './changed-rules.ts';
+import type { ChangedRule, ChangedRules } from './changed-rules.ts';
 import { computeMemoryMs } from './projection.ts';
 import type { Shares } from './replay.ts';
 import { type Client, computeHoldMs, type Traffic } from './traffic.ts';
@@ -70,6 +66,8 @@ export interface Prediction {
   readonly limits: readonly LimitPrediction[];
   readonly unpredicted: readonly UnpredictedLimit[];
   readonly clients: AffectedClients;
+  /** Why the prediction is missing or incomplete. */
+  readonly gaps: readonly string[];
 }
 
 const MOST_AFFECTED_MAX = 3;
@@ -94,11 +92,11 @@ interface Versions {
 }
 
 export function predict(
-  ruleSets: RuleSets,
   changed: ChangedRules,
   traffic: Traffic,
   overrides: ActiveOverrides,
 ): Prediction {
+  const { ruleSets } = changed;
   const old = new AppliedLimits(ruleSets.old, traffic, overrides);
   const next = new AppliedLimits(ruleSets.next, traffic, overrides);
   const versions = { old, next, overrides, durationMs: traffic.durationMs };
@@ -126,6 +124,7 @@ export function predict(
   const limits: LimitPrediction[] = [];
   const unpredicted = [...unseen].map((change) => describeUnpredicted(change, 'no_requests'));
   const predicted: Outcome[][] = [];
+  const gaps = findDomainGaps(changed, traffic);
   for (const { rule, change, outcomes } of rows.values()) {
     const lacksDuration = ({ client }: Outcome): boolean =>
       computeHoldMs(client) === null && next.listLimits(client).some(isConcurrencyCheck);
@@ -143,13 +142,52 @@ export function predict(
       continue;
     limits.push(limit);
     predicted.push(outcomes);
+    if (!limit.isOnlyLoosened) gaps.push(...findLimitGaps(limit, outcomes, versions));
   }
   limits.sort(
     (a, b) =>
       b.newlyRejected.low - a.newlyRejected.low ||
       `${a.domain} ${a.rule}`.localeCompare(`${b.domain} ${b.rule}`),
   );
-  return { limits, unpredicted, clients: listAffectedClients(predicted.flat(), versions) };
+  return { limits, unpredicted, gaps, clients: listAffectedClients(predicted.flat(), versions) };
+}
+
+function findDomainGaps(
+  { domains, stricterDomains, ruleSets }: ChangedRules,
+  traffic: Traffic,
+): string[] {
+  return domains.flatMap((domain) => {
+    const clients = traffic.clients.filter((client) => client.domain === domain);
+    if (clients.length === 0 && stricterDomains.includes(domain))
+      return [`no requests were seen in ${domain}, whose settings change`];
+    const isSampled = clients.some(({ descriptor }) => descriptor.weight > 1);
+    if (
+      isSampled &&
+      requiresMoreKeys(ruleSets.old.get(domain)?.rules, ruleSets.next.get(domain)?.rules)
+    )
+      return [
+        `a sample of the clients in ${domain} cannot show which requests lack a required key`,
+      ];
+    return [];
+  });
+}
+
+function findLimitGaps(
+  { domain, name }: LimitPrediction,
+  outcomes: readonly Outcome[],
+  { old, next, overrides, durationMs }: Versions,
+): string[] {
+  const [before = [], after = []] = [old, next].map((version) =>
+    outcomes.flatMap(({ client }) => version.listLimits(client)),
+  );
+  const isHidden =
+    Boolean(overrides.find(domain)?.forced) ||
+    after.every(({ rule }) => rule.changedBy === 'override');
+  if (after.length > 0 && isHidden)
+    return [`an override hides what ${domain} ${name} will reject once the override expires`];
+  if (before.some(({ limit }) => limit.isLeased && computeMemoryMs(limit) > durationMs))
+    return [`${domain} ${name} is leased, so its count from before the observation is unknown`];
+  return [];
 }
 
 function describeUnpredicted(
@@ -157,7 +195,7 @@ function describeUnpredicted(
   cause: UnpredictedLimit['cause'],
 ): UnpredictedLimit {
   const { domain, rule, name } = changed.change;
-  return { domain, rule, name, isOnlyLoosened: isOnlyLoosened(changed), cause };
+  return { domain, rule, name, isOnlyLoosened: changed.isOnlyLoosened, cause };
 }
 
 function summarize(
@@ -202,7 +240,7 @@ function summarize(
       Boolean(overrides.find(domain)?.forced) ||
       limits.some((check) => check.rule.changedBy === 'override'),
     lacksHistory: outcomes.some(({ client }) => next.lacksHistory(client, old.counts)),
-    isOnlyLoosened: change !== undefined && isOnlyLoosened(change),
+    isOnlyLoosened: change?.isOnlyLoosened === true,
   };
 }
 

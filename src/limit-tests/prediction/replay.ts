@@ -2,6 +2,7 @@
  * Replays observed traffic through the real limiter, with in-memory counters. The replay starts at the beginning of a
  * window. If lasting traffic exceeds what a limit sustains, the excess is added to the replay's rejections.
  */
+import { createDescriptor, type Descriptor } from '../../core/rules/request.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
@@ -71,6 +72,8 @@ export class Replay {
   readonly #counters = new Map<string, CounterState>();
   /** The slots in flight, sorted by the time of their release. */
   readonly #releases: { readonly at: WallMs; readonly check: Check }[] = [];
+  /** By domain, a descriptor that matches no rule and has the required keys that sampling may have removed from a request. */
+  readonly #sampledKeys = new Map<string, Descriptor>();
   #now = START_TIME;
 
   constructor(input: ReplayInput) {
@@ -86,6 +89,13 @@ export class Replay {
         },
       },
     });
+    for (const [domain, { requiredKeys }] of input.ruleSet.domains) {
+      const keys = (requiredKeys ?? [])
+        .map(({ key }) => key)
+        .filter((key) => input.traffic.clients.some((client) => isSampledKey(client, domain, key)));
+      const entries = ['', ...keys].map((key) => ({ key, value: '' }));
+      if (keys.length > 0) this.#sampledKeys.set(domain, createDescriptor(entries));
+    }
     for (const request of input.traffic.requests) this.#send(request);
   }
 
@@ -107,10 +117,15 @@ export class Replay {
     this.#now = START_TIME + request.atMs;
     while ((this.#releases[0]?.at ?? Infinity) <= this.#now)
       this.#charge(this.#releases.shift()?.check as Check, { isRefund: true });
-    this.#limiter.decide(request, {
-      ...NOOP_LISTENER,
-      decided: (decision) => this.#record(request, decision as Decision),
-    });
+    const keys = this.#sampledKeys.get(request.domain);
+    const descriptors = keys === undefined ? request.descriptors : [...request.descriptors, keys];
+    this.#limiter.decide(
+      { ...request, descriptors },
+      {
+        ...NOOP_LISTENER,
+        decided: (decision) => this.#record(request, decision as Decision),
+      },
+    );
   }
 
   /** Gives a counter its stored count before its first charge. */
@@ -211,4 +226,9 @@ export class Replay {
     }
     return Math.max(0, 1 - sustainedRate / allowedRate);
   }
+}
+
+function isSampledKey(client: Client, domain: string, key: string): boolean {
+  const { weight, entries } = client.descriptor;
+  return client.domain === domain && weight > 1 && entries.some((entry) => entry.key === key);
 }

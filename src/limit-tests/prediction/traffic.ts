@@ -77,7 +77,8 @@ export function buildTraffic(groups: readonly CallGroup[], durationMs: DurationM
   for (const { atMs, group } of calls) {
     const { domain, descriptors, hitsAddend } = group;
     const clients = descriptors.map((descriptor) => {
-      const id = `${domain} ${formatDescriptor(descriptor.entries)}`;
+      // A request-supplied limit replaces the file's, so its requests have an outcome of their own.
+      const id = `${domain} ${formatDescriptor(descriptor.entries)} ${JSON.stringify(descriptor.limit)}`;
       const client = byId.get(id) ?? createClient(domain, descriptor, atMs);
       byId.set(id, client);
       addCall(client, descriptor, group, atMs);

@@ -63,6 +63,7 @@ const perUser = (limit: string): string => `descriptors: [{ key: user, ${limit} 
 const shared = (limit: string): string => `descriptors: [{ key: site, value: all, ${limit} }]`;
 
 interface Scenario {
+  readonly gaps?: readonly string[];
   readonly old: string;
   readonly next: string;
   readonly shape: Shape;
@@ -107,7 +108,7 @@ async function simulate(scenario: Scenario) {
 async function expectAccurate(scenario: Scenario) {
   const result = await simulate(scenario);
   const { low, high } = result.limit.rejectedAfter;
-  expect(result.gaps).toEqual([]);
+  expect(result.gaps).toEqual(scenario.gaps ?? []);
   expect(Math.abs(low - result.actual), `${low} for ${result.actual}`).toBeLessThan(TOLERANCE);
   expect(Math.abs(high - result.actual), `${high} for ${result.actual}`).toBeLessThan(TOLERANCE);
   return result;
@@ -311,6 +312,7 @@ test.each<[string, Scenario]>([
   [
     'overrides',
     {
+      gaps: ['an override hides what shop user will reject once the override expires'],
       old: perUser(rate(600, 'minute')),
       next: perUser(rate(15, 'minute')),
       shape: steady(USERS),

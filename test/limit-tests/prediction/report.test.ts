@@ -8,7 +8,7 @@ import {
   type LiveOverride,
 } from '../../../src/limit-tests/prediction/live-overrides.ts';
 import { readCommands } from '../../support/docs/commands.ts';
-import { compile, SimulatedFleet } from './simulated-fleet.ts';
+import { compile, SimulatedFleet, type TrafficSource } from './simulated-fleet.ts';
 
 type Rules = readonly string[];
 
@@ -178,14 +178,79 @@ test('visitors may return, so a new daily limit passes --max-rejected only in sh
   expect((await check(USER(2000, 'day'))).code).toBe(0);
 });
 
-test('says when an override hides the effect', async () => {
-  const { lines } = await diff([USER(60)], [USER(6)], ANN, [
-    { domain: 'shop', what: { kind: 'force', mode: 'open' } },
-  ]);
-  expect(lines.slice(2)).toEqual([
+test.each<LiveOverride['what']>([
+  { kind: 'force', mode: 'open' },
+  { kind: 'scale', rule: 'user', factor: 100 },
+])('an override that hides the effect does not pass --max-rejected: $kind', async (what) => {
+  const overrides = [{ domain: 'shop', what }];
+  const { code, lines } = await diff([USER(60)], [USER(6)], ANN, overrides);
+  expect([code, ...lines.slice(2)]).toEqual([
+    2,
     expect.stringMatching(/ 0% +0%$/),
     expect.stringContaining('includes an override'),
+    expect.stringContaining('incomplete: an override hides what shop user will reject'),
+    expect.stringContaining('cannot check --max-rejected'),
   ]);
+  expect((await diff([USER(6)], [USER(60)], ANN, overrides)).code).toBe(0);
+});
+
+const wrap = (top: string, ...rules: Rules): string =>
+  `${top}\ndescriptors: [${rules.map((rule) => `{ ${rule} }`).join()}]`;
+
+async function checkEdit(old: string, next: string, source: TrafficSource, durationMs = 10_000) {
+  const fleet = new SimulatedFleet(compile(old), source, buildOverrides([], []), 0);
+  const prediction = await fleet.predict(compile(next), durationMs);
+  return { ...checkMaxRejected(prediction, 0.1), prediction };
+}
+
+test.each([
+  ['a key is required too', wrap('', USER(60)), wrap('required_keys: [org]', USER(90))],
+  ['a key is required in a domain without rules', wrap(''), wrap('required_keys: [org]')],
+  ['rejected requests now count', wrap('charge: all_or_nothing', USER(60)), wrap('', USER(90))],
+  [
+    'its clients now share it',
+    wrap('', `value: a*, ${USER(60)}`),
+    wrap('', `value: a*, share_threshold: true, ${USER(90)}`),
+  ],
+  [
+    'it replaced another',
+    wrap(
+      '',
+      `key: ip, ${rate(1, 'day', 'name: ip')}`,
+      `key: vip, ${rate(9, 'day', 'replaces: [{ name: ip }]')}`,
+    ),
+    wrap('', `key: ip, ${rate(1, 'day', 'name: ip')}`),
+  ],
+])('without traffic, a raised or removed limit does not pass if %s', async (_, old, next) => {
+  expect((await checkEdit(old, next, () => [])).code).toBe(2);
+});
+
+test('a required key is predicted in a domain without rules', async () => {
+  const source: TrafficSource = (atMs) => [{ atMs, descriptors: ['user=ann'] }];
+  expect((await checkEdit(wrap(''), wrap('required_keys: [org]'), source)).code).toBe(1);
+  const { code, prediction } = await checkEdit(wrap(''), wrap('required_keys: [user]'), source);
+  expect([code, formatPrediction(prediction)[1]]).toEqual([0, 'No limit would reject more']);
+});
+
+test('a request whose required key is left out of the sample is not taken to lack it', async () => {
+  const source: TrafficSource = (secondMs) =>
+    Array.from({ length: 2000 }, (_, n) => ({
+      atMs: secondMs + n / 2,
+      descriptors: [`user=${n}`, 'site=all'],
+    }));
+  const limits = (top: string, requests: number) =>
+    wrap(top, USER(9, 'second'), `key: site, value: all, ${rate(requests, 'second')}`);
+  const predict = (old: string, next: string) => checkEdit(old, next, source, 1000);
+  const required = 'required_keys: [user]';
+  const { prediction } = await predict(limits(required, 9000), limits(required, 1000));
+  expect(prediction.sampledOneIn).toBeGreaterThan(1);
+  expect(prediction.limits).toMatchObject([
+    { rejectedNow: { high: 0 }, rejectedAfter: { low: 0.5 } },
+  ]);
+  expect((await predict(limits('', 9000), limits(required, 9000))).reasons).toEqual([
+    expect.stringContaining('which requests lack a required key'),
+  ]);
+  expect((await predict(limits('', 9000), limits('required_keys: [usr]', 9000))).code).toBe(1);
 });
 
 test('an incomplete sample passes --max-rejected only if no limit is tightened', async () => {

@@ -8,7 +8,7 @@ import type { AdminContext } from '../../../src/admin/api/context.ts';
 import { createTrafficService } from '../../../src/admin/api/traffic-service.ts';
 import { RequestCapture } from '../../../src/admin/live/request-capture.ts';
 import { observeTraffic } from '../../../src/cli/prediction/observe-traffic.ts';
-import type { EditPrediction } from '../../../src/cli/prediction/predict-edit.ts';
+import { buildPrediction, type EditPrediction } from '../../../src/cli/prediction/predict-edit.ts';
 import { compileDomains } from '../../../src/config/edits/compile-descriptors.ts';
 import type { Domains } from '../../../src/config/edits/samples.ts';
 import { parseLimits } from '../../../src/config/parse-limits.ts';
@@ -19,8 +19,7 @@ import {
   TailRequestsRequestSchema,
   type TrafficService,
 } from '../../../src/gen/weir/admin/v1/traffic_pb.ts';
-import { ChangedRules, isOnlyLoosened } from '../../../src/limit-tests/prediction/changed-rules.ts';
-import { predict } from '../../../src/limit-tests/prediction/predict.ts';
+import { ChangedRules } from '../../../src/limit-tests/prediction/changed-rules.ts';
 import { createLimiterOptions, NOOP_LISTENER } from '../../../src/limit-tests/test-runner.ts';
 import type { Decision } from '../../../src/limiter/decision.ts';
 import { Limiter } from '../../../src/limiter/limiter.ts';
@@ -122,17 +121,8 @@ export class SimulatedFleet {
       sleep: async () => void this.run(POLL_MS),
     });
     this.#captures.clear();
-    const ruleSets = { old: this.#domains, next };
-    const changed = new ChangedRules(ruleSets);
-    const { traffic, oneIn, gaps, isShadowMode } = observation;
-    return {
-      observedSeconds: traffic.durationMs / 1000,
-      sampledOneIn: oneIn,
-      gaps,
-      isShadowMode,
-      isOnlyLoosened: changed.all.every(isOnlyLoosened),
-      ...predict(ruleSets, changed, traffic, this.#overrides),
-    };
+    const changed = new ChangedRules({ old: this.#domains, next });
+    return buildPrediction(changed, observation, this.#overrides);
   }
 
   #createClient(): Client<typeof TrafficService> {
