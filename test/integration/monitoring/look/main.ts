@@ -28,10 +28,13 @@ const boards = readdirSync(BOARDS).map(
   (file) => JSON.parse(readFileSync(join(BOARDS, file), 'utf8')) as GrafanaDashboard,
 );
 const overview = boards.find(({ uid }) => uid === 'weir-overview') as GrafanaDashboard;
-const files = new Map(boards.map((board) => [board, join(folder, `${board.uid}.png`)]));
 // The README shows the overview's first row.
 const secondRow = overview.panels.findIndex(({ type }, index) => index > 0 && type === 'row');
 const top = { ...overview, uid: 'top', panels: overview.panels.slice(0, secondRow) };
+// The overview comes first, while the edit is still within the time range.
+const files = new Map(
+  [overview, ...boards].map((board) => [board, join(folder, `${board.uid}.png`)]),
+);
 files.set(top, join(folder, 'overview-problems.png'));
 const outageFiles = new Map([[overview, join(folder, 'trouble.png')]]);
 
@@ -50,9 +53,10 @@ const load = (async () => {
   while (!rendered.signal.aborted) await fixture.sendTraffic(MINUTE_MS / 6);
 })();
 try {
-  await pause(2 * MINUTE_MS);
-  fixture.edit('shop.yaml', 'requests_per_unit: 15', 'requests_per_unit: 30');
-  await pause(2 * MINUTE_MS);
+  await pause(0.5 * MINUTE_MS);
+  // This harmless edit also ends the bursts of rejections that would hide the incident in the charts.
+  fixture.edit('shop.yaml', 'requests_per_unit: 2000', 'requests_per_unit: 5000');
+  await pause(4 * MINUTE_MS);
   fixture.edit('basic.yaml', 'second, requests_per_unit: 100', 'hour, requests_per_unit: 100');
   await until(
     () => fixture.prometheus.query(PAGE),
