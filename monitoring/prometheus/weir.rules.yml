@@ -379,7 +379,7 @@ groups:
           or 0 * weir:rule_usual_rejected:rate5m{job="weir"}
       # Present while a limit does harm. There are three ways to know:
       # 1. The fleet has lost a fifth of the usual traffic, which is beyond chance, and more than the rejected clients' own quotas explain.
-      # 2. The replicas blame an edit. They also know about a limit that is new, or had no traffic before.
+      # 2. The replicas report it, as weir status does. They also know about edits, and about a limit that had no traffic before.
       # 3. The alert is firing, and the rejections go on. After a day, they are taken to be deliberate.
       - record: weir:rule_lost:ratio
         expr: |

@@ -44,7 +44,7 @@ export const RULE_METRICS = [
   }),
   gauge('weir_rule_edit_harm_ratio', ['domain', 'rule', 'undo'], {
     workerAggregation: 'max',
-    help: "Fraction of a limit's requests that it rejects because of an edit, or 0. undo: the command that would restore service. Covers the limits in `weir_rule_tolerated_loss`, and `required_keys` as a rule of that name.",
+    help: "Fraction of a limit's requests that it rejects although it used to allow them, as the replica judges it, or 0. undo: the command that would restore service. Covers the limits in `weir_rule_tolerated_loss`, and `required_keys` as a rule of that name.",
   }),
   gauge(
     'weir_rule_change_timestamp_seconds',

@@ -48,3 +48,12 @@ test('the command restores a plan of a limit that allows nothing without a plan'
   expect(await replica.allowed('user=ann', 9)).toBe(5);
   expect(await replica.allowed('user=bob', 1)).toBe(0);
 });
+
+test.each([
+  ['a new limit', limit(1), { previous: null }],
+  ['a limit with plans that no factor restores', limit(1, 'plans: { pro: 2 }'), {}],
+])('the command allows all earlier traffic of %s', async (_name, rateLimit, edit) => {
+  const { replica, run, raise } = await start(`key: user, ${rateLimit}`, 86_400, edit);
+  await run(raise);
+  expect(await replica.allowed('user=ann', 1100)).toBe(1100);
+});

@@ -10,6 +10,8 @@ const ATTEMPTS_MS: DurationMs = 3_600_000;
 export interface LastChange extends EditedLimit {
   readonly domain: string;
   readonly atMs: WallMs;
+  /** By `identifyLimit`, every limit that the edit removed in favor of this one. */
+  readonly predecessors: readonly string[];
 }
 
 export function identifyLimit(domain: string, rule: string): string {
@@ -28,10 +30,15 @@ export function indexLastChanges(edits: readonly LimitsEdit[]): Map<string, Last
         limit.previous &&
         atMs - earlier.atMs < ATTEMPTS_MS &&
         computeShortfall(limit.previous, earlier.previous) === 1;
+      const predecessors = [
+        ...(earlier?.atMs === atMs ? earlier.predecessors : []),
+        ...(limit.predecessor === undefined ? [] : [identifyLimit(domain, limit.predecessor)]),
+      ];
       changes.set(id, {
         ...limit,
         domain,
         atMs,
+        predecessors,
         ...(keepsEarlier && { previous: earlier.previous }),
       });
     }

@@ -20,7 +20,14 @@ import type { RuleSource } from '../../limiter/rule-source.ts';
 import type { ActiveOverrides } from '../../overrides/active-overrides.ts';
 import type { Diagnosis, RejectingLimit, WatchedDescriptor } from '../../replica/replica.ts';
 import { pace } from '../../runtime/pacer.ts';
-import { findHarm, findToleratedLoss, type Harm, type LimitFacts, measureHarm } from './harm.ts';
+import {
+  findHarm,
+  findToleratedLoss,
+  type Harm,
+  type LimitFacts,
+  measureHarm,
+  type Tightening,
+} from './harm.ts';
 import { identifyLimit, indexLastChanges, type LastChange } from './last-changes.ts';
 import { type ActiveLimit, LimitTraffic } from './limit-traffic.ts';
 import { LostLimits, listWatchedDescriptors } from './lost-limits.ts';
@@ -55,8 +62,6 @@ export interface LimitVerdict {
   readonly toleratedLoss: number;
   /** The fraction of requests that the limit wrongly rejects, or 0. */
   readonly harmRatio: number;
-  /** Whether the replica is sure enough of the harm for a page, because an edit or a missing key explains it. */
-  readonly isExplained: boolean;
   /** The commands that would restore service, as one line. */
   readonly undo: string;
 }
@@ -118,8 +123,9 @@ export class LimitMonitor {
       ]),
     );
     this.#missingKeys = totals;
+    const edited = new Set([...changes].flatMap(([id, change]) => [id, ...change.predecessors]));
     if (rules.current !== null)
-      await this.#traffic.update({ set: rules.current, missingKeys, replicas, edited: changes });
+      await this.#traffic.update({ set: rules.current, missingKeys, replicas, edited });
     const rejecting = indexRejecting(diagnosis.rejecting);
     const [verdicts, problems]: [LimitVerdict[], ServiceProblem[]] = [[], []];
     for (const [id, limit] of this.#traffic.limits) {
@@ -168,9 +174,8 @@ export class LimitMonitor {
     return {
       domain: limit.domain,
       rule: limit.rule?.path ?? REQUIRED_KEYS_RULE,
-      toleratedLoss: findToleratedLoss(facts, now),
+      toleratedLoss: findToleratedLoss(facts, now, harm !== undefined),
       harmRatio,
-      isExplained: harm?.isFromEdit === true || limit.rule === null,
       undo: this.#listRemedies(subject).join(' && '),
     };
   }
@@ -180,12 +185,9 @@ export class LimitMonitor {
     rejecting: RejectingLimit | undefined,
     replicas: number,
   ): LimitFacts {
-    const { monotonicNow, wallNow } = this.#deps;
-    const { limit, change } = subject;
+    const { limit } = subject;
     const { clients = 1, size = NO_SIZE, hasLockouts = false, hasPlans = false } = rejecting ?? {};
     const { within = 0, allowedCharges = 0 } = limit.rule?.tally ?? {};
-    const factor = measureTightening(subject);
-    const isException = change?.isException === true;
     return {
       history: limit.history,
       replicas,
@@ -195,10 +197,22 @@ export class LimitMonitor {
       hasPlans,
       counters: classifyCounters(limit.rule),
       hitsPerRequest: within / allowedCharges || 1,
-      tightening:
-        change === undefined || factor === 1
-          ? null
-          : { atMs: monotonicNow() - (wallNow() - change.atMs), factor, isException },
+      tightening: this.#describeTightening(subject),
+    };
+  }
+
+  #describeTightening(subject: Subject): Tightening | null {
+    const { monotonicNow, wallNow } = this.#deps;
+    const { change } = subject;
+    const factor = measureTightening(subject);
+    if (change === undefined || factor === 1) return null;
+    return {
+      atMs: monotonicNow() - (wallNow() - change.atMs),
+      factor,
+      isException: change.isException === true,
+      predecessors: change.predecessors.flatMap(
+        (id) => this.#traffic.limits.get(id)?.history ?? [],
+      ),
     };
   }
 
@@ -211,9 +225,16 @@ export class LimitMonitor {
       ...(change === undefined ? [] : [`It ${describeEdit(change, change.atMs)}`]),
       ...(lowered === null ? [] : [`An override has lowered it to ${formatRuleLimit(lowered)}`]),
     ];
-    const cause = causes.join('. ') || 'It has no recent edit, so check what Envoy sends';
-    const text = `${nameSubject(domain, rule)} rejects traffic that used to be allowed. ${cause}`;
+    const advice =
+      classifyCounters(rule) === 'shared'
+        ? 'and all clients share it, so find out who sends more than usual. Raise it only if the backend can take that load'
+        : 'so check what Envoy sends';
+    const cause = causes.join('. ') || `It has no recent edit, ${advice}`;
     const commands = this.#listRemedies(subject);
+    const scope = commands.includes(buildOpenCommand(domain))
+      ? `. The command suspends all limits in ${domain} for an hour`
+      : '';
+    const text = `${nameSubject(domain, rule)} rejects traffic that used to be allowed. ${cause}${scope}`;
     return { kind: 'mass_rejections', domain, text: escapeInvisible(text), commands };
   }
 
@@ -270,9 +291,10 @@ function measureTightening({ limit: { rule }, change }: Subject): number {
 
 /** Among several rules for the values of one key, each may be one customer's own. */
 function classifyCounters(rule: Rule | null): LimitFacts['counters'] {
-  const node = rule?.position as RuleNode | undefined;
-  if (node === undefined) return 'shared';
-  if (node.hasDynamicKey || node.dynamicEntryIndexes.length > 0) return 'perClient';
+  if (rule === null) return 'none';
+  const node = rule.position as RuleNode | undefined;
+  if (node === undefined || node.hasDynamicKey || node.dynamicEntryIndexes.length > 0)
+    return 'perClient';
   const mayNameClient = (listLevels(node) as RuleNode[]).some(
     ({ spec: { key }, parent }) => !CONSTANT_KEYS.includes(key) && parent?.hasSeveralChildren(key),
   );

@@ -12,7 +12,7 @@ import { SCALE_FACTOR_MAX } from '../../overrides/override-set.ts';
 /** The longest override, which leaves time to correct the file after a night's sleep. */
 const OVERRIDE_FLAGS = ['--for', '24h'];
 const REASON_FLAGS = ['--reason', 'wrong limit'];
-/** Stands in for no limit, if the limit is 0 and so cannot be scaled. */
+/** Stands in for no limit, which no factor can restore. */
 const GENEROUS_REQUESTS = 1_000_000_000;
 
 /** Returns how many times lower the edit has made the limit or one of its plans: 1 if it has not. */
@@ -24,16 +24,19 @@ export function computeTightening(rule: Rule, { previous, planFactor = 1 }: Edit
 
 /** Returns the override that gives back what the edit took. Without an edit, it raises the limit as far as it can. */
 export function buildRaiseCommand(domain: string, rule: Rule, edit: EditedLimit | null): string {
-  if (edit?.planFactor === 0) return buildOpenCommand(domain);
   const factor = edit === null ? Infinity : computeTightening(rule, edit);
   const isZero = rule.requestsPerUnit === 0;
   // A limit with plans may be 0 on purpose, to admit only the customers who have a plan.
   const wasZero = edit === null || edit.previous?.requests === 0;
-  if (rule.plans === null ? !isZero && factor === Infinity : !isZero || wasZero)
+  const needsScale = rule.plans === null ? !isZero && edit === null : !isZero || wasZero;
+  const isBeyondScale = needsScale && edit !== null && factor > SCALE_FACTOR_MAX;
+  if (isBeyondScale || edit?.planFactor === 0) return buildOpenCommand(domain);
+  if (needsScale)
     return buildScaleCommand(domain, rule, Math.min(Math.ceil(factor), SCALE_FACTOR_MAX));
   const { previous = null } = edit ?? {};
   const restored = previous && convertRequests(previous, measureLimit(rule).windowMs);
-  const wanted = isZero ? (restored ?? GENEROUS_REQUESTS) : rule.requestsPerUnit * factor;
+  const wanted =
+    isZero || factor === Infinity ? (restored ?? GENEROUS_REQUESTS) : rule.requestsPerUnit * factor;
   // The margin keeps a rounding error from adding 1.
   const requests = Math.min(Math.ceil(wanted - 1e-6), getCapacityMax(rule.limit));
   const value = formatRuleLimit(rule, requests).replace(' at once', '');

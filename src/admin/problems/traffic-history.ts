@@ -15,6 +15,8 @@ export interface Traffic {
 export interface Period extends Traffic {
   readonly startMs: MonotonicMs;
   readonly seconds: number;
+  /** The chance that a request at a random time was rejected. Unlike the ratio of requests, a short burst hardly moves it. */
+  readonly rejectionChance: number;
 }
 
 export class TrafficHistory {
@@ -22,18 +24,22 @@ export class TrafficHistory {
   readonly #times: MonotonicMs[];
   readonly #allowed = [0, 0];
   readonly #rejected = [0, 0];
+  /** The time, weighted by the fraction of requests that were rejected in it. */
+  readonly #rejectingMs = [0, 0];
 
   constructor(startMs: MonotonicMs) {
     this.#times = [startMs, startMs];
   }
 
   add(allowed: number, rejected: number, now: MonotonicMs): void {
-    const columns = [this.#times, this.#allowed, this.#rejected];
+    const columns = [this.#times, this.#allowed, this.#rejected, this.#rejectingMs];
     if ((this.#times.at(-1) as number) - (this.#times.at(-2) as number) >= STEP_MS) {
       for (const column of columns) column.push(column.at(-1) as number);
       if (this.#times.length > STEPS_MAX) for (const column of columns) column.shift();
     }
     const last = this.#times.length - 1;
+    const elapsedMs = now - (this.#times[last] as number);
+    (this.#rejectingMs[last] as number) += (elapsedMs * rejected) / (allowed + rejected || 1);
     this.#times[last] = now;
     (this.#allowed[last] as number) += allowed;
     (this.#rejected[last] as number) += rejected;
@@ -48,6 +54,15 @@ export class TrafficHistory {
     const last = this.#times.length - 1;
     const startMs = Math.max((this.#times[last] as number) - lengthMs, sinceMs);
     return this.#measure(Math.min(this.#findStep(startMs), last - 1), last);
+  }
+
+  /** Returns the periods of about `lengthMs` that end at each step, newest first. */
+  listOverlapping(lengthMs: DurationMs): Period[] {
+    const steps = lengthMs / STEP_MS;
+    const periods: Period[] = [];
+    for (let end = this.#times.length - 2; end >= steps; end--)
+      periods.push(this.#measure(end - steps, end));
+    return periods;
   }
 
   /**
@@ -91,6 +106,7 @@ export class TrafficHistory {
       seconds,
       allowed: subtract(this.#allowed) / seconds,
       rejected: subtract(this.#rejected) / seconds,
+      rejectionChance: subtract(this.#rejectingMs) / 1000 / seconds,
     };
   }
 }

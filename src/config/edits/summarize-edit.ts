@@ -30,6 +30,8 @@ import type { Entries } from './samples.ts';
 
 const LINES_MAX = 20;
 const TEXT_LENGTH_MAX = 300;
+/** Such keys name a route or a constant, and so many clients. */
+const ROUTE_KEY = /path|route|method|url|uri\b|endpoint|host|cluster|generic_key|_match/i;
 /** Replicas share this many of an edit's limits through Redis. */
 const LIMITS_MAX = 50;
 /** A limit with longer keys and values is listed in the diff, but not named in problems. */
@@ -95,22 +97,32 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
   const resized = pairs.filter(([old, next]) => formatSize(old) !== formatSize(next));
   return (resized.length > 0 ? resized : pairs).flatMap(([old, next]): EditedLimit[] => {
     if (next === undefined) return [describeRemoved(old as Rule, sample, rules)];
-    const isForOneValue = sample.entries.every(({ isExact }) => isExact === true);
     const isAdded = old?.descriptorPath !== next.descriptorPath;
-    const isException = isAdded && (next.limit.capacity === 0 || (isForOneValue && !!old));
+    const removed = change.change === 'gone' && isAdded ? old : undefined;
+    const isException = isAdded && !removed && singlesOut(sample, old, next);
+    const text = removed ? describeTakeover(removed, next) : describeChange(old, next, change);
     const planFactor = old && computePlanFactor(old, next);
     return [
       {
         rule: next.path,
         name: formatLimitName(next),
-        change: truncate(describeChange(old, next, change), TEXT_LENGTH_MAX),
+        change: truncate(text, TEXT_LENGTH_MAX),
         previous: findEnforcedSize(old),
         ...(planFactor !== undefined && { planFactor }),
         ...(isException && { isException }),
+        ...(removed && { predecessor: removed.path }),
         ...(change.change === 'new' && { isAdded: true }),
       },
     ];
   });
+}
+
+/** Whether a new rule bans one value, or gives one client a limit of its own. */
+function singlesOut({ entries }: SampleComparison, old: Rule | undefined, next: Rule): boolean {
+  const exact = entries.filter(({ isExact }) => isExact === true);
+  if (next.limit.capacity === 0) return exact.length > 0;
+  const namesClient = exact.some(({ key }) => !ROUTE_KEY.test(key));
+  return old !== undefined && exact.length === entries.length && namesClient;
 }
 
 function describeRemoved(
@@ -151,6 +163,11 @@ function describeChange(old: Rule | undefined, next: Rule, { plans = [] }: Limit
   if (before !== after) return `went from ${before} to ${after}`;
   if (plans.length === 0) return 'had its settings changed';
   return `had its plans changed (${plans.map(formatPlanChange).join(', ')})`;
+}
+
+function describeTakeover(removed: Rule, next: Rule): string {
+  const sizes = `${formatSize(removed)} to ${formatSize(next)}`;
+  return `took over from the removed limit '${formatLimitName(removed)}' (${sizes})`;
 }
 
 function formatSize(rule: Rule | undefined): string {

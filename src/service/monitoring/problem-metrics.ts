@@ -61,9 +61,9 @@ export function registerProblemMetrics(
     })),
   );
   telemetry.register('weir_rule_edit_harm_ratio', () =>
-    monitor.verdicts.slice(0, SERIES_MAX).map(({ domain, rule, undo, harmRatio, isExplained }) => ({
+    monitor.verdicts.slice(0, SERIES_MAX).map(({ domain, rule, undo, harmRatio }) => ({
       labels: { ...buildPathLabels(domain, rule), undo: toCommandLabel(undo) },
-      value: isExplained ? harmRatio : 0,
+      value: harmRatio,
     })),
   );
   telemetry.register('weir_rule_change_timestamp_seconds', () =>

@@ -14,6 +14,7 @@ import { parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
 import type { Descriptor } from '../../../src/core/rules/request.ts';
 import type { RuleSet } from '../../../src/core/rules/rule-set.ts';
 import { Code } from '../../../src/core/verdict/response.ts';
+import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { Blocks } from '../../../src/limiter/blocks/blocks.ts';
 import { BrokenDomains } from '../../../src/limiter/broken-domains.ts';
@@ -190,9 +191,9 @@ export class SimulatedFleet {
       overrides.setCustomerLimits('shop', [[entries, record]]);
   }
 
-  /** Returns whether the request was allowed. */
-  send(replica: SimulatedReplica, domain: string, descriptors: Descriptor[]): boolean {
-    let isAllowed = true;
+  /** Returns the response's `weir_place` value or '' if the request was allowed, and otherwise null. */
+  send(replica: SimulatedReplica, domain: string, descriptors: Descriptor[]): string | null {
+    let slotToken: string | null = '';
     const fail = (cause: unknown) => {
       throw new Error('the request failed', { cause });
     };
@@ -201,15 +202,16 @@ export class SimulatedFleet {
       {
         deadlineMs: 0,
         requestId: '',
-        decided: ({ overallCode }) => {
-          isAllowed = overallCode === Code.OK;
+        decided: ({ overallCode, dynamicMetadata }) => {
+          slotToken =
+            overallCode === Code.OK ? ((dynamicMetadata?.[SLOT_KEY] as string) ?? '') : null;
         },
         failed: fail,
         crashed: fail,
       },
     );
-    replica.telemetry.responseSent(isAllowed ? 'ok' : 'over_limit', false);
-    return isAllowed;
+    replica.telemetry.responseSent(slotToken === null ? 'over_limit' : 'ok', false);
+    return slotToken;
   }
 
   /** Does what the replicas' timers do every 5 seconds. */

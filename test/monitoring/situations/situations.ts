@@ -38,6 +38,23 @@ const HIDDEN_ADDRESSES: Stream[] = [
   { send: 'remote_address=192.0.2.1', rate: 15, from: ONSET },
 ];
 const ABUSE: Stream = { send: 'api_key=abuser#', clients: 25, rate: 45, from: ONSET };
+const PARTNER = `{ key: tier, value: partner, descriptors: [{ key: api_key, ${limit(600, 'minute', ', name: partner')} }] }, `;
+const TIERS = file(
+  `${PARTNER}{ key: tier, descriptors: [{ key: api_key, ${limit(10, 'minute', ', name: free')} }] }`,
+);
+const FREE_TIER: Stream = { send: 'tier=free,api_key=f#', clients: 2000, rate: 20 };
+const PARTNER_TIER: Stream = { send: 'tier=partner,api_key=p#', clients: 6, rate: 4 };
+const BUCKET = file(
+  `{ key: site, value: all, ${limit(10, 'second', ', algorithm: token_bucket')} }`,
+);
+const STREAMING = file(`{ key: remote_address, ${limit(10, 'minute', ', block_for: 1h')} }`);
+const VIEWERS: Stream = { send: 'remote_address=10.0.0.#', clients: 600, rate: 15 };
+const BOTS: Stream = { send: 'remote_address=192.0.2.#', clients: 16, rate: 12, from: ONSET };
+/** Four fifths of the viewers leave, from `minute` on, over `minutes` minutes. */
+const leave = (minute: number, minutes: number): Stream => ({
+  ...VIEWERS,
+  rate: (now) => 15 - 12 * Math.min(1, Math.max(0, (now - minute) / minutes)),
+});
 
 export const OUTAGES: readonly Outage[] = [
   {
@@ -187,7 +204,32 @@ export const OUTAGES: readonly Outage[] = [
     events: reload('[', `[{ key: site, value: all, ${limit(100, 'minute')} }, `),
     rule: 'site_all',
     says: 'went from no limit to 100/minute',
-    command: '--scale 1000',
+    command: '--limit 1000000000/minute',
+  },
+  {
+    name: 'a new limit of 0 applies to every value',
+    limits: PER_KEY,
+    traffic: [{ ...KEYS, send: 'api_key=k# + user=u#' }],
+    events: reload('[', `[{ key: user, ${limit(0, 'minute')} }, `),
+    rule: 'user',
+    says: 'went from no limit to 0/minute',
+  },
+  {
+    name: 'a new rule gives one path a wrong limit',
+    limits: file(`{ key: path, ${limit(100, 'second')} }`),
+    traffic: [{ send: 'path=checkout', rate: 15 }],
+    events: reload('[', `[{ key: path, value: checkout, ${limit(10, 'hour')} }, `),
+    rule: 'path_checkout',
+    says: 'went from 100/second to 10/hour',
+    command: '--limit 360000/hour',
+  },
+  {
+    name: 'a reduction hits only the five largest customers',
+    limits: PER_KEY.replace('60', '600'),
+    traffic: [KEYS, { send: 'api_key=large#', clients: 5, rate: 20 }],
+    events: reload('600', '20'),
+    rule: 'api_key',
+    says: 'went from 600/minute to 20/minute',
   },
   {
     name: 'a misspelled key is required',
@@ -195,7 +237,7 @@ export const OUTAGES: readonly Outage[] = [
     traffic: [KEYS],
     events: reload('descriptors', 'required_keys: [apikey]\ndescriptors'),
     rule: 'required_keys',
-    says: 'went from none to apikey',
+    says: 'went from none to apikey at 13:20 UTC. The command suspends all limits in shop',
     command: '--mode open',
   },
   {
@@ -208,6 +250,66 @@ export const OUTAGES: readonly Outage[] = [
     rule: 'site_all',
     says: 'An override has lowered it to 2/second',
     command: '--scale 1 ',
+  },
+  {
+    name: "a deleted rule's clients fall through to a lower limit, while other traffic rises",
+    limits: TIERS,
+    traffic: [FREE_TIER, PARTNER_TIER, { ...FREE_TIER, rate: 5, from: ONSET }],
+    events: reload(PARTNER, ''),
+    rule: 'tier.api_key',
+    says: "'free' in shop rejects traffic that used to be allowed. It took over from the removed limit 'partner' (600/minute to 10/minute) at 13:20 UTC",
+    command: '--limit 600/minute',
+  },
+  {
+    name: 'a mistyped value sends one customer to the default limit',
+    limits: file(
+      `{ key: api_key, value: acme, ${limit(6000, 'minute')} }, { key: api_key, ${limit(60, 'minute')} }`,
+    ),
+    traffic: [KEYS, { send: 'api_key=acme', rate: 12 }],
+    events: reload('acme', 'amce'),
+    rule: 'api_key',
+    says: "took over from the removed limit 'api_key=acme'",
+  },
+  {
+    name: 'a scraper crowds the users out of a shared limit',
+    limits: BUCKET,
+    traffic: [
+      { ...SITE, rate: 6 },
+      { ...SITE, rate: 24, from: ONSET },
+    ],
+    rule: 'site_all',
+    says: 'It has no recent edit, and all clients share it',
+  },
+  {
+    name: 'concurrency slots leak slowly',
+    limits: file('{ key: tenant, concurrent: { requests: 50, expires: 2h } }'),
+    traffic: [{ send: 'tenant=t#', clients: 20, rate: 15, leaks: 0.025 }],
+    minutes: [35, 70],
+    within: [15 * 60, 20],
+    rule: 'tenant.concurrent',
+    says: 'It has no recent edit',
+  },
+  {
+    name: 'the addresses are hidden during an attack, and clients retry',
+    limits: PER_ADDRESS.replace('300', '120'),
+    traffic: [
+      ...HIDDEN_ADDRESSES.map((stream) => ({ ...stream, retries: 2 })),
+      { send: 'remote_address=198.51.100.#', clients: 6, rate: 24, from: 5 },
+    ],
+    rule: 'remote_address',
+    says: 'It has no recent edit',
+    within: [120, 7],
+  },
+  {
+    name: 'the addresses are hidden after an attack has ended',
+    limits: PER_ADDRESS.replace('300', '60'),
+    traffic: [
+      ...HIDDEN_ADDRESSES,
+      { send: 'remote_address=198.51.100.1', rate: 30, from: 12, until: 16 },
+    ],
+    rule: 'remote_address',
+    says: 'It has no recent edit',
+    within: [90, 7],
   },
 ];
 
@@ -245,6 +347,25 @@ export const HARMLESS: readonly Situation[] = [
     limits: PER_KEY,
     traffic: [KEYS, { ...ABUSE, from: ONSET + 5 }],
     events: reload('60', '30'),
+  },
+  {
+    name: 'a new limit stops an attack',
+    limits: SHARED,
+    traffic: [KEYS, { ...ABUSE, clients: 5, from: ONSET - 10 }],
+    events: reload('[', `[{ key: api_key, ${limit(30, 'minute')} }, `),
+  },
+  {
+    name: 'a reduction stops an attack',
+    limits: PER_KEY.replace('60', '6000'),
+    traffic: [KEYS, { ...ABUSE, clients: 5, from: ONSET - 10 }],
+    events: reload('6000', '30'),
+  },
+  {
+    name: 'an idle route is attacked long after a harmless reduction',
+    limits: PER_KEY,
+    traffic: [{ ...ABUSE, clients: 5, rate: 15, from: 90 }],
+    events: reload('60', '30'),
+    minutes: [90, 105],
   },
   {
     name: 'the largest customer exhausts a plan',
@@ -295,6 +416,39 @@ export const HARMLESS: readonly Situation[] = [
       { ...KEYS, rate: 5 },
       { ...KEYS, rate: 10, until: ONSET },
       { send: 'api_key=bot', rate: 10 },
+    ],
+  },
+  ...(
+    [
+      ['most viewers leave, and then bots are locked out', leave(ONSET - 1, 0.1)],
+      ['bots are locked out, and then most viewers leave', leave(ONSET + 1.5, 0.1)],
+      ['bots are locked out while the viewers drift away', leave(ONSET - 3, 10)],
+    ] as const
+  ).map(([name, viewers]) => ({ name, limits: STREAMING, traffic: [viewers, BOTS] })),
+  {
+    name: 'an attack builds up, and the users leave later',
+    limits: PER_KEY,
+    traffic: [
+      { ...KEYS, rate: (minute) => (minute < ONSET + 5 ? 15 : 5) },
+      { ...ABUSE, clients: 5, rate: (minute) => 25 * Math.min(1, (minute - ONSET) / 2) },
+    ],
+  },
+  {
+    name: 'a deleted rule had only light traffic, and bots are rejected as always',
+    limits: TIERS,
+    traffic: [
+      FREE_TIER,
+      { ...PARTNER_TIER, clients: 200 },
+      { send: 'tier=free,api_key=bot', rate: 20 },
+    ],
+    events: reload(PARTNER, ''),
+  },
+  {
+    name: 'short bursts overflow a shared limit',
+    limits: BUCKET,
+    traffic: [
+      { ...SITE, rate: 3 },
+      { ...SITE, rate: (minute) => (minute % 5 < 0.08 ? 200 : 0), from: ONSET },
     ],
   },
 ];

@@ -2,6 +2,7 @@
 import type { ServiceProblem } from '../../../src/core/problem-kinds.ts';
 import { parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
 import type { Descriptor } from '../../../src/core/rules/request.ts';
+import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
 import type { Settings } from '../../../src/settings/settings.ts';
 import { parsePage, runPromtool } from '../../integration/monitoring/replay.ts';
 import { deriveSeed } from '../../support/seeded.ts';
@@ -23,6 +24,8 @@ export interface Stream {
   readonly cost?: number;
   /** How often a client repeats a rejected request at once. */
   readonly retries?: number;
+  /** The fraction of concurrency slots that are never released. The others are released at once. */
+  readonly leaks?: number;
 }
 
 export interface Situation {
@@ -89,6 +92,7 @@ function sendArrivals(
     domain = 'shop',
     cost,
     retries = 0,
+    leaks = 0,
   }: Stream,
   minute: number,
   random: (n: number) => number,
@@ -106,9 +110,23 @@ function sendArrivals(
       }));
     for (let attempt = 0; attempt <= retries; attempt++) {
       const replica = fleet.replicas[random(fleet.replicas.length)];
-      if (replica === undefined || fleet.send(replica, domain, descriptors)) break;
+      if (replica === undefined) break;
+      const slotToken = fleet.send(replica, domain, descriptors);
+      if (slotToken === null) continue;
+      if (slotToken !== '' && random(1e6) >= leaks * 1e6)
+        fleet.send(
+          replica,
+          domain,
+          descriptors.map((held) => toRelease(held, slotToken)),
+        );
+      break;
     }
   }
+}
+
+function toRelease(descriptor: Descriptor, slotToken: string): Descriptor {
+  const entries = [...descriptor.entries, { key: SLOT_KEY, value: slotToken }];
+  return { ...descriptor, entries, isNegativeHits: true };
 }
 
 async function scrape({ replicas }: SimulatedFleet): Promise<Map<string, number>> {
