@@ -8,8 +8,8 @@ import { Fleet } from './admin/live/fleet.ts';
 import { addDurabilitySources } from './admin/problems/problem-sources.ts';
 import type { RuleSet } from './core/rules/rule-set.ts';
 import { viewLastReadings } from './counters/guarded/last-readings.ts';
-import { BlockLoader } from './limiter/blocks/block-loader.ts';
 import { BrokenDomains } from './limiter/broken-domains.ts';
+import { LockoutLoader } from './limiter/lockouts/lockout-loader.ts';
 import { hasRules, type RuleSource } from './limiter/rule-source.ts';
 import {
   createOverrideController,
@@ -182,12 +182,12 @@ async function composeLimiter(
   const storeDeps = { telemetry, logger, audit, hybridClock, onRefusal, isWorker };
   const stores = await createCounterStores(settings, storeDeps);
   const { store, leasing, requestLimits } = stores;
-  const blockCode = new BlockLoader();
+  const lockoutCode = new LockoutLoader();
   const usage = createUsageRecording(settings, stores, logger);
   const rules = await createRuleSource(
     settings,
     worker,
-    { leasing, blockCode, usage },
+    { leasing, lockoutCode, usage },
     observability,
   );
   addDurabilitySources(telemetry, stores, rules, usage);
@@ -217,7 +217,7 @@ async function composeLimiter(
     rejectedClients,
     pressure: overload,
     usageRecorder: usage.recorder,
-    blockCode,
+    lockoutCode,
     telemetry,
     logger,
     events,
@@ -296,14 +296,14 @@ async function createSideListeners(
 
 interface RuleListeners {
   readonly leasing: Leasing | null;
-  readonly blockCode: BlockLoader;
+  readonly lockoutCode: LockoutLoader;
   readonly usage: UsageRecording;
 }
 
 async function createRuleSource(
   settings: Settings,
   worker: WorkerContext | null,
-  { leasing, blockCode, usage }: RuleListeners,
+  { leasing, lockoutCode, usage }: RuleListeners,
   { telemetry, logger, health, edits, events: { audit } }: Observability,
 ): Promise<RuleSource> {
   const workerCount = 1;
@@ -322,7 +322,7 @@ async function createRuleSource(
   const onInitialized = (): void => health.setRules(true);
   const prepare = async (set: RuleSet): Promise<void> => {
     await leasing?.prepare(set);
-    await blockCode.prepare(set);
+    await lockoutCode.prepare(set);
     await usage.prepare(set);
   };
   const source: RuleSource =

@@ -29,9 +29,9 @@ import type { ExplainFormat, TextResult } from '../replica/replica.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';
 import { chargeCheck, type DescriptorChecks, findDescriptorChecks } from './descriptor-checks.ts';
 import { expandEntries } from './expand-names.ts';
-import { type BlockSources, readBlock } from './read-block.ts';
+import { type LockoutSources, readLockout } from './read-lockout.ts';
 
-export interface ExplainDependencies extends BlockSources {
+export interface ExplainDependencies extends LockoutSources {
   readonly rules: Pick<RuleSource, 'current'>;
   readonly overrides: OverrideSource;
   readonly requestLimits: Pick<RequestLimitLog, 'find'>;
@@ -88,7 +88,7 @@ export async function explainDescriptor(
   for (const { check, failure, blockedSeconds } of counts.filter((count) => count !== null)) {
     const label = counts.length === 1 ? '' : ` of ${formatLimitName(check.rule as Rule)}`;
     lines.push(`count${label}: ${formatUsage(check, failure)}`);
-    lines.push(...describeBlock(label, check, blockedSeconds));
+    lines.push(...describeLockout(label, check, blockedSeconds));
     lines.push(...describeChange(label, check, found, explanation));
   }
   lines.push(...describeRequestLimits(found, requestLimitCounts, counts));
@@ -190,12 +190,12 @@ function describeRequestLimits(
       `${limit}, replaces the above for requests that supply it`,
       `counter: ${check.key}`,
       `count of the request-supplied limit: ${formatUsage(check, requestLimitCounts[index]?.failure ?? null)}`,
-      ...describeBlock('', check, requestLimitCounts[index]?.blockedSeconds),
+      ...describeLockout('', check, requestLimitCounts[index]?.blockedSeconds),
     ];
   });
 }
 
-function describeBlock(label: string, { rule }: Check, seconds = 0): string[] {
+function describeLockout(label: string, { rule }: Check, seconds = 0): string[] {
   if (seconds === 0) return [];
   const effect = rule?.shadowMode === true ? ', but in shadow mode' : '; weir lockout lift ends it';
   return [`lockout${label}: ends in ${formatRoughDuration(seconds)}${effect}`];
@@ -235,7 +235,7 @@ interface CounterState {
   /** The check holds the counter's reading unless `failure` is set. */
   readonly check: Check;
   readonly failure: string | null;
-  /** The time until the counter's block ends. Absent or 0 if there is none. */
+  /** The time until the counter's lockout ends. Absent or 0 if there is none. */
   readonly blockedSeconds?: number;
 }
 
@@ -255,16 +255,16 @@ const UNKNOWN_COUNT_PREFIX = 'not known, ';
 const LEASED_NOTE = 'leased to the replicas, see /leases';
 
 /** Returns null if the check has no counter. */
-async function readCount(check: Check, sources: BlockSources): Promise<CounterState | null> {
+async function readCount(check: Check, sources: LockoutSources): Promise<CounterState | null> {
   if (check.key === '') return null;
   if (check.limit.isLeased) return { check, failure: LEASED_NOTE };
-  const [countError, block] = await Promise.all([
+  const [countError, lockout] = await Promise.all([
     chargeCheck(check, sources.store),
-    readBlock(check, sources),
+    readLockout(check, sources),
   ]);
-  const error = countError ?? block.error;
+  const error = countError ?? lockout.error;
   if (error !== null) return { check, failure: `${UNKNOWN_COUNT_PREFIX}${error}` };
-  return { check, failure: null, blockedSeconds: Math.ceil(block.remainingMs / 1000) };
+  return { check, failure: null, blockedSeconds: Math.ceil(lockout.remainingMs / 1000) };
 }
 
 function computeRemaining({ after, left, limit }: Check): number {
@@ -287,12 +287,12 @@ function toCountJson(count: CounterState | null, explanation: Explanation): obje
   const overridden = override === null ? {} : { override, changedBy: check.rule?.changedBy };
   if (failure !== null) return { count: null, countFailure: failure, ...overridden };
   const { after, resetSeconds } = check;
-  const blocked = blockedSeconds === 0 ? {} : { remaining: 0, blockedSeconds };
+  const lockoutFields = blockedSeconds === 0 ? {} : { remaining: 0, blockedSeconds };
   return {
     count: after,
     remaining: computeRemaining(check),
     resetSeconds,
-    ...blocked,
+    ...lockoutFields,
     ...overridden,
   };
 }

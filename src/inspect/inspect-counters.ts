@@ -10,8 +10,8 @@ import { createDescriptor, type Descriptor } from '../core/rules/request.ts';
 import { getListedPath, type Rule } from '../core/rules/rule.ts';
 import { formatStartDay, normalizeStartDay } from '../core/rules/start-day.ts';
 import type { Check } from '../core/verdict/check.ts';
-import { isShadowBlock } from '../limiter/blocks/block-marker.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
+import { isShadowLockout } from '../limiter/lockouts/lockout-marker.ts';
 import type { OverrideSource } from '../limiter/override-source.ts';
 import type { RequestLimitLog } from '../limiter/request-limits.ts';
 import { RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
@@ -20,9 +20,9 @@ import type { CounterQuery, CounterReading } from '../replica/replica.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';
 import { chargeCheck, findDescriptorChecks } from './descriptor-checks.ts';
-import { type BlockSources, liftBlock, readBlock } from './read-block.ts';
+import { type LockoutSources, liftLockout, readLockout } from './read-lockout.ts';
 
-export interface CounterSources extends BlockSources {
+export interface CounterSources extends LockoutSources {
   readonly rules: Pick<RuleSource, 'current'>;
   readonly overrides: OverrideSource;
   readonly billing: Pick<UsageRecorder, 'credit'> | null;
@@ -79,20 +79,20 @@ export async function inspectCounters(
   const shouldLift = credit === Infinity || lockouts === 'lift';
   const readings = await Promise.all(
     distinct.map(async (check) => {
-      // The counter is credited first. Otherwise a request could find it exhausted, and start a new block.
+      // The counter is credited first. Otherwise a request could find it exhausted, and start a new lockout.
       const reading = {
         ...(await readAndCreditCounter(check, credit, sources.store)),
         ...(found.isCustomerBlocked && { isCustomerBlocked: true }),
         ...findBillingDay(check, rules, descriptor),
-        ...(lockouts !== undefined && { isShadowMode: isShadowBlock(check, sources) }),
+        ...(lockouts !== undefined && { isShadowMode: isShadowLockout(check, sources) }),
       };
       const billed = await creditBill(reading, check, billingCredit, sources);
-      return addBlock(billed, check, shouldLift, sources);
+      return addLockout(billed, check, shouldLift, sources);
     }),
   );
-  // Limits that share a counter can have separate `block_for` blocks, for example if one is in shadow mode.
+  // Limits that share a counter can have separate lockouts, for example if one is in shadow mode.
   const skipped = selected.filter((check) => !distinct.includes(check));
-  if (shouldLift) await Promise.all(skipped.map((check) => liftBlock(check, sources)));
+  if (shouldLift) await Promise.all(skipped.map((check) => liftLockout(check, sources)));
   // If no counter could be read, the readings already report the outage.
   return readings.every(({ error }) => error !== null)
     ? readings
@@ -113,23 +113,27 @@ async function creditBill(
   return { ...reading, error, isOutcomeUnknown: reading.after < reading.before };
 }
 
-/** Adds the counter's `block_for` block to its reading, and lifts the block if `shouldLift` is set. */
-async function addBlock(
+/** Adds the counter's lockout to its reading, and lifts the lockout if `shouldLift` is set. */
+async function addLockout(
   reading: CounterReading,
   check: Check,
   shouldLift: boolean,
-  sources: BlockSources,
+  sources: LockoutSources,
 ): Promise<CounterReading> {
   if (reading.error !== null) return reading;
-  const { remainingMs: blockedMs, error } = await readBlock(check, sources);
+  const { remainingMs: lockoutRemainingMs, error } = await readLockout(check, sources);
   if (error !== null)
     return { ...reading, error, isOutcomeUnknown: reading.after < reading.before };
-  const liftError = shouldLift ? await liftBlock(check, sources) : null;
-  const block = blockedMs === 0 ? {} : { blockedMs };
+  const liftError = shouldLift ? await liftLockout(check, sources) : null;
+  const lockout = lockoutRemainingMs === 0 ? {} : { lockoutRemainingMs };
   if (liftError === null)
-    return { ...reading, ...block, ...(blockedMs > 0 && { isBlockLifted: shouldLift }) };
+    return {
+      ...reading,
+      ...lockout,
+      ...(lockoutRemainingMs > 0 && { isLockoutLifted: shouldLift }),
+    };
   const message = `cannot lift the lockout: ${liftError}`;
-  return { ...reading, ...block, error: message, isOutcomeUnknown: true };
+  return { ...reading, ...lockout, error: message, isOutcomeUnknown: true };
 }
 
 function checkBillingDayUnambiguous(inferred: readonly DayInUse[]): void {

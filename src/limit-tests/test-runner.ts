@@ -22,11 +22,11 @@ import {
   EMPTY_RECORD,
   formatCustomerRecord,
 } from '../customers/customer-record.ts';
-import { Blocks } from '../limiter/blocks/blocks.ts';
 import { BrokenDomains } from '../limiter/broken-domains.ts';
 import type { DecisionFailure, DecisionListener } from '../limiter/decide.ts';
 import { Decision } from '../limiter/decision.ts';
 import { Limiter, type LimiterOptions } from '../limiter/limiter.ts';
+import { Lockouts } from '../limiter/lockouts/lockouts.ts';
 import { match } from '../limiter/match.ts';
 import type { Observer } from '../limiter/observer.ts';
 import { ActiveOverrides } from '../overrides/active-overrides.ts';
@@ -56,7 +56,7 @@ export function createLimiterOptions(
     overrides,
     brokenDomains: new BrokenDomains('error'),
     observer: NOOP_OBSERVER,
-    blockCode: { Blocks },
+    lockoutCode: { Lockouts },
     overLimitMonitor: null,
     overLimitCache: null,
     monotonicNow: now,

@@ -98,7 +98,7 @@ function matchDomain(
     reportMissingBillingDay(decision.checks, domain, options);
   decision.hasThresholds = domain.hasThresholds;
   decision.keepsUsage = domain.keepsUsage;
-  decision.hasBlocks = domain.hasBlocks;
+  decision.hasLockouts = domain.hasLockouts;
   decision.customerKey = domain.customerKey;
   if (domain.hasReplaces) applyReplaces(decision.checks);
   if (domain.hasConcurrencyLimits) resolveSlotReleases(decision);

@@ -11,7 +11,7 @@ import type { Rule } from '../core/rules/rule.ts';
 import { isUnit, UNIT_NAMES } from '../core/rules/unit.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
-import { getBlockMs } from './blocks/block-marker.ts';
+import { getLockoutMs } from './lockouts/lockout-marker.ts';
 import type { DomainOverride } from './override-source.ts';
 
 /**
@@ -49,11 +49,11 @@ export function applyOverrides(
 
 /**
  * Turns off shadow mode and `quota_mode`. A shadow rule also loses its `block_for`, so that enforcing it does not start
- * to block clients.
+ * to lock clients out.
  */
 function enforce(rule: Rule): Rule {
-  const dropsBlock = rule.shadowMode && rule.options.blockMs !== undefined;
-  const options = dropsBlock ? { ...rule.options, blockMs: 0 } : rule.options;
+  const dropsLockout = rule.shadowMode && rule.options.blockMs !== undefined;
+  const options = dropsLockout ? { ...rule.options, blockMs: 0 } : rule.options;
   return { ...rule, shadowMode: false, quotaMode: false, options };
 }
 
@@ -124,9 +124,13 @@ export class RequestLimitLog {
     const { key } = check;
     const expiresAt = now + Math.max(remainingMs, GRACE_MS / 2);
     written.set(key, { limit, refreshAt: now + REFRESH_MS, expiresAt });
-    // A block can outlast the window, and `weir counter reset` needs the record to lift it.
+    // A lockout can outlast the window, and `weir counter reset` needs the record to lift it.
     this.#options.store
-      .put(rules.identify(descriptor), limit, Math.ceil(remainingMs) + GRACE_MS + getBlockMs(check))
+      .put(
+        rules.identify(descriptor),
+        limit,
+        Math.ceil(remainingMs) + GRACE_MS + getLockoutMs(check),
+      )
       .catch(() => written.delete(key));
   }
 

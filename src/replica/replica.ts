@@ -62,10 +62,10 @@ export interface CounterReading {
   readonly billed?: { readonly before: number; readonly after: number };
   /** The time until some quota is available again. */
   readonly resetMs: DurationMs;
-  /** The remaining time of the counter's `block_for` block, before the credit. Absent if there was no block. */
-  readonly blockedMs?: DurationMs;
-  /** True if resetting the counter lifted its `block_for` block. */
-  readonly isBlockLifted?: boolean;
+  /** The remaining time of the counter's lockout, before the credit. Absent if there was no lockout. */
+  readonly lockoutRemainingMs?: DurationMs;
+  /** True if resetting the counter lifted its lockout. */
+  readonly isLockoutLifted?: boolean;
   /** What to announce to the replicas. Absent if no credit was attempted. */
   readonly creditedCounter?: CreditedCounter;
   /** Why the counter could not be read or credited, or null. */

@@ -1,8 +1,8 @@
 /** Builds the limiter, and the options of the ShouldRateLimit handler, from the settings. */
 import type { HeaderOptions } from '../core/verdict/headers.ts';
-import { getBlockMs } from '../limiter/blocks/block-marker.ts';
 import { OverLimitCache } from '../limiter/cache/over-limit-cache.ts';
 import { Limiter, type LimiterOptions } from '../limiter/limiter.ts';
+import { getLockoutMs } from '../limiter/lockouts/lockout-marker.ts';
 import { NearWarnings } from '../limiter/warnings/near-warnings.ts';
 import type { RateLimitHandlerOptions } from '../rpc/should-rate-limit.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
@@ -61,7 +61,7 @@ type LimiterDependencies = Pick<
   | 'rejectedClients'
   | 'pressure'
   | 'usageRecorder'
-  | 'blockCode'
+  | 'lockoutCode'
 >;
 
 export async function createLimiter(
@@ -76,9 +76,14 @@ export async function createLimiter(
     // enough to need no cache.
     overloadCache: settings.redis === null ? undefined : new OverLimitCache(OVERLOAD_CACHE_BYTES),
     monotonicNow,
-    onBlockStarted: (domain, check, shadow) => {
-      if (check.rule?.tally) check.rule.tally.blocks += 1;
-      events.abuse?.recordBlock(domain, check, { ms: getBlockMs(check), shadow }, monotonicNow());
+    onLockoutStarted: (domain, check, shadow) => {
+      if (check.rule?.tally) check.rule.tally.lockouts += 1;
+      events.abuse?.recordLockout(
+        domain,
+        check,
+        { ms: getLockoutMs(check), shadow },
+        monotonicNow(),
+      );
     },
     ...buildLimiterOptions(settings, { telemetry, logger, events }),
   });

@@ -53,7 +53,7 @@ const SUM_FIELDS = [
   'shadowed',
   'rejections',
   'shadowRejections',
-  'blocks',
+  'lockouts',
   'allowedCharges',
   'refunds',
   'deliberateRejections',

@@ -9,7 +9,7 @@ export const RULE_METRICS = [
     help: 'Requests that each limit rejected, regardless of their cost. outcome: rejected, or shadowed (would be rejected without shadow mode). A request that exceeds several limits counts for each. Costs reported after a request has finished are excluded.',
   }),
   counter('weir_rule_blocks_total', ['domain', 'rule', 'limit'], {
-    help: 'Times that a limit with `block_for` blocked a key, including in shadow mode.',
+    help: 'Times that a limit with `block_for` locked out a key, including in shadow mode.',
   }),
   gauge('weir_rule_limit', ['domain', 'rule', 'limit', 'unit', 'mode'], {
     help: 'Hits that a limit allows per unit of time, after any override of the whole rule. mode: enforced, shadow, quota, or the mode that an override forces (open, closed, local).',

@@ -322,7 +322,7 @@ function createTally(limit: string): RuleTally {
     rejections: 0,
     shadowRejections: 0,
     deliberateRejections: 0,
-    blocks: 0,
+    lockouts: 0,
     peakUtilization: 0,
     previousPeakUtilization: 0,
     lastGeneration: 0,

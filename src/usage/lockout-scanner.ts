@@ -1,7 +1,7 @@
 /** Finds the clients that have a stored lockout, for `weir lockout`. */
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Entry } from '../core/rules/request.ts';
-import { BLOCK_KINDS } from '../limiter/blocks/block-marker.ts';
+import { LOCKOUT_KINDS } from '../limiter/lockouts/lockout-marker.ts';
 import type { CounterSource, ScannedKey } from './counter-source.ts';
 
 export interface LockoutScanPage {
@@ -15,13 +15,13 @@ export interface LockoutScanPage {
 export class LockoutScanner {
   readonly #source: CounterSource;
   readonly #prefixes: readonly string[];
-  /** What remains of CACHE_KEY_PREFIX in the counter's part of a key (`buildBlockKey`). */
+  /** What remains of CACHE_KEY_PREFIX in the counter's part of a key (`buildLockoutKey`). */
   readonly #innerPrefix: string;
 
   /** `sharedKeyPrefix` is `keyPrefix` if the counters are in Redis. */
   constructor(source: CounterSource, keyPrefix: string, sharedKeyPrefix = '') {
     this.#source = source;
-    this.#prefixes = BLOCK_KINDS.map((kind) => `${sharedKeyPrefix}${kind},`);
+    this.#prefixes = LOCKOUT_KINDS.map((kind) => `${sharedKeyPrefix}${kind},`);
     this.#innerPrefix = keyPrefix.slice(sharedKeyPrefix.length);
   }
 
@@ -41,7 +41,7 @@ export class LockoutScanner {
     this.#source.close();
   }
 
-  /** Reverses `buildBlockKey` and the exact key format (key-format.ts). */
+  /** Reverses `buildLockoutKey` and the exact key format (key-format.ts). */
   #decode({ key, isShortened }: ScannedKey, domain: string): Entry[] | 'unreadable' | 'other' {
     const prefix = this.#prefixes.find((candidate) => key.startsWith(candidate));
     if (prefix === undefined) return 'other';

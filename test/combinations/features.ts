@@ -44,7 +44,7 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
     plan.checks.some(({ declared, isNamedCost }) => declared === 'upfront' && isNamedCost),
   refund: ({ call }) => call.descriptors.some(({ isRefund }) => isRefund),
   'over-limit cache': ({ mayUseCache }) => mayUseCache,
-  block: ({ outcome }) => outcome.readings.some(({ block }) => block !== undefined),
+  lockout: ({ outcome }) => outcome.readings.some(({ lockout }) => lockout !== undefined),
   'limit headers': ({ settings }) => settings.LIMIT_RESPONSE_HEADERS_ENABLED !== undefined,
 };
 

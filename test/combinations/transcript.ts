@@ -133,7 +133,7 @@ export function readResponse(response: RateLimitResponse): ResponseFields {
 export function formatCounter(counter: CounterJson): string {
   const { allows, capacity = 0, used = 0, isOver, isTrial, fromRequest, unknown } = counter;
   const notes = [isOver && 'over', isTrial && 'shadow', fromRequest && 'from request', unknown];
-  if (counter.blockedUntil) notes.push(`blocked until ${Date.parse(counter.blockedUntil)}`);
+  if (counter.blockedUntil) notes.push(`locked out until ${Date.parse(counter.blockedUntil)}`);
   return [`counter ${allows}: ${used} of ${capacity}`, ...notes.filter(Boolean)].join(', ');
 }
 

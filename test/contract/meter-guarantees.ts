@@ -7,13 +7,13 @@ import { getUnitMs, Unit } from '../../src/core/rules/unit.ts';
 import { ALGORITHMS, createMeteredWindow, type Meter } from '../../src/core/rules/window.ts';
 import type { DurationMs, WallMs } from '../../src/core/time.ts';
 import type { Check } from '../../src/core/verdict/check.ts';
-import { createBlockCharge, readRemainingMs } from '../../src/limiter/blocks/block-marker.ts';
 import {
   type Charge,
   type ChargeGroup,
   ChargePolicy,
   type CounterStore,
 } from '../../src/limiter/counter-store.ts';
+import { createLockoutCharge, readRemainingMs } from '../../src/limiter/lockouts/lockout-marker.ts';
 import { createDice, type Dice } from '../support/dice.ts';
 import { buildGroup, charge, sendGroups } from './charges.ts';
 import type { GuaranteeRig } from './guarantees.ts';
@@ -251,10 +251,10 @@ export function meterGuarantees(getRig: () => GuaranteeRig, arrivals: number): v
   );
 
   test.each([1000, 365 * 86_400_000])(
-    'a block of %i ms starts once, is never prolonged, and can be lifted',
+    'a lockout of %i ms starts once, is never prolonged, and can be lifted',
     async (lengthMs) => {
       const { store, moveTo } = getRig();
-      /** Returns the count before each charge, and the time that the block lasts after it. */
+      /** Returns the count before each charge, and the time that the lockout lasts after it. */
       const send = async (...markers: Check[]): Promise<number[][]> => {
         await sendGroups(
           store,
@@ -262,8 +262,8 @@ export function meterGuarantees(getRig: () => GuaranteeRig, arrivals: number): v
         );
         return markers.map((marker) => [marker.before, readRemainingMs(marker)]);
       };
-      const start = () => createBlockCharge('block', lengthMs, 1);
-      const read = () => createBlockCharge('block', lengthMs, 0);
+      const start = () => createLockoutCharge('lockout', lengthMs, 1);
+      const read = () => createLockoutCharge('lockout', lengthMs, 0);
       await moveTo(START);
       expect(await send(read())).toEqual([[0, 0]]);
       expect(await send(start(), start())).toEqual([

@@ -16,8 +16,8 @@ import {
 import { fc } from '../support/seeded.ts';
 
 /** By key. */
-const BLOCKS_MS = [0, 0, 1000, 5000];
-const LONGEST = String(BLOCKS_MS.length - 1);
+const LOCKOUTS_MS = [0, 0, 1000, 5000];
+const LONGEST = String(LOCKOUTS_MS.length - 1);
 const now = () => 0;
 
 function createCharge(key: number, hits: number): Charge {
@@ -25,7 +25,7 @@ function createCharge(key: number, hits: number): Charge {
     ...NO_LIMIT,
     capacity: 4 + key,
     window: EPOCH_CALENDAR.getWindow(Unit.HOUR),
-    blockMs: BLOCKS_MS[key] ?? 0,
+    lockoutMs: LOCKOUTS_MS[key] ?? 0,
   };
   return {
     ...createInternalCharge({ key: String(key) }, limit, Math.abs(hits)),

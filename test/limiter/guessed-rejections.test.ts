@@ -1,6 +1,6 @@
 /** The retry delay of a rejection by one of three replicas during an outage. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { createReplica, MINUTE, SharedStore } from './blocks/block-replica.ts';
+import { createReplica, MINUTE, SharedStore } from './lockouts/lockout-replica.ts';
 
 beforeEach(() => {
   vi.useFakeTimers({ now: Date.UTC(2030, 0) });

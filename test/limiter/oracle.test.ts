@@ -38,8 +38,8 @@ function randomLimit(random: Dice, kind: ModelLimit['kind']): ModelLimit & { uni
   const requests = 1 + random(20);
   const [unit, lengthMs] = UNITS[random(2)] as (typeof UNITS)[number];
   const capacity = kind === 'token_bucket' ? 1 + random(20) : requests;
-  const blockMs = kind !== 'concurrent' && random(5) === 0 ? 1000 * (1 + random(150)) : 0;
-  return { kind, requests, capacity, unit, lengthMs, blockMs, isShadow: random(6) === 0 };
+  const lockoutMs = kind !== 'concurrent' && random(5) === 0 ? 1000 * (1 + random(150)) : 0;
+  return { kind, requests, capacity, unit, lengthMs, lockoutMs, isShadow: random(6) === 0 };
 }
 
 function randomRule(random: Dice): ModelRule & { readonly limits: readonly { unit: Unit }[] } {
@@ -52,12 +52,12 @@ function randomRule(random: Dice): ModelRule & { readonly limits: readonly { uni
 /** Converts a model rule to its limits file form. */
 function toDescriptor({ limits, countsRejected }: ModelRule, key: string): TestDescriptor {
   const [limit, ...additionalLimits] = limits.map((model, index): LimitConfig => {
-    const { kind, requests, capacity, lengthMs, isShadow, blockMs } = model;
+    const { kind, requests, capacity, lengthMs, isShadow, lockoutMs } = model;
     return testLimit({
       requestsPerUnit: requests,
       label: `l${index}`,
       ...(isShadow && { isShadow }),
-      ...(blockMs > 0 && { blockMs, displayLines: [] }),
+      ...(lockoutMs > 0 && { blockMs: lockoutMs, displayLines: [] }),
       ...(kind === 'concurrent' && { expiresMs: lengthMs, unit: Unit.UNKNOWN }),
       ...(kind !== 'concurrent' && { unit: (model as typeof model & { unit: Unit }).unit }),
       ...(kind === 'token_bucket' && { burst: capacity }),

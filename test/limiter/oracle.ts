@@ -11,7 +11,7 @@ export interface ModelLimit {
   readonly lengthMs: number;
   readonly isShadow: boolean;
   /** `block_for`, or 0. */
-  readonly blockMs: number;
+  readonly lockoutMs: number;
 }
 
 export interface ModelRule {
@@ -99,7 +99,7 @@ class Bucket {
 interface Operation {
   readonly limit: ModelLimit;
   readonly counter: Window | Bucket;
-  /** A block turns a charge into a `read`. */
+  /** A lockout turns a charge into a `read`. */
   readonly action: 'charge' | 'pay' | 'check' | 'refund' | 'read';
   readonly hits: number;
   /** `charge: all` */
@@ -108,7 +108,7 @@ interface Operation {
   readonly isPaidLater: boolean;
 }
 
-/** During a block, only refunds and named payments change a counter. */
+/** During a lockout, only refunds and named payments change a counter. */
 function withhold(operation: Operation): Operation {
   const { action, hasNamedCost } = operation;
   const isKept = action === 'refund' || action === 'check' || (action === 'pay' && hasNamedCost);
@@ -120,7 +120,7 @@ export class Oracle {
   readonly #counters = new Map<ModelLimit, Map<string, Window | Bucket>>();
   /** Rules that have received a zero-hit check. */
   readonly #markedRules = new Set<ModelRule>();
-  readonly #blockEnds = new Map<Window | Bucket, number>();
+  readonly #lockoutEnds = new Map<Window | Bucket, number>();
 
   constructor(isAllOrNothing: boolean) {
     this.#isAllOrNothing = isAllOrNothing;
@@ -144,7 +144,7 @@ export class Oracle {
       others.length > 0 ||
       planned.some(({ limit }) => limit.kind === 'concurrent');
     const isLockedOut = ({ counter, action }: Operation): boolean =>
-      action !== 'refund' && now < (this.#blockEnds.get(counter) ?? 0);
+      action !== 'refund' && now < (this.#lockoutEnds.get(counter) ?? 0);
     const isRequestLockedOut = planned.some((item) => isLockedOut(item) && !item.limit.isShadow);
     const hadQuota = planned.map(({ counter, limit }) => counter.count(now) < limit.capacity);
     const results = this.#apply(
@@ -160,8 +160,8 @@ export class Oracle {
       const starts = item.isPaidLater
         ? action === 'pay' && item.countsRejected && isUsedUp
         : results[index] === 'over' && !isRequestLockedOut;
-      if (starts && now >= (this.#blockEnds.get(counter) ?? 0))
-        this.#blockEnds.set(counter, now + limit.blockMs);
+      if (starts && now >= (this.#lockoutEnds.get(counter) ?? 0))
+        this.#lockoutEnds.set(counter, now + limit.lockoutMs);
     }
     return verdicts;
   }

@@ -86,7 +86,7 @@ test("names the period by the store's clock if the host's clock is behind", () =
   });
 });
 
-test('records the attempts during a block in the current period, not in the one in which the block ends', () => {
+test('records the attempts during a lockout in the current period, not in the one in which the lockout ends', () => {
   const { world, counts } = setUp();
   for (let request = 0; request < 4; request++) world.ask('locked=a');
   expect(counts).toEqual({

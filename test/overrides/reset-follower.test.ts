@@ -14,7 +14,7 @@ import {
 } from '../../src/overrides/override-set.ts';
 import { createResetFollower } from '../../src/overrides/reset-follower.ts';
 import { monotonicNow } from '../../src/runtime/clocks.ts';
-import { createReplica, describeResult, SharedStore } from '../limiter/blocks/block-replica.ts';
+import { createReplica, describeResult, SharedStore } from '../limiter/lockouts/lockout-replica.ts';
 import { testDescriptor } from '../support/rules.ts';
 
 const DAY_MS = 86_400_000;

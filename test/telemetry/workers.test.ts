@@ -73,7 +73,7 @@ describe('worker counts', () => {
     };
     const [first, second] = (await load('1/hour', '2/hour')) as [RuleTally, RuleTally];
     first.over += 3;
-    first.blocks += 1;
+    first.lockouts += 1;
     first.peakUtilization = 4;
     second.within += 1;
     telemetry.responseSent('over_limit', false);
@@ -92,7 +92,7 @@ describe('worker counts', () => {
     expect(getSupervisorTally('1/hour', 0)).toMatchObject({
       within: 0,
       over: 3,
-      blocks: 1,
+      lockouts: 1,
       shadowed: 0,
       peakUtilization: 4,
     });

@@ -131,7 +131,7 @@ function previewCredit(readings: readonly CounterReading[], hits: number): Count
   return readings.map((reading) => ({
     ...reading,
     after: Math.max(0, reading.before - hits),
-    isBlockLifted: hits === Infinity,
+    isLockoutLifted: hits === Infinity,
   }));
 }
 
@@ -170,7 +170,9 @@ export async function warnAboutTarget(context: AdminContext, target: Target): Pr
 function isUnused(readings: readonly CounterReading[]): boolean {
   return (
     readings.length > 0 &&
-    readings.every(({ before, blockedMs }) => before === 0 && blockedMs === undefined)
+    readings.every(
+      ({ before, lockoutRemainingMs }) => before === 0 && lockoutRemainingMs === undefined,
+    )
   );
 }
 
@@ -192,7 +194,7 @@ async function recordCredit(
     .filter(({ isOutcomeUnknown }) => isOutcomeUnknown)
     .map(formatLimitName);
   const credit = { domain, descriptor: formatDescriptor(entries), hits, by, reason };
-  const unblocked = readings.filter(({ isBlockLifted }) => isBlockLifted).map(formatLimitName);
+  const unblocked = readings.filter(({ isLockoutLifted }) => isLockoutLifted).map(formatLimitName);
   const details = {
     ...credit,
     ...(unblocked.length > 0 && { unblocked: unblocked.join(', ') }),
@@ -230,8 +232,8 @@ function describeCredit(
     rule,
     displayName: rule && (readings[0]?.displayName ?? rule),
     before: list(
-      ({ before, billed, blockedMs }) =>
-        `${before} used${formatBilled(billed?.before)}${blockedMs ? ', blocked' : ''}`,
+      ({ before, billed, lockoutRemainingMs }) =>
+        `${before} used${formatBilled(billed?.before)}${lockoutRemainingMs ? ', blocked' : ''}`,
     ),
     after: list(({ after, billed, isOutcomeUnknown }) =>
       isOutcomeUnknown ? 'unknown' : `${after} used${formatBilled(billed?.after)}`,
@@ -284,8 +286,8 @@ function toCounterMessage(
     resetMs,
     isShadowMode,
     isFromRequest,
-    blockedMs,
-    isBlockLifted,
+    lockoutRemainingMs,
+    isLockoutLifted,
     isCustomerBlocked = false,
     isLeased = false,
     billingDay = '',
@@ -293,7 +295,7 @@ function toCounterMessage(
   }: CounterReading,
   now: WallMs,
 ): Counter {
-  const isBlocked = blockedMs !== undefined && isBlockLifted !== true;
+  const isLockedOut = lockoutRemainingMs !== undefined && isLockoutLifted !== true;
   return create(CounterSchema, {
     target: { domain, rule, entries },
     name,
@@ -308,8 +310,8 @@ function toCounterMessage(
     isBlocked: isCustomerBlocked,
     billingDay,
     fromRequest: isFromRequest,
-    ...(isBlocked && { blockedUntil: timestampFromMs(now + Math.ceil(blockedMs)) }),
-    isOver: isBlocked || isCustomerBlocked || (error === null && after >= capacity),
+    ...(isLockedOut && { blockedUntil: timestampFromMs(now + Math.ceil(lockoutRemainingMs)) }),
+    isOver: isLockedOut || isCustomerBlocked || (error === null && after >= capacity),
     unknown: error ?? '',
     isLeased,
   });
@@ -321,7 +323,7 @@ function describeEffect(reading: CounterReading): string {
     return `${formatLimitName(reading)}: the credit may or may not have been applied (check with weir counter get): ${error}`;
   }
   if (error !== null) return `${formatLimitName(reading)}: not credited: ${error}`;
-  return `${formatLimitName(reading)}: ${after} of ${capacity} used (was ${before})${describeBlock(reading)}`;
+  return `${formatLimitName(reading)}: ${after} of ${capacity} used (was ${before})${describeLockout(reading)}`;
 }
 
 /** Says what a refund of `hits` does to the bill, and how much of it finds nothing to subtract from. */
@@ -341,10 +343,10 @@ function describeRefund(reading: CounterReading, hits: number): string[] {
   return lines.map((line) => `${formatLimitName(reading)}: ${line}`);
 }
 
-function describeBlock({ blockedMs, isBlockLifted }: CounterReading): string {
-  if (blockedMs === undefined) return '';
-  if (isBlockLifted === true) return ', lockout lifted';
-  const duration = formatRoughDuration(Math.ceil(blockedMs / 1000));
+function describeLockout({ lockoutRemainingMs, isLockoutLifted }: CounterReading): string {
+  if (lockoutRemainingMs === undefined) return '';
+  if (isLockoutLifted === true) return ', lockout lifted';
+  const duration = formatRoughDuration(Math.ceil(lockoutRemainingMs / 1000));
   return `, still locked out for ${duration} (weir counter reset lifts the lockout)`;
 }
 

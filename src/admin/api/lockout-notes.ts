@@ -25,13 +25,13 @@ export async function describeLockouts(
   domain: string,
   entries: readonly Entry[],
 ): Promise<string[]> {
-  if (findDomain(context.ruleSource, domain)?.hasBlocks !== true) return [];
+  if (findDomain(context.ruleSource, domain)?.hasLockouts !== true) return [];
   const query = { domain, entries, limit: '', credit: 0, lockouts: 'read' } as const;
   const lookup = context.replica.counters(query).catch(() => []);
   return ((await awaitWithin(lookup, LOOKUP_MS_MAX)) ?? []).flatMap(
-    ({ displayName, blockedMs, isShadowMode }) => {
-      if (blockedMs === undefined || isShadowMode) return [];
-      const duration = formatRoughDuration(Math.ceil(blockedMs / 1000));
+    ({ displayName, lockoutRemainingMs, isShadowMode }) => {
+      if (lockoutRemainingMs === undefined || isShadowMode) return [];
+      const duration = formatRoughDuration(Math.ceil(lockoutRemainingMs / 1000));
       return `${formatDescriptor(entries)} is still locked out by the limit ${displayName} for ${duration}: weir lockout lift or weir counter reset ends the lockout`;
     },
   );
@@ -44,7 +44,7 @@ export async function describeCustomerLockouts(
   { requestedEntries, rules }: CustomerTarget,
 ): Promise<string[]> {
   const notes = await describeLockouts(context, domain, requestedEntries);
-  if (rules.some(({ longerDescriptor, limit }) => longerDescriptor && limit.blockMs > 0))
+  if (rules.some(({ longerDescriptor, limit }) => longerDescriptor && limit.lockoutMs > 0))
     notes.push('lockouts of longer descriptors are not affected: weir lockout list shows them');
   return notes;
 }

@@ -98,10 +98,10 @@ function isAtLimit({ used, capacity }: Pick<Lockout, 'used' | 'capacity'>): bool
 function warnAboutKeptCounts({ lockouts, readings }: Found): string[] {
   if (lockouts.some(isAtLimit)) return [];
   return readings.flatMap(
-    ({ displayName: name, after: used, capacity, blockedMs, isShadowMode }) => {
+    ({ displayName: name, after: used, capacity, lockoutRemainingMs, isShadowMode }) => {
       if (isShadowMode || used === 0 || capacity === 0) return [];
       const advice = 'To reset it, run weir counter reset';
-      if (blockedMs !== undefined)
+      if (lockoutRemainingMs !== undefined)
         return `the counter of ${name} is kept, because it is below its limit. A cost above ${capacity - used} starts a new lockout. ${advice}`;
       if (!isAtLimit({ used, capacity })) return [];
       return `the counter of ${name} is kept, because it has no lockout, but ${used} of ${capacity} are used. ${advice}`;
@@ -126,7 +126,7 @@ async function findLockouts(context: AdminContext, target: Target, pageToken: st
       query: { ...query, limit: path },
       readings: readings.filter(({ rule }) => rule === path),
       lockouts: readings
-        .filter(({ rule, blockedMs }) => rule === path && blockedMs !== undefined)
+        .filter(({ rule, lockoutRemainingMs }) => rule === path && lockoutRemainingMs !== undefined)
         .map((reading) => toLockoutMessage(context, entries, reading)),
     }));
   };
@@ -160,13 +160,13 @@ function toLockoutMessage(
   {
     rule,
     displayName,
-    blockedMs = 0,
+    lockoutRemainingMs = 0,
     after: used,
     capacity,
     isShadowMode: isShadow,
   }: CounterReading,
 ): Lockout {
-  const until = timestampFromMs(wallNow() + Math.ceil(blockedMs));
+  const until = timestampFromMs(wallNow() + Math.ceil(lockoutRemainingMs));
   return create(LockoutSchema, {
     descriptor: formatDescriptor(entries),
     rule,

@@ -82,5 +82,7 @@ export async function hasTraffic(
 ): Promise<boolean> {
   const lookup = replica.counters({ domain, entries, limit: '', credit: 0 }).catch(() => []);
   const readings = (await awaitWithin(lookup, LOOKUP_MS_MAX)) ?? [];
-  return readings.some(({ after, blockedMs }) => after > 0 || blockedMs !== undefined);
+  return readings.some(
+    ({ after, lockoutRemainingMs }) => after > 0 || lockoutRemainingMs !== undefined,
+  );
 }

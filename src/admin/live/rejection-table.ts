@@ -307,11 +307,11 @@ function readChecksum(text: Uint16Array, at: number): number {
   return (text[at] as number) * 0x1_0000 + (text[at + 1] as number);
 }
 
-function findCause({ rule, degraded, isBlocked }: Check, isForcedLocal: boolean): number {
+function findCause({ rule, degraded, isLockedOut }: Check, isForcedLocal: boolean): number {
   if (rule === null) return CAUSE.failure_mode;
   if (degraded === 'override' && !isForcedLocal) return CAUSE.closed;
   if (rule.whenUnblocked !== undefined) return CAUSE.block;
-  if (isBlocked) return CAUSE.lockout;
+  if (isLockedOut) return CAUSE.lockout;
   if (degraded !== null) return CAUSE.failure_mode;
   if (rule.changedBy === 'override') return CAUSE.override;
   if (rule.changedBy === 'customer') return CAUSE.customer_limit;

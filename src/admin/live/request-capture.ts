@@ -128,7 +128,7 @@ function describe(decision: Decision, index: number, hash: number): CapturedDesc
         resetMs: check.resetMs,
         ...(check.degraded === null &&
           !check.hasNoReading && { used: check.isKnownOver ? check.limit.capacity : check.before }),
-        ...(check.isBlocked && { isLockedOut: true }),
+        ...(check.isLockedOut && { isLockedOut: true }),
       })),
   };
 }

@@ -247,7 +247,7 @@ export class LimitMonitor {
       isReduced || this.#findLoweringOverride(limit) === null
         ? buildRaiseCommand(domain, rule, isReduced ? change : null)
         : buildScaleCommand(domain, rule, 1);
-    return rule.limit.blockMs > 0 ? [raise, buildLiftCommand(domain, rule)] : [raise];
+    return rule.limit.lockoutMs > 0 ? [raise, buildLiftCommand(domain, rule)] : [raise];
   }
 
   #findLoweringOverride({ domain, rule }: ActiveLimit): Rule | null {

@@ -28,7 +28,7 @@ export class SecondCallWatch {
 
   /** Returns a problem without a domain, whose text lacks its subject. */
   update(rule: Rule, tally: RuleTally, now: MonotonicMs): ServiceProblem | null {
-    const { window, capacity, blockMs } = rule.limit;
+    const { window, capacity, lockoutMs } = rule.limit;
     const isConcurrent = isConcurrencyWindow(window);
     const peak = Math.max(tally.peakUtilization, tally.previousPeakUtilization) * capacity;
     const secondCalls = isConcurrent ? tally.refunds : tally.within + tally.over + tally.shadowed;
@@ -50,7 +50,7 @@ export class SecondCallWatch {
       const note = 'has had slots but no release yet';
       return secondCalls === 0 ? { kind: 'second_call_awaited', text: note } : null;
     }
-    if (blockMs > 0 || capacity <= RARE_EVENTS_CAPACITY_MAX) return null;
+    if (lockoutMs > 0 || capacity <= RARE_EVENTS_CAPACITY_MAX) return null;
     if (run < Math.max(CHECKS_MIN, RUN_FACTOR * this.#longestRun)) return null;
     return waitedMs > COST_WAIT_MS
       ? {

@@ -56,7 +56,7 @@ export async function predictEdit(
   if (domains.length === 0 || edit.durationMs === 0) return null;
   const isShort = changed.all.every(({ old, next }) =>
     [...old, ...next].every(
-      ({ limit }) => Math.max(computeMemoryMs(limit), limit.blockMs) <= SHORT_OBSERVATION_MS,
+      ({ limit }) => Math.max(computeMemoryMs(limit), limit.lockoutMs) <= SHORT_OBSERVATION_MS,
     ),
   );
   const durationMs = edit.durationMs ?? (isShort ? SHORT_OBSERVATION_MS : LONG_OBSERVATION_MS);

@@ -6,7 +6,7 @@ import { asString, type DescriptorProblems } from './matchers.ts';
 
 const KEY = 'block_for';
 const DURATION_SYNTAX = /^(?:\d{1,9} ?[smhd] ?){1,4}$/;
-const BLOCK_MS_MAX = 365 * 86_400_000;
+const LOCKOUT_MS_MAX = 365 * 86_400_000;
 
 export function readBlockFor(tree: TreeMap, problems: DescriptorProblems): LimitOptions {
   if (tree[KEY] === undefined) return {};
@@ -14,7 +14,7 @@ export function readBlockFor(tree: TreeMap, problems: DescriptorProblems): Limit
   const blockMs = parseDuration(text, DURATION_SYNTAX);
   if (blockMs === null) {
     problems.error([KEY], `invalid duration '${text}': use a value such as 30s, 15m, 1h30m or 1d`);
-  } else if (blockMs === 0 || blockMs > BLOCK_MS_MAX) {
+  } else if (blockMs === 0 || blockMs > LOCKOUT_MS_MAX) {
     problems.error([KEY], `${KEY} must be between 1s and 365d, not ${text}`);
   } else return { blockMs };
   return {};

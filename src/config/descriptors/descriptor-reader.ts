@@ -352,7 +352,7 @@ export class DescriptorReader {
     const algorithm = readAlgorithm(tree);
     this.#checkWindow(tree, limit, unitMultiplier);
     if (isLeased) this.#checkLeased(unit, perValueDescriptorName);
-    const block = readBlockFor(tree, this.#reporter);
+    const lockout = readBlockFor(tree, this.#reporter);
     const displayLines = [
       ...formatShownFields(tree, 'rate_limits'),
       ...formatShownFields(item, 'descriptor'),
@@ -367,7 +367,7 @@ export class DescriptorReader {
       ...(unitMultiplier > 1 && { unitMultiplier }),
       ...(algorithm !== undefined && { algorithm }),
       ...readPassthroughKeys(tree),
-      ...block,
+      ...lockout,
       ...readStartsOn(tree),
       ...readPlans(tree, this.#reporter),
       ...(displayLines.length > 0 && { displayLines }),

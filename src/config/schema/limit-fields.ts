@@ -120,7 +120,7 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isShownInExplain: true,
     docs: {
       rate_limit:
-        'How long to block a client after this limit rejects its request, such as 15m (1s to 365d). The block rejects all requests for the same counter. Blocked requests are not counted and do not prolong the block.',
+        'How long to lock a client out after this limit rejects its request, such as 15m (1s to 365d). The lockout rejects all requests for the same counter. These requests are not counted and do not prolong the lockout.',
     },
   },
   {

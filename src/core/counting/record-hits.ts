@@ -47,7 +47,7 @@ export function recordRejected(stats: RuleStats, rule: Rule, hits: number, after
 }
 
 /** Records hits that `block_for` rejected. `count` is the counter's reading, which may be within the limit. */
-export function recordBlocked(stats: RuleStats, rule: Rule, hits: number, count: number): void {
+export function recordLockedOut(stats: RuleStats, rule: Rule, hits: number, count: number): void {
   recordUtilization(rule, count);
   recordOverLimit(stats, rule, hits);
 }

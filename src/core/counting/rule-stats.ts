@@ -41,8 +41,8 @@ export class RuleTally {
   shadowRejections = 0;
   /** The part of `rejections` that says nothing about the limit: see `isDeliberate` in limiter/rejections.ts. */
   deliberateRejections = 0;
-  /** Blocks that `block_for` started, including those in shadow mode. */
-  blocks = 0;
+  /** Lockouts that `block_for` started, including those in shadow mode. */
+  lockouts = 0;
   /** Peak utilization (count ÷ limit) of any counter in this minute and the previous one. */
   peakUtilization = 0;
   previousPeakUtilization = 0;

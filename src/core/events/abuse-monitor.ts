@@ -141,13 +141,13 @@ export class AbuseMonitor {
   }
 
   /**
-   * Reports the start of a `block_for` block. An attack from many addresses starts many blocks, so `perSecondMax`
+   * Reports the start of a lockout. An attack from many addresses starts many lockouts, so `perSecondMax`
    * applies.
    */
-  recordBlock(
+  recordLockout(
     domain: string,
     { key, limit, rule }: Omit<OverLimit, 'hits' | 'requests'>,
-    block: { readonly ms: DurationMs; readonly shadow: boolean },
+    lockout: { readonly ms: DurationMs; readonly shadow: boolean },
     now: MonotonicMs,
   ): void {
     if (!this.#tryReserveEvent(now)) return;
@@ -162,7 +162,7 @@ export class AbuseMonitor {
       details: {
         ...counter,
         limit: limit.capacity,
-        ...block,
+        ...lockout,
         leftOut: this.#droppedSinceLastEvent,
       },
     });

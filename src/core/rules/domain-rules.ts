@@ -43,7 +43,7 @@ interface CompiledTree extends DomainSettings {
   readonly hasReplaces: boolean;
   readonly countsRejected: boolean;
   readonly hasThresholds: boolean;
-  readonly hasBlocks: boolean;
+  readonly hasLockouts: boolean;
 }
 
 export class DomainRules {
@@ -66,7 +66,7 @@ export class DomainRules {
   /** At least one limit has `warn_near` or `suggest`. */
   readonly hasThresholds: boolean;
   /** At least one limit has `block_for`. */
-  readonly hasBlocks: boolean;
+  readonly hasLockouts: boolean;
   /** At least one limit has `keep_periods`. */
   readonly keepsUsage: boolean;
   /** The domain or one of its limits has `costs: reported`. */
@@ -93,7 +93,7 @@ export class DomainRules {
     this.hasReplaces = tree.hasReplaces;
     this.countsRejected = tree.countsRejected;
     this.hasThresholds = tree.hasThresholds;
-    this.hasBlocks = tree.hasBlocks;
+    this.hasLockouts = tree.hasLockouts;
     this.keepsUsage = tree.rules.some((rule) => rule.options.keptPeriods !== undefined);
     this.hasReportedCosts = [tree, ...tree.rules].some(({ costs }) => costs === 'reported');
     this.requiredKeys = tree.requiredKeys.length === 0 ? null : tree.requiredKeys;
@@ -413,7 +413,7 @@ export class DomainCompiler {
       hasReplaces: this.#hasReplaces,
       countsRejected: this.#countsRejected,
       hasThresholds: this.#rules.some(({ thresholds }) => thresholds !== null),
-      hasBlocks: this.#rules.some(({ options }) => options.blockMs !== undefined),
+      hasLockouts: this.#rules.some(({ options }) => options.blockMs !== undefined),
     };
     return new DomainRules(this.#domain, tree, this.#options);
   }

@@ -38,7 +38,7 @@ export interface Limit {
   /** `quota: leased`: replicas count against leased shares instead of the store. */
   readonly isLeased: boolean;
   /** `block_for`, or 0. Hits that the client has not used could lock it out, so stores must not charge them early. */
-  readonly blockMs: DurationMs;
+  readonly lockoutMs: DurationMs;
 }
 
 /** Returns why the limit cannot allow `requests`, or null if it can. */
@@ -55,5 +55,5 @@ export const NO_LIMIT: Limit = Object.freeze({
   failureMode: 'error',
   isCritical: false,
   isLeased: false,
-  blockMs: 0,
+  lockoutMs: 0,
 });

@@ -37,7 +37,7 @@ export interface LimitOptions {
   /** `warn_near` */
   readonly warnsNear?: true;
   readonly suggests?: true;
-  /** `block_for`. Absent or 0 if the limit has none. */
+  /** `block_for`. Absent or 0 if the limit has none. Redis stores this name (limits-version.ts). */
   readonly blockMs?: number;
   /** `keep_periods`: how many past windows of usage are kept. At least 1. */
   readonly keptPeriods?: number;

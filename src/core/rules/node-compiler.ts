@@ -184,7 +184,7 @@ export function compileLimit(
     failureMode: descriptor.failureMode ?? options.failureMode,
     isCritical: descriptor.isCritical ?? false,
     isLeased: limit.isLeased ?? false,
-    blockMs: limit.blockMs ?? 0,
+    lockoutMs: limit.blockMs ?? 0,
   });
 }
 

@@ -95,7 +95,7 @@ export function createRequestRule(input: RequestRuleInput, settings: RequestRule
       failureMode: counterpart?.limit.failureMode ?? settings.failureMode,
       isCritical: counterpart?.limit.isCritical ?? false,
       isLeased: false,
-      blockMs: counterpart?.limit.blockMs ?? 0,
+      lockoutMs: counterpart?.limit.lockoutMs ?? 0,
     }),
     name: '',
     unlimited: false,

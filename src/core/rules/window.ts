@@ -161,14 +161,14 @@ export function createConcurrencyWindow(expiresMs: DurationMs, capacity: number)
   });
 }
 
-const BLOCK_METER: Meter = { algorithm: 'token_bucket', requests: 1, capacity: 1 };
+const LOCKOUT_METER: Meter = { algorithm: 'token_bucket', requests: 1, capacity: 1 };
 
 /**
- * The window of the counter that stores a `block_for` block (block-marker.ts). Its ID does not depend on `lengthMs`, so
- * active blocks survive a change of `block_for`.
+ * The window of the counter that stores a lockout (lockout-marker.ts). Its ID does not depend on `lengthMs`, so
+ * active lockouts survive a change of `block_for`.
  */
-export function createBlockWindow(lengthMs: DurationMs): LimitWindow {
-  return new LimitWindow(Unit.UNKNOWN, 1, alignEvenly(lengthMs, 'block'), BLOCK_METER);
+export function createLockoutWindow(lengthMs: DurationMs): LimitWindow {
+  return new LimitWindow(Unit.UNKNOWN, 1, alignEvenly(lengthMs, 'block'), LOCKOUT_METER);
 }
 
 export function isConcurrencyWindow({ meter }: Pick<LimitWindow, 'meter'>): boolean {

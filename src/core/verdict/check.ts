@@ -43,7 +43,7 @@ export class Check {
   /** The counter is cached as over its limit, so nothing is charged. */
   isKnownOver = false;
   /** `block_for` rejects the check, whatever its reading. `resetMs` is then the time until the client may retry. */
-  isBlocked = false;
+  isLockedOut = false;
   /** Why the reading did not come from the store, or null if it did. */
   degraded: DegradedReason | null = null;
   isGuess = false;

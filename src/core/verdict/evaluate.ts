@@ -3,10 +3,10 @@
  * statistics. This runs for every request, so results are written into the `Check`.
  */
 import {
-  recordBlocked,
   recordCachedOverLimit,
   recordCharge,
   recordDegraded,
+  recordLockedOut,
   recordRejected,
 } from '../counting/record-hits.ts';
 import type { RuleStats } from '../counting/rule-stats.ts';
@@ -41,7 +41,7 @@ function evaluate(check: Check, isRequestRejected: boolean): void {
     check.remaining = REMAINING_UNLIMITED;
     return;
   }
-  if (check.hasNoReading && !check.isBlocked) return;
+  if (check.hasNoReading && !check.isLockedOut) return;
   const stats = check.stats as RuleStats;
   if (check.isKnownOver && rule.whenUnblocked !== undefined) {
     recordRejected(stats, rule, check.hits, 0);
@@ -50,8 +50,8 @@ function evaluate(check: Check, isRequestRejected: boolean): void {
   } else if (isRequestRejected) {
     if (exceedsLimit(check) && (check.isBinding || !rule.shadowMode))
       recordRejected(stats, rule, check.hits, check.after);
-  } else if (check.isBlocked) {
-    recordBlocked(stats, rule, check.hits, check.after);
+  } else if (check.isLockedOut) {
+    recordLockedOut(stats, rule, check.hits, check.after);
   } else if (check.degraded !== null) {
     recordDegraded(stats, rule, check);
   } else if (!check.isRefund) {
@@ -66,13 +66,13 @@ function evaluate(check: Check, isRequestRejected: boolean): void {
 
 function rejectsRequest(check: Check): boolean {
   const { rule } = check;
-  if (rule === null || rule.unlimited || (check.hasNoReading && !check.isBlocked)) return false;
+  if (rule === null || rule.unlimited || (check.hasNoReading && !check.isLockedOut)) return false;
   return check.isBinding && exceedsLimit(check);
 }
 
 /** Whether the counter is over its limit, according to the store, the over-limit cache or `block_for`. */
 export function exceedsLimit(check: Check): boolean {
-  return check.isKnownOver || check.isBlocked || isOver(check);
+  return check.isKnownOver || check.isLockedOut || isOver(check);
 }
 
 type EvaluatedCheck = Pick<Check, 'rule' | 'code'>;

@@ -128,7 +128,7 @@ function computeLimitDelayMs(check: Check, cost: number): DurationMs {
   // No delay can be computed from a failure mode's reading or a leased share, because neither is the global count. A
   // concurrency slot can be released at any moment.
   const isEstimate = check.degraded !== null || limit.isLeased || isConcurrencyWindow(limit.window);
-  if (rule === null || isEstimate || check.isBlocked) return isOver ? resetMs : 0;
+  if (rule === null || isEstimate || check.isLockedOut) return isOver ? resetMs : 0;
   if (rule.unlimited || rule.shadowMode || check.isRefund || check.hasNoReading) return 0;
   return !isOver && check.remaining >= cost ? 0 : computeRefillMs(check, cost);
 }

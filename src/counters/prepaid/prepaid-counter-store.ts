@@ -219,9 +219,9 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
 function findPrepayableCharge({ charges, requestId, isForcedLocal }: ChargeGroup): Charge | null {
   if (charges.length !== 1 || requestId !== '' || isForcedLocal === true) return null;
   const charge = charges[0] as Charge;
-  const { window, blockMs } = charge.limit;
+  const { window, lockoutMs } = charge.limit;
   // Prepaid hits would make another replica lock out a client that is still within its limit.
-  const isPrepayable = !charge.isRefund && charge.hits > 0 && !window.isMetered && blockMs === 0;
+  const isPrepayable = !charge.isRefund && charge.hits > 0 && !window.isMetered && lockoutMs === 0;
   return isPrepayable ? charge : null;
 }
 

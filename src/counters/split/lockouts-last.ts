@@ -81,12 +81,12 @@ export class LockoutsLastStore extends CounterStoreDecorator {
 
 /** Whether hits that are later rolled back could start a lockout. */
 export function risksLockout(group: ChargeGroup): boolean {
-  return isDependent(group) && group.charges.some(({ limit, hits }) => limit.blockMs * hits > 0);
+  return isDependent(group) && group.charges.some(({ limit, hits }) => limit.lockoutMs * hits > 0);
 }
 
 /** All charges of one counter must share a stage, because they add up. */
 function findLockoutMs({ charges }: ChargeGroup, { key }: Charge): number {
-  return Math.max(...charges.map((other) => (other.key === key ? other.limit.blockMs : 0)));
+  return Math.max(...charges.map((other) => (other.key === key ? other.limit.lockoutMs : 0)));
 }
 
 /**

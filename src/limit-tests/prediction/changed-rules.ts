@@ -106,7 +106,7 @@ function isLooser(after: Rule, before: Rule): boolean {
   return (
     !before.shadowMode &&
     computeShortfall(measureLimit(before), measureLimit(after)) === 1 &&
-    after.limit.blockMs <= before.limit.blockMs &&
+    after.limit.lockoutMs <= before.limit.lockoutMs &&
     describeCounting(after) === describeCounting(before)
   );
 }

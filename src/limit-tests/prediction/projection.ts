@@ -75,7 +75,7 @@ export function projectRate(
   const { limit, stored, isShared, firstMs, lastMs, hits } = activity;
   if (hits <= 0) return 0;
   const rate = hits / durationMs;
-  const horizonMs = Math.max(computeMemoryMs(limit), limit.blockMs);
+  const horizonMs = Math.max(computeMemoryMs(limit), limit.lockoutMs);
   const isSpanning = lastMs - firstMs >= SPAN_SHARE_MIN * durationMs;
   const historyMs = computeHistoryMs(activity, durationMs);
   const used = historyMs > 0 ? (stored?.used ?? 0) : 0;

@@ -181,7 +181,7 @@ export class Replay {
     const hits = laterHits * (this.#input.counters.get(check.key)?.scale ?? 1);
     if (hits !== 0)
       this.#charge(check, { hits: Math.abs(hits), isRefund: hits < 0, isPayment: hits > 0 });
-    if (check.isBlocked) counter.hitsAtLockout ??= counter.allowedHits;
+    if (check.isLockedOut) counter.hitsAtLockout ??= counter.allowedHits;
     if (check.code === Code.OK && !check.isShadowOver)
       counter.allowedHits += check.appliedHits + hits;
   }
@@ -211,7 +211,7 @@ export class Replay {
     if (counter === undefined || state === undefined) return 0;
     const { limit, hits, stored } = counter.activity;
     // A running lockout survives a reload.
-    if (stored?.isLockedOut && limit.blockMs > 0 && stored.resetMs > traffic.durationMs) return 1;
+    if (stored?.isLockedOut && limit.lockoutMs > 0 && stored.resetMs > traffic.durationMs) return 1;
     const allowedRate = (counter.factor * state.allowedHits) / traffic.durationMs;
     const isCertain =
       state.hitsAtLockout !== null || isClearlyOver(counter.activity, traffic.durationMs);
@@ -219,9 +219,10 @@ export class Replay {
     let sustainedRate = computeSustainedRate(limit);
     const isLockedOut = state.hitsAtLockout !== null || allowedRate > sustainedRate;
     // A short lockout repeats often enough in the replay itself.
-    if (isLockedOut && limit.blockMs > traffic.durationMs / 4) {
+    if (isLockedOut && limit.lockoutMs > traffic.durationMs / 4) {
       const hitsPerCycle = Math.max(limit.capacity, state.hitsAtLockout ?? 0);
-      const cycleMs = (hitsPerCycle * traffic.durationMs) / (counter.factor * hits) + limit.blockMs;
+      const cycleMs =
+        (hitsPerCycle * traffic.durationMs) / (counter.factor * hits) + limit.lockoutMs;
       sustainedRate = Math.min(sustainedRate, hitsPerCycle / cycleMs);
     }
     return Math.max(0, 1 - sustainedRate / allowedRate);

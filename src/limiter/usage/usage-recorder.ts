@@ -285,8 +285,8 @@ export class UsageRecorder {
     const { scope, limit, rule } = check;
     const { window } = limit;
     // `resetMs` must be the end of the window as the store reported it. A result from the over-limit cache has no such
-    // reading, and a blocked or forced check has the end of the block or override.
-    const hasReading = !check.isBlocked && !check.isKnownOver && check.degraded !== 'override';
+    // reading, and a locked-out or forced check has the end of the lockout or override.
+    const hasReading = !check.isLockedOut && !check.isKnownOver && check.degraded !== 'override';
     const resetMs = hasReading ? check.resetMs : 0;
     // The store's clock selected the window, and this process's clock may differ. So look up the window's midpoint.
     const start = window.findStart(wallNow() + (resetMs > 0 ? resetMs - window.lengthMs / 2 : 0));

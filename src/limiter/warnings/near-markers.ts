@@ -42,8 +42,8 @@ export class NearMarkers {
     const { window } = counter.limit;
     // The key contains the start of the counter's window, so a claim that arrives late cannot take the next window's
     // marker. `now + resetMs` is the window's end, but clock skew could put it in the next window, so the start is
-    // looked up from the middle. A blocked check uses `now`, because its `resetMs` is the end of the block.
-    const middle = counter.isBlocked ? now : now + counter.resetMs - window.lengthMs / 2;
+    // looked up from the middle. A locked-out check uses `now`, because its `resetMs` is the end of the lockout.
+    const middle = counter.isLockedOut ? now : now + counter.resetMs - window.lengthMs / 2;
     const start = window.isMetered ? 0 : window.findStart(middle);
     const name = counter.key.slice(this.#keyPrefix.length);
     // Each size of a customer's limit has its own markers, so the warning comes again after an upgrade or a top-up.

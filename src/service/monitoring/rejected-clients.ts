@@ -97,7 +97,7 @@ export class RejectedClients implements RejectedClientLog {
     if (largest === null || rule.limit.capacity > largest.limit.capacity)
       limit.current.largest = rule;
     limit.current.rejected.add(hash, requests);
-    if (check.isBlocked && !isShadow) limit.current.lockedOut.add(hash, requests);
+    if (check.isLockedOut && !isShadow) limit.current.lockedOut.add(hash, requests);
   }
 
   /** Returns the enforced limits with recent rejections. */

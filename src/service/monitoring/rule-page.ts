@@ -20,8 +20,19 @@ import { formatFamilyHeader, formatSample, withLabels } from '../../telemetry/pa
 import { RULE_METRICS } from '../../telemetry/rule-metrics.ts';
 import { escapeLabelValue } from '../../telemetry/stat-name.ts';
 
-const [HITS, REJECTIONS, BLOCKS, LIMIT, PEAK_UTILIZATION, , , OMITTED, INFO, ALLOWED, DELIBERATE] =
-  RULE_METRICS;
+const [
+  HITS,
+  REJECTIONS,
+  LOCKOUTS,
+  LIMIT,
+  PEAK_UTILIZATION,
+  ,
+  ,
+  OMITTED,
+  INFO,
+  ALLOWED,
+  DELIBERATE,
+] = RULE_METRICS;
 
 type RuleMetric = (typeof RULE_METRICS)[number];
 
@@ -72,7 +83,8 @@ export async function* renderRuleMetrics(
   if (deliberate.length > 0)
     yield* renderTotals(DELIBERATE, deliberate, (tally) => tally.deliberateRejections);
   const withLockouts = selected.filter(({ rule }) => rule.options.blockMs !== undefined);
-  if (withLockouts.length > 0) yield* renderTotals(BLOCKS, withLockouts, (tally) => tally.blocks);
+  if (withLockouts.length > 0)
+    yield* renderTotals(LOCKOUTS, withLockouts, (tally) => tally.lockouts);
   yield* renderFamily(LIMIT, selected, ({ domain, rule, labels }) => {
     const { requestsPerUnit } = options.overrides?.applyRuleOverride(domain, rule) ?? rule;
     const { window } = rule.limit;

@@ -21,25 +21,25 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'hits that await a rollback start a lockout',
     file: 'src/counters/split/lockouts-last.ts',
-    right: 'limit.blockMs * hits > 0',
+    right: 'limit.lockoutMs * hits > 0',
     wrong: 'false',
     setup: 'cluster',
     finding: INNOCENT,
   },
   {
     name: 'a reset leaves a lockout that the current limit ignores',
-    file: 'src/inspect/read-block.ts',
-    right: 'BLOCK_KINDS.map(lift)',
-    wrong: 'getBlockMs(check) > 0 ? [lift(undefined)] : []',
+    file: 'src/inspect/read-lockout.ts',
+    right: 'LOCKOUT_KINDS.map(lift)',
+    wrong: 'getLockoutMs(check) > 0 ? [lift(undefined)] : []',
     setup: 'single',
     finding: INNOCENT,
   },
   {
     name: 'a lockout that rests on an outdated count is stored after the outage',
-    file: 'src/limiter/blocks/blocks.ts',
-    right: "block.source = marker === null ? 'local' : 'store';",
-    wrong: `block.source = marker === null ? 'local' : 'store';
-      const storeLater = () => this.#chargeMarkers({ request, deadlineMs: 0 }, [block], 1, ([stored]) => {
+    file: 'src/limiter/lockouts/lockouts.ts',
+    right: "lockout.source = marker === null ? 'local' : 'store';",
+    wrong: `lockout.source = marker === null ? 'local' : 'store';
+      const storeLater = () => this.#chargeMarkers({ request, deadlineMs: 0 }, [lockout], 1, ([stored]) => {
         if (stored === null) setTimeout(storeLater, 50).unref();
       });
       if (marker === null && known === null) storeLater();`,

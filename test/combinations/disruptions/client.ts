@@ -80,10 +80,10 @@ export class Client {
     for (const limit of this.rule.limits) {
       const bounds = this.#getBounds(limit, startedAt);
       // Rejected hits can be on a counter until they are rolled back, but never on one that can start a lockout.
-      const hits = this.#options.isAllOrNothing && limit.blockMs > 0 ? allowed : sent;
+      const hits = this.#options.isAllOrNothing && limit.lockoutMs > 0 ? allowed : sent;
       bounds.max += hits;
       if (allowed < sent && bounds.max >= limit.capacity && !limit.isShadow)
-        this.#lockoutUntil = Math.max(this.#lockoutUntil, endedAt + limit.blockMs);
+        this.#lockoutUntil = Math.max(this.#lockoutUntil, endedAt + limit.lockoutMs);
       if (outage === null && !limit.isShadow) bounds.min += allowed;
       bounds.advance(limit, endedAt).max = Math.max(bounds.max, hits);
     }
@@ -120,7 +120,7 @@ export class Client {
   #checkHealthy({ sent, allowed, startedAt, endedAt }: Burst): void {
     const enforced = this.rule.limits.filter(({ isShadow }) => !isShadow);
     const isLockedOut =
-      enforced.some(({ blockMs }) => blockMs > 0) && this.mayBeLockedOut(startedAt);
+      enforced.some(({ lockoutMs }) => lockoutMs > 0) && this.mayBeLockedOut(startedAt);
     const fits = (limit: Limit): boolean =>
       this.#isExact(limit) && this.#getBounds(limit, startedAt).max + sent <= limit.capacity;
     if (allowed < sent && !isLockedOut && enforced.every(fits))
@@ -143,9 +143,9 @@ export class Client {
   }
 
   /** Leases and prepaid hits hold quota that no client has used. A counter with `block_for` is never prepaid. */
-  #isExact({ isLeased, blockMs }: Limit): boolean {
+  #isExact({ isLeased, lockoutMs }: Limit): boolean {
     const isAlone = this.rule.limits.length === 1;
-    return !isLeased && !(this.#options.isPrepaid && isAlone && blockMs === 0);
+    return !isLeased && !(this.#options.isPrepaid && isAlone && lockoutMs === 0);
   }
 
   #getBounds(limit: Limit, now: number): Bounds {

@@ -10,7 +10,7 @@ export interface Limit {
   readonly capacity: number;
   readonly algorithm: 'fixed_window' | 'sliding_window' | 'token_bucket';
   /** 0 without `block_for`. */
-  readonly blockMs: number;
+  readonly lockoutMs: number;
   readonly isShadow: boolean;
   readonly isLeased: boolean;
 }
@@ -23,9 +23,14 @@ export interface Rule {
   readonly isBilled: boolean;
 }
 
-const PLAIN = { algorithm: 'fixed_window', blockMs: 0, isShadow: false, isLeased: false } as const;
+const PLAIN = {
+  algorithm: 'fixed_window',
+  lockoutMs: 0,
+  isShadow: false,
+  isLeased: false,
+} as const;
 const ALGORITHMS = ['fixed_window', 'fixed_window', 'sliding_window', 'token_bucket'] as const;
-const BLOCKS_MS = [0, 30_000, UNIT_MS.day, 2 * UNIT_MS.day, 2 * UNIT_MS.day];
+const LOCKOUTS_MS = [0, 30_000, UNIT_MS.day, 2 * UNIT_MS.day, 2 * UNIT_MS.day];
 
 export function generateRule(random: Random, key: string, canBill: boolean): Rule {
   const hasBurst = random.chance(0.6);
@@ -35,7 +40,7 @@ export function generateRule(random: Random, key: string, canBill: boolean): Rul
     unit: random.pick(['minute', 'hour', 'day', 'day']),
     capacity: hasBurst ? random.pick([8, 20]) : random.pick([2, 5, 12]),
     algorithm: random.pick(ALGORITHMS),
-    blockMs: random.pick(BLOCKS_MS),
+    lockoutMs: random.pick(LOCKOUTS_MS),
   };
   const limits = [quota];
   if (hasBurst)
@@ -65,8 +70,8 @@ export function editRule(
 ): Rule {
   const [quota, ...others] = original.limits as [Limit, ...Limit[]];
   const edits: Partial<Limit>[] = [
-    { blockMs: canRemoveLockout ? 0 : quota.blockMs },
-    { blockMs: Math.min(quota.blockMs, 1000) },
+    { lockoutMs: canRemoveLockout ? 0 : quota.lockoutMs },
+    { lockoutMs: Math.min(quota.lockoutMs, 1000) },
     { isShadow: canShadow },
   ];
   return {
@@ -112,14 +117,14 @@ export function formatLimitsFile(
 
 function formatLimit(
   key: string,
-  { name, unit, capacity, algorithm, blockMs, isShadow, isLeased }: Limit,
+  { name, unit, capacity, algorithm, lockoutMs, isShadow, isLeased }: Limit,
 ): object {
   return {
     name: `${key}-${name}`,
     unit,
     requests_per_unit: capacity,
     algorithm,
-    ...(blockMs > 0 && { block_for: `${blockMs / 1000}s` }),
+    ...(lockoutMs > 0 && { block_for: `${lockoutMs / 1000}s` }),
     ...(isShadow && { shadow_mode: true }),
     ...(isLeased && { quota: 'leased' }),
   };

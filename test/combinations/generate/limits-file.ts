@@ -44,8 +44,8 @@ export interface Domain {
 export const SESSION_KEY = 'session';
 const RULE_KEYS = ['user', 'tenant', 'tool'] as const;
 const TIME_ZONES = ['Europe/Berlin', 'America/New_York', 'Asia/Tokyo'] as const;
-/** Some blocks end between two phases of a round, and others outlast it. */
-const BLOCK_LENGTHS = ['1s', '20s', '150s', '7200s'] as const;
+/** Some lockouts end between two phases of a round, and others outlast it. */
+const LOCKOUT_LENGTHS = ['1s', '20s', '150s', '7200s'] as const;
 const WEEK_STARTS = ['sunday', 'tuesday', 'saturday'] as const;
 
 export function generateDomain(random: Random, domain: string): Domain {
@@ -170,7 +170,7 @@ function generateLimit(random: Random, unit: Unit): FileLimit {
     ...random.maybe(0.45, { plans: { business: generateAmount(random) } }),
     ...random.maybe(0.12, { hidden: true }),
     ...random.maybe(0.15, { warn_near: true }),
-    ...random.maybe(0.2, { block_for: random.pick(BLOCK_LENGTHS) }),
+    ...random.maybe(0.2, { block_for: random.pick(LOCKOUT_LENGTHS) }),
     ...random.maybe(isFixed ? 0.1 : 0, { suggest: true }),
     ...random.maybe(isFixed ? 0.4 : 0, { keep_periods: random.integer(1, 2) }),
   };

@@ -1,8 +1,8 @@
 /** Applies a planned call to the counters: what is counted, which limits are exceeded, and whether the call is rejected. */
 import type { Settings } from '../inputs.ts';
-import { applyBlocks, type Block, type BlockedCheck, planBlocks } from './blocks.ts';
 import { addHits, type Counter, EMPTY, mayHaveExpired, readCount, removeHits } from './counters.ts';
 import type { Limit } from './limits.ts';
+import { applyLockouts, type Lockout, type LockoutCheck, planLockouts } from './lockouts.ts';
 import { type Check, type Plan, type PlanContext, toBlockedLimit } from './plan.ts';
 
 /** The counters of one domain, by `Limit.counterId`. */
@@ -19,9 +19,9 @@ export interface CacheView {
   uncountedHits(limit: Limit): number;
 }
 
-export interface Reading extends BlockedCheck {
-  /** Set if the limit's counter is blocked after the call. */
-  readonly block?: Block;
+export interface Reading extends LockoutCheck {
+  /** Set if the limit's counter is locked out after the call. */
+  readonly lockout?: Lockout;
   readonly isOver: boolean;
   /** The over-limit cache or a customer's block answered, and nothing was counted. */
   readonly isCached: boolean;
@@ -53,9 +53,9 @@ export function decide(context: DecideContext, plan: Plan, counters: Counters): 
   const next = new Map(counters);
   const readings =
     operator.mode === null
-      ? applyBlocks(
+      ? applyLockouts(
           context,
-          chargeAll(context, plan.policy, planBlocks(context, plan, checks, counters), counters),
+          chargeAll(context, plan.policy, planLockouts(context, plan, checks, counters), counters),
           next,
         )
       : checks.map((check) => readForced(check, context));
@@ -95,7 +95,7 @@ export function readCounter(
 function chargeAll(
   context: DecideContext,
   policy: Plan['policy'],
-  checks: readonly BlockedCheck[],
+  checks: readonly LockoutCheck[],
   counters: Counters,
 ): Reading[] {
   const { settings, now, choose } = context;
@@ -105,7 +105,7 @@ function chargeAll(
     const count = readCount(counter, check.limit, now);
     const isCached =
       check.limit.isCustomerBlocked ||
-      (!check.isBlockable && mayBeCached(context, policy, check) && choose(2) === 1);
+      (!check.canBeLockedOut && mayBeCached(context, policy, check) && choose(2) === 1);
     const isOver =
       isCached ||
       (check.withheld

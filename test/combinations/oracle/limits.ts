@@ -56,7 +56,7 @@ export interface Limit {
   readonly isQuota: boolean;
   readonly warnsNear: boolean;
   /** `block_for`, or 0. */
-  readonly blockMs: number;
+  readonly lockoutMs: number;
   /** `charge: all` */
   readonly chargesAll: boolean;
   readonly onLimit: OnLimit | null;
@@ -144,7 +144,7 @@ function matchDescriptor(
   if (fileLimits.some(hasOperatorNumber)) {
     const enforce = (limit: Limit): Limit =>
       hasOperatorNumber(limit) && !limit.isCustomerBlocked
-        ? { ...limit, isShadow: false, isQuota: false, blockMs: getEnforcedBlockMs(limit) }
+        ? { ...limit, isShadow: false, isQuota: false, lockoutMs: getEnforcedLockoutMs(limit) }
         : limit;
     return { ...match, supplied, limits: fileLimits.map(enforce) };
   }
@@ -160,9 +160,9 @@ export function restoreSuppliedLimit(match: Match): Match {
   return supplied === null || isReplaced ? match : { ...match, limits: [supplied] };
 }
 
-/** A request that supplies a limit is never blocked by a limit in shadow mode. */
-function getEnforcedBlockMs(limit: Limit | undefined): number {
-  return limit?.isShadow === false ? limit.blockMs : 0;
+/** A request that supplies a limit is never locked out by a limit in shadow mode. */
+function getEnforcedLockoutMs(limit: Limit | undefined): number {
+  return limit?.isShadow === false ? limit.lockoutMs : 0;
 }
 
 function hasOperatorNumber({ customer, isCustomerBlocked, override }: Limit): boolean {
@@ -249,7 +249,7 @@ function listLimits(
       isShadow: (rule.shadow_mode ?? source.shadow_mode) === true,
       isQuota: rule.quota_mode === true,
       warnsNear: source.warn_near === true,
-      blockMs: Number.parseInt(source.block_for ?? '0', 10) * UNIT_MS.second,
+      lockoutMs: Number.parseInt(source.block_for ?? '0', 10) * UNIT_MS.second,
       chargesAll: levels.some(({ charge }) => charge === 'all'),
       onLimit: mergeOnLimit(file.on_limit, rule.on_limit),
       customer: null,
@@ -459,7 +459,7 @@ function buildRequestLimit(
     isShadow: false,
     isQuota: false,
     warnsNear: false,
-    blockMs: getEnforcedBlockMs(counterpart),
+    lockoutMs: getEnforcedLockoutMs(counterpart),
     chargesAll: rules.length > 0 && [file, ...rules].some(({ charge }) => charge === 'all'),
     onLimit: mergeOnLimit(file.on_limit, rules.at(-1)?.on_limit),
     customer: null,
@@ -472,6 +472,6 @@ function buildRequestLimit(
       usageName !== null ||
       calendar !== null ||
       counterpart?.isHidden === true ||
-      getEnforcedBlockMs(counterpart) > 0,
+      getEnforcedLockoutMs(counterpart) > 0,
   };
 }

@@ -19,11 +19,11 @@ import {
   stripBillingDay,
 } from '../inputs.ts';
 import { formatCounter, formatExplained, formatResponse, matchesLines } from '../transcript.ts';
-import { findBlockEnd, getBlockId } from './blocks.ts';
 import { CacheBound } from './cache.ts';
 import { EMPTY, readCount, removeHits } from './counters.ts';
 import { type Choose, type Counters, decide, type Outcome, readCounter } from './decide.ts';
 import { type Match, Matcher } from './limits.ts';
+import { findLockoutEnd, getLockoutId } from './lockouts.ts';
 import { type Plan, type PlanContext, planCall } from './plan.ts';
 import { buildResponse } from './response.ts';
 import { UsageModel } from './usage.ts';
@@ -136,15 +136,15 @@ export class Oracle {
           this.#context.now,
         );
         const fromRequest = limit === supplied;
-        const blockEnd = findBlockEnd(this.#context, state, limit);
+        const lockoutEnd = findLockoutEnd(this.#context, state, limit);
         if (command === 'explain') {
           return formatExplained({
             count: used,
-            remaining: blockEnd === null ? Math.max(0, capacity - used) : 0,
+            remaining: lockoutEnd === null ? Math.max(0, capacity - used) : 0,
             fromRequest,
           });
         }
-        const isOver = isCustomerBlocked || used >= capacity || blockEnd !== null;
+        const isOver = isCustomerBlocked || used >= capacity || lockoutEnd !== null;
         return formatCounter({
           allows: limit.whenLimited ? 'unlimited' : formatLimit(limit),
           capacity,
@@ -152,7 +152,7 @@ export class Oracle {
           isOver,
           isTrial,
           fromRequest,
-          ...(blockEnd !== null && { blockedUntil: new Date(blockEnd).toISOString() }),
+          ...(lockoutEnd !== null && { blockedUntil: new Date(lockoutEnd).toISOString() }),
         });
       });
     });
@@ -173,7 +173,7 @@ export class Oracle {
       (limit) =>
         limit !== null &&
         (differing.has(limit.counterId) ||
-          differing.has(getBlockId(limit, this.#context.settings))),
+          differing.has(getLockoutId(limit, this.#context.settings))),
     );
   }
 
@@ -193,8 +193,8 @@ export class Oracle {
         const counter = readCounter(state, limit, this.#context.now, choose);
         const credited = Math.min(hits, readCount(counter, limit, this.#context.now));
         next.set(limit.counterId, removeHits(counter, limit, credited, this.#context.now));
-        if (hits === Infinity && limit.blockMs > 0)
-          next.set(getBlockId(limit, this.#context.settings), EMPTY);
+        if (hits === Infinity && limit.lockoutMs > 0)
+          next.set(getLockoutId(limit, this.#context.settings), EMPTY);
         if (credited > 0) for (const cache of this.#caches) cache.credit(limit);
       }
       return next;

@@ -135,7 +135,7 @@ export function toBlockedLimit(limit: Limit): Limit {
     isShadow: false,
     isQuota: false,
     chargesAll: false,
-    blockMs: 0,
+    lockoutMs: 0,
     isCustomerBlocked: true,
   };
 }

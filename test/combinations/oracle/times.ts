@@ -3,16 +3,16 @@
  * at the exact time: a client that waits as long as a header says must be allowed.
  */
 import type { Range } from '../transcript.ts';
-import type { Block } from './blocks.ts';
 import { msUntilCount } from './counters.ts';
 import { hitsToFit, isViolated, type Reading } from './decide.ts';
+import type { Lockout } from './lockouts.ts';
 
 export interface TimeContext {
   readonly now: number;
   readonly isAtomic: boolean;
   /** An operator has opened or closed the domain. */
   readonly isForced: boolean;
-  /** After a cache hit or during a block, the other limits of the call may only be read, which gives less exact times. */
+  /** After a cache hit or during a lockout, the other limits of the call may only be read, which gives less exact times. */
   readonly hasCacheHit: boolean;
   /** The over-limit cache counts down by the real clock, so its reset times may be this much lower. */
   readonly cacheAgeMs: number;
@@ -37,8 +37,8 @@ const UNSPECIFIED: Range = { min: 1, max: Number.MAX_SAFE_INTEGER };
 const ROUNDING_MS = 2;
 
 export function buildReport(reading: Reading, context: TimeContext): Report {
-  const { limit, isOver, count, block } = reading;
-  if (block !== undefined) return buildBlockedReport(reading, block, context);
+  const { limit, isOver, count, lockout } = reading;
+  if (lockout !== undefined) return buildLockoutReport(reading, lockout, context);
   const remaining = isOver ? 0 : Math.max(0, limit.capacity - count);
   const delay = findDelay(reading, remaining, context);
   const reset = findReset(reading, remaining, delay, context);
@@ -50,18 +50,18 @@ export function buildReport(reading: Reading, context: TimeContext): Report {
   return { ...reading, remaining, delay, reset, nextQuota };
 }
 
-/** A blocked client may retry when the block has ended and its counter allows the request. */
-function buildBlockedReport(reading: Reading, block: Block, context: TimeContext): Report {
+/** A locked-out client may retry when the lockout has ended and its counter allows the request. */
+function buildLockoutReport(reading: Reading, lockout: Lockout, context: TimeContext): Report {
   const { limit, count } = reading;
-  const unblocked = {
+  const withoutLockout = {
     ...reading,
     limit: { ...limit, isShadow: false },
-    isOver: block.isCounterOver,
+    isOver: lockout.isCounterOver,
   };
-  const seconds = toSeconds(block.endsAt - context.now);
+  const seconds = toSeconds(lockout.endsAt - context.now);
   const reset = longest([
     { min: seconds, max: seconds },
-    findDelay(unblocked, Math.max(0, limit.capacity - count), context),
+    findDelay(withoutLockout, Math.max(0, limit.capacity - count), context),
   ]);
   return {
     ...reading,

@@ -16,9 +16,9 @@ import type { RuleSet } from '../../../src/core/rules/rule-set.ts';
 import { Code } from '../../../src/core/verdict/response.ts';
 import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
-import { Blocks } from '../../../src/limiter/blocks/blocks.ts';
 import { BrokenDomains } from '../../../src/limiter/broken-domains.ts';
 import { Limiter } from '../../../src/limiter/limiter.ts';
+import { Lockouts } from '../../../src/limiter/lockouts/lockouts.ts';
 import { ActiveOverrides } from '../../../src/overrides/active-overrides.ts';
 import { NO_OVERRIDES, type Override } from '../../../src/overrides/override-set.ts';
 import { EditRecorder } from '../../../src/service/edits/edit-recorder.ts';
@@ -75,7 +75,7 @@ class SimulatedReplica {
       ...MODES,
       brokenDomains: new BrokenDomains('error'),
       observer: telemetry,
-      blockCode: { Blocks },
+      lockoutCode: { Lockouts },
       onKeyMissing: (domain) => telemetry.keyMissing(domain),
       overLimitMonitor: null,
       overLimitCache: null,

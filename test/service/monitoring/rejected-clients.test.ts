@@ -44,9 +44,9 @@ function createRig() {
 
 test.each([
   ['rejections without lockouts', 20, 0, {}, []],
-  ['lockouts of 19 clients', 19, 0, { isBlocked: true }, []],
-  ['lockouts of over a tenth', 20, 359, { isBlocked: true }, ['mass_lockouts']],
-  ['lockouts of a tenth', 20, 360, { isBlocked: true }, []],
+  ['lockouts of 19 clients', 19, 0, { isLockedOut: true }, []],
+  ['lockouts of over a tenth', 20, 359, { isLockedOut: true }, ['mass_lockouts']],
+  ['lockouts of a tenth', 20, 360, { isLockedOut: true }, []],
 ] as const)('%s', (_, clients, allowed, fields, kinds) => {
   const { reject, allow, listKinds } = createRig();
   reject(clients, 2, fields);
@@ -56,15 +56,15 @@ test.each([
 
 test('an abuser among occasionally rejected clients is no problem', () => {
   const { reject, allow, listKinds } = createRig();
-  reject(30, 1, { isBlocked: true });
-  reject(1, 1_000_000, { isBlocked: true });
+  reject(30, 1, { isLockedOut: true });
+  reject(1, 1_000_000, { isLockedOut: true });
   allow(300);
   expect(listKinds()).toEqual([]);
 });
 
 test('a problem ends after a whole minute without a rejection', () => {
   const { reject, clock, listKinds } = createRig();
-  reject(20, 1, { isBlocked: true });
+  reject(20, 1, { isLockedOut: true });
   clock.now += 60_000;
   expect(listKinds()).toEqual(['mass_lockouts']);
   clock.now += 60_000;

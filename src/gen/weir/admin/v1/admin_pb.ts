@@ -473,7 +473,7 @@ export type Counter = Message<"weir.admin.v1.Counter"> & {
   billingDay: string;
 
   /**
-   * When the counter's `block_for` block ends. Absent if it is not blocked, and in Tail responses.
+   * When the counter's lockout (`block_for`) ends. Absent if it is not locked out, and in Tail responses.
    *
    * @generated from field: google.protobuf.Timestamp blocked_until = 13;
    */

@@ -54,7 +54,7 @@ descriptors:
     monotonicNow: Date.now,
     wallNow: Date.now,
     addsRetryAfter: true,
-    onBlockStarted: (_, { key }, isShadow) => started.push(`${key}${isShadow ? ' shadow' : ''}`),
+    onLockoutStarted: (_, { key }, isShadow) => started.push(`${key}${isShadow ? ' shadow' : ''}`),
     ...options,
   });
   /** Returns `OK`, `shadow`, `error`, or the `retry-after` of a rejection. */

@@ -1,11 +1,11 @@
 /** How a process learns that the lockouts which it remembers have been lifted. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Check } from '../../../src/core/verdict/check.ts';
-import { liftBlock } from '../../../src/inspect/read-block.ts';
+import { liftLockout } from '../../../src/inspect/read-lockout.ts';
 import { Rereader, type RereaderOptions } from '../../../src/limiter/cache/rereader.ts';
 import { testDescriptor } from '../../support/rules.ts';
 import type { World } from '../world.ts';
-import { createReplica, describeResult, LOGIN, MINUTE, SharedStore } from './block-replica.ts';
+import { createReplica, describeResult, LOGIN, MINUTE, SharedStore } from './lockout-replica.ts';
 
 beforeEach(() => {
   vi.useFakeTimers({ now: Date.UTC(2030, 0) });
@@ -31,7 +31,7 @@ describe('a reread', () => {
     vi.advanceTimersByTime(MINUTE);
     const lift = (user: string) => {
       const [check] = world.rules.domains.get('d')?.matchEach(testDescriptor(user)) ?? [];
-      return liftBlock(check as Check, { store: shared, isGlobalShadowMode: false });
+      return liftLockout(check as Check, { store: shared, isGlobalShadowMode: false });
     };
     const listAllowedInOutage = (): string[] => {
       shared.isDown = true;

@@ -1,12 +1,12 @@
 /**
  * Implements `block_for`. A request with such a limit takes up to three store calls:
  *
- *   read     finds the running blocks (block-marker.ts)
- *   charge   is the usual call, reduced to reads if the request is blocked (blocked-charges.ts)
- *   enforce  starts a block for each limit that has just rejected the request
+ *   read     finds the running lockouts (lockout-marker.ts)
+ *   charge   is the usual call, reduced to reads if the request is locked out (withheld-charges.ts)
+ *   enforce  starts a lockout for each limit that has just rejected the request
  *
- * If the store fails, this process enforces the blocks that it remembers (known-blocks.ts), whatever the failure mode.
- * A block that starts from the local fallback's counts is never stored, because those counts can be outdated or
+ * If the store fails, this process enforces the lockouts that it remembers (known-lockouts.ts), whatever the failure
+ * mode. A lockout that starts from the local fallback's counts is never stored, because those counts can be outdated or
  * estimated.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
@@ -18,64 +18,64 @@ import type { CounterStore } from '../counter-store.ts';
 import { type Decision, hasFailed, runGuarded } from '../decision.ts';
 import type { CostInference } from '../inference/cost-inference.ts';
 import { MarkerCall } from '../markers.ts';
+import type { KnownLockout, KnownLockouts } from './known-lockouts.ts';
 import {
-  type BlockKeyOptions,
-  createBlockCharge,
-  getBlockMs,
+  createLockoutCharge,
+  getLockoutMs,
+  type LockoutKeyOptions,
   readRemainingMs,
-} from './block-marker.ts';
+} from './lockout-marker.ts';
 import {
-  type Blockable,
   isPartOfPayment,
-  isRejectedByBlock,
-  listBlockable,
+  isRejectedByLockout,
+  type LockoutState,
+  listLockoutStates,
   withholdCharges,
-} from './blocked-charges.ts';
-import type { KnownBlock, KnownBlocks } from './known-blocks.ts';
+} from './withheld-charges.ts';
 
 /**
- * During overload, a block that was read within this time is not read again. So `weir counter reset` may take this long
- * to lift a block.
+ * During overload, a lockout that was read within this time is not read again. So `weir counter reset` may take this
+ * long to lift a lockout.
  */
 const OVERLOAD_REREAD_MS: DurationMs = 1000;
 
-export interface BlockOptions extends BlockKeyOptions {
+export interface LockoutOptions extends LockoutKeyOptions {
   readonly store: Pick<CounterStore, 'charge'>;
   readonly monotonicNow: () => MonotonicMs;
   readonly isGlobalQuotaMode: boolean;
   readonly pressure?: { readonly isActive: boolean };
-  /** Called once for each block, at the replica that starts it. During an outage, each replica starts its own. */
-  readonly onBlockStarted?: (domain: string, check: Check, isShadow: boolean) => void;
+  /** Called once for each lockout, at the replica that starts it. During an outage, each replica starts its own. */
+  readonly onLockoutStarted?: (domain: string, check: Check, isShadow: boolean) => void;
 }
 
-export class Blocks {
-  readonly #options: BlockOptions;
-  readonly #known: KnownBlocks;
+export class Lockouts {
+  readonly #options: LockoutOptions;
+  readonly #known: KnownLockouts;
   readonly #inference: Pick<CostInference, 'prefetch'>;
 
   constructor(
-    options: BlockOptions,
+    options: LockoutOptions,
     inference: Pick<CostInference, 'prefetch'>,
-    known: KnownBlocks,
+    known: KnownLockouts,
   ) {
     this.#inference = inference;
     this.#options = options;
     this.#known = known;
   }
 
-  /** Reads the request's blocks, and sets `decision.blocks`. `done` is also called if the store fails. */
+  /** Reads the request's lockouts, and sets `decision.lockouts`. `done` is also called if the store fails. */
   read(decision: Decision, done: () => void): void {
     const forced = decision.override?.forced;
     const isForced = forced === 'open' || forced === 'closed';
-    const blocks = isForced ? null : listBlockable(decision, this.#options);
-    if (blocks === null) {
+    const lockouts = isForced ? null : listLockoutStates(decision, this.#options);
+    if (lockouts === null) {
       done();
       return;
     }
     decision.isForcedLocal = forced === 'local';
-    decision.blocks = {
-      withhold: () => withholdCharges(decision, blocks, this.#options.isGlobalQuotaMode),
-      enforce: (onEnforced) => this.#enforce(decision, blocks, onEnforced),
+    decision.lockouts = {
+      withhold: () => withholdCharges(decision, lockouts, this.#options.isGlobalQuotaMode),
+      enforce: (onEnforced) => this.#enforce(decision, lockouts, onEnforced),
     };
     let pendingReads = 2;
     const onRead = (): void => {
@@ -83,27 +83,27 @@ export class Blocks {
       if (pendingReads === 0) runGuarded(decision, done);
     };
     this.#inference.prefetch(decision, onRead);
-    this.#readBlocks(decision, blocks, onRead);
+    this.#readLockouts(decision, lockouts, onRead);
   }
 
-  /** Sets `remainingMs` and `source` of each block. */
-  #readBlocks(decision: Decision, blocks: readonly Blockable[], done: () => void): void {
+  /** Sets `remainingMs` and `source` of each lockout. */
+  #readLockouts(decision: Decision, lockouts: readonly LockoutState[], done: () => void): void {
     const { monotonicNow, pressure, sharedKeyPrefix } = this.#options;
     const now = monotonicNow();
-    // No block applies to a declared reported cost, which can only start one.
-    const applicable = blocks.filter(({ check }) => check.cost !== 'reported');
-    for (const block of applicable) {
-      const known = this.#known.find(block.key, now);
+    // No lockout applies to a declared reported cost, which can only start one.
+    const applicable = lockouts.filter(({ check }) => check.cost !== 'reported');
+    for (const lockout of applicable) {
+      const known = this.#known.find(lockout.key, now);
       if (known === null) continue;
-      block.remainingMs = Math.min(Math.ceil(known.endsAt - now), getBlockMs(block.check));
+      lockout.remainingMs = Math.min(Math.ceil(known.endsAt - now), getLockoutMs(lockout.check));
       if (pressure?.isActive === true && now - known.seenAt < OVERLOAD_REREAD_MS)
-        block.source = 'overload';
+        lockout.source = 'overload';
     }
     const skipsStore = decision.isForcedLocal && sharedKeyPrefix !== undefined;
     const unread = skipsStore ? [] : applicable.filter(({ source }) => source !== 'overload');
     this.#chargeMarkers(decision, unread, 0, (markers) => {
       for (const [index, marker] of markers.entries())
-        if (marker !== null) this.#applyReading(unread[index] as Blockable, marker);
+        if (marker !== null) this.#applyReading(unread[index] as LockoutState, marker);
       const isFailure = markers.includes(null);
       if (markers.length > 0) this.#known.recordRead(isFailure, now);
       if (isFailure) shortenDeadline(decision, monotonicNow());
@@ -111,47 +111,47 @@ export class Blocks {
     });
   }
 
-  #applyReading(block: Blockable, marker: Check): void {
+  #applyReading(lockout: LockoutState, marker: Check): void {
     const remainingMs = readRemainingMs(marker);
-    // The store's block replaces the remembered one. If the store has none, the block has ended, has been lifted,
+    // The store's lockout replaces the remembered one. If the store has none, the lockout has ended, has been lifted,
     // or was never stored.
-    if (remainingMs === 0) this.#known.forget(block.key);
-    block.remainingMs = remainingMs;
-    block.source = 'store';
+    if (remainingMs === 0) this.#known.forget(lockout.key);
+    lockout.remainingMs = remainingMs;
+    lockout.source = 'store';
   }
 
-  #enforce(decision: Decision, blocks: readonly Blockable[], done: () => void): void {
-    const isRejected = isRejectedByBlock(blocks, this.#options.isGlobalQuotaMode);
-    const starting = blocks.filter(
-      (block) => (!isRejected || isWorkDone(block.check)) && startsBlock(decision, block),
+  #enforce(decision: Decision, lockouts: readonly LockoutState[], done: () => void): void {
+    const isRejected = isRejectedByLockout(lockouts, this.#options.isGlobalQuotaMode);
+    const starting = lockouts.filter(
+      (lockout) => (!isRejected || isWorkDone(lockout.check)) && startsLockout(decision, lockout),
     );
-    // If the store has already failed this request, the response does not wait for the block to be written.
+    // If the store has already failed this request, the response does not wait for the lockout to be written.
     const toWrite = starting.filter(
       ({ source, check }) => source === 'store' && check.degraded === null,
     );
     if (toWrite.length > 0) shortenDeadline(decision, this.#options.monotonicNow());
     this.#chargeMarkers(decision, toWrite, 1, (markers) => {
-      for (const block of starting)
-        this.#start(decision, block, markers[toWrite.indexOf(block)] ?? null);
-      for (const block of blocks) {
-        // The payment that starts a block is not subject to it.
-        const isExempt = starting.includes(block) && isWorkDone(block.check);
-        if (block.remainingMs > 0 && !isExempt) this.#markBlocked(decision, block);
+      for (const lockout of starting)
+        this.#start(decision, lockout, markers[toWrite.indexOf(lockout)] ?? null);
+      for (const lockout of lockouts) {
+        // The payment that starts a lockout is not subject to it.
+        const isExempt = starting.includes(lockout) && isWorkDone(lockout.check);
+        if (lockout.remainingMs > 0 && !isExempt) this.#markLockedOut(decision, lockout);
       }
       done();
     });
   }
 
-  /** `marker` is null if the block was not stored. The block then lasts only until the store responds again. */
-  #start({ request, isForcedLocal }: Decision, block: Blockable, marker: Check | null): void {
-    const { check, key, isShadow } = block;
+  /** `marker` is null if the lockout was not stored. The lockout then lasts only until the store responds again. */
+  #start({ request, isForcedLocal }: Decision, lockout: LockoutState, marker: Check | null): void {
+    const { check, key, isShadow } = lockout;
     const now = this.#options.monotonicNow();
-    // A concurrent request may have started the block first.
+    // A concurrent request may have started the lockout first.
     const known = this.#known.find(key, now);
-    if (marker !== null) block.remainingMs = readRemainingMs(marker);
-    else block.remainingMs = known === null ? getBlockMs(check) : Math.ceil(known.endsAt - now);
+    if (marker !== null) lockout.remainingMs = readRemainingMs(marker);
+    else lockout.remainingMs = known === null ? getLockoutMs(check) : Math.ceil(known.endsAt - now);
     if (known === null) {
-      const endsAt = now + block.remainingMs;
+      const endsAt = now + lockout.remainingMs;
       const endsWithOutage = marker === null && !isForcedLocal;
       const counter = isForcedLocal ? undefined : copyCounter(check);
       this.#known.remember(key, {
@@ -164,23 +164,26 @@ export class Blocks {
       });
     }
     if (marker === null ? known === null : marker.before === 0)
-      this.#options.onBlockStarted?.(request.domain, check, isShadow);
-    block.source = marker === null ? 'local' : 'store';
+      this.#options.onLockoutStarted?.(request.domain, check, isShadow);
+    lockout.source = marker === null ? 'local' : 'store';
   }
 
-  #markBlocked(decision: Decision, { check, index, key, remainingMs, source }: Blockable): void {
+  #markLockedOut(
+    decision: Decision,
+    { check, index, key, remainingMs, source }: LockoutState,
+  ): void {
     const now = this.#options.monotonicNow();
     const hits = getRequestedHits(decision, index);
     const cost = hits === 0 && check.requiresQuota ? 1 : hits;
-    // The client must wait for both the block and the counter. If it retried while the counter was still exhausted, it
-    // would be blocked again.
+    // The client must wait for both the lockout and the counter. If it retried while the counter was still exhausted,
+    // it would be locked out again.
     const counterMs =
       source === 'overload'
         ? (this.#known.find(key, now)?.retryAt ?? now) - now
         : computeCounterDelayMs(check, cost);
     check.resetMs = Math.max(remainingMs, counterMs);
     check.hits = hits;
-    check.isBlocked = true;
+    check.isLockedOut = true;
     check.isGuess = source !== 'store' && this.#known.find(key, now)?.isGuess === true;
     if (source === 'store') {
       const retryAt = now + check.resetMs;
@@ -189,16 +192,16 @@ export class Blocks {
     }
   }
 
-  /** Charges the marker of each block. `proceed` receives the markers in order, with null for each that failed. */
+  /** Charges the marker of each lockout. `proceed` receives the markers in order, with null for each that failed. */
   #chargeMarkers(
     decision: Decision,
-    blocks: readonly Blockable[],
+    lockouts: readonly LockoutState[],
     hits: 0 | 1,
     proceed: (markers: readonly (Check | null)[]) => void,
   ): void {
     const { request, deadlineMs } = decision;
-    const calls = blocks.map(({ key, check }) => {
-      const marker = createBlockCharge(key, getBlockMs(check), hits);
+    const calls = lockouts.map(({ key, check }) => {
+      const marker = createLockoutCharge(key, getLockoutMs(check), hits);
       // A recovering circuit breaker passes only some calls to the store, but always those of `critical` limits. Their
       // markers need the same treatment.
       if (check.limit.isCritical) marker.limit = { ...marker.limit, isCritical: true };
@@ -216,7 +219,7 @@ export class Blocks {
 }
 
 /** The whole check would keep its rule and stats in memory after a reload. */
-function copyCounter({ key, limit }: Check): KnownBlock['counter'] {
+function copyCounter({ key, limit }: Check): KnownLockout['counter'] {
   return { key, limit };
 }
 
@@ -230,11 +233,11 @@ function shortenDeadline(decision: Decision, now: MonotonicMs): void {
 }
 
 /**
- * Only the client's own usage starts a block, so a rejection by a limit of 0 or by the failure mode `closed` does not.
- * A payment starts a block only if it uses up a limit with `charge: all`, as the last permitted failed login does.
- * The local fallback's estimate is not enough for that, because one payment can use up a replica's whole share.
+ * Only the client's own usage starts a lockout, so a rejection by a limit of 0 or by the failure mode `closed` does
+ * not. A payment starts a lockout only if it uses up a limit with `charge: all`, as the last permitted failed login
+ * does. The local fallback's estimate is not enough for that, because one payment can use up a replica's whole share.
  */
-function startsBlock(decision: Decision, { check, index, remainingMs }: Blockable): boolean {
+function startsLockout(decision: Decision, { check, index, remainingMs }: LockoutState): boolean {
   const { before, after, limit, rule } = check;
   const isEarned = isWorkDone(check)
     ? rule?.countsRejected === true && before < limit.capacity && after >= limit.capacity

@@ -1,5 +1,5 @@
 /**
- * Finds a request's checks that have `block_for`, and applies running blocks to the request's charges. A payment is a
+ * Finds a request's checks that have `block_for`, and applies running lockouts to the request's charges. A payment is a
  * cost that is reported after the work is done (costs.ts).
  */
 import type { DurationMs } from '../../core/time.ts';
@@ -9,17 +9,22 @@ import { isCustomerBlocked } from '../blocked-customers.ts';
 import { getRequestedHits, hasCounter, hasNonDefaultCost } from '../costs.ts';
 import type { Decision } from '../decision.ts';
 import { isConcurrencyCheck, isSlotRelease } from '../in-flight.ts';
-import { type BlockKeyOptions, buildBlockKey, getBlockMs, isShadowBlock } from './block-marker.ts';
+import {
+  buildLockoutKey,
+  getLockoutMs,
+  isShadowLockout,
+  type LockoutKeyOptions,
+} from './lockout-marker.ts';
 
-/** A check whose limit has `block_for`, and the state of its counter's block. */
-export interface Blockable {
+/** A check whose limit has `block_for`, and the state of its counter's lockout. */
+export interface LockoutState {
   readonly check: Check;
   /** The position in `Decision.checks`. */
   readonly index: number;
-  /** The key of the counter that stores the block (block-marker.ts). */
+  /** The key of the counter that stores the lockout (lockout-marker.ts). */
   readonly key: string;
   readonly isShadow: boolean;
-  /** The time until the block ends, or 0 if the counter is not blocked. */
+  /** The time until the lockout ends, or 0 if the counter is not locked out. */
   remainingMs: DurationMs;
   /**
    * Where `remainingMs` comes from. `local` is this process's memory, used if the store gave no reading. `overload` is
@@ -29,34 +34,38 @@ export interface Blockable {
 }
 
 /**
- * Returns the checks with `block_for`, or null if there are none. Blocks do not apply to refunds, to calls that release
- * concurrency slots, or to requests rejected by `required_keys`. A reported cost is listed only if it can start a block.
+ * Returns the checks with `block_for`, or null if there are none. Lockouts do not apply to refunds, to calls that
+ * release concurrency slots, or to requests rejected by `required_keys`. A reported cost is listed only if it can start
+ * a lockout.
  */
-export function listBlockable(decision: Decision, options: BlockKeyOptions): Blockable[] | null {
+export function listLockoutStates(
+  decision: Decision,
+  options: LockoutKeyOptions,
+): LockoutState[] | null {
   const { checks, descriptors, isRejectedForMissingKey } = decision;
   const isExempt = isRejectedForMissingKey || descriptors.some(isSlotRelease);
-  let blockable: Blockable[] | null = null;
+  let states: LockoutState[] | null = null;
   for (let index = 0; index < checks.length; index++) {
     const check = checks[index] as Check;
-    if (getBlockMs(check) === 0 || check.isRefund || isCustomerBlocked(check)) continue;
+    if (getLockoutMs(check) === 0 || check.isRefund || isCustomerBlocked(check)) continue;
     const isReport = check.cost === 'reported';
     if (isReport ? check.rule?.countsRejected !== true : isExempt) continue;
-    (blockable ??= []).push({
+    (states ??= []).push({
       check,
       index,
-      key: buildBlockKey(check, options),
-      isShadow: isShadowBlock(check, options),
+      key: buildLockoutKey(check, options),
+      isShadow: isShadowLockout(check, options),
       remainingMs: 0,
       source: isReport ? 'store' : 'local',
     });
   }
-  return blockable;
+  return states;
 }
 
 /**
  * Whether the check at `index` is a zero-hit check, and the same request has a payment to the same counter. Another
  * region sends such a pair to report a request that it has already allowed (envoy/multi-region.yaml). No client is
- * waiting for the result, so the check must not start a block.
+ * waiting for the result, so the check must not start a lockout.
  */
 export function isPartOfPayment(decision: Decision, index: number): boolean {
   if (getRequestedHits(decision, index) > 0) return false;
@@ -70,56 +79,57 @@ export function isPartOfPayment(decision: Decision, index: number): boolean {
   );
 }
 
-/** Whether a running block rejects the request, regardless of its other limits. */
-export function isRejectedByBlock(
-  blocks: readonly Blockable[],
+/** Whether a running lockout rejects the request, regardless of its other limits. */
+export function isRejectedByLockout(
+  lockouts: readonly LockoutState[],
   isGlobalQuotaMode: boolean,
 ): boolean {
-  return blocks.some(
-    (block) => isEnforced(block) && !isInQuotaMode(block.check.rule, isGlobalQuotaMode),
+  return lockouts.some(
+    (lockout) => isEnforced(lockout) && !isInQuotaMode(lockout.check.rule, isGlobalQuotaMode),
   );
 }
 
-function isEnforced({ remainingMs, isShadow }: Blockable): boolean {
+function isEnforced({ remainingMs, isShadow }: LockoutState): boolean {
   return remainingMs > 0 && !isShadow;
 }
 
 /**
- * Turns the charges of a blocked request into reads, which still provide the headers and the retry delay. A block in
- * `quota_mode` does not reject the request, so it affects only its own counter.
+ * Turns the charges of a locked-out request into reads, which still provide the headers and the retry delay. A lockout
+ * in `quota_mode` does not reject the request, so it affects only its own counter.
  *
  * A payment is still counted. So is an undeclared cost of a limit with `charge: all`, because the work may already have
  * been done.
  */
 export function withholdCharges(
   decision: Decision,
-  blocks: readonly Blockable[],
+  lockouts: readonly LockoutState[],
   isGlobalQuotaMode: boolean,
 ): void {
   const { checks } = decision;
-  const enforced = blocks.filter(isEnforced);
+  const enforced = lockouts.filter(isEnforced);
   if (enforced.length === 0) return;
-  const isRejected = isRejectedByBlock(enforced, isGlobalQuotaMode);
+  const isRejected = isRejectedByLockout(enforced, isGlobalQuotaMode);
   decision.withheld = new Set();
   let hasRemovedHits = false;
   for (const [index, check] of checks.entries()) {
-    const block = enforced.find((candidate) => candidate.check === check);
-    if ((block === undefined && !isRejected) || check.isRefund) continue;
+    const lockout = enforced.find((candidate) => candidate.check === check);
+    if ((lockout === undefined && !isRejected) || check.isRefund) continue;
     if (!hasCounter(check) || mayBePayment(decision, index)) continue;
     decision.withheld.add(check);
     if (check.isKnownOver) continue;
     if (check.hits > 0) {
       // `requiresQuota` makes the store report the time until one hit is allowed again.
-      check.requiresQuota = block !== undefined && check.hits === 1 && check.limit.window.isMetered;
+      check.requiresQuota =
+        lockout !== undefined && check.hits === 1 && check.limit.window.isMetered;
       check.hits = 0;
       check.isPayment = false;
       hasRemovedHits = true;
     }
-    if (block?.source === 'overload')
+    if (lockout?.source === 'overload')
       decision.charges = decision.charges.filter((charge) => charge !== check);
   }
   decision.hasPayments = checks.some(({ isPayment }) => isPayment);
-  // Change the idempotency key, or a retry after the block would get these readings again and go uncounted.
+  // Change the idempotency key, or a retry after the lockout would get these readings again and go uncounted.
   if (hasRemovedHits && decision.requestId !== '') decision.requestId += ' blocked';
 }
 

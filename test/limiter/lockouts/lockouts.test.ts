@@ -5,12 +5,12 @@ import { Unit } from '../../../src/core/rules/unit.ts';
 import type { Check } from '../../../src/core/verdict/check.ts';
 import { type RateLimitResponse } from '../../../src/core/verdict/response.ts';
 import { EMPTY_RECORD, formatCustomerRecord } from '../../../src/customers/customer-record.ts';
-import { buildBlockKey } from '../../../src/limiter/blocks/block-marker.ts';
-import { KNOWN_BLOCKS_MAX, KnownBlocks } from '../../../src/limiter/blocks/known-blocks.ts';
 import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
+import { KNOWN_LOCKOUTS_MAX, KnownLockouts } from '../../../src/limiter/lockouts/known-lockouts.ts';
+import { buildLockoutKey } from '../../../src/limiter/lockouts/lockout-marker.ts';
 import { NearWarnings } from '../../../src/limiter/warnings/near-warnings.ts';
 import { compileDomain, testDescriptor } from '../../support/rules.ts';
-import { createReplica, describeResult, LOGIN, MINUTE, SharedStore } from './block-replica.ts';
+import { createReplica, describeResult, LOGIN, MINUTE, SharedStore } from './lockout-replica.ts';
 
 const TERMS = { by: 'ann', reason: 'test' };
 
@@ -21,7 +21,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-describe('a block', () => {
+describe('a lockout', () => {
   test.each(['fixed_window', 'sliding_window', 'token_bucket'])(
     'of a %s applies at every replica, and ends on time however often the client retries',
     (algorithm) => {
@@ -56,7 +56,7 @@ describe('a block', () => {
     const queue: (() => void)[] = [];
     shared.queue = queue;
     const late = b.world.askLater('user=ann');
-    // Replica b finds no block, and is over the limit.
+    // Replica b finds no lockout, and is over the limit.
     for (const _ of ['read', 'charge']) queue.shift()?.();
     shared.queue = null;
     expect(a.send()).toBe('900');
@@ -213,22 +213,22 @@ describe('a block', () => {
   });
 });
 
-test('a limiter without the code for blocks fails instead of ignoring the key', () => {
-  const { send } = createReplica(new SharedStore(), LOGIN, '', { blockCode: { Blocks: null } });
+test('a limiter without the code for lockouts fails instead of ignoring the key', () => {
+  const { send } = createReplica(new SharedStore(), LOGIN, '', { lockoutCode: { Lockouts: null } });
   expect(() => send()).toThrow('before its code was loaded');
 });
 
 describe('overrides', () => {
   const forMinute = (clock: number) => ({ ...TERMS, untilMs: clock + MINUTE });
 
-  test.each(['closed', 'zero'])('a domain that is %s starts no block', (mode) => {
+  test.each(['closed', 'zero'])('a domain that is %s starts no lockout', (mode) => {
     const { world, send, started } = createReplica(new SharedStore(), LOGIN);
     if (mode === 'closed') world.overrides.force('d', 'closed', forMinute(world.clock));
     else world.overrides.scale('d', 'user', 0, forMinute(world.clock));
     expect([send(), started]).toEqual(['60', []]);
   });
 
-  test('a customer whom an operator has blocked starts no block', () => {
+  test('a customer whom an operator has blocked starts no lockout', () => {
     const shared = new SharedStore();
     const { world, sendMany } = createReplica(shared, LOGIN);
     const record = formatCustomerRecord({ ...EMPTY_RECORD, isBlocked: true });
@@ -237,7 +237,7 @@ describe('overrides', () => {
     expect(shared.calls).toBe(0);
   });
 
-  test('an open domain suspends a block', () => {
+  test('an open domain suspends a lockout', () => {
     const { world, send, sendMany } = createReplica(new SharedStore(), LOGIN);
     sendMany(3);
     world.overrides.force('d', 'open', forMinute(world.clock));
@@ -246,7 +246,7 @@ describe('overrides', () => {
     expect(send()).toBe('900');
   });
 
-  test('a local domain blocks without the shared store', () => {
+  test('a local domain locks clients out without the shared store', () => {
     const shared = new SharedStore();
     const { world, send, sendMany } = createReplica(shared, LOGIN);
     world.overrides.force('d', 'local', forMinute(world.clock));
@@ -262,7 +262,7 @@ describe('during an outage', () => {
     ['open', 'OK'],
     ['closed', '5'],
     ['error', 'error'],
-  ])('a known block holds with on_store_failure: %s', (mode, afterward) => {
+  ])('a known lockout holds with on_store_failure: %s', (mode, afterward) => {
     const shared = new SharedStore();
     createReplica(shared, LOGIN).sendMany(3);
     const { send, started } = createReplica(
@@ -278,7 +278,7 @@ describe('during an outage', () => {
     expect([send(), started]).toEqual([afterward, []]);
   });
 
-  test('a new block holds locally, and ends with the outage', () => {
+  test('a new lockout holds locally, and ends with the outage', () => {
     const shared = new SharedStore();
     const { send, sendMany } = createReplica(shared, LOGIN, 'on_store_failure: local');
     shared.isDown = true;
@@ -293,7 +293,7 @@ describe('during an outage', () => {
   test.each([
     ['holds if the store answers only briefly', MINUTE - 1, '781'],
     ['does not return in the next outage', MINUTE, 'OK'],
-  ])('the new block of an idle client %s', (_, quietMs, expected) => {
+  ])('the new lockout of an idle client %s', (_, quietMs, expected) => {
     const shared = new SharedStore();
     const { world, send, sendMany } = createReplica(shared, LOGIN, 'on_store_failure: local');
     shared.isDown = true;
@@ -306,7 +306,7 @@ describe('during an outage', () => {
     expect(send()).toBe(expected);
   });
 
-  test('one failed login starts no block, although it uses up the share of one of 6 replicas', () => {
+  test('one failed login starts no lockout, although it uses up the share of one of 6 replicas', () => {
     const shared = new SharedStore();
     const limit = 'unit: minute, requests_per_unit: 5, block_for: 2d';
     const a = createReplica(shared, limit, 'charge: all, on_store_failure: local');
@@ -326,28 +326,29 @@ describe('during an outage', () => {
   });
 });
 
-describe('KnownBlocks', () => {
-  const createBlock = () => ({ endsAt: Date.now() + MINUTE, retryAt: 0, seenAt: 0 });
+describe('KnownLockouts', () => {
+  const createLockout = () => ({ endsAt: Date.now() + MINUTE, retryAt: 0, seenAt: 0 });
 
   test.each([
-    ['blocks', KNOWN_BLOCKS_MAX + 1, 0, 101],
+    ['lockouts', KNOWN_LOCKOUTS_MAX + 1, 0, 101],
     ['characters', 5, 900_000, 1],
   ])('forgets the oldest beyond its maximum of %s', (_, count, length, forgotten) => {
-    const known = new KnownBlocks();
+    const known = new KnownLockouts();
     const formatKey = (index: number): string => String(index).padEnd(length);
-    for (let index = 0; index < count; index += 1) known.remember(formatKey(index), createBlock());
+    for (let index = 0; index < count; index += 1)
+      known.remember(formatKey(index), createLockout());
     const isKnown = (index: number): boolean => known.find(formatKey(index), Date.now()) !== null;
     expect([0, forgotten - 1, forgotten].map(isKnown)).toEqual([false, false, true]);
   });
 });
 
-test('the stored key of a block stays the same across releases', () => {
+test('the stored key of a lockout stays the same across releases', () => {
   const rules = compileDomain('d', [{ key: 'user', limit: '2/minute' }], {
     keyFormat: createExactKeyFormat('weir:'),
   });
   const [check] = rules.matchEach(testDescriptor('user=ann')) as [Check];
   const keys = [false, true].map((isGlobalShadowMode) =>
-    buildBlockKey(check, { sharedKeyPrefix: 'weir:', isGlobalShadowMode }),
+    buildLockoutKey(check, { sharedKeyPrefix: 'weir:', isGlobalShadowMode }),
   );
   expect(keys).toEqual(['weir:block,m,m1:d,4:user=ann', 'weir:shadow-block,m,m1:d,4:user=ann']);
 });

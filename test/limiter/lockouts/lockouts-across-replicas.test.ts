@@ -1,4 +1,4 @@
-/** What operators see of a `block_for` block, and how they lift it, on two replicas with a real Redis. */
+/** What operators see of a lockout, and how they lift it, on two replicas with a real Redis. */
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
@@ -15,7 +15,7 @@ const ENV = {
   LOCAL_CACHE_SIZE_IN_BYTES: '100000',
 };
 
-test('a block is shown everywhere, survives a credit, and is lifted by a reset', async () => {
+test('a lockout is shown everywhere, survives a credit, and is lifted by a reset', async () => {
   const { a, b, redis } = await startReplicaPair(LIMITS, ENV);
   const counter = async (...args: string[]) => (await b.weir('counter', ...args)).join('\n');
   const change = (command: string, ...args: string[]) =>
@@ -25,8 +25,8 @@ test('a block is shown everywhere, survives a credit, and is lifted by a reset',
   expect(statuses.map(({ status }) => status)).toEqual([429, 429, 429, 429]);
 
   const metrics = (await a.metrics()) + (await b.metrics());
-  const blocks = [...metrics.matchAll(/^weir_rule_blocks_total\{.*rule="user".* (\d+)$/gm)];
-  expect(blocks.map(([, count = '']) => count).toSorted()).toEqual(['0', '1']);
+  const lockouts = [...metrics.matchAll(/^weir_rule_blocks_total\{.*rule="user".* (\d+)$/gm)];
+  expect(lockouts.map(([, count = '']) => count).toSorted()).toEqual(['0', '1']);
   const env = { ...ENV, REDIS_URL: `127.0.0.1:${redis.port}` };
   await expect
     .poll(async () => (await runAdminCli(env, ['events', '--kind', 'abuse'])).join('\n'), {
