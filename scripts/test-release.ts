@@ -1,8 +1,8 @@
-/** `npm run test:release [-- PART...]`: runs the tests that `.ci/run` leaves out. */
+/** `npm run test:release [-- STAGE...]`: runs the tests that `.ci/run` leaves out. */
 import { fileURLToPath } from 'node:url';
-import { PARTS } from './release/parts.ts';
-import { runParts } from './release/run-parts.ts';
+import { runStages } from './release/run-stages.ts';
+import { STAGES } from './release/stages.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-process.exitCode = runParts(PARTS, process.argv.slice(2), { root, print: console.log });
+process.exitCode = runStages(STAGES, process.argv.slice(2), { root, print: console.log });

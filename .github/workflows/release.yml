@@ -54,7 +54,7 @@ jobs:
 
   test:
     needs: scan
-    # Each part has a machine to itself, and can be rerun alone.
+    # Each stage has a machine to itself, and can be rerun alone.
     strategy:
       fail-fast: false
       matrix:

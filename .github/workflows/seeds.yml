@@ -1,4 +1,4 @@
-# Runs three parts of the release tests every week: startup CPU and idle memory, older releases, and a new random seed.
+# Runs three stages of the release tests every week: startup CPU and idle memory, older releases, and a new random seed.
 name: seeds
 
 on:

@@ -1,8 +1,8 @@
-/** The parts of `npm run test:release`: every suite and long form that `.ci/run` leaves out. */
+/** The stages of `npm run test:release`: every suite and long form that `.ci/run` leaves out. */
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
 
-export interface Part {
+export interface Stage {
   /** The group of programs that scripts/fetch-parts.mjs fetches first, unless `command` does that itself. */
   readonly programs?: string;
   readonly env?: Readonly<Record<string, string>>;
@@ -21,7 +21,7 @@ function listFiles(pattern: string, exclude: readonly string[]): string {
   return globSync(pattern, { cwd: join(import.meta.dirname, '../..'), exclude }).join(' ');
 }
 
-export const PARTS: Readonly<Record<string, Part>> = {
+export const STAGES: Readonly<Record<string, Stage>> = {
   footprint: { command: 'npm run --silent test:footprint --' },
   kubernetes: { programs: 'kubernetes', command: 'vitest run --project=kubernetes' },
   'envoy-gateway': { programs: 'system', command: 'vitest run --project=gateway' },

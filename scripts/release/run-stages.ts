@@ -1,9 +1,9 @@
-/** Runs parts one at a time, because several of them take measurements, and prints a summary. */
+/** Runs stages one at a time, because several of them take measurements, and prints a summary. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import type { JsonTestResults } from 'vitest/node';
-import type { Part } from './parts.ts';
+import type { Stage } from './stages.ts';
 
 interface RunOptions {
   /** The working directory of the commands. Reports are written to its `.cache/release`. */
@@ -15,25 +15,25 @@ interface Result {
   readonly name: string;
   readonly passedTests: number;
   readonly seconds: number;
-  /** The part passed if this list is empty. */
+  /** The stage passed if this list is empty. */
   readonly problems: readonly string[];
 }
 
-/** Runs the named parts, or all parts if `names` is empty. Returns the exit code. */
-export function runParts(
-  parts: Readonly<Record<string, Part>>,
+/** Runs the named stages, or all stages if `names` is empty. Returns the exit code. */
+export function runStages(
+  stages: Readonly<Record<string, Stage>>,
   names: readonly string[],
   options: RunOptions,
 ): number {
   const { print } = options;
-  const unknown = names.find((name) => !Object.hasOwn(parts, name));
+  const unknown = names.find((name) => !Object.hasOwn(stages, name));
   if (unknown !== undefined) {
-    print(`unknown part '${unknown}': use ${Object.keys(parts).join(', ')}`);
+    print(`unknown stage '${unknown}': use ${Object.keys(stages).join(', ')}`);
     return 2;
   }
-  const results = Object.entries(parts)
+  const results = Object.entries(stages)
     .filter(([name]) => names.length === 0 || names.includes(name))
-    .map(([name, part]) => runPart(name, part, options));
+    .map(([name, stage]) => runStage(name, stage, options));
 
   print('== summary');
   for (const { name, passedTests, seconds, problems } of results) {
@@ -43,13 +43,13 @@ export function runParts(
   }
   const failed = results.filter(({ problems }) => problems.length > 0).map(({ name }) => name);
   if (failed.length === 0) return 0;
-  print(`To rerun the failed parts: npm run test:release -- ${failed.join(' ')}`);
+  print(`To rerun the failed stages: npm run test:release -- ${failed.join(' ')}`);
   return 1;
 }
 
-function runPart(
+function runStage(
   name: string,
-  { programs, env = {}, command }: Part,
+  { programs, env = {}, command }: Stage,
   { root, print }: RunOptions,
 ): Result {
   const variables = Object.entries(env).map((variable) => variable.join('='));
@@ -61,7 +61,7 @@ function runPart(
   const { status, signal, error } = spawnSync(`${setup}${command} --outputFile.json=${report}`, {
     shell: true,
     cwd: root,
-    // With CI=true, a program that cannot be fetched fails the part before its tests start.
+    // With CI=true, a program that cannot be fetched fails the stage before its tests start.
     env: { ...process.env, ...env, CI: 'true' },
     stdio: 'inherit',
   });
