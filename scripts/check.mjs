@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { checkDocs, checkProto } from './generated.mjs';
-import { fromConda } from './part-sources.mjs';
+import { fromConda } from './program-sources.mjs';
 import { installTools, ROOT, runTool } from './tools.mjs';
 
 /** The smallest supported machine has two cores. */

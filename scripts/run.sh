@@ -17,7 +17,7 @@ fi
 hash -r
 
 case $1 in --fetch=*)
-  node "$scripts/fetch-parts.mjs" "${1#--fetch=}"
+  node "$scripts/fetch-programs.mjs" "${1#--fetch=}"
   shift
   ;;
 esac

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildNpmCommand } from './npm-command.mjs';
-import { fromPath } from './part-sources.mjs';
+import { fromPath } from './program-sources.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 /** The commands that this script runs print a few hundred KB. */

@@ -10,7 +10,7 @@ import { formatReport } from './bench/report.ts';
 import { LOAD_ROWS, type Results } from './bench/rows.ts';
 import { parsePeer } from './bench/running-peer.ts';
 import { formatLimits } from './bench/traffic.ts';
-import { describeWithEnvoy } from './support/parts.ts';
+import { describeWithEnvoy } from './support/programs.ts';
 import { SERVICE_MAIN, startService } from './support/service.ts';
 
 describe('a row', { skip: process.platform !== 'linux' }, () => {

@@ -7,10 +7,10 @@ import { freePort } from '../../test/support/free-ports.ts';
 import { isListening, startService } from '../../test/support/service.ts';
 import { FILES, SOURCES, seed, sendRequest } from './scenario.ts';
 
-const PROGRAM_PATHS_FILE = new URL('../../.cache/parts.json', import.meta.url);
+const PROGRAM_PATHS_FILE = new URL('../../.cache/programs.json', import.meta.url);
 const TICK_MS = 100;
 
-/** Returns undefined if fetch-parts.mjs found no Redis. */
+/** Returns undefined if fetch-programs.mjs found no Redis. */
 async function startRedis(): Promise<number | undefined> {
   const program: unknown =
     existsSync(PROGRAM_PATHS_FILE) && JSON.parse(readFileSync(PROGRAM_PATHS_FILE, 'utf8')).redis;

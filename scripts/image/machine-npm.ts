@@ -4,7 +4,7 @@ import { realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 import { buildNpmCommand } from '../npm-command.mjs';
-import { fromPath } from '../part-sources.mjs';
+import { fromPath } from '../program-sources.mjs';
 
 /** Returns the folder of the npm package, which contains `bin/npm-cli.js` and `bin/npx-cli.js`. */
 export function findNpmFolder(): string {

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { fromApt, fromPath } from '../part-sources.mjs';
+import { fromApt, fromPath } from '../program-sources.mjs';
 
 const DATA_DIRECTORY = fileURLToPath(new URL('../../.cache/containers', import.meta.url));
 /**

@@ -56,7 +56,7 @@ function runStage(
   print(`== ${name}: ${[...variables, command].join(' ')}`);
   const report = `.cache/release/${name}.json`;
   rmSync(join(root, report), { force: true });
-  const setup = programs === undefined ? '' : `node scripts/fetch-parts.mjs ${programs} && `;
+  const setup = programs === undefined ? '' : `node scripts/fetch-programs.mjs ${programs} && `;
   const startMs = performance.now();
   const { status, signal, error } = spawnSync(`${setup}${command} --outputFile.json=${report}`, {
     shell: true,

@@ -3,7 +3,7 @@ import { globSync } from 'node:fs';
 import { join } from 'node:path';
 
 export interface Stage {
-  /** The group of programs that scripts/fetch-parts.mjs fetches first, unless `command` does that itself. */
+  /** The group of programs that scripts/fetch-programs.mjs fetches first, unless `command` does that itself. */
   readonly programs?: string;
   readonly env?: Readonly<Record<string, string>>;
   /** A shell command that passes further arguments to vitest. */

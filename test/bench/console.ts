@@ -12,7 +12,7 @@ import { pause } from '../support/child.ts';
 import { LoadClient } from '../support/clients/load-client.ts';
 import { launchBrowser, openPage } from '../support/console-page.ts';
 import { freePort } from '../support/free-ports.ts';
-import { readParts } from '../support/parts.ts';
+import { readPrograms } from '../support/programs.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, startService } from '../support/service.ts';
 import { MAIN } from './lean.ts';
@@ -139,7 +139,7 @@ async function measureCost(page: Page, url: string, service: Service): Promise<s
   });
 }
 
-const { chromium } = readParts();
+const { chromium } = readPrograms();
 if (chromium.kind !== 'program') throw new Error(chromium.reason);
 await build();
 const directory = mkdtempSync(join(tmpdir(), 'weir-bench-'));

@@ -20,10 +20,10 @@ import { cpus } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { build } from '../../scripts/build.mjs';
-import { fromPath } from '../../scripts/part-sources.mjs';
+import { fromPath } from '../../scripts/program-sources.mjs';
 import { parseInteger } from '../../src/cli/options.ts';
 import type { HeaderBlocks } from '../support/clients/h2c-connection.ts';
-import { findRedisProgram, readParts } from '../support/parts.ts';
+import { findRedisProgram, readPrograms } from '../support/programs.ts';
 import { measureCpuLimit } from './cpu-limit.ts';
 import { measureCustomers } from './customers.ts';
 import { recordHeaders } from './envoy-headers.ts';
@@ -125,7 +125,7 @@ async function measure(): Promise<void> {
 }
 
 async function recordAllHeaders(loadRows: readonly LoadRow[]): Promise<Map<Tracing, HeaderBlocks>> {
-  const { envoy } = readParts();
+  const { envoy } = readPrograms();
   const headers = new Map<Tracing, HeaderBlocks>();
   for (const tracing of new Set(loadRows.map((row) => row.tracing))) {
     if (envoy.kind === 'absent') throw new Error(`cannot record Envoy's calls: ${envoy.reason}`);

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { readParts } from '../support/parts.ts';
+import { readPrograms } from '../support/programs.ts';
 import { type Service, type ServiceOptions, startService } from '../support/service.ts';
 import { PIN } from './one-core.ts';
 import type { Column } from './rows.ts';
@@ -56,7 +56,7 @@ function buildWeir(root: string): Program {
 }
 
 function findPrevious(): string {
-  const part = readParts()[PREVIOUS.part];
+  const part = readPrograms()[PREVIOUS.part];
   if (part.kind === 'absent') throw new Error(part.reason);
   return join(part.path, '../..');
 }

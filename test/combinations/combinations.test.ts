@@ -3,7 +3,7 @@
  * `COMBINATION_CALLS` sets the minimum number of calls for a long run, as `npm run test:combinations` does.
  */
 import { expect, test } from 'vitest';
-import { describeWithMovedClock } from '../support/parts.ts';
+import { describeWithMovedClock } from '../support/programs.ts';
 import { deriveSeed, SEED } from '../support/seeded.ts';
 import { TOPOLOGIES } from './counter-servers.ts';
 import { PairCoverage } from './features.ts';

@@ -12,7 +12,7 @@ import { buildGroup, charge, group, sendGroups } from '../contract/charges.ts';
 import { countingGuarantees, type GuaranteeRig } from '../contract/guarantees.ts';
 import { arrive, type Counter, createCounter } from '../contract/meter-guarantees.ts';
 import { createDice } from '../support/dice.ts';
-import { describeWithMovedClock } from '../support/parts.ts';
+import { describeWithMovedClock } from '../support/programs.ts';
 import { startFakeClockRedis, startFastRedis } from '../support/redis/fake-clock-redis.ts';
 import { deriveSeed } from '../support/seeded.ts';
 import { openStore } from './redis/rig.ts';

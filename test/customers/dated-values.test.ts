@@ -10,7 +10,7 @@ import {
   requireDatedValues,
 } from '../../src/customers/dated-value.ts';
 import { createLimitsDirectory } from '../config/support.ts';
-import { describeWithMovedClock } from '../support/parts.ts';
+import { describeWithMovedClock } from '../support/programs.ts';
 import { startFakeClockCluster, startFakeClockRedis } from '../support/redis/fake-clock-redis.ts';
 import { until } from '../support/waiting.ts';
 import { METERED, startSeller, TOKENS } from './plans-rig.ts';

@@ -9,7 +9,7 @@ import {
   RateLimitRequestSchema,
 } from '../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { createDice } from '../support/dice.ts';
-import { describeWithEnvoy } from '../support/parts.ts';
+import { describeWithEnvoy } from '../support/programs.ts';
 import { SEED } from '../support/seeded.ts';
 import { Envoy } from '../support/servers/envoy.ts';
 import { MISTAKES } from './mistakes.ts';

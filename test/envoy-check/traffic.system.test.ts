@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { Agent, get, type IncomingMessage } from 'node:http';
 import { expect, test } from 'vitest';
-import { describeWithEnvoy } from '../support/parts.ts';
+import { describeWithEnvoy } from '../support/programs.ts';
 import { startApplication } from '../support/servers/application.ts';
 import { Envoy } from '../support/servers/envoy.ts';
 import { startService } from '../support/service.ts';

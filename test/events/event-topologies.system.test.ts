@@ -10,7 +10,7 @@ import { GroupReader } from '../../src/events/group-reader.ts';
 import { FROM_NOW, StreamReader } from '../../src/events/stream-reader.ts';
 import { until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
-import { describeWithTwemproxy, findRedisProgram } from '../support/parts.ts';
+import { describeWithTwemproxy, findRedisProgram } from '../support/programs.ts';
 import { startClusterRig } from '../support/redis/cluster-rig.ts';
 import { Twemproxy } from '../support/redis/redis-proxies.ts';
 import { startRedis } from '../support/redis/redis-server.ts';

@@ -12,7 +12,7 @@ import { createRedisStore } from '../../src/service/redis-store.ts';
 import { Logger } from '../../src/telemetry/logger.ts';
 import { group, sendGroups } from '../contract/charges.ts';
 import { pause, until } from '../support/child.ts';
-import { describeWithRedis, REDIS_VERSIONS } from '../support/parts.ts';
+import { describeWithRedis, REDIS_VERSIONS } from '../support/programs.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { startForwarder } from '../support/servers/forwarder.ts';
 import { parseTestSettings } from '../support/settings.ts';

@@ -17,7 +17,7 @@ import {
   KEYS,
   listRecords,
 } from '../customers/store/rig.ts';
-import { describeWithRedis } from '../support/parts.ts';
+import { describeWithRedis } from '../support/programs.ts';
 import { startClusterRig } from '../support/redis/cluster-rig.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { SENTINEL_PRIMARY, startSentinelRig } from '../support/redis/sentinel-rig.ts';

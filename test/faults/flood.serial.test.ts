@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
-import { describeWithFlood } from '../support/parts.ts';
+import { describeWithFlood } from '../support/programs.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, startService } from '../support/service.ts';
 import { expectTiming } from '../support/timing.ts';

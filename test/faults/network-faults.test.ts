@@ -1,7 +1,7 @@
 /** Tests a slow, stalled or resetting network between Weir and a healthy Redis. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { pause } from '../support/child.ts';
-import { describeWithToxiproxy } from '../support/parts.ts';
+import { describeWithToxiproxy } from '../support/programs.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { startToxiproxy, type ToxicProxy, type Toxiproxy } from '../support/servers/toxiproxy.ts';
 import { expectTiming } from '../support/timing.ts';

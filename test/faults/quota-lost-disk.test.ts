@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
-import { describeWithReleased } from '../support/parts.ts';
+import { describeWithReleased } from '../support/programs.ts';
 import { expectTiming } from '../support/timing.ts';
 import { Fleet, type Replica } from './quota/fleet.ts';
 import { expectSound } from './quota/group-guarantees.ts';

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { GATEWAY_FILES, ROUTES } from '../admin/api/gateway-limits.ts';
 import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { launchBrowser, openPage } from '../support/console-page.ts';
-import { describeWithChromium } from '../support/parts.ts';
+import { describeWithChromium } from '../support/programs.ts';
 import { formatRequest } from '../support/replica-pair.ts';
 
 const FIND_WIDE_TABLES = `[...document.querySelectorAll('.card table')]

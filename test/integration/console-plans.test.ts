@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { METERED, startSeller, TOKENS } from '../customers/plans-rig.ts';
 import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
-import { describeWithChromium } from '../support/parts.ts';
+import { describeWithChromium } from '../support/programs.ts';
 
 describeWithChromium('plans in the console', (chromiumPath) => {
   async function start(limits = METERED) {

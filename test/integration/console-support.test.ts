@@ -13,7 +13,7 @@ import { runAdminCli } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
 import { freePort } from '../support/free-ports.ts';
-import { describeWithChromium, describeWithEnvoy } from '../support/parts.ts';
+import { describeWithChromium, describeWithEnvoy } from '../support/programs.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { Envoy } from '../support/servers/envoy.ts';
 import { createTestBootstrap } from '../support/servers/envoy-bootstrap.ts';

@@ -13,7 +13,7 @@ import { runAdminCli } from '../support/admin-replica.ts';
 import { Child, until } from '../support/child.ts';
 import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
 import { freePort } from '../support/free-ports.ts';
-import { describeWithChromium } from '../support/parts.ts';
+import { describeWithChromium } from '../support/programs.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { type Service, startService } from '../support/service.ts';
 

@@ -9,7 +9,7 @@ import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { freePort } from '../support/free-ports.ts';
-import { describeWithEnvoy, describeWithTwemproxy } from '../support/parts.ts';
+import { describeWithEnvoy, describeWithTwemproxy } from '../support/programs.ts';
 import { type RedisProxy, startEnvoyProxy, Twemproxy } from '../support/redis/redis-proxies.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';

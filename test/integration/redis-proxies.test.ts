@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
-import { describeWithEnvoy, describeWithTwemproxy } from '../support/parts.ts';
+import { describeWithEnvoy, describeWithTwemproxy } from '../support/programs.ts';
 import { startEnvoyProxy, Twemproxy } from '../support/redis/redis-proxies.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { type BaseService, type ServiceOptions, startService } from '../support/service.ts';

@@ -29,7 +29,7 @@ import {
   measureResponseBytes,
   type NodeReport,
 } from '../support/clients/interop-node-clients.ts';
-import { describeWithClient } from '../support/parts.ts';
+import { describeWithClient } from '../support/programs.ts';
 import type { Service } from '../support/service.ts';
 
 /** grpcurl makes one call per process, so thousands would take minutes. */

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ENVOY_GATEWAY } from '../integration/integrators/environments.ts';
 import { Pod } from '../integration/integrators/pod.ts';
-import { describeWithControlPlane, describeWithEnvoy } from '../support/parts.ts';
+import { describeWithControlPlane, describeWithEnvoy } from '../support/programs.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { ControlPlane } from '../support/servers/control-plane.ts';
 import { Envoy } from '../support/servers/envoy.ts';

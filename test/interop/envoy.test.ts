@@ -8,7 +8,7 @@ import {
   TRANSPORTS,
   type Transport,
 } from '../support/clients/interop.ts';
-import { describeWithClient, describeWithEnvoy } from '../support/parts.ts';
+import { describeWithClient, describeWithEnvoy } from '../support/programs.ts';
 import { Envoy } from '../support/servers/envoy.ts';
 import { type Bootstrap, createTestBootstrap } from '../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../support/servers/upstream.ts';

@@ -5,7 +5,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { fromApt, fromPath, isProgram } from '../../scripts/part-sources.mjs';
+import { fromApt, fromPath, isProgram } from '../../scripts/program-sources.mjs';
 
 const SOURCES = fileURLToPath(new URL('./programs', import.meta.url));
 const FOLDER = fileURLToPath(new URL('../../.cache/kubernetes/1.36.3', import.meta.url));

@@ -12,7 +12,7 @@ import { Podman } from '../../scripts/image/podman.ts';
 import { loadCrd } from '../shipped/gateway-schemas.ts';
 import { installKubernetesTools, KUBERNETES_TOOLS } from '../shipped/kubernetes-tools.ts';
 import { buildProgramImage } from '../shipped/program-image.ts';
-import { findRedisProgram } from '../support/parts.ts';
+import { findRedisProgram } from '../support/programs.ts';
 import { installKubernetesPrograms } from './programs.ts';
 import { runScenario } from './run-scenario.ts';
 import { CALLS_PER_SECOND } from './traffic.ts';

@@ -17,7 +17,7 @@ import { sendGroups } from '../contract/charges.ts';
 import { CLUSTER_MODES, startStoreInMode } from '../counters/redis/cluster/rig.ts';
 import { createTimedStore } from '../counters/redis/timed-script.ts';
 import { createDice, type Dice } from '../support/dice.ts';
-import { describeWithMovedClock } from '../support/parts.ts';
+import { describeWithMovedClock } from '../support/programs.ts';
 import { startFakeClockCluster, startFakeClockRedis } from '../support/redis/fake-clock-redis.ts';
 import { type TestDescriptor, testDescriptor, testLimit } from '../support/rules.ts';
 import { deriveSeed } from '../support/seeded.ts';

@@ -6,7 +6,7 @@ import { readSettings } from '../../src/settings/read-settings.ts';
 import type { Settings } from '../../src/settings/settings.ts';
 import { type Phase, parsePage, replay } from '../integration/monitoring/replay.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
-import { describeWithPrometheus, describeWithReleasesSince } from '../support/parts.ts';
+import { describeWithPrometheus, describeWithReleasesSince } from '../support/programs.ts';
 import { formatRequest, startReplica, startReplicaPair } from '../support/replica-pair.ts';
 import { startService } from '../support/service.ts';
 import { play, type Stream } from './situations/stage.ts';

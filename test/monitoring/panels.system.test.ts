@@ -7,7 +7,7 @@ import {
   listAnnotationAndVariableQueries,
   listPanelQueries,
 } from '../integration/monitoring/queries.ts';
-import { describeWithPrometheus } from '../support/parts.ts';
+import { describeWithPrometheus } from '../support/programs.ts';
 
 /** Values by series, in promtool's notation. A number is constant. */
 type Series = Readonly<Record<string, number | string>>;

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitUnit } from '../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { freePort } from '../support/free-ports.ts';
-import { describeWithEnvoy } from '../support/parts.ts';
+import { describeWithEnvoy } from '../support/programs.ts';
 import { startClusterRig } from '../support/redis/cluster-rig.ts';
 import { startEnvoyProxy } from '../support/redis/redis-proxies.ts';
 import { startService } from '../support/service.ts';

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
-import { describeWithAlertmanager, describeWithPrometheus } from '../support/parts.ts';
+import { describeWithAlertmanager, describeWithPrometheus } from '../support/programs.ts';
 import { MONITORING, readAlerts, readRules } from './shipped.ts';
 
 const RULE_TESTS = ['weir.rules.test.yml', 'weir.rules.days.test.yml'];

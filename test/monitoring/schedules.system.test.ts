@@ -1,7 +1,7 @@
 /** Evaluates the alerts that compare with the past on two weeks of traffic that follows a schedule. */
 import { expect, test } from 'vitest';
 import { runPromtool } from '../integration/monitoring/replay.ts';
-import { describeWithPrometheus } from '../support/parts.ts';
+import { describeWithPrometheus } from '../support/programs.ts';
 import { readRules } from './shipped.ts';
 
 /** Hours count from Monday at 0:00. */

@@ -15,7 +15,7 @@ import { formatOverrides, OverrideStore } from '../../src/overrides/override-sto
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
-import { describeWithReleased, PREVIOUS_RELEASE } from '../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../support/programs.ts';
 import { compileDomain } from '../support/rules.ts';
 import { startService } from '../support/service.ts';
 

@@ -15,7 +15,7 @@ function run(args: string[], { install = PRINT_INSTALL, fetch = PRINT_FETCH } = 
   mkdirSync(join(cwd, 'bin'));
   copyFileSync('scripts/run.sh', join(cwd, 'run.sh'));
   writeFileSync(join(cwd, 'install-packages.mjs'), install);
-  writeFileSync(join(cwd, 'fetch-parts.mjs'), fetch);
+  writeFileSync(join(cwd, 'fetch-programs.mjs'), fetch);
   const PATH = [join(cwd, 'bin'), dirname(process.execPath), process.env['PATH']].join(delimiter);
   return spawnSync('sh', ['run.sh', ...args], { cwd, env: { PATH }, encoding: 'utf8' });
 }

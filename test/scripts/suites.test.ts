@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { globSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
-import { describeWithEnvoy } from '../support/parts.ts';
+import { describeWithEnvoy } from '../support/programs.ts';
 import { listSeededTests } from '../support/runner/seeded-tests.ts';
 import { SUITES } from '../support/runner/suites.ts';
 import { startService } from '../support/service.ts';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { describeWithEnvoy } from '../support/parts.ts';
+import { describeWithEnvoy } from '../support/programs.ts';
 import { readBootstrap } from '../support/servers/envoy-bootstrap.ts';
 import { installKubernetesTools, type Manifest, renderChartNotes } from './kubernetes-tools.ts';
 

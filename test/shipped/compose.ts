@@ -1,8 +1,8 @@
 /** Runs compose.yaml as a user does, with images built from local programs instead of the public images. */
 import { fileURLToPath } from 'node:url';
 import type { Podman } from '../../scripts/image/podman.ts';
-import { fromConda } from '../../scripts/part-sources.mjs';
-import { type Part, readParts } from '../support/parts.ts';
+import { fromConda } from '../../scripts/program-sources.mjs';
+import { type ProgramLocation, readPrograms } from '../support/programs.ts';
 import { runWithDocker } from '../support/servers/docker-api.ts';
 import { buildProgramImage, type Program } from './program-image.ts';
 
@@ -71,7 +71,7 @@ export async function prepareCompose(
   base: string,
   { weir, redis }: TestImages,
 ): Promise<string> {
-  const proxy = { program: requireProgram(readParts().envoy), command: ['envoy'] };
+  const proxy = { program: requireProgram(readPrograms().envoy), command: ['envoy'] };
   await buildPublicImage(podman, base, 'envoyproxy/envoy:v1.40-latest', proxy);
   await podman.run('tag', weir, 'docker.io/library/weir:latest');
   await podman.run('tag', redis, 'docker.io/library/redis:7');
@@ -89,7 +89,7 @@ export async function buildPublicImage(
   await podman.run('tag', `localhost/${name}`, `docker.io/${name}`);
 }
 
-export function requireProgram(part: Part): string {
-  if (part.kind === 'absent') throw new Error(part.reason);
-  return part.path;
+export function requireProgram(location: ProgramLocation): string {
+  if (location.kind === 'absent') throw new Error(location.reason);
+  return location.path;
 }

@@ -9,7 +9,7 @@ import { buildImage } from '../../scripts/image/build-image.ts';
 import { Podman } from '../../scripts/image/podman.ts';
 import { installTools } from '../../scripts/tools.mjs';
 import { until } from '../support/child.ts';
-import { findRedisProgram } from '../support/parts.ts';
+import { findRedisProgram } from '../support/programs.ts';
 import { runWithDocker } from '../support/servers/docker-api.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 import { readBillOfMaterials } from './bill-of-materials.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parse } from 'yaml';
 import type { Podman } from '../../scripts/image/podman.ts';
-import { readParts } from '../support/parts.ts';
+import { readPrograms } from '../support/programs.ts';
 import { runWithDocker } from '../support/servers/docker-api.ts';
 import { buildPublicImage, requireProgram } from './compose.ts';
 import type { Program } from './program-image.ts';
@@ -111,7 +111,7 @@ export async function followMonitoringPage(
 /** Keyed by the image names in monitoring/compose.yaml. */
 function listMonitoringPrograms(): Record<string, Program> {
   const { services } = parse(readFileSync(join(ROOT, 'monitoring/compose.yaml'), 'utf8'));
-  const { prometheus, alertmanager } = readParts();
+  const { prometheus, alertmanager } = readPrograms();
   return {
     [services.prometheus.image]: {
       program: requireProgram(prometheus),

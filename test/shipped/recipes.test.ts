@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { ISOLATION_PREFIX } from '../support/isolation.ts';
-import { describeWithEnvoy } from '../support/parts.ts';
+import { describeWithEnvoy } from '../support/programs.ts';
 import { buildUserEnv, copyAsRepository, installOldestNode, UserProject } from './user-project.ts';
 
 const FOLLOW = fileURLToPath(new URL('./follow-recipes.ts', import.meta.url));

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { expectDocumentedOutput, readCommands } from '../support/docs/commands.ts';
-import { describeWithMovedClock } from '../support/parts.ts';
+import { describeWithMovedClock } from '../support/programs.ts';
 import { until } from '../support/waiting.ts';
 import { START, startClock, startUsageReplica } from './rig.ts';
 

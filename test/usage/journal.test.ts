@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import * as warmUp from '../../src/service/warm-up.ts';
 import { RedisSource } from '../../src/usage/redis-source.ts';
-import { describeWithMovedClock } from '../support/parts.ts';
+import { describeWithMovedClock } from '../support/programs.ts';
 import { until } from '../support/waiting.ts';
 import { JOURNAL_KEY } from './faulty-redis.ts';
 import { startClock, startUsageReplica } from './rig.ts';

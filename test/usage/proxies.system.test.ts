@@ -1,7 +1,7 @@
 /** A proxy that the settings do not declare must not produce an empty or partial listing. */
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../support/admin-replica.ts';
-import { describeWithEnvoy, describeWithTwemproxy } from '../support/parts.ts';
+import { describeWithEnvoy, describeWithTwemproxy } from '../support/programs.ts';
 import { type RedisProxy, startEnvoyProxy, Twemproxy } from '../support/redis/redis-proxies.ts';
 import { DECADE, startUsageReplica } from './rig.ts';
 

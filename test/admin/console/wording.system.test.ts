@@ -10,7 +10,7 @@ import {
 import { ListRulesResponseSchema } from '../../../src/gen/weir/admin/v1/rule_pb.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { launchBrowser, openPage } from '../../support/console-page.ts';
-import { describeWithChromium } from '../../support/parts.ts';
+import { describeWithChromium } from '../../support/programs.ts';
 
 const LIMITS = `domain: shop
 descriptors:

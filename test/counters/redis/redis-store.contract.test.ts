@@ -2,7 +2,7 @@ import { Redis } from 'ioredis';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import { type ContractRig, counterStoreContract } from '../../contract/counter-store.ts';
 import { pause } from '../../support/child.ts';
-import { describeWithRedis, findRedisProgram } from '../../support/parts.ts';
+import { describeWithRedis, findRedisProgram } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { BUSY_TIMEOUTS } from './rig.ts';
 

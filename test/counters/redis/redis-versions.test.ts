@@ -9,7 +9,7 @@ import type { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { sendCharge } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { describeWithRedis, REDIS_VERSIONS } from '../../support/parts.ts';
+import { describeWithRedis, REDIS_VERSIONS } from '../../support/programs.ts';
 import { startRig, waitForHealth } from './rig.ts';
 
 type Command = readonly [command: string, ...args: (string | number)[]];

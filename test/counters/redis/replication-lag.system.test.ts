@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import { sendCharge } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { describeWithToxiproxy } from '../../support/parts.ts';
+import { describeWithToxiproxy } from '../../support/programs.ts';
 import type { RedisNode } from '../../support/redis/redis-node.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import {

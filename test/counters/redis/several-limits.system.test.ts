@@ -5,7 +5,7 @@ import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { createWorld, summarize } from '../../limiter/world.ts';
 import { parseTestDescriptors } from '../../support/limits-text.ts';
-import { describeWithMovedClock } from '../../support/parts.ts';
+import { describeWithMovedClock } from '../../support/programs.ts';
 import { startFakeClockRedis } from '../../support/redis/fake-clock-redis.ts';
 import type { AllowedCounts, CallerTask } from './limits-caller.ts';
 import { openStore, startRig } from './rig.ts';

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { describeWithToxiproxy } from '../../support/parts.ts';
+import { describeWithToxiproxy } from '../../support/programs.ts';
 import {
   startToxiproxy,
   type ToxicProxy,

@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readRunbooks } from '../../monitoring/shipped.ts';
 import { until } from '../../support/child.ts';
-import { describeWithAlertmanager, describeWithPrometheus } from '../../support/parts.ts';
+import { describeWithAlertmanager, describeWithPrometheus } from '../../support/programs.ts';
 import {
   type AlertScenario,
   type StartFleet,

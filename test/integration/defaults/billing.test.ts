@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
 import { until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';

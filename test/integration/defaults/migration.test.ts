@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { parseAssignments, readCodeBlock } from '../../support/docs/code-blocks.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { type Bootstrap, listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
 import { isListening, type Service } from '../../support/service.ts';

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';

@@ -12,7 +12,7 @@ import { parse, parseAllDocuments } from 'yaml';
 import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
 import { useTestCertificates } from '../../support/docs/certificates.ts';
 import { listRecipes } from '../../support/docs/limits-page.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import {
   ENVOY_DIR,
   listHttpFilters,

@@ -1,6 +1,6 @@
 /** The headers that a client receives from a real Envoy in front of two replicas, when tokens are paid afterwards. */
 import { expect, test } from 'vitest';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { type Bootstrap, createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WEIR_METRICS } from '../../../src/telemetry/metric-table.ts';
 import { REFERENCE_METRICS } from '../../../src/telemetry/reference-metrics.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import type { EdgeName } from './escapes-page/edges.ts';
 import { type BypassFixture, startBypassFixture } from './escapes-page/fixture.ts';
 import { PAGE, type Row, readAlert, readRows } from './escapes-page/page.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { until } from '../../support/child.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 

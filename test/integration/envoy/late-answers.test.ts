@@ -1,7 +1,7 @@
 /** Checks that Envoy keeps calling a single replica after timeouts or errors. */
 import { expect, test } from 'vitest';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap, setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';

@@ -1,6 +1,6 @@
 /** Tests the example bootstraps and limits files through a real Envoy. */
 import { expect, test } from 'vitest';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { type EnvoyFixture, startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';

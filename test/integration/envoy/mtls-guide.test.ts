@@ -4,7 +4,7 @@ import { parse } from 'yaml';
 import { until } from '../../support/child.ts';
 import { PEMS, useTestCertificates } from '../../support/docs/certificates.ts';
 import { parseAssignments, readCodeBlock } from '../../support/docs/code-blocks.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';

@@ -7,7 +7,7 @@ import { Agent, createServer, get, type IncomingMessage, type ServerResponse } f
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import { EVENT_MS_MAX, pause, until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';

@@ -2,7 +2,7 @@
 import { RateLimitError } from 'openai';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { listLlmRecipes } from '../../support/docs/limits-page.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';

@@ -1,7 +1,7 @@
 /** Stops and restarts the service behind Envoy. */
 import { expect, test } from 'vitest';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';

@@ -8,7 +8,7 @@ import { connect } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import { startEnvoyFixture } from './fixture.ts';

@@ -1,7 +1,7 @@
 /** Tests token quotas charged after the response, and rules that share a verdict, through a real Envoy. */
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { cloneListener, type Listener } from '../../support/servers/envoy-listeners.ts';
 import { buildUsageBody, GENERATION_PATH, Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { buildBearer } from '../../support/clients/jwt.ts';
 import { type Example, listRecipes, runRecipe } from '../../support/docs/limits-page.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import {

@@ -1,7 +1,7 @@
 /** Tests the rejection responses that clients get from a real Envoy, with two workers. */
 import { getRateLimits } from 'ratelimit-header-parser';
 import { expect, test } from 'vitest';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';

@@ -1,7 +1,7 @@
 /** Replaces replicas in turn under load. Clients must not notice. */
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap, setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';

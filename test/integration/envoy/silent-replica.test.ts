@@ -4,7 +4,7 @@ import { type ClientHttp2Session, connect, createServer, type Http2Session } fro
 import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';

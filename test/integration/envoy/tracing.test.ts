@@ -1,6 +1,6 @@
 /** Checks that Weir continues Envoy's trace and follows its sampling decision. */
 import { expect, test } from 'vitest';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { startOtlpSink } from '../../support/servers/otlp-sink.ts';
 import { Upstream } from '../../support/servers/upstream.ts';

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { until } from '../../support/child.ts';
 import { type Example, listRecipes } from '../../support/docs/limits-page.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitConfigSchema } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+import { describeWithEnvoy } from '../../support/programs.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { ControlPlane } from '../../xds/control-plane.ts';
 import { Pod } from '../integrators/pod.ts';

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithEnvoy, describeWithPrometheus } from '../../support/parts.ts';
+import { describeWithEnvoy, describeWithPrometheus } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { spawnService } from '../../support/service.ts';
 import { type MonitoringFixture, startMonitoringFixture } from './fixture.ts';

@@ -5,7 +5,7 @@ import { PROBLEM_KINDS, type ProblemKind } from '../../../src/core/problem-kinds
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { EVENT_MS_MAX, until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithEnvoy, describeWithPrometheus } from '../../support/parts.ts';
+import { describeWithEnvoy, describeWithPrometheus } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
 import type { Service } from '../../support/service.ts';

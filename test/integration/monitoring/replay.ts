@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { readRules } from '../../monitoring/shipped.ts';
-import { readParts } from '../../support/parts.ts';
+import { readPrograms } from '../../support/programs.ts';
 
 /** Values by series, such as `up{job="weir"}`. */
 export type Scrape = ReadonlyMap<string, number>;
@@ -72,7 +72,7 @@ export function runPromtool(
   groups = readRules().groups,
   evaluationInterval = '1m',
 ): Promise<string> {
-  const promtool = join(dirname((readParts().prometheus as { path: string }).path), 'promtool');
+  const promtool = join(dirname((readPrograms().prometheus as { path: string }).path), 'promtool');
   const folder = mkdtempSync(join(tmpdir(), 'weir-replay-'));
   const file = join(folder, 'test.yml');
   writeFileSync(join(folder, 'rules.yml'), JSON.stringify({ groups }));

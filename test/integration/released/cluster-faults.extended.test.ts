@@ -10,7 +10,11 @@ import { BINS_DEFAULT, Bins } from '../../../src/counters/redis/cluster/bins.ts'
 import { RateLimitRequestSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { ClosedLoad } from '../../bench/closed-load.ts';
 import { pause, until } from '../../support/child.ts';
-import { describeWithRedis, describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
+import {
+  describeWithRedis,
+  describeWithReleased,
+  PREVIOUS_RELEASE,
+} from '../../support/programs.ts';
 import { type ClusterRig, startClusterRig } from '../../support/redis/cluster-rig.ts';
 import { findSlotOwners } from '../../support/redis/cluster-slots.ts';
 import type { RedisNode } from '../../support/redis/redis-node.ts';

@@ -14,7 +14,7 @@ import {
   setRecords,
 } from '../../customers/store/rig.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
-import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { until } from '../../support/waiting.ts';
 
 const BLOCKED = '{"plan":"pro","blocked":true}';

@@ -10,7 +10,7 @@ import {
   describeWithReleased,
   describeWithReleasesSince,
   PREVIOUS_RELEASE,
-} from '../../support/parts.ts';
+} from '../../support/programs.ts';
 import { startService } from '../../support/service.ts';
 
 const LIMITS = `domain: shop

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { METERED, startSeller } from '../../customers/plans-rig.ts';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased } from '../../support/parts.ts';
+import { describeWithReleased } from '../../support/programs.ts';
 import { startService } from '../../support/service.ts';
 
 describeWithReleased('0.6.0', 'two dated plans', (main) => {

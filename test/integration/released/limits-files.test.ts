@@ -5,7 +5,7 @@ import type { Field } from '../../../src/config/schema/field-types.ts';
 import { weir } from '../../cli/run-weir.ts';
 import { until } from '../../support/child.ts';
 import { listLimitsExamples, listRecipes } from '../../support/docs/limits-page.ts';
-import { describeWithReleasesSince, type Release } from '../../support/parts.ts';
+import { describeWithReleasesSince, type Release } from '../../support/programs.ts';
 import { startService } from '../../support/service.ts';
 
 /** Returns a valid value for the key. */

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { formatRequest, startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';

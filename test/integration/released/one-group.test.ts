@@ -13,7 +13,7 @@ import {
   describeWithReleased,
   describeWithReleasesSince,
   PREVIOUS_RELEASE,
-} from '../../support/parts.ts';
+} from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 
 const READY_MS_MAX = 60_000;

@@ -9,7 +9,7 @@ import {
   describeWithReleased,
   describeWithReleasesSince,
   PREVIOUS_RELEASE,
-} from '../../support/parts.ts';
+} from '../../support/programs.ts';
 import { startClusterRig } from '../../support/redis/cluster-rig.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { SERVICE_MAIN, startService } from '../../support/service.ts';

@@ -1,7 +1,7 @@
 /** LOCAL_LIMITER_REPLICAS=auto in a fleet with workers and a replica of the previous release. */
 import { expect, test } from 'vitest';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { H2Client } from '../../support/clients/h2-client.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/parts.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { type ServiceOptions, startService } from '../../support/service.ts';
 
 const LIMITS = `domain: shop

@@ -6,7 +6,7 @@ import {
   describeWithReleased,
   describeWithReleasesSince,
   selectReleases,
-} from '../../support/parts.ts';
+} from '../../support/programs.ts';
 import { formatRequest, startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
 import { until } from '../../support/waiting.ts';

@@ -11,7 +11,7 @@ import {
   describeWithReleased,
   findRedisProgram,
   PREVIOUS_RELEASE,
-} from '../../support/parts.ts';
+} from '../../support/programs.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { runScenario } from '../run-scenario.ts';
 import { buildImageArchive, PAUSE_IMAGE } from './images.ts';

@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path';
 import { ensureBaseImage } from '../../../scripts/image/base-image.ts';
 import { buildImage } from '../../../scripts/image/build-image.ts';
 import { Podman } from '../../../scripts/image/podman.ts';
-import { fromPath } from '../../../scripts/part-sources.mjs';
+import { fromPath } from '../../../scripts/program-sources.mjs';
 import { readObjects } from '../../integration/gateways/scenarios.ts';
 import { buildProgramImage } from '../../shipped/program-image.ts';
 import { HOME } from './programs.ts';

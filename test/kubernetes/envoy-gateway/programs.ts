@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { fromApt, fromConda, fromPath, isProgram } from '../../../scripts/part-sources.mjs';
+import { fromApt, fromConda, fromPath, isProgram } from '../../../scripts/program-sources.mjs';
 import { installKubernetesPrograms } from '../programs.ts';
 
 export const HOME = fileURLToPath(new URL('../../../.cache/kubernetes', import.meta.url));

@@ -6,7 +6,7 @@ import { createLimitsDirectory } from '../../config/support.ts';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { pause } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased } from '../../support/parts.ts';
+import { describeWithReleased } from '../../support/programs.ts';
 import { startClusterRig } from '../../support/redis/cluster-rig.ts';
 import { formatRequest, startReplica, startReplicaPair } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';

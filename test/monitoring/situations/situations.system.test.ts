@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readSettings } from '../../../src/settings/read-settings.ts';
 import type { Settings } from '../../../src/settings/settings.ts';
-import { describeWithPrometheus } from '../../support/parts.ts';
+import { describeWithPrometheus } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { file, HARMLESS, KEYS, limit, OUTAGES, PER_KEY, reload } from './situations.ts';
 import { ONSET, play, type Situation } from './stage.ts';

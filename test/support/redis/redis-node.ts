@@ -5,7 +5,7 @@
 import { Redis } from 'ioredis';
 import { Child, type Exit, pause } from '../child.ts';
 import { freePort } from '../free-ports.ts';
-import { findRedisProgram } from '../parts.ts';
+import { findRedisProgram } from '../programs.ts';
 
 /** A healthy server can take a second to reply on a busy machine. */
 const REPLY_MS_MAX = 2000;

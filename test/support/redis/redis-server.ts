@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { Child, type Exit } from '../child.ts';
 import { freePort } from '../free-ports.ts';
-import { findRedisProgram } from '../parts.ts';
+import { findRedisProgram } from '../programs.ts';
 
 export interface RedisServerOptions {
   /** Set this to restart on the same port. Defaults to a free port. */

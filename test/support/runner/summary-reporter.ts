@@ -3,7 +3,7 @@
  * `.ci/run` repeats the `RETRIED` lines at the end of its log.
  */
 import { DefaultReporter, type TestCase, type TestModule, type TestModuleState } from 'vitest/node';
-import { MISSING_PART } from '../missing-part.ts';
+import { MISSING_PROGRAM } from '../missing-program.ts';
 
 export class SummaryReporter extends DefaultReporter {
   protected override printTestModule(testModule: TestModule): void {
@@ -23,8 +23,8 @@ export class SummaryReporter extends DefaultReporter {
 }
 
 function describeSkip(test: TestCase): string[] {
-  const isSkipped = test.result().state === 'skipped' && test.name.startsWith(MISSING_PART);
-  return isSkipped ? [`SKIPPED: ${test.name.slice(MISSING_PART.length)}`] : [];
+  const isSkipped = test.result().state === 'skipped' && test.name.startsWith(MISSING_PROGRAM);
+  return isSkipped ? [`SKIPPED: ${test.name.slice(MISSING_PROGRAM.length)}`] : [];
 }
 
 /** Returns one line for each attempt that was followed by another. */

@@ -4,7 +4,7 @@
  */
 import { Child } from '../child.ts';
 import { freePort } from '../free-ports.ts';
-import { readParts } from '../parts.ts';
+import { readPrograms } from '../programs.ts';
 
 /** Replies flow downstream, and commands flow upstream. */
 type Direction = 'downstream' | 'upstream';
@@ -122,7 +122,7 @@ export class Toxiproxy {
 
 /** Resolves when the API is ready. Use it only inside `describeWithToxiproxy`. */
 export async function startToxiproxy(): Promise<Toxiproxy> {
-  const { toxiproxy } = readParts();
+  const { toxiproxy } = readPrograms();
   if (toxiproxy.kind === 'absent') throw new Error(toxiproxy.reason);
   const port = await freePort();
   const command = [toxiproxy.path, '-host', '127.0.0.1', '-port', String(port)];

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { UnaryHandler } from '../../../src/wire/rpc-server.ts';
 import { runH2spec } from '../../support/clients/h2spec.ts';
-import { describeWithH2spec } from '../../support/parts.ts';
+import { describeWithH2spec } from '../../support/programs.ts';
 import { pem, type StartedNative, startNative } from './native-fixture.ts';
 
 const PATH = '/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit';

@@ -16,7 +16,7 @@ import {
 import { RedisFaultProxy } from '../../../faults/redis-fault-proxy.ts';
 import { startAdminReplica } from '../../../support/admin-replica.ts';
 import { until } from '../../../support/child.ts';
-import { describeWithRedis } from '../../../support/parts.ts';
+import { describeWithRedis } from '../../../support/programs.ts';
 import { type ClusterRig, startClusterRig } from '../../../support/redis/cluster-rig.ts';
 import type { RedisNode } from '../../../support/redis/redis-node.ts';
 import { type StoreRig, startStore, startStoreInMode } from './rig.ts';

@@ -12,7 +12,7 @@ import {
 import { sendCharge } from '../../../contract/charges.ts';
 import { Child, until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
-import { findRedisProgram } from '../../../support/parts.ts';
+import { findRedisProgram } from '../../../support/programs.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
 import { openStore } from '../rig.ts';
 

@@ -1,6 +1,6 @@
 import { type ContractRig, counterStoreContract } from '../../../contract/counter-store.ts';
 import { pause } from '../../../support/child.ts';
-import { describeWithEnvoy, describeWithTwemproxy } from '../../../support/parts.ts';
+import { describeWithEnvoy, describeWithTwemproxy } from '../../../support/programs.ts';
 import { startEnvoyProxy, Twemproxy } from '../../../support/redis/redis-proxies.ts';
 import { type StartProxy, startProxyRig } from './rig.ts';
 

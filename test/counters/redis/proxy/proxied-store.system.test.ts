@@ -14,7 +14,7 @@ import {
   sendGroups,
 } from '../../../contract/charges.ts';
 import { pause, until } from '../../../support/child.ts';
-import { describeWithEnvoy, describeWithTwemproxy } from '../../../support/parts.ts';
+import { describeWithEnvoy, describeWithTwemproxy } from '../../../support/programs.ts';
 import { startClusterRig } from '../../../support/redis/cluster-rig.ts';
 import {
   type ProxyOptions,

@@ -7,7 +7,7 @@ import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { pause, until } from '../../../support/child.ts';
-import { type Part, readParts } from '../../../support/parts.ts';
+import { type ProgramLocation, readPrograms } from '../../../support/programs.ts';
 import { startMonitoringFixture } from '../fixture.ts';
 import type { GrafanaDashboard } from './perses.ts';
 import { buildViewer, draw } from './viewer.ts';
@@ -17,9 +17,9 @@ const BOARDS = join(ROOT, 'monitoring/grafana/dashboards');
 const MINUTE_MS = 60_000;
 const PAGE = 'ALERTS{alertname="WeirRejectsManyClients",alertstate="firing"}';
 
-function requirePath(part: Part): string {
-  if (part.kind === 'absent') throw new Error(part.reason);
-  return part.path;
+function requirePath(location: ProgramLocation): string {
+  if (location.kind === 'absent') throw new Error(location.reason);
+  return location.path;
 }
 
 const folder = resolve(process.argv[2] ?? join(ROOT, '.cache/dashboards'));
@@ -39,7 +39,7 @@ files.set(top, join(folder, 'overview-problems.png'));
 const outageFiles = new Map([[overview, join(folder, 'trouble.png')]]);
 
 buildViewer();
-const { envoy, prometheus } = readParts();
+const { envoy, prometheus } = readPrograms();
 await using fixture = await startMonitoringFixture({
   envoy: requirePath(envoy),
   prometheus: requirePath(prometheus),

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { buildNpmCommand } from '../../../../scripts/npm-command.mjs';
-import { fromApt, fromPath } from '../../../../scripts/part-sources.mjs';
+import { fromApt, fromPath } from '../../../../scripts/program-sources.mjs';
 import { type GrafanaDashboard, toPerses } from './perses.ts';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));

@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 
-interface PartSources {
+interface ProgramSources {
   readonly fromGo: (requirement: string, packagePath: string, path: string) => string;
   readonly findGoBuild: (requirement: string, path: string) => string;
   readonly fromGoFolder: (folder: string, path: string) => string;
@@ -26,10 +26,10 @@ interface PartSources {
   ) => string;
 }
 
-const MODULE = new URL('../../scripts/part-sources.mjs', import.meta.url).href;
+const MODULE = new URL('../../scripts/program-sources.mjs', import.meta.url).href;
 const { findGoBuild, fromGo, fromGoFolder, fromHistory, hashFolder } = (await import(
   MODULE
-)) as PartSources;
+)) as ProgramSources;
 
 /** Like a real build, this writes a program named after its package, with the module and version embedded. */
 const BUILDS = `#!/bin/sh
@@ -52,7 +52,7 @@ const pathBefore = process.env['PATH'];
 let folder = '';
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'weir-parts-'));
+  folder = mkdtempSync(join(tmpdir(), 'weir-programs-'));
 });
 afterEach(() => {
   process.env['PATH'] = pathBefore;

@@ -1,18 +1,18 @@
 /**
- * Locates the external programs ("parts") that `scripts/fetch-parts.mjs` installed. Declare tests that need one with
+ * Locates the external programs that `scripts/fetch-programs.mjs` installed. Declare tests that need one with
  * `describeWithEnvoy` or a similar function, whose `body` receives the program's path. If the program is missing, the
  * tests are skipped locally and fail in CI.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, test } from 'vitest';
-import { MISSING_PART } from './missing-part.ts';
+import { MISSING_PROGRAM } from './missing-program.ts';
 import { forbidInUnitSuite } from './runner/suites.ts';
 
-const RECORD = fileURLToPath(new URL('../../.cache/parts.json', import.meta.url));
+const RECORD = fileURLToPath(new URL('../../.cache/programs.json', import.meta.url));
 
 /** The path of a program, or the reason why it is missing. */
-export type Part =
+export type ProgramLocation =
   | { readonly kind: 'program'; readonly path: string }
   | { readonly kind: 'absent'; readonly reason: string };
 
@@ -48,32 +48,35 @@ const NAMES = {
   weir05: 'Weir 0.5.0',
   weir06: 'Weir 0.6.0',
 } as const;
-type PartKey = keyof typeof NAMES;
-export type Parts = Readonly<Record<PartKey, Part>>;
+type ProgramKey = keyof typeof NAMES;
+export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
 
 /** A value is a path, null if fetching failed, or absent if fetching was not attempted. */
-type PartsRecord = { readonly [key in PartKey]?: string | null } & {
-  readonly missing: { readonly [key in PartKey]?: string };
+type ProgramsRecord = { readonly [key in ProgramKey]?: string | null } & {
+  readonly missing: { readonly [key in ProgramKey]?: string };
 };
 
-/** A part that is not in the record is `absent`, with instructions for fetching it. */
-export function readParts(path: string = RECORD): Parts {
-  const record: PartsRecord = existsSync(path)
+/** A program that is not in the record is `absent`, with instructions for fetching it. */
+export function readPrograms(path: string = RECORD): Programs {
+  const record: ProgramsRecord = existsSync(path)
     ? JSON.parse(readFileSync(path, 'utf8'))
     : { missing: {} };
-  const toPart = ([key, name]: readonly [string, string]): readonly [string, Part] => {
-    const program = record[key as PartKey];
-    if (typeof program === 'string') return [key, { kind: 'program', path: program }];
-    const advice = 'has not been fetched: run `node scripts/fetch-parts.mjs`';
-    const reason = record.missing[key as PartKey] ?? `${name} ${advice}`;
+  const toProgram = ([key, name]: readonly [string, string]): readonly [
+    string,
+    ProgramLocation,
+  ] => {
+    const location = record[key as ProgramKey];
+    if (typeof location === 'string') return [key, { kind: 'program', path: location }];
+    const advice = 'has not been fetched: run `node scripts/fetch-programs.mjs`';
+    const reason = record.missing[key as ProgramKey] ?? `${name} ${advice}`;
     return [key, { kind: 'absent', reason }];
   };
-  return Object.fromEntries(Object.entries(NAMES).map(toPart)) as Parts;
+  return Object.fromEntries(Object.entries(NAMES).map(toProgram)) as Programs;
 }
 
 /** Returns the fetched Redis server, or the one on the PATH. */
 export function findRedisProgram(): string {
-  const { redis } = readParts();
+  const { redis } = readPrograms();
   return redis.kind === 'program' ? redis.path : 'redis-server';
 }
 
@@ -156,37 +159,37 @@ export const describeWithControlPlane = createDescribe('controlPlane');
 export const describeWithFlood = createDescribe('flood');
 
 /** Third-party clients. */
-export type ClientPart = 'h2load' | 'goClient' | 'ghz' | 'grpcurl';
+export type ClientProgram = 'h2load' | 'goClient' | 'ghz' | 'grpcurl';
 /** These clients take minutes to build, so their tests are declared only if they are installed, or with INTEROP=all. */
-const OPTIONAL_CLIENTS: readonly ClientPart[] = ['ghz', 'grpcurl'];
+const OPTIONAL_CLIENTS: readonly ClientProgram[] = ['ghz', 'grpcurl'];
 
 export function describeWithClient(
-  client: ClientPart,
+  client: ClientProgram,
   name: string,
   body: (path: string) => void,
 ): void {
   const isRequired = !OPTIONAL_CLIENTS.includes(client) || process.env['INTEROP'] === 'all';
-  if (isRequired || readParts()[client].kind === 'program') describeWith(client, name, body);
+  if (isRequired || readPrograms()[client].kind === 'program') describeWith(client, name, body);
 }
 
-function createDescribe(key: PartKey): (name: string, body: (path: string) => void) => void {
+function createDescribe(key: ProgramKey): (name: string, body: (path: string) => void) => void {
   return (name, body) => describeWith(key, name, body);
 }
 
-/** The parts that `npm test` fetches. */
-const UNIT_PARTS: readonly PartKey[] = [...REDIS_VERSIONS, 'redis8', 'faketime'];
+/** The programs that `npm test` fetches. */
+const UNIT_PROGRAMS: readonly ProgramKey[] = [...REDIS_VERSIONS, 'redis8', 'faketime'];
 
-function describeWith(key: PartKey, name: string, body: (path: string) => void): void {
-  if (!UNIT_PARTS.includes(key)) forbidInUnitSuite(`use ${NAMES[key]}`);
-  const part = readParts()[key];
-  if (part.kind === 'absent') describeAbsent(name, part.reason);
-  else describe(name, () => body(part.path));
+function describeWith(key: ProgramKey, name: string, body: (path: string) => void): void {
+  if (!UNIT_PROGRAMS.includes(key)) forbidInUnitSuite(`use ${NAMES[key]}`);
+  const program = readPrograms()[key];
+  if (program.kind === 'absent') describeAbsent(name, program.reason);
+  else describe(name, () => body(program.path));
 }
 
 /** Declares a placeholder test, which fails in CI and is skipped elsewhere. */
 function describeAbsent(name: string, reason: string): void {
   describe(name, { skip: process.env['CI'] !== 'true' }, () => {
-    test(MISSING_PART + reason, () => {
+    test(MISSING_PROGRAM + reason, () => {
       throw new Error(reason);
     });
   });
