@@ -34,7 +34,7 @@ export interface ActiveOverridesOptions {
   readonly wallNow: () => WallMs;
   readonly monotonicNow: () => MonotonicMs;
   /** Receives the credited counters of each new version of the set. */
-  readonly onCredits?: ((credits: OverrideSet['givenBack']) => void) | undefined;
+  readonly onCredits?: ((credits: OverrideSet['credits']) => void) | undefined;
   readonly onExpired?: (overrides: readonly Override[]) => void;
 }
 
@@ -68,11 +68,11 @@ export class ActiveOverrides implements OverrideSource {
   }
 
   /** Activates the given set, unless it is older than the active set. Unchanged overrides are not touched. */
-  put({ version, overrides, givenBack }: OverrideSet): void {
+  put({ version, overrides, credits }: OverrideSet): void {
     if (version < this.#version) return;
     const { monotonicNow, wallNow } = this.#options;
     const [now, wallTime] = [monotonicNow(), wallNow()];
-    if (version > this.#version) this.#options.onCredits?.(givenBack);
+    if (version > this.#version) this.#options.onCredits?.(credits);
     this.#version = version;
     const added = overrides.filter((override) => !this.#expiries.has(override));
     if (overrides.length - added.length < this.#expiries.size) {

@@ -44,7 +44,7 @@ export class OverrideClock {
 
   toStored(set: OverrideSet): OverrideSet {
     const byMs = 0 - this.aheadMs;
-    return { ...set, overrides: shift(set.overrides, byMs), givenBack: shift(set.givenBack, byMs) };
+    return { ...set, overrides: shift(set.overrides, byMs), credits: shift(set.credits, byMs) };
   }
 }
 

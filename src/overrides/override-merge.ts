@@ -27,7 +27,7 @@ export async function mergeOverrides(a: OverrideCopy, b: OverrideCopy): Promise<
       mergeItem([olderItems.get(target), older.vector], [newerItems.get(target), newer.vector])
         ?.override ?? [],
   );
-  return { version: newer.version + 1, overrides, givenBack: newer.givenBack };
+  return { version: newer.version + 1, overrides, credits: newer.credits };
 }
 
 async function indexByTarget({ overrides }: OverrideSet, fallbackId: WriteId | null) {

@@ -110,11 +110,11 @@ export interface OverrideSet {
   readonly version: number;
   /** Oldest first, at most one per target. */
   readonly overrides: readonly Override[];
-  /** The credited counters, oldest first. */
-  readonly givenBack: readonly CreditedCounter[];
+  /** The credited counters, oldest first. The stored name is `givenBack`. */
+  readonly credits: readonly CreditedCounter[];
 }
 
-export const NO_OVERRIDES: OverrideSet = { version: 0, overrides: [], givenBack: [] };
+export const NO_OVERRIDES: OverrideSet = { version: 0, overrides: [], credits: [] };
 /** Credits stay until newer ones evict them. So a replica has missed none, unless all of a full list are new to it. */
 export const CREDITED_COUNTERS_MAX = 64;
 
@@ -131,14 +131,14 @@ export function applyChange(
 ): OverrideSet {
   const version = Math.max(set.version + 1, context.now);
   if (change.kind === 'credit') {
-    const all = [...set.givenBack, ...change.counters.map((counter) => ({ ...counter, version }))];
-    return { ...set, version, givenBack: trimCredits(all) };
+    const all = [...set.credits, ...change.counters.map((counter) => ({ ...counter, version }))];
+    return { ...set, version, credits: trimCredits(all) };
   }
   const overrides =
     change.kind === 'set'
       ? withOverride(set, change.override, context)
       : withoutOverrides(set, change, context);
-  return { version, overrides, givenBack: set.givenBack };
+  return { version, overrides, credits: set.credits };
 }
 
 /** Keeps the newest announcements. Lifts and credited counters must not evict each other. */

@@ -133,7 +133,7 @@ const OVERRIDES_PER_CHUNK = 200;
  * `headerId` distinguishes two writes that have the same version.
  */
 export function* formatOverrides(
-  { version, overrides, givenBack: creditedCounters }: OverrideSet,
+  { version, overrides, credits }: OverrideSet,
   headerId: string,
   vector: VersionVector | null = null,
 ): Generator<string> {
@@ -146,7 +146,7 @@ export function* formatOverrides(
     yield start === 0 ? list : `,${list}`;
   }
   const seen = vector === null ? '' : `,"seen":${JSON.stringify(vector)}`;
-  yield `],"givenBack":${JSON.stringify(creditedCounters)}${seen}}`;
+  yield `],"givenBack":${JSON.stringify(credits)}${seen}}`;
 }
 
 export function parseStoredVersion([first = '']: StoredText): number {
@@ -214,12 +214,12 @@ export function parseOverrideSet(text: string): OverrideSet | null {
   const {
     version,
     overrides,
-    givenBack: creditedCounters = [],
+    givenBack: credits = [],
   } = set as { version: number; overrides: unknown[]; givenBack?: unknown[] };
   return {
     version,
     overrides: overrides.filter(isOverride),
-    givenBack: Array.isArray(creditedCounters) ? creditedCounters.filter(isCreditedCounter) : [],
+    credits: Array.isArray(credits) ? credits.filter(isCreditedCounter) : [],
   };
 }
 

@@ -352,8 +352,8 @@ export class OverrideSync implements OverrideWriter {
     }
     await yieldToEventLoop();
     const remaining = local.set.overrides.filter((override) => stored.has(override));
-    const givenBack = this.#clock.toLocal(rest.givenBack);
-    local.follow({ ...rest, givenBack, overrides: remaining.concat(added) });
+    const credits = this.#clock.toLocal(rest.credits);
+    local.follow({ ...rest, credits, overrides: remaining.concat(added) });
     this.#vector = joinVectors(this.#vector, vector ?? {});
     if (addedCount === 0 && stored.size === before.length) return;
     // Logged regardless of LOG_LEVEL, because an override may be why every request is rejected.

@@ -14,8 +14,8 @@ const OVERRIDES: readonly Override[] = [
 ];
 
 test('round-trips a set', () => {
-  const givenBack = [{ key: 'h4:shop', untilMs: 5, lengthMs: 3_600_000 }];
-  const set = { version: 3, overrides: OVERRIDES, givenBack };
+  const credits = [{ key: 'h4:shop', untilMs: 5, lengthMs: 3_600_000 }];
+  const set = { version: 3, overrides: OVERRIDES, credits };
   expect(parseOverrideSet([...formatOverrides(set, 'a')].join(''))).toEqual(set);
 });
 
@@ -26,7 +26,7 @@ test('parses the format of earlier releases', () => {
   expect(parseOverrideSet(stored)).toEqual({
     version: 3,
     overrides: [OVERRIDES[1]],
-    givenBack: [],
+    credits: [],
   });
 });
 
@@ -40,7 +40,7 @@ test('skips overrides that it does not understand, and keeps the others', () => 
     null,
   ];
   const text = JSON.stringify({ version: 3, overrides: [...unknown, OVERRIDES[0]] });
-  expect(parseOverrideSet(text)).toEqual({ version: 3, overrides: [OVERRIDES[0]], givenBack: [] });
+  expect(parseOverrideSet(text)).toEqual({ version: 3, overrides: [OVERRIDES[0]], credits: [] });
 });
 
 test.each(['', 'x', '3', '{}', '{"version":"3","overrides":[]}', '{"version":3,"overrides":{}}'])(

@@ -79,7 +79,7 @@ function createFollower(hasCache: boolean, pause = async (_ms: number) => true) 
     world,
     onLift,
     announce,
-    poll: () => follow(set.givenBack),
+    poll: () => follow(set.credits),
     /** Sends 4 requests, which exceeds the limit. */
     countAllowed: (user: string) =>
       [1, 2, 3, 4].filter(() => describeResult(world.ask(`user=${user}`)) === 'OK').length,

@@ -178,7 +178,7 @@ test('closes connections and fails queries when no worker serves', async () => {
 test('sends overrides to current and future workers', async () => {
   const [first, other] = [await startServing('responsive'), await startServing('responsive')];
   const pool = createPool(2, first);
-  pool.setOverrides({ version: 7, overrides: [], givenBack: [] });
+  pool.setOverrides({ version: 7, overrides: [], credits: [] });
   await expect.poll(() => first.worker.load).toBe(7);
   pool.add(other.worker);
   await expect.poll(() => other.worker.load).toBe(7);

@@ -155,12 +155,12 @@ test('reports when received rules are ready', async () => {
 test('applies full and incremental override updates', async () => {
   const { channel, worker, overrides } = startWorker();
   await worker.start();
-  channel.deliver({ kind: 'overrides', set: { version: 3, overrides: [], givenBack: [] } });
-  expect(overrides).toEqual([{ version: 3, overrides: [], givenBack: [] }]);
+  channel.deliver({ kind: 'overrides', set: { version: 3, overrides: [], credits: [] } });
+  expect(overrides).toEqual([{ version: 3, overrides: [], credits: [] }]);
   const [a, b, c] = ['a', 'b', 'c'].map((domain) => ({ domain })) as [Override, Override, Override];
   let previous = overrides[0] as OverrideSet;
   for (const list of [[a, b], [b, c], [c, a, b], []]) {
-    const next = { version: previous.version + 1, overrides: list, givenBack: [] };
+    const next = { version: previous.version + 1, overrides: list, credits: [] };
     channel.deliver({ kind: 'override-delta', delta: diffOverrides(previous, next) });
     expect(overrides.at(-1)).toEqual(next);
     previous = next;
