@@ -71,7 +71,7 @@ export const BUGS: Readonly<Record<string, SourceBug>> = {
   'vote-after-a-lost-disk': bug(
     `${RAFT}cluster-bootstrap`,
     'if (this.#tryFounding(report, times.receivedAt)) return true;',
-    "if (this.#standing === 'new') return Boolean((this.#standing = 'founder'));",
+    "if (this.#membership === 'new') return Boolean((this.#membership = 'founder'));",
   ),
   'one-round-of-probes': bug(
     `${RAFT}cluster-bootstrap`,

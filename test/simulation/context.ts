@@ -36,7 +36,7 @@ export interface SimulationContext {
   readonly presentReplicas: number;
   raftOptions(id: NodeId, incarnation: number, limits: RaftLimits): RaftOptions;
   sendRaft(from: Voter, message: Message): void;
-  /** `receive` gets the voter's wall clock, bootstrap standing and term. */
+  /** `receive` gets the voter's wall clock, bootstrap membership and term. */
   sendProbe(from: Voter, to: NodeId, receive: (wall: number, report: PeerReport) => void): void;
   sendRequest(
     from: Machine,

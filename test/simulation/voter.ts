@@ -119,7 +119,7 @@ export class Voter implements DiskOwner {
       const peers = voters.filter((id) => id !== this.id);
       this.bootstrap = this.#createBootstrap(peers, restored, group);
       this.skew = new ClockSkew(this.machine.clocks, voters.length);
-      const disk = this.bootstrap.standing === 'new' ? BOOTSTRAPPED_STATE : restored;
+      const disk = this.bootstrap.membership === 'new' ? BOOTSTRAPPED_STATE : restored;
       const random = this.#context.machineRandom.next();
       this.node = RaftNode.restore({ ...options, incarnation, voters }, disk, at, random);
       const { snapshot } = restored;
@@ -127,7 +127,7 @@ export class Voter implements DiskOwner {
     } catch (error) {
       return this.#handleStartError(error);
     }
-    this.#isStarted = this.bootstrap.standing !== 'new';
+    this.#isStarted = this.bootstrap.membership !== 'new';
     this.#saveGroup();
     if (this.#isStarted) this.#tick();
     this.#probe(this.node, new Map());
@@ -141,8 +141,8 @@ export class Voter implements DiskOwner {
 
   /** The response to a probe. The voter must be running. */
   get report(): PeerReport {
-    const { standing, identity } = this.bootstrap;
-    return { standing, term: this.node!.term, group: identity.published };
+    const { membership, identity } = this.bootstrap;
+    return { membership, term: this.node!.term, group: identity.published };
   }
 
   #handleStartError(error: unknown): boolean {
@@ -175,8 +175,8 @@ export class Voter implements DiskOwner {
   }
 
   /**
-   * Polls the peers' clocks and bootstrap standings. As on a real link, replies to an earlier process or an earlier probe
-   * are ignored. `answered` has the send time of each peer's latest answered probe.
+   * Polls the peers' clocks and bootstrap memberships. As on a real link, replies to an earlier process or an earlier
+   * probe are ignored. `answered` has the send time of each peer's latest answered probe.
    */
   #probe(node: RaftNode, answered: Map<NodeId, number>): void {
     if (this.node !== node) return;
@@ -282,8 +282,8 @@ export class Voter implements DiskOwner {
     if (this.ownVolume === null) raftChecks.after(this, node, input, effects);
     for (const effect of effects) this.#applyEffect(effect);
     this.bootstrap.recordProgress(node.term, node.snapshot !== null);
-    this.#isStarted ||= this.bootstrap.standing === 'member';
-    if (this.hasLostDisk && this.bootstrap.standing === 'member') {
+    this.#isStarted ||= this.bootstrap.membership === 'member';
+    if (this.hasLostDisk && this.bootstrap.membership === 'member') {
       this.supersededVolume = this.#lostVolume;
       this.#lostVolume = null;
       this.hasLostDisk = false;

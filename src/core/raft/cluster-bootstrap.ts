@@ -21,7 +21,7 @@ import { EMPTY_DISK, type RestoredState } from './restored-state.ts';
  * The bootstrap phase, named as in the peer protocol. A `new` voter does not participate. A `founder` votes, but starts
  * no election while a peer may still be new. A `member` may have voted.
  */
-export type Standing = 'new' | 'founder' | 'member';
+export type Membership = 'new' | 'founder' | 'member';
 
 /** The write that makes a new voter a founder. */
 export const BOOTSTRAP_PERSIST: Persist = {
@@ -38,7 +38,7 @@ export const BOOTSTRAPPED_STATE: RestoredState = { ...EMPTY_DISK, term: BOOTSTRA
 
 /** What a voter tells the others in a probe response. */
 export interface PeerReport {
-  readonly standing: Standing;
+  readonly membership: Membership;
   readonly term: Term;
   /** Null from a version without group IDs. */
   readonly group: GroupRecord | null;
@@ -82,7 +82,7 @@ export class ClusterBootstrap {
   readonly #peers: readonly NodeId[];
   readonly #createGroupId: () => string;
   readonly #reports = new Map<NodeId, PeerReport & ProbeTimes>();
-  #standing: Standing;
+  #membership: Membership;
   #rejoinTerm: Term | null = null;
   /** When every peer had first reported that it is not a member. Infinity until then. */
   #firstRoundAt: MonotonicMs = Infinity;
@@ -95,30 +95,30 @@ export class ClusterBootstrap {
     this.#createGroupId = createGroupId;
     const isEmpty = vote === null && snapshot === null && entries.length === 0;
     const isFounder = isEmpty && term <= BOOTSTRAP_PERSIST.term;
-    if (peers.length === 0 || !isFounder) this.#standing = 'member';
-    else this.#standing = term === 0 ? 'new' : 'founder';
+    if (peers.length === 0 || !isFounder) this.#membership = 'member';
+    else this.#membership = term === 0 ? 'new' : 'founder';
     if (peers.length === 0) this.#updateGroupId();
   }
 
-  get standing(): Standing {
-    return this.#standing;
+  get membership(): Membership {
+    return this.#membership;
   }
 
   get canCampaign(): boolean {
     if (this.identity.isSuperseded) return false;
-    if (this.#standing !== 'founder') return this.#standing === 'member';
-    const standings = this.#peers.map((peer) =>
-      this.hasWrongDirectory(peer) ? 'new' : (this.#reports.get(peer)?.standing ?? 'new'),
+    if (this.#membership !== 'founder') return this.#membership === 'member';
+    const memberships = this.#peers.map((peer) =>
+      this.hasWrongDirectory(peer) ? 'new' : (this.#reports.get(peer)?.membership ?? 'new'),
     );
-    return standings.includes('member') || !standings.includes('new');
+    return memberships.includes('member') || !memberships.includes('new');
   }
 
   /**
    * If this voter is new, returns a peer that is already a member. Such a peer proves that this voter lost its disk.
    */
   get existingMember(): NodeId | null {
-    if (this.#standing !== 'new') return null;
-    return this.#listPeers(({ standing }) => standing === 'member')[0] ?? null;
+    if (this.#membership !== 'new') return null;
+    return this.#listPeers(({ membership }) => membership === 'member')[0] ?? null;
   }
 
   /**
@@ -127,7 +127,7 @@ export class ClusterBootstrap {
    */
   get rejoinTerm(): Term | null {
     const term = this.#rejoinTerm;
-    if (this.#standing !== 'new' || term === null) return null;
+    if (this.#membership !== 'new' || term === null) return null;
     const { published } = this.identity;
     const records = [published, ...[...this.#reports.values()].map(({ group }) => group)];
     const isStored = (record: GroupRecord | null): boolean =>
@@ -138,9 +138,9 @@ export class ClusterBootstrap {
   /** A voter that is outnumbered by another group resumes if enough voters of its own group return. */
   get refusal(): DirectoryRefusal | null {
     if (this.identity.isSuperseded) return { kind: 'superseded' };
-    if (this.#standing === 'new') return null;
+    if (this.#membership === 'new') return null;
     const peers = this.#listPeers((report) => this.#isOtherGroup(report));
-    const joined = this.#listPeers(({ standing }) => standing !== 'new');
+    const joined = this.#listPeers(({ membership }) => membership !== 'new');
     const hasMajority = (joined.length - peers.length) * 2 >= this.#peers.length;
     return peers.length === 0 || hasMajority ? null : { kind: 'other-group', peers };
   }
@@ -148,7 +148,7 @@ export class ClusterBootstrap {
   /** Whether the peer last reported a directory of another group, or a superseded one. */
   hasWrongDirectory(peer: NodeId): boolean {
     const report = this.#reports.get(peer);
-    if (report === undefined || report.standing === 'new') return false;
+    if (report === undefined || report.membership === 'new') return false;
     const isSuperseded = report.term < getRejoinTerm(this.identity.current, peer);
     return isSuperseded || this.#isOtherGroup(report);
   }
@@ -161,10 +161,10 @@ export class ClusterBootstrap {
     if (unreachable.length > 0) return { kind: 'unreachable', peers: unreachable };
     const wrong =
       this.#listGroupIds().length > 1
-        ? this.#listPeers(({ standing }) => standing !== 'new')
+        ? this.#listPeers(({ membership }) => membership !== 'new')
         : this.#peers.filter((peer) => this.hasWrongDirectory(peer));
     if (wrong.length > 0) return { kind: 'wrong-directory', peers: wrong };
-    const empty = this.#listPeers(({ standing }) => standing === 'new');
+    const empty = this.#listPeers(({ membership }) => membership === 'new');
     return empty.length * 2 >= this.#peers.length ? { kind: 'majority-lost', peers: empty } : null;
   }
 
@@ -173,10 +173,10 @@ export class ClusterBootstrap {
    * has just become a founder. The caller then saves the identity, writes BOOTSTRAP_PERSIST, and starts the Raft node.
    */
   recordPeer(peer: NodeId, report: PeerReport, times: ProbeTimes): boolean {
-    const previous = this.#reports.get(peer)?.standing ?? 'new';
+    const previous = this.#reports.get(peer)?.membership ?? 'new';
     this.#reports.set(peer, { ...report, ...times });
-    const hasLostDisk = report.standing === 'new' && previous !== 'new';
-    if (hasLostDisk || report.standing === 'member') this.#firstRoundAt = Infinity;
+    const hasLostDisk = report.membership === 'new' && previous !== 'new';
+    if (hasLostDisk || report.membership === 'member') this.#firstRoundAt = Infinity;
     if (this.#tryFounding(report, times.receivedAt)) return true;
     // Compare first, because a superseded directory must stay unchanged.
     this.identity.admit(report.group ?? NO_GROUP);
@@ -189,8 +189,8 @@ export class ClusterBootstrap {
 
   /** Call after each Raft step. A term above 1 means that elections have started. A durable snapshot ends a rejoin. */
   recordProgress(term: Term, hasSnapshot: boolean): void {
-    const hasSeenElection = this.#standing === 'founder' && term > BOOTSTRAP_PERSIST.term;
-    if (hasSeenElection || hasSnapshot) this.#standing = 'member';
+    const hasSeenElection = this.#membership === 'founder' && term > BOOTSTRAP_PERSIST.term;
+    if (hasSeenElection || hasSnapshot) this.#membership = 'member';
   }
 
   /**
@@ -198,22 +198,22 @@ export class ClusterBootstrap {
    * disk voted: the other voters answer before they vote, and the winner answers after it has lost its disk too.
    */
   #tryFounding(latest: PeerReport, now: MonotonicMs): boolean {
-    const nonMembers = this.#listPeers(({ standing }) => standing !== 'member');
-    if (this.#standing !== 'new' || nonMembers.length < this.#peers.length) return false;
+    const nonMembers = this.#listPeers(({ membership }) => membership !== 'member');
+    if (this.#membership !== 'new' || nonMembers.length < this.#peers.length) return false;
     this.#firstRoundAt = Math.min(this.#firstRoundAt, now);
     if (this.#listPeers(({ sentAt }) => sentAt <= this.#firstRoundAt).length > 0) return false;
     const [id = null, ...otherIds] = this.#listGroupIds();
     const createsId = id === null && this.#isFirstVoter;
     // An older report may name an ID that was lost with its founder's disk, and that the first voter has replaced.
-    if (otherIds.length > 0 || !(createsId || latest.standing === 'founder')) return false;
+    if (otherIds.length > 0 || !(createsId || latest.membership === 'founder')) return false;
     this.identity.join(createsId ? this.#createGroupId() : id);
-    this.#standing = 'founder';
+    this.#membership = 'founder';
     return true;
   }
 
   /** A new voter follows its peers. Any other voter keeps its ID, or gets one after an upgrade. */
   #updateGroupId(): void {
-    const isNew = this.#standing === 'new';
+    const isNew = this.#membership === 'new';
     if (!isNew && this.identity.current.id !== null) return;
     const [id, ...otherIds] = this.#listGroupIds();
     if (id === undefined) {
@@ -247,13 +247,13 @@ export class ClusterBootstrap {
     return this.#peers.every((peer) => this.#id < peer);
   }
 
-  #isOtherGroup({ standing, group }: PeerReport): boolean {
-    return standing !== 'new' && this.identity.isOtherGroup(group ?? NO_GROUP);
+  #isOtherGroup({ membership, group }: PeerReport): boolean {
+    return membership !== 'new' && this.identity.isOtherGroup(group ?? NO_GROUP);
   }
 
   /** Lists the distinct IDs of the groups that the peers belong to. A new voter belongs to none. */
   #listGroupIds(): string[] {
-    const joined = [...this.#reports.values()].filter(({ standing }) => standing !== 'new');
+    const joined = [...this.#reports.values()].filter(({ membership }) => membership !== 'new');
     return [...new Set(joined.flatMap(({ group }) => group?.id ?? []))];
   }
 

@@ -29,7 +29,7 @@ export class JoinStatus {
 
   /** Set from the moment that a peer proves the loss of this voter's disk until the voter is back, and while the voter refuses its directory. */
   get failure(): Error | null {
-    if (this.#bootstrap.standing === 'new') return this.#lostDisk;
+    if (this.#bootstrap.membership === 'new') return this.#lostDisk;
     const reason = this.whyWaiting;
     return reason === null ? null : new Error(reason);
   }
@@ -37,7 +37,7 @@ export class JoinStatus {
   /** Null while the voter participates. */
   get whyWaiting(): string | null {
     const bootstrap = this.#bootstrap;
-    if (bootstrap.standing !== 'new') return describeRefusal(bootstrap);
+    if (bootstrap.membership !== 'new') return describeRefusal(bootstrap);
     if (bootstrap.existingMember === null) return NOT_JOINED;
     const obstacle = bootstrap.findRejoinObstacle(this.#disconnected);
     return `the quota voter has not rejoined: its data directory is empty, and ${describeObstacle(obstacle)}`;
@@ -46,7 +46,7 @@ export class JoinStatus {
   /** Emits an event for each change. `disconnected` lists the voters that do not respond now. */
   update(now: MonotonicMs, disconnected: readonly NodeId[]): void {
     this.#disconnected = disconnected;
-    const { existingMember, standing } = this.#bootstrap;
+    const { existingMember, membership } = this.#bootstrap;
     if (existingMember !== null && this.#lostDisk === null) {
       this.#lostDisk = new Error(
         `this voter's data directory is empty, but '${existingMember}' has voted in this group before`,
@@ -55,14 +55,14 @@ export class JoinStatus {
     } else if (existingMember === null && this.#lostDisk !== null) {
       this.#lostDisk = null;
       // Otherwise, the group is being reset.
-      if (standing === 'member') this.#onEvent({ kind: 'voter-rejoined' });
+      if (membership === 'member') this.#onEvent({ kind: 'voter-rejoined' });
     }
     const reason = this.whyWaiting;
     if (reason !== this.#lastReason) this.#logAt = now + LOG_DELAY_MS;
     this.#lastReason = reason;
     if (reason === null || now < this.#logAt) return;
     this.#logAt = Infinity;
-    if (standing === 'new') this.#onEvent({ kind: 'voter-waiting', reason });
+    if (membership === 'new') this.#onEvent({ kind: 'voter-waiting', reason });
     else this.#onEvent({ kind: 'directory-refused', error: new Error(reason) });
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Assembles a voter with its storage, its peer server, its links to the other voters, and the component that grants
- * leases. `standing` is the voter's bootstrap phase: `new`, `founder` or `member` (see ClusterBootstrap).
+ * leases. `membership` is the voter's bootstrap phase: `new`, `founder` or `member` (see ClusterBootstrap).
  */
 
 import { randomUUID } from 'node:crypto';
@@ -14,7 +14,7 @@ import { EMPTY_DISK, type RestoredState } from '../../core/raft/restored-state.t
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { CallerSchema, type ExchangeResponse } from '../../gen/weir/peer/v1/peer_pb.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
-import { decodeGroup, decodeStanding, type PeerTime } from '../messages/wire-values.ts';
+import { decodeGroup, decodeMembership, type PeerTime } from '../messages/wire-values.ts';
 import { RaftStorage } from '../storage/raft-storage.ts';
 import { StorageError } from '../storage/storage-error.ts';
 import { PeerLink } from '../transport/peer-link.ts';
@@ -78,7 +78,7 @@ export class VoterRole implements LocalVoter {
       throw error;
     }
     role.#saveGroup();
-    if (role.#bootstrap.standing !== 'new') role.voter.start();
+    if (role.#bootstrap.membership !== 'new') role.voter.start();
     return role;
   }
 
@@ -113,7 +113,7 @@ export class VoterRole implements LocalVoter {
     this.joinStatus = new JoinStatus(this.#bootstrap, onEvent);
     this.voter = new Voter({
       options: buildRaftOptions(options, opened.incarnation),
-      restored: this.#bootstrap.standing === 'new' ? BOOTSTRAPPED_STATE : opened.restored,
+      restored: this.#bootstrap.membership === 'new' ? BOOTSTRAPPED_STATE : opened.restored,
       disk: opened.disk,
       clocks,
       counts,
@@ -178,7 +178,7 @@ export class VoterRole implements LocalVoter {
       tls,
       clusterId,
       ownId: nodeId,
-      standing: () => this.#bootstrap.standing,
+      membership: () => this.#bootstrap.membership,
       term: () => this.voter.status.term,
       group: () => this.#bootstrap.identity.published,
       names: peerNames,
@@ -226,7 +226,7 @@ export class VoterRole implements LocalVoter {
     const { skew, options } = this.#deps;
     skew.observe(from, sentAt, wallMs);
     const report = {
-      standing: decodeStanding(standing),
+      membership: decodeMembership(standing),
       term: Number(term ?? 0),
       group: group === undefined ? null : decodeGroup(group),
     };
@@ -261,9 +261,9 @@ export class VoterRole implements LocalVoter {
 
   #handleStep(): void {
     const { term, snapshotIndex } = this.voter.status;
-    const { standing: before } = this.#bootstrap;
+    const { membership: before } = this.#bootstrap;
     this.#bootstrap.recordProgress(term, snapshotIndex > 0);
-    if (before === 'new' && this.#bootstrap.standing === 'member') this.voter.start();
+    if (before === 'new' && this.#bootstrap.membership === 'member') this.voter.start();
     this.granting.update();
   }
 

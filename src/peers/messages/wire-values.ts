@@ -4,7 +4,7 @@
  */
 import { create } from '@bufbuild/protobuf';
 import type { HybridClock } from '../../core/hlc/hybrid-clock.ts';
-import type { Standing } from '../../core/raft/cluster-bootstrap.ts';
+import type { Membership } from '../../core/raft/cluster-bootstrap.ts';
 import type { GroupRecord } from '../../core/raft/group-identity.ts';
 import type { WallMs } from '../../core/time.ts';
 import {
@@ -20,7 +20,7 @@ export interface Timestamped {
   time?: HybridTime | undefined;
 }
 
-const WIRE_STANDINGS: Readonly<Record<Standing, WireStanding>> = {
+const WIRE_STANDINGS: Readonly<Record<Membership, WireStanding>> = {
   new: WireStanding.NEW,
   founder: WireStanding.FOUNDER,
   member: WireStanding.MEMBER,
@@ -93,12 +93,12 @@ export function decodeGroup({ id, rejoinTerms }: WireGroupRecord): GroupRecord {
   return { id: id === '' ? null : id, rejoinTerms: Object.fromEntries(terms) };
 }
 
-export function encodeStanding(standing: Standing): WireStanding {
-  return WIRE_STANDINGS[standing];
+export function encodeMembership(membership: Membership): WireStanding {
+  return WIRE_STANDINGS[membership];
 }
 
 /** An unknown phase counts as `member`, because the voter may have voted. */
-export function decodeStanding(wire: WireStanding): Standing {
+export function decodeMembership(wire: WireStanding): Membership {
   if (wire === WireStanding.NEW) return 'new';
   return wire === WireStanding.FOUNDER ? 'founder' : 'member';
 }

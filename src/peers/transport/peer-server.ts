@@ -17,7 +17,7 @@ import {
   status,
 } from '@grpc/grpc-js';
 import { COMMAND_KIND_COUNT } from '../../core/quota/command-codec.ts';
-import type { Standing } from '../../core/raft/cluster-bootstrap.ts';
+import type { Membership } from '../../core/raft/cluster-bootstrap.ts';
 import { type GroupRecord, NO_GROUP } from '../../core/raft/group-identity.ts';
 import type { NodeId, Term } from '../../core/raft/log-entry.ts';
 import type { Message } from '../../core/raft/message.ts';
@@ -41,7 +41,7 @@ import {
   decodeGroup,
   decodeInteger,
   encodeGroup,
-  encodeStanding,
+  encodeMembership,
   MalformedPeerMessage,
   type PeerTime,
   type Timestamped,
@@ -64,7 +64,7 @@ export interface PeerServerOptions {
   readonly clusterId: string;
   readonly ownId: NodeId;
   /** Returns how far this voter is in joining the Raft group. See ClusterBootstrap. */
-  readonly standing: () => Standing;
+  readonly membership: () => Membership;
   readonly term: () => Term;
   readonly group: () => GroupRecord;
   /** The other voters. */
@@ -208,7 +208,7 @@ export class PeerServer {
   }
 
   #handleExchangeRequest(from: NodeId, request: ExchangeRequest, stream: Stream): void {
-    const { counts, handlers, wall, time, standing, term, group } = this.#options;
+    const { counts, handlers, wall, time, membership, term, group } = this.#options;
     time.observe(request);
     try {
       if (request.probe > 0n && stream.writableLength < UNREAD_RESPONSES_MAX) {
@@ -217,7 +217,7 @@ export class PeerServer {
           probe,
           wallMs: wall(),
           time: time.stamp(),
-          standing: encodeStanding(standing()),
+          standing: encodeMembership(membership()),
           term: BigInt(term()),
           group: encodeGroup(group()),
           // A 0.6.0 leader proposes `set-time` only if every connected voter reports this number.

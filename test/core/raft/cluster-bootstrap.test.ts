@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import {
   BOOTSTRAPPED_STATE,
   ClusterBootstrap,
+  type Membership,
   type PeerReport,
-  type Standing,
 } from '../../../src/core/raft/cluster-bootstrap.ts';
 import { type GroupRecord, NO_GROUP } from '../../../src/core/raft/group-identity.ts';
 import { EMPTY_DISK, type RestoredState } from '../../../src/core/raft/restored-state.ts';
@@ -12,11 +12,11 @@ const GROUP: GroupRecord = { id: 'g', rejoinTerms: {} };
 const OTHER_GROUP: GroupRecord = { id: 'other', rejoinTerms: {} };
 const USED_DISK: RestoredState = { ...EMPTY_DISK, term: 5 };
 
-const NEW: PeerReport = { standing: 'new', term: 1, group: NO_GROUP };
-const FOUNDER: PeerReport = { standing: 'founder', term: 1, group: GROUP };
+const NEW: PeerReport = { membership: 'new', term: 1, group: NO_GROUP };
+const FOUNDER: PeerReport = { membership: 'founder', term: 1, group: GROUP };
 /** Without `group`, the member runs a version that has no group IDs. */
 const member = (term: number, group: GroupRecord | null = null): PeerReport => ({
-  standing: 'member',
+  membership: 'member',
   term,
   group,
 });
@@ -47,7 +47,7 @@ class Prober extends ClusterBootstrap {
 }
 
 describe('a voter with an empty disk', () => {
-  test.each<[string, string, PeerReport[], Standing, string | null]>([
+  test.each<[string, string, PeerReport[], Membership, string | null]>([
     ['waits if no peer has responded', 'a', [], 'new', null],
     ['waits if only one of two peers has responded', 'a', [NEW], 'new', null],
     ['creates the ID if it is the first voter', 'a', [NEW, NEW], 'founder', 'created'],
@@ -57,12 +57,12 @@ describe('a voter with an empty disk', () => {
     ['follows a founder of 0.6.0', 'z', [{ ...FOUNDER, group: null }, NEW], 'founder', null],
     ['ignores the ID of a new peer', 'a', [{ ...NEW, group: GROUP }, NEW], 'founder', 'created'],
     ['waits if founders disagree', 'a', [FOUNDER, { ...FOUNDER, group: OTHER_GROUP }], 'new', 'g'],
-  ])('%s', (_name, id, reports, standing, groupId) => {
+  ])('%s', (_name, id, reports, membership, groupId) => {
     const voter = new Prober({ id }).hear(...reports);
-    expect([voter.standing, voter.canCampaign]).toEqual(['new', false]);
+    expect([voter.membership, voter.canCampaign]).toEqual(['new', false]);
     voter.hear(...reports).hear(...reports);
-    expect([voter.standing, voter.groupId, voter.existingMember]).toEqual([
-      standing,
+    expect([voter.membership, voter.groupId, voter.existingMember]).toEqual([
+      membership,
       groupId,
       null,
     ]);
@@ -70,26 +70,30 @@ describe('a voter with an empty disk', () => {
 
   test('detects its lost disk if a peer is already a member', () => {
     const voter = new Prober().hear(NEW, member(2)).hear(NEW, member(2));
-    expect([voter.standing, voter.existingMember]).toEqual(['new', 'c']);
+    expect([voter.membership, voter.existingMember]).toEqual(['new', 'c']);
   });
 
   test('does not found the group again if a peer voted after its first response', () => {
     const voter = new Prober({ peers: 4 }).hear(null, FOUNDER, FOUNDER, FOUNDER);
     // `c` now elects `b`, which then loses its disk too.
     voter.hear(NEW).hear(NEW, null, FOUNDER, FOUNDER);
-    expect(voter.standing).toBe('new');
+    expect(voter.membership).toBe('new');
     expect(voter.hear(null, member(2, GROUP)).existingMember).toBe('c');
   });
 
   test('starts its two rounds over if a founder loses its disk', () => {
     const voter = new Prober().hear(FOUNDER, NEW).hear(null, NEW).hear(NEW);
-    expect(voter.hear(NEW).standing).toBe('new');
-    expect(voter.hear(NEW, NEW).standing).toBe('founder');
+    expect(voter.hear(NEW).membership).toBe('new');
+    expect(voter.hear(NEW, NEW).membership).toBe('founder');
   });
 
   test('becomes a member immediately if it has no peers', () => {
     const alone = new Prober({ peers: 0 });
-    expect([alone.standing, alone.canCampaign, alone.groupId]).toEqual(['member', true, 'created']);
+    expect([alone.membership, alone.canCampaign, alone.groupId]).toEqual([
+      'member',
+      true,
+      'created',
+    ]);
   });
 
   test('forgets the group of an interrupted rejoin', () => {
@@ -138,7 +142,7 @@ describe('a voter that lost its disk', () => {
   test('founds a group with a new ID if all other voters are reset meanwhile', () => {
     const voter = new Prober().hear(rejoined({}), rejoined({}));
     voter.hear(NEW, NEW).hear(NEW, NEW);
-    expect([voter.rejoinTerm, voter.standing]).toEqual([null, 'founder']);
+    expect([voter.rejoinTerm, voter.membership]).toEqual([null, 'founder']);
     expect(voter.identity.published).toEqual({ id: 'created', rejoinTerms: {} });
   });
 });
@@ -158,9 +162,9 @@ describe('a founder', () => {
   test('becomes a member at the first election', () => {
     const voter = createFounder();
     voter.recordProgress(1, false);
-    expect(voter.standing).toBe('founder');
+    expect(voter.membership).toBe('founder');
     voter.recordProgress(2, false);
-    expect(voter.standing).toBe('member');
+    expect(voter.membership).toBe('member');
   });
 });
 
@@ -223,5 +227,5 @@ test.each([
   ['an entry', { ...BOOTSTRAPPED_STATE, entries: [{ index: 1, term: 1, payload: null }] }],
   ['a later term', { ...EMPTY_DISK, term: 2 }],
 ])('a voter whose disk has %s starts as a member', (_name, restored) => {
-  expect(new Prober({ restored }).standing).toBe('member');
+  expect(new Prober({ restored }).membership).toBe('member');
 });

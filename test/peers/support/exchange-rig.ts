@@ -48,7 +48,7 @@ export class TestServer {
       tls: null,
       clusterId: 'test',
       ownId: 'own',
-      standing: () => 'member',
+      membership: () => 'member',
       group: () => NO_GROUP,
       term: () => 2,
       names: [],
