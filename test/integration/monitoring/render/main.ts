@@ -1,5 +1,5 @@
 /**
- * `npm run dashboards:look` renders the dashboards after an edit has cut a shared limit from 100/second to 100/hour,
+ * `npm run dashboards:render` renders the dashboards after an edit has cut a shared limit from 100/second to 100/hour,
  * then the overview during a Redis outage as `trouble.png`. Images go to the given directory or .cache/dashboards.
  * The pictures show real latencies, so they need an idle machine.
  */
