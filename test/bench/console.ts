@@ -15,7 +15,7 @@ import { freePort } from '../support/free-ports.ts';
 import { readPrograms } from '../support/programs.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, startService } from '../support/service.ts';
-import { MAIN } from './lean.ts';
+import { MAIN } from './footprint.ts';
 import { median } from './median.ts';
 import { readCpuMs } from './process-usage.ts';
 import { formatTable } from './report.ts';

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { startRedis } from '../support/redis/redis-server.ts';
-import { startWeir } from './lean.ts';
+import { startWeir } from './footprint.ts';
 import { forkPinned, PIN } from './one-core.ts';
 
 /** Warm-up iterations of the baseline process. */
@@ -21,7 +21,7 @@ const ROUNDS = 10;
 /** Returns the mean CPU cost of a start with Redis, in baseline iterations. */
 export async function measureStartCost(): Promise<number> {
   await using redis = await startRedis();
-  const baseline = forkPinned('yardstick-child.ts', []);
+  const baseline = forkPinned('baseline-child.ts', []);
   try {
     let now: Progress = { turns: 0, cpuMs: 0 };
     baseline.on('message', (progress) => {

@@ -19,7 +19,7 @@ import {
   waitForFullUse,
 } from './quota/usage.ts';
 
-const { calmMs, testMsMax } = GROUP_PROFILE;
+const { settleMs, testMsMax } = GROUP_PROFILE;
 /** A lease lasts 10 s and is renewed every 2.5 s. */
 const LEASE_MS = 10_000;
 const SPENT_MS_MIN = 5_000;
@@ -71,7 +71,7 @@ test(
       (perSecond) => perSecond > 0,
       SHARE_MS_MAX,
     );
-    await pause(calmMs);
+    await pause(settleMs);
     const report = await load.stop();
 
     expectAnswered(load.answers());

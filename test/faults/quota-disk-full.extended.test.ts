@@ -17,7 +17,7 @@ import { SmallDisks } from './quota/small-disks.ts';
 import type { LeasedRule } from './quota/traffic.ts';
 import { waitForFullUse } from './quota/usage.ts';
 
-const { calmMs, testMsMax } = GROUP_PROFILE;
+const { settleMs, testMsMax } = GROUP_PROFILE;
 /** Grants and reports for these limits write more than a disk page per renewal. */
 const COUNTS: readonly LeasedRule[] = Array.from({ length: 20 }, (_, index) => ({
   key: `count-${index}`,
@@ -61,7 +61,7 @@ test(
     await fleet.leader(fleet.voters.filter((voter) => voter !== leader));
     const movedMs = performance.now();
     await waitForFullUse(watched);
-    await pause(calmMs);
+    await pause(settleMs);
     const report = await load.stop();
 
     expectAnswered(load.answers());

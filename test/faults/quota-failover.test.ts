@@ -19,7 +19,7 @@ import {
   waitForFullUse,
 } from './quota/usage.ts';
 
-const { kills, calmMs, testMsMax, slowShareMax } = GROUP_PROFILE;
+const { kills, settleMs, testMsMax, slowShareMax } = GROUP_PROFILE;
 const DOWN_MS = 1_000;
 /**
  * The fraction of the survivors' shares used in each second of a failover. A starting process occupies a core for a
@@ -52,7 +52,7 @@ test(
     const failovers: Failover[] = [];
     const restarted = new Set<number>();
     for (let kill = 0; kill < kills; kill += 1) {
-      await pause(calmMs);
+      await pause(settleMs);
       const leader = await fleet.leader();
       const index = getReplicaIndex(fleet, leader);
       restarted.add(index);
@@ -68,7 +68,7 @@ test(
       failovers.push({ killedMs, ledMs, survivorRate, fullMs: await waitForFullUse(watched) });
     }
     const decisionsBefore = await readDecisions(fleet);
-    await pause(calmMs);
+    await pause(settleMs);
     const endMs = performance.now();
     const slowShare = computeSlowShare(decisionsBefore, await readDecisions(fleet));
     const scripts = (await scriptCalls()) - scriptsBefore - warmUpScripts;

@@ -16,7 +16,7 @@ import { recordScenario } from './quota/record.ts';
 import { isAdmitted } from './quota/traffic.ts';
 import { waitForFullUse } from './quota/usage.ts';
 
-const { calmMs, testMsMax } = GROUP_PROFILE;
+const { settleMs, testMsMax } = GROUP_PROFILE;
 /** With the following wait for full use, longer than an election plus all earlier leases. */
 const FROZEN_MS = 12_000;
 const STEPS_DOWN_MS_MAX = 3_000;
@@ -50,7 +50,7 @@ test(
     const downMs = performance.now();
     expectFasterThan(downMs - thawedMs, STEPS_DOWN_MS_MAX);
     await waitForFullUse(watched);
-    await pause(calmMs);
+    await pause(settleMs);
     const report = await load.stop();
 
     expectAnswered(load.answers());

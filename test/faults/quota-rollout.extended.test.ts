@@ -10,7 +10,7 @@ import { LibraryCaller } from './quota/library-caller.ts';
 import { GROUP_PROFILE } from './quota/profile.ts';
 import { recordScenario } from './quota/record.ts';
 
-const { calmMs, testMsMax } = GROUP_PROFILE;
+const { settleMs, testMsMax } = GROUP_PROFILE;
 const CONNECTED_MS_MAX = 60_000;
 /** The time for a restarted replica to get a lease. */
 const LEASED_MS_MAX = 60_000;
@@ -24,7 +24,7 @@ test(
     const { requests, ratePerSecond } = traffic;
     using caller = new LibraryCaller(fleet.targets, requests, ratePerSecond);
     await caller.start(CONNECTED_MS_MAX);
-    await pause(calmMs);
+    await pause(settleMs);
     const before = { ...caller.outcomes };
     const durations: Record<string, unknown> = {};
     for (const replica of fleet.replicas) {

@@ -4,7 +4,7 @@
  */
 import { beforeAll, expect, test } from 'vitest';
 import { build } from '../../scripts/build.mjs';
-import { type LeanName, measureFootprint } from '../bench/lean.ts';
+import { measureFootprint, type ServerName } from '../bench/footprint.ts';
 import { measureStartCost } from '../bench/start-cost.ts';
 import { expectTiming } from '../support/timing.ts';
 
@@ -30,15 +30,20 @@ test('a start takes no more CPU than recorded', async () => {
 });
 
 test('memory and wake-ups are not worse than recorded', async () => {
-  const isSettled = (ownBytes: (name: LeanName) => number): boolean =>
+  const isSettled = (ownBytes: (name: ServerName) => number): boolean =>
     Object.entries(RECORDED).every(
       ([name, { ownMemory }]) =>
-        ownBytes(name as LeanName) / ownBytes('bare Node server') < ownMemory * SETTLED,
+        ownBytes(name as ServerName) / ownBytes('bare Node server') < ownMemory * SETTLED,
     );
-  const lean = await measureFootprint({ rounds: 8, settleMs: 15_000, isSettled, restMs: 5000 });
-  const bare = lean['bare Node server'];
+  const footprints = await measureFootprint({
+    rounds: 8,
+    settleMs: 15_000,
+    isSettled,
+    restMs: 5000,
+  });
+  const bare = footprints['bare Node server'];
   for (const [name, recorded] of Object.entries(RECORDED)) {
-    const measured = lean[name as LeanName];
+    const measured = footprints[name as ServerName];
     const { ownMemory, wakeUps } = recorded;
     expect
       .soft(measured.lowestOwnBytes / bare.lowestOwnBytes, name)

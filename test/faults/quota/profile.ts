@@ -13,7 +13,7 @@ export interface GroupProfile {
   /** How many times the leader is killed. */
   readonly kills: number;
   /** Load duration before and after each fault. */
-  readonly calmMs: number;
+  readonly settleMs: number;
   /** The per-window limit. */
   readonly countLimit: number;
   readonly countPerSecond: number;
@@ -30,7 +30,7 @@ const SHORT: GroupProfile = {
   ampleLimit: 1_000_000,
   amplePerSecond: 100,
   kills: 1,
-  calmMs: 1_500,
+  settleMs: 1_500,
   countLimit: 1_000,
   countPerSecond: 500,
   slowShareMax: null,
@@ -44,7 +44,7 @@ const LONG: GroupProfile = {
   ampleLimit: 8_000,
   amplePerSecond: 2_000,
   kills: 2,
-  calmMs: 10_000,
+  settleMs: 10_000,
   countLimit: 60_000,
   countPerSecond: 5_000,
   slowShareMax: 0.01,

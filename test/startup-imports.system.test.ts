@@ -10,7 +10,7 @@ import { build } from '../scripts/build.mjs';
 const STARTUP_FILES = ['main.js', 'chunks/service.js', 'chunks/inline-parser.js'];
 
 async function buildChunks(): Promise<Map<string, OutputChunk>> {
-  const dist = mkdtempSync(join(tmpdir(), 'weir-lean-'));
+  const dist = mkdtempSync(join(tmpdir(), 'weir-startup-'));
   onTestFinished(() => rmSync(dist, { recursive: true }));
   const chunks = new Map<string, OutputChunk>();
   const collector: Plugin = {

@@ -17,8 +17,8 @@ const FILES = { 'limits.yaml': formatLimits() };
 /** A shipped start has only its own bytecode, not the tests' compile cache. */
 const NO_CACHE = { NODE_COMPILE_CACHE: '' };
 
-export const LEAN_NAMES = ['bare Node server', 'Weir, memory', 'Weir, Redis'] as const;
-export type LeanName = (typeof LEAN_NAMES)[number];
+export const SERVER_NAMES = ['bare Node server', 'Weir, memory', 'Weir, Redis'] as const;
+export type ServerName = (typeof SERVER_NAMES)[number];
 
 export interface Footprint {
   /** CPU time until the first successful health check. */
@@ -41,7 +41,7 @@ export interface FootprintEffort {
   /** V8 releases memory only after several idle seconds. */
   readonly settleMs: number;
   /** Extends the wait, for at most SETTLE_MS_MAX, until it returns true for the lowest memory of each kind of process. */
-  readonly isSettled?: (ownBytes: (name: LeanName) => number) => boolean;
+  readonly isSettled?: (ownBytes: (name: ServerName) => number) => boolean;
   readonly restMs: number;
 }
 
@@ -56,21 +56,21 @@ interface Started extends AsyncDisposable {
 
 export async function measureFootprint(
   effort: FootprintEffort,
-): Promise<Record<LeanName, Footprint>> {
+): Promise<Record<ServerName, Footprint>> {
   await using resources = new AsyncDisposableStack();
   const redis = resources.use(await startRedis());
   const start = {
     'bare Node server': startBare,
     'Weir, memory': () => startWeir(undefined),
     'Weir, Redis': () => startWeir(redis.port),
-  } satisfies Record<LeanName, () => Promise<Started>>;
-  const started: { readonly name: LeanName; readonly instance: Started }[] = [];
+  } satisfies Record<ServerName, () => Promise<Started>>;
+  const started: { readonly name: ServerName; readonly instance: Started }[] = [];
   for (let round = 0; round < effort.rounds; round += 1) {
-    for (const name of LEAN_NAMES)
+    for (const name of SERVER_NAMES)
       started.push({ name, instance: resources.use(await start[name]()) });
   }
   const deadline = performance.now() + SETTLE_MS_MAX;
-  const lowestOwnBytes = (name: LeanName): number =>
+  const lowestOwnBytes = (name: ServerName): number =>
     Math.min(
       ...started
         .filter((entry) => entry.name === name)
@@ -97,7 +97,7 @@ export async function measureFootprint(
       wakeUps: (now.wakeUps - previous.wakeUps) / seconds,
     };
   });
-  const summarize = (name: LeanName): Footprint => {
+  const summarize = (name: ServerName): Footprint => {
     const instance = rows.filter((row) => row.name === name);
     const middle = (field: Exclude<keyof Footprint, 'lowestOwnBytes'>): number =>
       median(instance.map((row) => row[field]));
