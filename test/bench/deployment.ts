@@ -8,7 +8,7 @@ import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
 import { pause } from '../support/child.ts';
 import { H2cConnection, type HeaderBlocks } from '../support/clients/h2c-connection.ts';
 import { LoadThread } from '../support/clients/load-thread.ts';
-import { startClusterRig } from '../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { buildServerArgs, type RedisNode, startRedisNode } from '../support/redis/redis-node.ts';
 import type { Service } from '../support/service.ts';
 import { ClosedLoad, type ClosedLoadOptions } from './closed-load.ts';
@@ -166,8 +166,8 @@ export class Deployment {
   async #startRedis(servers: number): Promise<void> {
     const resources = this.#resources;
     if (servers > 1) {
-      const rig = await startClusterRig({ primaries: servers, hasReplicas: false });
-      this.#redis = resources.use(rig).nodes();
+      const fixture = await startClusterFixture({ primaries: servers, hasReplicas: false });
+      this.#redis = resources.use(fixture).nodes();
       return;
     }
     const directory = mkdtempSync(join(tmpdir(), 'weir-bench-'));

@@ -5,7 +5,7 @@ import { parseEventsQuery } from '../../src/cli/commands/events.ts';
 import { formatEventJson, formatEventText } from '../../src/cli/event-printer.ts';
 import { buildProgram, findCommand, parseValues } from '../../src/cli/program.ts';
 import { createTestEvent } from '../core/events/test-event.ts';
-import { Replica } from '../events/rig.ts';
+import { Replica } from '../events/fixture.ts';
 import { Child, until } from '../support/child.ts';
 import { CLI_SCRIPT } from '../support/cli-script.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
@@ -118,7 +118,7 @@ describe('event formats', () => {
 const weirEvents = (args: readonly string[], env: Readonly<Record<string, string>> = {}) =>
   weirAsync(['events', ...args], { env });
 
-async function startRig() {
+async function startFixture() {
   const server = await startRedis();
   onTestFinished(() => server.stop().then(() => undefined));
   const redis = new Redis(server.port);
@@ -152,7 +152,7 @@ describe('the command', () => {
   });
 
   test('reports an unavailable Redis with advice and exits with 1', async () => {
-    const { server, env } = await startRig();
+    const { server, env } = await startFixture();
     await server.kill();
     const { code, printed, errors } = await weirEvents([], env);
     expect([code, printed]).toEqual([1, []]);
@@ -164,7 +164,7 @@ describe('the command', () => {
   });
 
   test('prints events on stdout, and missing or invalid entries on stderr', async () => {
-    const { redis, replica, env } = await startRig();
+    const { redis, replica, env } = await startFixture();
     for (const version of [1, 2, 3]) replica.audit(version);
     replica.abuse('a b');
     await replica.waitForWritten(4);
@@ -185,7 +185,7 @@ describe('the command', () => {
   });
 
   test('prints one kind as JSON, starting at an entry ID', async () => {
-    const { replica, env } = await startRig();
+    const { replica, env } = await startFixture();
     for (const version of [1, 2, 3, 4, 5]) replica.audit(version);
     replica.abuse('k');
     await replica.waitForWritten(6);
@@ -198,7 +198,7 @@ describe('the command', () => {
   });
 
   test('resumes from its position in a consumer group', async () => {
-    const { replica, env } = await startRig();
+    const { replica, env } = await startFixture();
     replica.audit(1);
     await replica.waitForWritten(1);
     const args = ['--group', 'g', '--consumer', 'c'];
@@ -218,7 +218,7 @@ describe('the process', () => {
   }
 
   test('follows until SIGINT and exits with 0', async () => {
-    const { replica, env } = await startRig();
+    const { replica, env } = await startFixture();
     const child = start(['--follow', '--group', 'g', '--consumer', 'c'], env);
     replica.audit(1);
     await until(
@@ -235,7 +235,7 @@ describe('the process', () => {
   });
 
   test('exits quietly when the reader closes the pipe', async () => {
-    const { replica, env } = await startRig();
+    const { replica, env } = await startFixture();
     for (let i = 0; i < 500; i++) replica.audit(i);
     await replica.waitForWritten(500);
     const child = new Child({

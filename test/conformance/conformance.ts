@@ -1,6 +1,6 @@
 /** Declares a test per recorded case, backend and listener. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type ClusterRig, startClusterRig } from '../support/redis/cluster-rig.ts';
+import { type ClusterFixture, startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { type Case, readCases } from './recording.ts';
 import { type ReplayOptions, replay } from './replay.ts';
@@ -52,9 +52,9 @@ type Check = (recorded: Case, stage: ReplayOptions) => Promise<void>;
 
 function clusterCases(file: string, cases: readonly Case[], check: Check): void {
   describe(`${file} with a cluster`, () => {
-    let servers: ClusterRig;
+    let servers: ClusterFixture;
     beforeAll(async () => {
-      servers = await startClusterRig();
+      servers = await startClusterFixture();
     });
     afterAll(() => servers[Symbol.asyncDispose]());
 

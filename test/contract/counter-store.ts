@@ -26,7 +26,7 @@ import { dependentGroupsContract } from './dependent-groups.ts';
 import { HOSTILE_KEYS } from './hostile-keys.ts';
 import { inFlightContract } from './in-flight.ts';
 
-export interface ContractRig {
+export interface ContractFixture {
   readonly store: CounterStore;
   /** The clock that determines the store's windows. */
   now(): Promise<WallMs>;
@@ -65,18 +65,21 @@ const POLICIES = [ChargePolicy.ALL, ChargePolicy.STOP_WHEN_OVER, ChargePolicy.AL
 /** Kept low, because each run makes several calls to a real Redis. */
 const PROPERTY_RUNS = 75;
 
-export function counterStoreContract(name: string, createRig: () => Promise<ContractRig>): void {
+export function counterStoreContract(
+  name: string,
+  createFixture: () => Promise<ContractFixture>,
+): void {
   describe(`${name} as a counter store`, () => {
-    let rig: ContractRig;
+    let fixture: ContractFixture;
     let store: CounterStore;
     let keyCount = 0;
     /** Returns a key that no other test uses. */
     const uniqueKey = (rest = '') => `${(keyCount += 1)}:${rest}`;
     beforeAll(async () => {
-      rig = await createRig();
-      store = rig.store;
+      fixture = await createFixture();
+      store = fixture.store;
     });
-    afterAll(() => rig.close());
+    afterAll(() => fixture.close());
 
     /**
      * Runs `send` on a new key, after `prepare`. If the clock shows that the window ended during `send`, the readings
@@ -90,12 +93,12 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
       for (;;) {
         const key = uniqueKey();
         await prepare?.(key);
-        const end = window.findEnd(await rig.now());
+        const end = window.findEnd(await fixture.now());
         const result = await send(key);
-        if ((await rig.now()) < end) return { key, end, result };
+        if ((await fixture.now()) < end) return { key, end, result };
       }
     };
-    const reachNextSecond = async () => rig.reach(SECOND.findEnd(await rig.now()));
+    const reachNextSecond = async () => fixture.reach(SECOND.findEnd(await fixture.now()));
 
     test('counts from 0 and reports the count before and after', async () => {
       const key = uniqueKey();
@@ -106,9 +109,9 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
     test.each(
       UNIT_SECONDS.slice(1).map((seconds, index) => [UNIT_NAMES[index + 1], seconds, index + 1]),
     )('reports when a %s window ends', async (_, seconds, unit) => {
-      const earliest = await rig.now();
+      const earliest = await fixture.now();
       const groups = await sendGroups(store, [group({ key: uniqueKey(), unit: unit as Unit })]);
-      const latest = await rig.now();
+      const latest = await fixture.now();
       const length = seconds * 1000;
       const resetMs = groups[0]?.charges[0]?.resetMs as number;
       expect(resetMs).toBeGreaterThanOrEqual(1);
@@ -126,7 +129,7 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
         await sendCharge(store, { key: newKey, unit }),
       ]);
       expect(result).toEqual(['0>3', '3>4']);
-      await rig.reach(end);
+      await fixture.reach(end);
       expect(await sendCharge(store, { key, unit, hits: 0 })).toBe('0>0');
       expect(await sendCharge(store, { key, unit })).toBe('0>1');
     });
@@ -134,9 +137,9 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
     test.each(CALENDAR_WINDOWS.map((window) => [window.id, window] as const))(
       'reports when a calendar window ends: %s',
       async (_id, window) => {
-        const earliest = await rig.now();
+        const earliest = await fixture.now();
         const groups = await sendGroups(store, [group({ key: uniqueKey(), window })]);
-        const latest = await rig.now();
+        const latest = await fixture.now();
         const resetMs = groups[0]?.charges[0]?.resetMs as number;
         expect(resetMs).toBeGreaterThanOrEqual(window.findEnd(earliest) - latest);
         expect(resetMs).toBeLessThanOrEqual(window.findEnd(latest) - earliest);
@@ -144,7 +147,7 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
     );
 
     test('keeps a usage counter for keep_periods after its period', async () => {
-      const earliest = await rig.now();
+      const earliest = await fixture.now();
       const day = CALENDAR.getLocalWindow(Unit.DAY, {});
       const yesterday = day.findStart(day.findStart(earliest) - 1);
       const input = {
@@ -158,7 +161,7 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
       const expiresAt = yesterday + 4 * day.lengthMs;
       const resetMs = groups[0]?.charges[0]?.resetMs as number;
       expect(resetMs).toBeLessThanOrEqual(expiresAt - earliest);
-      expect(resetMs).toBeGreaterThanOrEqual(expiresAt - (await rig.now()));
+      expect(resetMs).toBeGreaterThanOrEqual(expiresAt - (await fixture.now()));
     });
 
     test('ends an offset window at its own boundary', async () => {
@@ -173,7 +176,7 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
       });
       expect(result).toEqual(['0>3', '3>4', [['4>6', '0>1']]]);
       const input = { key, window: SHIFTED };
-      await rig.reach(end);
+      await fixture.reach(end);
       expect(await sendCharge(store, { ...input, hits: 0 })).toBe('0>0');
       expect(await sendCharge(store, input)).toBe('0>1');
     });
@@ -336,8 +339,8 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
                 { policy },
               ),
             );
-            for (const sent of rig.isSplit === true ? splitIfDependent(groups) : [groups]) {
-              const expected = model.predict(sent, rig.atomicGroupsLast);
+            for (const sent of fixture.isSplit === true ? splitIfDependent(groups) : [groups]) {
+              const expected = model.predict(sent, fixture.atomicGroupsLast);
               expect(readings(await sendGroups(store, sent))).toEqual(expected);
             }
           }

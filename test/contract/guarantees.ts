@@ -8,7 +8,7 @@ import type { CounterStore } from '../../src/limiter/counter-store.ts';
 import { meterGuarantees } from './meter-guarantees.ts';
 import { windowGuarantees } from './window-guarantees.ts';
 
-export interface GuaranteeRig {
+export interface GuaranteeFixture {
   readonly store: CounterStore;
   /** Sets the store's clock. */
   moveTo(time: WallMs): Promise<void>;
@@ -19,15 +19,15 @@ export interface GuaranteeRig {
 export function countingGuarantees(
   name: string,
   arrivals: number,
-  createRig: () => Promise<GuaranteeRig>,
+  createFixture: () => Promise<GuaranteeFixture>,
 ): void {
   describe(`counting guarantees of ${name}`, () => {
-    let rig: GuaranteeRig;
+    let fixture: GuaranteeFixture;
     beforeEach(async () => {
-      rig = await createRig();
+      fixture = await createFixture();
     });
-    afterEach(() => rig.close());
-    windowGuarantees(() => rig);
-    meterGuarantees(() => rig, arrivals);
+    afterEach(() => fixture.close());
+    windowGuarantees(() => fixture);
+    meterGuarantees(() => fixture, arrivals);
   });
 }

@@ -16,7 +16,7 @@ import {
 import { createLockoutCharge, readRemainingMs } from '../../src/limiter/lockouts/lockout-marker.ts';
 import { createDice, type Dice } from '../support/dice.ts';
 import { buildGroup, charge, sendGroups } from './charges.ts';
-import type { GuaranteeRig } from './guarantees.ts';
+import type { GuaranteeFixture } from './guarantees.ts';
 
 const START = Date.parse('2027-12-31T23:00Z');
 
@@ -136,7 +136,7 @@ function pauseMs(random: Dice): DurationMs {
 }
 
 async function sendRandomly(
-  { store, moveTo }: GuaranteeRig,
+  { store, moveTo }: GuaranteeFixture,
   algorithm: Algorithm,
   arrivals: number,
 ): Promise<{ allowed: number; rejected: number }> {
@@ -179,7 +179,7 @@ const toZeroHitCheck = (charges: readonly Charge[]): ChargeGroup =>
 
 /** Returns the hits allowed during `lengths` window lengths of demand above the limit. */
 async function sendSteadily(
-  { store, moveTo }: GuaranteeRig,
+  { store, moveTo }: GuaranteeFixture,
   meter: Meter,
   lengths: number,
 ): Promise<number> {
@@ -196,26 +196,26 @@ async function sendSteadily(
   return allowed;
 }
 
-export function meterGuarantees(getRig: () => GuaranteeRig, arrivals: number): void {
+export function meterGuarantees(getFixture: () => GuaranteeFixture, arrivals: number): void {
   test.each([
     ['sliding_window', 'the limit in any interval of its length', arrivals],
     ['token_bucket', 'its burst plus its rate', arrivals / 5],
   ] as const)(
     'a %s allows at most %s, and rejected hits consume nothing',
     async (algorithm, _, total) => {
-      const { allowed, rejected } = await sendRandomly(getRig(), algorithm, total);
+      const { allowed, rejected } = await sendRandomly(getFixture(), algorithm, total);
       expect(Math.min(allowed, rejected)).toBeGreaterThan(total / 20);
     },
   );
 
   test('a sliding window allows 95% of its limit under sustained demand', async () => {
     const meter = { algorithm: 'sliding_window', requests: 100, capacity: 100 } as const;
-    expect(await sendSteadily(getRig(), meter, 10)).toBeGreaterThanOrEqual(950);
+    expect(await sendSteadily(getFixture(), meter, 10)).toBeGreaterThanOrEqual(950);
   });
 
   test('a token bucket allows its full rate under sustained demand', async () => {
     const meter = { algorithm: 'token_bucket', requests: 100, capacity: 2 } as const;
-    expect(await sendSteadily(getRig(), meter, 10)).toBeGreaterThanOrEqual(1000);
+    expect(await sendSteadily(getFixture(), meter, 10)).toBeGreaterThanOrEqual(1000);
   });
 
   test.each(
@@ -227,7 +227,7 @@ export function meterGuarantees(getRig: () => GuaranteeRig, arrivals: number): v
   )(
     'a full %s still drains after the clock is set back: charged %s',
     async (algorithm, _, toGroup) => {
-      const { store, moveTo } = getRig();
+      const { store, moveTo } = getFixture();
       const meter = { algorithm, requests: 5, capacity: 5 };
       const hit = { key: 'k', window: createMeteredWindow(Unit.SECOND, 1, meter), limit: 5 };
       const passed: number[] = [];
@@ -253,7 +253,7 @@ export function meterGuarantees(getRig: () => GuaranteeRig, arrivals: number): v
   test.each([1000, 365 * 86_400_000])(
     'a lockout of %i ms starts once, is never prolonged, and can be lifted',
     async (lengthMs) => {
-      const { store, moveTo } = getRig();
+      const { store, moveTo } = getFixture();
       /** Returns the count before each charge, and the time that the lockout lasts after it. */
       const send = async (...markers: Check[]): Promise<number[][]> => {
         await sendGroups(
@@ -283,7 +283,7 @@ export function meterGuarantees(getRig: () => GuaranteeRig, arrivals: number): v
   );
 
   test('a sliding window has no boundary: 100 hits at the end of a minute leave none for the next', async () => {
-    const { store, moveTo } = getRig();
+    const { store, moveTo } = getFixture();
     const meter = { algorithm: 'sliding_window', requests: 100, capacity: 100 } as const;
     const window = createMeteredWindow(Unit.MINUTE, 1, meter);
     const hit = charge({ key: 'k', window, limit: 100 });

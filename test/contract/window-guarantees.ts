@@ -14,7 +14,7 @@ import {
   getAnchoredWindowLabel,
   getWindowLabel,
 } from '../support/wall-calendar.ts';
-import type { GuaranteeRig } from './guarantees.ts';
+import type { GuaranteeFixture } from './guarantees.ts';
 
 const SECONDS = {
   second: 1,
@@ -205,9 +205,9 @@ async function describeResponse(
   return `${summarize(answer)} ${'kind' in answer ? '' : answer.statuses[0]?.resetSeconds}`;
 }
 
-export function windowGuarantees(getRig: () => GuaranteeRig): void {
+export function windowGuarantees(getFixture: () => GuaranteeFixture): void {
   test('a fixed window allows exactly its limit, and ends on time', async () => {
-    const { store, moveTo } = getRig();
+    const { store, moveTo } = getFixture();
     const lines = KINDS.map(
       ({ descriptorFields, limit }, kind) =>
         `  - { key: k${kind}, ${descriptorFields}rate_limit: { ${limit}, requests_per_unit: ${LIMIT} } }`,

@@ -9,13 +9,13 @@ import { ALGORITHMS, createMeteredWindow, EPOCH_CALENDAR } from '../../src/core/
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { RedisCounterStore } from '../../src/counters/redis/redis-counter-store.ts';
 import { buildGroup, charge, group, sendGroups } from '../contract/charges.ts';
-import { countingGuarantees, type GuaranteeRig } from '../contract/guarantees.ts';
+import { countingGuarantees, type GuaranteeFixture } from '../contract/guarantees.ts';
 import { arrive, type Counter, createCounter } from '../contract/meter-guarantees.ts';
 import { createDice } from '../support/dice.ts';
 import { describeWithMovedClock } from '../support/programs.ts';
 import { startFakeClockRedis, startFastRedis } from '../support/redis/fake-clock-redis.ts';
 import { deriveSeed } from '../support/seeded.ts';
-import { openStore } from './redis/rig.ts';
+import { openStore } from './redis/fixture.ts';
 
 /** Shorter than any calendar window. */
 const CLOCK_SKEW_MS_MAX = 20 * 3_600_000;
@@ -24,7 +24,7 @@ const TIMEOUT_MS = 60_000;
 /** For a clock that runs 100× faster. */
 const LONG_TIMEOUTS = { timeoutMs: 100 * TIMEOUT_MS, silenceMaxMs: 100 * TIMEOUT_MS };
 
-async function createRedisRig(faketime: string): Promise<GuaranteeRig> {
+async function createRedisFixture(faketime: string): Promise<GuaranteeFixture> {
   const random = createDice(deriveSeed(31));
   let [time, localTime] = [0, 0];
   const redis = await startFakeClockRedis(faketime, time);
@@ -66,7 +66,7 @@ countingGuarantees('memory', 200_000, async () => {
 });
 
 describeWithMovedClock('Redis', (faketime) => {
-  countingGuarantees('Redis', 20_000, () => createRedisRig(faketime));
+  countingGuarantees('Redis', 20_000, () => createRedisFixture(faketime));
 });
 
 describeWithMovedClock('every key', (faketime) => {

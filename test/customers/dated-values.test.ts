@@ -13,9 +13,9 @@ import { createLimitsDirectory } from '../config/support.ts';
 import { describeWithMovedClock } from '../support/programs.ts';
 import { startFakeClockCluster, startFakeClockRedis } from '../support/redis/fake-clock-redis.ts';
 import { until } from '../support/waiting.ts';
-import { METERED, startSeller, TOKENS } from './plans-rig.ts';
+import { METERED, startSeller, TOKENS } from './plans-fixture.ts';
 import { connect } from './store/connect.ts';
-import { KEYS } from './store/rig.ts';
+import { KEYS } from './store/fixture.ts';
 
 const day = (date: string): string => `2028-${date}T12:00:00Z`;
 const [START, END] = [day('02-20'), '2028-03-01T00:00:00Z'];

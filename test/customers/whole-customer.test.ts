@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../config/support.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { until } from '../support/waiting.ts';
-import { METERED, startSeller, TOKENS } from './plans-rig.ts';
+import { METERED, startSeller, TOKENS } from './plans-fixture.ts';
 
 const ONE_METER = `this affects only ${TOKENS}, not the other limits of customer=acme`;
 

@@ -11,10 +11,10 @@ import { until } from '../support/child.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { expectFasterThan } from '../support/timing.ts';
 import { ENDLESS_GRACE_MS } from '../support/waiting.ts';
-import { Replica, readStoredEvents, STREAM, startRig, WAIT_TIMEOUT_MS } from './rig.ts';
+import { Replica, readStoredEvents, STREAM, startFixture, WAIT_TIMEOUT_MS } from './fixture.ts';
 
 test('writes each kind in order to its own stream, with its own sequence numbers', async () => {
-  const { redis, replica } = await startRig();
+  const { redis, replica } = await startFixture();
   const source = replica();
   source.audit(1);
   source.abuse('k');
@@ -39,7 +39,7 @@ test('writes each kind in order to its own stream, with its own sequence numbers
 });
 
 test('trims a stream to about maxLength, and abuse events never evict audit events', async () => {
-  const { redis, replica } = await startRig(['--stream-node-max-entries', '10']);
+  const { redis, replica } = await startFixture(['--stream-node-max-entries', '10']);
   const source = replica({ maxLength: 100 });
   source.audit(1);
   for (let i = 0; i < 400; i++) source.abuse(`k${i}`);
@@ -65,7 +65,7 @@ test('distinguishes processes with the same name, even within one millisecond', 
 });
 
 test('writes events recorded during an outage once Redis is available', async () => {
-  const { server, redis, replica } = await startRig();
+  const { server, redis, replica } = await startFixture();
   await server.kill();
   const source = replica();
   source.audit(1);
@@ -89,7 +89,7 @@ test('writes events recorded during an outage once Redis is available', async ()
 });
 
 test('queues events while Redis hangs, and drops and counts the overflow', async () => {
-  const { server, redis, replica } = await startRig();
+  const { server, redis, replica } = await startFixture();
   const source = replica();
   source.audit(0);
   await source.waitForWritten(1);
@@ -118,7 +118,7 @@ test('queues events while Redis hangs, and drops and counts the overflow', async
 });
 
 test('reloads the script after SCRIPT FLUSH', async () => {
-  const { redis, replica } = await startRig();
+  const { redis, replica } = await startFixture();
   const source = replica();
   source.audit(1);
   await source.waitForWritten(1);
@@ -130,7 +130,7 @@ test('reloads the script after SCRIPT FLUSH', async () => {
 });
 
 test('retries after an error reply until the cause is fixed', async () => {
-  const { redis, replica } = await startRig();
+  const { redis, replica } = await startFixture();
   await redis.set(STREAM, 'no stream');
   const source = replica();
   source.audit(1);
@@ -151,7 +151,7 @@ test('retries after an error reply until the cause is fixed', async () => {
 });
 
 test('fences a leader once a leader of a later term has written', async () => {
-  const { redis, replica } = await startRig();
+  const { redis, replica } = await startFixture();
   const [old, next] = [replica({ instance: 'old' }), replica({ instance: 'next' })];
   old.audit(1, 4);
   await old.waitForWritten(1);
@@ -178,7 +178,7 @@ test('fences a leader once a leader of a later term has written', async () => {
 });
 
 test("does not fence a reset group's leader, whose term is lower", async () => {
-  const { redis, replica } = await startRig();
+  const { redis, replica } = await startFixture();
   const [before, after] = [replica({ instance: 'before' }), replica({ instance: 'after' })];
   before.audit(1, 4, 'first-group');
   await before.waitForWritten(1);
@@ -188,7 +188,7 @@ test("does not fence a reset group's leader, whose term is lower", async () => {
 });
 
 test('applies the fence within a batch that spans two terms', async () => {
-  const { redis, replica } = await startRig();
+  const { redis, replica } = await startFixture();
   await redis.set(`${STREAM}:term:group`, 'broken');
   const source = replica();
   for (const term of [1, 3, 2, 3]) source.audit(term, term);
@@ -198,7 +198,7 @@ test('applies the fence within a batch that spans two terms', async () => {
 });
 
 test('flushes the queue on close, and counts what cannot be written', async () => {
-  const { server, redis, replica } = await startRig();
+  const { server, redis, replica } = await startFixture();
   const source = replica();
   source.audit(0);
   await source.waitForWritten(1);

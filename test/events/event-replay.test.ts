@@ -11,17 +11,17 @@ import { until } from '../support/child.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import {
   createCommands,
+  type Fixture,
   listStreams,
   ReplayOutput,
-  type Rig,
   readAll,
   STREAM,
-  startRig,
+  startFixture,
   WAIT_TIMEOUT_MS,
-} from './rig.ts';
+} from './fixture.ts';
 
 /** Follows the streams until the test ends. */
-function follow({ target }: Rig, from: string | EntryReader = '0-0') {
+function follow({ target }: Fixture, from: string | EntryReader = '0-0') {
   const output = new ReplayOutput();
   const controller = new AbortController();
   const reader =
@@ -37,7 +37,7 @@ function follow({ target }: Rig, from: string | EntryReader = '0-0') {
 }
 
 /** Starts an empty Redis on the same port. */
-async function restartRedis({ server }: Rig): Promise<void> {
+async function restartRedis({ server }: Fixture): Promise<void> {
   const restarted = await startRedis({ port: server.port });
   onTestFinished(() => restarted.stop().then(() => undefined));
 }
@@ -50,9 +50,9 @@ const waitForLines = (output: ReplayOutput, count: number): Promise<unknown> =>
   );
 
 test('orders events causally across replicas with skewed clocks', async () => {
-  const rig = await startRig();
-  const behind = rig.replica({ instance: 'behind', wall: () => Date.now() - 300 });
-  const ahead = rig.replica({ instance: 'ahead', wall: () => Date.now() + 150 });
+  const fixture = await startFixture();
+  const behind = fixture.replica({ instance: 'behind', wall: () => Date.now() - 300 });
+  const ahead = fixture.replica({ instance: 'ahead', wall: () => Date.now() + 150 });
   // Each replica receives the other's timestamp before it records its own event.
   for (let round = 1; round <= 5; round++) {
     const [from, to] = round % 2 === 1 ? [ahead, behind] : [behind, ahead];
@@ -61,51 +61,51 @@ test('orders events causally across replicas with skewed clocks', async () => {
     expect(to.clock.receive(message, to.wall()).kind).toBe('accepted');
   }
   await Promise.all([ahead.waitForWritten(3), behind.waitForWritten(2)]);
-  const { events } = await readAll(rig.target);
+  const { events } = await readAll(fixture.target);
   expect(events.map(({ details }) => details['version'])).toEqual([1, 2, 3, 4, 5]);
 });
 
 test('orders events by clock if the replicas exchanged no message', async () => {
-  const rig = await startRig();
+  const fixture = await startFixture();
   const now = Date.now();
-  const behind = rig.replica({ instance: 'behind', wall: () => now - 300 });
-  const ahead = rig.replica({ instance: 'ahead', wall: () => now + 150 });
+  const behind = fixture.replica({ instance: 'behind', wall: () => now - 300 });
+  const ahead = fixture.replica({ instance: 'ahead', wall: () => now + 150 });
   ahead.audit(1);
   behind.audit(2);
   await Promise.all([ahead.waitForWritten(1), behind.waitForWritten(1)]);
-  expect((await readAll(rig.target)).lines).toEqual(['behind audit 1', 'ahead audit 1']);
+  expect((await readAll(fixture.target)).lines).toEqual(['behind audit 1', 'ahead audit 1']);
 });
 
 test('reads both kinds or one kind, starting at a given entry', async () => {
-  const rig = await startRig();
-  const source = rig.replica();
+  const fixture = await startFixture();
+  const source = fixture.replica();
   for (const version of [1, 2, 3]) {
     source.audit(version);
     source.abuse(`k${version}`);
   }
   await source.waitForWritten(6);
-  const all = await readAll(rig.target);
+  const all = await readAll(fixture.target);
   expect(all.lines).toEqual(
     [1, 2, 3].flatMap((number) => [`weir-0 audit ${number}`, `weir-0 abuse ${number}`]),
   );
   const id = all.ids[2] as string;
-  const reader = new StreamReader(createCommands(rig.target), listStreams().slice(0, 1), id);
+  const reader = new StreamReader(createCommands(fixture.target), listStreams().slice(0, 1), id);
   expect((await new ReplayOutput().run(reader)).lines).toEqual([
     'weir-0 audit 2',
     'weir-0 audit 3',
   ]);
-  const limitedReader = new StreamReader(createCommands(rig.target), listStreams(), '0-0');
+  const limitedReader = new StreamReader(createCommands(fixture.target), listStreams(), '0-0');
   expect((await new ReplayOutput().run(limitedReader, { countMax: 4 })).lines).toEqual(
     all.lines.slice(0, 4),
   );
 });
 
 test('reads a stream that is longer than one page', async () => {
-  const rig = await startRig();
-  const source = rig.replica();
+  const fixture = await startFixture();
+  const source = fixture.replica();
   for (let i = 1; i <= 600; i++) source.audit(i);
   await source.waitForWritten(600);
-  const { events, missing } = await readAll(rig.target);
+  const { events, missing } = await readAll(fixture.target);
   expect(events.map(({ sequence }) => sequence)).toEqual(
     Array.from({ length: 600 }, (_, index) => index + 1),
   );
@@ -113,25 +113,25 @@ test('reads a stream that is longer than one page', async () => {
 });
 
 test('emits duplicates once and reports gaps', async () => {
-  const rig = await startRig();
-  const source = rig.replica();
+  const fixture = await startFixture();
+  const source = fixture.replica();
   for (const version of [1, 2, 3, 4]) source.audit(version);
   await source.waitForWritten(4);
-  const entries = await rig.redis.xrange(STREAM, '-', '+');
+  const entries = await fixture.redis.xrange(STREAM, '-', '+');
   // Simulate a retried batch and an entry that an operator deleted.
-  for (const [, fields] of entries.slice(0, 2)) await rig.redis.xadd(STREAM, '*', ...fields);
-  await rig.redis.xdel(STREAM, entries[2]?.[0] ?? '');
-  const { lines, missing } = await readAll(rig.target);
+  for (const [, fields] of entries.slice(0, 2)) await fixture.redis.xadd(STREAM, '*', ...fields);
+  await fixture.redis.xdel(STREAM, entries[2]?.[0] ?? '');
+  const { lines, missing } = await readAll(fixture.target);
   expect(lines).toEqual([1, 2, 4].map((number) => `weir-0 audit ${number}`));
   expect(missing).toEqual(['weir-0 3-3']);
 });
 
 test('reports and skips invalid entries', async () => {
-  const rig = await startRig();
-  const source = rig.replica();
+  const fixture = await startFixture();
+  const source = fixture.replica();
   source.audit(1);
   await source.waitForWritten(1);
-  const [[, fields] = ['', []]] = await rig.redis.xrange(STREAM, '-', '+');
+  const [[, fields] = ['', []]] = await fixture.redis.xrange(STREAM, '-', '+');
   const junk = [
     ['temperature', '20'],
     ['v', '9'],
@@ -139,10 +139,10 @@ test('reports and skips invalid entries', async () => {
     fields.map((field) => (field === 'audit' ? 'abuse' : field)),
     ['\u0000\r\n', '\u001b[2J'],
   ];
-  for (const values of junk) await rig.redis.xadd(STREAM, '*', ...values);
+  for (const values of junk) await fixture.redis.xadd(STREAM, '*', ...values);
   source.audit(2);
   await source.waitForWritten(2);
-  const { lines, corrupt } = await readAll(rig.target);
+  const { lines, corrupt } = await readAll(fixture.target);
   expect(lines).toEqual(['weir-0 audit 1', 'weir-0 audit 2']);
   expect(corrupt.map((text) => text.replace(/^[\d-]+: /, ''))).toEqual([
     'missing field v: the entry was not written by Weir',
@@ -155,14 +155,14 @@ test('reports and skips invalid entries', async () => {
 
 describe('follow mode', () => {
   test('emits new events, and starts at the end with FROM_NOW', async () => {
-    const rig = await startRig();
-    const source = rig.replica();
+    const fixture = await startFixture();
+    const source = fixture.replica();
     source.audit(1);
     await source.waitForWritten(1);
     // The first read determines where the end is, so it must precede the next event.
-    const fromNow = new StreamReader(createCommands(rig.target), listStreams(), FROM_NOW);
+    const fromNow = new StreamReader(createCommands(fixture.target), listStreams(), FROM_NOW);
     expect(await fromNow.read()).toEqual([]);
-    const [all, latest] = [follow(rig), follow(rig, fromNow)];
+    const [all, latest] = [follow(fixture), follow(fixture, fromNow)];
     await waitForLines(all.output, 1);
     source.audit(2);
     await Promise.all([waitForLines(all.output, 2), waitForLines(latest.output, 1)]);
@@ -173,69 +173,69 @@ describe('follow mode', () => {
   });
 
   test('continues after the connection is closed', async () => {
-    const rig = await startRig();
-    const source = rig.replica();
+    const fixture = await startFixture();
+    const source = fixture.replica();
     source.audit(1);
     await source.waitForWritten(1);
-    const { output } = follow(rig);
+    const { output } = follow(fixture);
     await waitForLines(output, 1);
-    await rig.redis.call('client', ['KILL', 'TYPE', 'normal', 'SKIPME', 'yes']);
+    await fixture.redis.call('client', ['KILL', 'TYPE', 'normal', 'SKIPME', 'yes']);
     source.audit(2);
     await waitForLines(output, 2);
     expect(output.lines).toEqual(['weir-0 audit 1', 'weir-0 audit 2']);
   });
 
   test('reports a Redis outage and continues afterward', async () => {
-    const rig = await startRig();
-    const source = rig.replica();
+    const fixture = await startFixture();
+    const source = fixture.replica();
     source.audit(1);
     await source.waitForWritten(1);
-    const { output } = follow(rig);
+    const { output } = follow(fixture);
     await waitForLines(output, 1);
-    await rig.server.kill();
+    await fixture.server.kill();
     await until(
       () => output.errors.length,
       (count) => count > 0,
       WAIT_TIMEOUT_MS,
     );
     expect(output.errors[0]).toMatch(/^redis 127\.0\.0\.1:\d+: .*\. [A-Z].*[.?]$/);
-    await restartRedis(rig);
+    await restartRedis(fixture);
     source.audit(2);
     await waitForLines(output, 2);
     expect(output.lines).toEqual(['weir-0 audit 1', 'weir-0 audit 2']);
   });
 
   test("continues on a server whose clock is behind the previous server's", async () => {
-    const rig = await startRig();
-    const source = rig.replica();
+    const fixture = await startFixture();
+    const source = fixture.replica();
     source.audit(1);
     await source.waitForWritten(1);
-    const [[, fields] = ['', []]] = await rig.redis.xrange(STREAM, '-', '+');
-    await rig.redis.xadd(STREAM, `${Date.now() + 5000}-0`, ...fields);
-    const { output } = follow(rig);
+    const [[, fields] = ['', []]] = await fixture.redis.xrange(STREAM, '-', '+');
+    await fixture.redis.xadd(STREAM, `${Date.now() + 5000}-0`, ...fields);
+    const { output } = follow(fixture);
     await waitForLines(output, 1);
-    await rig.server.kill();
+    await fixture.server.kill();
     await until(
       () => output.errors.length,
       (count) => count > 0,
       WAIT_TIMEOUT_MS,
     );
-    await restartRedis(rig);
+    await restartRedis(fixture);
     source.audit(2);
     await waitForLines(output, 2);
     expect(output.lines).toEqual(['weir-0 audit 1', 'weir-0 audit 2']);
   });
 
   test('recreates the consumer group after the streams are deleted', async () => {
-    const rig = await startRig();
-    const source = rig.replica();
+    const fixture = await startFixture();
+    const source = fixture.replica();
     source.audit(1);
     await source.waitForWritten(1);
     const options = { group: 'g', consumer: 'c', from: '0-0', claimAfterMs: 60_000 };
-    const reader = new GroupReader(createCommands(rig.target), listStreams(), options);
-    const { output } = follow(rig, reader);
+    const reader = new GroupReader(createCommands(fixture.target), listStreams(), options);
+    const { output } = follow(fixture, reader);
     await waitForLines(output, 1);
-    await rig.redis.flushall();
+    await fixture.redis.flushall();
     source.audit(2);
     await waitForLines(output, 2);
     expect(output.lines).toEqual(['weir-0 audit 1', 'weir-0 audit 2']);
@@ -244,7 +244,7 @@ describe('follow mode', () => {
 });
 
 test('fails with advice if Redis is unavailable at the start', async () => {
-  const { target, server } = await startRig();
+  const { target, server } = await startFixture();
   await server.kill();
   const failed = readAll(target);
   await expect(failed).rejects.toThrow(RedisCommandError);
@@ -252,7 +252,7 @@ test('fails with advice if Redis is unavailable at the start', async () => {
 });
 
 test('fails with advice if the key is not a stream', async () => {
-  const { target, redis } = await startRig();
+  const { target, redis } = await startFixture();
   await redis.set(STREAM, 'x');
   const failed = readAll(target);
   await expect(failed).rejects.toThrow(/WRONGTYPE.*\. A counter's key holds other data/);

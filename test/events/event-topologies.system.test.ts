@@ -11,10 +11,10 @@ import { FROM_NOW, StreamReader } from '../../src/events/stream-reader.ts';
 import { until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
 import { describeWithTwemproxy, findRedisProgram } from '../support/programs.ts';
-import { startClusterRig } from '../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { Twemproxy } from '../support/redis/redis-proxies.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
-import { SENTINEL_PRIMARY, startSentinelRig } from '../support/redis/sentinel-rig.ts';
+import { SENTINEL_PRIMARY, startSentinelFixture } from '../support/redis/sentinel-fixture.ts';
 import {
   createCommands,
   listStreams,
@@ -23,24 +23,24 @@ import {
   Replica,
   readAll,
   STREAM,
-  startRig,
+  startFixture,
   WAIT_TIMEOUT_MS,
-} from './rig.ts';
+} from './fixture.ts';
 
 const listVersions = ({ events }: ReplayOutput): unknown[] =>
   events.map(({ details }) => details['version']);
 
 test('writes to the Sentinel primary and follows a failover', async () => {
-  await using rig = await startSentinelRig();
-  await rig.tolerateDelays();
-  const sentinels = rig.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }));
+  await using fixture = await startSentinelFixture();
+  await fixture.tolerateDelays();
+  const sentinels = fixture.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }));
   const target: RedisTarget = { address: { primary: SENTINEL_PRIMARY, sentinels } };
   const source = new Replica(target);
   source.audit(1);
   await source.waitForWritten(1);
   expect(listVersions(await readAll(target))).toEqual([1]);
-  await rig.failover();
-  const { node } = await rig.waitForPromotion();
+  await fixture.failover();
+  const { node } = await fixture.waitForPromotion();
   // Until it is demoted, the old primary accepts writes that are then lost, as with counters.
   await until(
     () => {
@@ -50,7 +50,7 @@ test('writes to the Sentinel primary and follows a failover', async () => {
     (length) => Number(length) >= 2,
   );
   // Sentinel closes the connections of each server that it reconfigures.
-  await rig.waitForAgreement();
+  await fixture.waitForAgreement();
   await expect.poll(async () => listVersions(await readAll(target)).at(-1)).toBe(2);
 });
 
@@ -74,10 +74,10 @@ describeWithTwemproxy('behind a proxy', (program) => {
 });
 
 test('keeps all keys in one cluster slot and follows its owner', async () => {
-  await using rig = await startClusterRig();
+  await using fixture = await startClusterFixture();
   const slot = computeSlot(`{${STREAM}}`);
   expect(computeSlot(`{${STREAM}}:abuse`)).toBe(slot);
-  const seeds = rig.nodes().map(({ port }) => ({ host: '127.0.0.1', port }));
+  const seeds = fixture.nodes().map(({ port }) => ({ host: '127.0.0.1', port }));
   const target: RedisTarget = { address: { seeds, slot } };
   const source = new Replica(target, { isCluster: true });
   source.audit(1, 3);
@@ -85,16 +85,16 @@ test('keeps all keys in one cluster slot and follows its owner', async () => {
   await source.waitForWritten(2);
   expect((await readAll(target, '0-0', true)).lines).toEqual(['weir-0 audit 1', 'weir-0 abuse 1']);
 
-  const from = await rig.findOwner(slot);
-  const to = (await rig.primaries()).find((node) => node !== from) ?? from;
-  await rig.reshard([slot], { from, to });
+  const from = await fixture.findOwner(slot);
+  const to = (await fixture.primaries()).find((node) => node !== from) ?? from;
+  await fixture.reshard([slot], { from, to });
   source.audit(2, 3);
   await source.waitForWritten(3);
   expect(listVersions(await readAll(target, '0-0', true))).toEqual([1, undefined, 2]);
 
   // The Redis replica takes over when the slot owner dies.
-  await rig.killPrimary(to);
-  const { node } = await rig.waitForPromotion(to);
+  await fixture.killPrimary(to);
+  const { node } = await fixture.waitForPromotion(to);
   source.audit(3, 3);
   await source.waitForWritten(4);
   expect(Number(await node.call('XLEN', `{${STREAM}}`))).toBeGreaterThan(0);
@@ -125,7 +125,7 @@ describe('slot owner discovery', () => {
   });
 
   test('reports that the server is not in cluster mode', async () => {
-    const { server } = await startRig();
+    const { server } = await startFixture();
     const address = { seeds: [{ host: '127.0.0.1', port: server.port }], slot: 1 };
     await expect(readAll({ address })).rejects.toThrow(
       /cluster support disabled.*REDIS_TYPE=SINGLE/,
@@ -145,16 +145,16 @@ const findAclRules = (text: string, marker: RegExp): string[] => {
 describe('the documented ACL rules', () => {
   const DOCUMENTED_STREAM = 'weir:events';
 
-  async function startRigWithUser(user: string, permissions: readonly string[]) {
-    const rig = await startRig();
-    await rig.redis.acl('SETUSER', user, 'reset', ...permissions);
-    return { ...rig, target: { ...rig.target, username: user, password: 'password' } };
+  async function startFixtureWithUser(user: string, permissions: readonly string[]) {
+    const fixture = await startFixture();
+    await fixture.redis.acl('SETUSER', user, 'reset', ...permissions);
+    return { ...fixture, target: { ...fixture.target, username: user, password: 'password' } };
   }
 
   test('allow writing', async () => {
     const permissions = [...findAclRules(redisPage, /evalsha/), ...findAclRules(page, /xadd/)];
     // The rules in docs/guides/redis.md cover every key with the prefix.
-    const { target, redis } = await startRigWithUser('weir', permissions);
+    const { target, redis } = await startFixtureWithUser('weir', permissions);
     const source = new Replica(target, { stream: DOCUMENTED_STREAM });
     source.audit(1, 2);
     await source.waitForWritten(1);
@@ -166,7 +166,7 @@ describe('the documented ACL rules', () => {
   });
 
   test('without xadd, writes fail with a permission error', async () => {
-    const { target } = await startRigWithUser('weir', findAclRules(redisPage, /evalsha/));
+    const { target } = await startFixtureWithUser('weir', findAclRules(redisPage, /evalsha/));
     const source = new Replica(target, { stream: DOCUMENTED_STREAM });
     source.audit(1);
     await until(
@@ -181,7 +181,7 @@ describe('the documented ACL rules', () => {
     ['reader', findAclRules(page, /reader/)],
     ['weir', [...findAclRules(redisPage, /evalsha/), ...findAclRules(page, /xadd/)]],
   ])('allow %s to read with and without a group', async (user, permissions) => {
-    const { target, redis, replica } = await startRigWithUser(user, permissions);
+    const { target, redis, replica } = await startFixtureWithUser(user, permissions);
     const source = replica({ stream: DOCUMENTED_STREAM });
     source.audit(1);
     await source.waitForWritten(1);
@@ -199,7 +199,7 @@ describe('the documented ACL rules', () => {
     'need %s',
     async (permission) => {
       const all = findAclRules(page, /reader/);
-      const { target, redis } = await startRigWithUser('reader', [
+      const { target, redis } = await startFixtureWithUser('reader', [
         ...all,
         permission.replace('+', '-'),
       ]);

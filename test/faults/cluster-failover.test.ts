@@ -1,7 +1,7 @@
 /** Fails over one of three Redis Cluster shards under load. The other two must be unaffected. */
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
-import { type ClusterRig, startClusterRig } from '../support/redis/cluster-rig.ts';
+import { type ClusterFixture, startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import type { RedisNode } from '../support/redis/redis-node.ts';
 import { expectCleanFailover, expectGuarantees } from './guarantees.ts';
 import {
@@ -16,18 +16,18 @@ import {
 } from './harness.ts';
 import { PROFILE } from './profile.ts';
 
-const causes: [string, (rig: ClusterRig, primary: RedisNode) => unknown][] = [
-  ['a planned failover', (rig, primary) => rig.failover(rig.getPartner(primary))],
-  ['a killed primary', (rig, primary) => rig.killPrimary(primary)],
-  ['a frozen primary', (rig, primary) => rig.freezePrimary(primary)],
+const causes: [string, (fixture: ClusterFixture, primary: RedisNode) => unknown][] = [
+  ['a planned failover', (fixture, primary) => fixture.failover(fixture.getPartner(primary))],
+  ['a killed primary', (fixture, primary) => fixture.killPrimary(primary)],
+  ['a frozen primary', (fixture, primary) => fixture.freezePrimary(primary)],
 ];
 
 test.each(causes)(
   'recovers within a second of promotion after %s, without affecting other shards',
   async (name, cause) => {
-    await using rig = await startClusterRig();
-    const primary = rig.nodes()[0] as RedisNode;
-    const addresses = rig.nodes().map(({ address }) => address);
+    await using fixture = await startClusterFixture();
+    const primary = fixture.nodes()[0] as RedisNode;
+    const addresses = fixture.nodes().map(({ address }) => address);
     await using service = await startShop({
       redisPort: 0,
       env: { REDIS_TYPE: 'CLUSTER', REDIS_URL: addresses.join(',') },
@@ -37,22 +37,22 @@ test.each(causes)(
     const result = await runUnderLoad({ service }, async () => {
       // The counts show which users the primary owns, so every user needs one first.
       await until(
-        async () => readClusterCounts(await rig.primaries()),
+        async () => readClusterCounts(await fixture.primaries()),
         (counts) => !counts.includes(0),
       );
       primaryCounts = await readCounts(primary.port);
       causedMs = performance.now();
-      const promoted = rig.waitForPromotion(primary);
-      await cause(rig, primary);
+      const promoted = fixture.waitForPromotion(primary);
+      await cause(fixture, primary);
       promotedMs = (await promoted).atMs;
       await waitForRecovery(service);
-      rig.thaw();
+      fixture.thaw();
       await waitForRecovery(service);
     });
     const isAffected = (user: number): boolean => (primaryCounts[user] as number) > 0;
     const recovery = measureRecoveryMs(result.report, causedMs, promotedMs, isAffected);
     expectGuarantees(result, { row: `Cluster, ${name}`, recoveryMs: recovery });
-    const counted = await readClusterCounts(await rig.primaries());
+    const counted = await readClusterCounts(await fixture.primaries());
     expectCleanFailover(result, { counted, causedMs, untilMs: promotedMs });
     // A busy machine can cause timeouts, but no other connection may be lost.
     const affected = [...listAnswers(result.report)].filter(({ call, degraded }) => {

@@ -9,18 +9,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, saveRecords } from '../customers/store/connect.ts';
-import { startCustomerReplica } from '../customers/store/replica-process.ts';
 import {
   createStore,
   createTable,
   importRecords,
   KEYS,
   listRecords,
-} from '../customers/store/rig.ts';
+} from '../customers/store/fixture.ts';
+import { startCustomerReplica } from '../customers/store/replica-process.ts';
 import { describeWithRedis } from '../support/programs.ts';
-import { startClusterRig } from '../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
-import { SENTINEL_PRIMARY, startSentinelRig } from '../support/redis/sentinel-rig.ts';
+import { SENTINEL_PRIMARY, startSentinelFixture } from '../support/redis/sentinel-fixture.ts';
 import { until } from '../support/waiting.ts';
 
 const IS_FULL = process.env['STORE_FAULTS'] === 'all';
@@ -158,15 +158,15 @@ for (const version of IS_FULL ? (['redis', 'redis8', 'valkey'] as const) : (['re
 
 if (IS_FULL) {
   test('limits survive a Sentinel failover to a server that lacks them', async () => {
-    await using rig = await startSentinelRig();
+    await using fixture = await startSentinelFixture();
     const env = {
       REDIS_TYPE: 'SENTINEL',
-      REDIS_URL: `${SENTINEL_PRIMARY},${rig.sentinelAddresses()}`,
+      REDIS_URL: `${SENTINEL_PRIMARY},${fixture.sentinelAddresses()}`,
     };
     const replica = await startCustomerReplica({ redisPort: 1, env });
     await replica.set('user=acme', '7');
-    await rig.killPrimary();
-    const { node } = await rig.waitForPromotion();
+    await fixture.killPrimary();
+    const { node } = await fixture.waitForPromotion();
     await node.call('FLUSHALL');
     expect(await until(() => node.call('HGET', KEYS.records, 'shop\nuser=acme'), Boolean)).toBe(
       '7',
@@ -174,21 +174,21 @@ if (IS_FULL) {
   });
 
   test('limits survive a Cluster failover to a node that lacks them', async () => {
-    await using rig = await startClusterRig();
+    await using fixture = await startClusterFixture();
     const env = {
       REDIS_TYPE: 'CLUSTER',
-      REDIS_URL: rig
+      REDIS_URL: fixture
         .nodes()
         .map(({ address }) => address)
         .join(','),
     };
     const replica = await startCustomerReplica({ redisPort: 1, env });
     await replica.set('user=acme', '7');
-    const owner = await rig.findOwner(
-      Number(await rig.nodes()[0]?.call('CLUSTER', 'KEYSLOT', KEYS.records)),
+    const owner = await fixture.findOwner(
+      Number(await fixture.nodes()[0]?.call('CLUSTER', 'KEYSLOT', KEYS.records)),
     );
-    const partner = rig.getPartner(owner);
-    await rig.killPrimary(owner);
+    const partner = fixture.getPartner(owner);
+    await fixture.killPrimary(owner);
     await until(
       () => partner.call('FLUSHALL').then(String, String),
       (reply) => reply === 'OK',

@@ -2,9 +2,9 @@
 import { test } from 'vitest';
 import {
   SENTINEL_PRIMARY,
-  type SentinelRig,
-  startSentinelRig,
-} from '../support/redis/sentinel-rig.ts';
+  type SentinelFixture,
+  startSentinelFixture,
+} from '../support/redis/sentinel-fixture.ts';
 import { expectCleanFailover, expectGuarantees } from './guarantees.ts';
 import {
   measureRecoveryMs,
@@ -17,47 +17,50 @@ import { PROFILE } from './profile.ts';
 
 const PLANNED = 'a planned failover';
 
-const causes: [string, (rig: SentinelRig) => unknown][] = [
-  [PLANNED, (rig) => rig.failover()],
-  ['a killed primary', (rig) => rig.killPrimary()],
-  ['a frozen primary', (rig) => rig.freezePrimary()],
+const causes: [string, (fixture: SentinelFixture) => unknown][] = [
+  [PLANNED, (fixture) => fixture.failover()],
+  ['a killed primary', (fixture) => fixture.killPrimary()],
+  ['a frozen primary', (fixture) => fixture.freezePrimary()],
 ];
 
 test.each(causes)(
   'recovers within a second of promotion after %s and accounts for every hit',
   async (name, cause) => {
-    await using rig = await startSentinelRig();
+    await using fixture = await startSentinelFixture();
     // A stall of the machine must not start a failover before the planned one.
-    if (name === PLANNED) await rig.tolerateDelays();
+    if (name === PLANNED) await fixture.tolerateDelays();
     await using service = await startShop({
       redisPort: 0,
-      env: { REDIS_TYPE: 'SENTINEL', REDIS_URL: `${SENTINEL_PRIMARY},${rig.sentinelAddresses()}` },
+      env: {
+        REDIS_TYPE: 'SENTINEL',
+        REDIS_URL: `${SENTINEL_PRIMARY},${fixture.sentinelAddresses()}`,
+      },
     });
     let [causedMs, promotedMs] = [0, 0];
     const result = await runUnderLoad({ service }, async () => {
       causedMs = performance.now();
-      const promoted = rig.waitForPromotion();
-      await cause(rig);
+      const promoted = fixture.waitForPromotion();
+      await cause(fixture);
       promotedMs = (await promoted).atMs;
       await waitForRecovery(service);
-      rig.thaw();
-      await rig.waitForAgreement();
+      fixture.thaw();
+      await fixture.waitForAgreement();
       await waitForRecovery(service);
     });
     // Recovery counts from the promotion, because the old primary keeps replying during a planned failover.
     const recovery = measureRecoveryMs(result.report, causedMs, promotedMs);
     expectGuarantees(result, { row: `Sentinel, ${name}`, recoveryMs: recovery });
-    const counted = await readCounts((await rig.waitForAgreement()).port);
+    const counted = await readCounts((await fixture.waitForAgreement()).port);
     // On a busy machine, Sentinels may time out and promote a second replica, which loses more hits.
-    const untilMs = listPromotions(rig).length === 1 ? promotedMs : Infinity;
+    const untilMs = listPromotions(fixture).length === 1 ? promotedMs : Infinity;
     expectCleanFailover(result, { counted, causedMs, untilMs });
   },
   PROFILE.testMsMax,
 );
 
 /** Returns the promotion lines from the Sentinels' logs. */
-function listPromotions(rig: SentinelRig): string[] {
-  return rig.sentinels.flatMap(({ log }) =>
+function listPromotions(fixture: SentinelFixture): string[] {
+  return fixture.sentinels.flatMap(({ log }) =>
     log.split('\n').filter((line) => line.includes('+promoted-slave')),
   );
 }

@@ -2,18 +2,18 @@ import { afterEach, expect, it } from 'vitest';
 import type { Quota } from '../../src/core/quota/quota.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
 import { formatQuotaLines } from '../../src/inspect/quota-lines.ts';
-import { GroupRig, WAIT_TIMEOUT_MS } from '../peers/support/group-rig.ts';
+import { GroupFixture, WAIT_TIMEOUT_MS } from '../peers/support/group-fixture.ts';
 import { until } from '../support/child.ts';
 
 const COUNT: Quota = { kind: 'count', limit: 10, unit: Unit.DAY };
 const RATE: Quota = { kind: 'rate', limit: 100, unit: Unit.SECOND, burst: 10 };
 
-let rig: GroupRig;
-afterEach(() => rig.stop());
+let fixture: GroupFixture;
+afterEach(() => fixture.stop());
 
 it('/leases shows the leader, its term, each session and each share', async () => {
-  rig = new GroupRig();
-  const alone = await rig.add({ nodeId: 'alone' });
+  fixture = new GroupFixture();
+  const alone = await fixture.add({ nodeId: 'alone' });
   alone.track('a\nb', COUNT);
   alone.track('c', RATE);
   await alone.waitUntilAllowed('a\nb');
@@ -35,8 +35,8 @@ it('/leases shows the leader, its term, each session and each share', async () =
 });
 
 it('/leases of a lessee shows only its own session', async () => {
-  rig = await GroupRig.start(1);
-  const lessee = await rig.add({ nodeId: 'lessee' });
+  fixture = await GroupFixture.start(1);
+  const lessee = await fixture.add({ nodeId: 'lessee' });
   lessee.track('a', COUNT);
   await lessee.waitUntilAllowed('a');
   expect([...formatQuotaLines(lessee.group, performance.now())].map(withoutNumbers)).toEqual([

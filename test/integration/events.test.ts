@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import type { RecordedEvent } from '../../src/core/events/event.ts';
-import { readStoredEvents } from '../events/rig.ts';
+import { readStoredEvents } from '../events/fixture.ts';
 import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
@@ -20,7 +20,7 @@ descriptors:
 /** An event is normally written within 100 ms. This allows for a busy machine. */
 const EVENT_MS_MAX = 60_000;
 
-async function startRig<S extends BaseService>(
+async function startFixture<S extends BaseService>(
   start: (options: ServiceOptions) => Promise<S>,
   env: ServiceOptions['env'] = {},
 ) {
@@ -62,7 +62,7 @@ const names = (events: readonly RecordedEvent[]): string[] => events.map(({ name
 const has = (name: string) => (events: readonly RecordedEvent[]) => names(events).includes(name);
 
 test('records lifecycle, rule and over-limit events', async () => {
-  const { redis, service } = await startRig(startService);
+  const { redis, service } = await startFixture(startService);
   await waitForEvents(redis, has('rules-loaded'));
   expect(await sendChecks(service, 5)).toEqual([
     'OK',
@@ -106,7 +106,7 @@ async function thawRedis(server: RedisServer, service: BaseService): Promise<voi
 }
 
 test('keeps responding and queues events while Redis hangs', async () => {
-  const { server, redis, service } = await startRig(startInProcessService, {
+  const { server, redis, service } = await startFixture(startInProcessService, {
     REDIS_TIMEOUT: '100ms',
   });
   await waitForEvents(redis, has('rules-loaded'));
@@ -138,14 +138,14 @@ test('keeps responding and queues events while Redis hangs', async () => {
 });
 
 test('writes no events or event metrics without EVENTS_STREAM', async () => {
-  const { redis, service } = await startRig(startInProcessService, { EVENTS_STREAM: '' });
+  const { redis, service } = await startFixture(startInProcessService, { EVENTS_STREAM: '' });
   await sendChecks(service, 5);
   expect((await redis.keys('*')).filter((key) => key.includes('events'))).toEqual([]);
   expect(await service.get('metrics', '/metrics')).not.toContain('weir_events');
 });
 
 test('records request events in workers and rule events in the supervisor', async () => {
-  const { redis, service } = await startRig(startService, { WORKERS: '2' });
+  const { redis, service } = await startFixture(startService, { WORKERS: '2' });
   await sendChecks(service, 4);
   await waitForEvents(redis, has('over-limit'));
   await expect.poll(() => service.metricSum('weir_events_written_total')).toBeGreaterThan(0);

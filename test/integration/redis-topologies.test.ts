@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { RlsClient } from '../support/clients/rls-client.ts';
-import { startClusterRig } from '../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
-import { SENTINEL_PRIMARY, startSentinelRig } from '../support/redis/sentinel-rig.ts';
+import { SENTINEL_PRIMARY, startSentinelFixture } from '../support/redis/sentinel-fixture.ts';
 import { type Service, startService } from '../support/service.ts';
 
 const FILES = {
@@ -57,19 +57,19 @@ test('counts through a Unix socket', async () => {
 });
 
 test('finds the primary through Sentinel URLs with a password', async () => {
-  await using rig = await startSentinelRig();
+  await using fixture = await startSentinelFixture();
   const user = ['SETUSER', 'weir', 'on', '>pw', '+@all'];
-  await Promise.all(rig.sentinels.map((sentinel) => sentinel.call('ACL', ...user)));
-  const urls = rig.sentinels.map(({ address }) => `redis://weir:pw@${address}`);
+  await Promise.all(fixture.sentinels.map((sentinel) => sentinel.call('ACL', ...user)));
+  const urls = fixture.sentinels.map(({ address }) => `redis://weir:pw@${address}`);
   const url = [SENTINEL_PRIMARY, ...urls].join();
   await using service = await startWithRedis({ REDIS_TYPE: 'SENTINEL', REDIS_URL: url });
   expect(await collectCodes(service, 'ann', 4)).toEqual(THREE_PASS);
-  expect(Number(await rig.primary().text('DBSIZE'))).toBeGreaterThan(0);
+  expect(Number(await fixture.primary().text('DBSIZE'))).toBeGreaterThan(0);
 });
 
 test('shares counters between two services on a cluster', async () => {
-  await using rig = await startClusterRig();
-  const [first] = rig.nodes();
+  await using fixture = await startClusterFixture();
+  const [first] = fixture.nodes();
   const env = { REDIS_TYPE: 'CLUSTER', REDIS_URL: first?.address ?? '' };
   await using one = await startWithRedis(env);
   await using two = await startWithRedis(env);

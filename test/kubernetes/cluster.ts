@@ -26,7 +26,7 @@ export type Manifest = Record<string, any>;
 export interface ClusterOptions {
   /** The directory of the Kubernetes binaries. */
   readonly programs: string;
-  /** The rig's kubelet, if it is not `node` in that directory. */
+  /** The fixture's kubelet, if it is not `node` in that directory. */
   readonly kubelet?: string;
   readonly kubectl: string;
   /** An archive of all required images. */

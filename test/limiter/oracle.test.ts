@@ -14,7 +14,7 @@ import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-sto
 import { SplitCounterStore } from '../../src/counters/split/split-counter-store.ts';
 import type { CounterStore } from '../../src/limiter/counter-store.ts';
 import { sendGroups } from '../contract/charges.ts';
-import { CLUSTER_MODES, startStoreInMode } from '../counters/redis/cluster/rig.ts';
+import { CLUSTER_MODES, startStoreInMode } from '../counters/redis/cluster/fixture.ts';
 import { createTimedStore } from '../counters/redis/timed-script.ts';
 import { createDice, type Dice } from '../support/dice.ts';
 import { describeWithMovedClock } from '../support/programs.ts';
@@ -166,18 +166,18 @@ describeWithMovedClock('Redis', (faketime) => {
       // The store's clock advances only with the simulated one, so a stall cannot make a call or a rollback late.
       let [wall, elapsed] = [START, 0];
       const options = { monotonic: () => elapsed, timeoutMs: 60_000, silenceMaxMs: 60_000 };
-      await using rig = await startStoreInMode(moved.server, mode, options);
+      await using fixture = await startStoreInMode(moved.server, mode, options);
       const createStore: StoreFactory = (clock) => ({
         charge: (groups, listener) => {
           elapsed += Math.max(0, clock() - wall);
           wall = clock();
           moved.moveTo(wall);
-          void sendGroups(rig.cluster, [...groups]).then(async () => {
+          void sendGroups(fixture.cluster, [...groups]).then(async () => {
             // Rollbacks follow the response. A read of the same counters completes after them.
             const reads = groups.flatMap(({ charges }) =>
               charges.map((charge) => createInternalCharge(charge, charge.limit, 0)),
             );
-            await sendGroups(rig.cluster, [createInternalGroup(reads)]);
+            await sendGroups(fixture.cluster, [createInternalGroup(reads)]);
             listener.onComplete(groups);
           });
         },

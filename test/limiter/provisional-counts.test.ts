@@ -8,7 +8,7 @@ import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { ChargeGroup, CounterStore } from '../../src/limiter/counter-store.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
-import { startClusterRig } from '../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startReplicaPair } from '../support/replica-pair.ts';
 import { testDescriptor } from '../support/rules.ts';
 import { createWorld, summarize } from './world.ts';
@@ -212,7 +212,7 @@ describe('a replica probes a cached counter', () => {
   const STOP = { STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT: 'true' };
   const DAILY = 'unit: day, requests_per_unit: 3';
   const startCluster = async () => {
-    const redis = await startClusterRig({ hasReplicas: false });
+    const redis = await startClusterFixture({ hasReplicas: false });
     onTestFinished(() => redis[Symbol.asyncDispose]());
     return { ...STOP, REDIS_TYPE: 'CLUSTER', REDIS_URL: redis.nodes()[0]?.address ?? '' };
   };

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { connect } from '../customers/store/connect.ts';
 import { parseCommand } from '../support/docs/commands.ts';
-import { startClusterRig } from '../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startReplica, startReplicaPair } from '../support/replica-pair.ts';
 import { readRunbooks } from './shipped.ts';
 
@@ -86,9 +86,9 @@ test('settings that may be deliberate are named, and leave the exit code at 0', 
 });
 
 test('evictions on the last node of a cluster are a problem', async () => {
-  await using rig = await startClusterRig();
-  await rig.tolerateDelays();
-  const nodes = await rig.primaries();
+  await using fixture = await startClusterFixture();
+  await fixture.tolerateDelays();
+  const nodes = await fixture.primaries();
   const env = {
     REDIS_TYPE: 'cluster',
     REDIS_URL: nodes.map(({ address }) => address).join(),

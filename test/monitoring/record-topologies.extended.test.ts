@@ -7,7 +7,7 @@ import { RateLimitUnit } from '../../src/gen/ratelimit/config/ratelimit/v3/rls_c
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { freePort } from '../support/free-ports.ts';
 import { describeWithEnvoy } from '../support/programs.ts';
-import { startClusterRig } from '../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startEnvoyProxy } from '../support/redis/redis-proxies.ts';
 import { startService } from '../support/service.ts';
 import { ControlPlane } from '../xds/control-plane.ts';
@@ -97,12 +97,12 @@ test('an edit through xDS is one entry, and the first or a repeated response is 
 });
 
 test('in a Redis Cluster, an edit is one entry, and so is a rollout', async () => {
-  const rig = await startClusterRig();
-  onTestFinished(() => rig[Symbol.asyncDispose]());
-  await rig.tolerateDelays();
+  const fixture = await startClusterFixture();
+  onTestFinished(() => fixture[Symbol.asyncDispose]());
+  await fixture.tolerateDelays();
   const env = {
     REDIS_TYPE: 'cluster',
-    REDIS_URL: (await rig.primaries()).map(({ address }) => address).join(),
+    REDIS_URL: (await fixture.primaries()).map(({ address }) => address).join(),
     REDIS_TIMEOUT: '5s',
   };
   const pair = await startPair({ env });

@@ -5,7 +5,7 @@ import { Unit } from '../../src/core/rules/unit.ts';
 import { createRedisStore } from '../../src/service/redis-store.ts';
 import { Logger } from '../../src/telemetry/logger.ts';
 import { group, sendGroups } from '../contract/charges.ts';
-import { startClusterRig } from '../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { DistantLink } from '../support/servers/distant-link.ts';
 import { parseTestSettings } from '../support/settings.ts';
@@ -46,18 +46,18 @@ test('a Redis that is too slow for every caller still gets every hit', async () 
 });
 
 test('a short stall of a cluster fails only the calls with a close deadline', async () => {
-  await using rig = await startClusterRig({ hasReplicas: false });
-  await rig.tolerateDelays();
-  const REDIS_URL = rig
+  await using fixture = await startClusterFixture({ hasReplicas: false });
+  await fixture.tolerateDelays();
+  const REDIS_URL = fixture
     .nodes()
     .map(({ address }) => address)
     .join();
   const { guard, send } = await startStore({ REDIS_TYPE: 'CLUSTER', REDIS_URL });
   await send(0, true);
-  for (const node of rig.nodes()) node.freeze();
+  for (const node of fixture.nodes()) node.freeze();
   const patient = [send(10_000), send(0), send(0, true)];
   expect((await send(60))?.degraded).toBe('timeout');
-  for (const node of rig.nodes()) node.thaw();
+  for (const node of fixture.nodes()) node.thaw();
   const reasons = (await Promise.all(patient)).map((charge) => charge?.degraded);
   expectTiming(() => expect(reasons).toEqual([null, null, null]));
   await guard.flush(ENDLESS_GRACE_MS);
@@ -84,8 +84,8 @@ test("a refund that outwaits a stall is not lost by overtaking another replica's
 });
 
 test('a cluster node that is always slower than the others is not a stall', async () => {
-  await using rig = await startClusterRig({ hasReplicas: false });
-  const nodes = rig.nodes();
+  await using fixture = await startClusterFixture({ hasReplicas: false });
+  const nodes = fixture.nodes();
   const { guard } = await startStore({ REDIS_TYPE: 'CLUSTER', REDIS_URL: nodes[0]?.address ?? '' });
   const recordStall = vi.spyOn(guard.replay, 'recordStall');
   for (const delayMs of [300, 200]) {

@@ -12,7 +12,7 @@ import { createRedisStore } from '../../src/service/redis-store.ts';
 import type { Settings } from '../../src/settings/settings.ts';
 import { Logger } from '../../src/telemetry/logger.ts';
 import { group, sendGroups } from '../contract/charges.ts';
-import { readStoredEvents } from '../events/rig.ts';
+import { readStoredEvents } from '../events/fixture.ts';
 import { until } from '../support/child.ts';
 import { Operator } from '../support/operator.ts';
 import { startRedis } from '../support/redis/redis-server.ts';

@@ -6,7 +6,7 @@ import { openSharedRedis } from '../../src/service/shared-redis.ts';
 import type { RedisSettings } from '../../src/settings/settings.ts';
 import { startAdminReplica } from '../support/admin-replica.ts';
 import { freePort } from '../support/free-ports.ts';
-import { startClusterRig } from '../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { parseTestSettings } from '../support/settings.ts';
 
@@ -79,14 +79,14 @@ test('an untrusted certificate fails the health checks', async () => {
 });
 
 test('a cluster node fails the health checks, although it accepts the connection', async () => {
-  await using cluster = await startClusterRig({ hasReplicas: false });
+  await using cluster = await startClusterFixture({ hasReplicas: false });
   const replica = await startReplica(cluster.nodes()[0]?.port as number);
   expect(await replica.probe()).toEqual(buildRefusal('set REDIS_TYPE=CLUSTER'));
   await replica.stop();
 });
 
 test('a cluster node fails the health checks unless it has the slot of a tagged key prefix', async () => {
-  await using cluster = await startClusterRig({ hasReplicas: false });
+  await using cluster = await startClusterFixture({ hasReplicas: false });
   const probes = [];
   for (const { port } of cluster.nodes()) {
     const replica = await startReplica(port, { CACHE_KEY_PREFIX: '{shop}' });

@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { expectDocumentedOutput, readCommands } from '../support/docs/commands.ts';
 import { describeWithMovedClock } from '../support/programs.ts';
 import { until } from '../support/waiting.ts';
-import { START, startClock, startUsageReplica } from './rig.ts';
+import { START, startClock, startUsageReplica } from './fixture.ts';
 
 const GUIDE = 'docs/guides/usage.md';
 const MARCH = '2028-03-01T00:10:00Z';

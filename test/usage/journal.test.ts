@@ -6,7 +6,7 @@ import { RedisSource } from '../../src/usage/redis-source.ts';
 import { describeWithMovedClock } from '../support/programs.ts';
 import { until } from '../support/waiting.ts';
 import { JOURNAL_KEY } from './faulty-redis.ts';
-import { startClock, startUsageReplica } from './rig.ts';
+import { startClock, startUsageReplica } from './fixture.ts';
 
 const RULES = `
   - { key: customer, rate_limit: { name: monthly, unit: month, starts_on: day, requests_per_unit: 10, keep_periods: 2 } }

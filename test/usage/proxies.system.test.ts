@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { describeWithEnvoy, describeWithTwemproxy } from '../support/programs.ts';
 import { type RedisProxy, startEnvoyProxy, Twemproxy } from '../support/redis/redis-proxies.ts';
-import { DECADE, startUsageReplica } from './rig.ts';
+import { DECADE, startUsageReplica } from './fixture.ts';
 
 function defineProxyTest(startProxy: (serverPorts: number[]) => Promise<RedisProxy>): void {
   test('weir usage reports the proxy', async () => {

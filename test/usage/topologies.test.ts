@@ -3,13 +3,13 @@ import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { BINS_DEFAULT, Bins } from '../../src/counters/redis/cluster/bins.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
-import { startClusterRig } from '../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import type { MoveStep } from '../support/redis/cluster-slots.ts';
 import type { RedisNode } from '../support/redis/redis-node.ts';
-import { SENTINEL_PRIMARY, startSentinelRig } from '../support/redis/sentinel-rig.ts';
+import { SENTINEL_PRIMARY, startSentinelFixture } from '../support/redis/sentinel-fixture.ts';
 import { startServerlessRedis } from '../support/redis/serverless-redis.ts';
 import { until } from '../support/waiting.ts';
-import { DECADE, omitPeriods, startUsageReplica } from './rig.ts';
+import { DECADE, omitPeriods, startUsageReplica } from './fixture.ts';
 
 const RULES = `  - { key: customer, rate_limit: { ${DECADE}, keep_periods: 1 } }`;
 
@@ -22,7 +22,7 @@ async function callRedis(port: number, command: string, ...args: string[]): Prom
 }
 
 test('lists all primaries of a cluster, and fails instead of missing the keys of a moving slot', async () => {
-  const cluster = await startClusterRig();
+  const cluster = await startClusterFixture();
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   await cluster.tolerateDelays();
   const [seed, second] = cluster.nodes() as [RedisNode, RedisNode];
@@ -63,12 +63,12 @@ test('lists all shards of a serverless endpoint, which rejects scripts without k
 });
 
 test('lists the primary that the Sentinels name', async () => {
-  const rig = await startSentinelRig();
-  onTestFinished(() => rig[Symbol.asyncDispose]());
-  await rig.tolerateDelays();
+  const fixture = await startSentinelFixture();
+  onTestFinished(() => fixture[Symbol.asyncDispose]());
+  await fixture.tolerateDelays();
   const env = {
     REDIS_TYPE: 'SENTINEL',
-    REDIS_URL: `${SENTINEL_PRIMARY},${rig.sentinelAddresses()}`,
+    REDIS_URL: `${SENTINEL_PRIMARY},${fixture.sentinelAddresses()}`,
   };
   const replica = await startUsageReplica(RULES, { env });
   await until(

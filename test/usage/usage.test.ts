@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { describeWithMovedClock } from '../support/programs.ts';
 import { until } from '../support/waiting.ts';
-import { DECADE, omitPeriods, startClock, startUsageReplica } from './rig.ts';
+import { DECADE, omitPeriods, startClock, startUsageReplica } from './fixture.ts';
 
 const MONTHLY = `
   - key: customer

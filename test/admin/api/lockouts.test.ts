@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
-import { startClusterRig } from '../../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
 import { awaitRereads } from './rereads.ts';
 
@@ -35,7 +35,7 @@ async function reload(replica: Replica, text: string, expected: string): Promise
 }
 
 async function startClusterPair(file: string) {
-  const redis = await startClusterRig({ hasReplicas: false });
+  const redis = await startClusterFixture({ hasReplicas: false });
   onTestFinished(() => redis[Symbol.asyncDispose]());
   const REDIS_URL = redis
     .nodes()

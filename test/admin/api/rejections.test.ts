@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
-import { startClusterRig } from '../../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
 
 const LIMITS = `domain: shop
@@ -72,7 +72,7 @@ test('adds up two replicas across a reload, and admits an outage', async () => {
 });
 
 test('asks the other replica through a Redis Cluster, with hashed values', async () => {
-  const cluster = await startClusterRig({ hasReplicas: false });
+  const cluster = await startClusterFixture({ hasReplicas: false });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const env = {
     REDIS_TYPE: 'CLUSTER',

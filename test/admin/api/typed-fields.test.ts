@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { buildReplicaNotices } from '../../../src/admin/problems/replicas.ts';
 import type { ReplicaReport } from '../../../src/replica/live.ts';
 import { connect } from '../../customers/store/connect.ts';
-import { createStore } from '../../customers/store/rig.ts';
+import { createStore } from '../../customers/store/fixture.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 
 const LIMITS = `domain: shop

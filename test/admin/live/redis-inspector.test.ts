@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { findEphemeralStorage, RedisInspector } from '../../../src/admin/live/redis-inspector.ts';
 import { connect } from '../../customers/store/connect.ts';
-import { createStore, setRecords } from '../../customers/store/rig.ts';
+import { createStore, setRecords } from '../../customers/store/fixture.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 

@@ -2,113 +2,121 @@
 import { describe, expect, test } from 'vitest';
 import { HeartbeatRounds } from '../../../src/core/raft/heartbeat-rounds.ts';
 import { getRaftStatus } from '../../../src/core/raft/status.ts';
-import { filterBodies, Rig, T } from './support/rig.ts';
+import { Fixture, filterBodies, T } from './support/fixture.ts';
 
-function createLeader(voters = 3): Rig {
-  const rig = new Rig({ voters });
-  rig.elect();
-  return rig;
+function createLeader(voters = 3): Fixture {
+  const fixture = new Fixture({ voters });
+  fixture.elect();
+  return fixture;
 }
 
 describe('heartbeats', () => {
   test('are sent to all followers every T/10', () => {
-    const rig = createLeader();
-    expect(rig.wait(T / 10 - 1)).toEqual([]);
-    expect(filterBodies(rig.wait(1), 'append')).toHaveLength(2);
-    expect(rig.effects('set-timer')).toEqual([{ kind: 'set-timer', at: rig.cluster.now + T / 10 }]);
+    const fixture = createLeader();
+    expect(fixture.wait(T / 10 - 1)).toEqual([]);
+    expect(filterBodies(fixture.wait(1), 'append')).toHaveLength(2);
+    expect(fixture.effects('set-timer')).toEqual([
+      { kind: 'set-timer', at: fixture.cluster.now + T / 10 },
+    ]);
   });
 
   test("do not affect a follower's timer, which is set to its election deadline", () => {
-    const rig = new Rig();
-    rig.wait(0);
-    expect(rig.effects('set-timer')).toEqual([{ kind: 'set-timer', at: T }]);
-    rig.wait(1);
-    expect(rig.effects('set-timer')).toEqual([{ kind: 'set-timer', at: T }]);
-    rig.preVote('2', 1);
-    expect(rig.effects('set-timer')).toEqual([]);
+    const fixture = new Fixture();
+    fixture.wait(0);
+    expect(fixture.effects('set-timer')).toEqual([{ kind: 'set-timer', at: T }]);
+    fixture.wait(1);
+    expect(fixture.effects('set-timer')).toEqual([{ kind: 'set-timer', at: T }]);
+    fixture.preVote('2', 1);
+    expect(fixture.effects('set-timer')).toEqual([]);
   });
 });
 
 describe('a leader without a quorum (6.2)', () => {
   test('steps down T after the start of the last confirmed round', () => {
-    const rig = createLeader();
-    const electedAt = rig.cluster.now;
-    rig.wait(T / 10);
-    rig.cluster.now += T / 20;
-    rig.match('2', 1, 2);
-    rig.cluster.now = electedAt + T / 10 + T - 1;
-    rig.wait(0);
-    expect(rig.node.role.kind).toBe('leader');
-    rig.wait(1);
-    expect(rig.node).toMatchObject({ role: { kind: 'follower', leader: null }, term: 1 });
+    const fixture = createLeader();
+    const electedAt = fixture.cluster.now;
+    fixture.wait(T / 10);
+    fixture.cluster.now += T / 20;
+    fixture.match('2', 1, 2);
+    fixture.cluster.now = electedAt + T / 10 + T - 1;
+    fixture.wait(0);
+    expect(fixture.node.role.kind).toBe('leader');
+    fixture.wait(1);
+    expect(fixture.node).toMatchObject({ role: { kind: 'follower', leader: null }, term: 1 });
   });
 
   test('steps down if only one of four followers replies', () => {
-    const rig = createLeader(5);
-    rig.wait(T / 10);
-    rig.match('2', 1, 2);
-    rig.wait((9 * T) / 10);
-    expect(rig.node.role.kind).toBe('follower');
+    const fixture = createLeader(5);
+    fixture.wait(T / 10);
+    fixture.match('2', 1, 2);
+    fixture.wait((9 * T) / 10);
+    expect(fixture.node.role.kind).toBe('follower');
   });
 
   test('waits a full election timeout after stepping down', () => {
-    const rig = createLeader();
-    rig.wait(T);
-    expect(rig.wait(T - 1)).toEqual([]);
-    expect(filterBodies(rig.wait(1), 'pre-vote')).toHaveLength(2);
+    const fixture = createLeader();
+    fixture.wait(T);
+    expect(fixture.wait(T - 1)).toEqual([]);
+    expect(filterBodies(fixture.wait(1), 'pre-vote')).toHaveLength(2);
   });
 
   test('keeps leading if it is the only voter', () => {
-    const rig = createLeader(1);
-    rig.wait(100 * T);
-    expect(rig.node.role.kind).toBe('leader');
+    const fixture = createLeader(1);
+    fixture.wait(100 * T);
+    expect(fixture.node.role.kind).toBe('leader');
   });
 });
 
 describe('a leader whose disk stalls', () => {
   test('steps down after T even though a quorum replies', () => {
-    const rig = createLeader();
-    rig.cluster.host('1').isDiskFast = false;
-    rig.cluster.propose('1', 'a');
+    const fixture = createLeader();
+    fixture.cluster.host('1').isDiskFast = false;
+    fixture.cluster.propose('1', 'a');
     for (let round = 2; round <= 10; round++) {
-      rig.wait(T / 10);
-      rig.match('2', 1, round);
+      fixture.wait(T / 10);
+      fixture.match('2', 1, round);
     }
-    expect(rig.node.role.kind).toBe('leader');
-    rig.wait(T / 10);
-    expect(rig.node.role.kind).toBe('follower');
+    expect(fixture.node.role.kind).toBe('leader');
+    fixture.wait(T / 10);
+    expect(fixture.node.role.kind).toBe('follower');
   });
 });
 
 describe('confirmedAt', () => {
   test('is the start of the latest round that a quorum acknowledged in this term', () => {
-    const rig = createLeader();
-    const electedAt = rig.cluster.now;
-    expect(getRaftStatus(rig.node).leading).toMatchObject({
+    const fixture = createLeader();
+    const electedAt = fixture.cluster.now;
+    expect(getRaftStatus(fixture.node).leading).toMatchObject({
       electedAt,
       confirmedAt: null,
       isReady: false,
     });
-    rig.wait(10);
-    rig.wait(10);
-    rig.cluster.now += 5;
-    rig.match('2', 1, 2);
-    expect(getRaftStatus(rig.node).leading).toMatchObject({
+    fixture.wait(10);
+    fixture.wait(10);
+    fixture.cluster.now += 5;
+    fixture.match('2', 1, 2);
+    expect(getRaftStatus(fixture.node).leading).toMatchObject({
       electedAt,
       confirmedAt: electedAt + 10,
       isReady: true,
     });
-    rig.match('3', 1, 1);
-    expect(getRaftStatus(rig.node).leading?.confirmedAt).toBe(electedAt + 10);
-    rig.match('3', 1, 3);
-    expect(getRaftStatus(rig.node).leading?.confirmedAt).toBe(electedAt + 20);
+    fixture.match('3', 1, 1);
+    expect(getRaftStatus(fixture.node).leading?.confirmedAt).toBe(electedAt + 10);
+    fixture.match('3', 1, 3);
+    expect(getRaftStatus(fixture.node).leading?.confirmedAt).toBe(electedAt + 20);
   });
 
   test('is also set by a rejected append', () => {
-    const rig = createLeader();
+    const fixture = createLeader();
     const conflict = { index: 1, term: null };
-    rig.receive('2', 1, { kind: 'append-reply', isMatch: false, prevIndex: 0, conflict, round: 1 });
-    expect(getRaftStatus(rig.node).leading?.confirmedAt).toBe(rig.cluster.now);
+    fixture.receive('2', 1, {
+      kind: 'append-reply',
+      isMatch: false,
+      prevIndex: 0,
+      conflict,
+      round: 1,
+    });
+    expect(getRaftStatus(fixture.node).leading?.confirmedAt).toBe(fixture.cluster.now);
   });
 
   test('is not set by an acknowledgment of a round that has not started', () => {
@@ -132,10 +140,10 @@ describe('confirmedAt', () => {
 
 describe('status', () => {
   test('describes a leader and its followers', () => {
-    const rig = createLeader();
-    rig.match('2', 1);
-    rig.cluster.propose('1', 'a');
-    expect(getRaftStatus(rig.node)).toEqual({
+    const fixture = createLeader();
+    fixture.match('2', 1);
+    fixture.cluster.propose('1', 'a');
+    expect(getRaftStatus(fixture.node)).toEqual({
       id: '1',
       role: 'leader',
       term: 1,
@@ -160,15 +168,19 @@ describe('status', () => {
   });
 
   test('describes a follower', () => {
-    const rig = new Rig();
-    rig.append('2', 1);
-    expect(getRaftStatus(rig.node)).toMatchObject({ role: 'follower', leader: '2', leading: null });
+    const fixture = new Fixture();
+    fixture.append('2', 1);
+    expect(getRaftStatus(fixture.node)).toMatchObject({
+      role: 'follower',
+      leader: '2',
+      leading: null,
+    });
   });
 });
 
 test('ignores a clock that moves backward', () => {
-  const rig = createLeader();
-  rig.cluster.now -= 50;
-  rig.wait(0);
-  expect(rig.node.now).toBe(T);
+  const fixture = createLeader();
+  fixture.cluster.now -= 50;
+  fixture.wait(0);
+  expect(fixture.node.now).toBe(T);
 });

@@ -1,7 +1,7 @@
 /** Invalid messages are dropped with a reason and leave the node unchanged. */
 import { describe, expect, test } from 'vitest';
 import type { Message, MessageBody } from '../../../src/core/raft/message.ts';
-import { entry, Rig } from './support/rig.ts';
+import { entry, Fixture } from './support/fixture.ts';
 
 const START = { index: 0, term: 0 };
 const append = { kind: 'append', prev: START, entries: [], commit: 0, round: 1 } as const;
@@ -14,11 +14,11 @@ const chunk = {
   round: 1,
 } as const;
 
-function receive(message: Partial<Message>): Rig {
-  const rig = new Rig();
-  const merged = { ...rig.cluster.forge('2', '1', 1, append), ...message };
-  rig.capture(() => rig.cluster.input('1', { kind: 'message', message: merged }));
-  return rig;
+function receive(message: Partial<Message>): Fixture {
+  const fixture = new Fixture();
+  const merged = { ...fixture.cluster.forge('2', '1', 1, append), ...message };
+  fixture.capture(() => fixture.cluster.input('1', { kind: 'message', message: merged }));
+  return fixture;
 }
 
 describe('envelope validation', () => {
@@ -31,20 +31,20 @@ describe('envelope validation', () => {
     ['a negative term', { term: -1 }, 'malformed'],
     ['a fractional incarnation', { incarnation: 0.5 }, 'malformed'],
   ])('drops a message with %s', (_name, message, reason) => {
-    const rig = receive(message);
-    expect(rig.effects('dropped')).toMatchObject([{ reason }]);
-    expect(rig.effects('send')).toEqual([]);
-    expect(rig.node.term).toBe(0);
+    const fixture = receive(message);
+    expect(fixture.effects('dropped')).toMatchObject([{ reason }]);
+    expect(fixture.effects('send')).toEqual([]);
+    expect(fixture.node.term).toBe(0);
   });
 
   test('drops messages from an earlier incarnation once a later one is seen', () => {
-    const rig = new Rig();
-    const old = rig.cluster.forge('2', '1', 1, append);
-    rig.cluster.deliver(old);
-    rig.cluster.host('2').incarnation++;
-    rig.append('2', 1);
-    rig.capture(() => rig.cluster.deliver(old));
-    expect(rig.effects('dropped')).toEqual([
+    const fixture = new Fixture();
+    const old = fixture.cluster.forge('2', '1', 1, append);
+    fixture.cluster.deliver(old);
+    fixture.cluster.host('2').incarnation++;
+    fixture.append('2', 1);
+    fixture.capture(() => fixture.cluster.deliver(old));
+    expect(fixture.effects('dropped')).toEqual([
       { kind: 'dropped', from: '2', reason: 'old-incarnation' },
     ]);
   });
@@ -111,9 +111,11 @@ describe('body validation', () => {
   ];
   test.each(invalidBodies)('drops %s', (_name, body) => {
     // The MessageBody type forbids these bodies, but they can still arrive over the network.
-    const rig = receive({ body: body as MessageBody });
-    expect(rig.effects('dropped')).toEqual([{ kind: 'dropped', from: '2', reason: 'malformed' }]);
-    expect(rig.node.term).toBe(0);
+    const fixture = receive({ body: body as MessageBody });
+    expect(fixture.effects('dropped')).toEqual([
+      { kind: 'dropped', from: '2', reason: 'malformed' },
+    ]);
+    expect(fixture.node.term).toBe(0);
   });
 });
 
@@ -129,13 +131,15 @@ test('ignores unsolicited replies', () => {
     { kind: 'snapshot-reply', snapshot: meta, received: 1, round: 1 },
   ];
   for (const body of replies) {
-    const rig = receive({ body });
-    expect(rig.effects('send')).toEqual([]);
-    expect(rig.node).toMatchObject({ term: 1, commit: 0, role: { kind: 'follower' } });
+    const fixture = receive({ body });
+    expect(fixture.effects('send')).toEqual([]);
+    expect(fixture.node).toMatchObject({ term: 1, commit: 0, role: { kind: 'follower' } });
   }
 });
 
 test.each([append, chunk])('returns the current term to a stale leader ($kind)', (body) => {
-  const rig = new Rig({ disk: { term: 4 } });
-  expect(rig.receive('2', 1, body)).toMatchObject([{ to: '2', term: 4, body: { isMatch: false } }]);
+  const fixture = new Fixture({ disk: { term: 4 } });
+  expect(fixture.receive('2', 1, body)).toMatchObject([
+    { to: '2', term: 4, body: { isMatch: false } },
+  ]);
 });

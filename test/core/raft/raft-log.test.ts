@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { computeEntryBytes } from '../../../src/core/raft/log-entry.ts';
 import { RaftLog } from '../../../src/core/raft/raft-log.ts';
-import { entry } from './support/rig.ts';
+import { entry } from './support/fixture.ts';
 
 const size = computeEntryBytes(entry(1, 1));
 

@@ -5,7 +5,7 @@ import type { RestoredState } from '../../../src/core/raft/restored-state.ts';
 import { EMPTY_DISK } from '../../../src/core/raft/restored-state.ts';
 import { createSnapshot } from '../../../src/core/raft/snapshot.ts';
 import { step } from '../../../src/core/raft/step.ts';
-import { entries, entry } from './support/rig.ts';
+import { entries, entry } from './support/fixture.ts';
 import { formatLog } from './support/test-cluster.ts';
 
 const options: RaftOptions = {

@@ -14,7 +14,7 @@ import { FailingStore } from './failing-store.ts';
 const NOW = 100 * 3_600_000;
 const LOCAL = { unit: Unit.HOUR, failureMode: 'local' } as const;
 
-function createRig() {
+function createFixture() {
   const inner = new FailingStore(() => NOW);
   inner.failure = { code: 'unavailable', text: 'gone' };
   const guard = new GuardedCounterStore({
@@ -28,7 +28,7 @@ function createRig() {
 }
 
 test('does not replay the charges of a rejected group', async () => {
-  const { guard, askWhole: send } = createRig();
+  const { guard, askWhole: send } = createFixture();
   const over = { ...LOCAL, key: 'over', limit: 0 };
   expect(await send({ ...LOCAL, key: 'a' }, over)).toEqual(['0>0', '0>1']);
   expect(guard.replay.entries).toBe(0);
@@ -41,13 +41,13 @@ test.each([
   ['is not binding allows local charges', { isBinding: false }, '0>1'],
   ['is a refund allows local charges', { isRefund: true }, '0>1'],
 ])('a charge in mode closed that %s', async (_name, fields, expected) => {
-  const { askWhole: send } = createRig();
+  const { askWhole: send } = createFixture();
   const closed = { ...LOCAL, key: 'closed', failureMode: 'closed', ...fields } as const;
   expect((await send({ ...LOCAL, key: 'a' }, closed))[0]).toBe(expected);
 });
 
 test('applies local refunds beside a charge in mode closed', async () => {
-  const { askWhole: send } = createRig();
+  const { askWhole: send } = createFixture();
   await send({ ...LOCAL, key: 'a', hits: 5 });
   const closed = { ...LOCAL, key: 'closed', failureMode: 'closed' } as const;
   const refund = { ...LOCAL, key: 'a', hits: 2, isRefund: true };

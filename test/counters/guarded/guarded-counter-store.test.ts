@@ -32,12 +32,12 @@ function createTimeout(outcome: ChargeOutcome): StoreFailure {
 
 const HOUR_MS = 3_600_000;
 
-type RigOptions = Partial<GuardedStoreOptions> &
+type FixtureOptions = Partial<GuardedStoreOptions> &
   Partial<Pick<CircuitBreakerStoreOptions, 'onTransition'>> & {
     readonly breaker?: Partial<BreakerOptions>;
   };
 
-class Rig {
+class Fixture {
   wall = 100 * HOUR_MS;
   clock = 0;
   random = 0;
@@ -47,7 +47,7 @@ class Rig {
   readonly breakerStore: CircuitBreakerStore;
   readonly guard: GuardedCounterStore;
 
-  constructor(options: RigOptions = {}, replicas = 1) {
+  constructor(options: FixtureOptions = {}, replicas = 1) {
     const { breaker = {}, onTransition = () => {}, ...guardOptions } = options;
     this.breakerStore = new CircuitBreakerStore({
       inner: this.inner,
@@ -130,63 +130,63 @@ describe('while the store is unavailable', () => {
   ] as [FailureMode, string, string][])(
     'mode %s returns %s',
     async (failureMode, first, second) => {
-      const rig = new Rig();
-      rig.inner.setFailure(UNAVAILABLE);
-      expect([await rig.send({ failureMode }), await rig.send({ failureMode })]).toEqual([
+      const fixture = new Fixture();
+      fixture.inner.setFailure(UNAVAILABLE);
+      expect([await fixture.send({ failureMode }), await fixture.send({ failureMode })]).toEqual([
         first,
         second,
       ]);
-      expect(rig.guard.degradedCounts.get(`${failureMode} unavailable`)).toBe(2);
+      expect(fixture.guard.degradedCounts.get(`${failureMode} unavailable`)).toBe(2);
     },
   );
 
   test('applies the failure mode of each charge, and fails the group if one has mode error', async () => {
-    const rig = new Rig();
-    rig.inner.setFailure(UNAVAILABLE);
+    const fixture = new Fixture();
+    fixture.inner.setFailure(UNAVAILABLE);
     const mixed = group(
       { key: 'a', unit: Unit.HOUR, failureMode: 'open' },
       { key: 'b', unit: Unit.HOUR, failureMode: 'error' },
     );
-    const [request] = await sendGroups(rig.guard, [mixed]);
+    const [request] = await sendGroups(fixture.guard, [mixed]);
     expect(request?.failure).toEqual(UNAVAILABLE);
     expect(request?.charges.map(({ degraded }) => degraded)).toEqual(['unavailable', null]);
   });
 
   test('mode closed allows refunds and rejects reads', async () => {
-    const rig = new Rig();
-    rig.inner.setFailure(UNAVAILABLE);
-    expect(await rig.send({ failureMode: 'closed', isRefund: true })).toBe('0>0 unavailable');
-    expect(await rig.send({ failureMode: 'closed', hits: 0 })).toBe('0>11 unavailable');
+    const fixture = new Fixture();
+    fixture.inner.setFailure(UNAVAILABLE);
+    expect(await fixture.send({ failureMode: 'closed', isRefund: true })).toBe('0>0 unavailable');
+    expect(await fixture.send({ failureMode: 'closed', hits: 0 })).toBe('0>11 unavailable');
   });
 
   test('each replica allows its share of the limit', async () => {
-    const rig = new Rig({}, 4);
-    rig.inner.setFailure(UNAVAILABLE);
-    const requests = [await rig.send(), await rig.send(), await rig.send()];
+    const fixture = new Fixture({}, 4);
+    fixture.inner.setFailure(UNAVAILABLE);
+    const requests = [await fixture.send(), await fixture.send(), await fixture.send()];
     expect(requests).toEqual(['0>4 unavailable', '4>8 unavailable', '8>10 unavailable']);
   });
 
   test('reports the reset time by the local clock', async () => {
-    const rig = new Rig();
-    rig.wall += 1000;
-    rig.inner.setFailure(UNAVAILABLE);
-    const [request] = await sendGroups(rig.guard, [
+    const fixture = new Fixture();
+    fixture.wall += 1000;
+    fixture.inner.setFailure(UNAVAILABLE);
+    const [request] = await sendGroups(fixture.guard, [
       group({ key: 'k', unit: Unit.HOUR, failureMode: 'open' }),
     ]);
     expect(request?.charges[0]?.resetMs).toBe(HOUR_MS - 1000);
   });
 
   test('opens the breaker after repeated failures, separately for each command class', async () => {
-    const rig = new Rig();
-    rig.inner.setFailure(UNAVAILABLE);
-    for (let i = 0; i < 5; i += 1) await rig.send();
-    expect(rig.transitions).toEqual(['check: closed -> open (failures-in-row)']);
-    const before = rig.inner.calls;
-    expect(await rig.send()).toBe('5>6 breaker');
-    expect(rig.inner.calls).toBe(before);
-    expect(await rig.send({ isRefund: true })).toBe('6>5 unavailable');
-    expect(await rig.send({ hits: 0 })).toBe('5>5 unavailable');
-    expect(rig.breakerStore.getBreakerState('refund').kind).toBe('closed');
+    const fixture = new Fixture();
+    fixture.inner.setFailure(UNAVAILABLE);
+    for (let i = 0; i < 5; i += 1) await fixture.send();
+    expect(fixture.transitions).toEqual(['check: closed -> open (failures-in-row)']);
+    const before = fixture.inner.calls;
+    expect(await fixture.send()).toBe('5>6 breaker');
+    expect(fixture.inner.calls).toBe(before);
+    expect(await fixture.send({ isRefund: true })).toBe('6>5 unavailable');
+    expect(await fixture.send({ hits: 0 })).toBe('5>5 unavailable');
+    expect(fixture.breakerStore.getBreakerState('refund').kind).toBe('closed');
   });
 
   test.each([
@@ -195,66 +195,66 @@ describe('while the store is unavailable', () => {
     ['short caller deadlines', { ...TIMEOUT, isCallerDeadline: true }],
     ['connections that have just dropped', { ...UNAVAILABLE, isTransient: true }],
   ] as [string, StoreFailure][])('%s do not open the breaker', async (_name, failure) => {
-    const rig = new Rig();
-    rig.inner.setFailure(failure);
-    for (let i = 0; i < 100; i += 1) await rig.send();
-    expect(rig.transitions).toEqual([]);
+    const fixture = new Fixture();
+    fixture.inner.setFailure(failure);
+    for (let i = 0; i < 100; i += 1) await fixture.send();
+    expect(fixture.transitions).toEqual([]);
   });
 
   test('local event loop stalls do not open the breaker', async () => {
-    const rig = new Rig();
-    rig.stalledUntil = 1;
-    rig.inner.setFailure(TIMEOUT);
-    for (let i = 0; i < 100; i += 1) await rig.send();
-    expect(rig.transitions).toEqual([]);
+    const fixture = new Fixture();
+    fixture.stalledUntil = 1;
+    fixture.inner.setFailure(TIMEOUT);
+    for (let i = 0; i < 100; i += 1) await fixture.send();
+    expect(fixture.transitions).toEqual([]);
   });
 });
 
 describe('when the store recovers', () => {
-  async function createRecoveredRig(failure: StoreFailure, requests: number): Promise<Rig> {
-    const rig = new Rig({ breaker: { rampMs: 0 } });
-    rig.inner.setFailure(failure);
-    for (let i = 0; i < requests; i += 1) await rig.send();
-    rig.inner.setFailure(null);
-    for (let i = 0; i < 3; i += 1) await rig.send();
-    await rig.awaitReplay();
-    return rig;
+  async function createRecoveredFixture(failure: StoreFailure, requests: number): Promise<Fixture> {
+    const fixture = new Fixture({ breaker: { rampMs: 0 } });
+    fixture.inner.setFailure(failure);
+    for (let i = 0; i < requests; i += 1) await fixture.send();
+    fixture.inner.setFailure(null);
+    for (let i = 0; i < 3; i += 1) await fixture.send();
+    await fixture.awaitReplay();
+    return fixture;
   }
 
   test('probes the store immediately, and then closes the breaker', async () => {
-    const rig = await createRecoveredRig(UNAVAILABLE, 7);
-    expect(rig.transitions).toEqual([
+    const fixture = await createRecoveredFixture(UNAVAILABLE, 7);
+    expect(fixture.transitions).toEqual([
       'check: closed -> open (failures-in-row)',
       'check: open -> half-open (health-check)',
       'check: half-open -> closed (ramped-up)',
     ]);
-    expect(await rig.send()).toMatch(/^\d+>\d+$/);
+    expect(await fixture.send()).toMatch(/^\d+>\d+$/);
   });
 
   test('replays the hits allowed during the outage once', async () => {
-    const rig = await createRecoveredRig(UNAVAILABLE, 7);
-    const { replayedHits, entries } = rig.guard.replay;
-    expect([await rig.readStoredCount(), replayedHits, entries]).toEqual([10, 7, 0]);
-    await rig.send();
-    await rig.awaitReplay();
-    expect(await rig.readStoredCount()).toBe(11);
+    const fixture = await createRecoveredFixture(UNAVAILABLE, 7);
+    const { replayedHits, entries } = fixture.guard.replay;
+    expect([await fixture.readStoredCount(), replayedHits, entries]).toEqual([10, 7, 0]);
+    await fixture.send();
+    await fixture.awaitReplay();
+    expect(await fixture.readStoredCount()).toBe(11);
   });
 
   test('loses no hits if the clock advances between two readings', async () => {
     let clockReads = 0;
     const now = () => 100 * HOUR_MS + (clockReads += 1);
-    const rig = new Rig({
+    const fixture = new Fixture({
       breaker: { rampMs: 0 },
       local: { store: new MemoryCounterStore({ now }), replicas: 1, now },
     });
-    rig.inner.setFailure(UNAVAILABLE);
-    for (let i = 0; i < 7; i += 1) await rig.send();
-    expect([rig.guard.replay.entries, rig.guard.replay.lostHits]).toEqual([1, 0]);
+    fixture.inner.setFailure(UNAVAILABLE);
+    for (let i = 0; i < 7; i += 1) await fixture.send();
+    expect([fixture.guard.replay.entries, fixture.guard.replay.lostHits]).toEqual([1, 0]);
   });
 
   test('does not replay rejected hits', async () => {
-    const rig = await createRecoveredRig(UNAVAILABLE, 25);
-    expect(rig.guard.replay.replayedHits).toBe(10);
+    const fixture = await createRecoveredFixture(UNAVAILABLE, 25);
+    expect(fixture.guard.replay.replayedHits).toBe(10);
   });
 
   test.each([
@@ -264,10 +264,10 @@ describe('when the store recovers', () => {
   ] as const)(
     'replays timed-out hits only if they were not applied: outcome %s',
     async (outcome, expected) => {
-      const rig = await createRecoveredRig(createTimeout(outcome), 7);
-      const { confirmedHits, unknownHits, replayedHits } = rig.guard.replay;
+      const fixture = await createRecoveredFixture(createTimeout(outcome), 7);
+      const { confirmedHits, unknownHits, replayedHits } = fixture.guard.replay;
       expect({
-        stored: await rig.readStoredCount(),
+        stored: await fixture.readStoredCount(),
         confirmed: confirmedHits,
         unknown: unknownHits,
         replayed: replayedHits,
@@ -276,9 +276,9 @@ describe('when the store recovers', () => {
   );
 
   test('replays hits that the store failed with an error', async () => {
-    const rig = await createRecoveredRig({ code: 'refused', text: 'OOM' }, 7);
-    const { replayedHits, lostHits } = rig.guard.replay;
-    expect([await rig.readStoredCount(), replayedHits, lostHits]).toEqual([10, 7, 0]);
+    const fixture = await createRecoveredFixture({ code: 'refused', text: 'OOM' }, 7);
+    const { replayedHits, lostHits } = fixture.guard.replay;
+    expect([await fixture.readStoredCount(), replayedHits, lostHits]).toEqual([10, 7, 0]);
   });
 
   test.each([
@@ -287,12 +287,12 @@ describe('when the store recovers', () => {
   ])('retries a failed replay after a pause: %s', async (_name, requests, pauseMs) => {
     vi.useFakeTimers({ toFake: ['setTimeout'] });
     try {
-      const rig = new Rig({ breaker: { failuresInRow: 100 } });
-      rig.inner.failure = UNAVAILABLE;
-      for (const fields of requests) await rig.send(fields);
-      rig.inner.failure = null;
+      const fixture = new Fixture({ breaker: { failuresInRow: 100 } });
+      fixture.inner.failure = UNAVAILABLE;
+      for (const fields of requests) await fixture.send(fields);
+      fixture.inner.failure = null;
       const tried: string[][] = [];
-      rig.inner.charge = (groups, listener) => {
+      fixture.inner.charge = (groups, listener) => {
         const getKey = ({ charges }: ChargeGroup) => charges[0]?.key ?? '';
         tried.push(groups.map(getKey));
         for (const request of groups) {
@@ -301,103 +301,103 @@ describe('when the store recovers', () => {
         }
         listener.onComplete(groups);
       };
-      rig.guard.replay.schedule();
-      await rig.awaitReplay();
-      rig.guard.replay.schedule();
+      fixture.guard.replay.schedule();
+      await fixture.awaitReplay();
+      fixture.guard.replay.schedule();
       vi.advanceTimersByTime(pauseMs - 1);
-      await rig.awaitReplay();
+      await fixture.awaitReplay();
       expect(tried).toEqual([requests.map(({ key }) => key)]);
       vi.advanceTimersByTime(1);
-      await rig.awaitReplay();
+      await fixture.awaitReplay();
       expect(tried.slice(1)).toEqual([['bad']]);
-      rig.wall += HOUR_MS;
+      fixture.wall += HOUR_MS;
       vi.advanceTimersByTime(1000);
-      rig.guard.replay.schedule();
-      await rig.awaitReplay();
-      expect([rig.guard.replay.entries, rig.guard.replay.lostHits]).toEqual([0, 1]);
+      fixture.guard.replay.schedule();
+      await fixture.awaitReplay();
+      expect([fixture.guard.replay.entries, fixture.guard.replay.lostHits]).toEqual([0, 1]);
     } finally {
       vi.useRealTimers();
     }
   });
 
   test('does not replay hits whose window has ended', async () => {
-    const rig = new Rig({ breaker: { rampMs: 0 } });
-    rig.inner.setFailure(UNAVAILABLE);
-    for (let i = 0; i < 7; i += 1) await rig.send();
-    rig.wall += HOUR_MS;
-    rig.inner.setFailure(null);
-    for (let i = 0; i < 3; i += 1) await rig.send();
-    await rig.awaitReplay();
-    expect([await rig.readStoredCount(), rig.guard.replay.lostHits]).toEqual([3, 7]);
+    const fixture = new Fixture({ breaker: { rampMs: 0 } });
+    fixture.inner.setFailure(UNAVAILABLE);
+    for (let i = 0; i < 7; i += 1) await fixture.send();
+    fixture.wall += HOUR_MS;
+    fixture.inner.setFailure(null);
+    for (let i = 0; i < 3; i += 1) await fixture.send();
+    await fixture.awaitReplay();
+    expect([await fixture.readStoredCount(), fixture.guard.replay.lostHits]).toEqual([3, 7]);
   });
 
   test('limits the size of the ledger, and counts the dropped hits', async () => {
-    const rig = new Rig({ pendingCountersMax: 2 });
-    rig.inner.setFailure(UNAVAILABLE);
-    for (const key of ['a', 'b', 'c', 'a']) await rig.send({ key, hits: 2 });
-    expect([rig.guard.replay.entries, rig.guard.replay.lostHits]).toEqual([2, 2]);
+    const fixture = new Fixture({ pendingCountersMax: 2 });
+    fixture.inner.setFailure(UNAVAILABLE);
+    for (const key of ['a', 'b', 'c', 'a']) await fixture.send({ key, hits: 2 });
+    expect([fixture.guard.replay.entries, fixture.guard.replay.lostHits]).toEqual([2, 2]);
   });
 
   test('keeps a failed replay for the next attempt', async () => {
-    const rig: Rig = new Rig({
+    const fixture: Fixture = new Fixture({
       breaker: { rampMs: 0 },
       onTransition: (_name, { to }) => {
-        if (to === 'closed') rig.inner.failure = { code: 'overloaded', text: 'full' };
+        if (to === 'closed') fixture.inner.failure = { code: 'overloaded', text: 'full' };
       },
     });
-    rig.inner.setFailure(UNAVAILABLE);
-    for (let i = 0; i < 6; i += 1) await rig.send();
-    rig.inner.setFailure(null);
-    for (let i = 0; i < 3; i += 1) await rig.send();
-    await rig.awaitReplay();
-    expect([await rig.readStoredCount(), rig.guard.replay.entries]).toEqual([3, 1]);
-    rig.inner.failure = null;
+    fixture.inner.setFailure(UNAVAILABLE);
+    for (let i = 0; i < 6; i += 1) await fixture.send();
+    fixture.inner.setFailure(null);
+    for (let i = 0; i < 3; i += 1) await fixture.send();
+    await fixture.awaitReplay();
+    expect([await fixture.readStoredCount(), fixture.guard.replay.entries]).toEqual([3, 1]);
+    fixture.inner.failure = null;
     await expect
       .poll(async () => {
-        await rig.send({ hits: 0 });
-        return rig.guard.replay.entries;
+        await fixture.send({ hits: 0 });
+        return fixture.guard.replay.entries;
       })
       .toBe(0);
-    expect(await rig.readStoredCount()).toBe(9);
+    expect(await fixture.readStoredCount()).toBe(9);
   });
 
   test('detects recovery by polling if the connection never dropped', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     try {
-      const rig = new Rig({ breaker: { rampMs: 0, backoffBaseMs: 20_000 } });
-      rig.inner.failure = TIMEOUT;
-      for (let i = 0; i < 5; i += 1) await rig.send();
+      const fixture = new Fixture({ breaker: { rampMs: 0, backoffBaseMs: 20_000 } });
+      fixture.inner.failure = TIMEOUT;
+      for (let i = 0; i < 5; i += 1) await fixture.send();
       // There is no health event, as when Redis was only slow.
-      rig.inner.failure = null;
+      fixture.inner.failure = null;
       vi.advanceTimersByTime(250);
       // Without traffic, the health checks serve as probes, and the allowed hits are replayed.
-      expect(rig.breakerStore.getBreakerState('check').kind).toBe('closed');
-      await expect.poll(() => rig.guard.replay.entries).toBe(0);
+      expect(fixture.breakerStore.getBreakerState('check').kind).toBe('closed');
+      await expect.poll(() => fixture.guard.replay.entries).toBe(0);
     } finally {
       vi.useRealTimers();
     }
   });
 
   test('does not shed critical rules while ramping up', async () => {
-    const rig = new Rig({ breaker: { rampMs: 1000 } });
-    rig.inner.setFailure(UNAVAILABLE);
-    for (let i = 0; i < 5; i += 1) await rig.send();
-    rig.inner.setFailure(null);
-    for (let i = 0; i < 3; i += 1) await rig.send();
-    rig.random = 0.99;
-    expect(await rig.send()).toMatch(/breaker$/);
-    expect(await rig.send({ isCritical: true })).not.toMatch(/breaker$/);
+    const fixture = new Fixture({ breaker: { rampMs: 1000 } });
+    fixture.inner.setFailure(UNAVAILABLE);
+    for (let i = 0; i < 5; i += 1) await fixture.send();
+    fixture.inner.setFailure(null);
+    for (let i = 0; i < 3; i += 1) await fixture.send();
+    fixture.random = 0.99;
+    expect(await fixture.send()).toMatch(/breaker$/);
+    expect(await fixture.send({ isCritical: true })).not.toMatch(/breaker$/);
   });
 });
 
 test('delegates its name and health to the inner store', async () => {
-  const rig = new Rig();
+  const fixture = new Fixture();
   const healthEvents: boolean[] = [];
-  rig.guard.onHealth((isHealthy) => healthEvents.push(isHealthy));
-  expect([rig.guard.name, rig.guard.isHealthy]).toEqual(['failing', true]);
-  rig.inner.setFailure(UNAVAILABLE);
-  expect([rig.guard.isHealthy, healthEvents]).toEqual([false, [false]]);
+  fixture.guard.onHealth((isHealthy) => healthEvents.push(isHealthy));
+  expect([fixture.guard.name, fixture.guard.isHealthy]).toEqual(['failing', true]);
+  fixture.inner.setFailure(UNAVAILABLE);
+  expect([fixture.guard.isHealthy, healthEvents]).toEqual([false, [false]]);
   expect(charge({ key: 'k' }).degraded).toBeNull();
-  await rig.guard.start();
-  await rig.guard.close();
+  await fixture.guard.start();
+  await fixture.guard.close();
 });

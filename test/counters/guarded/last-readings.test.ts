@@ -18,7 +18,7 @@ const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;
 const UNAVAILABLE = { code: 'unavailable', text: 'gone' } as const;
 
-class Rig {
+class Fixture {
   wall = 100 * HOUR_MS;
   limit = 100;
   readonly inner = new FailingStore(() => this.wall);
@@ -71,100 +71,100 @@ test.each([
   [4, 1, 100],
   [0, 3, 34],
 ])('with %i of 100 used, each of %i replicas allows %i more', async (used, replicas, more) => {
-  const rig = new Rig(replicas);
-  await rig.hit({ hits: used });
-  expect(await rig.countAllowedInOutage()).toBe(more);
+  const fixture = new Fixture(replicas);
+  await fixture.hit({ hits: used });
+  expect(await fixture.countAllowedInOutage()).toBe(more);
 });
 
 describe('the local fallback', () => {
   test('accounts for refunds', async () => {
-    const rig = new Rig();
-    await rig.hit({ hits: 100 });
-    await rig.hit({ hits: 30, isRefund: true });
-    expect(await rig.countAllowedInOutage()).toBe(30);
+    const fixture = new Fixture();
+    await fixture.hit({ hits: 100 });
+    await fixture.hit({ hits: 30, isRefund: true });
+    expect(await fixture.countAllowedInOutage()).toBe(30);
   });
 
   test('notices that a counter was deleted', async () => {
-    const rig = new Rig();
-    await rig.hit({ hits: 100 });
-    await sendGroups(rig.inner.memory, [group(rig.fields({ hits: 100, isRefund: true }))]);
-    await rig.hit();
-    expect(await rig.countAllowedInOutage()).toBe(99);
+    const fixture = new Fixture();
+    await fixture.hit({ hits: 100 });
+    await sendGroups(fixture.inner.memory, [group(fixture.fields({ hits: 100, isRefund: true }))]);
+    await fixture.hit();
+    expect(await fixture.countAllowedInOutage()).toBe(99);
   });
 
   test('uses the active limit', async () => {
-    const rig = new Rig();
-    await rig.hit({ hits: 100 });
-    rig.limit = 130;
-    expect(await rig.countAllowedInOutage()).toBe(30);
+    const fixture = new Fixture();
+    await fixture.hit({ hits: 100 });
+    fixture.limit = 130;
+    expect(await fixture.countAllowedInOutage()).toBe(30);
   });
 
   test('resets when the window ends', async () => {
-    const rig = new Rig();
-    await rig.hit({ hits: 100 });
-    rig.wall += HOUR_MS;
-    expect(await rig.countAllowedInOutage()).toBe(100);
+    const fixture = new Fixture();
+    await fixture.hit({ hits: 100 });
+    fixture.wall += HOUR_MS;
+    expect(await fixture.countAllowedInOutage()).toBe(100);
   });
 
   test('ignores a reading whose window has just ended', async () => {
-    const rig = new Rig();
-    rig.wall += HOUR_MS - 1;
-    const full = charge(rig.fields({ hits: 100 }));
-    await sendGroups(rig.inner, [buildGroup([full])]);
-    rig.wall += 1;
-    rig.local.adopt(full, 100, { shouldCreate: true, isLowerBound: false });
-    expect(await rig.countAllowedInOutage()).toBe(100);
+    const fixture = new Fixture();
+    fixture.wall += HOUR_MS - 1;
+    const full = charge(fixture.fields({ hits: 100 }));
+    await sendGroups(fixture.inner, [buildGroup([full])]);
+    fixture.wall += 1;
+    fixture.local.adopt(full, 100, { shouldCreate: true, isLowerBound: false });
+    expect(await fixture.countAllowedInOutage()).toBe(100);
   });
 
   test('is not used with another failure mode', async () => {
-    const rig = new Rig();
-    await rig.hit({ hits: 100, failureMode: 'open' });
-    expect(await rig.countAllowedInOutage({ failureMode: 'open' })).toBe(200);
-    expect(rig.local.keyCount).toBe(0);
+    const fixture = new Fixture();
+    await fixture.hit({ hits: 100, failureMode: 'open' });
+    expect(await fixture.countAllowedInOutage({ failureMode: 'open' })).toBe(200);
+    expect(fixture.local.keyCount).toBe(0);
   });
 
   test('does not count a rejected all-or-nothing request', async () => {
-    const rig = new Rig();
-    await rig.send(allOrNothingGroup(rig.fields({ hits: 90 })));
-    expect(await rig.send(allOrNothingGroup(rig.fields({ hits: 20 })))).toBe(false);
-    expect(await rig.countAllowedInOutage()).toBe(10);
+    const fixture = new Fixture();
+    await fixture.send(allOrNothingGroup(fixture.fields({ hits: 90 })));
+    expect(await fixture.send(allOrNothingGroup(fixture.fields({ hits: 20 })))).toBe(false);
+    expect(await fixture.countAllowedInOutage()).toBe(10);
   });
 });
 
 test('the stale reading of a retry does not lower the count', async () => {
-  const rig = new Rig();
-  rig.wall += MINUTE_MS;
-  const first = () => buildGroup([charge(rig.fields({ hits: 50 }))], { requestId: 'one' });
-  await rig.send(first());
-  await rig.hit({ hits: 50 });
-  await rig.send(first());
-  expect(await rig.countAllowedInOutage()).toBe(0);
+  const fixture = new Fixture();
+  fixture.wall += MINUTE_MS;
+  const first = () => buildGroup([charge(fixture.fields({ hits: 50 }))], { requestId: 'one' });
+  await fixture.send(first());
+  await fixture.hit({ hits: 50 });
+  await fixture.send(first());
+  expect(await fixture.countAllowedInOutage()).toBe(0);
 });
 
 test('ignores a possible retry in the first minute of a window', async () => {
-  const rig = new Rig();
-  rig.wall += MINUTE_MS - 1;
-  await rig.send(buildGroup([charge(rig.fields({ hits: 100 }))], { requestId: 'one' }));
-  expect(rig.local.keyCount).toBe(0);
+  const fixture = new Fixture();
+  fixture.wall += MINUTE_MS - 1;
+  await fixture.send(buildGroup([charge(fixture.fields({ hits: 100 }))], { requestId: 'one' }));
+  expect(fixture.local.keyCount).toBe(0);
 });
 
 test('readings after recovery include the hits that await replay', async () => {
-  const rig = new Rig();
-  await rig.hit({ hits: 60 });
-  expect(await rig.countAllowedInOutage()).toBe(40);
-  rig.inner.failure = null;
-  expect(await rig.hit()).toBe(false);
+  const fixture = new Fixture();
+  await fixture.hit({ hits: 60 });
+  expect(await fixture.countAllowedInOutage()).toBe(40);
+  fixture.inner.failure = null;
+  expect(await fixture.hit()).toBe(false);
 });
 
 test('a zero-hit check includes payments that a full store has rejected', async () => {
-  const rig = new Rig();
-  rig.inner.failure = { code: 'refused', text: 'full' };
-  rig.inner.failsFor = ({ charges }) => charges.some(({ hits }) => hits > 0);
-  const zeroHitCheck = () => allOrNothingGroup(rig.fields({ hits: 0, requiresQuota: true }));
+  const fixture = new Fixture();
+  fixture.inner.failure = { code: 'refused', text: 'full' };
+  fixture.inner.failsFor = ({ charges }) => charges.some(({ hits }) => hits > 0);
+  const zeroHitCheck = () => allOrNothingGroup(fixture.fields({ hits: 0, requiresQuota: true }));
   const results: boolean[] = [];
   for (let paid = 0; paid < 3; paid += 1) {
-    results.push(await rig.send(zeroHitCheck()));
-    await rig.send(group(rig.fields({ hits: 50, isPayment: true })));
+    results.push(await fixture.send(zeroHitCheck()));
+    await fixture.send(group(fixture.fields({ hits: 50, isPayment: true })));
   }
   expect(results).toEqual([true, true, false]);
 });
@@ -194,10 +194,10 @@ test('reports the number of unreplayed counters on close', async () => {
 });
 
 test('at its maximum, remembers only new counters that have reached their limit', async () => {
-  const rig = new Rig(1, 2);
-  for (const key of ['a', 'b', 'c']) await rig.hit({ key, hits: 50 });
-  expect([rig.local.keyCount, rig.local.droppedReadings]).toEqual([2, 1]);
-  await rig.hit({ key: 'd', hits: 100 });
-  expect([rig.local.keyCount, rig.local.evictions]).toEqual([2, 1]);
-  expect(await rig.countAllowedInOutage({ key: 'd' })).toBe(0);
+  const fixture = new Fixture(1, 2);
+  for (const key of ['a', 'b', 'c']) await fixture.hit({ key, hits: 50 });
+  expect([fixture.local.keyCount, fixture.local.droppedReadings]).toEqual([2, 1]);
+  await fixture.hit({ key: 'd', hits: 100 });
+  expect([fixture.local.keyCount, fixture.local.evictions]).toEqual([2, 1]);
+  expect(await fixture.countAllowedInOutage({ key: 'd' })).toBe(0);
 });

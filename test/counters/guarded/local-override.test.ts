@@ -15,7 +15,7 @@ import { FailingStore } from './failing-store.ts';
 
 const NOW = 100 * 3_600_000;
 
-function createRig(replicas = 1) {
+function createFixture(replicas = 1) {
   const inner = new FailingStore(() => NOW);
   const local = { store: new MemoryCounterStore({ now: () => NOW }), replicas, now: () => NOW };
   return { inner, guard: new GuardedCounterStore({ inner, local, monotonic: () => 0 }) };
@@ -27,7 +27,7 @@ const localGroup = (...charges: ReturnType<typeof createCharge>[]) =>
   buildGroup(charges, { isForcedLocal: true });
 
 test('counts local groups without the store, and marks them as degraded', async () => {
-  const { inner, guard } = createRig();
+  const { inner, guard } = createFixture();
   const group = localGroup(createCharge(), createCharge({ key: 'j', failureMode: 'error' }));
   expect(readings(await sendGroups(guard, [group]))).toEqual([['0>1', '0>1']]);
   expect(group.charges.map(({ degraded }) => degraded)).toEqual(['override', 'override']);
@@ -37,7 +37,7 @@ test('counts local groups without the store, and marks them as degraded', async 
 });
 
 test('counts local groups against a share of each limit', async () => {
-  const { guard } = createRig(4);
+  const { guard } = createFixture(4);
   const group = () => localGroup(createCharge({ limit: 10 }));
   expect(readings(await sendGroups(guard, [group(), group(), group()]))).toEqual([
     ['0>4'],
@@ -47,7 +47,7 @@ test('counts local groups against a share of each limit', async () => {
 });
 
 test('keeps a local group all-or-nothing, whatever its failure modes', async () => {
-  const { guard } = createRig();
+  const { guard } = createFixture();
   const allOrNothing = (limit: number) => {
     const charges = [createCharge({ key: 'a' }), createCharge({ key: 'b', limit })];
     return buildGroup(charges, { isForcedLocal: true, policy: ChargePolicy.ALL_OR_NOTHING });
@@ -57,7 +57,7 @@ test('keeps a local group all-or-nothing, whatever its failure modes', async () 
 });
 
 test('sends the other groups of the batch to the store, and settles all together', async () => {
-  const { inner, guard } = createRig();
+  const { inner, guard } = createFixture();
   const groups = [
     buildGroup([createCharge()]),
     localGroup(createCharge()),

@@ -21,7 +21,7 @@ const LIMIT = 60;
 const hourly = (algorithm: (typeof ALGORITHMS)[number]): LimitWindow =>
   createMeteredWindow(Unit.HOUR, 1, { algorithm, requests: LIMIT, capacity: LIMIT });
 
-class Rig {
+class Fixture {
   wall = 100 * 60 * MINUTE_MS;
   readonly inner = new FailingStore(() => this.wall);
   readonly guard: GuardedCounterStore;
@@ -77,31 +77,31 @@ describe.each(kinds)('%s', (kind, window) => {
     // Counts below 5% of the limit are not remembered.
     [2, 1, 60],
   ])('with %i of 60 used, each of %i replicas allows %i more', async (used, replicas, more) => {
-    const rig = new Rig(window, replicas);
-    expect(await rig.countAllowed(used)).toBe(used);
-    rig.inner.failure = UNAVAILABLE;
-    expect(await rig.countAllowed()).toBe(more);
+    const fixture = new Fixture(window, replicas);
+    expect(await fixture.countAllowed(used)).toBe(used);
+    fixture.inner.failure = UNAVAILABLE;
+    expect(await fixture.countAllowed()).toBe(more);
   });
 
   test('stays exhausted across repeated outages', async () => {
-    const rig = new Rig(window);
-    expect(await rig.countAllowed()).toBe(LIMIT);
+    const fixture = new Fixture(window);
+    expect(await fixture.countAllowed()).toBe(LIMIT);
     for (let outage = 0; outage < 5; outage += 1) {
-      rig.inner.failure = UNAVAILABLE;
-      expect(await rig.countAllowed(5)).toBe(0);
-      rig.inner.failure = null;
-      expect(await rig.countAllowed(5)).toBe(0);
+      fixture.inner.failure = UNAVAILABLE;
+      expect(await fixture.countAllowed(5)).toBe(0);
+      fixture.inner.failure = null;
+      expect(await fixture.countAllowed(5)).toBe(0);
     }
   });
 });
 
 test.each(ALGORITHMS)('replays the hits allowed during an outage to a %s', async (algorithm) => {
-  const rig = new Rig(hourly(algorithm));
-  expect(await rig.countAllowed(20)).toBe(20);
-  rig.inner.failure = UNAVAILABLE;
-  expect(await rig.countAllowed(25)).toBe(25);
-  await rig.recover();
-  expect([await rig.countAllowed(), rig.guard.replay.replayedHits]).toEqual([15, 25]);
+  const fixture = new Fixture(hourly(algorithm));
+  expect(await fixture.countAllowed(20)).toBe(20);
+  fixture.inner.failure = UNAVAILABLE;
+  expect(await fixture.countAllowed(25)).toBe(25);
+  await fixture.recover();
+  expect([await fixture.countAllowed(), fixture.guard.replay.replayedHits]).toEqual([15, 25]);
 });
 
 test.each([
@@ -113,14 +113,17 @@ test.each([
 ] as const)(
   'of 25 hits at a %s, replays those that remain after %i minutes: %i',
   async (algorithm, minutes, replayed, remaining) => {
-    const rig = new Rig(hourly(algorithm));
-    await rig.countAllowed(20);
-    rig.inner.failure = UNAVAILABLE;
-    await rig.countAllowed(25);
-    rig.wall += minutes * MINUTE_MS;
-    await rig.recover();
-    expect([rig.guard.replay.replayedHits, rig.guard.replay.lostHits]).toEqual([replayed, 0]);
-    expect(await rig.countAllowed()).toBe(remaining);
+    const fixture = new Fixture(hourly(algorithm));
+    await fixture.countAllowed(20);
+    fixture.inner.failure = UNAVAILABLE;
+    await fixture.countAllowed(25);
+    fixture.wall += minutes * MINUTE_MS;
+    await fixture.recover();
+    expect([fixture.guard.replay.replayedHits, fixture.guard.replay.lostHits]).toEqual([
+      replayed,
+      0,
+    ]);
+    expect(await fixture.countAllowed()).toBe(remaining);
   },
 );
 
@@ -130,27 +133,27 @@ test.each([
   ['a fixed window', { window: undefined, unit: Unit.YEAR }],
   ['failure mode closed', { window: hourly('sliding_window'), failureMode: 'closed' }],
 ] as const)('replays payments in full: %s', async (_, { window, ...fields }) => {
-  const rig = new Rig(hourly('sliding_window'));
-  rig.inner.failure = UNAVAILABLE;
+  const fixture = new Fixture(hourly('sliding_window'));
+  fixture.inner.failure = UNAVAILABLE;
   const paid = { key: 'p', limit: LIMIT, ...(window ? { window } : {}), isPayment: true };
   for (const hits of [50, 50]) {
-    await sendGroups(rig.guard, [group({ failureMode: 'local', ...paid, ...fields, hits })]);
+    await sendGroups(fixture.guard, [group({ failureMode: 'local', ...paid, ...fields, hits })]);
   }
-  await rig.recover();
-  expect(rig.guard.replay.replayedHits).toBe(100);
+  await fixture.recover();
+  expect(fixture.guard.replay.replayedHits).toBe(100);
 });
 
 test.each(ALGORITHMS)(
   'remembers the readings of requests with IDs after a %s has drained',
   async (algorithm) => {
-    const rig = new Rig(hourly(algorithm));
+    const fixture = new Fixture(hourly(algorithm));
     const hit = async (requestId: string) =>
-      sendGroups(rig.guard, [buildGroup([charge(rig.fields)], { requestId })]);
+      sendGroups(fixture.guard, [buildGroup([charge(fixture.fields)], { requestId })]);
     for (let index = 0; index < LIMIT; index += 1) await hit(`first ${index}`);
-    rig.wall += 120 * MINUTE_MS;
+    fixture.wall += 120 * MINUTE_MS;
     for (let index = 0; index < 40; index += 1) await hit(`second ${index}`);
-    rig.inner.failure = UNAVAILABLE;
-    expect(await rig.countAllowed()).toBe(20);
+    fixture.inner.failure = UNAVAILABLE;
+    expect(await fixture.countAllowed()).toBe(20);
   },
 );
 
@@ -158,56 +161,56 @@ describe.each(ALGORITHMS)('a payment above the whole limit of a %s', (algorithm)
   const large = { hits: 100, isPayment: true } as const;
 
   test('is replayed in full after an outage', async () => {
-    const rig = new Rig(hourly(algorithm));
-    rig.inner.failure = UNAVAILABLE;
-    for (let sent = 0; sent < 2; sent += 1) await rig.hit(large);
-    await rig.recover();
-    expect(rig.guard.replay.replayedHits).toBe(200);
+    const fixture = new Fixture(hourly(algorithm));
+    fixture.inner.failure = UNAVAILABLE;
+    for (let sent = 0; sent < 2; sent += 1) await fixture.hit(large);
+    await fixture.recover();
+    expect(fixture.guard.replay.replayedHits).toBe(200);
   });
 
   test('is remembered in a later outage', async () => {
-    const rig = new Rig(hourly(algorithm));
-    await rig.hit(large);
-    rig.inner.failure = UNAVAILABLE;
-    expect(await rig.countAllowed()).toBe(0);
+    const fixture = new Fixture(hourly(algorithm));
+    await fixture.hit(large);
+    fixture.inner.failure = UNAVAILABLE;
+    expect(await fixture.countAllowed()).toBe(0);
   });
 
   test('includes the hits that await replay in its reading', async () => {
-    const rig = new Rig(hourly(algorithm));
-    rig.inner.failure = UNAVAILABLE;
-    await rig.countAllowed(10);
-    rig.inner.failure = null;
-    expect(await rig.hit(large)).toMatchObject({ before: 10, after: 110 });
+    const fixture = new Fixture(hourly(algorithm));
+    fixture.inner.failure = UNAVAILABLE;
+    await fixture.countAllowed(10);
+    fixture.inner.failure = null;
+    expect(await fixture.hit(large)).toMatchObject({ before: 10, after: 110 });
   });
 });
 
 test('a slot that is released during an outage is available again', async () => {
-  const rig = new Rig(createConcurrencyWindow(3_600_000, LIMIT));
-  const { slot = 0 } = await rig.hit();
-  expect(await rig.countAllowed()).toBe(LIMIT - 1);
-  rig.inner.failure = UNAVAILABLE;
-  await rig.hit({ isRefund: true, slot });
-  expect(await rig.countAllowed(5)).toBe(1);
+  const fixture = new Fixture(createConcurrencyWindow(3_600_000, LIMIT));
+  const { slot = 0 } = await fixture.hit();
+  expect(await fixture.countAllowed()).toBe(LIMIT - 1);
+  fixture.inner.failure = UNAVAILABLE;
+  await fixture.hit({ isRefund: true, slot });
+  expect(await fixture.countAllowed(5)).toBe(1);
 });
 
 test('slots that are taken during an outage stay taken in later outages', async () => {
-  const rig = new Rig(createConcurrencyWindow(3_600_000, LIMIT));
+  const fixture = new Fixture(createConcurrencyWindow(3_600_000, LIMIT));
   const allowedCounts: number[] = [];
   for (let outage = 0; outage < 3; outage += 1) {
-    rig.inner.failure = UNAVAILABLE;
-    allowedCounts.push(await rig.countAllowed());
-    rig.inner.failure = null;
-    allowedCounts.push(await rig.countAllowed(1));
+    fixture.inner.failure = UNAVAILABLE;
+    allowedCounts.push(await fixture.countAllowed());
+    fixture.inner.failure = null;
+    allowedCounts.push(await fixture.countAllowed(1));
   }
   expect(allowedCounts).toEqual([LIMIT, 1, 0, 1, 0, 1]);
 });
 
 test('replays exactly the undrained hits to a fast bucket', async () => {
   const meter = { algorithm: 'token_bucket', requests: 1000, capacity: LIMIT } as const;
-  const rig = new Rig(createMeteredWindow(Unit.SECOND, 1, meter));
-  rig.inner.failure = UNAVAILABLE;
-  expect(await rig.countAllowed(LIMIT)).toBe(LIMIT);
-  rig.wall += 10;
-  await rig.recover();
-  expect(rig.guard.replay.replayedHits).toBe(LIMIT - 10);
+  const fixture = new Fixture(createMeteredWindow(Unit.SECOND, 1, meter));
+  fixture.inner.failure = UNAVAILABLE;
+  expect(await fixture.countAllowed(LIMIT)).toBe(LIMIT);
+  fixture.wall += 10;
+  await fixture.recover();
+  expect(fixture.guard.replay.replayedHits).toBe(LIMIT - 10);
 });

@@ -35,19 +35,19 @@ test('replays hits even without traffic', async () => {
   const ended = vi.spyOn(globalThis, 'clearInterval');
   const running = (): number => started.mock.calls.length - ended.mock.calls.length;
   try {
-    const rig = startGuard();
-    rig.inner.failure = UNAVAILABLE;
-    await sendGroups(rig.guard, [request(3)]);
+    const fixture = startGuard();
+    fixture.inner.failure = UNAVAILABLE;
+    await sendGroups(fixture.guard, [request(3)]);
     vi.advanceTimersByTime(500);
-    expect(await readState(rig)).toEqual(['0>0', 1]);
+    expect(await readState(fixture)).toEqual(['0>0', 1]);
     expect(running()).toBe(1);
-    rig.inner.failure = null;
+    fixture.inner.failure = null;
     vi.advanceTimersByTime(500);
-    expect(await readState(rig)).toEqual(['3>3', 0]);
+    expect(await readState(fixture)).toEqual(['3>3', 0]);
     expect(running()).toBe(0);
-    rig.inner.failure = UNAVAILABLE;
-    await sendGroups(rig.guard, [request(3)]);
-    await rig.guard.close();
+    fixture.inner.failure = UNAVAILABLE;
+    await sendGroups(fixture.guard, [request(3)]);
+    await fixture.guard.close();
     expect(running()).toBe(0);
   } finally {
     vi.restoreAllMocks();
@@ -56,14 +56,14 @@ test('replays hits even without traffic', async () => {
 });
 
 test('replays a retried request only once', async () => {
-  const rig = startGuard();
-  rig.inner.failure = UNAVAILABLE;
+  const fixture = startGuard();
+  fixture.inner.failure = UNAVAILABLE;
   for (let times = 0; times < 3; times += 1) {
     const retry = { ...request(3), requestId: 'r1' };
-    expect(readings(await sendGroups(rig.guard, [retry]))).toEqual([['0>3']]);
+    expect(readings(await sendGroups(fixture.guard, [retry]))).toEqual([['0>3']]);
   }
-  rig.inner.failure = null;
-  rig.guard.replay.schedule();
-  expect(await readState(rig)).toEqual(['3>3', 0]);
-  expect(rig.guard.replay.replayedHits).toBe(3);
+  fixture.inner.failure = null;
+  fixture.guard.replay.schedule();
+  expect(await readState(fixture)).toEqual(['3>3', 0]);
+  expect(fixture.guard.replay.replayedHits).toBe(3);
 });

@@ -25,7 +25,7 @@ function createMinuteMeter(algorithm: 'sliding_window' | 'token_bucket', capacit
   return createMeteredWindow(Unit.MINUTE, 1, meter);
 }
 
-function createRig(limit: number, window: LimitWindow) {
+function createFixture(limit: number, window: LimitWindow) {
   const clock = { now: 6_000_000 };
   const now = (): number => clock.now;
   const inner = new FailingStore(now);
@@ -52,29 +52,31 @@ describe.each(Object.entries(WINDOWS))('a %s on one of 6 replicas', (_, createWi
     { limit: 5000, used: 4001, hits: 1000, allowed: 0 },
   ])('with $used of $limit used allows $allowed × $hits hits', ({ limit, used, hits, allowed }) => {
     for (const policy of [ChargePolicy.ALL, ChargePolicy.ALL_OR_NOTHING]) {
-      using rig = createRig(limit, createWindow(limit));
-      rig.isAllowed({ hits: used });
-      rig.startOutage();
-      const verdicts = Array.from({ length: 9 }, () => rig.isAllowed({ hits }, { policy }));
+      using fixture = createFixture(limit, createWindow(limit));
+      fixture.isAllowed({ hits: used });
+      fixture.startOutage();
+      const verdicts = Array.from({ length: 9 }, () => fixture.isAllowed({ hits }, { policy }));
       expect(verdicts.filter(Boolean)).toHaveLength(allowed);
     }
   });
 
   test('gives a retry its first verdict, and counts it once', () => {
-    using rig = createRig(7, createWindow(7));
-    rig.startOutage();
-    const verdicts = ['a', 'a', 'b', 'c', 'b'].map((requestId) => rig.isAllowed({}, { requestId }));
+    using fixture = createFixture(7, createWindow(7));
+    fixture.startOutage();
+    const verdicts = ['a', 'a', 'b', 'c', 'b'].map((requestId) =>
+      fixture.isAllowed({}, { requestId }),
+    );
     expect(verdicts).toEqual([true, true, true, false, true]);
   });
 });
 
 test('a token bucket refills at a sixth of its rate, although its share is rounded up', () => {
-  using rig = createRig(5, createMinuteMeter('token_bucket', 5));
-  rig.startOutage();
+  using fixture = createFixture(5, createMinuteMeter('token_bucket', 5));
+  fixture.startOutage();
   let allowed = 0;
   for (let second = 0; second < 3600; second += 1) {
-    if (rig.isAllowed()) allowed += 1;
-    rig.clock.now += 1000;
+    if (fixture.isAllowed()) allowed += 1;
+    fixture.clock.now += 1000;
   }
   expect(allowed).toBe((5 * 60) / REPLICAS + 1);
 });

@@ -3,7 +3,7 @@ import type { LeasedCounterStore } from '../../../src/counters/leased/leased-cou
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import { sendGroups } from '../../contract/charges.ts';
-import { Member } from '../../peers/support/group-rig.ts';
+import { Member } from '../../peers/support/group-fixture.ts';
 import { createLeasedStore } from './create-leased-store.ts';
 
 /** Far longer than any delay on a busy machine. */

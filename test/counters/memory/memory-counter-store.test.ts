@@ -7,7 +7,7 @@ import { group, readings, sendCharge, sendGroups } from '../../contract/charges.
 const START = Date.UTC(2026, 10, 5, 12, 0, 0);
 const HOUR_MS = 3_600_000;
 
-function createRig(keysMax = 1000) {
+function createFixture(keysMax = 1000) {
   const clock = { now: START, reads: 0 };
   const timer = { tasks: [] as (() => void)[], everyMs: 0, stops: 0 };
   const store = new MemoryCounterStore({
@@ -35,7 +35,7 @@ describe('windows by the host clock', () => {
     ['many windows later', 100 * HOUR_MS, '0>1'],
   ];
   test.each(edges)('%s', async (_, later, expected) => {
-    const { clock, store } = createRig();
+    const { clock, store } = createFixture();
     await sendCharge(store, { key: 'k', unit: Unit.HOUR });
     clock.now += later;
     expect(await sendCharge(store, { key: 'k', unit: Unit.HOUR })).toBe(expected);
@@ -48,14 +48,14 @@ describe('windows by the host clock', () => {
     [HOUR_MS, HOUR_MS],
   ];
   test.each(resets)('%i ms into the hour the reset is %i ms away', async (into, resetMs) => {
-    const { clock, store } = createRig();
+    const { clock, store } = createFixture();
     clock.now += into;
     const groups = await sendGroups(store, [group({ key: 'k', unit: Unit.HOUR })]);
     expect(groups[0]?.charges[0]?.resetMs).toBe(resetMs);
   });
 
   test('reads the clock once per batch', async () => {
-    const { clock, store } = createRig();
+    const { clock, store } = createFixture();
     clock.reads = 0;
     await sendGroups(store, [group({ key: 'a' }, { key: 'b' }), group({ key: 'c' })]);
     expect(clock.reads).toBe(1);
@@ -67,7 +67,7 @@ describe('a clock that goes back', () => {
     sendGroups(store, [group({ key: 'k', unit: Unit.HOUR })]);
 
   test('by less than a window keeps the counts, and resets within one window', async () => {
-    const { clock, store } = createRig();
+    const { clock, store } = createFixture();
     await chargeHourly(store);
     clock.now -= 1;
     const [item] = await chargeHourly(store);
@@ -78,7 +78,7 @@ describe('a clock that goes back', () => {
   });
 
   test('by more than a window starts a new one, so that counts are never frozen', async () => {
-    const { clock, store } = createRig();
+    const { clock, store } = createFixture();
     await chargeHourly(store);
     clock.now -= HOUR_MS + 1;
     expect(readings(await chargeHourly(store))).toEqual([['0>1']]);
@@ -89,7 +89,7 @@ describe('a clock that goes back', () => {
 
 describe('memory of ended windows', () => {
   test('is freed by a sweep, which keeps current windows', async () => {
-    const { clock, timer, store } = createRig();
+    const { clock, timer, store } = createFixture();
     await store.start();
     expect(timer.everyMs).toBe(500);
     const charges = [Unit.SECOND, Unit.MINUTE, Unit.HOUR].map((unit) => ({
@@ -108,7 +108,7 @@ describe('memory of ended windows', () => {
   });
 
   test('is freed by the first charge of a new window', async () => {
-    const { clock, store } = createRig();
+    const { clock, store } = createFixture();
     for (let id = 0; id < 100; id += 1)
       await sendCharge(store, { key: `k${id}`, unit: Unit.SECOND });
     clock.now += 1000;
@@ -117,7 +117,7 @@ describe('memory of ended windows', () => {
   });
 
   test('is swept by one timer, which close stops before it drops all counters', async () => {
-    const { timer, store } = createRig();
+    const { timer, store } = createFixture();
     await store.start();
     await store.start();
     await sendCharge(store, { key: 'k' });
@@ -140,7 +140,7 @@ describe('memory of ended windows', () => {
   });
 
   test('is freed for drained buckets while others are constantly overdrawn', async () => {
-    const { clock, store } = createRig();
+    const { clock, store } = createFixture();
     const meter = { algorithm: 'token_bucket', requests: 60, capacity: 10 } as const;
     const window = createMeteredWindow(Unit.MINUTE, 1, meter);
     for (let user = 0; user < 100; user += 1) {
@@ -152,7 +152,7 @@ describe('memory of ended windows', () => {
   });
 
   test('is not allocated by reads or refunds', async () => {
-    const { store } = createRig();
+    const { store } = createFixture();
     await sendGroups(store, [group({ key: 'a', hits: 0 }, { key: 'b', hits: 5, isRefund: true })]);
     expect(store.keyCount).toBe(0);
   });
@@ -163,7 +163,7 @@ const scoped = (scope: string, suffix: string) => ({ key: `${scope}${suffix}`, s
 
 describe('counters named by scope and suffix', () => {
   test('are distinct if either part differs', async () => {
-    const { store } = createRig();
+    const { store } = createFixture();
     for (const [scope, suffix] of ['a b', 'a c', 'b b'].map((item) => item.split(' '))) {
       expect(await sendCharge(store, scoped(scope as string, suffix as string))).toBe('0>1');
     }
@@ -172,13 +172,13 @@ describe('counters named by scope and suffix', () => {
   });
 
   test('may have an empty suffix', async () => {
-    const { store } = createRig();
+    const { store } = createFixture();
     await sendCharge(store, scoped('a', ''));
     expect(await sendCharge(store, scoped('a', ''))).toBe('1>2');
   });
 
   test('stay exact with any number of scopes', async () => {
-    const { clock, store } = createRig();
+    const { clock, store } = createFixture();
     const scopes = Array.from({ length: 300 }, (_, id) => `s${id}=`);
     for (const before of [0, 1]) {
       for (const scope of scopes) {
@@ -192,7 +192,7 @@ describe('counters named by scope and suffix', () => {
   });
 
   test('are evicted from the largest scope', async () => {
-    const { store } = createRig(100);
+    const { store } = createFixture(100);
     for (let id = 0; id < 98; id += 1)
       await sendCharge(store, { ...scoped('many', `${id}`), hits: 50 });
     for (const suffix of ['a', 'b', 'c']) await sendCharge(store, scoped('few', suffix));
@@ -211,7 +211,7 @@ describe('eviction', () => {
   const readCount = (store: MemoryCounterStore, key: string) => sendCharge(store, { key, hits: 0 });
 
   test('keeps at most keysMax counters, and counts what it evicts', async () => {
-    const { store } = createRig(100);
+    const { store } = createFixture(100);
     await fill(store, 250, () => 1);
     expect(store.keyCount).toBeLessThanOrEqual(100);
     expect(store.keyCount + store.evictions).toBe(250);
@@ -222,7 +222,7 @@ describe('eviction', () => {
     ['sliding_window', 50],
     ['concurrent', 33],
   ] as const)('keeps fewer %s counters, which are larger', async (algorithm, max) => {
-    const { store, clock } = createRig(100);
+    const { store, clock } = createFixture(100);
     const meter = { algorithm, requests: 9, capacity: 9 };
     const window = createMeteredWindow(Unit.HOUR, 1, meter);
     for (let id = 0; id < 250; id += 1) {
@@ -239,7 +239,7 @@ describe('eviction', () => {
   });
 
   test('evicts the smallest counts first', async () => {
-    const { store } = createRig(100);
+    const { store } = createFixture(100);
     await fill(store, 100, (id) => (id === 50 ? 1 : 100 + id));
     await sendCharge(store, { key: 'new', hits: 200 });
     expect(await readCount(store, 'k50')).toBe('0>0');
@@ -248,21 +248,21 @@ describe('eviction', () => {
   });
 
   test('evicts the oldest first among similar counts', async () => {
-    const { store } = createRig(16);
+    const { store } = createFixture(16);
     await fill(store, 17, () => 1);
     expect(await readCount(store, 'k0')).toBe('0>0');
     expect(await readCount(store, 'k1')).toBe('1>1');
   });
 
   test('distinguishes counts above 2^31', async () => {
-    const { store } = createRig(16);
+    const { store } = createFixture(16);
     await fill(store, 17, (id) => (id === 7 ? 2 ** 40 : 2 ** 50));
     expect(await readCount(store, 'k7')).toBe('0>0');
     expect(await readCount(store, 'k0')).toBe(`${2 ** 50}>${2 ** 50}`);
   });
 
   test('evicts from the unit with the most counters', async () => {
-    const { store } = createRig(100);
+    const { store } = createFixture(100);
     await fill(store, 98, () => 50);
     for (const key of ['a', 'b', 'c']) await sendCharge(store, { key, unit: Unit.SECOND });
     for (const key of ['a', 'b', 'c']) {
@@ -272,7 +272,7 @@ describe('eviction', () => {
   });
 
   test('rotates through the shards of a large store', async () => {
-    const { store } = createRig(10_000);
+    const { store } = createFixture(10_000);
     await fill(store, 30_000, (id) => (id % 10 === 0 ? 100 : 1));
     expect(store.keyCount).toBeLessThanOrEqual(10_000);
     expect(store.keyCount + store.evictions).toBe(30_000);
@@ -284,7 +284,7 @@ describe('eviction', () => {
   });
 
   test('does not evict for long keys, and distinguishes them by their last character', async () => {
-    const { store } = createRig(10);
+    const { store } = createFixture(10);
     await fill(store, 5, () => 1);
     const long = 'x'.repeat(1_000_000);
     for (const name of [{ key: long }, { key: `s${long}`, scope: 's', suffix: long }]) {
@@ -308,7 +308,7 @@ describe('eviction', () => {
 });
 
 test('is named memory, is always healthy, and settles synchronously', () => {
-  const { store } = createRig();
+  const { store } = createFixture();
   store.onHealth(() => {
     throw new Error('never');
   });

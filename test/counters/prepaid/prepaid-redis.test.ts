@@ -5,7 +5,7 @@ import { PrepaidCounterStore } from '../../../src/counters/prepaid/prepaid-count
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { Charge, ChargeGroup, CounterStore } from '../../../src/limiter/counter-store.ts';
 import { group, sendCharge, sendGroups } from '../../contract/charges.ts';
-import { BUSY_TIMEOUTS, startRig } from '../redis/rig.ts';
+import { BUSY_TIMEOUTS, startFixture } from '../redis/fixture.ts';
 
 const LIMIT = 30_000;
 const HOT = { key: 'hot', unit: Unit.WEEK, limit: LIMIT } as const;
@@ -50,15 +50,15 @@ async function exhaust(store: PrepaidCounterStore): Promise<number> {
 }
 
 test('two replicas allow nearly the whole limit and never more, partly from memory', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const other = new RedisCounterStore({
-    address: { host: '127.0.0.1', port: rig.server.port },
+    address: { host: '127.0.0.1', port: fixture.server.port },
     keyFormat: 'exact',
     ...BUSY_TIMEOUTS,
     onEvent: () => {},
   });
   await other.start();
-  const stores = [createPrepaidStore(rig.store), createPrepaidStore(other)];
+  const stores = [createPrepaidStore(fixture.store), createPrepaidStore(other)];
   for (const store of stores) await store.start();
   const admitted = await Promise.all(stores.map((store) => exhaust(store)));
   const sum = admitted.reduce((all, count) => all + count, 0);
@@ -71,8 +71,8 @@ test('two replicas allow nearly the whole limit and never more, partly from memo
 });
 
 test('closing refunds the unspent hits and leaves the exact count', async () => {
-  await using rig = await startRig();
-  const store = createPrepaidStore(rig.store);
+  await using fixture = await startFixture();
+  const store = createPrepaidStore(fixture.store);
   await store.start();
   let requested = 0;
   while (store.counts.spentHits < 100) {
@@ -83,9 +83,9 @@ test('closing refunds the unspent hits and leaves the exact count', async () => 
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
   const key = { ...HOT, hits: 0 };
-  expect(await sendCharge(rig.store, key)).not.toBe(`${requested}>${requested}`);
+  expect(await sendCharge(fixture.store, key)).not.toBe(`${requested}>${requested}`);
   const observer = new RedisCounterStore({
-    address: { host: '127.0.0.1', port: rig.server.port },
+    address: { host: '127.0.0.1', port: fixture.server.port },
     keyFormat: 'exact',
     ...BUSY_TIMEOUTS,
     onEvent: () => {},

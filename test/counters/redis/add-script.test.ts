@@ -7,20 +7,20 @@ import { COUNT_MAX } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
 import { packIntegers } from './fake-redis.ts';
-import { type Rig, startRig } from './rig.ts';
+import { type Fixture, startFixture } from './fixture.ts';
 
 describe('with Redis', () => {
-  let rig: Rig;
+  let fixture: Fixture;
   beforeAll(async () => {
-    rig = await startRig({ timeoutMs: 60_000, silenceMaxMs: 60_000 });
+    fixture = await startFixture({ timeoutMs: 60_000, silenceMaxMs: 60_000 });
     // The first call has no deadline, so it needs charge.lua.
-    await sendCharge(rig.store, { key: 'first' });
-    await rig.redis.config('SET', 'slowlog-log-slower-than', '0');
+    await sendCharge(fixture.store, { key: 'first' });
+    await fixture.redis.config('SET', 'slowlog-log-slower-than', '0');
   });
-  afterAll(() => rig[Symbol.asyncDispose]());
+  afterAll(() => fixture[Symbol.asyncDispose]());
 
   async function findLastScript(): Promise<string | undefined> {
-    const log = (await rig.redis.call('SLOWLOG', 'GET', 100)) as [
+    const log = (await fixture.redis.call('SLOWLOG', 'GET', 100)) as [
       number,
       number,
       number,
@@ -34,7 +34,7 @@ describe('with Redis', () => {
     ['a refund', { isRefund: true }, 'charge'],
     ['a read', { hits: 0 }, 'charge'],
   ] as const)('%s of a fixed window uses the right script', async (_, fields, name) => {
-    await sendGroups(rig.store, [group({ key: 'a' }, { key: 'b', ...fields })]);
+    await sendGroups(fixture.store, [group({ key: 'a' }, { key: 'b', ...fields })]);
     expect(await findLastScript()).toBe(loadScript(name).sha);
   });
 
@@ -47,25 +47,25 @@ describe('with Redis', () => {
       String(COUNT_MAX),
     ],
   ])('repairs %s', async (key, stored, reading, repaired) => {
-    await rig.redis.set(key, stored);
-    expect(await sendCharge(rig.store, { key, hits: 3 })).toBe(reading);
-    expect(await rig.redis.get(key)).toBe(repaired);
-    expect(await rig.redis.ttl(key)).toBeGreaterThan(0);
+    await fixture.redis.set(key, stored);
+    expect(await sendCharge(fixture.store, { key, hits: 3 })).toBe(reading);
+    expect(await fixture.redis.get(key)).toBe(repaired);
+    expect(await fixture.redis.ttl(key)).toBeGreaterThan(0);
   });
 
   test('gives a counter without an expiry one', async () => {
-    await rig.redis.set('restored', '5');
+    await fixture.redis.set('restored', '5');
     const chargeAndReadTtl = async () => {
-      await sendCharge(rig.store, { key: 'restored' });
-      return rig.redis.ttl('restored');
+      await sendCharge(fixture.store, { key: 'restored' });
+      return fixture.redis.ttl('restored');
     };
     await until(chargeAndReadTtl, (ttl) => ttl > 0, 60_000);
   });
 
   test('fails only the counters that hold other data', async () => {
-    await rig.redis.multi().lpush('list', 'x').set('text', 'x').exec();
+    await fixture.redis.multi().lpush('list', 'x').set('text', 'x').exec();
     const groups = ['list', 'fine', 'text'].map((key) => group({ key, unit: Unit.YEAR }));
-    expect(readings(await sendGroups(rig.store, groups))).toEqual([
+    expect(readings(await sendGroups(fixture.store, groups))).toEqual([
       ['refused'],
       ['0>1'],
       ['refused'],

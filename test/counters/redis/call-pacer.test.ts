@@ -4,7 +4,7 @@ import { computeHoldMs } from '../../../src/core/call-pacing.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { CallHold, CallPacer } from '../../../src/counters/redis/call-pacer.ts';
 import { sendCharge } from '../../contract/charges.ts';
-import { startRig } from './rig.ts';
+import { startFixture } from './fixture.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -108,26 +108,30 @@ test.each([
 test('a busy store sends the requests of several event loop turns in one call', async () => {
   vi.useRealTimers();
   let now = 0;
-  await using rig = await startRig({
+  await using fixture = await startFixture({
     monotonic: () => now,
     timeoutMs: 600_000,
     silenceMaxMs: 600_000,
   });
   const send = () => {
     now += 0.25;
-    return sendCharge(rig.store, { key: 'k', unit: Unit.YEAR });
+    return sendCharge(fixture.store, { key: 'k', unit: Unit.YEAR });
   };
   await Promise.all(Array.from({ length: 200 }, send));
   // This request waits until the hold that the burst started has ended.
   await send();
-  const { calls } = rig.store;
+  const { calls } = fixture.store;
   vi.useFakeTimers({ toFake: ['setTimeout'] });
   const first = send();
   await nextTurn();
   const second = send();
   await nextTurn();
-  expect(rig.store.calls).toBe(calls);
+  expect(fixture.store.calls).toBe(calls);
   vi.advanceTimersByTime(1);
   vi.useRealTimers();
-  expect([await first, await second, rig.store.calls]).toEqual(['201>202', '202>203', calls + 1]);
+  expect([await first, await second, fixture.store.calls]).toEqual([
+    '201>202',
+    '202>203',
+    calls + 1,
+  ]);
 });

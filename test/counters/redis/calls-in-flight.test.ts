@@ -5,7 +5,7 @@ import { ChargeCall } from '../../../src/counters/redis/charge-call.ts';
 import type { ChargeGroup, ChargeOutcome } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { type Rig, startManualClockRig, startRig, waitForHealth } from './rig.ts';
+import { type Fixture, startFixture, startManualClockFixture, waitForHealth } from './fixture.ts';
 
 const FAILURE = { code: 'timeout', text: '' } as const;
 
@@ -48,7 +48,7 @@ describe('the next call may start', () => {
 });
 
 /** Freezes Redis and charges the groups one by one, each after the previous call has been sent. */
-async function chargeWhileFrozen({ store, server }: Rig, groups: number, onSent = () => {}) {
+async function chargeWhileFrozen({ store, server }: Fixture, groups: number, onSent = () => {}) {
   const { calls } = store;
   server.freeze();
   const pending: Promise<readonly ChargeGroup[]>[] = [];
@@ -65,43 +65,43 @@ async function chargeWhileFrozen({ store, server }: Rig, groups: number, onSent 
 
 describe('while a reply is slow', () => {
   test('a new charge gets its own call and sees the earlier hits', async () => {
-    await using rig = await startRig({ timeoutMs: 5000, silenceMaxMs: 60_000 });
-    expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
+    await using fixture = await startFixture({ timeoutMs: 5000, silenceMaxMs: 60_000 });
+    expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
     const startedAt = performance.now();
-    const pending = await chargeWhileFrozen(rig, 2);
+    const pending = await chargeWhileFrozen(fixture, 2);
     expect(performance.now() - startedAt).toBeGreaterThan(999);
-    rig.server.thaw();
+    fixture.server.thaw();
     const groups = (await Promise.all(pending)).flat();
     expect(readings(groups)).toEqual([['1>11'], ['11>111']]);
-    expect(rig.store.groupsQueued).toBe(0);
+    expect(fixture.store.groupsQueued).toBe(0);
   });
 
   test('only one call is sent until the Redis clock is known', async () => {
-    await using rig = await startRig({ timeoutMs: 100, silenceMaxMs: 60_000 });
-    rig.server.freeze();
-    const first = sendGroups(rig.store, [group({ key: 'k' })]);
+    await using fixture = await startFixture({ timeoutMs: 100, silenceMaxMs: 60_000 });
+    fixture.server.freeze();
+    const first = sendGroups(fixture.store, [group({ key: 'k' })]);
     await until(
-      () => rig.store.calls,
+      () => fixture.store.calls,
       (calls) => calls === 1,
     );
-    const second = sendGroups(rig.store, [group({ key: 'k' })]);
+    const second = sendGroups(fixture.store, [group({ key: 'k' })]);
     expect(readings([...(await first), ...(await second)])).toEqual([['timeout'], ['timeout']]);
-    expect(rig.store.calls).toBe(1);
-    rig.server.thaw();
+    expect(fixture.store.calls).toBe(1);
+    fixture.server.thaw();
   });
 
   test('at most four calls are sent, and the next reply resolves them if all are lost', async () => {
-    await using rig = await startManualClockRig({ timeoutMs: 2000, silenceMaxMs: 2500 });
-    expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
-    const lost = waitForHealth(rig.store, false);
-    const pending = await chargeWhileFrozen(rig, 4, () => {
-      rig.clock.now += 400;
+    await using fixture = await startManualClockFixture({ timeoutMs: 2000, silenceMaxMs: 2500 });
+    expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
+    const lost = waitForHealth(fixture.store, false);
+    const pending = await chargeWhileFrozen(fixture, 4, () => {
+      fixture.clock.now += 400;
     });
-    const fifth = sendGroups(rig.store, [group({ key: 'k' })]);
-    rig.clock.now = 2000;
+    const fifth = sendGroups(fixture.store, [group({ key: 'k' })]);
+    fixture.clock.now = 2000;
     await pending[0];
-    expect([rig.store.calls, rig.store.groupsQueued]).toEqual([5, 1]);
-    rig.clock.now = 2500;
+    expect([fixture.store.calls, fixture.store.groupsQueued]).toEqual([5, 1]);
+    fixture.clock.now = 2500;
     const groups = (await Promise.all([...pending, fifth])).flat();
     const areSent = groups.map(({ failure }) => failure?.outcome !== undefined);
     expect(areSent).toEqual([true, true, true, true, false]);
@@ -109,10 +109,10 @@ describe('while a reply is slow', () => {
     for (const { failure } of groups)
       failure?.outcome?.onKnown((outcome) => outcomes.push(outcome));
     await lost;
-    const recovered = waitForHealth(rig.store, true);
-    rig.server.thaw();
+    const recovered = waitForHealth(fixture.store, true);
+    fixture.server.thaw();
     await recovered;
-    const reading = await sendCharge(rig.store, { key: 'k' });
+    const reading = await sendCharge(fixture.store, { key: 'k' });
     expect(outcomes).toHaveLength(4);
     const appliedHits = outcomes.map((outcome, index) =>
       outcome === 'applied' ? 10 ** (index + 1) : 0,

@@ -20,7 +20,7 @@ import {
   sendGroups,
 } from '../../contract/charges.ts';
 import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
-import { startRig } from './rig.ts';
+import { startFixture } from './fixture.ts';
 import { chargeAt as chargeScriptAt, seededRandom } from './timed-script.ts';
 
 const CHARGES = 10_000;
@@ -209,18 +209,18 @@ test.each(LEGACY_VALUES)(
 );
 
 test.each(ALGORITHMS)('updates a %s without the SETRANGE permission', async (algorithm) => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const window = createMeteredWindow(Unit.HOUR, 1, { algorithm, requests: 9, capacity: 9 });
   const counter = { key: 'k', window, limit: 9, hits: 2 };
-  expect(await sendCharge(rig.store, counter)).toBe('0>2');
-  await rig.redis.acl('SETUSER', 'default', '-setrange');
-  expect(await sendCharge(rig.store, counter)).toBe('2>4');
-  expect(await sendCharge(rig.store, counter)).toBe('4>6');
-  expect(await rig.redis.pttl('k')).toBeGreaterThan(0);
+  expect(await sendCharge(fixture.store, counter)).toBe('0>2');
+  await fixture.redis.acl('SETUSER', 'default', '-setrange');
+  expect(await sendCharge(fixture.store, counter)).toBe('2>4');
+  expect(await sendCharge(fixture.store, counter)).toBe('4>6');
+  expect(await fixture.redis.pttl('k')).toBeGreaterThan(0);
 });
 
 test('keeps a counter small, sets counter TTL, and deletes it when it is empty', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const maxHits = 4_294_967_295;
   for (const algorithm of ALGORITHMS) {
     const window = createMeteredWindow(Unit.YEAR, 1, {
@@ -231,19 +231,21 @@ test('keeps a counter small, sets counter TTL, and deletes it when it is empty',
     const name = { key: algorithm, window, limit: maxHits };
     const chargeWith = (extra: object): Promise<unknown> =>
       new Promise((settled) =>
-        rig.store.charge([buildGroup([charge({ ...name, ...extra })])], { onComplete: settled }),
+        fixture.store.charge([buildGroup([charge({ ...name, ...extra })])], {
+          onComplete: settled,
+        }),
       );
     for (const hits of [maxHits - 2, 1]) {
       // oxlint-disable-next-line no-await-in-loop
       await chargeWith({ hits });
     }
-    const value = await rig.redis.getBuffer(algorithm);
+    const value = await fixture.redis.getBuffer(algorithm);
     expect(value?.length).toBeLessThanOrEqual(256);
     const ms = readExpiry(value as Buffer) - Date.now();
     // Allow for the time between the two reads.
-    expect(Math.abs((await rig.redis.pttl(algorithm)) - ms)).toBeLessThan(5000);
+    expect(Math.abs((await fixture.redis.pttl(algorithm)) - ms)).toBeLessThan(5000);
     await chargeWith({ hits: maxHits, isRefund: true });
-    expect(await rig.redis.exists(algorithm)).toBe(0);
+    expect(await fixture.redis.exists(algorithm)).toBe(0);
   }
 });
 
@@ -263,7 +265,7 @@ test('keeps a concurrency counter small, and deletes it when it is empty', async
 });
 
 test('uses one key per counter in the reference format too', async () => {
-  await using rig = await startRig({ keyFormat: 'reference' });
+  await using fixture = await startFixture({ keyFormat: 'reference' });
   const window = createMeteredWindow(Unit.HOUR, 1, {
     algorithm: 'token_bucket',
     requests: 1,
@@ -272,14 +274,14 @@ test('uses one key per counter in the reference format too', async () => {
   const counter = { key: 'htb1:d,1:k=v', window, limit: 3 };
   const results: string[] = [];
   for (let turn = 0; turn < 3; turn += 1)
-    results.push(await sendCharge(rig.store, { ...counter, hits: 3 }));
+    results.push(await sendCharge(fixture.store, { ...counter, hits: 3 }));
   expect(results[0]).toBe('0>3');
   expect(results.slice(1).every((read) => Number(read.split('>')[1]) > 3)).toBe(true);
-  expect((await rig.redis.keys('htb*')).length).toBe(1);
+  expect((await fixture.redis.keys('htb*')).length).toBe(1);
 });
 
 test('leaves the other counters unchanged if one limit is exceeded', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const bucket = createMeteredWindow(Unit.HOUR, 1, {
     algorithm: 'token_bucket',
     requests: 2,
@@ -291,7 +293,7 @@ test('leaves the other counters unchanged if one limit is exceeded', async () =>
   ];
   const read: string[][] = [];
   for (let sent = 0; sent < 4; sent += 1) {
-    read.push(...readings(await sendGroups(rig.store, [allOrNothingGroup(...limits)])));
+    read.push(...readings(await sendGroups(fixture.store, [allOrNothingGroup(...limits)])));
   }
   expect(read).toEqual([
     ['0>1', '0>1'],

@@ -5,68 +5,72 @@ import type { RedisStoreOptions } from '../../../src/counters/redis/redis-option
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendCharge, sendGroups, stopGroup } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { startRig } from './rig.ts';
+import { startFixture } from './fixture.ts';
 
 test('sends the charges of one event loop turn in one call', async () => {
-  await using rig = await startRig();
-  const first = Array.from({ length: 100 }, () => sendGroups(rig.store, [group({ key: 'k' })]));
+  await using fixture = await startFixture();
+  const first = Array.from({ length: 100 }, () => sendGroups(fixture.store, [group({ key: 'k' })]));
   await until(
-    () => rig.store.calls,
+    () => fixture.store.calls,
     (calls) => calls === 1,
   );
   await Promise.all(first);
-  expect(rig.store.calls).toBe(1);
-  expect(rig.store.charges).toBe(100);
-  expect(await rig.redis.get('k')).toBe('100');
-  expect(rig.store.groupsQueuedHighWater).toBe(100);
+  expect(fixture.store.calls).toBe(1);
+  expect(fixture.store.charges).toBe(100);
+  expect(await fixture.redis.get('k')).toBe('100');
+  expect(fixture.store.groupsQueuedHighWater).toBe(100);
 });
 
 test('sends one INCRBY per counter and batch', async () => {
-  await using rig = await startRig();
-  await sendCharge(rig.store, { key: 'k' });
-  const before = (await rig.redis.info('commandstats')).match(/cmdstat_incrby:calls=(\d+)/)?.[1];
+  await using fixture = await startFixture();
+  await sendCharge(fixture.store, { key: 'k' });
+  const before = (await fixture.redis.info('commandstats')).match(
+    /cmdstat_incrby:calls=(\d+)/,
+  )?.[1];
   await sendGroups(
-    rig.store,
+    fixture.store,
     Array.from({ length: 50 }, () => group({ key: 'k' })),
   );
-  const after = (await rig.redis.info('commandstats')).match(/cmdstat_incrby:calls=(\d+)/)?.[1];
+  const after = (await fixture.redis.info('commandstats')).match(/cmdstat_incrby:calls=(\d+)/)?.[1];
   expect(Number(after) - Number(before)).toBe(1);
 });
 
 test('keeps charges in order across many calls', async () => {
-  await using rig = await startRig({ chargesPerCallMax: 3 });
-  const pending = Array.from({ length: 40 }, () => sendGroups(rig.store, [group({ key: 'k' })]));
+  await using fixture = await startFixture({ chargesPerCallMax: 3 });
+  const pending = Array.from({ length: 40 }, () =>
+    sendGroups(fixture.store, [group({ key: 'k' })]),
+  );
   const results = (await Promise.all(pending)).map((groups) => readings(groups)[0]?.[0]);
   expect(results).toEqual(Array.from({ length: 40 }, (_, id) => `${id}>${id + 1}`));
-  expect(rig.store.calls).toBe(14);
+  expect(fixture.store.calls).toBe(14);
 });
 
 test('splits a large charge into several calls and completes it once', async () => {
-  await using rig = await startRig({ chargesPerCallMax: 4 });
+  await using fixture = await startFixture({ chargesPerCallMax: 4 });
   const groups = Array.from({ length: 10 }, (_, id) =>
     id % 2 === 0
       ? group({ key: 'a' }, { key: 'b' })
       : stopGroup({ key: 'c' }, { key: 'a', limit: 99 }),
   );
-  expect(await sendGroups(rig.store, groups)).toBe(groups);
+  expect(await sendGroups(fixture.store, groups)).toBe(groups);
   expect(groups.every(({ failure }) => failure === null)).toBe(true);
-  expect(rig.store.calls).toBe(5);
-  expect(await rig.redis.mget('a', 'b', 'c')).toEqual(['10', '5', '5']);
+  expect(fixture.store.calls).toBe(5);
+  expect(await fixture.redis.mget('a', 'b', 'c')).toEqual(['10', '5', '5']);
 });
 
 test('sends an oversized group alone, and fails one that Redis cannot accept', async () => {
-  await using rig = await startRig({ chargesPerCallMax: 2, chargesPerGroupMax: 3 });
+  await using fixture = await startFixture({ chargesPerCallMax: 2, chargesPerGroupMax: 3 });
   const [three, four] = [3, 4].map((limits) =>
     group(...Array.from({ length: limits }, () => ({ key: 'k' }))),
   ) as [ChargeGroup, ChargeGroup];
-  const groups = await sendGroups(rig.store, [
+  const groups = await sendGroups(fixture.store, [
     group({ key: 'k' }),
     three,
     four,
     group({ key: 'k' }),
   ]);
   expect(readings(groups)).toEqual([['0>1'], ['1>2', '2>3', '3>4'], ['overloaded'], ['4>5']]);
-  expect(rig.events.filter(({ kind }) => kind === 'error')).toMatchObject([
+  expect(fixture.events.filter(({ kind }) => kind === 'error')).toMatchObject([
     {
       row: { name: 'too_many_limits' },
       text: 'TOO_MANY_LIMITS the request has 4 limits, but the maximum per Redis call is 3',
@@ -75,11 +79,11 @@ test('sends an oversized group alone, and fails one that Redis cannot accept', a
 });
 
 test('fails a charge immediately as overloaded if the queue is full', async () => {
-  await using rig = await startRig({ groupsQueuedMax: 3 });
-  const waiting = sendGroups(rig.store, [group({ key: 'k' }), group({ key: 'k' })]);
+  await using fixture = await startFixture({ groupsQueuedMax: 3 });
+  const waiting = sendGroups(fixture.store, [group({ key: 'k' }), group({ key: 'k' })]);
   let isSettled = false;
   const excess = [group({ key: 'k' }), group({ key: 'k' })];
-  rig.store.charge(excess, {
+  fixture.store.charge(excess, {
     onComplete: () => {
       isSettled = true;
     },
@@ -87,19 +91,19 @@ test('fails a charge immediately as overloaded if the queue is full', async () =
   expect(isSettled).toBe(true);
   expect(readings(excess)).toEqual([['overloaded'], ['overloaded']]);
   expect(excess[0]?.failure?.text).toBe('redis: the queue is full (3 requests)');
-  expect(rig.store.overloads).toBe(1);
-  const fits = sendGroups(rig.store, [group({ key: 'k' })]);
+  expect(fixture.store.overloads).toBe(1);
+  const fits = sendGroups(fixture.store, [group({ key: 'k' })]);
   expect(readings([...(await waiting), ...(await fits)])).toEqual([['0>1'], ['1>2'], ['2>3']]);
 });
 
 test('drains a long queue', async () => {
-  await using rig = await startRig({ chargesPerCallMax: 100 });
+  await using fixture = await startFixture({ chargesPerCallMax: 100 });
   const pending = Array.from({ length: 5000 }, (_, id) =>
-    sendGroups(rig.store, [group({ key: `k${id % 9}` })]),
+    sendGroups(fixture.store, [group({ key: `k${id % 9}` })]),
   );
   await Promise.all(pending);
-  expect(rig.store.calls).toBe(50);
-  expect(rig.store.groupsQueued).toBe(0);
+  expect(fixture.store.calls).toBe(50);
+  expect(fixture.store.groupsQueued).toBe(0);
 });
 
 describe('options', () => {

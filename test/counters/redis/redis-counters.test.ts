@@ -12,47 +12,47 @@ import {
 } from '../../contract/charges.ts';
 import { pause } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { listCounterKeys, startRig } from './rig.ts';
+import { listCounterKeys, startFixture } from './fixture.ts';
 
 test('stores a counter under its exact key, which expires with the window', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const units = Object.values(Unit).filter((unit) => unit !== Unit.UNKNOWN);
   await ensureTimeInWindow(60, 3);
   const startedAt = Date.now();
   const groups = await sendGroups(
-    rig.store,
+    fixture.store,
     units.map((unit) => group({ key: `k\0${unit}`, unit })),
   );
   for (const result of groups) {
     const { key, limit, resetMs } = result.charges[0] as (typeof result.charges)[number];
     if (limit.window.unit === Unit.SECOND) continue;
-    const ttl = await rig.redis.pttl(key);
+    const ttl = await fixture.redis.pttl(key);
     expect(ttl).toBeGreaterThan(resetMs - (Date.now() - startedAt) - 100);
     expect(ttl).toBeLessThanOrEqual(resetMs);
   }
-  expect(await rig.redis.dbsize()).toBeGreaterThanOrEqual(6);
+  expect(await fixture.redis.dbsize()).toBeGreaterThanOrEqual(6);
 });
 
 test('leaves the expiry unchanged on later charges', async () => {
-  await using rig = await startRig();
-  await sendCharge(rig.store, { key: 'k' });
-  const expiresAt = await rig.redis.pexpiretime('k');
-  await sendGroups(rig.store, [
+  await using fixture = await startFixture();
+  await sendCharge(fixture.store, { key: 'k' });
+  const expiresAt = await fixture.redis.pexpiretime('k');
+  await sendGroups(fixture.store, [
     group({ key: 'k', hits: 9 }, { key: 'k', hits: 3, isRefund: true }),
   ]);
-  await sendGroups(rig.store, [stopGroup({ key: 'k' }, { key: 'l' })]);
-  expect(await rig.redis.pexpiretime('k')).toBe(expiresAt);
-  expect(await rig.redis.pexpiretime('l')).toBe(expiresAt);
+  await sendGroups(fixture.store, [stopGroup({ key: 'k' }, { key: 'l' })]);
+  expect(await fixture.redis.pexpiretime('k')).toBe(expiresAt);
+  expect(await fixture.redis.pexpiretime('l')).toBe(expiresAt);
 });
 
 test('creates no key for a peek or refund of a missing counter', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const absent = [
     { key: 'a', hits: 0 },
     { key: 'b', hits: 3, isRefund: true },
   ];
-  await sendGroups(rig.store, [group(...absent), stopGroup(...absent)]);
-  expect(await listCounterKeys(rig.redis)).toEqual([]);
+  await sendGroups(fixture.store, [group(...absent), stopGroup(...absent)]);
+  expect(await listCounterKeys(fixture.redis)).toEqual([]);
 });
 
 /** Sleeps until shortly before the next second, to save CPU time. */
@@ -62,13 +62,13 @@ async function approachBoundary(): Promise<void> {
 }
 
 test('resets the count exactly at the window boundary', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const unit = Unit.SECOND;
   let last = { after: 0, resetMs: 0, sentAt: Date.now() };
   let boundaries = 0;
   while (boundaries < 3) {
     const sentAt = Date.now();
-    const [result] = await sendGroups(rig.store, [group({ key: 'k', unit })]);
+    const [result] = await sendGroups(fixture.store, [group({ key: 'k', unit })]);
     const { before, after, resetMs } = result?.charges[0] ?? expect.unreachable();
     // A longer time to reset means that a new window has started, unless a stall lasted for a whole window.
     const isNew = resetMs > last.resetMs;
@@ -81,14 +81,14 @@ test('resets the count exactly at the window boundary', async () => {
 });
 
 test('keeps a new counter whichever millisecond of the window it is created in', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const unit = Unit.SECOND;
   const lost: string[] = [];
   const endsAt = performance.now() + 2100;
   for (let id = 0; performance.now() < endsAt; id += 1) {
     const sentAt = Date.now();
-    const [first] = await sendGroups(rig.store, [group({ key: `k${id}`, unit })]);
-    const [second] = await sendGroups(rig.store, [group({ key: `k${id}`, unit })]);
+    const [first] = await sendGroups(fixture.store, [group({ key: `k${id}`, unit })]);
+    const [second] = await sendGroups(fixture.store, [group({ key: `k${id}`, unit })]);
     // After a stall of a whole window, the reset times don't show whether the window has changed.
     if (Date.now() - sentAt >= 1000) continue;
     const [firstCharge, secondCharge] = [first?.charges[0], second?.charges[0]];
@@ -102,18 +102,18 @@ test('keeps a new counter whichever millisecond of the window it is created in',
 });
 
 test("ignores the previous window's counter in the first millisecond of a window", async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   let firstMs = '';
   // A busy machine may miss that millisecond, so try again each second.
   for (let attempt = 0; firstMs === '' && attempt < 150; attempt += 1) {
-    const [seconds] = await rig.redis.time();
+    const [seconds] = await fixture.redis.time();
     const end = (Number(seconds) + 1) * 1000;
     // Set the expiry as the store does. Redis still returns the key at `end`.
-    await rig.redis.set('k', 100, 'PXAT', end);
+    await fixture.redis.set('k', 100, 'PXAT', end);
     await approachBoundary();
     for (let resetMs = 1000, before = 1000; firstMs === '' && resetMs <= before; ) {
       before = resetMs;
-      const [result] = await sendGroups(rig.store, [group({ key: 'k', unit: Unit.SECOND })]);
+      const [result] = await sendGroups(fixture.store, [group({ key: 'k', unit: Unit.SECOND })]);
       resetMs = result?.charges[0]?.resetMs as number;
       if (resetMs === 1000 && result) firstMs = readings([result])[0]?.[0] as string;
     }
@@ -129,43 +129,43 @@ const foreignCounters = [
 test.each(foreignCounters)(
   'continues a counter with %s and repairs its TTL',
   async (_, setCommand, createGroup) => {
-    await using rig = await startRig();
+    await using fixture = await startFixture();
     await ensureTimeInWindow(3600, 10);
-    if (setCommand === 'SET') await rig.redis.set('k', 7);
-    else await rig.redis.setex('k', 10 * (UNIT_SECONDS[Unit.HOUR] as number), 7);
-    const first = await sendGroups(rig.store, [createGroup({ key: 'k', unit: Unit.HOUR })]);
+    if (setCommand === 'SET') await fixture.redis.set('k', 7);
+    else await fixture.redis.setex('k', 10 * (UNIT_SECONDS[Unit.HOUR] as number), 7);
+    const first = await sendGroups(fixture.store, [createGroup({ key: 'k', unit: Unit.HOUR })]);
     expect(readings(first)).toEqual([['7>8']]);
     let resetMs = 0;
     for (let calls = 0; calls < 2000; calls += 1) {
-      const [result] = await sendGroups(rig.store, [
+      const [result] = await sendGroups(fixture.store, [
         createGroup({ key: 'k', unit: Unit.HOUR, hits: 0 }),
       ]);
       resetMs = result?.charges[0]?.resetMs as number;
-      const ttl = await rig.redis.pttl('k');
+      const ttl = await fixture.redis.pttl('k');
       if (ttl > 0 && ttl <= resetMs) break;
     }
-    const ttl = await rig.redis.pttl('k');
+    const ttl = await fixture.redis.pttl('k');
     expect(ttl).toBeGreaterThan(0);
     expect(ttl).toBeLessThanOrEqual(resetMs);
   },
 );
 
 test('treats a negative count as 0', async () => {
-  await using rig = await startRig();
-  await rig.redis.set('k', -5);
-  expect(await sendCharge(rig.store, { key: 'k', hits: 0 })).toBe('0>0');
-  expect(await sendCharge(rig.store, { key: 'k', hits: 2, isRefund: true })).toBe('0>0');
-  expect(await sendCharge(rig.store, { key: 'k', hits: 3 })).toBe('0>3');
-  expect(await rig.redis.get('k')).toBe('3');
+  await using fixture = await startFixture();
+  await fixture.redis.set('k', -5);
+  expect(await sendCharge(fixture.store, { key: 'k', hits: 0 })).toBe('0>0');
+  expect(await sendCharge(fixture.store, { key: 'k', hits: 2, isRefund: true })).toBe('0>0');
+  expect(await sendCharge(fixture.store, { key: 'k', hits: 3 })).toBe('0>3');
+  expect(await fixture.redis.get('k')).toBe('3');
 });
 
 test('caps a count at COUNT_MAX', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const max = String(Number.MAX_SAFE_INTEGER);
-  await rig.redis.set('k', '1152921504606846976');
-  expect(await sendCharge(rig.store, { key: 'k', hits: 0 })).toBe(`${max}>${max}`);
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe(`${max}>${max}`);
-  expect(await rig.redis.get('k')).toBe(max);
+  await fixture.redis.set('k', '1152921504606846976');
+  expect(await sendCharge(fixture.store, { key: 'k', hits: 0 })).toBe(`${max}>${max}`);
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe(`${max}>${max}`);
+  expect(await fixture.redis.get('k')).toBe(max);
 });
 
 const invalidValues: [string, string[]][] = [
@@ -176,10 +176,10 @@ const invalidValues: [string, string[]][] = [
 ];
 test.each(invalidValues)('fails only the group whose key holds %s', async (_, poison) => {
   const [command, ...args] = poison;
-  await using rig = await startRig();
-  await rig.redis.call(command as string, args);
+  await using fixture = await startFixture();
+  await fixture.redis.call(command as string, args);
   const bad = { key: 'poison', hits: 2 };
-  const groups = await sendGroups(rig.store, [
+  const groups = await sendGroups(fixture.store, [
     group({ key: 'a' }),
     group(bad),
     group({ key: 'a' }, bad),
@@ -195,52 +195,55 @@ test.each(invalidValues)('fails only the group whose key holds %s', async (_, po
     [vector, '2>3'],
   ]);
   expect(groups[1]?.failure?.text).toMatch(/^redis: (WRONGTYPE|ERR) /);
-  expect(rig.store.isHealthy).toBe(true);
+  expect(fixture.store.isHealthy).toBe(true);
 });
 
 test('fails peeks and refunds of a key with the wrong type', async () => {
-  await using rig = await startRig();
-  await rig.redis.rpush('poison', 'x');
-  const groups = await sendGroups(rig.store, [
+  await using fixture = await startFixture();
+  await fixture.redis.rpush('poison', 'x');
+  const groups = await sendGroups(fixture.store, [
     group({ key: 'poison', hits: 0 }),
     group({ key: 'poison', hits: 1, isRefund: true }),
     stopGroup({ key: 'poison', hits: 1, isRefund: true }, { key: 'a' }),
   ]);
   expect(readings(groups)).toEqual([['refused'], ['refused'], ['refused']]);
-  expect(await rig.redis.exists('a')).toBe(0);
+  expect(await fixture.redis.exists('a')).toBe(0);
 });
 
 test('does not treat the retry of a failed request as a duplicate', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   // This value can be read but not incremented.
-  await rig.redis.set('k', '9223372036854775807', 'EX', 100);
+  await fixture.redis.set('k', '9223372036854775807', 'EX', 100);
   const retry = () => buildGroup(group({ key: 'k' }).charges, { requestId: 'r' });
-  expect(readings(await sendGroups(rig.store, [retry()]))).toEqual([['refused']]);
-  await rig.redis.set('k', '3', 'EX', 100);
-  expect(readings(await sendGroups(rig.store, [retry()]))).toEqual([['3>4']]);
-  expect(readings(await sendGroups(rig.store, [retry()]))).toEqual([['3>4']]);
+  expect(readings(await sendGroups(fixture.store, [retry()]))).toEqual([['refused']]);
+  await fixture.redis.set('k', '3', 'EX', 100);
+  expect(readings(await sendGroups(fixture.store, [retry()]))).toEqual([['3>4']]);
+  expect(readings(await sendGroups(fixture.store, [retry()]))).toEqual([['3>4']]);
 });
 
 test('fails charges while Redis is out of memory, and resumes from the old count', async () => {
-  await using rig = await startRig();
-  await sendCharge(rig.store, { key: 'k' });
-  await rig.redis.config('SET', 'maxmemory', '1');
-  const groups = await sendGroups(rig.store, [group({ key: 'k' }), group({ key: 'k', hits: 0 })]);
+  await using fixture = await startFixture();
+  await sendCharge(fixture.store, { key: 'k' });
+  await fixture.redis.config('SET', 'maxmemory', '1');
+  const groups = await sendGroups(fixture.store, [
+    group({ key: 'k' }),
+    group({ key: 'k', hits: 0 }),
+  ]);
   expect(groups[0]?.failure?.code).toBe('refused');
   expect(groups[0]?.failure?.text).toMatch(/^redis: OOM /);
-  await rig.redis.config('SET', 'maxmemory', '0');
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('1>2');
+  await fixture.redis.config('SET', 'maxmemory', '0');
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('1>2');
 });
 
 test('appends the window start to reference-format keys, with a TTL of one unit plus jitter', async () => {
   const now = Date.UTC(2026, 10, 5, 12, 30, 7, 5);
-  await using rig = await startRig({
+  await using fixture = await startFixture({
     keyFormat: 'reference',
     now: () => now,
     random: () => 0.999,
     expirationJitterMaxSeconds: 100,
   });
-  const groups = await sendGroups(rig.store, [
+  const groups = await sendGroups(fixture.store, [
     group({ key: 'domain_k_v_', unit: Unit.MINUTE }),
     stopGroup({ key: 'a_', unit: Unit.HOUR }, { key: 'b_', unit: Unit.SECOND }),
   ]);
@@ -252,21 +255,25 @@ test('appends the window start to reference-format keys, with a TTL of one unit 
     a_1793880000: 3600,
     b_1793881807: 1,
   };
-  expect(await listCounterKeys(rig.redis)).toEqual(Object.keys(keys).sort());
+  expect(await listCounterKeys(fixture.redis)).toEqual(Object.keys(keys).sort());
   for (const [key, unitSeconds] of Object.entries(keys)) {
-    const ttl = await rig.redis.ttl(key);
+    const ttl = await fixture.redis.ttl(key);
     expect(ttl).toBeGreaterThanOrEqual(unitSeconds + 99 - 2);
     expect(ttl).toBeLessThanOrEqual(unitSeconds + 99);
   }
 });
 
 test('renews a reference-format TTL on charges and refunds but not on peeks', async () => {
-  await using rig = await startRig({ keyFormat: 'reference', now: () => 0, random: () => 0 });
-  await sendCharge(rig.store, { key: 'k_', unit: Unit.HOUR });
+  await using fixture = await startFixture({
+    keyFormat: 'reference',
+    now: () => 0,
+    random: () => 0,
+  });
+  await sendCharge(fixture.store, { key: 'k_', unit: Unit.HOUR });
   const isRenewed = async (hits: number, isRefund: boolean) => {
-    await rig.redis.expire('k_0', 10);
-    await sendCharge(rig.store, { key: 'k_', unit: Unit.HOUR, hits, isRefund });
-    return (await rig.redis.ttl('k_0')) > 3000;
+    await fixture.redis.expire('k_0', 10);
+    await sendCharge(fixture.store, { key: 'k_', unit: Unit.HOUR, hits, isRefund });
+    return (await fixture.redis.ttl('k_0')) > 3000;
   };
   expect(await isRenewed(1, false)).toBe(true);
   expect(await isRenewed(1, true)).toBe(true);

@@ -11,7 +11,7 @@ import {
   toStoreFailure,
 } from '../../../src/counters/redis/redis-errors.ts';
 import { sendCharge } from '../../contract/charges.ts';
-import { startRig } from './rig.ts';
+import { startFixture } from './fixture.ts';
 
 const SCRIPT_ERROR_PREFIX = 'ERR Error running script (call to f_bd6f3018b2): @user_script:1: ';
 
@@ -151,10 +151,10 @@ describe('ErrorCounts', () => {
 
 test("labels a single counter's error with the command of its call", async () => {
   const errors = new ErrorCounts();
-  await using rig = await startRig({ errors });
-  await rig.redis.lpush('k', 'x');
-  await sendCharge(rig.store, { key: 'k' });
-  await sendCharge(rig.store, { key: 'k', hits: 0 });
+  await using fixture = await startFixture({ errors });
+  await fixture.redis.lpush('k', 'x');
+  await sendCharge(fixture.store, { key: 'k' });
+  await sendCharge(fixture.store, { key: 'k', hits: 0 });
   const commands = [...errors.entries()].map(({ labels }) => `${labels.class} ${labels.command}`);
   expect(commands).toEqual(['wrongtype charge', 'wrongtype peek']);
 });

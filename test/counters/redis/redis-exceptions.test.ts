@@ -7,7 +7,7 @@ import { type RedisEvent, resolveRedisOptions } from '../../../src/counters/redi
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import { charge, group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { startRig } from './rig.ts';
+import { startFixture } from './fixture.ts';
 
 const throwing = {
   onComplete: () => {
@@ -27,34 +27,38 @@ function createUnreadableGroup(): ChargeGroup {
 }
 
 test('logs a throwing listener and completes the following entries', async () => {
-  await using rig = await startRig();
-  const before = sendGroups(rig.store, [group({ key: 'k' })]);
-  rig.store.charge([group({ key: 'k' })], throwing);
-  const after = sendGroups(rig.store, [group({ key: 'k' })]);
+  await using fixture = await startFixture();
+  const before = sendGroups(fixture.store, [group({ key: 'k' })]);
+  fixture.store.charge([group({ key: 'k' })], throwing);
+  const after = sendGroups(fixture.store, [group({ key: 'k' })]);
   expect(readings([...(await before), ...(await after)])).toEqual([['0>1'], ['2>3']]);
-  expect(rig.events.at(-1)?.text).toMatch(/^internal error: Error: a listener broke/);
+  expect(fixture.events.at(-1)?.text).toMatch(/^internal error: Error: a listener broke/);
 });
 
 test('survives a listener that throws on an overload or a timeout', async () => {
-  await using rig = await startRig({ timeoutMs: 50, silenceMaxMs: 60_000, groupsQueuedMax: 2 });
-  rig.server.freeze();
-  rig.store.charge([group({ key: 'k' })], throwing);
-  const late = sendGroups(rig.store, [group({ key: 'k' })]);
-  rig.store.charge([group({ key: 'k' })], throwing);
-  expect(rig.store.overloads).toBe(1);
+  await using fixture = await startFixture({
+    timeoutMs: 50,
+    silenceMaxMs: 60_000,
+    groupsQueuedMax: 2,
+  });
+  fixture.server.freeze();
+  fixture.store.charge([group({ key: 'k' })], throwing);
+  const late = sendGroups(fixture.store, [group({ key: 'k' })]);
+  fixture.store.charge([group({ key: 'k' })], throwing);
+  expect(fixture.store.overloads).toBe(1);
   expect(readings(await late)).toEqual([['timeout']]);
-  rig.server.thaw();
+  fixture.server.thaw();
   const countBugs = () =>
-    rig.events.filter(({ text }) => text.startsWith('internal error: ')).length;
+    fixture.events.filter(({ text }) => text.startsWith('internal error: ')).length;
   expect(countBugs()).toBe(2);
 });
 
 test('logs an unwritable group, and fails it and the following groups', async () => {
-  await using rig = await startRig();
-  const before = sendGroups(rig.store, [group({ key: 'k' })]);
+  await using fixture = await startFixture();
+  const before = sendGroups(fixture.store, [group({ key: 'k' })]);
   const frozen = { ...group(), charges: [Object.freeze(charge({ key: 'k' }))] };
-  const broken = sendGroups(rig.store, [frozen]);
-  const after = sendGroups(rig.store, [group({ key: 'k' })]);
+  const broken = sendGroups(fixture.store, [frozen]);
+  const after = sendGroups(fixture.store, [group({ key: 'k' })]);
   expect(readings([...(await before), ...(await broken), ...(await after)])).toEqual([
     ['0>1'],
     ['refused'],
@@ -66,24 +70,26 @@ test('logs an unwritable group, and fails it and the following groups', async ()
     result?.failure?.outcome?.onKnown((outcome) => outcomes.push(outcome));
     expect(outcomes).toEqual(['unknown']);
   }
-  expect(rig.events.some(({ text }) => text.startsWith('internal error: TypeError'))).toBe(true);
+  expect(fixture.events.some(({ text }) => text.startsWith('internal error: TypeError'))).toBe(
+    true,
+  );
 });
 
 test('fails any number of unsendable calls without recursing', async () => {
-  await using rig = await startRig({ chargesPerCallMax: 1, silenceMaxMs: 60_000 });
+  await using fixture = await startFixture({ chargesPerCallMax: 1, silenceMaxMs: 60_000 });
   const pending = Array.from({ length: 10_000 }, () =>
-    sendGroups(rig.store, [createUnreadableGroup()]),
+    sendGroups(fixture.store, [createUnreadableGroup()]),
   );
-  const good = sendGroups(rig.store, [group({ key: 'k' })]);
+  const good = sendGroups(fixture.store, [group({ key: 'k' })]);
   const failures = (await Promise.all(pending)).map(([result]) => result?.failure?.text);
   expect(new Set(failures)).toEqual(new Set(['redis: not sent: a charge broke']));
   expect(readings(await good)).toEqual([['0>1']]);
 });
 
 test("logs an exception from a call's reply listener", async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const { promise, resolve } = Promise.withResolvers<string>();
-  const address = { host: '127.0.0.1', port: rig.server.port };
+  const address = { host: '127.0.0.1', port: fixture.server.port };
   const onEvent = ({ kind, text }: RedisEvent) => kind === 'error' && resolve(text);
   const options = resolveRedisOptions({ address, keyFormat: 'exact', onEvent });
   const connection = new RedisConnection(options, () => {});
@@ -101,26 +107,26 @@ test("logs an exception from a call's reply listener", async () => {
 
 test('survives a throwing event listener', async () => {
   let logged = 0;
-  await using rig = await startRig({
+  await using fixture = await startFixture({
     onEvent: () => {
       logged += 1;
       throw new Error('the log broke');
     },
   });
-  rig.store.charge([group({ key: 'k' })], throwing);
+  fixture.store.charge([group({ key: 'k' })], throwing);
   await until(
     () => logged,
     (result) => result === 2,
   );
-  expect(readings(await sendGroups(rig.store, [group({ key: 'k' })]))).toEqual([['1>2']]);
+  expect(readings(await sendGroups(fixture.store, [group({ key: 'k' })]))).toEqual([['1>2']]);
 });
 
 test('distributes readings by the original route if the route changes in flight', async () => {
   let route = DEFAULT_ROUTE;
   const getRoute = ({ charges }: ChargeGroup) => (charges[0]?.key === 'a' ? route : DEFAULT_ROUTE);
-  await using rig = await startRig({ getRoute: getRoute });
-  await sendCharge(rig.store, { key: 'a', hits: 7 });
-  const both = sendGroups(rig.store, [group({ key: 'a', hits: 5 }), group({ key: 'b' })]);
+  await using fixture = await startFixture({ getRoute: getRoute });
+  await sendCharge(fixture.store, { key: 'a', hits: 7 });
+  const both = sendGroups(fixture.store, [group({ key: 'a', hits: 5 }), group({ key: 'b' })]);
   await new Promise(setImmediate);
   route = { ...DEFAULT_ROUTE };
   expect(readings(await both)).toEqual([['7>12'], ['0>1']]);

@@ -5,7 +5,7 @@ import { group, readings, sendCharge, sendGroups } from '../../contract/charges.
 import { until } from '../../support/child.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { expectFasterThan } from '../../support/timing.ts';
-import { startManualClockRig, startRig, waitForHealth } from './rig.ts';
+import { startFixture, startManualClockFixture, waitForHealth } from './fixture.ts';
 
 const TIMEOUT_MS = 100;
 /** For tests that expect no timeouts, because a busy machine can stall for over 100 ms. */
@@ -51,44 +51,44 @@ function listCodes(outcomes: readonly Outcome[]): string[] {
 const findSlowestMs = (outcomes: readonly Outcome[]) => Math.max(...outcomes.map(({ ms }) => ms));
 
 test('fails groups immediately when Redis is killed, and resumes after a restart', async () => {
-  await using rig = await startRig({ timeoutMs: LONG_TIMEOUT_MS });
+  await using fixture = await startFixture({ timeoutMs: LONG_TIMEOUT_MS });
   let isStopped = false;
-  const loading = runLoad(rig.store, 5, () => isStopped);
+  const loading = runLoad(fixture.store, 5, () => isStopped);
   await until(
-    () => rig.store.charges,
+    () => fixture.store.charges,
     (count) => count > 100,
   );
-  const lost = waitForHealth(rig.store, false);
-  await rig.server.kill();
+  const lost = waitForHealth(fixture.store, false);
+  await fixture.server.kill();
   await lost;
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('unavailable');
-  const recovered = waitForHealth(rig.store, true);
-  await using restarted = await startRedis({ port: rig.server.port });
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('unavailable');
+  const recovered = waitForHealth(fixture.store, true);
+  await using restarted = await startRedis({ port: fixture.server.port });
   await recovered;
   isStopped = true;
   const outcomes = await loading;
   expect(listCodes(outcomes)).toEqual(['ok', 'unavailable']);
   expectFasterThan(findSlowestMs(outcomes), TIMEOUT_MS + MARGIN_MS);
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
-  expect(rig.store.reconnects).toBe(1);
-  expect(restarted.port).toBe(rig.server.port);
-  expect(rig.events.map(({ kind }) => kind)).toContain('lost');
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
+  expect(fixture.store.reconnects).toBe(1);
+  expect(restarted.port).toBe(fixture.server.port);
+  expect(fixture.events.map(({ kind }) => kind)).toContain('lost');
 });
 
 test('times out and reconnects when Redis hangs, then resumes', async () => {
-  await using rig = await startRig({ timeoutMs: TIMEOUT_MS, silenceMaxMs: 600 });
+  await using fixture = await startFixture({ timeoutMs: TIMEOUT_MS, silenceMaxMs: 600 });
   let isStopped = false;
-  const loading = runLoad(rig.store, 5, () => isStopped);
+  const loading = runLoad(fixture.store, 5, () => isStopped);
   await until(
-    () => rig.store.charges,
+    () => fixture.store.charges,
     (count) => count > 100,
   );
-  const lost = waitForHealth(rig.store, false);
-  rig.server.freeze();
+  const lost = waitForHealth(fixture.store, false);
+  fixture.server.freeze();
   await lost;
-  expect(rig.store.timeouts).toBeGreaterThan(0);
-  const recovered = waitForHealth(rig.store, true);
-  rig.server.thaw();
+  expect(fixture.store.timeouts).toBeGreaterThan(0);
+  const recovered = waitForHealth(fixture.store, true);
+  fixture.server.thaw();
   await recovered;
   isStopped = true;
   const outcomes = await loading;
@@ -96,73 +96,76 @@ test('times out and reconnects when Redis hangs, then resumes', async () => {
   expectFasterThan(findSlowestMs(outcomes), TIMEOUT_MS + MARGIN_MS);
   // A stall can exceed the short timeout, so each attempt uses a new key.
   let attempts = 0;
-  const chargeNewKey = () => sendCharge(rig.store, { key: `after${(attempts += 1)}` });
+  const chargeNewKey = () => sendCharge(fixture.store, { key: `after${(attempts += 1)}` });
   expect(await until(chargeNewKey, (reading) => reading.includes('>'))).toBe('0>1');
 });
 
 test('applies only the call that was in flight when Redis hung', async () => {
-  await using rig = await startManualClockRig({ timeoutMs: TIMEOUT_MS, silenceMaxMs: 60_000 });
-  rig.server.freeze();
-  const first = sendGroups(rig.store, [group({ key: 'k', hits: 1 }, { key: 'k', hits: 2 })]);
+  await using fixture = await startManualClockFixture({
+    timeoutMs: TIMEOUT_MS,
+    silenceMaxMs: 60_000,
+  });
+  fixture.server.freeze();
+  const first = sendGroups(fixture.store, [group({ key: 'k', hits: 1 }, { key: 'k', hits: 2 })]);
   await until(
-    () => rig.store.calls,
+    () => fixture.store.calls,
     (calls) => calls === 1,
   );
-  const queued = sendGroups(rig.store, [group({ key: 'k', hits: 100 })]);
+  const queued = sendGroups(fixture.store, [group({ key: 'k', hits: 100 })]);
   // The long round trip also makes the Redis clock uncertain, so Redis never considers the last call late.
-  rig.clock.now = 30_000;
+  fixture.clock.now = 30_000;
   expect(readings(await first)).toEqual([['timeout']]);
   expect(readings(await queued)).toEqual([['timeout']]);
-  expect(rig.store.groupsQueued).toBe(0);
-  rig.server.thaw();
+  expect(fixture.store.groupsQueued).toBe(0);
+  fixture.server.thaw();
   await until(
-    () => rig.redis.get('k'),
+    () => fixture.redis.get('k'),
     (value) => value === '3',
   );
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('3>4');
-  expect(rig.store.calls).toBe(2);
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('3>4');
+  expect(fixture.store.calls).toBe(2);
 });
 
 test('distributes a late reply only to the callers that are still waiting', async () => {
   let now = 0;
-  await using rig = await startRig({
+  await using fixture = await startFixture({
     timeoutMs: 50,
     silenceMaxMs: 60_000,
     monotonic: () => now,
   });
-  rig.server.freeze();
+  fixture.server.freeze();
   const early = [
     group({ key: 'k', hits: 5 }, { key: 'r', hits: 1, isRefund: true }),
     group({ key: 'k', hits: 7 }),
   ] as ChargeGroup[];
-  const earlyDone = sendGroups(rig.store, early);
+  const earlyDone = sendGroups(fixture.store, early);
   now = 40;
-  const lateDone = sendGroups(rig.store, [group({ key: 'k', hits: 1 }, { key: 'r', hits: 0 })]);
+  const lateDone = sendGroups(fixture.store, [group({ key: 'k', hits: 1 }, { key: 'r', hits: 0 })]);
   now = 60;
   expect(readings(await earlyDone)).toEqual([['timeout'], ['timeout']]);
-  rig.server.thaw();
+  fixture.server.thaw();
   expect(readings(await lateDone)).toEqual([['12>13', '0>0']]);
   // The caller may have reused its groups, so the late reply must not be written into them.
   expect(early[0]?.charges[0]?.after).toBeNaN();
-  expect(rig.store.calls).toBe(1);
+  expect(fixture.store.calls).toBe(1);
 });
 
 test('loses no hits when scripts are flushed under load', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   let isStopped = false;
-  const loading = runLoad(rig.store, 5, () => isStopped);
+  const loading = runLoad(fixture.store, 5, () => isStopped);
   for (let round = 0; round < 50; round += 1) {
-    const calls = rig.store.calls;
-    await rig.redis.script('FLUSH');
+    const calls = fixture.store.calls;
+    await fixture.redis.script('FLUSH');
     await until(
-      () => rig.store.calls,
+      () => fixture.store.calls,
       (count) => count > calls,
     );
   }
   isStopped = true;
   const outcomes = await loading;
   expect(listCodes(outcomes)).toEqual(['ok']);
-  const keys = await rig.redis.keys('load*');
-  const counts = await rig.redis.mget(keys);
+  const keys = await fixture.redis.keys('load*');
+  const counts = await fixture.redis.mget(keys);
   expect(counts.reduce((sum, count) => sum + Number(count), 0)).toBe(outcomes.length);
 });

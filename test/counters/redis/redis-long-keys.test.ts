@@ -9,7 +9,7 @@ import { resolveRedisOptions } from '../../../src/counters/redis/redis-options.t
 import type { StoreFailure } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendCharge, sendGroups, stopGroup } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { listCounterKeys, startRig } from './rig.ts';
+import { listCounterKeys, startFixture } from './fixture.ts';
 
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
 const longKey = (rest: string, length = 5000) => 'k'.repeat(length) + rest;
@@ -27,71 +27,71 @@ test.each([
     `${'ж'.repeat(1024)}#sha256:${sha256('ж'.repeat(2000))}`,
   ],
 ])('bounds the length of an exact-format key %s', async (_, key, sent) => {
-  await using rig = await startRig();
-  expect(await sendCharge(rig.store, { key })).toBe('0>1');
-  expect(readings(await sendGroups(rig.store, [stopGroup({ key }, { key: 'a' })]))).toEqual([
+  await using fixture = await startFixture();
+  expect(await sendCharge(fixture.store, { key })).toBe('0>1');
+  expect(readings(await sendGroups(fixture.store, [stopGroup({ key }, { key: 'a' })]))).toEqual([
     ['1>2', '0>1'],
   ]);
-  expect(await listCounterKeys(rig.redis)).toEqual(['a', sent].sort());
+  expect(await listCounterKeys(fixture.redis)).toEqual(['a', sent].sort());
 });
 
 test('gives a key that imitates a shortened key its own counter', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const key = longKey('x');
   const imitation = shortenKey(key);
   expect(imitation.length).toBeGreaterThan(KEY_CHARACTERS_MAX);
-  await sendCharge(rig.store, { key, hits: 5 });
-  expect(await sendCharge(rig.store, { key: imitation })).toBe('0>1');
-  expect(await sendCharge(rig.store, { key })).toBe('5>6');
+  await sendCharge(fixture.store, { key, hits: 5 });
+  expect(await sendCharge(fixture.store, { key: imitation })).toBe('0>1');
+  expect(await sendCharge(fixture.store, { key })).toBe('5>6');
 });
 
 test('distinguishes keys that are cut inside a surrogate pair', async () => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const [a, b] = ['🫖', '🫗'].map((pair) => 'k'.repeat(KEY_CHARACTERS_MAX - 1) + pair);
   const groups = [group({ key: a as string, hits: 3 }, { key: b as string })];
-  expect(readings(await sendGroups(rig.store, groups))).toEqual([['0>3', '0>1']]);
+  expect(readings(await sendGroups(fixture.store, groups))).toEqual([['0>3', '0>1']]);
 });
 
 test('leaves a long reference-format key unchanged', async () => {
-  await using rig = await startRig({ keyFormat: 'reference', now: () => 0 });
+  await using fixture = await startFixture({ keyFormat: 'reference', now: () => 0 });
   const key = longKey('_');
   const groups = [
     group({ key, unit: Unit.HOUR }, { key, unit: Unit.HOUR }),
     stopGroup({ key, unit: Unit.HOUR, limit: 99 }, { key: 'a_', unit: Unit.HOUR }),
   ];
-  expect(readings(await sendGroups(rig.store, groups))).toEqual([
+  expect(readings(await sendGroups(fixture.store, groups))).toEqual([
     ['0>1', '1>2'],
     ['2>3', '0>1'],
   ]);
-  expect((await rig.redis.keys('k*'))[0]).toBe(`${key}0`);
+  expect((await fixture.redis.keys('k*'))[0]).toBe(`${key}0`);
 });
 
 test('bounds the characters per call, and sends an oversized request alone', async () => {
-  await using rig = await startRig({ charactersPerCallMax: 3 * (5001 + 128) });
+  await using fixture = await startFixture({ charactersPerCallMax: 3 * (5001 + 128) });
   const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((rest) => longKey(rest));
   keys.splice(3, 0, longKey('x', 50_000));
-  const pending = keys.map((key) => sendGroups(rig.store, [group({ key })]));
+  const pending = keys.map((key) => sendGroups(fixture.store, [group({ key })]));
   for (const result of await Promise.all(pending)) expect(readings(result)).toEqual([['0>1']]);
   // The calls are [a, b, c], [x], [d, e, f] and [g].
-  expect(rig.store.calls).toBe(4);
+  expect(fixture.store.calls).toBe(4);
 });
 
 test('splits a large charge by characters and completes it once', async () => {
-  await using rig = await startRig({ charactersPerCallMax: 2 * (5001 + 128) });
+  await using fixture = await startFixture({ charactersPerCallMax: 2 * (5001 + 128) });
   const groups = ['a', 'b', 'c', 'd', 'e'].map((rest) => group({ key: longKey(rest) }));
   groups.splice(1, 0, group({ key: longKey('x', 50_000) }));
-  expect(await sendGroups(rig.store, groups)).toBe(groups);
+  expect(await sendGroups(fixture.store, groups)).toBe(groups);
   expect(readings(groups)).toEqual(groups.map(() => ['0>1']));
   // The calls are [a], [x], [b, c] and [d, e].
-  expect(rig.store.calls).toBe(4);
+  expect(fixture.store.calls).toBe(4);
 });
 
 test("fails a charge beyond the queue's character limit, unless the queue is empty", async () => {
-  await using rig = await startRig({ groupsQueuedMax: 10 });
-  const first = sendGroups(rig.store, [group({ key: longKey('a', 50_000) })]);
+  await using fixture = await startFixture({ groupsQueuedMax: 10 });
+  const first = sendGroups(fixture.store, [group({ key: longKey('a', 50_000) })]);
   const excess = [group({ key: 'b' })];
   let isSettled = false;
-  rig.store.charge(excess, {
+  fixture.store.charge(excess, {
     onComplete: () => {
       isSettled = true;
     },
@@ -101,27 +101,31 @@ test("fails a charge beyond the queue's character limit, unless the queue is emp
     code: 'overloaded',
     text: 'redis: the queue is full (20480 characters of keys)',
   });
-  expect(rig.store.overloads).toBe(1);
+  expect(fixture.store.overloads).toBe(1);
   expect(readings(await first)).toEqual([['0>1']]);
-  expect(await sendCharge(rig.store, { key: 'b' })).toBe('0>1');
+  expect(await sendCharge(fixture.store, { key: 'b' })).toBe('0>1');
 });
 
 test("frees the queue's character budget when entries are sent or time out", async () => {
-  await using rig = await startRig({ groupsQueuedMax: 10, timeoutMs: 100, silenceMaxMs: 60_000 });
-  rig.server.freeze();
-  const sent = sendGroups(rig.store, [group({ key: 'a' })]);
+  await using fixture = await startFixture({
+    groupsQueuedMax: 10,
+    timeoutMs: 100,
+    silenceMaxMs: 60_000,
+  });
+  fixture.server.freeze();
+  const sent = sendGroups(fixture.store, [group({ key: 'a' })]);
   await until(
-    () => rig.store.calls,
+    () => fixture.store.calls,
     (calls) => calls === 1,
   );
   const queued = [longKey('b', 9000), longKey('c', 9000)].map((key) =>
-    sendGroups(rig.store, [group({ key })]),
+    sendGroups(fixture.store, [group({ key })]),
   );
-  expect(await sendCharge(rig.store, { key: longKey('d', 9000) })).toBe('overloaded');
+  expect(await sendCharge(fixture.store, { key: longKey('d', 9000) })).toBe('overloaded');
   for (const result of [sent, ...queued]) expect(readings(await result)).toEqual([['timeout']]);
-  rig.server.thaw();
+  fixture.server.thaw();
   const retried = [longKey('e', 9000), longKey('f', 9000)].map((key) =>
-    sendGroups(rig.store, [group({ key })]),
+    sendGroups(fixture.store, [group({ key })]),
   );
   expect(
     (await Promise.all(retried)).every(([result]) => result?.failure?.code !== 'overloaded'),
@@ -129,8 +133,8 @@ test("frees the queue's character budget when entries are sent or time out", asy
 });
 
 test('fails an oversized call and keeps the connection usable', async () => {
-  await using rig = await startRig();
-  const address = { host: '127.0.0.1', port: rig.server.port };
+  await using fixture = await startFixture();
+  const address = { host: '127.0.0.1', port: fixture.server.port };
   // On a busy machine, encoding this much can exceed the default silence limit.
   const options = resolveRedisOptions({ address, keyFormat: 'exact', silenceMaxMs: 60_000 });
   const connection = new RedisConnection(options, () => {});

@@ -21,11 +21,11 @@ import { startFakeRedis } from './fake-redis.ts';
 import {
   BUSY_TIMEOUTS,
   listCounterKeys,
-  startManualClockRig,
-  startRig,
+  startFixture,
+  startManualClockFixture,
   waitForCalls,
   waitForHealth,
-} from './rig.ts';
+} from './fixture.ts';
 
 /** Resolves with the first group's outcome once it is known. */
 function waitForOutcome([first]: readonly ChargeGroup[]): Promise<ChargeOutcome> {
@@ -35,35 +35,35 @@ function waitForOutcome([first]: readonly ChargeGroup[]): Promise<ChargeOutcome>
 }
 
 test('reports a call that arrives after first deadline as not applied', async () => {
-  await using rig = await startManualClockRig({ timeoutMs: 300, silenceMaxMs: 60_000 });
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
-  rig.server.freeze();
-  const pending = sendGroups(rig.store, [group({ key: 'k', hits: 100 })]);
-  await waitForCalls(rig.store, 2);
-  rig.clock.now = 300;
+  await using fixture = await startManualClockFixture({ timeoutMs: 300, silenceMaxMs: 60_000 });
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
+  fixture.server.freeze();
+  const pending = sendGroups(fixture.store, [group({ key: 'k', hits: 100 })]);
+  await waitForCalls(fixture.store, 2);
+  fixture.clock.now = 300;
   const late = await pending;
   expect(readings(late)).toEqual([['timeout']]);
   const outcome = waitForOutcome(late);
   // The deadline must also pass on the Redis clock.
   await pause(350);
-  rig.server.thaw();
+  fixture.server.thaw();
   expect(await outcome).toBe('not-applied');
-  expect(rig.store.lateCalls).toBe(1);
-  expect(await rig.redis.get('k')).toBe('1');
+  expect(fixture.store.lateCalls).toBe(1);
+  expect(await fixture.redis.get('k')).toBe('1');
 });
 
 test("uses the caller's deadline if it is earlier than the store's", async () => {
-  await using rig = await startRig({ timeoutMs: 20_000, silenceMaxMs: 60_000 });
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
-  rig.server.freeze();
-  const shortDeadline = sendGroups(rig.store, [
+  await using fixture = await startFixture({ timeoutMs: 20_000, silenceMaxMs: 60_000 });
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
+  fixture.server.freeze();
+  const shortDeadline = sendGroups(fixture.store, [
     buildGroup(group({ key: 'k' }).charges, { deadlineMs: performance.now() + 100 }),
   ]);
-  const longDeadline = sendGroups(rig.store, [group({ key: 'k', hits: 10 })]);
+  const longDeadline = sendGroups(fixture.store, [group({ key: 'k', hits: 10 })]);
   const timedOut = await shortDeadline;
   expect(readings(timedOut)).toEqual([['timeout']]);
   const outcome = waitForOutcome(timedOut);
-  rig.server.thaw();
+  fixture.server.thaw();
   // It shared a call with a longer deadline, so it was applied, but it received no reading.
   expect(readings(await longDeadline)).toEqual([['2>12']]);
   expect(await outcome).toBe('applied');
@@ -71,98 +71,98 @@ test("uses the caller's deadline if it is earlier than the store's", async () =>
 });
 
 test('releases a concurrency slot that was granted after the deadline', async () => {
-  await using rig = await startRig({ timeoutMs: 20_000, silenceMaxMs: 60_000 });
+  await using fixture = await startFixture({ timeoutMs: 20_000, silenceMaxMs: 60_000 });
   const now = Date.now;
   const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
   const guard = new GuardedCounterStore({
-    inner: rig.store,
+    inner: fixture.store,
     local,
     monotonic: () => performance.now(),
   });
   const counter = { key: 'k', window: createConcurrencyWindow(600_000, 9), limit: 9 };
   expect(await sendCharge(guard, counter)).toBe('0>1');
-  rig.server.freeze();
+  fixture.server.freeze();
   const shortDeadline = sendGroups(guard, [
     buildGroup(group(counter, counter).charges, { deadlineMs: performance.now() + 100 }),
   ]);
   const longDeadline = sendGroups(guard, [group(counter)]);
   expect(readings(await shortDeadline)).toEqual([['timeout']]);
-  rig.server.thaw();
+  fixture.server.thaw();
   expect(readings(await longDeadline)).toEqual([['3>4']]);
   expect(await sendCharge(guard, { ...counter, hits: 0 })).toBe('2>2');
 });
 
 test('fails a group immediately if first deadline has passed', async () => {
-  await using rig = await startRig();
-  const calls = rig.store.calls;
+  await using fixture = await startFixture();
+  const calls = fixture.store.calls;
   const past = buildGroup(group({ key: 'k' }).charges, { deadlineMs: performance.now() });
-  expect(readings(await sendGroups(rig.store, [past]))).toEqual([['timeout']]);
+  expect(readings(await sendGroups(fixture.store, [past]))).toEqual([['timeout']]);
   expect(past.failure?.outcome).toBeUndefined();
   expect(past.failure?.isCallerDeadline).toBe(true);
-  expect(rig.store.calls).toBe(calls);
+  expect(fixture.store.calls).toBe(calls);
 });
 
 test('blames a short deadline on Redis only after Redis has been silent for the full timeout', async () => {
-  await using rig = await startManualClockRig({ timeoutMs: 400, silenceMaxMs: 60_000 });
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
+  await using fixture = await startManualClockFixture({ timeoutMs: 400, silenceMaxMs: 60_000 });
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
   const chargeWithin = async (ms: number) => {
-    const deadlineMs = rig.clock.now + ms;
-    const pending = sendGroups(rig.store, [
+    const deadlineMs = fixture.clock.now + ms;
+    const pending = sendGroups(fixture.store, [
       buildGroup(group({ key: 'k' }).charges, { deadlineMs }),
     ]);
-    await waitForCalls(rig.store, 2);
-    rig.clock.now = deadlineMs;
+    await waitForCalls(fixture.store, 2);
+    fixture.clock.now = deadlineMs;
     return pending;
   };
   const summarize = ([first]: readonly ChargeGroup[]) => [
     first?.failure?.code,
     first?.failure?.isCallerDeadline === true,
   ];
-  rig.server.freeze();
+  fixture.server.freeze();
   expect(summarize(await chargeWithin(50))).toEqual(['timeout', true]);
   expect(summarize(await chargeWithin(300))).toEqual(['timeout', false]);
-  rig.clock.now += 100;
+  fixture.clock.now += 100;
   expect(summarize(await chargeWithin(50))).toEqual(['timeout', false]);
-  rig.server.thaw();
+  fixture.server.thaw();
 });
 
 test('resolves a call lost with first connection from the next reply', async () => {
-  await using rig = await startManualClockRig({ timeoutMs: 5000, silenceMaxMs: 100 });
+  await using fixture = await startManualClockFixture({ timeoutMs: 5000, silenceMaxMs: 100 });
   let count = 0;
   for (let round = 0; round < 4; round += 1) {
-    const lost = waitForHealth(rig.store, false);
-    rig.server.freeze();
-    const { calls } = rig.store;
-    const pending = sendGroups(rig.store, [group({ key: 'k' }), group({ key: 'k', hits: 0 })]);
-    await waitForCalls(rig.store, calls + 1);
-    rig.clock.now += 100;
+    const lost = waitForHealth(fixture.store, false);
+    fixture.server.freeze();
+    const { calls } = fixture.store;
+    const pending = sendGroups(fixture.store, [group({ key: 'k' }), group({ key: 'k', hits: 0 })]);
+    await waitForCalls(fixture.store, calls + 1);
+    fixture.clock.now += 100;
     const lostGroups = await pending;
     expect(readings(lostGroups)).toEqual([['unavailable'], ['unavailable']]);
     await lost;
-    const recovered = waitForHealth(rig.store, true);
-    rig.server.thaw();
+    const recovered = waitForHealth(fixture.store, true);
+    fixture.server.thaw();
     await recovered;
     const outcome = waitForOutcome(lostGroups);
-    const after = await sendCharge(rig.store, { key: 'k' });
+    const after = await sendCharge(fixture.store, { key: 'k' });
     count += (await outcome) === 'applied' ? 2 : 1;
     expect(after).toBe(`${count - 1}>${count}`);
     // The lost call is fenced out, however late it arrives.
-    expect(await rig.redis.get('k')).toBe(String(count));
+    expect(await fixture.redis.get('k')).toBe(String(count));
   }
 });
 
 test('reports no pending outcome for a group that was never sent', async () => {
-  await using rig = await startManualClockRig({ timeoutMs: 5000, silenceMaxMs: 100 });
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
-  rig.server.freeze();
-  const calls = rig.store.calls;
-  const sent = sendGroups(rig.store, [group({ key: 'k' })]);
+  await using fixture = await startManualClockFixture({ timeoutMs: 5000, silenceMaxMs: 100 });
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
+  fixture.server.freeze();
+  const calls = fixture.store.calls;
+  const sent = sendGroups(fixture.store, [group({ key: 'k' })]);
   await until(
-    () => rig.store.calls,
+    () => fixture.store.calls,
     (count) => count > calls,
   );
-  const waiting = sendGroups(rig.store, [group({ key: 'k' })]);
-  rig.clock.now += 100;
+  const waiting = sendGroups(fixture.store, [group({ key: 'k' })]);
+  fixture.clock.now += 100;
   expect(readings([...(await sent), ...(await waiting)])).toEqual([
     ['unavailable'],
     ['unavailable'],
@@ -172,16 +172,16 @@ test('reports no pending outcome for a group that was never sent', async () => {
 });
 
 test('writes no keys for a peek that timed out', async () => {
-  await using rig = await startRig({ timeoutMs: 50, silenceMaxMs: 60_000 });
-  rig.server.freeze();
-  const late = await sendGroups(rig.store, [group({ key: 'k', hits: 0 })]);
+  await using fixture = await startFixture({ timeoutMs: 50, silenceMaxMs: 60_000 });
+  fixture.server.freeze();
+  const late = await sendGroups(fixture.store, [group({ key: 'k', hits: 0 })]);
   expect(readings(late)).toEqual([['timeout']]);
-  rig.server.thaw();
+  fixture.server.thaw();
   await until(
-    () => sendCharge(rig.store, { key: 'k', hits: 0 }),
+    () => sendCharge(fixture.store, { key: 'k', hits: 0 }),
     (reading) => reading === '0>0',
   );
-  expect(await rig.redis.keys('*')).toEqual([]);
+  expect(await fixture.redis.keys('*')).toEqual([]);
 });
 
 test.each([
@@ -190,15 +190,15 @@ test.each([
   ['only in part if other charges were applied', group({ key: 'bad' }, { key: 'good' }), ['bad']],
   ['if the other charges are peeks', group({ key: 'bad' }, { key: 'good', hits: 0 }), null],
 ])('lets the caller retry a group with an invalid counter, %s', async (_, request, parts) => {
-  await using rig = await startRig();
-  await rig.redis.hset('bad', 'field', '1');
-  expect(readings(await sendGroups(rig.store, [request]))).toEqual([['refused']]);
+  await using fixture = await startFixture();
+  await fixture.redis.hset('bad', 'field', '1');
+  expect(readings(await sendGroups(fixture.store, [request]))).toEqual([['refused']]);
   const { failure } = request;
   expect(failure?.outcome).toBeUndefined();
   expect(failure?.parts?.flatMap(({ charges }) => charges.map(({ key }) => key)) ?? null).toEqual(
     parts,
   );
-  expect(await rig.redis.get('good')).toBe(parts === null ? null : '1');
+  expect(await fixture.redis.get('good')).toBe(parts === null ? null : '1');
 });
 
 test.each([
@@ -218,27 +218,27 @@ test.each([
 });
 
 test('resolves pending outcomes when the store closes', async () => {
-  const rig = await startRig({ timeoutMs: 100, silenceMaxMs: 60_000 });
-  rig.server.freeze();
-  const late = await sendGroups(rig.store, [group({ key: 'k' })]);
+  const fixture = await startFixture({ timeoutMs: 100, silenceMaxMs: 60_000 });
+  fixture.server.freeze();
+  const late = await sendGroups(fixture.store, [group({ key: 'k' })]);
   const outcome = waitForOutcome(late);
-  await rig.store.close();
-  rig.server.thaw();
+  await fixture.store.close();
+  fixture.server.thaw();
   // The outcome depends on whether the reply arrived before the connection closed.
   expect(['applied', 'unknown']).toContain(await outcome);
-  await rig[Symbol.asyncDispose]();
+  await fixture[Symbol.asyncDispose]();
 });
 
 test("stores a client's sequence in one expiring key", async () => {
-  await using rig = await startRig();
-  for (let i = 0; i < 10; i += 1) await sendCharge(rig.store, { key: 'k' });
-  const [key] = (await rig.redis.keys('weir:sequence:*')) as [string];
+  await using fixture = await startFixture();
+  for (let i = 0; i < 10; i += 1) await sendCharge(fixture.store, { key: 'k' });
+  const [key] = (await fixture.redis.keys('weir:sequence:*')) as [string];
   const stored = [100, 90, 80, 70, 60, 50, 40, 30].map((number) =>
     String(number).padStart(15, '0'),
   );
-  expect(await rig.redis.get(key)).toBe(stored.join(' '));
-  expect(await rig.redis.ttl(key)).toBeGreaterThan(590);
-  expect(await listCounterKeys(rig.redis)).toEqual(['k']);
+  expect(await fixture.redis.get(key)).toBe(stored.join(' '));
+  expect(await fixture.redis.ttl(key)).toBeGreaterThan(590);
+  expect(await listCounterKeys(fixture.redis)).toEqual(['k']);
 });
 
 describe('CallOutcomes', () => {

@@ -7,7 +7,7 @@ import { ScriptReply } from '../../../src/counters/redis/script-reply.ts';
 import type { ChargeOutcome } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendGroups, stopGroup } from '../../contract/charges.ts';
 import { encodeScriptReply, packIntegers, startFakeRedis } from './fake-redis.ts';
-import { BUSY_TIMEOUTS } from './rig.ts';
+import { BUSY_TIMEOUTS } from './fixture.ts';
 
 const UNEXPECTED = { code: 'refused', text: 'redis: unexpected reply' };
 

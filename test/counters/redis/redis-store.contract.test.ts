@@ -1,15 +1,15 @@
 import { Redis } from 'ioredis';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
-import { type ContractRig, counterStoreContract } from '../../contract/counter-store.ts';
+import { type ContractFixture, counterStoreContract } from '../../contract/counter-store.ts';
 import { pause } from '../../support/child.ts';
 import { describeWithRedis, findRedisProgram } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { BUSY_TIMEOUTS } from './rig.ts';
+import { BUSY_TIMEOUTS } from './fixture.ts';
 
-async function createRig(
+async function createFixture(
   keyFormat: 'exact' | 'reference',
   program = findRedisProgram(),
-): Promise<ContractRig> {
+): Promise<ContractFixture> {
   const server = await startRedis({ program });
   const address = { host: '127.0.0.1', port: server.port };
   const store = new RedisCounterStore({ address, keyFormat, ...BUSY_TIMEOUTS });
@@ -40,11 +40,11 @@ async function createRig(
   };
 }
 
-counterStoreContract('redis with exact keys', () => createRig('exact'));
-counterStoreContract('redis with the reference keys', () => createRig('reference'));
+counterStoreContract('redis with exact keys', () => createFixture('exact'));
+counterStoreContract('redis with the reference keys', () => createFixture('reference'));
 
 for (const version of ['redis6', 'valkey'] as const) {
   describeWithRedis(version, 'exact keys', (program) => {
-    counterStoreContract('redis', () => createRig('exact', program));
+    counterStoreContract('redis', () => createFixture('exact', program));
   });
 }

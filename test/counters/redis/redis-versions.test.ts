@@ -10,7 +10,7 @@ import { expect, test } from 'vitest';
 import { sendCharge } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
 import { describeWithRedis, REDIS_VERSIONS } from '../../support/programs.ts';
-import { startRig, waitForHealth } from './rig.ts';
+import { startFixture, waitForHealth } from './fixture.ts';
 
 type Command = readonly [command: string, ...args: (string | number)[]];
 
@@ -61,34 +61,34 @@ const runCommands = async (redis: Redis, setup: readonly Command[]): Promise<voi
 for (const version of REDIS_VERSIONS) {
   describeWithRedis(version, 'error classification', (program) => {
     test.each(ERROR_CASES)('$class', async ({ class: name, reading, setup, undo }) => {
-      await using rig = await startRig({}, { program });
-      await sendCharge(rig.store, { key: 'before' });
-      await runCommands(rig.redis, setup);
-      expect(await sendCharge(rig.store, { key: 'k' })).toBe(reading);
-      expect(rig.events.find(({ kind }) => kind === 'error')?.row?.name).toBe(name);
-      await runCommands(rig.redis, undo);
-      await waitForHealth(rig.store, true);
+      await using fixture = await startFixture({}, { program });
+      await sendCharge(fixture.store, { key: 'before' });
+      await runCommands(fixture.redis, setup);
+      expect(await sendCharge(fixture.store, { key: 'k' })).toBe(reading);
+      expect(fixture.events.find(({ kind }) => kind === 'error')?.row?.name).toBe(name);
+      await runCommands(fixture.redis, undo);
+      await waitForHealth(fixture.store, true);
       await until(
-        () => sendCharge(rig.store, { key: 'k' }),
+        () => sendCharge(fixture.store, { key: 'k' }),
         (result) => result.includes('>'),
       );
     });
 
     test('misconf', async () => {
       const dir = mkdtempSync(join(tmpdir(), 'weir-misconf-'));
-      await using rig = await startRig({}, { program, args: ['--dir', dir] });
-      await rig.redis.config('SET', 'save', '900 1');
+      await using fixture = await startFixture({}, { program, args: ['--dir', dir] });
+      await fixture.redis.config('SET', 'save', '900 1');
       // A directory at the dump file's path makes saving fail.
       mkdirSync(join(dir, 'dump.rdb', 'x'), { recursive: true });
-      await rig.redis.call('BGSAVE');
+      await fixture.redis.call('BGSAVE');
       await until(
-        () => rig.redis.info('persistence'),
+        () => fixture.redis.info('persistence'),
         (text) => text.includes('rdb_last_bgsave_status:err'),
       );
-      expect(await sendCharge(rig.store, { key: 'k' })).toBe('refused');
-      expect(rig.events.find(({ kind }) => kind === 'error')?.row?.name).toBe('misconf');
+      expect(await sendCharge(fixture.store, { key: 'k' })).toBe('refused');
+      expect(fixture.events.find(({ kind }) => kind === 'error')?.row?.name).toBe('misconf');
       // Otherwise Redis would refuse to shut down without saving.
-      await rig.redis.config('SET', 'save', '');
+      await fixture.redis.config('SET', 'save', '');
       rmSync(dir, { recursive: true });
     });
   });

@@ -8,17 +8,17 @@ import type { RedisNode } from '../../support/redis/redis-node.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import {
   SENTINEL_PRIMARY,
-  type SentinelRig,
-  startSentinelRig,
-} from '../../support/redis/sentinel-rig.ts';
+  type SentinelFixture,
+  startSentinelFixture,
+} from '../../support/redis/sentinel-fixture.ts';
 import { startToxiproxy, type Toxiproxy } from '../../support/servers/toxiproxy.ts';
-import { BUSY_TIMEOUTS } from './rig.ts';
+import { BUSY_TIMEOUTS } from './fixture.ts';
 
 /** A failover takes about 1 s, but a Sentinel that stalls for 2 s enters TILT mode for 30 s. */
 const FAILOVER_MS_MAX = 60_000;
 
-function startStore(rig: SentinelRig): RedisCounterStore {
-  const sentinels = rig.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }));
+function startStore(fixture: SentinelFixture): RedisCounterStore {
+  const sentinels = fixture.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }));
   return new RedisCounterStore({
     address: { primary: SENTINEL_PRIMARY, sentinels },
     keyFormat: 'exact',
@@ -41,10 +41,10 @@ describeWithToxiproxy('a replica that is behind', () => {
   afterAll(() => toxiproxy[Symbol.asyncDispose]());
 
   test('is promoted, and exactly its missing hits are counted as lost', async () => {
-    await using rig = await startSentinelRig();
-    const store = startStore(rig);
+    await using fixture = await startSentinelFixture();
+    const store = startStore(fixture);
     await store.start();
-    const [primary, ...replicas] = rig.nodes as [RedisNode, ...RedisNode[]];
+    const [primary, ...replicas] = fixture.nodes as [RedisNode, ...RedisNode[]];
     const link = await toxiproxy.proxy(primary.port);
     for (const replica of replicas) await replica.call('REPLICAOF', '127.0.0.1', link.port);
     expect(await sendCharge(store, { key: 'k', hits: 10 })).toBe('0>10');
@@ -54,8 +54,8 @@ describeWithToxiproxy('a replica that is behind', () => {
     expect(await sendCharge(store, { key: 'k', hits: 3 })).toBe('10>13');
     expect(await sendCharge(store, { key: 'k', hits: 0 })).toBe('13>13');
     expect(await sendCharge(store, { key: 'k', hits: 4 })).toBe('13>17');
-    const promoted = rig.waitForPromotion();
-    await rig.killPrimary();
+    const promoted = fixture.waitForPromotion();
+    await fixture.killPrimary();
     const { node } = await promoted;
     // Peeks have no sequence number, so they don't reveal the loss.
     await until(

@@ -7,8 +7,8 @@ import { createWorld, summarize } from '../../limiter/world.ts';
 import { parseTestDescriptors } from '../../support/limits-text.ts';
 import { describeWithMovedClock } from '../../support/programs.ts';
 import { startFakeClockRedis } from '../../support/redis/fake-clock-redis.ts';
+import { openStore, startFixture } from './fixture.ts';
 import type { AllowedCounts, CallerTask } from './limits-caller.ts';
-import { openStore, startRig } from './rig.ts';
 
 const CALLER = fileURLToPath(new URL('limits-caller.ts', import.meta.url));
 /** A shared compile cache halves the startup time of the child processes. */
@@ -96,16 +96,16 @@ describeWithMovedClock('four limits in Redis', (faketime) => {
   });
 
   test('take one round trip', async () => {
-    await using rig = await startRig();
-    const world = createWorld(DESCRIPTORS, { store: rig.store });
+    await using fixture = await startFixture();
+    const world = createWorld(DESCRIPTORS, { store: fixture.store });
     await world.askLater('k0=a');
-    await rig.redis.config('RESETSTAT');
+    await fixture.redis.config('RESETSTAT');
     const codes: string[] = [];
     for (const hitsAddend of [100, 99, 1, 1]) {
       codes.push(summarize(await world.askLater('k0=a', { hitsAddend })).slice(0, 4));
     }
     expect(codes).toEqual(['OK |', 'OK |', 'OVER', 'OVER']);
-    const calls = (await rig.redis.info('commandstats')).match(/^cmdstat_eval\w*:calls=\d+/gm);
+    const calls = (await fixture.redis.info('commandstats')).match(/^cmdstat_eval\w*:calls=\d+/gm);
     expect(calls).toEqual(['cmdstat_evalsha:calls=4']);
   });
 });

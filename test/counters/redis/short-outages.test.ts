@@ -6,7 +6,7 @@ import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-count
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { group, sendGroups, type TestCharge } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { startRig } from './rig.ts';
+import { startFixture } from './fixture.ts';
 
 const LIMIT = 100;
 const OUTAGES = 5;
@@ -20,11 +20,11 @@ const limits: [string, TestCharge][] = [
 ];
 
 test.each(limits)('allows exactly the limit across short outages: %s', async (_, counter) => {
-  await using rig = await startRig();
+  await using fixture = await startFixture();
   const now = Date.now;
   const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
   const monotonic = () => performance.now();
-  const guard = new GuardedCounterStore({ inner: rig.store, local, monotonic });
+  const guard = new GuardedCounterStore({ inner: fixture.store, local, monotonic });
   const allowed = { byRedis: 0, without: 0 };
   const hit = async (times: number): Promise<void> => {
     for (let sent = 0; sent < times; sent += 1) {
@@ -36,9 +36,9 @@ test.each(limits)('allows exactly the limit across short outages: %s', async (_,
   };
   for (let outage = 0; outage < OUTAGES; outage += 1) {
     await hit(10);
-    await rig.redis.config('SET', 'maxmemory', '1');
+    await fixture.redis.config('SET', 'maxmemory', '1');
     await hit(15);
-    await rig.redis.config('SET', 'maxmemory', '0');
+    await fixture.redis.config('SET', 'maxmemory', '0');
     await until(
       () => guard.replay.entries,
       (remaining) => remaining === 0,

@@ -10,7 +10,7 @@ import {
   sendGroups,
   stopGroup,
 } from '../../contract/charges.ts';
-import { type Rig, startRig } from './rig.ts';
+import { type Fixture, startFixture } from './fixture.ts';
 import { chargeAt } from './timed-script.ts';
 
 /** The script starts at this time. By the server's clock, the window is over when the first command runs. */
@@ -18,11 +18,11 @@ const STARTED_AT = Date.UTC(2020, 0, 1, 12, 0, 0, 990);
 const SECOND = { key: 'second', unit: Unit.SECOND, limit: 5 };
 const DAY = { key: 'day', unit: Unit.DAY, limit: 1000 };
 
-let rig: Rig;
+let fixture: Fixture;
 beforeAll(async () => {
-  rig = await startRig();
+  fixture = await startFixture();
 });
-afterAll(() => rig[Symbol.asyncDispose]());
+afterAll(() => fixture[Symbol.asyncDispose]());
 
 const repeat = (create: () => ChargeGroup): ChargeGroup[] => Array.from({ length: 40 }, create);
 
@@ -43,8 +43,8 @@ test.each<[string, () => ChargeGroup[]]>([
   ['saturating charges', () => repeat(() => stopGroup({ ...SECOND, hits: COUNT_MAX }))],
 ])('counts %s in the window in which the call started', async (_, createGroups) => {
   const groups = createGroups();
-  await chargeAt(rig.redis, groups, STARTED_AT);
+  await chargeAt(fixture.redis, groups, STARTED_AT);
   const memory = new MemoryCounterStore({ now: () => STARTED_AT });
   expect(readings(groups)).toEqual(readings(await sendGroups(memory, createGroups())));
-  expect(await rig.redis.keys('*')).toEqual([]);
+  expect(await fixture.redis.keys('*')).toEqual([]);
 });

@@ -3,12 +3,12 @@ import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { createMeteredWindow } from '../../../src/core/rules/window.ts';
 import { group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
-import { createStore, listRecords, setRecords } from '../../customers/store/rig.ts';
-import { startClusterRig } from '../../support/redis/cluster-rig.ts';
+import { createStore, listRecords, setRecords } from '../../customers/store/fixture.ts';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { DECADE, startUsageReplica } from '../../usage/rig.ts';
-import { startStore } from './cluster/rig.ts';
-import { openStore, startRig } from './rig.ts';
+import { DECADE, startUsageReplica } from '../../usage/fixture.ts';
+import { startStore } from './cluster/fixture.ts';
+import { openStore, startFixture } from './fixture.ts';
 
 const HOUR_MS = 3_600_000;
 /** Far behind the server's clock, and 20 minutes before the end of an hour. */
@@ -16,13 +16,13 @@ const NOW = Date.UTC(2020, 0, 1, 12, 40);
 const WITHOUT_TIME = { args: ['--rename-command', 'TIME', ''] };
 
 test("a fixed window ends by the replica's clock", async () => {
-  await using rig = await startRig({ now: () => NOW }, WITHOUT_TIME);
+  await using fixture = await startFixture({ now: () => NOW }, WITHOUT_TIME);
   // The first call uses charge.lua, and later ones add.lua.
   for (const key of ['first', 'second']) {
-    const sent = await sendGroups(rig.store, [group({ key, unit: Unit.HOUR })]);
+    const sent = await sendGroups(fixture.store, [group({ key, unit: Unit.HOUR })]);
     expect(sent[0]?.charges[0]).toMatchObject({ after: 1, resetMs: HOUR_MS / 3 });
-    expect(await sendCharge(rig.store, { key, unit: Unit.HOUR })).toBe('1>2');
-    expect(Math.ceil((await rig.redis.pttl(key)) / (HOUR_MS / 3))).toBe(1);
+    expect(await sendCharge(fixture.store, { key, unit: Unit.HOUR })).toBe('1>2');
+    expect(Math.ceil((await fixture.redis.pttl(key)) / (HOUR_MS / 3))).toBe(1);
   }
 });
 
@@ -30,7 +30,7 @@ test.each(['token_bucket', 'sliding_window'] as const)(
   'a %s gains nothing from replicas whose clocks differ',
   async (algorithm) => {
     const window = createMeteredWindow(Unit.SECOND, 1, { algorithm, requests: 5, capacity: 5 });
-    await using ahead = await startRig({ now: () => NOW + 500 }, WITHOUT_TIME);
+    await using ahead = await startFixture({ now: () => NOW + 500 }, WITHOUT_TIME);
     await using behind = await openStore({ port: ahead.server.port, now: () => NOW });
     const seen: string[] = [];
     for (let round = 0; round < 5; round += 1) {
@@ -42,11 +42,11 @@ test.each(['token_bucket', 'sliding_window'] as const)(
 );
 
 test('a call for a whole cluster node counts', async () => {
-  await using servers = await startClusterRig({ primaries: 2, hasReplicas: false });
+  await using servers = await startClusterFixture({ primaries: 2, hasReplicas: false });
 
   for (const node of servers.nodes()) await node.call('ACL', 'SETUSER', 'default', '-time');
-  await using rig = await startStore(servers, { now: () => NOW });
-  const store = rig.cluster;
+  await using fixture = await startStore(servers, { now: () => NOW });
+  const store = fixture.cluster;
   await expect.poll(() => store.calls?.mode).toBe('node');
   for (const [hits, reading] of [
     [1, '0>1'],
@@ -67,8 +67,8 @@ test('weir usage lists the counters', async () => {
 });
 
 test('customer records can be written and read', async () => {
-  await using rig = await startRig({}, WITHOUT_TIME);
-  const open = () => createStore({ call: (command, args) => rig.redis.call(command, ...args) });
+  await using fixture = await startFixture({}, WITHOUT_TIME);
+  const open = () => createStore({ call: (command, args) => fixture.redis.call(command, ...args) });
   const store = open();
   await setRecords(store, { 'customer=acme': 'pro' });
   await store.cleanUp();

@@ -3,10 +3,10 @@ import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import { SplitCounterStore } from '../../../src/counters/split/split-counter-store.ts';
 import type { Charge, CounterStore } from '../../../src/limiter/counter-store.ts';
-import { type ContractRig, counterStoreContract } from '../../contract/counter-store.ts';
+import { type ContractFixture, counterStoreContract } from '../../contract/counter-store.ts';
 import { pause } from '../../support/child.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { BUSY_TIMEOUTS } from '../redis/rig.ts';
+import { BUSY_TIMEOUTS } from '../redis/fixture.ts';
 
 /** Shards by the last character, so that most groups of the contract span both stores. */
 function selectShard({ key }: Charge): number {
@@ -22,7 +22,7 @@ function createSplitStore(stores: readonly CounterStore[]): SplitCounterStore {
   });
 }
 
-function createMemoryRig(): ContractRig {
+function createMemoryFixture(): ContractFixture {
   let time = Date.now();
   const store = createSplitStore([1, 2].map(() => new MemoryCounterStore({ now: () => time })));
   return {
@@ -37,7 +37,7 @@ function createMemoryRig(): ContractRig {
   };
 }
 
-async function createRedisRig(): Promise<ContractRig> {
+async function createRedisFixture(): Promise<ContractFixture> {
   const servers = [await startRedis(), await startRedis()] as const;
   const stores = servers.map(
     ({ port }) =>
@@ -71,5 +71,5 @@ async function createRedisRig(): Promise<ContractRig> {
   };
 }
 
-counterStoreContract('two memory stores', async () => createMemoryRig());
-counterStoreContract('two Redis stores', createRedisRig);
+counterStoreContract('two memory stores', async () => createMemoryFixture());
+counterStoreContract('two Redis stores', createRedisFixture);

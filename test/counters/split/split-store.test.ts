@@ -27,7 +27,7 @@ const UNAVAILABLE: StoreFailure = { code: 'unavailable', text: 'gone' };
 const TIMEOUT: StoreFailure = { code: 'timeout', text: 'slow' };
 
 /** Two stores. The first letter of a key selects its store: `a1`, `b1`. */
-class Rig {
+class Fixture {
   wall = 100 * HOUR_MS;
   clock = 0;
   readonly a = new FailingStore(() => this.wall);
@@ -68,26 +68,26 @@ function formatReadings({ charges }: ChargeGroup): string[] {
   return charges.map(({ before, after }) => `${before}>${after}`);
 }
 
-async function sendGroup(rig: Rig, request: ChargeGroup): Promise<ChargeGroup> {
-  return (await sendGroups(rig.split, [request]))[0] as ChargeGroup;
+async function sendGroup(fixture: Fixture, request: ChargeGroup): Promise<ChargeGroup> {
+  return (await sendGroups(fixture.split, [request]))[0] as ChargeGroup;
 }
 
 describe('a batch over two stores', () => {
   test('is sent as one call to each store that it uses', async () => {
-    const rig = new Rig();
+    const fixture = new Fixture();
     const groups = [
       groupWith(ALL, { key: 'a1' }, { key: 'b1' }),
       groupWith(ALL, { key: 'a1' }),
       groupWith(ALL, { key: 'b2' }, { key: 'a2' }, { key: 'b1' }),
     ];
-    expect(readings(await sendGroups(rig.split, groups))).toEqual([
+    expect(readings(await sendGroups(fixture.split, groups))).toEqual([
       ['0>1', '0>1'],
       ['1>2'],
       ['0>1', '0>1', '1>2'],
     ]);
-    expect([rig.a.calls, rig.b.calls]).toEqual([1, 1]);
-    await sendGroups(rig.split, [groupWith(ALL, { key: 'a1' })]);
-    expect([rig.a.calls, rig.b.calls]).toEqual([2, 1]);
+    expect([fixture.a.calls, fixture.b.calls]).toEqual([1, 1]);
+    await sendGroups(fixture.split, [groupWith(ALL, { key: 'a1' })]);
+    expect([fixture.a.calls, fixture.b.calls]).toEqual([2, 1]);
   });
 });
 
@@ -104,64 +104,68 @@ describe('dependent charges', () => {
     ['stay applied with ALL if one is exceeded', ALL, ['5>6', '10>11'], ['6', '11'], []],
   ];
   test.each(cases)('%s', async (_, fields, expected, counts) => {
-    const rig = new Rig();
-    await sendGroups(rig.split, [groupWith(ALL, { key: 'a1', hits: 5 }, { key: 'b1', hits: 10 })]);
-    const settled = await sendGroup(rig, groupWith(fields, { key: 'a1' }, { key: 'b1' }));
+    const fixture = new Fixture();
+    await sendGroups(fixture.split, [
+      groupWith(ALL, { key: 'a1', hits: 5 }, { key: 'b1', hits: 10 }),
+    ]);
+    const settled = await sendGroup(fixture, groupWith(fields, { key: 'a1' }, { key: 'b1' }));
     expect(formatReadings(settled)).toEqual(expected);
     expect(settled.failure).toBeNull();
-    expect(await rig.counts('a1', 'b1')).toEqual(counts);
-    expect(rig.split.rollbacks.refundedHits).toBe(fields === ALL ? 0 : 1);
+    expect(await fixture.counts('a1', 'b1')).toEqual(counts);
+    expect(fixture.split.rollbacks.refundedHits).toBe(fields === ALL ? 0 : 1);
   });
 
   test('keep the refunds of a rejected group', async () => {
-    const rig = new Rig();
-    await sendGroups(rig.split, [groupWith(ALL, { key: 'a1', hits: 5 }, { key: 'b1', hits: 10 })]);
+    const fixture = new Fixture();
+    await sendGroups(fixture.split, [
+      groupWith(ALL, { key: 'a1', hits: 5 }, { key: 'b1', hits: 10 }),
+    ]);
     const request = groupWith(
       ALL_OR_NOTHING,
       { key: 'a1', isRefund: true },
       { key: 'a1' },
       { key: 'b1' },
     );
-    expect(formatReadings(await sendGroup(rig, request))).toEqual(['5>4', '4>4', '10>11']);
-    expect(await rig.counts('a1', 'b1')).toEqual(['4', '10']);
+    expect(formatReadings(await sendGroup(fixture, request))).toEqual(['5>4', '4>4', '10>11']);
+    expect(await fixture.counts('a1', 'b1')).toEqual(['4', '10']);
   });
 
   test('roll back only the hits that fit below COUNT_MAX', async () => {
-    const rig = new Rig();
+    const fixture = new Fixture();
     const max = Number.MAX_SAFE_INTEGER;
-    await sendGroups(rig.split, [
+    await sendGroups(fixture.split, [
       groupWith(ALL, { key: 'a1', hits: max - 1 }, { key: 'b1', hits: 10 }),
     ]);
     const free = { key: 'a1', hits: 5, isBinding: false };
     expect(
-      formatReadings(await sendGroup(rig, groupWith(ALL_OR_NOTHING, free, { key: 'b1' }))),
+      formatReadings(await sendGroup(fixture, groupWith(ALL_OR_NOTHING, free, { key: 'b1' }))),
     ).toEqual([`${max - 1}>${max - 1}`, '10>11']);
-    expect(await rig.counts('a1')).toEqual([String(max - 1)]);
+    expect(await fixture.counts('a1')).toEqual([String(max - 1)]);
   });
 });
 
 describe('a failure of one of two stores', () => {
   test('does not block replay to the other', async () => {
-    const rig = new Rig();
-    for (const store of [rig.a, rig.b]) store.setFailure(UNAVAILABLE);
+    const fixture = new Fixture();
+    for (const store of [fixture.a, fixture.b]) store.setFailure(UNAVAILABLE);
     const local = { failureMode: 'local' } as const;
     const request = groupWith(ALL, { key: 'a1', ...local }, { key: 'b1', ...local });
-    await sendGroups(rig.guard, [request]);
-    rig.a.setFailure(null);
-    rig.guard.replay.schedule();
+    await sendGroups(fixture.guard, [request]);
+    fixture.a.setFailure(null);
+    fixture.guard.replay.schedule();
     await until(
-      () => rig.guard.replay.replayedHits,
+      () => fixture.guard.replay.replayedHits,
       (hits) => hits === 1,
     );
-    expect(await rig.counts('a1', 'b1')).toEqual(['1', '0']);
-    expect(rig.guard.replay.entries).toBe(1);
+    expect(await fixture.counts('a1', 'b1')).toEqual(['1', '0']);
+    expect(fixture.guard.replay.entries).toBe(1);
   });
 
   test('fails only the charges of that store', async () => {
-    const rig = new Rig();
-    rig.b.setFailure(UNAVAILABLE);
+    const fixture = new Fixture();
+    fixture.b.setFailure(UNAVAILABLE);
     const request = await sendGroup(
-      rig,
+      fixture,
       groupWith(ALL, { key: 'b1' }, { key: 'a1' }, { key: 'b2' }),
     );
     expect(request.failure).toMatchObject(UNAVAILABLE);
@@ -172,64 +176,64 @@ describe('a failure of one of two stores', () => {
   });
 
   test('has its own reason if both stores fail', async () => {
-    const rig = new Rig();
-    rig.a.setFailure(TIMEOUT);
-    rig.b.setFailure(UNAVAILABLE);
-    const { failure } = await sendGroup(rig, groupWith(ALL, { key: 'a1' }, { key: 'b1' }));
+    const fixture = new Fixture();
+    fixture.a.setFailure(TIMEOUT);
+    fixture.b.setFailure(UNAVAILABLE);
+    const { failure } = await sendGroup(fixture, groupWith(ALL, { key: 'a1' }, { key: 'b1' }));
     expect(failure).toMatchObject(TIMEOUT);
     expect(failure?.parts?.map((part) => part.failure?.code)).toEqual(['timeout', 'unavailable']);
   });
 
   test('rolls back an all-or-nothing group', async () => {
-    const rig = new Rig();
-    rig.b.setFailure(UNAVAILABLE);
+    const fixture = new Fixture();
+    fixture.b.setFailure(UNAVAILABLE);
     const request = await sendGroup(
-      rig,
+      fixture,
       groupWith(ALL_OR_NOTHING, { key: 'a1', hits: 2 }, { key: 'b1' }),
     );
     expect(request.failure?.parts?.flatMap(({ charges }) => charges)).toHaveLength(2);
-    expect(await rig.counts('a1')).toEqual(['0']);
+    expect(await fixture.counts('a1')).toEqual(['0']);
   });
 
   test('does not hide a rejection by the other store', async () => {
-    const rig = new Rig();
-    rig.b.setFailure(UNAVAILABLE);
+    const fixture = new Fixture();
+    fixture.b.setFailure(UNAVAILABLE);
     const request = await sendGroup(
-      rig,
+      fixture,
       groupWith(ALL_OR_NOTHING, { key: 'a1', limit: 0 }, { key: 'b1' }),
     );
     expect(request.failure?.parts?.flatMap(({ charges }) => charges.map(({ key }) => key))).toEqual(
       ['b1'],
     );
     expect(formatReadings(request)[0]).toBe('0>1');
-    expect(await rig.counts('a1')).toEqual(['0']);
+    expect(await fixture.counts('a1')).toEqual(['0']);
   });
 
   test('is neither counted locally nor replayed if the other store rejects the group', async () => {
-    const rig = new Rig();
-    rig.b.setFailure(UNAVAILABLE);
+    const fixture = new Fixture();
+    fixture.b.setFailure(UNAVAILABLE);
     const local = { failureMode: 'local' } as const;
     const group = groupWith(
       ALL_OR_NOTHING,
       { key: 'a1', limit: 0, ...local },
       { key: 'b1', ...local },
     );
-    const [request] = await sendGroups(rig.guard, [group]);
+    const [request] = await sendGroups(fixture.guard, [group]);
     expect(request?.failure).toBeNull();
     expect(formatReadings(request as ChargeGroup)).toEqual(['0>1', '0>0']);
-    expect(rig.guard.replay.entries).toBe(0);
+    expect(fixture.guard.replay.entries).toBe(0);
   });
 
   test('is handled by failure modes, without charging the other store twice', async () => {
-    const rig = new Rig();
-    rig.b.setFailure(UNAVAILABLE);
+    const fixture = new Fixture();
+    fixture.b.setFailure(UNAVAILABLE);
     const local = { failureMode: 'local' } as const;
     const groups = [
       groupWith(ALL, { key: 'a1', ...local }, { key: 'b1', ...local }),
       groupWith(STOP, { key: 'a1', ...local }, { key: 'b1', ...local }),
       groupWith(ALL_OR_NOTHING, { key: 'a1', ...local }, { key: 'b1', ...local }),
     ];
-    const settled = await sendGroups(rig.guard, groups);
+    const settled = await sendGroups(fixture.guard, groups);
     expect(settled.map(({ failure }) => failure)).toEqual([null, null, null]);
     const degraded = settled.map(({ charges }) => charges.map((item) => item.degraded !== null));
     expect(degraded).toEqual([
@@ -237,22 +241,22 @@ describe('a failure of one of two stores', () => {
       [false, true],
       [true, true],
     ]);
-    rig.b.setFailure(null);
-    await sendCharge(rig.guard, { key: 'a9' });
-    await expect.poll(() => rig.guard.replay.entries).toBe(0);
-    expect(await rig.counts('a1', 'b1')).toEqual(['3', '3']);
-    expect(rig.guard.replay.replayedHits).toBe(4);
+    fixture.b.setFailure(null);
+    await sendCharge(fixture.guard, { key: 'a9' });
+    await expect.poll(() => fixture.guard.replay.entries).toBe(0);
+    expect(await fixture.counts('a1', 'b1')).toEqual(['3', '3']);
+    expect(fixture.guard.replay.replayedHits).toBe(4);
   });
 
   test('fails only the charges in mode error', async () => {
-    const rig = new Rig();
-    rig.b.setFailure(UNAVAILABLE);
+    const fixture = new Fixture();
+    fixture.b.setFailure(UNAVAILABLE);
     const modes = [{ failureMode: 'open' }, { failureMode: 'error' }] as const;
     const request = groupWith(ALL, { key: 'a1' }, { key: 'b1', ...modes[0] }, { key: 'b2' });
-    const [settled] = await sendGroups(rig.guard, [request]);
+    const [settled] = await sendGroups(fixture.guard, [request]);
     expect(settled?.failure).toMatchObject(UNAVAILABLE);
     expect(formatReadings(request).slice(0, 2)).toEqual(['0>1', '0>0']);
-    expect([...rig.guard.degradedCounts.keys()].sort()).toEqual([
+    expect([...fixture.guard.degradedCounts.keys()].sort()).toEqual([
       'error unavailable',
       'open unavailable',
     ]);
@@ -264,57 +268,57 @@ describe('a failure of one of two stores', () => {
     ['not-applied', '1', 'replayedHits'],
   ];
   test.each(outcomes)('is replayed according to its own outcome: %s', async (outcome, b1, name) => {
-    const rig = new Rig();
-    rig.b.setFailure({ ...TIMEOUT, outcome: { onKnown: (listener) => listener(outcome) } });
+    const fixture = new Fixture();
+    fixture.b.setFailure({ ...TIMEOUT, outcome: { onKnown: (listener) => listener(outcome) } });
     const local = { failureMode: 'local' } as const;
-    await sendGroups(rig.guard, [
+    await sendGroups(fixture.guard, [
       groupWith(ALL_OR_NOTHING, { key: 'a1', ...local }, { key: 'b1', ...local }),
     ]);
-    rig.b.setFailure(null);
-    await sendCharge(rig.guard, { key: 'a9' });
-    await expect.poll(() => rig.guard.replay.entries).toBe(0);
-    expect(await rig.counts('a1', 'b1')).toEqual(['1', b1]);
-    expect(rig.guard.replay[name as 'replayedHits']).toBe(outcome === 'not-applied' ? 2 : 1);
+    fixture.b.setFailure(null);
+    await sendCharge(fixture.guard, { key: 'a9' });
+    await expect.poll(() => fixture.guard.replay.entries).toBe(0);
+    expect(await fixture.counts('a1', 'b1')).toEqual(['1', b1]);
+    expect(fixture.guard.replay[name as 'replayedHits']).toBe(outcome === 'not-applied' ? 2 : 1);
   });
 });
 
 describe('a rollback', () => {
   test('lets a retry with the same ID be charged again', async () => {
-    const rig = new Rig();
+    const fixture = new Fixture();
     const retry = () =>
       groupWith({ ...ALL_OR_NOTHING, requestId: 'r' }, { key: 'a1' }, { key: 'b1' });
-    rig.b.setFailure(UNAVAILABLE);
-    await sendGroup(rig, retry());
-    expect(await rig.counts('a1')).toEqual(['0']);
-    rig.b.setFailure(null);
-    expect(formatReadings(await sendGroup(rig, retry()))).toEqual(['0>1', '0>1']);
-    expect(formatReadings(await sendGroup(rig, retry()))).toEqual(['0>1', '0>1']);
-    expect(await rig.counts('a1', 'b1')).toEqual(['1', '1']);
+    fixture.b.setFailure(UNAVAILABLE);
+    await sendGroup(fixture, retry());
+    expect(await fixture.counts('a1')).toEqual(['0']);
+    fixture.b.setFailure(null);
+    expect(formatReadings(await sendGroup(fixture, retry()))).toEqual(['0>1', '0>1']);
+    expect(formatReadings(await sendGroup(fixture, retry()))).toEqual(['0>1', '0>1']);
+    expect(await fixture.counts('a1', 'b1')).toEqual(['1', '1']);
   });
 
   test('refunds only once when a rejected request is retried', async () => {
-    const rig = new Rig();
-    await sendCharge(rig.split, { key: 'a1', hits: 5 });
+    const fixture = new Fixture();
+    await sendCharge(fixture.split, { key: 'a1', hits: 5 });
     const retry = () =>
       groupWith({ ...ALL_OR_NOTHING, requestId: 'r' }, { key: 'a1' }, { key: 'b1', limit: 0 });
     for (let round = 0; round < 3; round += 1) {
-      expect(formatReadings(await sendGroup(rig, retry()))).toEqual(['5>5', '0>1']);
-      expect(await rig.counts('a1', 'b1')).toEqual(['5', '0']);
+      expect(formatReadings(await sendGroup(fixture, retry()))).toEqual(['5>5', '0>1']);
+      expect(await fixture.counts('a1', 'b1')).toEqual(['5', '0']);
     }
   });
 
   test('is counted as lost if its store fails', async () => {
-    const rig = new Rig();
-    rig.b.setFailure(UNAVAILABLE);
-    const { charge: chargeInner } = rig.a;
-    rig.a.charge = (groups, listener) => {
-      chargeInner.call(rig.a, groups, listener);
-      rig.a.setFailure(UNAVAILABLE);
+    const fixture = new Fixture();
+    fixture.b.setFailure(UNAVAILABLE);
+    const { charge: chargeInner } = fixture.a;
+    fixture.a.charge = (groups, listener) => {
+      chargeInner.call(fixture.a, groups, listener);
+      fixture.a.setFailure(UNAVAILABLE);
     };
     const request = groupWith(ALL_OR_NOTHING, { key: 'a1', hits: 3 }, { key: 'b1' });
-    await sendGroup(rig, request);
-    expect(rig.split.rollbacks).toMatchObject({ refundedHits: 0, lostHits: 3 });
-    expect(await rig.counts('a1')).toEqual(['3']);
+    await sendGroup(fixture, request);
+    expect(fixture.split.rollbacks).toMatchObject({ refundedHits: 0, lostHits: 3 });
+    expect(await fixture.counts('a1')).toEqual(['3']);
   });
 
   test.each<[string, ChargeOutcome | 'failed' | null]>([
@@ -324,24 +328,24 @@ describe('a rollback', () => {
     ['times out and is applied', 'applied'],
     ['has an unknown outcome', 'unknown'],
   ])('leaves an allowed request counted once if it %s', async (_, result) => {
-    const rig = new Rig();
-    rig.b.setFailure(UNAVAILABLE);
-    rig.a.failsFor = ({ charges }) => charges.some(({ isRefund }) => isRefund);
+    const fixture = new Fixture();
+    fixture.b.setFailure(UNAVAILABLE);
+    fixture.a.failsFor = ({ charges }) => charges.some(({ isRefund }) => isRefund);
     const outcome = new DeferredOutcome();
-    rig.a.failure = result && (result === 'failed' ? UNAVAILABLE : { ...TIMEOUT, outcome });
+    fixture.a.failure = result && (result === 'failed' ? UNAVAILABLE : { ...TIMEOUT, outcome });
     const local = { hits: 3, failureMode: 'local' } as const;
     const request = groupWith(ALL_OR_NOTHING, { key: 'a1', ...local }, { key: 'b1', ...local });
-    expect(readings(await sendGroups(rig.guard, [request]))).toEqual([['0>3', '0>3']]);
+    expect(readings(await sendGroups(fixture.guard, [request]))).toEqual([['0>3', '0>3']]);
     if (result === 'applied')
-      await sendCharge(rig.a.memory, { key: 'a1', hits: 3, isRefund: true });
+      await sendCharge(fixture.a.memory, { key: 'a1', hits: 3, isRefund: true });
     if (result !== null && result !== 'failed') outcome.resolve(result);
-    rig.b.setFailure(null);
-    rig.guard.replay.schedule();
+    fixture.b.setFailure(null);
+    fixture.guard.replay.schedule();
     await until(
-      () => rig.guard.replay.entries,
+      () => fixture.guard.replay.entries,
       (entries) => entries === 0,
     );
-    expect(await rig.counts('a1', 'b1')).toEqual(['3', '3']);
+    expect(await fixture.counts('a1', 'b1')).toEqual(['3', '3']);
   });
 
   const times: [string, number, number][] = [
@@ -350,40 +354,40 @@ describe('a rollback', () => {
     ['is dropped after the window', 1500, 0],
   ];
   test.each(times)('%s', async (_, tookMs, refundedHits) => {
-    const rig = new Rig();
-    const { charge: chargeInner } = rig.b;
-    rig.b.charge = (groups, listener) => {
-      rig.clock += tookMs;
-      chargeInner.call(rig.b, groups, listener);
+    const fixture = new Fixture();
+    const { charge: chargeInner } = fixture.b;
+    fixture.b.charge = (groups, listener) => {
+      fixture.clock += tookMs;
+      chargeInner.call(fixture.b, groups, listener);
     };
     await sendGroup(
-      rig,
+      fixture,
       groupWith(ALL_OR_NOTHING, { key: 'a1', unit: Unit.SECOND, hits: 3 }, { key: 'b1', limit: 0 }),
     );
     const lostHits = 3 - refundedHits;
-    expect(rig.split.rollbacks).toMatchObject({ refundedHits, lostHits });
+    expect(fixture.split.rollbacks).toMatchObject({ refundedHits, lostHits });
   });
 });
 
 describe('a split store', () => {
   test('is healthy while all stores are, and reports changes', () => {
-    const rig = new Rig();
+    const fixture = new Fixture();
     const healthEvents: boolean[] = [];
-    rig.split.onHealth((isHealthy) => healthEvents.push(isHealthy));
-    expect(rig.split.isHealthy).toBe(true);
-    rig.a.setFailure(UNAVAILABLE);
-    rig.b.setFailure(UNAVAILABLE);
-    rig.a.setFailure(null);
-    expect(rig.split.isHealthy).toBe(false);
-    rig.b.setFailure(null);
+    fixture.split.onHealth((isHealthy) => healthEvents.push(isHealthy));
+    expect(fixture.split.isHealthy).toBe(true);
+    fixture.a.setFailure(UNAVAILABLE);
+    fixture.b.setFailure(UNAVAILABLE);
+    fixture.a.setFailure(null);
+    expect(fixture.split.isHealthy).toBe(false);
+    fixture.b.setFailure(null);
     expect(healthEvents).toEqual([false, true]);
   });
 
   test('waits for all stores to start, and reports a failure', async () => {
-    const rig = new Rig();
-    await rig.split.start();
-    rig.b.start = () => Promise.reject(new Error('no b'));
-    await expect(rig.split.start()).rejects.toThrow('no b');
-    await rig.split.close();
+    const fixture = new Fixture();
+    await fixture.split.start();
+    fixture.b.start = () => Promise.reject(new Error('no b'));
+    await expect(fixture.split.start()).rejects.toThrow('no b');
+    await fixture.split.close();
   });
 });

@@ -3,16 +3,16 @@ import { expect, onTestFinished, test } from 'vitest';
 import { computeSlot } from '../../../src/counters/redis/cluster/slots.ts';
 import { openSharedRedis } from '../../../src/service/shared-redis.ts';
 import type { RedisSettings } from '../../../src/settings/settings.ts';
-import { startClusterRig } from '../../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import type { RedisNode } from '../../support/redis/redis-node.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 import { until } from '../../support/waiting.ts';
-import { createStore, KEY, KEYS, listRecords, setRecords } from './rig.ts';
+import { createStore, KEY, KEYS, listRecords, setRecords } from './fixture.ts';
 
 test('every write succeeds during a manual failover and a slot migration', {
   timeout: 120_000,
 }, async () => {
-  await using servers = await startClusterRig({ primaries: 2 });
+  await using servers = await startClusterFixture({ primaries: 2 });
   await servers.tolerateDelays();
   const primaries = await servers.primaries();
   const settings = parseTestSettings({

@@ -3,7 +3,7 @@ import { onTestFinished } from 'vitest';
 import { openSharedRedis } from '../../../src/service/shared-redis.ts';
 import type { RedisSettings } from '../../../src/settings/settings.ts';
 import { parseTestSettings } from '../../support/settings.ts';
-import { KEYS } from './rig.ts';
+import { KEYS } from './fixture.ts';
 
 /** Connects to a Redis until the test finishes. `caller` is the client that a replica uses. */
 export function connect(port: number) {

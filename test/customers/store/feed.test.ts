@@ -27,7 +27,7 @@ import {
   listRecords,
   setRecords,
   stageImport,
-} from './rig.ts';
+} from './fixture.ts';
 
 const UNREACHABLE: RedisCaller = { call: () => Promise.reject(new Error('connection refused')) };
 const FIXTURE = readFileSync(

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { connect } from './connect.ts';
-import { createStore, createTable, importRecords, stageImport } from './rig.ts';
+import { createStore, createTable, importRecords, stageImport } from './fixture.ts';
 
 const ROWS = 50_000;
 const COUNTERS = 3000;

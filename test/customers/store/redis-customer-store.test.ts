@@ -15,7 +15,7 @@ import {
   listRecords,
   setRecords,
   stageImport,
-} from './rig.ts';
+} from './fixture.ts';
 
 const BLOCKED = '{"plan":"pro","blocked":true}';
 const ALL = { matches: () => true, countMax: 100, pageToken: '' };

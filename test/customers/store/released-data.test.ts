@@ -7,7 +7,7 @@ import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/waiting.ts';
 import { connect } from './connect.ts';
-import { createStore, KEYS, listRecords, setRecords, type Table } from './rig.ts';
+import { createStore, KEYS, listRecords, setRecords, type Table } from './fixture.ts';
 
 const FIXTURE = JSON.parse(
   readFileSync(new URL('./fixtures/redis-0.3.0.json', import.meta.url), 'utf8'),
@@ -88,12 +88,12 @@ test('a snapshot is merged with what 0.3.0 wrote to an empty Redis', async () =>
 test.each(['0.4.0', '0.5.0'])('the records and history of %s open whole', async (release) => {
   const { port: redisPort } = await startOwnRedis();
   const { redis, caller } = connect(redisPort);
-  const fixture = JSON.parse(
+  const recording = JSON.parse(
     readFileSync(new URL(`./fixtures/redis-${release}.json`, import.meta.url), 'utf8'),
   ) as Record<'records' | 'details', Table> & Record<'stream' | 'history', typeof FIXTURE.stream>;
-  for (const key of ['records', 'details'] as const) await redis.hset(KEYS[key], fixture[key]);
+  for (const key of ['records', 'details'] as const) await redis.hset(KEYS[key], recording[key]);
   for (const key of ['stream', 'history'] as const)
-    for (const [id, fields] of fixture[key]) await redis.xadd(KEYS[key], id, ...fields);
+    for (const [id, fields] of recording[key]) await redis.xadd(KEYS[key], id, ...fields);
   expect(await listRecords(createStore(caller))).toEqual({
     'user=acme': 'pro starts_on 15',
     'user=globex': BLOCKED,
@@ -108,7 +108,7 @@ test.each(['0.4.0', '0.5.0'])('the records and history of %s open whole', async 
     'customer-set',
     'customers-imported',
   ]);
-  expect(await redis.xlen(KEYS.stream)).toBe(fixture.stream.length);
+  expect(await redis.xlen(KEYS.stream)).toBe(recording.stream.length);
 });
 
 test('a snapshot in which 0.4.0 wrote U+2028 opens whole', async () => {

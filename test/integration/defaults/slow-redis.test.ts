@@ -92,16 +92,16 @@ describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
   }
 
   test('one of three replicas allows the whole limit, and names seconds when it can only guess', async () => {
-    await using rig = await start({ replicas: 3, calledReplicas: 1 });
-    await rig.envoy.statuses(40, '/', { 'x-user': 'ann' });
-    expect([rig.application.served, await rig.countFailedOpen()]).toEqual([30, 0]);
+    await using fixture = await start({ replicas: 3, calledReplicas: 1 });
+    await fixture.envoy.statuses(40, '/', { 'x-user': 'ann' });
+    expect([fixture.application.served, await fixture.countFailedOpen()]).toEqual([30, 0]);
 
-    await call(rig.a, 'customer=spent', 100);
-    rig.redis.freeze();
-    await call(rig.a, 'customer=big', 34);
+    await call(fixture.a, 'customer=spent', 100);
+    fixture.redis.freeze();
+    await call(fixture.a, 'customer=big', 34);
     const [big, spent] = [
-      await call(rig.a, 'customer=big', 1),
-      await call(rig.a, 'customer=spent', 1),
+      await call(fixture.a, 'customer=big', 1),
+      await call(fixture.a, 'customer=spent', 1),
     ];
     expect(big).toMatchObject({
       overallCode: 'OVER_LIMIT',
@@ -114,60 +114,60 @@ describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
   test('stalls and a rolling restart under traffic lose no hit', async () => {
     // Kubernetes would remove a stopped replica's endpoint. Here, Envoy must retry every call to it instead.
     const cluster = { circuit_breakers: { thresholds: [{ max_retries: 256 }] } };
-    await using rig = await start({ replicas: 2, cluster });
+    await using fixture = await start({ replicas: 2, cluster });
     const done = new AbortController();
     const traffic = Array.from({ length: 4 }, async (_, client) => {
       for (let sent = 0; !done.signal.aborted; sent++) {
-        await rig.envoy.get('/', { 'x-customer': `c${client}-${sent % 100}` });
+        await fixture.envoy.get('/', { 'x-customer': `c${client}-${sent % 100}` });
         await pause(20);
       }
     });
-    const serveMore = (served = rig.application.served) =>
+    const serveMore = (served = fixture.application.served) =>
       until(
-        () => rig.application.served,
+        () => fixture.application.served,
         (total) => total >= served + 40,
       );
     for (const [index, stallMs] of [50, 400, 1500].entries()) {
       await serveMore();
-      rig.redis.freeze();
+      fixture.redis.freeze();
       await pause(stallMs);
-      rig.redis.thaw();
-      if (index > 0) await rig.restart(index - 1);
+      fixture.redis.thaw();
+      if (index > 0) await fixture.restart(index - 1);
     }
     await serveMore();
     done.abort();
     await Promise.all(traffic);
-    const { served } = rig.application;
-    expect(await rig.countFailedOpen()).toBe(0);
-    await until(rig.readUsage, ({ counted, billed }) => Math.min(counted, billed) >= served);
-    expect(await rig.readUsage()).toEqual({ counted: served, billed: served });
+    const { served } = fixture.application;
+    expect(await fixture.countFailedOpen()).toBe(0);
+    await until(fixture.readUsage, ({ counted, billed }) => Math.min(counted, billed) >= served);
+    expect(await fixture.readUsage()).toEqual({ counted: served, billed: served });
   });
 
   test('a replica that stops during a stall writes its hits, refunds and usage first', async () => {
-    await using rig = await start({ replicas: 2, calledReplicas: 1 });
+    await using fixture = await start({ replicas: 2, calledReplicas: 1 });
     const acme = { 'x-customer': 'acme' };
-    await rig.envoy.get('/', acme);
-    for (const _ of [1, 2]) await call(rig.a, 'tokens=acme', 4000);
-    rig.redis.freeze();
-    for (const _ of [1, 2]) await call(rig.a, 'tokens=acme,weir_cost=reported', -3500);
-    await rig.envoy.statuses(20, '/', acme);
-    const stopped = rig.a.stop();
-    await expect.poll(() => isListening(rig.a.ports.grpc)).toBe(false);
+    await fixture.envoy.get('/', acme);
+    for (const _ of [1, 2]) await call(fixture.a, 'tokens=acme', 4000);
+    fixture.redis.freeze();
+    for (const _ of [1, 2]) await call(fixture.a, 'tokens=acme,weir_cost=reported', -3500);
+    await fixture.envoy.statuses(20, '/', acme);
+    const stopped = fixture.a.stop();
+    await expect.poll(() => isListening(fixture.a.ports.grpc)).toBe(false);
     await pause(300);
-    rig.redis.thaw();
+    fixture.redis.thaw();
     expect(await stopped).toMatchObject({ code: 0 });
-    expect(await rig.readUsage()).toEqual({ counted: 21, billed: 21 });
-    expect((await call(rig.b, 'tokens=acme', 0)).statuses[0].limitRemaining).toBe(9000);
+    expect(await fixture.readUsage()).toEqual({ counted: 21, billed: 21 });
+    expect((await call(fixture.b, 'tokens=acme', 0)).statuses[0].limitRemaining).toBe(9000);
   });
 
   test('during an outage, one request in flight is allowed wherever its release arrives', async () => {
-    await using rig = await start({ replicas: 2 });
-    await rig.redis.kill();
+    await using fixture = await start({ replicas: 2 });
+    await fixture.redis.kill();
     for (let request = 0; request < 50; request++) {
-      const { overallCode, dynamicMetadata } = await call(rig.a, 'tenant=acme', 1);
+      const { overallCode, dynamicMetadata } = await call(fixture.a, 'tenant=acme', 1);
       expect(overallCode).toBe('OK');
       await call(
-        request % 3 === 0 ? rig.a : rig.b,
+        request % 3 === 0 ? fixture.a : fixture.b,
         `tenant=acme,weir_place=${dynamicMetadata?.weir_place}`,
         -1,
       );

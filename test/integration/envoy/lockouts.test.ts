@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
-import { startClusterRig } from '../../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
@@ -20,7 +20,7 @@ descriptors:
 
 describeWithEnvoy('block_for on a cluster', (envoyPath) => {
   test('locks out a client that exceeds the limit, and none whose burst another limit rejected', async () => {
-    await using cluster = await startClusterRig({ hasReplicas: false });
+    await using cluster = await startClusterFixture({ hasReplicas: false });
     await using upstream = await Upstream.start();
     const REDIS_URL = cluster
       .nodes()

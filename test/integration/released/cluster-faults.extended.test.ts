@@ -15,7 +15,7 @@ import {
   describeWithReleased,
   PREVIOUS_RELEASE,
 } from '../../support/programs.ts';
-import { type ClusterRig, startClusterRig } from '../../support/redis/cluster-rig.ts';
+import { type ClusterFixture, startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { findSlotOwners } from '../../support/redis/cluster-slots.ts';
 import type { RedisNode } from '../../support/redis/redis-node.ts';
 import { type Service, startService } from '../../support/service.ts';
@@ -57,24 +57,24 @@ const LOSS_METRICS = [
   'weir_local_hits_lost_total',
 ];
 
-type Fault = (rig: ClusterRig) => Promise<void>;
+type Fault = (fixture: ClusterFixture) => Promise<void>;
 
 /** Each node's lowest bins include the one that has its sequence key. */
-async function pickMove(rig: ClusterRig) {
-  const [from, to] = (await rig.primaries()) as [RedisNode, RedisNode];
-  const owners = await findSlotOwners(rig.nodes());
+async function pickMove(fixture: ClusterFixture) {
+  const [from, to] = (await fixture.primaries()) as [RedisNode, RedisNode];
+  const owners = await findSlotOwners(fixture.nodes());
   const slots = new Bins(BINS_DEFAULT, '').slots.filter((slot) => owners[slot] === from);
   return { from, to, slots: slots.slice(0, SIZE.slots) };
 }
 
-const migrateSlots: Fault = async (rig) => {
-  const { slots, from, to } = await pickMove(rig);
-  await rig.reshard(slots, { from, to, onStep: () => pause(30) });
+const migrateSlots: Fault = async (fixture) => {
+  const { slots, from, to } = await pickMove(fixture);
+  await fixture.reshard(slots, { from, to, onStep: () => pause(30) });
 };
 
 /** Redis 8.4 and Valkey 9 can move a slot without ASK redirections. Older servers move it by key. */
-const migrateSlotsAtomically: Fault = async (rig) => {
-  const { slots, from, to } = await pickMove(rig);
+const migrateSlotsAtomically: Fault = async (fixture) => {
+  const { slots, from, to } = await pickMove(fixture);
   const help = await from.text('CLUSTER', 'HELP');
   const ranges = slots.toSorted((a, b) => a - b).flatMap((slot) => [slot, slot]);
   if (help.includes('MIGRATESLOTS')) {
@@ -87,9 +87,9 @@ const migrateSlotsAtomically: Fault = async (rig) => {
       await to.text('CLUSTER', 'MYID'),
     );
   } else if (help.includes('MIGRATION')) await to.call('CLUSTER', 'MIGRATION', 'IMPORT', ...ranges);
-  else await rig.reshard(slots, { from, to });
+  else await fixture.reshard(slots, { from, to });
   await until(
-    () => findSlotOwners(rig.nodes()),
+    () => findSlotOwners(fixture.nodes()),
     (owners) => slots.every((slot) => owners[slot] === to),
     WAIT_MS_MAX,
   );
@@ -106,30 +106,30 @@ async function loseReplies(node: RedisNode): Promise<void> {
   await pause(100);
 }
 
-const migrateAndLoseReplies: Fault = async (rig) => {
-  const { slots, from, to } = await pickMove(rig);
+const migrateAndLoseReplies: Fault = async (fixture) => {
+  const { slots, from, to } = await pickMove(fixture);
   const onStep = ({ phase }: { phase: string }) =>
     phase === 'moving' ? pause(10) : loseReplies(from);
-  await rig.reshard(slots, { from, to, onStep });
+  await fixture.reshard(slots, { from, to, onStep });
   await loseReplies(to);
 };
 
-const failOverAsPlanned: Fault = async (rig) => {
-  const [primary] = (await rig.primaries()) as [RedisNode];
-  const replica = rig.getPartner(primary);
+const failOverAsPlanned: Fault = async (fixture) => {
+  const [primary] = (await fixture.primaries()) as [RedisNode];
+  const replica = fixture.getPartner(primary);
   // Redis abandons a planned failover after 5 s.
   const tryFailover = async () => {
     if ((await replica.role()) === 'master') return true;
-    await rig.failover(replica).catch(() => {});
+    await fixture.failover(replica).catch(() => {});
     await pause(500);
     return false;
   };
   await until(tryFailover, Boolean, WAIT_MS_MAX);
 };
 
-const killPrimaryAheadOfReplica: Fault = async (rig) => {
-  const primary = (await rig.primaries()).at(-1) as RedisNode;
-  const replica = rig.getPartner(primary);
+const killPrimaryAheadOfReplica: Fault = async (fixture) => {
+  const primary = (await fixture.primaries()).at(-1) as RedisNode;
+  const replica = fixture.getPartner(primary);
   const readOffset = async (node: RedisNode) =>
     Number(/master_repl_offset:(\d+)/.exec(await node.text('INFO', 'replication'))?.[1]);
   const offset = await readOffset(primary);
@@ -147,7 +147,7 @@ const killPrimaryAheadOfReplica: Fault = async (rig) => {
     (current) => current > cutOffset + 20_000,
     WAIT_MS_MAX,
   );
-  await rig.killPrimary(primary);
+  await fixture.killPrimary(primary);
   await replica.call('CLUSTER', 'FAILOVER', 'TAKEOVER');
 };
 
@@ -198,11 +198,11 @@ class Traffic {
   }
 }
 
-async function readStored(rig: ClusterRig): Promise<Map<string, number>> {
-  const owners = await findSlotOwners(rig.nodes());
+async function readStored(fixture: ClusterFixture): Promise<Map<string, number>> {
+  const owners = await findSlotOwners(fixture.nodes());
   const { slots } = new Bins(BINS_DEFAULT, '');
   const stored = new Map<string, number>();
-  for (const node of await rig.primaries()) {
+  for (const node of await fixture.primaries()) {
     const keys = (await node.call('KEYS', '*value-*')) as string[];
     // After an atomic migration, the old owner deletes its copies in the background.
     const owned = keys.filter((key) => owners[slots[Number(/\d+/.exec(key))] as number] === node);
@@ -247,11 +247,11 @@ async function recover(traffic: Traffic, services: readonly Service[]): Promise<
 
 async function runPhases(main: string, program: string): Promise<void> {
   await using resources = new AsyncDisposableStack();
-  const rig = resources.use(await startClusterRig({ program }));
-  await rig.tolerateDelays();
+  const fixture = resources.use(await startClusterFixture({ program }));
+  await fixture.tolerateDelays();
   const env = {
     REDIS_TYPE: 'CLUSTER',
-    REDIS_URL: rig
+    REDIS_URL: fixture
       .nodes()
       .map(({ address }) => address)
       .join(),
@@ -281,9 +281,12 @@ async function runPhases(main: string, program: string): Promise<void> {
   let missingBefore = new Map<string, number>();
   for (const { name, fault, loses } of PHASES) {
     const reportedBefore = await sumMetrics(services, LOSS_METRICS);
-    await traffic.runDuring(fault(rig), Math.ceil(HITS_MIN / (PHASES.length * loads.length * 3)));
+    await traffic.runDuring(
+      fault(fixture),
+      Math.ceil(HITS_MIN / (PHASES.length * loads.length * 3)),
+    );
     await recover(traffic, services);
-    const [sent, stored] = [traffic.countSent(), await readStored(rig)];
+    const [sent, stored] = [traffic.countSent(), await readStored(fixture)];
     const missing = new Map([...sent].map(([key, hits]) => [key, hits - (stored.get(key) ?? 0)]));
     const changes = [...missing].map(([key, hits]) => ({
       key,

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../customers/store/connect.ts';
-import { startCustomerReplica } from '../../customers/store/replica-process.ts';
 import {
   createStore,
   createTable,
@@ -12,7 +11,8 @@ import {
   KEYS,
   listRecords,
   setRecords,
-} from '../../customers/store/rig.ts';
+} from '../../customers/store/fixture.ts';
+import { startCustomerReplica } from '../../customers/store/replica-process.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { until } from '../../support/waiting.ts';

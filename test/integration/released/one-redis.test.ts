@@ -10,7 +10,7 @@ import {
   describeWithReleasesSince,
   PREVIOUS_RELEASE,
 } from '../../support/programs.ts';
-import { startClusterRig } from '../../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { SERVICE_MAIN, startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
@@ -114,9 +114,9 @@ interface RedisEndpoint extends AsyncDisposable {
 }
 
 async function startCluster(): Promise<RedisEndpoint> {
-  const rig = await startClusterRig({ hasReplicas: false });
-  const port = rig.nodes()[0]?.port as number;
-  return { port, [Symbol.asyncDispose]: () => rig[Symbol.asyncDispose]() };
+  const fixture = await startClusterFixture({ hasReplicas: false });
+  const port = fixture.nodes()[0]?.port as number;
+  return { port, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() };
 }
 
 /** Alternates between the two replicas, in both orders. */

@@ -87,7 +87,7 @@ async function installOldGateway(): Promise<void> {
   const applyCrds = `helm show crds ${PUBLISHED_CHART} | kubectl apply --server-side -f -`;
   await until(async () => (await operator.run(applyCrds)) !== '');
   await operator.run(`${HELM} install eg ${PUBLISHED_CHART} --skip-crds --timeout 10m \\
-      --values ${HERE}/rig-values.yaml --values ${USER_VALUES}
+      --values ${HERE}/fixture-values.yaml --values ${USER_VALUES}
     kubectl create secret tls site --cert test/wire/tls/server.pem --key test/wire/tls/server.key.pem
     kubectl apply -f ${HERE}/site.yaml`);
   await operator.run('kubectl apply -f -', POLICY);
@@ -238,7 +238,7 @@ async function goBack(): Promise<void> {
 
 /** Returns how many calls fail open with the shipped timeout. That depends on the machine, so it is only reported. */
 async function installAnew(): Promise<TallyResult> {
-  await operator.run(`${HELM} upgrade eg ${PUBLISHED_CHART} --reset-values --values ${HERE}/rig-values.yaml
+  await operator.run(`${HELM} upgrade eg ${PUBLISHED_CHART} --reset-values --values ${HERE}/fixture-values.yaml
     ${RESTART_CONTROLLER}
     ${KUBECTL} delete --ignore-not-found configmap/weir-settings deployment/envoy-ratelimit`);
   await operator.follow('envoy-gateway-enable-values.yaml');

@@ -4,7 +4,7 @@ kind: List
 items:
   - apiVersion: gateway.envoyproxy.io/v1alpha1
     kind: EnvoyProxy
-    metadata: { name: rig, namespace: envoy-gateway-system }
+    metadata: { name: fixture, namespace: envoy-gateway-system }
     spec:
       concurrency: 2
       shutdown: { drainTimeout: 5s, minDrainDuration: 1s }
@@ -22,7 +22,7 @@ items:
     metadata: { name: eg }
     spec:
       controllerName: gateway.envoyproxy.io/gatewayclass-controller
-      parametersRef: { group: gateway.envoyproxy.io, kind: EnvoyProxy, name: rig, namespace: envoy-gateway-system }
+      parametersRef: { group: gateway.envoyproxy.io, kind: EnvoyProxy, name: fixture, namespace: envoy-gateway-system }
   - apiVersion: gateway.networking.k8s.io/v1
     kind: Gateway
     metadata: { name: eg }

@@ -7,7 +7,7 @@ import { runAdminCli } from '../../support/admin-replica.ts';
 import { pause } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithReleased } from '../../support/programs.ts';
-import { startClusterRig } from '../../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { formatRequest, startReplica, startReplicaPair } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
@@ -108,10 +108,10 @@ test('a new domain without rules starts to enforce request-supplied limits', asy
 });
 
 test("in a Redis Cluster, a cut affects another replica's requests, except those that supply a limit", async () => {
-  const rig = await startClusterRig();
-  onTestFinished(() => rig[Symbol.asyncDispose]());
-  await rig.tolerateDelays();
-  const addresses = (await rig.primaries()).map(({ address }) => address).join();
+  const fixture = await startClusterFixture();
+  onTestFinished(() => fixture[Symbol.asyncDispose]());
+  await fixture.tolerateDelays();
+  const addresses = (await fixture.primaries()).map(({ address }) => address).join();
   const env = { REDIS_TYPE: 'cluster', REDIS_URL: addresses, REDIS_TIMEOUT: '5s' };
   const [idle, busy] = [await startReplica(OLD, { env }), await startReplica(OLD, { env })];
   await busy.send('user=ann@10');

@@ -7,7 +7,7 @@ import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-sto
 import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
 import { FailingStore } from '../../counters/guarded/failing-store.ts';
-import { BUSY_TIMEOUTS } from '../../counters/redis/rig.ts';
+import { BUSY_TIMEOUTS } from '../../counters/redis/fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { type TestDescriptor, testDescriptor } from '../../support/rules.ts';
 import { createWorld, summarize, type World } from '../world.ts';

@@ -14,8 +14,8 @@ import {
 import { LEASE, SPEND } from '../../../src/peers/transport/peer-rpc.ts';
 import type { PeerTls } from '../../../src/peers/transport/peer-tls.ts';
 import { until } from '../../support/child.ts';
-import { TestLink } from '../support/exchange-rig.ts';
-import { GroupRig, type Member, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
+import { TestLink } from '../support/exchange-fixture.ts';
+import { GroupFixture, type Member, WAIT_TIMEOUT_MS } from '../support/group-fixture.ts';
 
 const pem = (name: string): Buffer =>
   readFileSync(new URL(`../../wire/tls/${name}.pem`, import.meta.url));
@@ -28,20 +28,20 @@ const loadTls = (name: string): PeerTls => ({
 const [VOTER, REPLICA, STRANGER] = [loadTls('server'), loadTls('envoy'), loadTls('stranger')];
 const DENIED = { code: status.PERMISSION_DENIED };
 
-let rig: GroupRig;
+let fixture: GroupFixture;
 const links: TestLink[] = [];
 afterEach(async () => {
   for (const link of links.splice(0)) link.close();
-  await rig.stop();
+  await fixture.stop();
 });
 
 /** Long enough that the leader does not change on a busy machine. */
 const ELECTION_MS = 3000;
 
 async function startGroup(peerNames: readonly string[]) {
-  rig = await GroupRig.start(3, { tls: VOTER, peerNames, electionTimeoutMs: ELECTION_MS });
-  const leader = await rig.waitForLeader();
-  const replica = await rig.add({ nodeId: 'replica', tls: REPLICA });
+  fixture = await GroupFixture.start(3, { tls: VOTER, peerNames, electionTimeoutMs: ELECTION_MS });
+  const leader = await fixture.waitForLeader();
+  const replica = await fixture.add({ nodeId: 'replica', tls: REPLICA });
   replica.track('a');
   await replica.waitUntilAllowed('a');
   return { leader, replica };
@@ -49,7 +49,7 @@ async function startGroup(peerNames: readonly string[]) {
 
 /** Calls the leader with the given certificate and any claimed node ID. */
 function createCaller(leader: Member, tls: PeerTls) {
-  const { port } = rig.voters.find(({ id }) => id === leader.id)!;
+  const { port } = fixture.voters.find(({ id }) => id === leader.id)!;
   const link = new TestLink(port!, { tls, nodeId: 'nobody' });
   links.push(link);
   const callerAs = (nodeId: string) => ({ clusterId: 'test', nodeId, incarnation: 1n });
@@ -130,7 +130,7 @@ describe.each([
     const { lease, spend } = createCaller(leader, STRANGER);
     await expect(lease(replica.id, { session, isLeaving: true })).rejects.toMatchObject(DENIED);
     await expect(spend(replica.id)).rejects.toMatchObject(DENIED);
-    for (const { id } of rig.voters) {
+    for (const { id } of fixture.voters) {
       await expect(lease(id, { isLeaving: true })).rejects.toMatchObject(DENIED);
     }
     const { outcome } = await lease('stranger', { session, isLeaving: true });

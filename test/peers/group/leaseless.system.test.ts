@@ -3,16 +3,16 @@ import { SpendResult } from '../../../src/core/quota/spend-result.ts';
 import type { GroupOptions } from '../../../src/peers/group/group-options.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { GroupRig, Member, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
+import { GroupFixture, Member, WAIT_TIMEOUT_MS } from '../support/group-fixture.ts';
 
-let rig: GroupRig;
-afterEach(() => rig.stop());
+let fixture: GroupFixture;
+afterEach(() => fixture.stop());
 
 describe('a replica that cannot reach any voter', () => {
   it('emits a leaseless event with the cause', async () => {
-    rig = new GroupRig();
-    rig.voters.push({ id: 'a', host: '127.0.0.1', port: await freePort() });
-    const lessee = await rig.add({ nodeId: 'lessee' });
+    fixture = new GroupFixture();
+    fixture.voters.push({ id: 'a', host: '127.0.0.1', port: await freePort() });
+    const lessee = await fixture.add({ nodeId: 'lessee' });
     lessee.track('a');
     const event = await until(
       () => lessee.events.find(({ kind }) => kind === 'leaseless'),
@@ -26,7 +26,7 @@ describe('a replica that cannot reach any voter', () => {
 
 describe('two replicas with the same name', () => {
   it('the earlier incarnation is rejected and emits a leaseless event', async () => {
-    rig = await GroupRig.start(3);
+    fixture = await GroupFixture.start(3);
     // Both replicas start in the same millisecond.
     const [monotonic, startedAt] = [(): number => performance.now(), Date.now()];
     const twin = (random: number): Partial<GroupOptions> & { nodeId: string } => {
@@ -38,11 +38,11 @@ describe('two replicas with the same name', () => {
       };
       return { nodeId: 'twin', clocks: { monotonic, wall, random: () => random } };
     };
-    const older = new Member({ ...twin(0.1), voters: rig.voters });
-    const newer = await rig.add(twin(0.2));
+    const older = new Member({ ...twin(0.1), voters: fixture.voters });
+    const newer = await fixture.add(twin(0.2));
     newer.track('a');
     await newer.waitUntilAllowed('a');
-    rig.members.push(older);
+    fixture.members.push(older);
     await older.group.start();
     older.track('a');
     await until(

@@ -8,10 +8,15 @@ import { RaftStorage } from '../../../src/peers/storage/raft-storage.ts';
 import type { PeerTls } from '../../../src/peers/transport/peer-tls.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { GroupRig, LARGE_QUOTA, type Member, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
+import {
+  GroupFixture,
+  LARGE_QUOTA,
+  type Member,
+  WAIT_TIMEOUT_MS,
+} from '../support/group-fixture.ts';
 
-let rig: GroupRig;
-afterEach(() => rig.stop());
+let fixture: GroupFixture;
+afterEach(() => fixture.stop());
 
 const pem = (name: string): Buffer =>
   readFileSync(new URL(`../../wire/tls/${name}.pem`, import.meta.url));
@@ -25,19 +30,19 @@ const loadTls = (name: string): PeerTls => ({
 const PRE_VOTES_MIN = 12;
 
 async function listOthers(member: Member): Promise<[Member, Member]> {
-  return rig.members.filter((candidate) => candidate !== member) as [Member, Member];
+  return fixture.members.filter((candidate) => candidate !== member) as [Member, Member];
 }
 
 describe('a voter that lost its disk', () => {
   it('does not vote until it has the entries that it acknowledged', async () => {
-    rig = await GroupRig.start(3);
-    const a = await rig.waitForLeader();
+    fixture = await GroupFixture.start(3);
+    const a = await fixture.waitForLeader();
     const [b, c] = await listOthers(a);
     await b.group.stop();
     a.track('r');
     await a.waitUntilAllowed('r');
     await c.group.stop();
-    const lost = await rig.addVoter(c.id);
+    const lost = await fixture.addVoter(c.id);
     await until(
       () => lost.events,
       (events) => events.some(({ kind }) => kind === 'disk-lost'),
@@ -48,7 +53,7 @@ describe('a voter that lost its disk', () => {
     );
     expect(lost.group.whyNotVoting).toContain(`Start or reconnect '${b.id}'`);
     await a.group.stop();
-    const restarted = await rig.addVoter(b.id, { directory: rig.getDirectory(b.id) });
+    const restarted = await fixture.addVoter(b.id, { directory: fixture.getDirectory(b.id) });
     await until(
       () => restarted.group.counts.getMessageCount('pre-vote', 'sent'),
       (count) => count >= PRE_VOTES_MIN,
@@ -57,7 +62,7 @@ describe('a voter that lost its disk', () => {
     expect([lost, restarted].some(({ isLeader }) => isLeader)).toBe(false);
     expect(lost.group.status.raft?.term).toBe(1);
 
-    await rig.addVoter(a.id, { directory: rig.getDirectory(a.id) });
+    await fixture.addVoter(a.id, { directory: fixture.getDirectory(a.id) });
     await until(
       () => lost.eventKinds(),
       (kinds) => kinds.includes('voter-rejoined'),
@@ -70,18 +75,18 @@ describe('a voter that lost its disk', () => {
 
 describe('a new group', () => {
   it('elects a leader only once all voters are present', async () => {
-    rig = new GroupRig();
+    fixture = new GroupFixture();
     for (const id of ['a', 'b', 'c'])
-      rig.voters.push({ id, host: '127.0.0.1', port: await freePort() });
-    const [a] = await Promise.all(['a', 'b'].map((id) => rig.addVoter(id)));
+      fixture.voters.push({ id, host: '127.0.0.1', port: await freePort() });
+    const [a] = await Promise.all(['a', 'b'].map((id) => fixture.addVoter(id)));
     await until(
       () => a!.group.status.connectedPeers,
       (count) => count === 1,
       WAIT_TIMEOUT_MS,
     );
     expect(a!.group.status.raft).toMatchObject({ role: 'follower', term: 1 });
-    await rig.addVoter('c');
-    await rig.waitForLeader();
+    await fixture.addVoter('c');
+    await fixture.waitForLeader();
   });
 });
 
@@ -91,28 +96,28 @@ describe('a changed voter list', () => {
     ['from 3 to 1 voter', 3, 1],
     ['from 3 to 5 voters', 3, 5],
   ])('is rejected by a directory created for the old list: %s', async (_name, before, after) => {
-    rig = await GroupRig.start(before);
-    const [first] = rig.members as [Member];
-    await rig.waitForLeader();
+    fixture = await GroupFixture.start(before);
+    const [first] = fixture.members as [Member];
+    await fixture.waitForLeader();
     await first.group.stop();
     const list = [];
     for (let index = 1; index <= after; index++)
       list.push({ id: `voter-${index}`, host: '127.0.0.1', port: await freePort() });
-    rig.voters = list;
-    await expect(rig.addVoter(first.id, { directory: rig.getDirectory(first.id) })).rejects.toThrow(
-      /has the voters 'voter-1'.*but QUOTA_PEERS names .*#reset-the-group/,
-    );
+    fixture.voters = list;
+    await expect(
+      fixture.addVoter(first.id, { directory: fixture.getDirectory(first.id) }),
+    ).rejects.toThrow(/has the voters 'voter-1'.*but QUOTA_PEERS names .*#reset-the-group/);
   });
 
   it('is detected by voters with new directories', async () => {
-    rig = await GroupRig.start(3);
-    await rig.waitForLeader();
+    fixture = await GroupFixture.start(3);
+    await fixture.waitForLeader();
     const added = { id: 'voter-4', host: '127.0.0.1', port: await freePort() };
     const last = { id: 'voter-5', host: '127.0.0.1', port: await freePort() };
-    const voters = [...rig.voters, added, last];
+    const voters = [...fixture.voters, added, last];
     const listen = { host: added.host, port: added.port };
-    const directory = join(rig.createTempDirectory(), 'raft');
-    const four = await rig.add({ nodeId: added.id, voters, listen, directory });
+    const directory = join(fixture.createTempDirectory(), 'raft');
+    const four = await fixture.add({ nodeId: added.id, voters, listen, directory });
     await until(
       () => four.events,
       (events) => events.some(({ kind }) => kind === 'peer-lost'),
@@ -124,24 +129,24 @@ describe('a changed voter list', () => {
 
 describe('a temporarily unusable directory', () => {
   it('is retried, and the voter rejoins without a restart', async () => {
-    rig = await GroupRig.start(3);
-    const leader = await rig.waitForLeader();
+    fixture = await GroupFixture.start(3);
+    const leader = await fixture.waitForLeader();
     const [b] = await listOthers(leader);
     await b.group.stop();
-    const directory = rig.getDirectory(b.id);
-    const voters = rig.voters.map(({ id }) => id);
+    const directory = fixture.getDirectory(b.id);
+    const voters = fixture.voters.map(({ id }) => id);
     const { storage } = await RaftStorage.open(directory, {
       clusterId: 'test',
       nodeId: b.id,
       voters,
     });
-    const restarted = await rig.addVoter(b.id, { directory });
+    const restarted = await fixture.addVoter(b.id, { directory });
     expect(restarted.group.status.failure).toMatchObject({ code: 'locked' });
     await storage.close();
     await until(
       () => restarted.group.status.raft?.leader ?? null,
       // A stall can cause another election.
-      (id) => rig.members.some((member) => member.isLeader && member.id === id),
+      (id) => fixture.members.some((member) => member.isLeader && member.id === id),
       WAIT_TIMEOUT_MS,
     );
     expect(restarted.group.status.failure).toBeNull();
@@ -149,14 +154,14 @@ describe('a temporarily unusable directory', () => {
   });
 
   it('uses the current certificates when the voter starts late', async () => {
-    rig = new GroupRig();
+    fixture = new GroupFixture();
     const port = await freePort();
-    rig.voters.push({ id: 'a', host: '127.0.0.1', port });
-    const directory = join(rig.createTempDirectory(), 'raft');
+    fixture.voters.push({ id: 'a', host: '127.0.0.1', port });
+    const directory = join(fixture.createTempDirectory(), 'raft');
     const owner = { clusterId: 'test', nodeId: 'a', voters: ['a'] };
     const { storage } = await RaftStorage.open(directory, owner);
     let renew: (tls: PeerTls) => void = () => {};
-    await rig.addVoter('a', {
+    await fixture.addVoter('a', {
       directory,
       tls: loadTls('server'),
       watchTls: (apply) => {
@@ -166,7 +171,7 @@ describe('a temporarily unusable directory', () => {
     });
     renew(loadTls('envoy'));
     await storage.close();
-    await rig.waitForLeader();
+    await fixture.waitForLeader();
     const servername = 'envoy.test';
     const socket = connect({ port, host: '127.0.0.1', ...loadTls('server'), servername });
     await once(socket, 'secureConnect');
@@ -174,9 +179,9 @@ describe('a temporarily unusable directory', () => {
   });
 
   it('stops a leader, which no longer reports itself as leader', async () => {
-    rig = new GroupRig();
-    const directory = join(rig.createTempDirectory(), 'raft');
-    const alone = await rig.add({ nodeId: 'a', voters: [], directory });
+    fixture = new GroupFixture();
+    const directory = join(fixture.createTempDirectory(), 'raft');
+    const alone = await fixture.add({ nodeId: 'a', voters: [], directory });
     alone.track('r');
     await alone.waitUntilAllowed('r');
     rmSync(directory, { recursive: true });

@@ -6,20 +6,20 @@ import { Unit } from '../../../src/core/rules/unit.ts';
 import { LeaseRequestSchema, SpendRequestSchema } from '../../../src/gen/weir/peer/v1/peer_pb.ts';
 import { LEASE, SPEND } from '../../../src/peers/transport/peer-rpc.ts';
 import { until } from '../../support/child.ts';
-import { TestLink } from '../support/exchange-rig.ts';
+import { TestLink } from '../support/exchange-fixture.ts';
 import {
-  type GroupRig,
+  type GroupFixture,
   LARGE_QUOTA,
   type Member,
-  StallFreeRig,
+  StallFreeFixture,
   WAIT_TIMEOUT_MS,
-} from '../support/group-rig.ts';
+} from '../support/group-fixture.ts';
 
-let rig: GroupRig;
-afterEach(() => rig.stop());
+let fixture: GroupFixture;
+afterEach(() => fixture.stop());
 
 /** Resolves to the leader once `member` knows it. A slow disk can cause an election at any time. */
-async function waitForKnownLeader(member: Member, among = rig.members): Promise<Member> {
+async function waitForKnownLeader(member: Member, among = fixture.members): Promise<Member> {
   const find = () =>
     among.find(({ id, isLeader }) => isLeader && id === member.group.status.leader);
   return (await until(find, (leader) => leader !== undefined, WAIT_TIMEOUT_MS))!;
@@ -27,8 +27,8 @@ async function waitForKnownLeader(member: Member, among = rig.members): Promise<
 
 describe('a standalone replica', () => {
   it('becomes leader immediately and leases to itself', async () => {
-    rig = new StallFreeRig();
-    const alone = await rig.add({ nodeId: 'alone' });
+    fixture = new StallFreeFixture();
+    const alone = await fixture.add({ nodeId: 'alone' });
     expect(alone.isLeader).toBe(true);
     alone.track('a');
     await alone.waitUntilAllowed('a');
@@ -37,8 +37,8 @@ describe('a standalone replica', () => {
   });
 
   it('opens no session until a resource is tracked, then allows exactly the quota', async () => {
-    rig = new StallFreeRig();
-    const alone = await rig.add({ nodeId: 'alone' });
+    fixture = new StallFreeFixture();
+    const alone = await fixture.add({ nodeId: 'alone' });
     expect(alone.group.status.session).toBe(0);
     expect(alone.spend('a')).toBe(SpendResult.UNKNOWN);
     alone.track('a', { kind: 'count', limit: 5, unit: Unit.DAY });
@@ -58,15 +58,15 @@ describe('a standalone replica', () => {
   });
 
   it('keeps its usage across a restart if it has a directory', async () => {
-    rig = new StallFreeRig();
-    const directory = `${rig.createTempDirectory()}/raft`;
-    const before = await rig.add({ nodeId: 'alone', directory });
+    fixture = new StallFreeFixture();
+    const directory = `${fixture.createTempDirectory()}/raft`;
+    const before = await fixture.add({ nodeId: 'alone', directory });
     before.track('a', { kind: 'count', limit: 3, unit: Unit.DAY });
     await before.waitUntilAllowed('a');
     const readUsage = ({ group }: Member) => group.ledger?.accounts.get('a');
     await expect.poll(() => readUsage(before)).toMatchObject({ totals: { used: 1 } });
     await before.group.stop();
-    const after = await rig.add({ nodeId: 'alone', directory });
+    const after = await fixture.add({ nodeId: 'alone', directory });
     expect(after.eventKinds()).toContain('storage-opened');
     await expect.poll(() => readUsage(after)).toMatchObject({ totals: { used: 1 } });
   });
@@ -74,14 +74,14 @@ describe('a standalone replica', () => {
 
 describe('a group of three voters', () => {
   it('has one leader, which leases to voters and non-voters', async () => {
-    rig = await StallFreeRig.start(3);
-    const lessee = await rig.add({ nodeId: 'lessee' });
-    for (const member of rig.members) member.track('a');
-    await Promise.all(rig.members.map((member) => member.waitUntilAllowed('a')));
+    fixture = await StallFreeFixture.start(3);
+    const lessee = await fixture.add({ nodeId: 'lessee' });
+    for (const member of fixture.members) member.track('a');
+    await Promise.all(fixture.members.map((member) => member.waitUntilAllowed('a')));
     // On a busy machine, voters may miss heartbeats and elect another leader.
     await until(
       () => ({
-        leaders: rig.members
+        leaders: fixture.members
           .filter(({ isLeader }) => isLeader)
           .map(({ id, group }) => [
             id,
@@ -99,9 +99,9 @@ describe('a group of three voters', () => {
   });
 
   it('elects a new leader when the leader stops, and shares stay spendable', async () => {
-    rig = await StallFreeRig.start(3);
-    const lessee = await rig.add({ nodeId: 'lessee' });
-    const first = await rig.waitForLeader();
+    fixture = await StallFreeFixture.start(3);
+    const lessee = await fixture.add({ nodeId: 'lessee' });
+    const first = await fixture.waitForLeader();
     lessee.track('a');
     // Demand increases the share.
     await until(
@@ -114,7 +114,7 @@ describe('a group of three voters', () => {
     );
     const session = lessee.group.status.session;
     await first.group.stop();
-    const others = rig.members.filter((member) => member !== first);
+    const others = fixture.members.filter((member) => member !== first);
     // The share and the session outlive the old leader.
     expect(lessee.spend('a')).toBe(SpendResult.SPENT);
     const second = await waitForKnownLeader(lessee, others);
@@ -124,13 +124,15 @@ describe('a group of three voters', () => {
   });
 
   it('catches up a voter that was down', async () => {
-    rig = await StallFreeRig.start(3);
-    const leader = await rig.waitForLeader();
-    const stopped = rig.members.find((member) => member !== leader)!;
+    fixture = await StallFreeFixture.start(3);
+    const leader = await fixture.waitForLeader();
+    const stopped = fixture.members.find((member) => member !== leader)!;
     await stopped.group.stop();
     leader.track('a');
     await leader.waitUntilAllowed('a');
-    const restarted = await rig.addVoter(stopped.id, { directory: rig.getDirectory(stopped.id) });
+    const restarted = await fixture.addVoter(stopped.id, {
+      directory: fixture.getDirectory(stopped.id),
+    });
     await until(
       () => restarted.group.ledger?.accounts.has('a'),
       (has) => has === true,
@@ -139,9 +141,9 @@ describe('a group of three voters', () => {
   });
 
   it('rejects replicas from another cluster', async () => {
-    rig = await StallFreeRig.start(3);
-    const leader = await rig.waitForLeader();
-    const stranger = await rig.add({ nodeId: 'stranger', clusterId: 'other' });
+    fixture = await StallFreeFixture.start(3);
+    const leader = await fixture.waitForLeader();
+    const stranger = await fixture.add({ nodeId: 'stranger', clusterId: 'other' });
     stranger.track('a');
     await until(
       () => stranger.group.counts.leases.no_leader,
@@ -150,7 +152,7 @@ describe('a group of three voters', () => {
     );
     expect(stranger.spend('a')).toBe(SpendResult.EXPIRED);
     expect(leader.group.ledger?.sessions.size).toBe(0);
-    const refused = rig.members.flatMap(({ events }) => events);
+    const refused = fixture.members.flatMap(({ events }) => events);
     expect(refused).toContainEqual({
       kind: 'caller-refused',
       cause: 'cluster',
@@ -162,10 +164,10 @@ describe('a group of three voters', () => {
   });
 
   it('lets the leader decide when a quota is too small to divide', async () => {
-    rig = await StallFreeRig.start(3);
+    fixture = await StallFreeFixture.start(3);
     const few = { kind: 'rate', limit: 2, unit: Unit.HOUR, burst: 2 } as const;
-    const leader = await rig.waitForLeader();
-    const lessees = await Promise.all(['a', 'b', 'c'].map((nodeId) => rig.add({ nodeId })));
+    const leader = await fixture.waitForLeader();
+    const lessees = await Promise.all(['a', 'b', 'c'].map((nodeId) => fixture.add({ nodeId })));
     const [requester] = lessees;
     for (const member of [leader, ...lessees]) member.track('few', few);
     await until(
@@ -189,9 +191,9 @@ describe('a group of three voters', () => {
 
 describe('a group without a majority', () => {
   it('grants nothing and reports the lost peers', async () => {
-    rig = await StallFreeRig.start(3);
-    const leader = await rig.waitForLeader();
-    for (const member of rig.members) if (member !== leader) await member.group.stop();
+    fixture = await StallFreeFixture.start(3);
+    const leader = await fixture.waitForLeader();
+    for (const member of fixture.members) if (member !== leader) await member.group.stop();
     await until(
       () => leader.isLeader,
       (isLeader) => !isLeader,
@@ -207,13 +209,13 @@ describe('a group without a majority', () => {
 
 describe('a voter with an unusable disk', () => {
   it('reports the failure and keeps working as a lessee', async () => {
-    rig = await StallFreeRig.start(2 + 1);
-    const leader = await rig.waitForLeader();
-    const ended = rig.members.find((member) => member !== leader)!;
+    fixture = await StallFreeFixture.start(2 + 1);
+    const leader = await fixture.waitForLeader();
+    const ended = fixture.members.find((member) => member !== leader)!;
     await ended.group.stop();
-    const other = rig.members.find((member) => member !== leader && member !== ended)!;
-    const directory = rig.getDirectory(other.id);
-    const broken = await rig.addVoter(ended.id, { directory });
+    const other = fixture.members.find((member) => member !== leader && member !== ended)!;
+    const directory = fixture.getDirectory(other.id);
+    const broken = await fixture.addVoter(ended.id, { directory });
     const failed = broken.events.find(({ kind }) => kind === 'voter-failed');
     expect(failed).toMatchObject({ error: { code: 'locked' } });
     expect(broken.group.status).toMatchObject({
@@ -227,17 +229,17 @@ describe('a voter with an unusable disk', () => {
   });
 
   it('fails without a directory if it has peers', async () => {
-    rig = new StallFreeRig();
+    fixture = new StallFreeFixture();
     const voters = ['a', 'b', 'c'].map((id) => ({ id, host: '127.0.0.1', port: 1 }));
-    const member = await rig.add({ nodeId: 'a', voters });
+    const member = await fixture.add({ nodeId: 'a', voters });
     expect(member.events).toMatchObject([{ kind: 'voter-failed' }]);
   });
 });
 
 describe("a leader's clock that is an hour ahead", () => {
   it('is reported, without affecting leadership, leases or windows', async () => {
-    rig = await StallFreeRig.start(3);
-    const leader = await rig.waitForLeader();
+    fixture = await StallFreeFixture.start(3);
+    const leader = await fixture.waitForLeader();
     leader.track('a');
     await leader.waitUntilAllowed('a');
     const { time: timeBefore } = leader.group.ledger!;
@@ -261,16 +263,16 @@ describe("a leader's clock that is an hour ahead", () => {
 
 describe('a leader with a skewed clock and only one other voter', () => {
   it('keeps granting, and lessees do not consider their own clocks skewed', async () => {
-    rig = await StallFreeRig.start(3);
-    const first = await rig.waitForLeader();
-    const [stopped, ...others] = rig.members.filter((member) => member !== first);
+    fixture = await StallFreeFixture.start(3);
+    const first = await fixture.waitForLeader();
+    const [stopped, ...others] = fixture.members.filter((member) => member !== first);
     await stopped!.group.stop();
-    const leader = await rig.waitForLeader([first, ...others]);
+    const leader = await fixture.waitForLeader([first, ...others]);
     leader.wallShiftMs = 60_000;
     // Makes the lessee send its first request to the leader.
-    const position = rig.voters.findIndex(({ id }) => id === leader.id) / rig.voters.length;
-    const clocks = { ...rig.time, random: () => position + 0.1 };
-    const lessee = await rig.add({ nodeId: 'lessee', clocks });
+    const position = fixture.voters.findIndex(({ id }) => id === leader.id) / fixture.voters.length;
+    const clocks = { ...fixture.time, random: () => position + 0.1 };
+    const lessee = await fixture.add({ nodeId: 'lessee', clocks });
     lessee.track('a');
     await until(
       () => lessee.events,
@@ -284,10 +286,10 @@ describe('a leader with a skewed clock and only one other voter', () => {
 
 describe('a follower', () => {
   it('redirects spend queries to the leader', async () => {
-    rig = await StallFreeRig.start(3);
-    const leader = await rig.waitForLeader();
-    const follower = rig.members.find((member) => member !== leader)!;
-    const linked = new TestLink(rig.voters.find(({ id }) => id === follower.id)!.port!);
+    fixture = await StallFreeFixture.start(3);
+    const leader = await fixture.waitForLeader();
+    const follower = fixture.members.find((member) => member !== leader)!;
+    const linked = new TestLink(fixture.voters.find(({ id }) => id === follower.id)!.port!);
     const request = create(SpendRequestSchema, {
       caller: { clusterId: 'test', nodeId: 'x' },
       version: 1,
@@ -304,15 +306,15 @@ describe('a follower', () => {
   });
 
   it("redirects a lessee, whose listeners receive the leader's responses", async () => {
-    rig = await StallFreeRig.start(3);
-    const lessee = await rig.add({ nodeId: 'lessee' });
+    fixture = await StallFreeFixture.start(3);
+    const lessee = await fixture.add({ nodeId: 'lessee' });
     const outcomes: string[] = [];
     const unsubscribe = lessee.group.lessee.onResponse((outcome) => outcomes.push(outcome));
     lessee.track('a');
     await lessee.waitUntilAllowed('a');
     expect(outcomes).toContain('accepted');
     await waitForKnownLeader(lessee);
-    const { monotonic, wall } = rig.time;
+    const { monotonic, wall } = fixture.time;
     expect(lessee.group.lessee.findSpendableShare('a', monotonic(), wall())).not.toBeNull();
     unsubscribe();
     const { length } = outcomes;
@@ -328,9 +330,9 @@ describe('a follower', () => {
 
 describe('lease requests with an unknown version', () => {
   it('are rejected', async () => {
-    rig = await StallFreeRig.start(3);
-    const leader = await rig.waitForLeader();
-    const { port } = rig.voters.find(({ id }) => id === leader.id)!;
+    fixture = await StallFreeFixture.start(3);
+    const leader = await fixture.waitForLeader();
+    const { port } = fixture.voters.find(({ id }) => id === leader.id)!;
     const linked = new TestLink(port!);
     const caller = { clusterId: 'test', nodeId: 'new', incarnation: 1n };
     for (const [method, schema] of [

@@ -4,20 +4,20 @@ import { type Quota, toLeasedQuota } from '../../../src/core/quota/quota.ts';
 import { SpendResult } from '../../../src/core/quota/spend-result.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { spendAtLeader } from '../../../src/peers/group/spend-at-leader.ts';
-import { GroupRig, type Member, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
+import { GroupFixture, type Member, WAIT_TIMEOUT_MS } from '../support/group-fixture.ts';
 
 const FEW: Quota = { kind: 'count', limit: 100, unit: Unit.DAY };
 const { SPENT, OVER, INSUFFICIENT } = SpendResult;
 
-let rig: GroupRig | null = null;
+let fixture: GroupFixture | null = null;
 afterEach(async () => {
-  await rig?.stop();
-  rig = null;
+  await fixture?.stop();
+  fixture = null;
 });
 
 async function startStandalone(): Promise<Member> {
-  rig = new GroupRig();
-  return rig.add({ nodeId: 'one' });
+  fixture = new GroupFixture();
+  return fixture.add({ nodeId: 'one' });
 }
 
 const decide = (member: Member, hits: number, least = hits, resource = 'a') =>

@@ -17,7 +17,7 @@ import {
   type VoterEvent,
 } from '../../../src/peers/group/voter.ts';
 import { until } from '../../support/waiting.ts';
-import { CLOCKS } from '../support/exchange-rig.ts';
+import { CLOCKS } from '../support/exchange-fixture.ts';
 
 const SOON_MS = 60_000;
 const voters: Voter[] = [];

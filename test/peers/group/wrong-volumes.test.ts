@@ -6,12 +6,17 @@ import type { Quota } from '../../../src/core/quota/quota.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { isDataFile } from '../../../src/peers/storage/file-names.ts';
 import { until } from '../../support/child.ts';
-import { type GroupRig, type Member, StallFreeRig, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
+import {
+  type GroupFixture,
+  type Member,
+  StallFreeFixture,
+  WAIT_TIMEOUT_MS,
+} from '../support/group-fixture.ts';
 
 const QUOTA: Quota = { kind: 'count', limit: 90, unit: Unit.YEAR };
 
-let rig: GroupRig;
-afterEach(() => rig.stop());
+let fixture: GroupFixture;
+afterEach(() => fixture.stop());
 
 /** Reads everything in a directory but the number of starts, which the voter counts before it can ask its peers. */
 function readContents(directory: string): string[] {
@@ -41,23 +46,23 @@ function listAccounts({ group }: Member): string[] {
 test(
   'a voter refuses a directory of another group, which resumes once its majority is back',
   async () => {
-    rig = await StallFreeRig.start(3);
-    const first = await rig.waitForLeader();
+    fixture = await StallFreeFixture.start(3);
+    const first = await fixture.waitForLeader();
     await spend(first, 'ann');
     const { groupId } = first.group;
-    const ids = rig.voters.map(({ id }) => id);
-    const originals = ids.map((id) => rig.getDirectory(id));
-    await Promise.all(rig.members.map(({ group }) => group.stop()));
+    const ids = fixture.voters.map(({ id }) => id);
+    const originals = ids.map((id) => fixture.getDirectory(id));
+    await Promise.all(fixture.members.map(({ group }) => group.stop()));
 
-    const voters = await Promise.all(ids.map((id) => rig.addVoter(id)));
-    await spend(await rig.waitForLeader(voters), 'bob');
+    const voters = await Promise.all(ids.map((id) => fixture.addVoter(id)));
+    await spend(await fixture.waitForLeader(voters), 'bob');
     const founding = { kind: 'group-founded', groupId: voters[0]!.group.groupId };
     for (const { events } of voters) expect(events).toContainEqual(founding);
     expect(founding.groupId).not.toBe(groupId);
 
     const giveBack = async (index: number): Promise<Member> => {
       await voters[index]!.group.stop();
-      voters[index] = await rig.addVoter(ids[index]!, { directory: originals[index]! });
+      voters[index] = await fixture.addVoter(ids[index]!, { directory: originals[index]! });
       return voters[index];
     };
     const contents = readContents(originals[0]!);
@@ -72,7 +77,7 @@ test(
       expect([group.whyNotVoting, group.status.connectedPeers]).toEqual([null, 1]);
 
     await giveBack(1);
-    const leader = await rig.waitForLeader(voters.slice(0, 2));
+    const leader = await fixture.waitForLeader(voters.slice(0, 2));
     expect(listAccounts(leader)).toEqual(['ann']);
     expect([outnumbered.group.whyNotVoting, leader.group.groupId]).toEqual([null, groupId]);
     await expect.poll(() => voters[2]!.group.whyNotVoting).toContain('refuses');
@@ -83,27 +88,29 @@ test(
 test(
   'a voter refuses the directory that it had before it rejoined',
   async () => {
-    rig = await StallFreeRig.start(3);
-    const leader = await rig.waitForLeader();
-    const [a, b] = rig.members.filter((member) => member !== leader) as [Member, Member];
-    const original = rig.getDirectory(a.id);
+    fixture = await StallFreeFixture.start(3);
+    const leader = await fixture.waitForLeader();
+    const [a, b] = fixture.members.filter((member) => member !== leader) as [Member, Member];
+    const original = fixture.getDirectory(a.id);
     await a.group.stop();
-    const rejoined = await rig.addVoter(a.id);
+    const rejoined = await fixture.addVoter(a.id);
     await waitForEvent(rejoined, 'voter-rejoined');
     await b.group.stop();
-    await spend(await rig.waitForLeader([leader, rejoined]), 'ann');
+    await spend(await fixture.waitForLeader([leader, rejoined]), 'ann');
     await Promise.all([leader, rejoined].map(({ group }) => group.stop()));
 
     // These two are a majority, and neither directory has ann's usage.
     const contents = readContents(original);
-    const stale = await rig.addVoter(a.id, { directory: original });
-    const behind = await rig.addVoter(b.id, { directory: rig.getDirectory(b.id) });
+    const stale = await fixture.addVoter(a.id, { directory: original });
+    const behind = await fixture.addVoter(b.id, { directory: fixture.getDirectory(b.id) });
     await waitForEvent(stale, 'directory-refused');
     expect(stale.group.whyNotVoting).toContain('has since rejoined with another directory');
     expect([stale.isLeader, behind.isLeader]).toEqual([false, false]);
 
-    const returned = await rig.addVoter(leader.id, { directory: rig.getDirectory(leader.id) });
-    expect(listAccounts(await rig.waitForLeader([behind, returned]))).toEqual(['ann']);
+    const returned = await fixture.addVoter(leader.id, {
+      directory: fixture.getDirectory(leader.id),
+    });
+    expect(listAccounts(await fixture.waitForLeader([behind, returned]))).toEqual(['ann']);
     expect(readContents(original)).toEqual(contents);
   },
   2 * WAIT_TIMEOUT_MS,

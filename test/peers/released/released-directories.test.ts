@@ -13,28 +13,28 @@ import { decodeLedger, hashLedger } from '../../../src/core/quota/ledger-codec.t
 import { RaftStorage } from '../../../src/peers/storage/raft-storage.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { GroupRig, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
+import { GroupFixture, WAIT_TIMEOUT_MS } from '../support/group-fixture.ts';
 
 const VOTERS = ['voter-1', 'voter-2', 'voter-3'];
-let rig: GroupRig;
-afterEach(() => rig.stop());
+let fixture: GroupFixture;
+afterEach(() => fixture.stop());
 
 async function readIdentity(directory: string): Promise<Record<string, unknown>> {
   return JSON.parse(await readFile(join(directory, 'identity.json'), 'utf8'));
 }
 
 test("restores a group and its quota usage from an earlier release's directories", async () => {
-  rig = new GroupRig();
-  const root = rig.createTempDirectory();
+  fixture = new GroupFixture();
+  const root = fixture.createTempDirectory();
   for (const id of VOTERS) {
     cpSync(fileURLToPath(new URL(id, import.meta.url)), join(root, id), { recursive: true });
-    rig.voters.push({ id, host: '127.0.0.1', port: await freePort() });
+    fixture.voters.push({ id, host: '127.0.0.1', port: await freePort() });
   }
   const before = await readIdentity(join(root, 'voter-1'));
   await Promise.all(
-    VOTERS.map((id) => rig.addVoter(id, { clusterId: 'weir', directory: join(root, id) })),
+    VOTERS.map((id) => fixture.addVoter(id, { clusterId: 'weir', directory: join(root, id) })),
   );
-  const { group } = await rig.waitForLeader();
+  const { group } = await fixture.waitForLeader();
   const [account] = [...group.ledger!.accounts.values()].filter(({ kind }) => kind === 'count');
   expect(account?.quota.limit).toBe(1_000_000);
   expect((account as CountAccount).taken).toBeGreaterThanOrEqual(252);
@@ -60,8 +60,8 @@ test.each([
 ])(
   'restores the snapshot and log that %s wrote, and does not mistake them for a lost disk',
   async (release, clusterId, nodeId, fingerprint, status) => {
-    rig = new GroupRig();
-    const directory = rig.createTempDirectory();
+    fixture = new GroupFixture();
+    const directory = fixture.createTempDirectory();
     cpSync(fileURLToPath(new URL(release, import.meta.url)), directory, { recursive: true });
     const owner = { clusterId, nodeId, voters: VOTERS };
     const { storage, restored, notes } = await RaftStorage.open(directory, owner);
@@ -70,8 +70,8 @@ test.each([
     for (const { payload, term } of restored.entries)
       if (payload !== null) ledger.apply(decodeCommand(payload), term);
     expect([hashLedger(ledger), notes]).toEqual([fingerprint, []]);
-    for (const id of VOTERS) rig.voters.push({ id, host: '127.0.0.1', port: await freePort() });
-    const { group } = await rig.addVoter(nodeId, { clusterId, directory });
+    for (const id of VOTERS) fixture.voters.push({ id, host: '127.0.0.1', port: await freePort() });
+    const { group } = await fixture.addVoter(nodeId, { clusterId, directory });
     expect(group.status.raft).toMatchObject(status);
     expect(group.whyNotVoting).toBeNull();
   },

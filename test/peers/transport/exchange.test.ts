@@ -25,7 +25,7 @@ import {
   TestLink,
   type TestLinkOptions,
   TestServer,
-} from '../support/exchange-rig.ts';
+} from '../support/exchange-fixture.ts';
 
 const WAIT_TIMEOUT_MS = 60_000;
 const cleanups: (() => unknown)[] = [];

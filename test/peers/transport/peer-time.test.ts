@@ -16,8 +16,8 @@ import { PeerTime } from '../../../src/peers/messages/wire-values.ts';
 import { LEASE, SPEND } from '../../../src/peers/transport/peer-rpc.ts';
 import type { PeerHandlers } from '../../../src/peers/transport/peer-server.ts';
 import { until } from '../../support/child.ts';
-import { createMessage, TestLink, TestServer } from '../support/exchange-rig.ts';
-import { GroupRig, type Member, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
+import { createMessage, TestLink, TestServer } from '../support/exchange-fixture.ts';
+import { GroupFixture, type Member, WAIT_TIMEOUT_MS } from '../support/group-fixture.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -157,22 +157,22 @@ it('processes a message even if its timestamp is rejected', async () => {
 });
 
 describe('a group of replicas', () => {
-  let rig: GroupRig;
-  afterEach(() => rig.stop());
+  let fixture: GroupFixture;
+  afterEach(() => fixture.stop());
 
   it.each([
     ['voters', 3, 0],
     ['a lessee and its leader', 1, 1],
   ])('propagates time between %s', async (_name, voters, lessees) => {
-    rig = await GroupRig.start(voters);
-    if (lessees > 0) await rig.add({ nodeId: 'lessee' });
-    await rig.waitForLeader();
-    const [first, second] = rig.members as [Member, Member];
+    fixture = await GroupFixture.start(voters);
+    if (lessees > 0) await fixture.add({ nodeId: 'lessee' });
+    await fixture.waitForLeader();
+    const [first, second] = fixture.members as [Member, Member];
     const waitForPropagation = (from: Member, to: Member): Promise<boolean> =>
       until(
         () => {
           advance(from.hybrid);
-          for (const member of rig.members) {
+          for (const member of fixture.members) {
             member.track('a');
             member.spend('a', 100);
           }
@@ -192,9 +192,9 @@ describe('a group of replicas', () => {
   });
 
   it('reports an expired session once, on the leader', async () => {
-    rig = await GroupRig.start(1);
-    const lessee = await rig.add({ nodeId: 'lessee' });
-    const leader = await rig.waitForLeader();
+    fixture = await GroupFixture.start(1);
+    const lessee = await fixture.add({ nodeId: 'lessee' });
+    const leader = await fixture.waitForLeader();
     lessee.track('a');
     await lessee.waitUntilAllowed('a');
     const { session } = lessee.group.status;

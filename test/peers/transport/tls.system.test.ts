@@ -6,7 +6,7 @@ import type { PeerServerOptions } from '../../../src/peers/transport/peer-server
 import type { PeerTls } from '../../../src/peers/transport/peer-tls.ts';
 import { assertPeerTls } from '../../../src/service/tls/quota-tls.ts';
 import { until } from '../../support/child.ts';
-import { TestLink, type TestLinkOptions, TestServer } from '../support/exchange-rig.ts';
+import { TestLink, type TestLinkOptions, TestServer } from '../support/exchange-fixture.ts';
 
 const readPem = (name: string): Buffer =>
   readFileSync(new URL(`../../${name.replace(/^(\w+)\//, '$1/tls/')}.pem`, import.meta.url));

@@ -10,7 +10,7 @@ import { LEASE } from '../../../src/peers/transport/peer-rpc.ts';
 import { createClientCredentials } from '../../../src/peers/transport/peer-tls.ts';
 import { type ExchangeStream, VoterChannel } from '../../../src/peers/transport/voter-channel.ts';
 import { pause, until } from '../../support/child.ts';
-import { SHORT_PROBE_TIMEOUT, TestLink, TestServer } from '../support/exchange-rig.ts';
+import { SHORT_PROBE_TIMEOUT, TestLink, TestServer } from '../support/exchange-fixture.ts';
 
 const WAIT_TIMEOUT_MS = 60_000;
 const cleanups: (() => unknown)[] = [];

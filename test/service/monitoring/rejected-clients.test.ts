@@ -11,7 +11,7 @@ import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
 
 const limit = { ...NO_LIMIT, capacity: 5000 };
 
-function createRig() {
+function createFixture() {
   const { telemetry } = createTestTelemetry();
   const clock = { now: 0 };
   const log = new RejectedClients(telemetry, () => clock.now);
@@ -48,14 +48,14 @@ test.each([
   ['lockouts of over a tenth', 20, 359, { isLockedOut: true }, ['mass_lockouts']],
   ['lockouts of a tenth', 20, 360, { isLockedOut: true }, []],
 ] as const)('%s', (_, clients, allowed, fields, kinds) => {
-  const { reject, allow, listKinds } = createRig();
+  const { reject, allow, listKinds } = createFixture();
   reject(clients, 2, fields);
   allow(allowed);
   expect(listKinds()).toEqual(kinds);
 });
 
 test('an abuser among occasionally rejected clients is no problem', () => {
-  const { reject, allow, listKinds } = createRig();
+  const { reject, allow, listKinds } = createFixture();
   reject(30, 1, { isLockedOut: true });
   reject(1, 1_000_000, { isLockedOut: true });
   allow(300);
@@ -63,7 +63,7 @@ test('an abuser among occasionally rejected clients is no problem', () => {
 });
 
 test('a problem ends after a whole minute without a rejection', () => {
-  const { reject, clock, listKinds } = createRig();
+  const { reject, clock, listKinds } = createFixture();
   reject(20, 1, { isLockedOut: true });
   clock.now += 60_000;
   expect(listKinds()).toEqual(['mass_lockouts']);
@@ -72,7 +72,7 @@ test('a problem ends after a whole minute without a rejection', () => {
 });
 
 test('of 1,000 shadow limits, the 100 with the most clients are exported, and none is a problem', async () => {
-  const { addLimit, telemetry, listKinds } = createRig();
+  const { addLimit, telemetry, listKinds } = createFixture();
   for (let n = 1; n <= 1000; n++) addLimit(`r${n}`).reject(n === 1000 ? 30 : 1, 1, {}, true);
   const lines = (await telemetry.page()).match(/^weir_rule_rejected_clients.*/gm);
   expect(lines).toHaveLength(100);

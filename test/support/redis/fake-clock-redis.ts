@@ -8,7 +8,7 @@ import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { WallMs } from '../../../src/core/time.ts';
-import { type ClusterRig, startClusterRig } from './cluster-rig.ts';
+import { type ClusterFixture, startClusterFixture } from './cluster-fixture.ts';
 import { type RedisServer, startRedis } from './redis-server.ts';
 
 /** Prefers a RAM disk, because renaming over an existing file waits for the disk. */
@@ -42,7 +42,7 @@ export function startFakeClockRedis(faketime: string, time: WallMs): Promise<Fak
 export function startFakeClockCluster(
   faketime: string,
   time: WallMs,
-): Promise<FakeClockRedis<ClusterRig>> {
+): Promise<FakeClockRedis<ClusterFixture>> {
   return startWithFakeClock(faketime, time, async (env, folder) => {
     // A new cluster serves only after some seconds, so the clock runs during the start and is then set back.
     let now = time;
@@ -51,7 +51,7 @@ export function startFakeClockCluster(
       writeTime(folder, now);
     }, 25);
     try {
-      return await startClusterRig({ primaries: 2, hasReplicas: false, env });
+      return await startClusterFixture({ primaries: 2, hasReplicas: false, env });
     } finally {
       clearInterval(ticker);
       writeTime(folder, time);

@@ -11,7 +11,7 @@ import {
 import { CommandWriter } from '../../../../src/counters/redis/connection/command-writer.ts';
 import { writeKey } from '../../../../src/counters/redis/counter-key.ts';
 import { charge } from '../../../contract/charges.ts';
-import { startClusterRig } from '../../../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../../../support/redis/cluster-fixture.ts';
 
 describe('slots', () => {
   test('computes the checksum given in the Redis Cluster specification', () => {
@@ -47,7 +47,7 @@ function encodeKey(tag: string): string {
 describe('bins', () => {
   test('inserts a hash tag after the key prefix that maps each bin to one slot', async () => {
     const bins = new Bins(64, 'weir:é:');
-    await using servers = await startClusterRig({ primaries: 1, hasReplicas: false });
+    await using servers = await startClusterFixture({ primaries: 1, hasReplicas: false });
     const [node] = servers.nodes();
     for (const { bin, tag } of bins.routes) {
       const sent = encodeKey(tag);

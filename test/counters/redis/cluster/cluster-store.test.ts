@@ -7,19 +7,22 @@ import { type RedisEvent } from '../../../../src/counters/redis/redis-options.ts
 import { charge, group, readings, sendCharge, sendGroups } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
-import { type ClusterRig, startClusterRig } from '../../../support/redis/cluster-rig.ts';
+import {
+  type ClusterFixture,
+  startClusterFixture,
+} from '../../../support/redis/cluster-fixture.ts';
 import type { RedisNode } from '../../../support/redis/redis-node.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { encodeScriptReply, type FakeRedis, packIntegers, startFakeRedis } from '../fake-redis.ts';
-import { expireStartAfterError } from '../rig.ts';
-import { type StoreRig, startStore } from './rig.ts';
+import { expireStartAfterError } from '../fixture.ts';
+import { type StoreFixture, startStore } from './fixture.ts';
 
 const HOST = '127.0.0.1';
 /** A replica would replace a frozen or stalled primary after 1 s. */
 const WITHOUT_FAILOVER = { hasReplicas: false };
 
 /** Returns keys that the node owns or, if `isOwned` is false, keys that it doesn't own. */
-function findKeys({ cluster }: StoreRig, node: RedisNode, isOwned = true): string[] {
+function findKeys({ cluster }: StoreFixture, node: RedisNode, isOwned = true): string[] {
   return Array.from({ length: 200 }, (_, number) => `k${number}`).filter(
     (key) =>
       (cluster.getOwner(cluster.bins.getBin(charge({ key })))?.address === node.address) ===
@@ -27,25 +30,25 @@ function findKeys({ cluster }: StoreRig, node: RedisNode, isOwned = true): strin
   );
 }
 
-async function getPrimaries(servers: ClusterRig): Promise<[RedisNode, RedisNode, RedisNode]> {
+async function getPrimaries(servers: ClusterFixture): Promise<[RedisNode, RedisNode, RedisNode]> {
   return (await servers.primaries()) as [RedisNode, RedisNode, RedisNode];
 }
 
 describe('startup', () => {
   test('succeeds if one seed is a working cluster node', async () => {
-    await using servers = await startClusterRig();
+    await using servers = await startClusterFixture();
     await using single = await startRedis();
     const { port } = servers.nodes()[4] as RedisNode;
     const seeds = [await freePort(), single.port, port].map((seedPort) => ({
       host: HOST,
       port: seedPort,
     }));
-    await using rig = await startStore(seeds);
-    expect(rig.cluster.nodes()).toHaveLength(3);
+    await using fixture = await startStore(seeds);
+    expect(fixture.cluster.nodes()).toHaveLength(3);
     expect(
-      readings(await sendGroups(rig.breakerStore, [group({ key: 'a' }, { key: 'b' })])),
+      readings(await sendGroups(fixture.breakerStore, [group({ key: 'a' }, { key: 'b' })])),
     ).toEqual([['0>1', '0>1']]);
-    const texts = rig.events.filter(({ kind }) => kind === 'error').map(({ text }) => text);
+    const texts = fixture.events.filter(({ kind }) => kind === 'error').map(({ text }) => text);
     expect(texts.join()).toMatch(/ECONNREFUSED.*cluster support disabled/);
   });
 
@@ -101,120 +104,121 @@ function createCluster(
 
 describe('with an unresponsive node', () => {
   test('degrades only the charges for that node', async () => {
-    await using servers = await startClusterRig(WITHOUT_FAILOVER);
+    await using servers = await startClusterFixture(WITHOUT_FAILOVER);
     // The healthy nodes must reply within the timeout, even on a busy machine.
-    await using rig = await startStore(servers, { timeoutMs: 2500, silenceMaxMs: 60_000 });
+    await using fixture = await startStore(servers, { timeoutMs: 2500, silenceMaxMs: 60_000 });
     const [node] = await getPrimaries(servers);
     const local = { failureMode: 'local' } as const;
-    const affected = findKeys(rig, node).slice(0, 3);
-    const others = findKeys(rig, node, false).slice(0, 3);
+    const affected = findKeys(fixture, node).slice(0, 3);
+    const others = findKeys(fixture, node, false).slice(0, 3);
     node.freeze();
     const request = group(...[...affected, ...others].map((key) => ({ key, ...local })));
-    await sendGroups(rig.guard, [request]);
+    await sendGroups(fixture.guard, [request]);
     expect(request.failure).toBeNull();
     expect(request.charges.map(({ degraded }) => degraded)).toEqual([
       ...affected.map(() => 'timeout'),
       ...others.map(() => null),
     ]);
-    expect(rig.breakerStore.isHealthy).toBe(true);
+    expect(fixture.breakerStore.isHealthy).toBe(true);
     servers.thaw();
     await until(
-      () => rig.guard.replay.confirmedHits + rig.guard.replay.replayedHits,
+      () => fixture.guard.replay.confirmedHits + fixture.guard.replay.replayedHits,
       (hits) => hits === 3,
     );
-    const counts = await sendGroups(rig.guard, [
+    const counts = await sendGroups(fixture.guard, [
       group(...affected.map((key) => ({ key, hits: 0 }))),
     ]);
     expect(readings(counts)).toEqual([affected.map(() => '1>1')]);
   });
 
   test('releases a concurrency slot that was granted after the deadline', async () => {
-    await using servers = await startClusterRig(WITHOUT_FAILOVER);
-    await using rig = await startStore(servers, { timeoutMs: 20_000, silenceMaxMs: 60_000 });
+    await using servers = await startClusterFixture(WITHOUT_FAILOVER);
+    await using fixture = await startStore(servers, { timeoutMs: 20_000, silenceMaxMs: 60_000 });
     const [node] = await getPrimaries(servers);
-    const key = findKeys(rig, node)[1] as string;
+    const key = findKeys(fixture, node)[1] as string;
     const counter = { key, window: createConcurrencyWindow(600_000, 9), limit: 9 };
-    expect(await sendCharge(rig.guard, counter)).toBe('0>1');
+    expect(await sendCharge(fixture.guard, counter)).toBe('0>1');
     node.freeze();
     const deadlineMs = performance.now() + 100;
-    const shortDeadline = sendGroups(rig.guard, [{ ...group(counter), deadlineMs }]);
-    const longDeadline = sendGroups(rig.guard, [group(counter)]);
+    const shortDeadline = sendGroups(fixture.guard, [{ ...group(counter), deadlineMs }]);
+    const longDeadline = sendGroups(fixture.guard, [group(counter)]);
     expect(readings(await shortDeadline)).toEqual([['timeout']]);
     node.thaw();
     expect(readings(await longDeadline)).toEqual([['2>3']]);
-    expect(await sendCharge(rig.guard, { ...counter, hits: 0 })).toBe('2>2');
+    expect(await sendCharge(fixture.guard, { ...counter, hits: 0 })).toBe('2>2');
   });
 
   test("closes the node's breaker when the node recovers", async () => {
-    await using servers = await startClusterRig(WITHOUT_FAILOVER);
-    await using rig = await startStore(servers, { timeoutMs: 20, silenceMaxMs: 60_000 });
+    await using servers = await startClusterFixture(WITHOUT_FAILOVER);
+    await using fixture = await startStore(servers, { timeoutMs: 20, silenceMaxMs: 60_000 });
     const [node] = await getPrimaries(servers);
-    const [key] = findKeys(rig, node) as [string];
-    const clusterNode = rig.cluster.nodes().find(({ address }) => address === node.address);
+    const [key] = findKeys(fixture, node) as [string];
+    const clusterNode = fixture.cluster.nodes().find(({ address }) => address === node.address);
     node.freeze();
     await until(
-      () => sendGroups(rig.breakerStore, [group({ key })]),
+      () => sendGroups(fixture.breakerStore, [group({ key })]),
       () => clusterNode?.breakerStore.getBreakerState('check').kind === 'open',
     );
     // Every call fails because all are for this node, but the other nodes are healthy.
-    for (let sent = 0; sent < 40; sent += 1) await sendGroups(rig.breakerStore, [group({ key })]);
-    expect(rig.breakerStore.getBreakerState('check').kind).toBe('closed');
+    for (let sent = 0; sent < 40; sent += 1)
+      await sendGroups(fixture.breakerStore, [group({ key })]);
+    expect(fixture.breakerStore.getBreakerState('check').kind).toBe('closed');
     node.thaw();
     // Without traffic, the breaker probes with clusterNode own counter in a bin that the node owns.
     await until(
       () => clusterNode?.breakerStore.getBreakerState('check').kind,
       (kind) => kind === 'closed',
     );
-    expect(rig.cluster.nodes()).toContain(clusterNode);
+    expect(fixture.cluster.nodes()).toContain(clusterNode);
   });
 
   test('switches to the promoted replica without any traffic', async () => {
-    await using servers = await startClusterRig();
-    await using rig = await startStore(servers);
+    await using servers = await startClusterFixture();
+    await using fixture = await startStore(servers);
     const [node] = await getPrimaries(servers);
     const promoted = servers.waitForPromotion(node);
     await servers.killPrimary(node);
     const successor = await promoted;
     await until(
-      () => rig.cluster.nodes().map(({ address, store }) => store.isHealthy && address),
+      () => fixture.cluster.nodes().map(({ address, store }) => store.isHealthy && address),
       (addresses) =>
         addresses.includes(successor.node.address) && !addresses.includes(node.address),
     );
   });
 
   test('opens the cluster breaker only while every node is unresponsive', async () => {
-    await using servers = await startClusterRig(WITHOUT_FAILOVER);
-    await using rig = await startStore(servers, { timeoutMs: 20, silenceMaxMs: 60_000 });
+    await using servers = await startClusterFixture(WITHOUT_FAILOVER);
+    await using fixture = await startStore(servers, { timeoutMs: 20, silenceMaxMs: 60_000 });
     // Use one key per node, because a node that gets no calls is assumed healthy.
-    const keys = (await getPrimaries(servers)).map((node) => findKeys(rig, node)[0] as string);
+    const keys = (await getPrimaries(servers)).map((node) => findKeys(fixture, node)[0] as string);
     const groupsForAllNodes = () => keys.map((key) => group({ key }));
     for (const node of servers.nodes()) node.freeze();
     await until(
-      () => sendGroups(rig.breakerStore, groupsForAllNodes()),
-      () => rig.breakerStore.getBreakerState('check').kind === 'open',
+      () => sendGroups(fixture.breakerStore, groupsForAllNodes()),
+      () => fixture.breakerStore.getBreakerState('check').kind === 'open',
     );
-    expect(rig.transitions).toContain('cluster: check closed > open (failure-ratio)');
+    expect(fixture.transitions).toContain('cluster: check closed > open (failure-ratio)');
     servers.thaw();
     await until(
-      () => sendGroups(rig.breakerStore, groupsForAllNodes()),
+      () => sendGroups(fixture.breakerStore, groupsForAllNodes()),
       (groups) => groups.every(({ failure }) => failure === null),
     );
   });
 
   test('fails only the charges for a slot without an owner', async () => {
-    await using servers = await startClusterRig(WITHOUT_FAILOVER);
-    await using rig = await startStore(servers);
+    await using servers = await startClusterFixture(WITHOUT_FAILOVER);
+    await using fixture = await startStore(servers);
     const [node] = await getPrimaries(servers);
-    const [key] = findKeys(rig, node) as [string];
+    const [key] = findKeys(fixture, node) as [string];
     // Choose this first: once the slot is deleted, its key would also qualify.
-    const [other] = findKeys(rig, node, false) as [string];
-    const slot = rig.cluster.bins.slots[rig.cluster.bins.getBin(charge({ key }))] as number;
+    const [other] = findKeys(fixture, node, false) as [string];
+    const slot = fixture.cluster.bins.slots[fixture.cluster.bins.getBin(charge({ key }))] as number;
     await Promise.all(servers.nodes().map((server) => server.call('CLUSTER', 'DELSLOTS', slot)));
     const chargeBoth = () =>
-      sendGroups(rig.cluster, [group({ key }), group({ key: other, hits: 0 })]);
+      sendGroups(fixture.cluster, [group({ key }), group({ key: other, hits: 0 })]);
     expect(readings(await chargeBoth())).toEqual([['unavailable'], ['0>0']]);
     await until(
-      () => rig.cluster.getOwner(rig.cluster.bins.getBin(charge({ key }))),
+      () => fixture.cluster.getOwner(fixture.cluster.bins.getBin(charge({ key }))),
       (owner) => owner === null,
     );
     expect(readings(await chargeBoth())).toEqual([['unavailable'], ['0>0']]);
@@ -259,13 +263,13 @@ describe('with nodes that disagree', () => {
     await using a = await startFakeNode({ reply: reply(1) });
     await using b = await startFakeNode({ reply: reply(0) });
     ports.push(a.port, b.port);
-    await using rig = await startStore([{ host: HOST, port: a.port }]);
-    const [result] = await sendGroups(rig.cluster, [group({ key: 'k' })]);
+    await using fixture = await startStore([{ host: HOST, port: a.port }]);
+    const [result] = await sendGroups(fixture.cluster, [group({ key: 'k' })]);
     expect(result?.failure).toEqual({
       code: 'unavailable',
       text: 'redis cluster: redirected more than 3 times',
     });
-    expect(rig.cluster.redirections.moved).toBe(4);
+    expect(fixture.cluster.redirections.moved).toBe(4);
   });
 
   test('bounds the wait for an unreachable redirection target', async () => {
@@ -274,12 +278,12 @@ describe('with nodes that disagree', () => {
     // The clock stands still, so the first calls are still waiting when the others arrive.
     let now = 0;
     const options = { timeoutMs: 300, groupsQueuedMax: 10, monotonic: () => now };
-    await using rig = await startStore([{ host: HOST, port: node.port }], options);
+    await using fixture = await startStore([{ host: HOST, port: node.port }], options);
     const chargeNine = () =>
-      Array.from({ length: 9 }, () => sendGroups(rig.cluster, [group({ key: 'k' })]));
+      Array.from({ length: 9 }, () => sendGroups(fixture.cluster, [group({ key: 'k' })]));
     const first = chargeNine();
     await until(
-      () => rig.cluster.redirections.ask,
+      () => fixture.cluster.redirections.ask,
       (count) => count === 9,
     );
     const second = chargeNine();
@@ -293,7 +297,7 @@ describe('with nodes that disagree', () => {
         'redis cluster: timed out waiting for a node',
       ]),
     );
-    expect(rig.cluster.nodes()).toHaveLength(2);
+    expect(fixture.cluster.nodes()).toHaveLength(2);
   });
 
   test('ignores a view with an older epoch', async () => {
@@ -305,20 +309,20 @@ describe('with nodes that disagree', () => {
       owner: () => owner || node.port,
       reply: () => FIRST_CHARGE_REPLY,
     });
-    await using rig = await startStore([{ host: HOST, port: node.port }]);
-    const views = rig.cluster.viewCount;
+    await using fixture = await startStore([{ host: HOST, port: node.port }]);
+    const views = fixture.cluster.viewCount;
     epoch = 4;
     owner = other.port;
-    rig.cluster.requestRefresh();
+    fixture.cluster.requestRefresh();
     await until(
-      () => rig.cluster.pollCount,
+      () => fixture.cluster.pollCount,
       (looks) => looks > views + 2,
     );
-    expect(rig.cluster.nodes().map(({ address }) => address)).toEqual([`${HOST}:${node.port}`]);
+    expect(fixture.cluster.nodes().map(({ address }) => address)).toEqual([`${HOST}:${node.port}`]);
     epoch = 6;
-    rig.cluster.requestRefresh();
+    fixture.cluster.requestRefresh();
     await until(
-      () => rig.cluster.nodes().map(({ address }) => address),
+      () => fixture.cluster.nodes().map(({ address }) => address),
       ([address]) => address === `${HOST}:${other.port}`,
     );
   });

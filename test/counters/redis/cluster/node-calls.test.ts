@@ -17,27 +17,30 @@ import { RedisFaultProxy } from '../../../faults/redis-fault-proxy.ts';
 import { startAdminReplica } from '../../../support/admin-replica.ts';
 import { until } from '../../../support/child.ts';
 import { describeWithRedis } from '../../../support/programs.ts';
-import { type ClusterRig, startClusterRig } from '../../../support/redis/cluster-rig.ts';
+import {
+  type ClusterFixture,
+  startClusterFixture,
+} from '../../../support/redis/cluster-fixture.ts';
 import type { RedisNode } from '../../../support/redis/redis-node.ts';
-import { type StoreRig, startStore, startStoreInMode } from './rig.ts';
+import { type StoreFixture, startStore, startStoreInMode } from './fixture.ts';
 
 const YEARLY = { unit: Unit.YEAR } as const;
 /** The counters of each test have their own prefix. */
 let prefixCount = 0;
 
 /** A store with one call per node, and the names of counters on the cluster's first node. */
-async function startScene(servers: ClusterRig) {
+async function startScene(servers: ClusterFixture) {
   prefixCount += 1;
   const keyPrefix = `t${prefixCount}:`;
-  const rig = await startStoreInMode(servers, 'node', {
+  const fixture = await startStoreInMode(servers, 'node', {
     keyPrefix,
     timeoutMs: 60_000,
     silenceMaxMs: 60_000,
   });
-  const { cluster } = rig;
+  const { cluster } = fixture;
   const [from, to] = servers.nodes() as [RedisNode, RedisNode];
   const getBin = (key: string) => cluster.bins.getBin(charge({ key }));
-  const ownBin = await findOwnBin(rig, servers, from);
+  const ownBin = await findOwnBin(fixture, servers, from);
   const node = cluster.getOwner(ownBin);
   const anchor = node?.nodeCalls.route?.bin as number;
   const candidates = Array.from({ length: 100 }, (_, number) => `${keyPrefix}k${number}`);
@@ -50,7 +53,7 @@ async function startScene(servers: ClusterRig) {
     string,
   ];
   return {
-    ...rig,
+    ...fixture,
     from,
     to,
     keys,
@@ -63,8 +66,8 @@ async function startScene(servers: ClusterRig) {
 }
 
 async function findOwnBin(
-  { cluster }: StoreRig,
-  servers: ClusterRig,
+  { cluster }: StoreFixture,
+  servers: ClusterFixture,
   node: RedisNode,
 ): Promise<number> {
   for (const [bin, slot] of cluster.bins.slots.entries())
@@ -81,7 +84,7 @@ function yearly(key: string): ChargeGroup {
 }
 
 /** Makes the first node announce a proxy as its address, so that the test can lose a reply. */
-async function startProxy(servers: ClusterRig): Promise<RedisFaultProxy> {
+async function startProxy(servers: ClusterFixture): Promise<RedisFaultProxy> {
   const [node] = servers.nodes() as [RedisNode];
   const proxy = await RedisFaultProxy.to(node.port);
   await node.call('CONFIG', 'SET', 'cluster-announce-port', proxy.port);
@@ -109,10 +112,10 @@ const SCRIPTS: [string, Omit<TestCharge, 'key'>][] = [
 ];
 
 function testNodeCalls(program: string): void {
-  let servers: ClusterRig;
+  let servers: ClusterFixture;
   let proxy: RedisFaultProxy;
   beforeAll(async () => {
-    servers = await startClusterRig({ program, primaries: 2, hasReplicas: false });
+    servers = await startClusterFixture({ program, primaries: 2, hasReplicas: false });
     proxy = await startProxy(servers);
   });
   afterAll(async () => {
@@ -248,15 +251,18 @@ describe('the probe', () => {
   ])('of %s', (_, reply, obstacle) => expect(findObstacle(reply)).toBe(obstacle));
 
   test('keeps one call per bin with one primary, which a serverless endpoint looks like', async () => {
-    await using servers = await startClusterRig({ primaries: 1, hasReplicas: false });
-    await using rig = await startStore(servers);
-    expect(rig.cluster.calls).toEqual({ mode: 'bin', reason: 'the cluster has only one primary' });
-    await sendGroups(rig.cluster, [group({ key: 'a' }, { key: 'b' })]);
-    expect(rig.cluster.nodes()[0]?.store.calls).toBe(2);
+    await using servers = await startClusterFixture({ primaries: 1, hasReplicas: false });
+    await using fixture = await startStore(servers);
+    expect(fixture.cluster.calls).toEqual({
+      mode: 'bin',
+      reason: 'the cluster has only one primary',
+    });
+    await sendGroups(fixture.cluster, [group({ key: 'a' }, { key: 'b' })]);
+    expect(fixture.cluster.nodes()[0]?.store.calls).toBe(2);
   });
 
   test('appears in weir status, as does the setting that disables it', async () => {
-    const servers = await startClusterRig({ primaries: 2, hasReplicas: false });
+    const servers = await startClusterFixture({ primaries: 2, hasReplicas: false });
     onTestFinished(() => servers[Symbol.asyncDispose]());
     const start = (REDIS_CLUSTER_CALL_PER_NODE: string) =>
       startAdminReplica({
@@ -279,13 +285,13 @@ describe('the probe', () => {
   });
 
   test('is repeated on a new connection', async () => {
-    await using servers = await startClusterRig({ primaries: 2, hasReplicas: false });
-    await using rig = await startStoreInMode(servers, 'node');
+    await using servers = await startClusterFixture({ primaries: 2, hasReplicas: false });
+    await using fixture = await startStoreInMode(servers, 'node');
     const [node] = servers.nodes() as [RedisNode];
     await node.call('ACL', 'SETUSER', 'default', '-info');
     await node.call('CLIENT', 'KILL', 'TYPE', 'normal');
     const calls = await until(
-      () => rig.cluster.calls,
+      () => fixture.cluster.calls,
       (current) => current?.reason === 'the INFO command is not permitted',
     );
     expect(calls?.mode).toBe('mixed');

@@ -3,20 +3,23 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type ChargeGroup, ChargePolicy } from '../../../../src/limiter/counter-store.ts';
 import { buildGroup, charge, sendGroups } from '../../../contract/charges.ts';
 import { pause, until } from '../../../support/child.ts';
-import { type ClusterRig, startClusterRig } from '../../../support/redis/cluster-rig.ts';
+import {
+  type ClusterFixture,
+  startClusterFixture,
+} from '../../../support/redis/cluster-fixture.ts';
 import type { RedisNode } from '../../../support/redis/redis-node.ts';
+import { type StoreFixture, startStore } from './fixture.ts';
 import { createMixedGroups, Load, readCounts, sumCounts } from './load.ts';
-import { type StoreRig, startStore } from './rig.ts';
 
-let servers: ClusterRig;
+let servers: ClusterFixture;
 beforeAll(async () => {
-  servers = await startClusterRig();
+  servers = await startClusterFixture();
   await servers.tolerateDelays();
 });
 afterAll(() => servers[Symbol.asyncDispose]());
 
 /** Returns `count` slots of bins that the node owns. */
-function findSlots(node: RedisNode, { cluster }: StoreRig, count: number): number[] {
+function findSlots(node: RedisNode, { cluster }: StoreFixture, count: number): number[] {
   const ownedSlots = cluster.bins.slots.filter(
     (_, bin) => cluster.getOwner(bin)?.address === node.address,
   );
@@ -25,7 +28,7 @@ function findSlots(node: RedisNode, { cluster }: StoreRig, count: number): numbe
 
 /** Returns `count` keys in these slots and `count` keys in other slots. */
 function findKeys(
-  { cluster }: StoreRig,
+  { cluster }: StoreFixture,
   slots: readonly number[],
   count: number,
   name = 'key',
@@ -40,11 +43,11 @@ function findKeys(
 }
 
 test('counts every hit exactly once while slots migrate', async () => {
-  await using rig = await startStore(servers);
+  await using fixture = await startStore(servers);
   const [from, to] = (await servers.primaries()) as [RedisNode, RedisNode];
-  const slots = findSlots(from, rig, 4);
-  const keys = findKeys(rig, slots, 60);
-  const load = new Load(rig.guard, createMixedGroups(keys));
+  const slots = findSlots(from, fixture, 4);
+  const keys = findKeys(fixture, slots, 60);
+  const load = new Load(fixture.guard, createMixedGroups(keys));
   await load.waitForResponses(100);
   // A step cannot await responses, because requests may be waiting for the next step.
   const onStep = () => pause(20);
@@ -53,24 +56,26 @@ test('counts every hit exactly once while slots migrate', async () => {
   await load.waitForResponses(50);
   await load.stop();
   expect([...load.reasons]).toEqual([]);
-  expect(await readCounts(rig.guard, load.requested.keys())).toEqual(load.requested);
-  const { moved, ask: asking, 'try-again': tryAgain } = rig.cluster.redirections;
+  expect(await readCounts(fixture.guard, load.requested.keys())).toEqual(load.requested);
+  const { moved, ask: asking, 'try-again': tryAgain } = fixture.cluster.redirections;
   expect(Math.min(moved, asking, tryAgain)).toBeGreaterThan(0);
-  expect(rig.transitions).toEqual([]);
+  expect(fixture.transitions).toEqual([]);
 });
 
 test('enforces a limit during a migration, and rejected requests consume no quota', {
   timeout: 60_000,
 }, async () => {
-  await using rig = await startStore(servers);
+  await using fixture = await startStore(servers);
   const [from, to] = (await servers.primaries()) as [RedisNode, RedisNode];
-  const slots = findSlots(from, rig, 1);
-  const spreadKeys = findKeys(rig, slots, 20, 'whole');
+  const slots = findSlots(from, fixture, 1);
+  const spreadKeys = findKeys(fixture, slots, 20, 'whole');
   const limit = 40;
   let allowed = 0;
   // Some counters start at their limit on the old node. The others are created on the new node.
   const full = spreadKeys.filter((_, index) => index % 5 === 0);
-  await sendGroups(rig.guard, [buildGroup(full.map((key) => charge({ key, limit, hits: limit })))]);
+  await sendGroups(fixture.guard, [
+    buildGroup(full.map((key) => charge({ key, limit, hits: limit }))),
+  ]);
   const makeGroup = (number: number) => {
     const charges = [0, 1, 2].map((index) =>
       charge({ key: spreadKeys[(number + index * 7) % spreadKeys.length] as string, limit }),
@@ -84,9 +89,9 @@ test('enforces a limit during a migration, and rejected requests consume no quot
   // Start the load during the migration, or a fast machine would reach every limit before it.
   let load: Load | null = null;
   const onStep = async () => {
-    load ??= new Load(rig.guard, makeGroup, countAllowed);
+    load ??= new Load(fixture.guard, makeGroup, countAllowed);
     await until(
-      () => rig.cluster.rollbacks.refundedHits,
+      () => fixture.cluster.rollbacks.refundedHits,
       (hits) => hits > 0,
     );
     await pause(50);
@@ -98,9 +103,9 @@ test('enforces a limit during a migration, and rejected requests consume no quot
   expect([...startedLoad.reasons]).toEqual([]);
   // Refunds are sent after the response, so a read can overtake them.
   const counts = await until(
-    () => readCounts(rig.guard, spreadKeys),
+    () => readCounts(fixture.guard, spreadKeys),
     (current) => sumCounts(current) === 3 * allowed + full.length * limit,
   );
   expect(Math.max(...counts.values())).toBeLessThanOrEqual(limit);
-  expect(rig.cluster.rollbacks.lostHits).toBe(0);
+  expect(fixture.cluster.rollbacks.lostHits).toBe(0);
 });

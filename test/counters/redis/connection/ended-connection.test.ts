@@ -4,49 +4,49 @@ import type { RedisStoreOptions } from '../../../../src/counters/redis/redis-opt
 import { sendCharge } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
-import { type Rig, startRig, waitForHealth } from '../rig.ts';
+import { type Fixture, startFixture, waitForHealth } from '../fixture.ts';
 
 /** Starts a store whose connection counts as stable. */
-async function startStableRig(options: Partial<RedisStoreOptions> = {}): Promise<Rig> {
+async function startStableFixture(options: Partial<RedisStoreOptions> = {}): Promise<Fixture> {
   let aheadMs = 0;
-  const rig = await startRig({ monotonic: () => performance.now() + aheadMs, ...options });
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
+  const fixture = await startFixture({ monotonic: () => performance.now() + aheadMs, ...options });
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
   aheadMs += 10_000;
-  return rig;
+  return fixture;
 }
 
 test('queues charges during the immediate reconnect', async () => {
-  await using rig = await startStableRig();
-  const lost = waitForHealth(rig.store, false);
-  await rig.redis.call('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
+  await using fixture = await startStableFixture();
+  const lost = waitForHealth(fixture.store, false);
+  await fixture.redis.call('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
   await lost;
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('1>2');
-  expect(rig.store.reconnects).toBe(1);
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('1>2');
+  expect(fixture.store.reconnects).toBe(1);
 });
 
 test('fails charges immediately if the server is down', async () => {
-  await using rig = await startStableRig({ timeoutMs: 60_000 });
-  const lost = waitForHealth(rig.store, false);
-  await rig.server.kill();
+  await using fixture = await startStableFixture({ timeoutMs: 60_000 });
+  const lost = waitForHealth(fixture.store, false);
+  await fixture.server.kill();
   await lost;
-  const early = await sendCharge(rig.store, { key: 'k' });
-  expect([early, await sendCharge(rig.store, { key: 'k' })]).toEqual([
+  const early = await sendCharge(fixture.store, { key: 'k' });
+  expect([early, await sendCharge(fixture.store, { key: 'k' })]).toEqual([
     'unavailable',
     'unavailable',
   ]);
-  const recovered = waitForHealth(rig.store, true);
-  await using _ = await startRedis({ port: rig.server.port });
+  const recovered = waitForHealth(fixture.store, true);
+  await using _ = await startRedis({ port: fixture.server.port });
   await recovered;
   await until(
-    () => sendCharge(rig.store, { key: 'k' }),
+    () => sendCharge(fixture.store, { key: 'k' }),
     (reading) => reading === '0>1',
   );
 });
 
 test('fails charges immediately if the closed connection was new', async () => {
-  await using rig = await startRig({ timeoutMs: 60_000 });
-  const lost = waitForHealth(rig.store, false);
-  await rig.redis.call('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
+  await using fixture = await startFixture({ timeoutMs: 60_000 });
+  const lost = waitForHealth(fixture.store, false);
+  await fixture.redis.call('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
   await lost;
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('unavailable');
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('unavailable');
 });

@@ -13,7 +13,7 @@ import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts
 import { sendCharge } from '../../../contract/charges.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { type AwsMock, startAwsMock } from '../../../support/servers/aws-mock.ts';
-import { BUSY_TIMEOUTS } from '../rig.ts';
+import { BUSY_TIMEOUTS } from '../fixture.ts';
 
 interface Recorded {
   readonly now: string;

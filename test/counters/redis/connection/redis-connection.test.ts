@@ -13,7 +13,7 @@ import { freePort } from '../../../support/free-ports.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { expectFasterThan } from '../../../support/timing.ts';
 import { startFakeRedis } from '../fake-redis.ts';
-import { BUSY_TIMEOUTS, expireStartAfterError, startRig, waitForHealth } from '../rig.ts';
+import { BUSY_TIMEOUTS, expireStartAfterError, startFixture, waitForHealth } from '../fixture.ts';
 
 const EXACT = { keyFormat: 'exact', ...BUSY_TIMEOUTS } as const;
 
@@ -127,44 +127,47 @@ test.each(deniedCommands)('returns the NOPERM error for a user with %s', async (
 test('counts over a Unix socket in the configured database', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'weir-redis-'));
   const path = join(folder, 's');
-  await using rig = await startRig({ address: { path }, db: 3 }, { args: ['--unixsocket', path] });
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
-  await rig.redis.select(3);
-  expect(await rig.redis.get('k')).toBe('1');
-  expect(rig.events[0]).toMatchObject({ kind: 'ready', address: path, text: 'connected' });
+  await using fixture = await startFixture(
+    { address: { path }, db: 3 },
+    { args: ['--unixsocket', path] },
+  );
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
+  await fixture.redis.select(3);
+  expect(await fixture.redis.get('k')).toBe('1');
+  expect(fixture.events[0]).toMatchObject({ kind: 'ready', address: path, text: 'connected' });
   rmSync(folder, { recursive: true });
 });
 
 test('treats a read-only replica as unavailable and reconnects', async () => {
-  await using rig = await startRig();
-  await rig.redis.replicaof('127.0.0.1', String(await freePort()));
-  const lost = waitForHealth(rig.store, false);
-  const [result] = await sendGroups(rig.store, [group({ key: 'k' })]);
+  await using fixture = await startFixture();
+  await fixture.redis.replicaof('127.0.0.1', String(await freePort()));
+  const lost = waitForHealth(fixture.store, false);
+  const [result] = await sendGroups(fixture.store, [group({ key: 'k' })]);
   expect(result?.failure?.code).toBe('unavailable');
   expect(result?.failure?.text).toMatch(/^redis: READONLY /);
   await lost;
-  await rig.redis.replicaof('NO', 'ONE');
-  await waitForHealth(rig.store, true);
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
+  await fixture.redis.replicaof('NO', 'ONE');
+  await waitForHealth(fixture.store, true);
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
 });
 
 test('waits for pending charges on close, which is idempotent', async () => {
-  await using rig = await startRig();
-  const pending = sendGroups(rig.store, [group({ key: 'k' })]);
-  const closed = rig.store.close();
-  expect(rig.store.close()).toBe(closed);
-  expect(rig.store.isHealthy).toBe(false);
-  expect(await sendCharge(rig.store, { key: 'k' })).toBe('unavailable');
+  await using fixture = await startFixture();
+  const pending = sendGroups(fixture.store, [group({ key: 'k' })]);
+  const closed = fixture.store.close();
+  expect(fixture.store.close()).toBe(closed);
+  expect(fixture.store.isHealthy).toBe(false);
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('unavailable');
   await closed;
   expect(readings(await pending)).toEqual([['0>1']]);
 });
 
 test('closes within the timeout if Redis hangs', async () => {
-  await using rig = await startRig({ timeoutMs: 100, silenceMaxMs: 60_000 });
-  rig.server.freeze();
-  const pending = sendGroups(rig.store, [group({ key: 'k' })]);
+  await using fixture = await startFixture({ timeoutMs: 100, silenceMaxMs: 60_000 });
+  fixture.server.freeze();
+  const pending = sendGroups(fixture.store, [group({ key: 'k' })]);
   const start = performance.now();
-  await rig.store.close();
+  await fixture.store.close();
   expectFasterThan(performance.now() - start, 1000);
   expect(readings(await pending)).toEqual([['timeout']]);
 });
@@ -209,16 +212,16 @@ test('drops the connection if a reply never completes', async () => {
 });
 
 test('fails sent and queued charges when the connection is cut', async () => {
-  await using rig = await startRig();
-  rig.server.freeze();
-  const pending = sendGroups(rig.store, [group({ key: 'k' })]);
+  await using fixture = await startFixture();
+  fixture.server.freeze();
+  const pending = sendGroups(fixture.store, [group({ key: 'k' })]);
   await until(
-    () => rig.store.calls,
+    () => fixture.store.calls,
     (calls) => calls === 1,
   );
-  const queued = sendGroups(rig.store, [group({ key: 'k' })]);
-  const lost = waitForHealth(rig.store, false);
-  const killed = rig.server.kill();
+  const queued = sendGroups(fixture.store, [group({ key: 'k' })]);
+  const lost = waitForHealth(fixture.store, false);
+  const killed = fixture.server.kill();
   await lost;
   await killed;
   expect(readings(await pending)).toEqual([['unavailable']]);
@@ -266,20 +269,20 @@ test('reports an unresolvable host name', async () => {
 test('counts every error, and reports how many events were suppressed', async () => {
   let now = 0;
   const errors = new ErrorCounts();
-  await using rig = await startRig({ errors, monotonic: () => now });
-  await rig.redis.set('text', 'no number');
-  const chargeInvalidKey = () => sendGroups(rig.store, [group({ key: 'text' })]);
+  await using fixture = await startFixture({ errors, monotonic: () => now });
+  await fixture.redis.set('text', 'no number');
+  const chargeInvalidKey = () => sendGroups(fixture.store, [group({ key: 'text' })]);
   await chargeInvalidKey();
   await chargeInvalidKey();
   await chargeInvalidKey();
   now += 10_000;
   await chargeInvalidKey();
-  const errorEvents = rig.events.filter(({ kind }) => kind === 'error');
+  const errorEvents = fixture.events.filter(({ kind }) => kind === 'error');
   expect(errorEvents.map(({ row, leftOut }) => [row?.name, leftOut])).toEqual([
     ['err', 0],
     ['err', 2],
   ]);
-  const node = `127.0.0.1:${rig.server.port}`;
+  const node = `127.0.0.1:${fixture.server.port}`;
   expect([...errors.entries()]).toEqual([
     { labels: { class: 'err', node, command: expect.any(String) }, value: 4 },
   ]);

@@ -19,7 +19,7 @@ import {
   stopGroup,
 } from '../../../contract/charges.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
-import { BUSY_TIMEOUTS, expireStartAfterError, listCounterKeys } from '../rig.ts';
+import { BUSY_TIMEOUTS, expireStartAfterError, listCounterKeys } from '../fixture.ts';
 
 const page = readFileSync(new URL('../../../../docs/guides/redis.md', import.meta.url), 'utf8');
 const [line = ''] = /^ACL SETUSER .*\+evalsha.*$/m.exec(page) ?? [];

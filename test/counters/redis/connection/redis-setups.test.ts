@@ -11,7 +11,7 @@ import { sendCharge } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import { type RedisNode, startRedisNode } from '../../../support/redis/redis-node.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
-import { type OpenedStore, type OpenOptions, openStore } from '../rig.ts';
+import { type OpenedStore, type OpenOptions, openStore } from '../fixture.ts';
 import { pem, startTlsFront } from '../tls-front.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'weir-as-found-'));

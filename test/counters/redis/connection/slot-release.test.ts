@@ -9,7 +9,7 @@ import type { Charge, StoreFailure } from '../../../../src/limiter/counter-store
 import { allOrNothingGroup, sendGroups, type TestCharge } from '../../../contract/charges.ts';
 import { pause, until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
-import { type Rig, startRig } from '../rig.ts';
+import { type Fixture, startFixture } from '../fixture.ts';
 
 const SLOTS = 20;
 const SLOT_CHARGE: TestCharge = {
@@ -40,7 +40,7 @@ const causes = {
   },
 };
 
-function createGuard({ store }: Rig): GuardedCounterStore {
+function createGuard({ store }: Fixture): GuardedCounterStore {
   const now = Date.now;
   const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
   return new GuardedCounterStore({ inner: store, local, monotonic: () => performance.now() });
@@ -69,10 +69,10 @@ async function acquireAll(guard: GuardedCounterStore, ...charges: TestCharge[]):
 test.each(Object.entries(causes))(
   'when Redis %s, releases are replayed later and free each slot once',
   async (_, { begin, end }) => {
-    await using rig = await startRig();
-    const guard = createGuard(rig);
+    await using fixture = await startFixture();
+    const guard = createGuard(fixture);
     const slots = await acquireAll(guard, SLOT_CHARGE, YEARLY);
-    await begin(rig.redis);
+    await begin(fixture.redis);
     // Stagger the releases, so that some are in flight if the store reconnects.
     const releases = slots.map(async (slot, turn) => {
       await pause(turn);
@@ -85,14 +85,14 @@ test.each(Object.entries(causes))(
       expect(released.failure).toBeNull();
     });
     await Promise.all(releases);
-    await end(rig.redis);
+    await end(fixture.redis);
     await until(
       () => guard.replay.entries,
       (remaining) => remaining === 0,
     );
     expect(guard.replay.unknownHits).toBe(0);
     await until(
-      () => rig.store.isHealthy,
+      () => fixture.store.isHealthy,
       (isHealthy) => isHealthy,
     );
     await acquireAll(guard, SLOT_CHARGE, YEARLY);
@@ -102,11 +102,11 @@ test.each(Object.entries(causes))(
 test.each(['open', 'local'] as const)(
   'while Redis is full, failure mode %s allows one request per released slot',
   async (failureMode) => {
-    await using rig = await startRig();
-    const guard = createGuard(rig);
+    await using fixture = await startFixture();
+    const guard = createGuard(fixture);
     const slotCharge = { ...SLOT_CHARGE, failureMode };
     const [slot = 0] = await acquireAll(guard, slotCharge);
-    await rig.redis.config('SET', 'maxmemory', '1');
+    await fixture.redis.config('SET', 'maxmemory', '1');
     expect(await chargeSlot(guard, slotCharge)).toMatchObject({
       isAllowed: false,
       slot: { degraded: null },

@@ -14,7 +14,7 @@ import { Child, until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import { findRedisProgram } from '../../../support/programs.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
-import { openStore } from '../rig.ts';
+import { openStore } from '../fixture.ts';
 
 const pem = (name: string) =>
   fileURLToPath(new URL(`../../../wire/tls/${name}.pem`, import.meta.url));

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { createProxiedStore } from '../../../../src/counters/redis/proxy/proxied-store.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { type Responder, startFakeRedis } from '../fake-redis.ts';
-import { BUSY_TIMEOUTS } from '../rig.ts';
+import { BUSY_TIMEOUTS } from '../fixture.ts';
 
 /** Starts a store with detection, and returns its events up to `ready`. */
 async function collectStartEvents(port: number): Promise<string[]> {

@@ -15,14 +15,14 @@ import {
 } from '../../../contract/charges.ts';
 import { pause, until } from '../../../support/child.ts';
 import { describeWithEnvoy, describeWithTwemproxy } from '../../../support/programs.ts';
-import { startClusterRig } from '../../../support/redis/cluster-rig.ts';
+import { startClusterFixture } from '../../../support/redis/cluster-fixture.ts';
 import {
   type ProxyOptions,
   type RedisProxy,
   startEnvoyProxy,
   Twemproxy,
 } from '../../../support/redis/redis-proxies.ts';
-import { type ProxyRig, startProxyRig, startSlotsRig } from './rig.ts';
+import { type ProxyFixture, startProxyFixture, startSlotsFixture } from './fixture.ts';
 
 const KEYS = Array.from({ length: 24 }, (_, number) => `user-${number}`);
 /** More than enough failures to open a breaker. */
@@ -56,8 +56,11 @@ function waitForOutcome([first]: readonly ChargeGroup[]): Promise<ChargeOutcome>
   });
 }
 
-async function expectSharedCounts(rig: ProxyRig, kind: (typeof KINDS)[number][1]): Promise<void> {
-  const stores = await Promise.all([rig.store(kind), rig.store(kind), rig.store(kind)]);
+async function expectSharedCounts(
+  fixture: ProxyFixture,
+  kind: (typeof KINDS)[number][1],
+): Promise<void> {
+  const stores = await Promise.all([fixture.store(kind), fixture.store(kind), fixture.store(kind)]);
   const rounds = Array.from({ length: 4 }, () => stores.map(({ store }) => chargeAll(store)));
   const all = await Promise.all(rounds.flat());
   const counts = Array.from({ length: 12 }, (_item, before) => `${before}>${before + 1}`);
@@ -68,16 +71,16 @@ async function expectSharedCounts(rig: ProxyRig, kind: (typeof KINDS)[number][1]
 
 function defineProxyTests(start: Start): void {
   test.each(KINDS)('three stores share their counters: %s', async (_, kind) => {
-    await using rig = await startProxyRig(start);
-    await expectSharedCounts(rig, kind);
-    const byServer = (await rig.keys()).map(({ length }) => length);
+    await using fixture = await startProxyFixture(start);
+    await expectSharedCounts(fixture, kind);
+    const byServer = (await fixture.keys()).map(({ length }) => length);
     expect(byServer.reduce((sum, count) => sum + count)).toBe(KEYS.length);
     expect(Math.min(...byServer)).toBeGreaterThan(0);
   });
 
   test('applies dependent charges on all servers or on none', async () => {
-    await using rig = await startProxyRig(start);
-    const { store } = await rig.store();
+    await using fixture = await startProxyFixture(start);
+    const { store } = await fixture.store();
     const charges = KEYS.map((key) => ({ key, limit: 1 }));
     expect(readings(await sendGroups(store, [allOrNothingGroup(...charges)]))).toEqual([
       KEYS.map(() => '0>1'),
@@ -91,11 +94,11 @@ function defineProxyTests(start: Start): void {
   });
 
   test('fails only the counters of a server that is down', async () => {
-    await using rig = await startProxyRig(start);
-    const { store, inner } = await rig.store();
+    await using fixture = await startProxyFixture(start);
+    const { store, inner } = await fixture.store();
     await chargeAll(store);
-    const lost = (await rig.keys())[1]?.length as number;
-    await rig.servers[1]?.kill();
+    const lost = (await fixture.keys())[1]?.length as number;
+    await fixture.servers[1]?.kill();
     const seen = [...(await chargeAll(store)).values()];
     expect(seen.filter((reading) => reading === 'unavailable')).toHaveLength(lost);
     expect(seen.filter((reading) => reading === '1>2')).toHaveLength(KEYS.length - lost);
@@ -103,50 +106,50 @@ function defineProxyTests(start: Start): void {
   });
 
   test('fails only the counters of a hung server once the proxy times out', async () => {
-    await using rig = await startProxyRig((ports) =>
+    await using fixture = await startProxyFixture((ports) =>
       start(ports, { serverTimeoutMs: PROXY_TIMEOUT_MS }),
     );
-    const { store } = await rig.store();
+    const { store } = await fixture.store();
     await chargeAll(store);
-    const lost = (await rig.keys())[1]?.length as number;
-    rig.servers[1]?.freeze();
+    const lost = (await fixture.keys())[1]?.length as number;
+    fixture.servers[1]?.freeze();
     const seen = [...(await chargeAll(store)).values()];
     expect(seen.filter((reading) => reading === 'unavailable')).toHaveLength(lost);
     expect(seen.filter((reading) => reading === '1>2')).toHaveLength(KEYS.length - lost);
-    rig.servers[1]?.thaw();
+    fixture.servers[1]?.thaw();
   });
 
   test('reports a call that arrives after reading deadline as not applied', async () => {
-    await using rig = await startProxyRig(start);
-    const { store, inner } = await rig.store({ timeoutMs: 1000 });
+    await using fixture = await startProxyFixture(start);
+    const { store, inner } = await fixture.store({ timeoutMs: 1000 });
     // A bin's first call has no deadline, because reading server's clock is still unknown.
     await until(
       () => sendCharge(store, { key: 'k' }),
       (reading) => reading.includes('>'),
     );
     const [count] = (await sendCharge(store, { key: 'k', hits: 0 })).split('>');
-    for (const server of rig.servers) server.freeze();
+    for (const server of fixture.servers) server.freeze();
     const late = await sendGroups(store, [group({ key: 'k', hits: 100 })]);
     expect(readings(late)).toEqual([['timeout']]);
     const outcome = waitForOutcome(late);
     await pause(300);
-    for (const server of rig.servers) server.thaw();
+    for (const server of fixture.servers) server.thaw();
     expect(await outcome).toBe('not-applied');
     expect(inner.lateCalls).toBe(1);
     expect(await sendCharge(store, { key: 'k', hits: 0 })).toBe(`${count}>${count}`);
   });
 
   test('resolves the outcome of a lost call from the next reply', async () => {
-    await using rig = await startProxyRig((ports) =>
+    await using fixture = await startProxyFixture((ports) =>
       start(ports, { serverTimeoutMs: PROXY_TIMEOUT_MS }),
     );
-    const { store } = await rig.store();
+    const { store } = await fixture.store();
     expect(await sendCharge(store, { key: 'k' })).toBe('0>1');
-    for (const server of rig.servers) server.freeze();
+    for (const server of fixture.servers) server.freeze();
     const lost = await sendGroups(store, [group({ key: 'k', hits: 100 })]);
     expect(readings(lost)).toEqual([['unavailable']]);
     const outcome = waitForOutcome(lost);
-    for (const server of rig.servers) server.thaw();
+    for (const server of fixture.servers) server.thaw();
     const after = await until(
       () => sendCharge(store, { key: 'k' }),
       (reading) => reading.includes('>'),
@@ -163,8 +166,8 @@ describeWithTwemproxy('behind twemproxy', (program) => {
   defineProxyTests((ports, options) => Twemproxy.start(program, ports, options));
 
   test('opens the breaker for the proxy but not for one server, and closes it on recovery', async () => {
-    await using rig = await startProxyRig((ports) => Twemproxy.start(program, ports));
-    const { store } = await rig.store();
+    await using fixture = await startProxyFixture((ports) => Twemproxy.start(program, ports));
+    const { store } = await fixture.store();
     const states: string[] = [];
     const breakerStore = new CircuitBreakerStore({
       inner: store,
@@ -176,21 +179,21 @@ describeWithTwemproxy('behind twemproxy', (program) => {
       onTransition: (_, { to }) => states.push(to),
     });
     await chargeAll(store);
-    const lostKey = (await rig.keys())[2]?.[0] as string;
+    const lostKey = (await fixture.keys())[2]?.[0] as string;
     const key = lostKey.slice(lostKey.indexOf('}') + 1);
-    await rig.servers[2]?.kill();
+    await fixture.servers[2]?.kill();
     for (let call = 0; call < CALLS; call += 1) {
       expect(await sendCharge(breakerStore, { key })).toBe('unavailable');
     }
     expect(states).toEqual([]);
 
-    const proxy = rig.proxy as Twemproxy;
+    const proxy = fixture.proxy as Twemproxy;
     await proxy.kill();
     await until(
       () => sendCharge(breakerStore, { key }),
       (reading) => reading === 'breaker',
     );
-    const ports = rig.servers.map(({ port }) => port);
+    const ports = fixture.servers.map(({ port }) => port);
     await using _ = await Twemproxy.start(program, ports, { port: proxy.port });
     await until(
       () => states.at(-1),
@@ -202,12 +205,12 @@ describeWithTwemproxy('behind twemproxy', (program) => {
 
 describe('a single endpoint for all hash slots', () => {
   test.each(KINDS)('three stores share their counters: %s', async (_, kind) => {
-    await using rig = await startSlotsRig();
-    await expectSharedCounts(rig, kind);
+    await using fixture = await startSlotsFixture();
+    await expectSharedCounts(fixture, kind);
   });
 
   test('does not mistake a cluster node for such an endpoint', async () => {
-    await using cluster = await startClusterRig({ hasReplicas: false });
+    await using cluster = await startClusterFixture({ hasReplicas: false });
     const [node] = cluster.nodes();
     const events: string[] = [];
     const { store } = createProxiedStore(
@@ -230,26 +233,26 @@ describe('a single endpoint for all hash slots', () => {
 
 describe('counter key names', () => {
   const [prefix, key] = ['weir:', 'weir:h4:shop'];
-  const listKeyNames = async (rig: ProxyRig, isProxy: boolean): Promise<string[]> => {
-    const { store } = await rig.store({ isProxy, keyPrefix: prefix });
+  const listKeyNames = async (fixture: ProxyFixture, isProxy: boolean): Promise<string[]> => {
+    const { store } = await fixture.store({ isProxy, keyPrefix: prefix });
     expect(await sendCharge(store, { key })).toBe('0>1');
-    return (await rig.keys()).flat();
+    return (await fixture.keys()).flat();
   };
 
   test('have cluster hash tags if the type is PROXY or slots require them', async () => {
     const tagged = [expect.stringMatching(/^weir:\{b\d+\}h4:shop$/)];
-    await using configured = await startSlotsRig();
+    await using configured = await startSlotsFixture();
     expect(await listKeyNames(configured, true)).toEqual(tagged);
-    await using detected = await startSlotsRig();
+    await using detected = await startSlotsFixture();
     expect(await listKeyNames(detected, false)).toEqual(tagged);
   });
 
   describeWithTwemproxy('behind a detected proxy', (program) => {
     test('match those of a single Redis', async () => {
-      await using rig = await startProxyRig((ports) => Twemproxy.start(program, ports));
-      expect(await listKeyNames(rig, false)).toEqual([key]);
+      await using fixture = await startProxyFixture((ports) => Twemproxy.start(program, ports));
+      expect(await listKeyNames(fixture, false)).toEqual([key]);
       // Connections that the proxy closes during detection are not reported as errors.
-      const { events } = await rig.store({ isProxy: false });
+      const { events } = await fixture.store({ isProxy: false });
       expect(events.map(({ kind }) => kind)).toEqual(['proxy', 'ready']);
     });
   });

@@ -17,12 +17,14 @@ import {
 } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
-import { BUSY_TIMEOUTS } from '../rig.ts';
+import { BUSY_TIMEOUTS } from '../fixture.ts';
 
 const NO_SCRIPTS = ['EVAL', 'EVALSHA', 'SCRIPT'].flatMap((name) => ['--rename-command', name, '']);
 const DAY_S = 86_400;
 
-async function startRig(options: Partial<RedisStoreOptions> & { readonly isProxy?: boolean } = {}) {
+async function startFixture(
+  options: Partial<RedisStoreOptions> & { readonly isProxy?: boolean } = {},
+) {
   const { isProxy = false, ...storeOptions } = options;
   const server = await startRedis({ args: NO_SCRIPTS });
   const events: string[] = [];
@@ -58,42 +60,42 @@ test.each([
   ['with type PROXY', { isProxy: true }],
   ['with reference keys', { keyFormat: 'reference' }],
 ] as const)('three stores share their counters and report the fallback: %s', async (_, options) => {
-  await using rig = await startRig(options);
+  await using fixture = await startFixture(options);
   const charges = Array.from({ length: 30 }, (_item, turn) =>
-    sendCharge(rig.stores[turn % 3] as ProxiedStore, { key: 'k_' }),
+    sendCharge(fixture.stores[turn % 3] as ProxiedStore, { key: 'k_' }),
   );
   const counts = Array.from({ length: 30 }, (_item, before) => `${before}>${before + 1}`);
   expect(new Set(await Promise.all(charges))).toEqual(new Set(counts));
   for (const kind of ['scriptless', 'ready']) {
-    expect(rig.events.filter((value) => value === kind)).toHaveLength(3);
+    expect(fixture.events.filter((value) => value === kind)).toHaveLength(3);
   }
-  expect(rig.events).toHaveLength(6);
+  expect(fixture.events).toHaveLength(6);
 });
 
 test('uses the same key name and TTL as envoyproxy/ratelimit', async () => {
-  await using rig = await startRig({ keyFormat: 'reference' });
-  const [store] = rig.stores as [ProxiedStore];
+  await using fixture = await startFixture({ keyFormat: 'reference' });
+  const [store] = fixture.stores as [ProxiedStore];
   const start = (time: number): number => Math.floor(time / 1000 / DAY_S) * DAY_S;
   const earliest = start(Date.now());
   expect(await sendCharge(store, { key: 'shop_user_ann_', unit: 4 })).toBe('0>1');
-  const [key = ''] = await rig.redis.keys('*');
+  const [key = ''] = await fixture.redis.keys('*');
   expect([earliest, start(Date.now())].map((window) => `shop_user_ann_${window}`)).toContain(key);
-  expect(await rig.redis.ttl(key)).toBeGreaterThan(DAY_S - 60);
+  expect(await fixture.redis.ttl(key)).toBeGreaterThan(DAY_S - 60);
 });
 
 test('stops a refund at 0, and creates no key for a peek', async () => {
-  await using rig = await startRig();
-  const [store] = rig.stores as [ProxiedStore];
+  await using fixture = await startFixture();
+  const [store] = fixture.stores as [ProxiedStore];
   expect(await sendCharge(store, { key: 'k', hits: 0 })).toBe('0>0');
-  expect(await rig.redis.keys('*')).toEqual([]);
+  expect(await fixture.redis.keys('*')).toEqual([]);
   expect(await sendCharge(store, { key: 'k', hits: 3 })).toBe('0>3');
   expect(await sendCharge(store, { key: 'k', hits: 5, isRefund: true })).toBe('3>0');
   expect(await sendCharge(store, { key: 'k' })).toBe('0>1');
 });
 
 test('refunds an all-or-nothing group that exceeds a limit', async () => {
-  await using rig = await startRig();
-  const [store] = rig.stores as [ProxiedStore];
+  await using fixture = await startFixture();
+  const [store] = fixture.stores as [ProxiedStore];
   const [first, second] = [
     { key: 'one', limit: 2 },
     { key: 'other', limit: 1 },
@@ -119,8 +121,8 @@ test('refunds an all-or-nothing group that exceeds a limit', async () => {
 });
 
 test('fails a limit that needs scripts with a clear error, and counts the others', async () => {
-  await using rig = await startRig();
-  const [store] = rig.stores as [ProxiedStore];
+  await using fixture = await startFixture();
+  const [store] = fixture.stores as [ProxiedStore];
   const meter = { algorithm: 'token_bucket', requests: 1, capacity: 1 } as const;
   const bucket = group({ key: 'b', window: createMeteredWindow(Unit.HOUR, 1, meter) });
   const groups = await sendGroups(store, [bucket, group({ key: 'k_' })]);

@@ -14,10 +14,10 @@ import type { RedisNode } from '../../../support/redis/redis-node.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import {
   SENTINEL_PRIMARY,
-  type SentinelRig,
-  startSentinelRig,
-} from '../../../support/redis/sentinel-rig.ts';
-import { BUSY_TIMEOUTS } from '../rig.ts';
+  type SentinelFixture,
+  startSentinelFixture,
+} from '../../../support/redis/sentinel-fixture.ts';
+import { BUSY_TIMEOUTS } from '../fixture.ts';
 
 /** A failover takes about 1 s, but a Sentinel that stalls for 2 s enters TILT mode for 30 s. */
 const FAILOVER_MS_MAX = 60_000;
@@ -48,13 +48,13 @@ function startStore(
   };
 }
 
-function getAddress(rig: SentinelRig): SentinelAddress {
-  const sentinels = rig.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }));
+function getAddress(fixture: SentinelFixture): SentinelAddress {
+  const sentinels = fixture.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }));
   return { primary: SENTINEL_PRIMARY, sentinels };
 }
 
-function withLogin(rig: SentinelRig, username: string, password: string): SentinelAddress {
-  const { primary, sentinels } = getAddress(rig);
+function withLogin(fixture: SentinelFixture, username: string, password: string): SentinelAddress {
+  const { primary, sentinels } = getAddress(fixture);
   return { primary, sentinels: sentinels.map((sentinel) => ({ ...sentinel, username, password })) };
 }
 
@@ -77,23 +77,24 @@ const listReadyAddresses = (events: readonly RedisEvent[]) =>
 
 describe.concurrent('failover', () => {
   test.each([
-    ['killed', (rig: SentinelRig) => rig.killPrimary()],
-    ['frozen', (rig: SentinelRig) => rig.freezePrimary()],
+    ['killed', (fixture: SentinelFixture) => fixture.killPrimary()],
+    ['frozen', (fixture: SentinelFixture) => fixture.freezePrimary()],
   ])('switches to the new primary after the old one is %s', async (_fault, fault) => {
-    await using rig = await startSentinelRig();
-    await using client = startStore(getAddress(rig));
+    await using fixture = await startSentinelFixture();
+    await using client = startStore(getAddress(fixture));
     await client.started;
     expect(await sendCharge(client.store, { key: 'k' })).toBe('0>1');
-    const old = rig.primary();
-    const promoted = rig.waitForPromotion();
-    await fault(rig);
+    const old = fixture.primary();
+    const promoted = fixture.waitForPromotion();
+    await fault(fixture);
     // There is no traffic, so a frozen primary must be detected through the Sentinels.
     const { node } = await promoted;
     await waitUntilServedBy(client, node);
     // After resuming, the old primary briefly claims the role again.
     old.thaw();
     await until(
-      () => Promise.all(rig.sentinels.map((s) => s.text('SENTINEL', 'MASTER', SENTINEL_PRIMARY))),
+      () =>
+        Promise.all(fixture.sentinels.map((s) => s.text('SENTINEL', 'MASTER', SENTINEL_PRIMARY))),
       (texts) => texts.every((text) => !text.includes(`,${old.port},`)),
       FAILOVER_MS_MAX,
     );
@@ -102,13 +103,13 @@ describe.concurrent('failover', () => {
   });
 
   test('leaves a working primary in a planned failover', async () => {
-    await using rig = await startSentinelRig();
-    await rig.tolerateDelays();
-    await using client = startStore(getAddress(rig));
+    await using fixture = await startSentinelFixture();
+    await fixture.tolerateDelays();
+    await using client = startStore(getAddress(fixture));
     await client.started;
-    const old = rig.primary();
-    const promoted = rig.waitForPromotion();
-    await rig.failover();
+    const old = fixture.primary();
+    const promoted = fixture.waitForPromotion();
+    await fixture.failover();
     const { node } = await promoted;
     await waitUntilServedBy(client, node);
     expect(Number(await node.text('GET', 'after'))).toBeGreaterThan(0);
@@ -121,15 +122,15 @@ describe.concurrent('failover', () => {
 });
 
 describe.concurrent('the Sentinel list', () => {
-  let rig: SentinelRig;
+  let fixture: SentinelFixture;
   beforeAll(async () => {
-    rig = await startSentinelRig();
-    await rig.tolerateDelays();
-    return () => rig[Symbol.asyncDispose]();
+    fixture = await startSentinelFixture();
+    await fixture.tolerateDelays();
+    return () => fixture[Symbol.asyncDispose]();
   });
 
   test('may contain dead, unresolvable and duplicate entries', async () => {
-    const [first] = getAddress(rig).sentinels;
+    const [first] = getAddress(fixture).sentinels;
     const dead = { host: '127.0.0.1', port: await freePort() };
     const unresolvable = { host: 'sentinel..invalid', port: 26_379 };
     const sentinels = [dead, unresolvable, first, first].filter(
@@ -147,13 +148,13 @@ describe.concurrent('the Sentinel list', () => {
   });
 
   test('reports an unknown primary name at start, and keeps retrying', async () => {
-    const { sentinels } = getAddress(rig);
+    const { sentinels } = getAddress(fixture);
     await using client = startStore({ primary: 'other', sentinels }, { startMaxMs: 2000 });
     await expect(client.started).rejects.toThrow(
       /^redis primary other was not ready in 2000 ms: sentinel .*: ERR No such master with that name/,
     );
-    const { sentinels: all } = rig;
-    const { host, port } = { host: '127.0.0.1', port: rig.primary().port };
+    const { sentinels: all } = fixture;
+    const { host, port } = { host: '127.0.0.1', port: fixture.primary().port };
     for (const sentinel of all) {
       // oxlint-disable-next-line no-await-in-loop
       await sentinel.call('SENTINEL', 'MONITOR', 'other', host, port, 2);
@@ -175,8 +176,8 @@ describe.concurrent('the Sentinel list', () => {
     const page = readFileSync(new URL('../../../../docs/guides/redis.md', import.meta.url), 'utf8');
     const [line = ''] = /^ACL SETUSER .*\+sentinel.*$/m.exec(page) ?? [];
     const args = line.split(' ').slice(1);
-    await Promise.all(rig.sentinels.map((sentinel) => sentinel.call('ACL', ...args)));
-    const address = withLogin(rig, args[1] ?? '', 'password');
+    await Promise.all(fixture.sentinels.map((sentinel) => sentinel.call('ACL', ...args)));
+    const address = withLogin(fixture, args[1] ?? '', 'password');
     await using client = startStore(address);
     await client.started;
     expect(await sendCharge(client.store, { key: 'rights' })).toBe('0>1');
@@ -187,16 +188,18 @@ describe.concurrent('the Sentinel list', () => {
 
   test('is followed to another primary after the Sentinels are reconfigured', async () => {
     await using other = await startRedis();
-    const movingAddress = { ...getAddress(rig), primary: 'moving' };
+    const movingAddress = { ...getAddress(fixture), primary: 'moving' };
     const monitor = (port: number) =>
       Promise.all(
-        rig.sentinels.map((sentinel) =>
+        fixture.sentinels.map((sentinel) =>
           sentinel.call('SENTINEL', 'MONITOR', 'moving', '127.0.0.1', port, 2),
         ),
       );
     const remove = () =>
-      Promise.all(rig.sentinels.map((sentinel) => sentinel.call('SENTINEL', 'REMOVE', 'moving')));
-    await monitor(rig.primary().port);
+      Promise.all(
+        fixture.sentinels.map((sentinel) => sentinel.call('SENTINEL', 'REMOVE', 'moving')),
+      );
+    await monitor(fixture.primary().port);
     await using client = startStore(movingAddress);
     await client.started;
     await remove();
@@ -210,7 +213,7 @@ describe.concurrent('the Sentinel list', () => {
   });
 
   test("reports a wrong password with the Sentinel's address", async () => {
-    const address = withLogin(rig, 'weir', 'wrong');
+    const address = withLogin(fixture, 'weir', 'wrong');
     await using client = startStore(address, { startMaxMs: 4000 });
     await expect(client.started).rejects.toThrow(/sentinel 127.0.0.1:\d+: WRONGPASS /);
     const wrong = client.events.find(({ row }) => row?.name === 'wrongpass');

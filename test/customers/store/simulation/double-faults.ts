@@ -18,7 +18,7 @@ import { type DatedValue, getDatedField } from '../../../../src/customers/dated-
 import { listSetFields } from '../../../../src/customers/record-fields.ts';
 import type { RedisCustomerStore } from '../../../../src/customers/store/redis-customer-store.ts';
 import { createDice, type Dice } from '../../../support/dice.ts';
-import { createStore, listRecords } from '../rig.ts';
+import { createStore, listRecords } from '../fixture.ts';
 import { FaultyRedis } from './faulty-redis.ts';
 import { Violation } from './oracle.ts';
 

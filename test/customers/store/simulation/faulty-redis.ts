@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib';
 import type { Redis } from 'ioredis';
 import type { Stamp } from '../../../../src/customers/store/redis-layout.ts';
-import { KEYS } from '../rig.ts';
+import { KEYS } from '../fixture.ts';
 import { Violation } from './oracle.ts';
 
 export const ALL_KEYS = [

@@ -1,5 +1,5 @@
 /** Judges copies of the records by what clients were told. Every write stores a text that no other write uses. */
-import type { Table } from '../rig.ts';
+import type { Table } from '../fixture.ts';
 
 export type Invariant =
   | 'divergence'

@@ -1,7 +1,7 @@
 /** A store that runs one task at a time, and stops at each Redis call until the scheduler delivers it. */
 import { listRecords, parseRecordName } from '../../../../src/customers/store/record-bucket.ts';
 import type { RedisCustomerStore } from '../../../../src/customers/store/redis-customer-store.ts';
-import { createStore, type Table } from '../rig.ts';
+import { createStore, type Table } from '../fixture.ts';
 import type { FaultyRedis } from './faulty-redis.ts';
 import { Violation } from './oracle.ts';
 

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Redis } from 'ioredis';
 import type { RedisCustomerStore } from '../../../../src/customers/store/redis-customer-store.ts';
 import { createDice, type Dice } from '../../../support/dice.ts';
-import { KEYS, type Table } from '../rig.ts';
+import { KEYS, type Table } from '../fixture.ts';
 import { ALL_KEYS, FaultyRedis } from './faulty-redis.ts';
 import { type Operation, Oracle, Violation } from './oracle.ts';
 import { type Delivery, SimulatedReplica } from './replica.ts';

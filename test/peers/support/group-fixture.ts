@@ -121,7 +121,7 @@ export class Member {
   }
 }
 
-export class GroupRig {
+export class GroupFixture {
   readonly members: Member[] = [];
   readonly #folders: string[] = [];
   readonly #directories = new Map<string, string>();
@@ -130,13 +130,13 @@ export class GroupRig {
   protected readonly quota: QuotaOptions = FAST_QUOTA_OPTIONS;
 
   /** Starts a group of `count` voters. */
-  static async start(count: number, options: Partial<GroupOptions> = {}): Promise<GroupRig> {
-    const rig = new this();
+  static async start(count: number, options: Partial<GroupOptions> = {}): Promise<GroupFixture> {
+    const fixture = new this();
     for (let i = 1; i <= count; i++) {
-      rig.voters.push({ id: `voter-${i}`, host: '127.0.0.1', port: await freePort() });
+      fixture.voters.push({ id: `voter-${i}`, host: '127.0.0.1', port: await freePort() });
     }
-    await Promise.all(rig.voters.map(({ id }) => rig.addVoter(id, options)));
-    return rig;
+    await Promise.all(fixture.voters.map(({ id }) => fixture.addVoter(id, options)));
+    return fixture;
   }
 
   createTempDirectory(): string {
@@ -179,8 +179,8 @@ export class GroupRig {
   }
 }
 
-/** A rig for tests whose subject is not time: stalls are invisible, and leases outlast a slow election. */
-export class StallFreeRig extends GroupRig {
+/** A fixture for tests whose subject is not time: stalls are invisible, and leases outlast a slow election. */
+export class StallFreeFixture extends GroupFixture {
   override readonly time = createStallFreeTime();
   /** A lease request times out after twice `retryMs` of real time, including stalls. */
   protected override readonly quota = {

@@ -21,17 +21,17 @@ export const BUSY_TIMEOUTS = {
   connectTimeoutMs: 5000,
 } as const;
 
-export interface Rig extends AsyncDisposable {
+export interface Fixture extends AsyncDisposable {
   readonly server: RedisServer;
   readonly store: RedisCounterStore;
   readonly redis: Redis;
   readonly events: RedisEvent[];
 }
 
-export async function startRig(
+export async function startFixture(
   options: Partial<RedisStoreOptions> = {},
   serverOptions: RedisServerOptions = {},
-): Promise<Rig> {
+): Promise<Fixture> {
   const server = await startRedis(serverOptions);
   const events: RedisEvent[] = [];
   const store = new RedisCounterStore({
@@ -60,16 +60,16 @@ export async function startRig(
   };
 }
 
-export interface ManualClockRig extends Rig {
+export interface ManualClockFixture extends Fixture {
   readonly clock: { now: number };
 }
 
 /** Starts a store whose calls time out only when the test advances `clock.now`, and never because of a stall. */
-export async function startManualClockRig(
+export async function startManualClockFixture(
   options: Partial<RedisStoreOptions>,
-): Promise<ManualClockRig> {
+): Promise<ManualClockFixture> {
   const clock = { now: 0 };
-  return { ...(await startRig({ ...options, monotonic: () => clock.now })), clock };
+  return { ...(await startFixture({ ...options, monotonic: () => clock.now })), clock };
 }
 
 /** Resolves once the store has sent `count` calls in total. */

@@ -24,17 +24,17 @@ export function entries(...terms: readonly Term[]): RaftEntry[] {
   return terms.map((term, i) => entry(i + 1, term));
 }
 
-export interface RigOptions extends ClusterOptions {
+export interface FixtureOptions extends ClusterOptions {
   readonly voters?: number;
   readonly disk?: Partial<RestoredState>;
 }
 
 /** The node under test has ID 1. Its peers are 2, 3 and so on. */
-export class Rig {
+export class Fixture {
   readonly cluster: TestCluster;
   #lastEffects: readonly Effect[] = [];
 
-  constructor({ voters = 3, disk, ...options }: RigOptions = {}) {
+  constructor({ voters = 3, disk, ...options }: FixtureOptions = {}) {
     this.cluster = new TestCluster(voters, options);
     if (disk === undefined) return;
     Object.assign(this.cluster.host('1').disk, disk);

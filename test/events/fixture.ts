@@ -94,7 +94,7 @@ export class Replica {
   }
 }
 
-export interface Rig {
+export interface Fixture {
   readonly server: RedisServer;
   readonly target: RedisTarget;
   /** A direct client for inspecting and disrupting the server. */
@@ -102,7 +102,7 @@ export interface Rig {
   replica(options?: ReplicaOptions): Replica;
 }
 
-export async function startRig(args: readonly string[] = []): Promise<Rig> {
+export async function startFixture(args: readonly string[] = []): Promise<Fixture> {
   const server = await startRedis({ args });
   const redis = new Redis(server.port, { retryStrategy: () => 50 });
   redis.on('error', () => {});

@@ -29,7 +29,7 @@ const READY_MS_MAX = 60_000;
 /** Lets the primary and the replicas detect a lost link within seconds. */
 const REPLICATION = ['--repl-ping-replica-period', '1', '--repl-timeout', '5'];
 
-export class SentinelRig {
+export class SentinelFixture {
   /** The primary and the replicas, in start order. */
   readonly nodes: readonly RedisNode[];
   readonly sentinels: readonly RedisNode[];
@@ -119,7 +119,7 @@ export class SentinelRig {
 }
 
 /** Resolves when both replicas are in sync and every sentinel knows the replicas and the other sentinels. */
-export async function startSentinelRig(): Promise<SentinelRig> {
+export async function startSentinelFixture(): Promise<SentinelFixture> {
   const directory = mkdtempSync(join(tmpdir(), 'weir-sentinel-'));
   const started: RedisNode[] = [];
   try {
@@ -127,7 +127,7 @@ export async function startSentinelRig(): Promise<SentinelRig> {
     const sentinels = await startSentinels(directory, nodes[0] as RedisNode);
     started.push(...sentinels);
     await Promise.all(sentinels.map(waitForDiscovery));
-    return new SentinelRig(directory, nodes, sentinels);
+    return new SentinelFixture(directory, nodes, sentinels);
   } catch (error) {
     await Promise.all(started.map((node) => node.kill()));
     rmSync(directory, { recursive: true, force: true });

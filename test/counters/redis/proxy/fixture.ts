@@ -21,7 +21,7 @@ const SERVERS = 3;
 
 export type StartProxy = (serverPorts: readonly number[]) => Promise<RedisProxy>;
 
-export interface ProxyRig extends AsyncDisposable {
+export interface ProxyFixture extends AsyncDisposable {
   readonly proxy: RedisProxy;
   readonly servers: readonly RedisServer[];
   /** `isProxy` defaults to true, which skips detection. */
@@ -38,16 +38,16 @@ export interface StartedStore {
   readonly events: RedisEvent[];
 }
 
-export async function startProxyRig(start: StartProxy): Promise<ProxyRig> {
+export async function startProxyFixture(start: StartProxy): Promise<ProxyFixture> {
   const servers = await Promise.all(Array.from({ length: SERVERS }, () => startRedis()));
-  return createRig(servers, await start(servers.map(({ port }) => port)));
+  return createFixture(servers, await start(servers.map(({ port }) => port)));
 }
 
 /**
  * Emulates a cluster behind a single endpoint: the keys of a call must share a hash slot, every slot is served, and
  * CLUSTER commands are denied.
  */
-export async function startSlotsRig(): Promise<ProxyRig> {
+export async function startSlotsFixture(): Promise<ProxyFixture> {
   const directory = mkdtempSync(join(tmpdir(), 'weir-slots-'));
   const settings = {
     dir: directory,
@@ -65,10 +65,10 @@ export async function startSlotsRig(): Promise<ProxyRig> {
   await redis.call('ACL', 'SETUSER', 'default', '-cluster');
   redis.disconnect();
   const removeDirectory = async () => rmSync(directory, { recursive: true, force: true });
-  return createRig([server], { port: server.port, [Symbol.asyncDispose]: removeDirectory });
+  return createFixture([server], { port: server.port, [Symbol.asyncDispose]: removeDirectory });
 }
 
-function createRig(servers: readonly RedisServer[], proxy: RedisProxy): ProxyRig {
+function createFixture(servers: readonly RedisServer[], proxy: RedisProxy): ProxyFixture {
   const stores: ProxiedStore[] = [];
   return {
     proxy,

@@ -26,7 +26,7 @@ const NODE_TIMEOUT_LONG_MS = 60_000;
 const NODE_TIMEOUT_NEVER_MS = 1e11;
 const READY_MS_MAX = 60_000;
 
-export interface ClusterRigOptions extends Pick<RedisNodeOptions, 'program' | 'env'> {
+export interface ClusterFixtureOptions extends Pick<RedisNodeOptions, 'program' | 'env'> {
   readonly primaries?: number;
   /** False starts only primaries, which never suspect each other. */
   readonly hasReplicas?: boolean;
@@ -41,7 +41,7 @@ export interface Reshard {
   readonly onStep?: (step: MoveStep) => Promise<void> | void;
 }
 
-export class ClusterRig {
+export class ClusterFixture {
   readonly #directory: string;
   readonly #nodes: readonly RedisNode[];
 
@@ -117,7 +117,9 @@ export class ClusterRig {
 }
 
 /** Resolves when every node reports a healthy cluster and all replicas are in sync. */
-export async function startClusterRig(options: ClusterRigOptions = {}): Promise<ClusterRig> {
+export async function startClusterFixture(
+  options: ClusterFixtureOptions = {},
+): Promise<ClusterFixture> {
   const { primaries = PRIMARIES, hasReplicas = true } = options;
   const directory = mkdtempSync(join(tmpdir(), 'weir-cluster-'));
   const nodes: RedisNode[] = [];
@@ -129,7 +131,7 @@ export async function startClusterRig(options: ClusterRigOptions = {}): Promise<
       startNode(`node-${i}`, directory, busPort, options);
     nodes.push(...(await startTogether(busPorts.map(start))));
     await createCluster(nodes, busPorts, primaries);
-    return new ClusterRig(directory, nodes);
+    return new ClusterFixture(directory, nodes);
   } catch (error) {
     await Promise.all(nodes.map((node) => node.kill()));
     rmSync(directory, { recursive: true, force: true });
@@ -141,7 +143,7 @@ function startNode(
   name: string,
   directory: string,
   busPort: number,
-  { hasReplicas = true, args = [], program, env }: ClusterRigOptions,
+  { hasReplicas = true, args = [], program, env }: ClusterFixtureOptions,
 ): Promise<RedisNode> {
   const dataDirectory = join(directory, name);
   mkdirSync(dataDirectory);

@@ -9,8 +9,8 @@ import type { RedisClusterStore } from '../../../../src/counters/redis/cluster/r
 import type { HostPort, RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import type { CounterStore } from '../../../../src/limiter/counter-store.ts';
 import { until } from '../../../support/child.ts';
-import type { ClusterRig } from '../../../support/redis/cluster-rig.ts';
-import { BUSY_TIMEOUTS } from '../rig.ts';
+import type { ClusterFixture } from '../../../support/redis/cluster-fixture.ts';
+import { BUSY_TIMEOUTS } from '../fixture.ts';
 
 const BREAKER_DEPS = {
   monotonic: () => performance.now(),
@@ -18,7 +18,7 @@ const BREAKER_DEPS = {
   wasStalledSince: () => false,
 };
 
-export interface StoreRig extends AsyncDisposable {
+export interface StoreFixture extends AsyncDisposable {
   readonly cluster: RedisClusterStore;
   /** The cluster behind its cluster-wide breakers. */
   readonly breakerStore: CircuitBreakerStore;
@@ -29,9 +29,9 @@ export interface StoreRig extends AsyncDisposable {
 }
 
 export async function startStore(
-  servers: ClusterRig | readonly HostPort[],
+  servers: ClusterFixture | readonly HostPort[],
   options: Partial<ClusterOptions> = {},
-): Promise<StoreRig> {
+): Promise<StoreFixture> {
   const events: RedisEvent[] = [];
   const transitions: string[] = [];
   const recordTransition =
@@ -67,14 +67,14 @@ export async function startStore(
     local,
     monotonic: () => performance.now(),
   });
-  const rig = { cluster, breakerStore, guard, events, transitions };
+  const fixture = { cluster, breakerStore, guard, events, transitions };
   try {
     await guard.start();
   } catch (error) {
     await guard.close();
     throw error;
   }
-  return { ...rig, [Symbol.asyncDispose]: () => guard.close() };
+  return { ...fixture, [Symbol.asyncDispose]: () => guard.close() };
 }
 
 export const CLUSTER_MODES = ['node', 'bin'] as const;
@@ -82,19 +82,19 @@ export type ClusterMode = (typeof CLUSTER_MODES)[number];
 
 /** Resolves when every node gets one call per node or per bin, as specified. */
 export async function startStoreInMode(
-  servers: ClusterRig,
+  servers: ClusterFixture,
   mode: ClusterMode,
   options: Partial<ClusterOptions> = {},
-): Promise<StoreRig> {
-  const rig = await startStore(servers, { ...options, allowsNodeCalls: mode === 'node' });
+): Promise<StoreFixture> {
+  const fixture = await startStore(servers, { ...options, allowsNodeCalls: mode === 'node' });
   await until(
-    () => rig.cluster.calls,
+    () => fixture.cluster.calls,
     (calls) => calls?.mode === mode,
   );
-  return rig;
+  return fixture;
 }
 
-function toSeeds(servers: ClusterRig | readonly HostPort[]): readonly HostPort[] {
+function toSeeds(servers: ClusterFixture | readonly HostPort[]): readonly HostPort[] {
   if (!('nodes' in servers)) return servers;
   return servers.nodes().map(({ port }) => ({ host: '127.0.0.1', port }));
 }
