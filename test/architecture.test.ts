@@ -7,6 +7,7 @@ import {
   findCycles,
   findForbiddenImports,
   getModule,
+  getTopFolder,
   parseLayers,
 } from './support/architecture/layers.ts';
 import { FILE_RULES } from './support/architecture/rules.ts';
@@ -51,8 +52,12 @@ describe('the layer checker', () => {
       '|---|---|---|',
       '| `core` | | |',
       '| `counters`, `config` | `core`, `limiter/counter-store.ts` | `node:*` |',
+      '| `config/xds` | | `yaml` |',
+      '| `cli` | `config` | |',
+      '| `main.ts` | `*` | |',
+      '| Subfolder | May also import | Packages |',
+      '|---|---|---|',
       '| `counters/redis` | | `ioredis` |',
-      '| `compose.ts` | `*` | |',
     ].join('\n'),
   );
   const check = (path: string, text: string) =>
@@ -64,7 +69,9 @@ describe('the layer checker', () => {
     ['config/a.ts', "import '../limiter/counter-store.ts';"],
     ['counters/redis/a.ts', "import 'ioredis'; import '../../core/b.ts';"],
     ['counters/a.ts', "import 'fs/promises';"],
-    ['compose.ts', "import './wire/grpc-js/x.ts';"],
+    ['config/xds/a.ts', "import './b.ts'; import 'yaml';"],
+    ['cli/a.ts', "import '../config/files/b.ts';"],
+    ['main.ts', "import './config/xds/a.ts';"],
   ])('allows %s: %s', (path, text) => {
     expect(check(path, text)).toEqual([]);
   });
@@ -76,9 +83,14 @@ describe('the layer checker', () => {
     ['counters/a.ts', "import '../limiter/limiter.ts';"],
     ['counters/a.ts', "import 'ioredis';"],
     ['counters/a.ts', "import '../../test/a.ts';"],
-    ['compose.ts', "import 'ioredis';"],
-    ['compose.ts', 'await import(name);'],
-    ['peers/a.ts', ''],
+    ['main.ts', "import 'ioredis';"],
+    ['main.ts', 'await import(name);'],
+    ['config/xds/a.ts', "import 'node:fs';"],
+    ['config/xds/a.ts', "import '../../core/b.ts';"],
+    ['config/xds/a.ts', "import '../b.ts';"],
+    ['config/a.ts', "import './xds/b.ts';"],
+    ['cli/a.ts', "import '../config/xds/b.ts';"],
+    ['unlisted/a.ts', ''],
   ])('rejects %s: %s', (path, text) => {
     expect(check(path, text)).toHaveLength(1);
   });
@@ -132,6 +144,7 @@ describe('the file checker', () => {
 });
 
 describe('the project', () => {
+  const layers = parseLayers(page);
   const edges = sources.flatMap((file) =>
     listImports(file)
       .filter(({ isPackage }) => !isPackage)
@@ -139,7 +152,6 @@ describe('the project', () => {
   );
 
   test('imports follow the layer table', () => {
-    const layers = parseLayers(page);
     expect(sources.length).toBeGreaterThan(0);
     expect(sources.flatMap((file) => findForbiddenImports(layers, file))).toEqual([]);
   });
@@ -148,10 +160,13 @@ describe('the project', () => {
     expect(findCycles(edges)).toEqual([]);
   });
 
-  test('modules have no import cycles', () => {
+  test.each([
+    ['modules', (path: string) => getModule(layers, path)],
+    ['top folders', getTopFolder],
+  ])('%s have no import cycles', (_, getGroup) => {
     const between = edges
       .filter(([, to]) => to.startsWith('src/'))
-      .map(([from, to]) => [getModule(from), getModule(to)] as const)
+      .map(([from, to]) => [getGroup(from), getGroup(to)] as const)
       .filter(([from, to]) => from !== to);
     expect(findCycles(between)).toEqual([]);
   });

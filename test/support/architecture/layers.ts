@@ -3,9 +3,11 @@ import { isBuiltin } from 'node:module';
 import { type Import, listImports, type SourceFile } from './source-file.ts';
 
 export interface Layer {
-  /** A folder or file below `src/`. A subfolder's row adds to the row of its parent. */
+  /** A folder or file below `src/`. */
   readonly path: string;
-  /** Folders and files below `src/`. `*` allows all of them. */
+  /** False for a row of the second table, which adds rights to a subfolder of a module. */
+  readonly isModule: boolean;
+  /** Folders and files below `src/`, without the modules nested in them. `*` allows everything. */
   readonly imports: readonly string[];
   /** Packages and Node.js modules. A trailing `*` matches any suffix. */
   readonly external: readonly string[];
@@ -13,32 +15,53 @@ export interface Layer {
 
 export function parseLayers(page: string): Layer[] {
   const section = page.split(/^## /m).find((text) => text.startsWith('Layers\n')) ?? '';
-  const rows = section.split('\n').filter((line) => line.startsWith('| `'));
+  const [modules = '', subfolders = ''] = section.split(/^\| Subfolder \|/m);
+  return [...parseTable(modules, true), ...parseTable(subfolders, false)];
+}
+
+function parseTable(table: string, isModule: boolean): Layer[] {
+  const rows = table.split('\n').filter((line) => line.startsWith('| `'));
   return rows.flatMap((row) => {
     const [paths = [], imports = [], external = []] = row
       .split('|')
       .slice(1)
       .map((cell) => cell.match(/(?<=(?:^ |, )`)[^`]+/g) ?? []);
-    return paths.map((path) => ({ path, imports, external }));
+    return paths.map((path) => ({ path, isModule, imports, external }));
   });
 }
 
 /** Returns the folder or file directly below `src/` that contains `path`. */
-export function getModule(path: string): string {
+export function getTopFolder(path: string): string {
   return path.split('/')[1] ?? path;
 }
 
+/** Returns the innermost module that contains `path`. Code that is in no module belongs to its top folder. */
+export function getModule(layers: readonly Layer[], path: string): string {
+  const modules = layers.filter((row) => row.isModule && isWithin(path, `src/${row.path}`));
+  return modules.sort((a, b) => b.path.length - a.path.length)[0]?.path ?? getTopFolder(path);
+}
+
 export function findForbiddenImports(layers: readonly Layer[], file: SourceFile): string[] {
-  const rows = layers.filter(({ path }) => isWithin(file.path, `src/${path}`));
+  const rows = layers.filter(({ path }) => covers(layers, path, file.path));
   if (rows.length === 0) return [`${file.path} has no row in the layer table`];
   return listImports(file)
-    .filter((imported) => !rows.some((row) => isAllowed(row, imported)))
+    .filter((imported) => !rows.some((row) => isAllowed(layers, row, imported)))
     .map(({ target }) => `${file.path} may not import ${target}`);
 }
 
-function isAllowed({ path, imports, external }: Layer, { target, isPackage }: Import): boolean {
+/** Whether a name in the table stands for the file. A name does not reach into a nested module. */
+function covers(layers: readonly Layer[], name: string, file: string): boolean {
+  const path = `src/${name}`;
+  return isWithin(file, path) && getModule(layers, file) === getModule(layers, path);
+}
+
+function isAllowed(
+  layers: readonly Layer[],
+  { path, imports, external }: Layer,
+  { target, isPackage }: Import,
+): boolean {
   if (!isPackage && target.startsWith('src/')) {
-    return [path, ...imports].some((item) => item === '*' || isWithin(target, `src/${item}`));
+    return [path, ...imports].some((item) => item === '*' || covers(layers, item, target));
   }
   const name = isBuiltin(target) ? target.replace(/^(node:)?/, 'node:') : target;
   return external.some((item) =>
