@@ -58,7 +58,7 @@ export default defineConfig({
       provider: 'v8',
       include: ['src/**/*.ts'],
       // Coverage sees neither child processes, which run main.ts, nor the browser, which runs the console.
-      exclude: ['src/gen/**', 'src/main.ts', 'src/admin/console/page/**'],
+      exclude: ['src/gen/**', 'src/main.ts', 'src/console/**'],
       reporter: ['text-summary', 'json-summary'],
       // The remaining 10% are branches that only a broken machine takes.
       thresholds: { lines: 90, branches: 90 },

@@ -28,7 +28,7 @@ const ENTRIES = ['main', 'cli/weir', 'config/reload/parse-thread'];
 const ASSET_EXTENSIONS = ['.lua', '.html', '.css', '.svg'];
 /** A start saves this file, and ignores its entries for changed code (src/runtime/bytecode.ts). */
 const BYTECODE_FILE = 'bytecode.cache';
-const CONSOLE_FOLDER = 'admin/console/page';
+const CONSOLE_FOLDER = 'console';
 
 /**
  * Each chunk contains the module that `test` matches, and that module's imports. The service loads all of the chunks.
@@ -38,7 +38,7 @@ const CHUNK_GROUPS = [
   { name: 'v8', test: /runtime\/(bytecode|garbage|v8-flags)\.ts$/, priority: 4 },
   { name: 'settings', test: /settings\/read-settings\.ts$/, priority: 3 },
   { name: 'limits', test: /reload\/limits-parser\.ts$/, priority: 2 },
-  { name: 'service', test: /src\/compose\.ts$/, priority: 1 },
+  { name: 'service', test: /service\/compose\.ts$/, priority: 1 },
 ];
 
 export function hasBundler() {

@@ -30,7 +30,7 @@ async function lintWorkflows() {
 const STAGES = [
   ['lint', () => runTool(['oxlint', '--type-aware', '--deny-warnings'])],
   ['types', () => runTool(['tsc', '-p', '.', ...ONE_CHECKER])],
-  ['console types', () => runTool(['tsc', '-p', 'src/admin/console/page'])],
+  ['console types', () => runTool(['tsc', '-p', 'src/console'])],
   ['Node 20 types', () => runTool(['tsc', '-p', 'tools', ...ONE_CHECKER])],
   ['dead code', () => runTool(['knip', '--no-progress'])],
   ['format', () => runTool(['biome', 'ci', '--colors=off', '.'])],

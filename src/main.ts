@@ -1,11 +1,11 @@
 /** The server's entry point: reads the settings, starts the service and handles signals. */
 import { fileURLToPath } from 'node:url';
-import type * as Composition from './compose.ts';
 import { useBytecode } from './runtime/bytecode.ts';
 import { tuneV8 } from './runtime/v8-flags.ts';
+import type * as Composition from './service/compose.ts';
+import { resolveWorkerCount, WORKER_ROLE } from './service/workers/protocol.ts';
 import { readSettings } from './settings/read-settings.ts';
 import type { Logger } from './telemetry/logger.ts';
-import { resolveWorkerCount, WORKER_ROLE } from './workers/protocol.ts';
 
 const EXIT_INVALID_SETTINGS = 2;
 /** Startup failed, or the shutdown was forced. */
@@ -52,12 +52,12 @@ async function importService(): Promise<typeof Composition> {
   tuneV8();
   // The source consists of ES modules, whose bytecode cannot be saved after they have run.
   if (!import.meta.url.endsWith('.ts')) useBytecode(fileURLToPath(new URL('.', import.meta.url)));
-  return await import('./compose.ts');
+  return await import('./service/compose.ts');
 }
 
 async function work(number: number): Promise<void> {
   const { compose } = await importService();
-  const { runWorker } = await import('./workers/run-worker.ts');
+  const { runWorker } = await import('./service/workers/run-worker.ts');
   await runWorker({ number, stopMsMax, compose: (context) => compose(settings, context) });
 }
 
@@ -75,7 +75,7 @@ async function serve(): Promise<void> {
 }
 
 async function supervise(): Promise<void> {
-  const { composeSupervisor } = await import('./workers/compose-supervisor.ts');
+  const { composeSupervisor } = await import('./service/workers/compose-supervisor.ts');
   const launch = { workers, entry: new URL(import.meta.url), env: process.env };
   const { supervisor, logger } = await composeSupervisor(settings, launch);
   setUpProcess(logger, supervisor);

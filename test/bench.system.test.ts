@@ -1,7 +1,7 @@
 /** Tests of the benchmark code. They check results, never timings. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { MEASURED_COSTS } from '../src/cli/measured-costs.ts';
+import { MEASURED_COSTS } from '../src/cli/plan/measured-costs.ts';
 import { recordHeaders } from './bench/envoy-headers.ts';
 import { measureLoads, type Session } from './bench/measure.ts';
 import { deriveCosts, predict } from './bench/plan-model.ts';

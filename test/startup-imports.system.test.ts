@@ -44,5 +44,5 @@ test('a start loads only the packages that it needs', async () => {
       'yaml',
     ].toSorted(),
   );
-  expect(loaded.flatMap(({ moduleIds }) => moduleIds).join()).not.toContain('/envoy-check/');
+  expect(loaded.flatMap(({ moduleIds }) => moduleIds).join()).not.toContain('/check/envoy/');
 });

@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import { type Environment, readSettings } from '../settings/read-settings.ts';
 import type { Settings } from '../settings/settings.ts';
 import { ConfigurationError, type ExitCode, reportError } from './errors.ts';
-import { escapeOutput, type Output } from './output.ts';
+import { escapeOutput, type Output } from './output/output.ts';
 
 export interface Terminal {
   /** In columns. Infinity if stdout is not a terminal. */

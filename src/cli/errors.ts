@@ -1,5 +1,5 @@
 /** The errors that end a command, and their exit codes. */
-import type { Output } from './output.ts';
+import type { Output } from './output/output.ts';
 
 export const ExitCode = { OK: 0, FAILED: 1, USAGE: 2 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];

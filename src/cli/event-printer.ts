@@ -5,15 +5,19 @@ import { escapeInvisible } from '../core/visible-text.ts';
 import { createProxyDetector } from '../counters/redis/proxy/proxy-detector.ts';
 import { RedisCommands } from '../counters/redis/redis-commands.ts';
 import { resolveRedisOptions } from '../counters/redis/redis-options.ts';
-import { type EventStreamTarget, resolveEventTarget } from '../events/event-redis.ts';
-import { EventReplay, ORDER_WINDOW_MS, type ReplayListener } from '../events/event-replay.ts';
-import { GroupReader } from '../events/group-reader.ts';
-import { ReplayRun } from '../events/replay-run.ts';
-import type { EventKeys } from '../events/stream-entry.ts';
-import { StreamReader } from '../events/stream-reader.ts';
+import { type EventStreamTarget, resolveEventTarget } from '../telemetry/events/event-redis.ts';
+import {
+  EventReplay,
+  ORDER_WINDOW_MS,
+  type ReplayListener,
+} from '../telemetry/events/event-replay.ts';
+import { GroupReader } from '../telemetry/events/group-reader.ts';
+import { ReplayRun } from '../telemetry/events/replay-run.ts';
+import type { EventKeys } from '../telemetry/events/stream-entry.ts';
+import { StreamReader } from '../telemetry/events/stream-reader.ts';
 import { type Context, requireSettings } from './command.ts';
 import { CommandError, ConfigurationError, ExitCode } from './errors.ts';
-import type { Output } from './output.ts';
+import type { Output } from './output/output.ts';
 
 const REDIS_TIMEOUT_MS = 5000;
 /** How long the command waits to learn whether Redis is behind a proxy. */

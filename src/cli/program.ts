@@ -12,7 +12,7 @@ import {
 import { COMMANDS, GROUPS } from './command-table.ts';
 import { isReferenceFlag, referenceCheckCommand } from './commands/check.ts';
 import { ExitCode, reportError, UsageError } from './errors.ts';
-import { escapeOutput, printLines } from './output.ts';
+import { escapeOutput, printLines } from './output/output.ts';
 
 const HELP_WIDTH = 100;
 const HELP_FOOTER = `Run 'weir <command> --help' for the options and exit codes of a command.

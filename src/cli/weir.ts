@@ -116,7 +116,7 @@ async function run(args: string[]): Promise<number> {
   if (['customer', 'override', 'usage'].includes(command ?? ''))
     (await import('../runtime/garbage.ts')).preferSmallHeap();
   const { runCli } = await import('./program.ts');
-  const { createColorOutput } = await import('./color.ts');
+  const { createColorOutput } = await import('./output/color.ts');
   return runCli(args, createContext(createColorOutput(process, args)));
 }
 

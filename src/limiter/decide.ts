@@ -1,4 +1,4 @@
-/** The interface through which `src/rpc` calls the limiter. */
+/** The interface through which `src/protocol/handlers` calls the limiter. */
 import type { RateLimitRequest } from '../core/rules/request.ts';
 import type { MonotonicMs } from '../core/time.ts';
 import type { RateLimitResponse } from '../core/verdict/response.ts';

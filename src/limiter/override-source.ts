@@ -1,4 +1,4 @@
-/** The interface through which the limiter sees overrides and customer limits. `src/overrides` implements it. */
+/** The interface through which the limiter sees overrides and customer limits. `src/customers/overrides` implements it. */
 
 import type { StartDayLookup } from '../core/rules/custom-starts.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';

@@ -12,13 +12,13 @@ import {
   REPLICATION_PROBLEMS,
   ReplicationHealth,
   SNAPSHOT_NAMES,
-} from '../replication/replication-health.ts';
+} from '../customers/replication/replication-health.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import type { RedisSettings, Settings } from '../settings/settings.ts';
-import { getRedisProxy } from './redis-proxy.ts';
 import type { ReplicaContext, Replication } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
-import type { SharedRedis } from './shared-redis.ts';
+import { getRedisProxy } from './stores/redis-proxy.ts';
+import type { SharedRedis } from './stores/shared-redis.ts';
 import { SyncRunner } from './sync-runner.ts';
 
 const PROBE_INTERVAL_MS: DurationMs = 500;
@@ -49,7 +49,7 @@ export function createReplication(
     return { replication: { health, openCustomerStore: async () => null }, customerFollower: [] };
   const proxy = getRedisProxy(redis);
   const startFeed = async () => {
-    const { openSharedRedis } = await import('./shared-redis.ts');
+    const { openSharedRedis } = await import('./stores/shared-redis.ts');
     const { CustomerLimitFeed } = await import('../customers/store/feed.ts');
     const shared = openSharedRedis(redis, settings);
     const snapshot = directory === '' ? null : { directory, isReadOnly: role === 'worker' };
@@ -128,7 +128,7 @@ class AdminProbe implements SideListener {
 
   /** If the first poll finds an admin port in time, waits until the followers have started. */
   async listen(): Promise<number> {
-    const { openSharedRedis } = await import('./shared-redis.ts');
+    const { openSharedRedis } = await import('./stores/shared-redis.ts');
     this.#shared = openSharedRedis(this.#redis, this.#settings);
     await awaitWithin(this.#probe(this.#shared), FIRST_PROBE_TIMEOUT_MS);
     await this.#started;

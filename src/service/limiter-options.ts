@@ -4,7 +4,7 @@ import { OverLimitCache } from '../limiter/cache/over-limit-cache.ts';
 import { Limiter, type LimiterOptions } from '../limiter/limiter.ts';
 import { getLockoutMs } from '../limiter/lockouts/lockout-marker.ts';
 import { NearWarnings } from '../limiter/warnings/near-warnings.ts';
-import type { RateLimitHandlerOptions } from '../rpc/should-rate-limit.ts';
+import type { RateLimitHandlerOptions } from '../protocol/handlers/should-rate-limit.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';

@@ -1,5 +1,6 @@
 /** Builds the rule source, which loads the limits files from disk or xDS, and the options for compiling their rules. */
 
+import { RuleSetHash } from '../admin/inspect/rule-set-hash.ts';
 import type { CompileDomainOptions } from '../config/reload/compile-domain.ts';
 import { createDirectoryFeed } from '../config/reload/limits-feed.ts';
 import { type DescriptorTap, RuleRegistry } from '../config/reload/rule-registry.ts';
@@ -12,7 +13,6 @@ import {
 } from '../core/rules/key-format.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import { Calendar } from '../core/rules/window.ts';
-import { RuleSetHash } from '../inspect/rule-set-hash.ts';
 import { runMinorGc } from '../runtime/garbage.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';

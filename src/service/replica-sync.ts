@@ -9,25 +9,28 @@ import { createLiveChannel } from '../admin/live/live-channel.ts';
 import { LiveMonitor } from '../admin/live/live-monitor.ts';
 import { ReplicaRegistry } from '../admin/live/replica-registry.ts';
 import { ReplicaReporter } from '../admin/live/replica-report.ts';
+import type { Replica } from '../admin/replica/replica.ts';
 import type { Audit } from '../core/events/event.ts';
 import type { WallMs } from '../core/time.ts';
 import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
+import type { OverrideController } from '../customers/overrides/override-controller.ts';
+import { OverrideSync } from '../customers/overrides/override-sync.ts';
+import {
+  buildRecoveryNote,
+  type ReplicationHealth,
+} from '../customers/replication/replication-health.ts';
+import { SnapshotKeeper } from '../customers/replication/snapshot-keeper.ts';
 import type { CustomerStore } from '../customers/store/customer-store.ts';
 import { HistoryStream } from '../customers/store/history-stream.ts';
 import { formatKeys } from '../customers/store/redis-layout.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
-import type { OverrideController } from '../overrides/override-controller.ts';
-import { OverrideSync } from '../overrides/override-sync.ts';
-import type { Replica } from '../replica/replica.ts';
-import { buildRecoveryNote, type ReplicationHealth } from '../replication/replication-health.ts';
-import { SnapshotKeeper } from '../replication/snapshot-keeper.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
 import type { EditRecorder } from './edits/edit-recorder.ts';
-import { getRedisProxy } from './redis-proxy.ts';
-import type { SharedRedis } from './shared-redis.ts';
+import { getRedisProxy } from './stores/redis-proxy.ts';
+import type { SharedRedis } from './stores/shared-redis.ts';
 
 /** Background tasks sync overrides and customer limits from Redis. The admin API reads their state here. */
 export interface Replication {
@@ -75,7 +78,8 @@ export async function startReplicaSync(
   const { redis, snapshotDirectory: directory } = settings;
   const { health } = context.replication;
   const { replica, logger } = context;
-  const sharedRedis = redis && (await import('./shared-redis.ts')).openSharedRedis(redis, settings);
+  const sharedRedis =
+    redis && (await import('./stores/shared-redis.ts')).openSharedRedis(redis, settings);
   const reporter = new ReplicaReporter(settings, context);
   const { id, name } = reporter;
   const fleet = new Fleet(context.rules);

@@ -1,25 +1,25 @@
 /** Implements the queries that the HTTP ports or the supervisor send to this process. */
 
+import { recordProfile } from '../admin/http/profile.ts';
+import { formatQuotaLines } from '../admin/inspect/quota-lines.ts';
 import type { DecisionSampler } from '../admin/live/decision-sampler.ts';
 import { addProblemSources } from '../admin/problems/problem-sources.ts';
+import type { Replica } from '../admin/replica/replica.ts';
 import { mergeClusterCalls } from '../core/cluster-calls.ts';
-import { recordProfile } from '../http/profile.ts';
-import { formatQuotaLines } from '../inspect/quota-lines.ts';
+import type { ActiveOverrides } from '../customers/overrides/active-overrides.ts';
 import type { Limiter } from '../limiter/limiter.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
-import type { ActiveOverrides } from '../overrides/active-overrides.ts';
-import type { Replica } from '../replica/replica.ts';
-import type { HealthState } from '../rpc/health-state.ts';
-import { createJsonEndpoint } from '../rpc/json-endpoint.ts';
-import type { RequestTracer } from '../rpc/request-trace.ts';
-import type { RateLimitHandlerOptions } from '../rpc/should-rate-limit.ts';
+import type { HealthState } from '../protocol/handlers/health-state.ts';
+import { createJsonEndpoint } from '../protocol/handlers/json-endpoint.ts';
+import type { RequestTracer } from '../protocol/handlers/request-trace.ts';
+import type { RateLimitHandlerOptions } from '../protocol/handlers/should-rate-limit.ts';
 import { monotonicNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import type { CounterStores } from './counter-stores.ts';
 import { getSharedKeyPrefix } from './limiter-options.ts';
 import { createDiagnose } from './monitoring/diagnose.ts';
 import type { RejectedClients } from './monitoring/rejected-clients.ts';
+import type { CounterStores } from './stores/counter-stores.ts';
 import type { UsageRecording } from './usage-recording.ts';
 
 export interface ReplicaDependencies {
@@ -70,13 +70,16 @@ export async function createReplica(
     json:
       tracer === null
         ? createJsonEndpoint(jsonOptions)
-        : (await import('../rpc/traced-calls.ts')).createTracedJsonEndpoint(jsonOptions, tracer),
+        : (await import('../protocol/handlers/traced-calls.ts')).createTracedJsonEndpoint(
+            jsonOptions,
+            tracer,
+          ),
     explain: async (...args) => {
-      const { explainDescriptor } = await import('../inspect/explain-descriptor.ts');
+      const { explainDescriptor } = await import('../admin/inspect/explain-descriptor.ts');
       return explainDescriptor(...args, inspectDeps);
     },
     counters: async (query) => {
-      const { inspectCounters } = await import('../inspect/inspect-counters.ts');
+      const { inspectCounters } = await import('../admin/inspect/inspect-counters.ts');
       return inspectCounters(query, inspectDeps);
     },
     live: (query) => {

@@ -12,14 +12,14 @@ import { getErrorMessage } from '../core/error-text.ts';
 import type { DurationMs } from '../core/time.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
-import type { HealthState } from '../rpc/health-state.ts';
+import type { HealthState } from '../protocol/handlers/health-state.ts';
+import type { RpcServer } from '../protocol/rpc-server.ts';
 import { saveBytecode } from '../runtime/bytecode.ts';
 import { monotonicNow } from '../runtime/clocks.ts';
 import { collectStartupGarbage } from '../runtime/garbage.ts';
 import { tuneV8ForCpuLimit } from '../runtime/v8-flags.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import type { RpcServer } from '../wire/rpc-server.ts';
 import type { TlsReloader } from './tls/tls-reload.ts';
 
 /**

@@ -1,8 +1,8 @@
 /** Runs the replica sync, and restarts it without the features that a proxy rules out if one is detected later. */
 import { getErrorMessage } from '../core/error-text.ts';
 import type { Settings } from '../settings/settings.ts';
-import { getRedisProxy } from './redis-proxy.ts';
 import type { ReplicaContext, ReplicaSync } from './replica-sync.ts';
+import { getRedisProxy } from './stores/redis-proxy.ts';
 
 export class SyncRunner {
   readonly #settings: Settings;

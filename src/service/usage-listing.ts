@@ -4,14 +4,14 @@
  */
 import { OperationError } from '../core/operation-error.ts';
 import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
+import type { CounterSource } from '../customers/usage/counter-source.ts';
+import { UsageJournal } from '../customers/usage/journal.ts';
+import { LockoutScanner } from '../customers/usage/lockout-scanner.ts';
+import { MemorySource } from '../customers/usage/memory-source.ts';
+import { RedisSource } from '../customers/usage/redis-source.ts';
+import { UsageLister } from '../customers/usage/usage-lister.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
-import type { CounterSource } from '../usage/counter-source.ts';
-import { UsageJournal } from '../usage/journal.ts';
-import { LockoutScanner } from '../usage/lockout-scanner.ts';
-import { MemorySource } from '../usage/memory-source.ts';
-import { RedisSource } from '../usage/redis-source.ts';
-import { UsageLister } from '../usage/usage-lister.ts';
 import { getSharedKeyPrefix } from './limiter-options.ts';
 import type { ReplicaContext } from './replica-sync.ts';
 import { findUsageObstacle } from './usage-recording.ts';

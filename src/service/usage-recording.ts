@@ -1,6 +1,7 @@
 /** Builds the recorder behind `keep_periods`, and runs its background work. */
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { DurationMs } from '../core/time.ts';
+import type { JournalWriter } from '../customers/usage/journal-writer.ts';
 import type { UsageRecorder } from '../limiter/usage/usage-recorder.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import { LoopStallMonitor } from '../runtime/loop-stall.ts';
@@ -8,10 +9,9 @@ import { Poller } from '../runtime/poller.ts';
 import { awaitWithin, pause } from '../runtime/waits.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import type { JournalWriter } from '../usage/journal-writer.ts';
-import type { CounterStores } from './counter-stores.ts';
 import { createThrottledLog } from './monitoring/rejection-log.ts';
-import { getRedisProxy } from './redis-proxy.ts';
+import type { CounterStores } from './stores/counter-stores.ts';
+import { getRedisProxy } from './stores/redis-proxy.ts';
 
 /** How long it can take until `weir usage` shows a gap that this process has noticed. */
 const POLL_INTERVAL_MS = 500;
@@ -181,7 +181,7 @@ async function createJournalWriter(
   stores: CounterStores,
 ): Promise<JournalWriter | null> {
   if (redis === null) return null;
-  const code = await import('../usage/journal-writer.ts');
+  const code = await import('../customers/usage/journal-writer.ts');
   const isReplaying = (): boolean => (stores.redis?.guard.replay.entries ?? 0) > 0;
   return new code.JournalWriter({ redis, keyPrefix, store: stores.backingStore, isReplaying });
 }

@@ -6,6 +6,8 @@
 import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import type { LimitsFeed } from '../config/reload/limits-feed.ts';
+import { readSnapshotVersion } from '../config/xds/exchange.ts';
+import { XdsFeed } from '../config/xds/xds-feed.ts';
 import { getDefaultCas } from '../counters/redis/connection/system-cas.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import { version } from '../runtime/version.ts';
@@ -13,8 +15,6 @@ import type { XdsSettings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { byLabel } from '../telemetry/metric-registry.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import { readSnapshotVersion } from '../xds/exchange.ts';
-import { XdsFeed } from '../xds/xds-feed.ts';
 
 const DOMAINS_LOGGED_MAX = 20;
 

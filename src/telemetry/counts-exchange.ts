@@ -4,7 +4,7 @@
  * sent once, and later reports refer to it by index.
  */
 import type { RuleStats, RuleTally } from '../core/counting/rule-stats.ts';
-import { RESPONSE_KINDS, type RpcMethodName } from '../rpc/rpc-observer.ts';
+import { RESPONSE_KINDS, type RpcMethodName } from '../protocol/handlers/rpc-observer.ts';
 import type { ComponentStat } from './component-stats.ts';
 import type { DurationHistogram } from './duration-histogram.ts';
 import { RULE_FIELDS, SERVICE_FIELDS } from './reference-stats.ts';

@@ -2,7 +2,7 @@
  * Renders the response metrics for `/metrics`. Every label set is exported from the start, even while it is 0, so that
  * Prometheus sees the first failure as an increase.
  */
-import { RESPONSE_KINDS } from '../rpc/rpc-observer.ts';
+import { RESPONSE_KINDS } from '../protocol/handlers/rpc-observer.ts';
 import { DurationHistogram } from './duration-histogram.ts';
 import { formatFamilyHeader, formatHistogram, formatSample, withLabels } from './page-text.ts';
 import { RESPONSE_METRICS } from './response-metrics.ts';

@@ -1,6 +1,6 @@
 /** Service-wide counters. They are plain numbers that are read at scrape time. */
 import type { StoreFailureCode } from '../limiter/counter-store.ts';
-import type { ResponseKind, RpcMethodName } from '../rpc/rpc-observer.ts';
+import type { ResponseKind, RpcMethodName } from '../protocol/handlers/rpc-observer.ts';
 import { ComponentStats } from './component-stats.ts';
 import { DurationHistogram } from './duration-histogram.ts';
 

@@ -9,7 +9,11 @@ import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { DurationMs } from '../core/time.ts';
 import type { StoreFailureCode } from '../limiter/counter-store.ts';
 import type { Observer } from '../limiter/observer.ts';
-import type { ResponseKind, RpcMethodName, RpcObserver } from '../rpc/rpc-observer.ts';
+import type {
+  ResponseKind,
+  RpcMethodName,
+  RpcObserver,
+} from '../protocol/handlers/rpc-observer.ts';
 import type { ComponentStatKind } from './component-stats.ts';
 import type { ProcessCounts } from './counts-exchange.ts';
 import type { Logger } from './logger.ts';

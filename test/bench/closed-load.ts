@@ -2,7 +2,7 @@
  * A closed-loop load generator that keeps a fixed number of calls in flight. Its latencies are those of a queue of that
  * length.
  */
-import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
+import { SHOULD_RATE_LIMIT } from '../../src/protocol/handlers/should-rate-limit.ts';
 import { H2cConnection, type HeaderBlocks } from '../support/clients/h2c-connection.ts';
 
 export interface ClosedLoadOptions {

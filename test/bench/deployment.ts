@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createHistogram } from 'node:perf_hooks';
 import type { JsonObject } from '@bufbuild/protobuf';
-import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
+import { SHOULD_RATE_LIMIT } from '../../src/protocol/handlers/should-rate-limit.ts';
 import { pause } from '../support/child.ts';
 import { H2cConnection, type HeaderBlocks } from '../support/clients/h2c-connection.ts';
 import { LoadThread } from '../support/clients/load-thread.ts';

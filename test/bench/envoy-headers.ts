@@ -3,7 +3,11 @@ import { once } from 'node:events';
 import { Agent, get } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
-import { CLIENT_PREFACE, FRAME_HEADER_BYTES, FrameType } from '../../src/wire/http2/protocol.ts';
+import {
+  CLIENT_PREFACE,
+  FRAME_HEADER_BYTES,
+  FrameType,
+} from '../../src/protocol/http2/protocol.ts';
 import type { HeaderBlocks } from '../support/clients/h2c-connection.ts';
 import { CLEAR_TABLE } from '../support/clients/traced-headers.ts';
 import { Envoy } from '../support/servers/envoy.ts';

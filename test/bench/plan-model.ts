@@ -1,6 +1,6 @@
 /** Derives the unit costs of `weir plan` from the measured rows, and compares its estimates with them. */
-import { MEASURED_COSTS, type UnitCosts } from '../../src/cli/measured-costs.ts';
-import { estimateOnServers } from '../../src/cli/sizing.ts';
+import { MEASURED_COSTS, type UnitCosts } from '../../src/cli/plan/measured-costs.ts';
+import { estimateOnServers } from '../../src/cli/plan/sizing.ts';
 import { type Figure, LOAD_ROWS, type LoadRow, type Results, readMedian } from './rows.ts';
 
 /** No row may differ from its estimate by more than this factor, in either direction (docs/guides/sizing.md). */

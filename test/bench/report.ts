@@ -1,6 +1,6 @@
 /** Formats the results as Markdown. docs/reference/performance.md has the same tables. */
 import packageJson from '../../package.json' with { type: 'json' };
-import { MEASURED_COSTS, type UnitCosts } from '../../src/cli/measured-costs.ts';
+import { MEASURED_COSTS, type UnitCosts } from '../../src/cli/plan/measured-costs.ts';
 import { median } from './median.ts';
 import { deriveCosts, PLAN_MARGIN, PLANNED, predict, SOURCES } from './plan-model.ts';
 import {
@@ -78,7 +78,7 @@ export function formatReport(results: Results): string {
     ...formatPairedCpu(results),
     'Measured / estimated by `weir plan`, with its current unit costs:',
     formatPlanTable(results),
-    `Unit costs that fit these rows, for src/cli/measured-costs.ts:`,
+    `Unit costs that fit these rows, for src/cli/plan/measured-costs.ts:`,
     formatCosts(deriveCosts(results)),
     'Checks:',
     listFindings(results).join('\n') || '- Nothing to report.',

@@ -8,7 +8,7 @@
 import { existsSync } from 'node:fs';
 import { fromBinary } from '@bufbuild/protobuf';
 import { RateLimitResponseSchema } from '../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
-import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
+import { SHOULD_RATE_LIMIT } from '../../src/protocol/handlers/should-rate-limit.ts';
 import { H2cConnection } from '../support/clients/h2c-connection.ts';
 import { formatLimits } from './traffic.ts';
 

@@ -5,10 +5,10 @@ import { parseEventsQuery } from '../../src/cli/commands/events.ts';
 import { formatEventJson, formatEventText } from '../../src/cli/event-printer.ts';
 import { buildProgram, findCommand, parseValues } from '../../src/cli/program.ts';
 import { createTestEvent } from '../core/events/test-event.ts';
-import { Replica } from '../events/fixture.ts';
 import { Child, until } from '../support/child.ts';
 import { CLI_SCRIPT } from '../support/cli-script.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
+import { Replica } from '../telemetry/events/fixture.ts';
 import { weir, weirAsync } from './run-weir.ts';
 
 const STREAM = 'weir:events';

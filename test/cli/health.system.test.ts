@@ -5,7 +5,8 @@ import { until } from '../support/child.ts';
 import { freeServicePorts, spawnService } from '../support/service.ts';
 import { weir, weirAsync } from './run-weir.ts';
 
-const pem = (name: string) => fileURLToPath(new URL(`../wire/tls/${name}.pem`, import.meta.url));
+const pem = (name: string) =>
+  fileURLToPath(new URL(`../protocol/tls/${name}.pem`, import.meta.url));
 const TLS = {
   HTTP_SERVER_USE_TLS: 'true',
   GRPC_SERVER_TLS_CERT: pem('server'),

@@ -11,15 +11,15 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { formatSegmentName, formatSnapshotName } from '../../src/peers/storage/file-names.ts';
-import { RaftStorage } from '../../src/peers/storage/raft-storage.ts';
+import { formatSegmentName, formatSnapshotName } from '../../src/quota/peers/storage/file-names.ts';
+import { RaftStorage } from '../../src/quota/peers/storage/raft-storage.ts';
 import { makePipe } from '../config/support.ts';
 import {
   createPersist,
   createTestSnapshot,
   entries,
   entry,
-} from '../peers/storage/support/persists.ts';
+} from '../quota/peers/storage/support/persists.ts';
 import { weir as runWeir } from './run-weir.ts';
 
 const weir = (...args: readonly string[]) => runWeir(args);

@@ -4,7 +4,6 @@ import { Agent, type IncomingMessage, request } from 'node:http';
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { text } from 'node:stream/consumers';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
-import { compose } from '../../src/compose.ts';
 import { RateLimitDescriptorSchema } from '../../src/gen/envoy/extensions/common/ratelimit/v3/ratelimit_pb.ts';
 import {
   RateLimitRequestSchema,
@@ -12,6 +11,7 @@ import {
   RateLimitResponseSchema,
 } from '../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import type { RateLimitUnit } from '../../src/gen/envoy/type/v3/ratelimit_unit_pb.ts';
+import { compose } from '../../src/service/compose.ts';
 import { freePort } from '../support/free-ports.ts';
 import { parseTestSettings } from '../support/settings.ts';
 import { type Call, type Entry, formatEntries, type Unit } from './inputs.ts';

@@ -9,7 +9,7 @@ import {
   RateLimitConfigSchema,
   RateLimitUnit,
 } from '../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
-import type { Resource } from '../xds/control-plane.ts';
+import type { Resource } from './xds/control-plane.ts';
 
 const limit = (requestsPerUnit: number, unit: RateLimitUnit = RateLimitUnit.HOUR) => ({
   unit,

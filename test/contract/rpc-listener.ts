@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { credentials, status } from '@grpc/grpc-js';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import type { StreamHandler, UnaryCall } from '../../src/wire/rpc-server.ts';
-import type { ServerTls } from '../../src/wire/tls/server-tls.ts';
+import type { StreamHandler, UnaryCall } from '../../src/protocol/rpc-server.ts';
+import type { ServerTls } from '../../src/protocol/tls/server-tls.ts';
+import { RawClient } from '../protocol/grpc-js/raw-client.ts';
+import { bytes, echo, PATH, unary, useListeners } from '../protocol/listener-fixture.ts';
 import { Child } from '../support/child.ts';
 import { fc } from '../support/seeded.ts';
-import { RawClient } from '../wire/grpc-js/raw-client.ts';
-import { bytes, echo, PATH, unary, useListeners } from '../wire/listener-fixture.ts';
 import type { StartListener } from './rpc-server.ts';
 
 const STREAM = '/weir.test.v1.Echo/Listen';
@@ -23,7 +23,7 @@ const JUNK_MS_MAX = 200;
 
 const echoFirst: StreamHandler = (request, call) => call.send(Uint8Array.from(request));
 const readPem = (name: string): Buffer =>
-  readFileSync(new URL(`../wire/tls/${name}.pem`, import.meta.url));
+  readFileSync(new URL(`../protocol/tls/${name}.pem`, import.meta.url));
 const TLS: ServerTls = {
   cert: readPem('server'),
   key: readPem('server.key'),

@@ -4,7 +4,7 @@
  */
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
-import type { RpcServerOptions } from '../../src/wire/rpc-server.ts';
+import type { RpcServerOptions } from '../../src/protocol/rpc-server.ts';
 import {
   GrpcStatus,
   REQUEST_ID_HEADER,
@@ -13,8 +13,8 @@ import {
   type StreamCall,
   type UnaryCall,
   type UnaryHandler,
-} from '../../src/wire/rpc-server.ts';
-import { bytes, echo, PATH, streaming, unary, useListeners } from '../wire/listener-fixture.ts';
+} from '../../src/protocol/rpc-server.ts';
+import { bytes, echo, PATH, streaming, unary, useListeners } from '../protocol/listener-fixture.ts';
 import { rpcListenerContract } from './rpc-listener.ts';
 
 export interface StartedListener {

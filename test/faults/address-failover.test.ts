@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { NO_AUDIT } from '../../src/core/events/event.ts';
-import { createRedisStore } from '../../src/service/redis-store.ts';
+import { createRedisStore } from '../../src/service/stores/redis-store.ts';
 import { Logger } from '../../src/telemetry/logger.ts';
 import { group, sendGroups } from '../contract/charges.ts';
 import { pause, until } from '../support/child.ts';

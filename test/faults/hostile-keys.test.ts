@@ -4,7 +4,7 @@
  */
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
-import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
+import { SHOULD_RATE_LIMIT } from '../../src/protocol/handlers/should-rate-limit.ts';
 import { requestBytes } from '../support/clients/request-bytes.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';

@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { credentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
+import { RawClient } from '../protocol/grpc-js/raw-client.ts';
 import { until } from '../support/child.ts';
 import { isListening, type Service, spawnService, startService } from '../support/service.ts';
-import { RawClient } from '../wire/grpc-js/raw-client.ts';
 
-const PEMS = fileURLToPath(new URL('../wire/tls/', import.meta.url));
+const PEMS = fileURLToPath(new URL('../protocol/tls/', import.meta.url));
 const pem = (name: string): Buffer => readFileSync(`${PEMS}${name}.pem`);
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 const BODY = '{"domain":"shop","descriptors":[{"entries":[{"key":"user","value":"ann"}]}]}';

@@ -1,6 +1,6 @@
 /** Sells and changes plans in the console, in Chromium. */
 import { expect, onTestFinished, test } from 'vitest';
-import { METERED, startSeller, TOKENS } from '../customers/plans-fixture.ts';
+import { METERED, startSeller, TOKENS } from '../customers/records/plans-fixture.ts';
 import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
 import { describeWithChromium } from '../support/programs.ts';
 

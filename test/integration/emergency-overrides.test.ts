@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { compose } from '../../src/compose.ts';
+import { compose } from '../../src/service/compose.ts';
 import { readSettings } from '../../src/settings/read-settings.ts';
 import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';

@@ -3,13 +3,13 @@ import { hostname } from 'node:os';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import type { RecordedEvent } from '../../src/core/events/event.ts';
-import { readStoredEvents } from '../events/fixture.ts';
 import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { type BaseService, type ServiceOptions, startService } from '../support/service.ts';
 import { expectFasterThan } from '../support/timing.ts';
+import { readStoredEvents } from '../telemetry/events/fixture.ts';
 
 const STREAM = 'weir:events';
 const LIMITS = `

@@ -1,12 +1,12 @@
 /** Sends seeded valid and invalid requests to every HTTP port of a real process. FUZZ_RUNS and TEST_SEED select other cases. */
 import { expect, test } from 'vitest';
+import { computeFuzzTimeoutMs, getFuzzRuns } from '../protocol/fuzzing.ts';
 import { generateCase } from '../support/clients/http-fuzz-cases.ts';
 import { formatHead, parseStatus, sendRaw } from '../support/clients/raw-http.ts';
 import { freePort } from '../support/free-ports.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { deriveSeed } from '../support/seeded.ts';
 import { startService } from '../support/service.ts';
-import { computeFuzzTimeoutMs, getFuzzRuns } from '../wire/fuzzing.ts';
 
 const RUNS = getFuzzRuns(1200);
 /** Cases that run concurrently between two rate limit checks. */

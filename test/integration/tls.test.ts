@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { credentials, status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
+import { RawClient } from '../protocol/grpc-js/raw-client.ts';
 import { startService } from '../support/service.ts';
-import { RawClient } from '../wire/grpc-js/raw-client.ts';
 
-const PEMS = fileURLToPath(new URL('../wire/tls/', import.meta.url));
+const PEMS = fileURLToPath(new URL('../protocol/tls/', import.meta.url));
 const TLS = {
   GRPC_SERVER_USE_TLS: 'true',
   GRPC_SERVER_TLS_CERT: `${PEMS}server.pem`,

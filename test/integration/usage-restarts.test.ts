@@ -1,7 +1,7 @@
 /** The usage notes after restarts, with one Redis. usage/completeness.extended.test.ts adds clusters and evictions. */
 import { expect, test } from 'vitest';
-import { JOURNAL_KEY } from '../usage/faulty-redis.ts';
-import { defineRestartTests, setUp, startWeir } from '../usage/tally.ts';
+import { JOURNAL_KEY } from '../customers/usage/faulty-redis.ts';
+import { defineRestartTests, setUp, startWeir } from '../customers/usage/tally.ts';
 
 defineRestartTests(false, 0);
 

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { createDataDirectory } from '../peers/support/data-directory.ts';
+import { createDataDirectory } from '../quota/peers/support/data-directory.ts';
 import { runAdminCli, startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';

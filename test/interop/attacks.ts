@@ -3,8 +3,8 @@
  * the service closes.
  */
 import { gzipSync } from 'node:zlib';
-import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
-import { encodeHeaders } from '../../src/wire/http2/hpack/encoder.ts';
+import { SHOULD_RATE_LIMIT } from '../../src/protocol/handlers/should-rate-limit.ts';
+import { encodeHeaders } from '../../src/protocol/http2/hpack/encoder.ts';
 import {
   bodyFrame,
   callFields,

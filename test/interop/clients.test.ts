@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
+import { SHOULD_RATE_LIMIT } from '../../src/protocol/handlers/should-rate-limit.ts';
 import { message } from '../support/clients/http2-frames.ts';
 import {
   buildClientRequest,

@@ -19,7 +19,7 @@ import { gatewayBootstrap, gatewayLimits } from './gateway-envoy.ts';
 const START_MS_MAX = 180_000;
 const TOKENS = 420;
 const pem = (name: string): string =>
-  readFileSync(fileURLToPath(new URL(`../wire/tls/${name}.pem`, import.meta.url)), 'utf8');
+  readFileSync(fileURLToPath(new URL(`../protocol/tls/${name}.pem`, import.meta.url)), 'utf8');
 const FILES = {
   'certs/ca.crt': pem('ca'),
   'certs/tls.crt': pem('server'),
@@ -135,7 +135,7 @@ describeWithControlPlane('go-control-plane', (program) => {
         ]);
       });
 
-      // The length of the outage does not matter, because rules never expire (see test/xds/xds-feed.test.ts).
+      // The length of the outage does not matter, because rules never expire (see test/config/xds/xds-feed.test.ts).
       test('keeps its rules while the control plane is down, and reconnects', async () => {
         const port = plane?.port;
         await plane?.[Symbol.asyncDispose]();

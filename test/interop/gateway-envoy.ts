@@ -10,7 +10,7 @@ import {
 } from '../support/servers/envoy-bootstrap.ts';
 import { getConnectionConfig } from '../support/servers/envoy-listeners.ts';
 
-const PEMS = fileURLToPath(new URL('../wire/tls/', import.meta.url));
+const PEMS = fileURLToPath(new URL('../protocol/tls/', import.meta.url));
 const TYPES = 'type.googleapis.com/envoy.extensions';
 const FILTER = 'envoy.filters.http.ratelimit';
 const CLUSTER = 'ratelimit_cluster';

@@ -4,7 +4,7 @@ import type { Check } from '../../src/core/verdict/check.ts';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { createOverloadControl } from '../../src/service/grpc-listener.ts';
+import { createOverloadControl } from '../../src/service/listeners/grpc-listener.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
 import { parseTestSettings } from '../support/settings.ts';

@@ -5,7 +5,7 @@ import type { OnLimit } from '../../src/core/rules/limits-file.ts';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { RateLimitResponseSchema } from '../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { encodeRateLimitResponse } from '../../src/wire/rls/encode-response.ts';
+import { encodeRateLimitResponse } from '../../src/protocol/rls/encode-response.ts';
 import { type TestDescriptor, testLimit } from '../support/rules.ts';
 import { createWorld } from './world.ts';
 

@@ -7,11 +7,14 @@ import type { RateLimitRequest } from '../../src/core/rules/request.ts';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
 import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
+import {
+  OverrideController,
+  type OverrideEvent,
+} from '../../src/customers/overrides/override-controller.ts';
 import { BrokenDomains } from '../../src/limiter/broken-domains.ts';
 import type { DecisionFailure } from '../../src/limiter/decide.ts';
 import { Limiter, type LimiterOptions } from '../../src/limiter/limiter.ts';
 import { Lockouts } from '../../src/limiter/lockouts/lockouts.ts';
-import { OverrideController, type OverrideEvent } from '../../src/overrides/override-controller.ts';
 import { Operator } from '../support/operator.ts';
 import { compileDomain, type TestDescriptor, testDescriptor } from '../support/rules.ts';
 

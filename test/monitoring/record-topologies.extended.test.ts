@@ -4,13 +4,13 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitUnit } from '../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
+import { ControlPlane } from '../config/xds/control-plane.ts';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { freePort } from '../support/free-ports.ts';
 import { describeWithEnvoy } from '../support/programs.ts';
 import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startEnvoyProxy } from '../support/redis/redis-proxies.ts';
 import { startService } from '../support/service.ts';
-import { ControlPlane } from '../xds/control-plane.ts';
 
 type Replica = Awaited<ReturnType<typeof startAdminReplica>>;
 type Options = Omit<Parameters<typeof startAdminReplica>[0], 'files'>;

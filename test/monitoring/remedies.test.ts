@@ -4,7 +4,7 @@ import { buildLiftCommand, buildRaiseCommand } from '../../src/admin/problems/re
 import { measureLimit } from '../../src/core/limit-size.ts';
 import type { EditedLimit } from '../../src/core/limits-edit.ts';
 import type { Rule } from '../../src/core/rules/rule.ts';
-import { compile } from '../limit-tests/prediction/simulated-fleet.ts';
+import { compile } from '../check/limits/prediction/simulated-fleet.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { parseCommand } from '../support/docs/commands.ts';
 import { startReplica } from '../support/replica-pair.ts';

@@ -34,6 +34,6 @@ test('a unit test that needs a service process or Envoy fails with renaming advi
 
 test('`npm run test:seeds` finds the seeded tests', () => {
   const found = listSeededTests(ROOT);
-  expect(found).toContain('test/wire/rls/fuzz.test.ts');
+  expect(found).toContain('test/protocol/rls/fuzz.test.ts');
   expect(found).not.toContain('test/architecture.test.ts');
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { resolveEventTarget } from '../../src/events/event-redis.ts';
 import { describeSettings } from '../../src/settings/describe-settings.ts';
 import { type Environment, readSettings } from '../../src/settings/read-settings.ts';
+import { resolveEventTarget } from '../../src/telemetry/events/event-redis.ts';
 import { parseTestSettings } from '../support/settings.ts';
 
 const REDIS = { REDIS_URL: '127.0.0.1:6379', REDIS_SOCKET_TYPE: 'tcp' };

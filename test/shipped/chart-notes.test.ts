@@ -7,7 +7,7 @@ import { describeWithEnvoy } from '../support/programs.ts';
 import { readBootstrap } from '../support/servers/envoy-bootstrap.ts';
 import { installKubernetesTools, type Manifest, renderChartNotes } from './kubernetes-tools.ts';
 
-const PEMS = fileURLToPath(new URL('../wire/tls/', import.meta.url));
+const PEMS = fileURLToPath(new URL('../protocol/tls/', import.meta.url));
 const HOST = 'w-weir-headless.limits.svc';
 
 beforeAll(installKubernetesTools, 15 * 60_000);

@@ -24,7 +24,7 @@ const REDIS = 'localhost/redis:7';
 const CONTAINERS = fileURLToPath(new URL('../../tools/containers', import.meta.url));
 const TWO_WEIRS = fileURLToPath(new URL('./two-weirs.ts', import.meta.url));
 /** The keys are world-readable. */
-const PEMS = fileURLToPath(new URL('../wire/tls', import.meta.url));
+const PEMS = fileURLToPath(new URL('../protocol/tls', import.meta.url));
 const OWN_BYTES_MAX = 16 * 2 ** 20;
 const BUILD_MS_MAX = 15 * 60_000;
 const CONTAINER_MS_MAX = 5 * 60_000;

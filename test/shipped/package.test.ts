@@ -67,7 +67,7 @@ describe.each(PACKAGES)('installed from $name', ({ get, nodes }) => {
   test('includes the admin API definition and the third-party notices', () => {
     expect(listInstalled(user, 'weir/proto/weir/admin/v1')).toContain('admin.proto');
     expect(listInstalled(user, 'weir/dist')).toContain('THIRD_PARTY_NOTICES.txt');
-    expect(listInstalled(user, 'weir/dist/admin/console/page')).toEqual(
+    expect(listInstalled(user, 'weir/dist/console')).toEqual(
       expect.arrayContaining(['page.js', 'runbooks.md']),
     );
   });

@@ -1,9 +1,9 @@
 /** One-line bugs in Raft, leases and storage that the simulation must detect. */
 import type { SourceBug } from '../support/planted-bug.ts';
 
-const RAFT = '/src/core/raft/';
-const QUOTA = '/src/core/quota/';
-const STORAGE = '/src/peers/storage/';
+const RAFT = '/src/quota/raft/';
+const QUOTA = '/src/quota/ledger/';
+const STORAGE = '/src/quota/peers/storage/';
 
 const bug = (file: string, right: string, wrong: string): SourceBug => ({
   file: `${file}.ts`,

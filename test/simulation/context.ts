@@ -1,12 +1,13 @@
 /** The state and callbacks that the components of a run share. */
-import type { LeaseRequest } from '../../src/core/quota/message.ts';
-import type { QuotaOptions } from '../../src/core/quota/options.ts';
-import type { Quota } from '../../src/core/quota/quota.ts';
-import type { PeerReport } from '../../src/core/raft/cluster-bootstrap.ts';
-import type { NodeId } from '../../src/core/raft/log-entry.ts';
-import type { Message } from '../../src/core/raft/message.ts';
-import type { RaftLimits, RaftOptions } from '../../src/core/raft/options.ts';
-import type { Random } from '../core/quota/support/random.ts';
+
+import type { Quota } from '../../src/core/rules/leased/quota.ts';
+import type { LeaseRequest } from '../../src/quota/ledger/message.ts';
+import type { QuotaOptions } from '../../src/quota/ledger/options.ts';
+import type { PeerReport } from '../../src/quota/raft/cluster-bootstrap.ts';
+import type { NodeId } from '../../src/quota/raft/log-entry.ts';
+import type { Message } from '../../src/quota/raft/message.ts';
+import type { RaftLimits, RaftOptions } from '../../src/quota/raft/options.ts';
+import type { Random } from '../quota/ledger/support/random.ts';
 import type { LeaseChecks } from './checks/lease-checks.ts';
 import type { LedgerChecks } from './checks/ledger-checks.ts';
 import type { RaftChecks } from './checks/raft-checks.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Random } from '../core/quota/support/random.ts';
+import { Random } from '../quota/ledger/support/random.ts';
 import { deriveSeed } from '../support/seeded.ts';
 import { EventQueue, Timer } from './event-queue.ts';
 

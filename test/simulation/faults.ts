@@ -1,5 +1,5 @@
 /** Injects each kind of fault. A fault that does not apply, for example to a stopped machine, is skipped. */
-import type { Quota } from '../../src/core/quota/quota.ts';
+import type { Quota } from '../../src/core/rules/leased/quota.ts';
 import type { Fault, FaultKind } from './fault-schedule.ts';
 import { FirstElection } from './first-election.ts';
 import { OldTerms } from './old-terms.ts';

@@ -5,7 +5,7 @@
  *   2. The *second* voter's vote elects the candidate, which then loses its disk.
  *   3. The first voter hears that the candidate is new, while the second voter, the only member, is isolated.
  */
-import type { Message } from '../../src/core/raft/message.ts';
+import type { Message } from '../../src/quota/raft/message.ts';
 import type { Fault } from './fault-schedule.ts';
 import type { Simulation } from './simulation.ts';
 import type { Voter } from './voter.ts';

@@ -1,11 +1,11 @@
 /**
- * The leader's lease handling in simulated time, mirroring `src/peers/group/granting.ts`. A request that only opened a
+ * The leader's lease handling in simulated time, mirroring `src/quota/peers/group/granting.ts`. A request that only opened a
  * session or set a quota is processed again. If its commands are applied too late, the response uses the current
  * ledger.
  */
-import type { Command } from '../../src/core/quota/command.ts';
-import { Grantor, type LeaderMoment } from '../../src/core/quota/grantor.ts';
-import type { LeaseRequest } from '../../src/core/quota/message.ts';
+import type { Command } from '../../src/quota/ledger/command.ts';
+import { Grantor, type LeaderMoment } from '../../src/quota/ledger/grantor.ts';
+import type { LeaseRequest } from '../../src/quota/ledger/message.ts';
 import type { SimulationContext } from './context.ts';
 import type { Reply, Voter } from './voter.ts';
 

@@ -4,10 +4,11 @@
  *
  * Not modeled: the network, disks, faults, elections, replica churn and other limits.
  */
-import { SpendResult } from '../../src/core/quota/spend-result.ts';
+
 import { Unit } from '../../src/core/rules/unit.ts';
-import { Fleet } from '../core/quota/support/fleet.ts';
-import { Random } from '../core/quota/support/random.ts';
+import { SpendResult } from '../../src/quota/ledger/spend-result.ts';
+import { Fleet } from '../quota/ledger/support/fleet.ts';
+import { Random } from '../quota/ledger/support/random.ts';
 
 export interface LeasedFleet {
   readonly envoys: number;

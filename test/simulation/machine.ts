@@ -2,8 +2,8 @@
  * A machine with one process and its own clocks. A stalled or suspended process runs its actions later, in order.
  * Actions for a dead process are dropped.
  */
-import type { Moment } from '../../src/core/quota/lease-clock.ts';
-import type { Clocks } from '../../src/peers/clocks.ts';
+import type { Moment } from '../../src/quota/ledger/lease-clock.ts';
+import type { Clocks } from '../../src/quota/peers/clocks.ts';
 import type { Action, EventQueue } from './event-queue.ts';
 import { type Slew, SlewedClock } from './slewed-clock.ts';
 

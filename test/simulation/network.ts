@@ -2,7 +2,7 @@
  * Delays, reorders, duplicates and drops messages. Cuts and latency are per link and direction; the other faults are
  * global.
  */
-import type { Random } from '../core/quota/support/random.ts';
+import type { Random } from '../quota/ledger/support/random.ts';
 import type { EventQueue } from './event-queue.ts';
 import type { Machine } from './machine.ts';
 

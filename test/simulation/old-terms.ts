@@ -6,8 +6,8 @@
  *   3. The old leader replicates only its old entries and is isolated again.
  *   4. The successor returns with a later last term than the others.
  */
-import type { NodeId } from '../../src/core/raft/log-entry.ts';
-import type { Message } from '../../src/core/raft/message.ts';
+import type { NodeId } from '../../src/quota/raft/log-entry.ts';
+import type { Message } from '../../src/quota/raft/message.ts';
 
 /** Long enough to replicate and acknowledge the old entries. */
 const REPLICATION_MS = 500;

@@ -2,13 +2,13 @@
  * Measures how closely a leased rate follows an ideal global token bucket under skewed demand, with the real holders,
  * grantor and ledger. Messages and commits are delayed, but nothing fails, and no replica queries the leader.
  */
-import type { RateQuota } from '../../src/core/quota/quota.ts';
-import { toLeasedQuota } from '../../src/core/quota/quota.ts';
-import { RateBucket } from '../../src/core/quota/rate-bucket.ts';
-import { SpendResult } from '../../src/core/quota/spend-result.ts';
+import type { RateQuota } from '../../src/core/rules/leased/quota.ts';
+import { toLeasedQuota } from '../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
-import { Fleet } from '../core/quota/support/fleet.ts';
-import { Random } from '../core/quota/support/random.ts';
+import { RateBucket } from '../../src/quota/ledger/rate-bucket.ts';
+import { SpendResult } from '../../src/quota/ledger/spend-result.ts';
+import { Fleet } from '../quota/ledger/support/fleet.ts';
+import { Random } from '../quota/ledger/support/random.ts';
 import { violated } from './violation.ts';
 
 interface RateCase {
@@ -38,7 +38,7 @@ interface RateAccuracy {
 const RECOVERY_MS = 3000;
 const STEADY_MS = 20_000;
 const STEP_MS = 4;
-/** The same interval as in `src/peers/group/granting.ts`. */
+/** The same interval as in `src/quota/peers/group/granting.ts`. */
 const TICK_MS = 200;
 /** The longest round trip, including the commit. */
 const ROUND_TRIP_MS_MAX = 20;

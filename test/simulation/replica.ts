@@ -2,8 +2,8 @@
  * A simulated replica: the real holder, leader discovery and a workload. It switches voters after several unanswered
  * requests.
  */
-import { Holder } from '../../src/core/quota/holder.ts';
-import { SpendResult } from '../../src/core/quota/spend-result.ts';
+import { Holder } from '../../src/quota/ledger/holder.ts';
+import { SpendResult } from '../../src/quota/ledger/spend-result.ts';
 import type { SimulationContext } from './context.ts';
 import { Timer } from './event-queue.ts';
 import type { Machine } from './machine.ts';

@@ -1,7 +1,7 @@
 /** Derives a run's machines, quotas and fault intensity from its seed. */
-import type { Quota } from '../../src/core/quota/quota.ts';
+import type { Quota } from '../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
-import { Random } from '../core/quota/support/random.ts';
+import { Random } from '../quota/ledger/support/random.ts';
 import type { ClockSetting } from './machine.ts';
 
 export const HOUR_MS = 3_600_000;

@@ -2,14 +2,15 @@
  * One run: machines, voters, replicas, faults and checks on one event queue. The seed determines everything, so nothing
  * here may use a real clock or unseeded randomness.
  */
-import type { LeaseRequest } from '../../src/core/quota/message.ts';
-import { QUOTA_DEFAULTS, type QuotaOptions } from '../../src/core/quota/options.ts';
-import type { Quota } from '../../src/core/quota/quota.ts';
-import type { PeerReport } from '../../src/core/raft/cluster-bootstrap.ts';
-import type { NodeId } from '../../src/core/raft/log-entry.ts';
-import type { Message } from '../../src/core/raft/message.ts';
-import type { RaftLimits, RaftOptions } from '../../src/core/raft/options.ts';
-import type { Random } from '../core/quota/support/random.ts';
+
+import type { Quota } from '../../src/core/rules/leased/quota.ts';
+import type { LeaseRequest } from '../../src/quota/ledger/message.ts';
+import { QUOTA_DEFAULTS, type QuotaOptions } from '../../src/quota/ledger/options.ts';
+import type { PeerReport } from '../../src/quota/raft/cluster-bootstrap.ts';
+import type { NodeId } from '../../src/quota/raft/log-entry.ts';
+import type { Message } from '../../src/quota/raft/message.ts';
+import type { RaftLimits, RaftOptions } from '../../src/quota/raft/options.ts';
+import type { Random } from '../quota/ledger/support/random.ts';
 import { IntervalOracle } from './checks/interval-oracle.ts';
 import { LeaseChecks } from './checks/lease-checks.ts';
 import { LedgerChecks } from './checks/ledger-checks.ts';

@@ -2,7 +2,7 @@
  * A machine's monotonic and wall clocks. Slewing makes both run alternately fast and slow, and the wall clock can also
  * jump. A suspend stops the monotonic clock, and a host pause stops both.
  */
-import type { Moment } from '../../src/core/quota/lease-clock.ts';
+import type { Moment } from '../../src/quota/ledger/lease-clock.ts';
 
 const EPOCH = 1_700_000_000_000;
 

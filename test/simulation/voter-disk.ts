@@ -2,12 +2,13 @@
  * A voter's real storage on an in-memory disk. Each call runs between two events, at its simulated completion time,
  * which keeps runs deterministic. A crash can come before, during or after a call.
  */
-import { BOOTSTRAP_PERSIST } from '../../src/core/raft/cluster-bootstrap.ts';
-import type { Persist } from '../../src/core/raft/effect.ts';
-import type { GroupRecord } from '../../src/core/raft/group-identity.ts';
-import type { LogIndex } from '../../src/core/raft/log-entry.ts';
-import { type OpenedStorage, RaftStorage } from '../../src/peers/storage/raft-storage.ts';
-import type { Random } from '../core/quota/support/random.ts';
+
+import { type OpenedStorage, RaftStorage } from '../../src/quota/peers/storage/raft-storage.ts';
+import { BOOTSTRAP_PERSIST } from '../../src/quota/raft/cluster-bootstrap.ts';
+import type { Persist } from '../../src/quota/raft/effect.ts';
+import type { GroupRecord } from '../../src/quota/raft/group-identity.ts';
+import type { LogIndex } from '../../src/quota/raft/log-entry.ts';
+import type { Random } from '../quota/ledger/support/random.ts';
 import { SimulatedDisk } from '../support/simulated-disk.ts';
 import type { EventQueue } from './event-queue.ts';
 import type { Machine } from './machine.ts';

@@ -1,29 +1,29 @@
 /**
  * A voter's process: the real Raft node, storage and ledger, with effects applied in the same order as in the service.
  */
-import type { Command } from '../../src/core/quota/command.ts';
-import { decodeCommand, encodeCommand } from '../../src/core/quota/command-codec.ts';
-import { Ledger } from '../../src/core/quota/ledger.ts';
-import { decodeLedger, encodeLedger } from '../../src/core/quota/ledger-codec.ts';
-import type { GrantedLease, LeaseRejection } from '../../src/core/quota/message.ts';
+import type { Command } from '../../src/quota/ledger/command.ts';
+import { decodeCommand, encodeCommand } from '../../src/quota/ledger/command-codec.ts';
+import { Ledger } from '../../src/quota/ledger/ledger.ts';
+import { decodeLedger, encodeLedger } from '../../src/quota/ledger/ledger-codec.ts';
+import type { GrantedLease, LeaseRejection } from '../../src/quota/ledger/message.ts';
+import { ClockSkew } from '../../src/quota/peers/group/clock-skew.ts';
+import { StorageError } from '../../src/quota/peers/storage/storage-error.ts';
 import {
   BOOTSTRAP_PERSIST,
   BOOTSTRAPPED_STATE,
   ClusterBootstrap,
   type PeerReport,
-} from '../../src/core/raft/cluster-bootstrap.ts';
-import type { Effect } from '../../src/core/raft/effect.ts';
-import { type GroupRecord, NO_GROUP } from '../../src/core/raft/group-identity.ts';
-import type { Input } from '../../src/core/raft/input.ts';
-import type { NodeId, RaftEntry } from '../../src/core/raft/log-entry.ts';
-import { MESSAGE_VERSION, type Message } from '../../src/core/raft/message.ts';
-import { RAFT_LIMITS, type RaftLimits } from '../../src/core/raft/options.ts';
-import { RaftNode } from '../../src/core/raft/raft-node.ts';
-import { EMPTY_DISK, type RestoredState } from '../../src/core/raft/restored-state.ts';
-import type { Leader } from '../../src/core/raft/role.ts';
-import { step } from '../../src/core/raft/step.ts';
-import { ClockSkew } from '../../src/peers/group/clock-skew.ts';
-import { StorageError } from '../../src/peers/storage/storage-error.ts';
+} from '../../src/quota/raft/cluster-bootstrap.ts';
+import type { Effect } from '../../src/quota/raft/effect.ts';
+import { type GroupRecord, NO_GROUP } from '../../src/quota/raft/group-identity.ts';
+import type { Input } from '../../src/quota/raft/input.ts';
+import type { NodeId, RaftEntry } from '../../src/quota/raft/log-entry.ts';
+import { MESSAGE_VERSION, type Message } from '../../src/quota/raft/message.ts';
+import { RAFT_LIMITS, type RaftLimits } from '../../src/quota/raft/options.ts';
+import { RaftNode } from '../../src/quota/raft/raft-node.ts';
+import { EMPTY_DISK, type RestoredState } from '../../src/quota/raft/restored-state.ts';
+import type { Leader } from '../../src/quota/raft/role.ts';
+import { step } from '../../src/quota/raft/step.ts';
 import type { SimulatedDisk } from '../support/simulated-disk.ts';
 import type { SimulationContext } from './context.ts';
 import { Timer } from './event-queue.ts';

@@ -1,5 +1,5 @@
 /** Replaces voters' disks with empty ones at the worst moments, and delays the last messages of the old processes. */
-import type { Message, MessageBody } from '../../src/core/raft/message.ts';
+import type { Message, MessageBody } from '../../src/quota/raft/message.ts';
 import type { Fault } from './fault-schedule.ts';
 import type { Simulation } from './simulation.ts';
 import type { Voter } from './voter.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { Terminal } from '../../src/cli/command.ts';
 import { runCli } from '../../src/cli/program.ts';
-import { compose } from '../../src/compose.ts';
+import { compose } from '../../src/service/compose.ts';
 import { freePort } from './free-ports.ts';
 import { startRedis } from './redis/redis-server.ts';
 import { parseTestSettings } from './settings.ts';

@@ -1,4 +1,4 @@
-import type { HeaderField } from '../../src/wire/http2/hpack/header-field.ts';
+import type { HeaderField } from '../../src/protocol/http2/hpack/header-field.ts';
 
 /**
  * Collects the fields of one header block, up to a total size. Further fields are only measured, because a small block

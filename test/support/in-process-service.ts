@@ -2,7 +2,7 @@
  * Runs the service inside the test process, for tests that start hundreds of services and check only responses. If
  * SERVICE_COMMAND is set, a child process is used instead.
  */
-import { compose } from '../../src/compose.ts';
+import { compose } from '../../src/service/compose.ts';
 import type { Service as Life } from '../../src/service/service.ts';
 import { readSettings } from '../../src/settings/read-settings.ts';
 import {

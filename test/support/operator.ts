@@ -1,14 +1,14 @@
 /** Shorthands for changing overrides. Each returns null, or the message of the error that rejected the change. */
 
 import { OperationError } from '../../src/core/operation-error.ts';
-import type { ActiveOverrides } from '../../src/overrides/active-overrides.ts';
-import type { OverrideController } from '../../src/overrides/override-controller.ts';
+import type { ActiveOverrides } from '../../src/customers/overrides/active-overrides.ts';
+import type { OverrideController } from '../../src/customers/overrides/override-controller.ts';
 import type {
   ForcedMode,
   Override,
   OverrideAuthor,
   OverrideChange,
-} from '../../src/overrides/override-set.ts';
+} from '../../src/customers/overrides/override-set.ts';
 
 type Terms = Pick<Override, 'untilMs' | 'by' | 'reason'>;
 

@@ -7,8 +7,8 @@
  * `plan` sees every operation and injects faults. A crashed operation may be partly applied, and the process stays dead
  * until `powerCut` or `restartProcess`.
  */
-import type { Disk, DiskFile } from '../../src/peers/storage/disk.ts';
-import { StorageError } from '../../src/peers/storage/storage-error.ts';
+import type { Disk, DiskFile } from '../../src/quota/peers/storage/disk.ts';
+import { StorageError } from '../../src/quota/peers/storage/storage-error.ts';
 
 const SECTOR_BYTES = 512;
 

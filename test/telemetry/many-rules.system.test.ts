@@ -1,7 +1,7 @@
 /** Rule metrics with many rules and frequent reloads. */
 import { expect, test } from 'vitest';
 import { renderRuleMetrics } from '../../src/service/monitoring/rule-page.ts';
-import { measureMemoryBytes } from '../wire/memory.ts';
+import { measureMemoryBytes } from '../protocol/memory.ts';
 import { loadRules } from './loaded-rules.ts';
 import { createTestTelemetry } from './test-telemetry.ts';
 

@@ -1,7 +1,7 @@
 /** Authenticates callers of the admin API and checks their permissions. */
 import type { IncomingMessage } from 'node:http';
 import { Code, ConnectError } from '@connectrpc/connect';
-import { explainNonLocal } from '../../http/caller-checks.ts';
+import { explainNonLocal } from '../http/caller-checks.ts';
 import type { AdminCaller, AdminTokens } from './admin-tokens.ts';
 
 /** A local caller without a token has no name. */

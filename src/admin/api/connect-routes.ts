@@ -10,14 +10,14 @@ import { RejectionService } from '../../gen/weir/admin/v1/rejection_pb.ts';
 import { RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
 import { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
 import { UsageService } from '../../gen/weir/admin/v1/usage_pb.ts';
-import { BodyMemory, drain } from '../../http/body-memory.ts';
+import { nextTurn } from '../../runtime/pacer.ts';
+import { BodyMemory, drain } from '../http/body-memory.ts';
 import {
   type ErrorLog,
   parseQuery,
   type RouteHandler,
   type Routes,
-} from '../../http/http-listener.ts';
-import { nextTurn } from '../../runtime/pacer.ts';
+} from '../http/http-listener.ts';
 import type { AdminCaller, AdminTokens } from './admin-tokens.ts';
 import { authorize } from './authorize.ts';
 import { createCallerService } from './caller-service.ts';

@@ -3,18 +3,21 @@ import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import type { Audit } from '../../core/events/event.ts';
 import type { ValueHasher } from '../../core/rules/key-format.ts';
 import type { WallMs } from '../../core/time.ts';
+import type {
+  OverrideController,
+  OverrideWriter,
+} from '../../customers/overrides/override-controller.ts';
 import type { CustomerStore } from '../../customers/store/customer-store.ts';
+import type { LockoutScanner } from '../../customers/usage/lockout-scanner.ts';
+import type { UsageLister } from '../../customers/usage/usage-lister.ts';
 import type { AdminService } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
-import type { OverrideController, OverrideWriter } from '../../overrides/override-controller.ts';
-import type { Replica } from '../../replica/replica.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { LockoutScanner } from '../../usage/lockout-scanner.ts';
-import type { UsageLister } from '../../usage/usage-lister.ts';
 import type { LiveMonitor } from '../live/live-monitor.ts';
 import type { RedisInspector } from '../live/redis-inspector.ts';
 import type { ReplicaRegistry } from '../live/replica-registry.ts';
+import type { Replica } from '../replica/replica.ts';
 import { CALLER } from './domain-access.ts';
 import type { History } from './history.ts';
 

@@ -18,6 +18,7 @@ import {
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
 import type { WallMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
+import { checkAuthor } from '../../customers/overrides/override-set.ts';
 import {
   type Counter,
   CounterSchema,
@@ -27,10 +28,9 @@ import {
   type Target,
   TargetSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
-import { expandEntries } from '../../inspect/expand-names.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
-import { checkAuthor } from '../../overrides/override-set.ts';
-import type { CounterReading } from '../../replica/replica.ts';
+import { expandEntries } from '../inspect/expand-names.ts';
+import type { CounterReading } from '../replica/replica.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import {
   describeMeterScope,

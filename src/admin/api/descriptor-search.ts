@@ -5,7 +5,7 @@ import { type Network, parseNetwork } from '../../core/rules/networks.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
-import { findCoveredRules } from '../../customers/covered-rules.ts';
+import { findCoveredRules } from '../../customers/records/covered-rules.ts';
 import type { Entries } from '../../customers/store/customer-limits.ts';
 import { pace } from '../../runtime/pacer.ts';
 import {

@@ -1,8 +1,8 @@
 /** Maps the OperationErrors that admin API methods throw to Connect error codes. */
 import { Code, ConnectError, type Interceptor } from '@connectrpc/connect';
 import { OperationError, type OperationErrorCode } from '../../core/operation-error.ts';
-import type { ErrorLog } from '../../http/http-listener.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
+import type { ErrorLog } from '../http/http-listener.ts';
 
 const CONNECT_CODES: Readonly<Record<OperationErrorCode, Code>> = {
   invalid: Code.InvalidArgument,

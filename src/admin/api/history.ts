@@ -2,6 +2,7 @@
 import { getErrorMessage } from '../../core/error-text.ts';
 import { createPageTokenError } from '../../core/operation-error.ts';
 import type { WallMs } from '../../core/time.ts';
+import type { OverrideAuthor } from '../../customers/overrides/override-set.ts';
 import type {
   ChangeCounts,
   CustomerStore,
@@ -10,7 +11,6 @@ import type {
   HistoryPage,
   HistoryQuery,
 } from '../../customers/store/customer-store.ts';
-import type { OverrideAuthor } from '../../overrides/override-set.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 
 export type History = Pick<CustomerStore, 'appendHistory' | 'readHistory'> &

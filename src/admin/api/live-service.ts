@@ -30,16 +30,16 @@ import {
   TailResponseSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
+import type { TailPage } from '../live/tail-buffer.ts';
+import { computeTop } from '../live/top.ts';
+import { buildNotices } from '../problems/find-problems.ts';
 import {
   type LimitReport,
   type ReplicaReport,
   type SampledCounter,
   TAIL_SELECTORS,
   type TailFilter,
-} from '../../replica/live.ts';
-import type { TailPage } from '../live/tail-buffer.ts';
-import { computeTop } from '../live/top.ts';
-import { buildNotices } from '../problems/find-problems.ts';
+} from '../replica/live.ts';
 import type { AdminContext, Methods } from './context.ts';
 import { CALLER, checkDomainAccess, getCallerDomains, selectDomains } from './domain-access.ts';
 

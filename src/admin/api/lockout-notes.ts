@@ -5,10 +5,10 @@ import { OperationError } from '../../core/operation-error.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../core/rules/request.ts';
+import { LOCKOUTS_LIFTED_KEY } from '../../customers/overrides/override-set.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
-import { LOCKOUTS_LIFTED_KEY } from '../../overrides/override-set.ts';
-import type { CounterReading } from '../../replica/replica.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
+import type { CounterReading } from '../replica/replica.ts';
 import type { AdminContext } from './context.ts';
 import type { CustomerTarget } from './customers/customer-target.ts';
 

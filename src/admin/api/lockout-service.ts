@@ -14,14 +14,14 @@ import { isLimitName } from '../../core/rules/limit-name.ts';
 import { formatLimitPath } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
+import { checkAuthor, type OverrideAuthor } from '../../customers/overrides/override-set.ts';
 import { type Target, TargetSchema } from '../../gen/weir/admin/v1/admin_pb.ts';
 import {
   type Lockout,
   LockoutSchema,
   type LockoutService,
 } from '../../gen/weir/admin/v1/lockout_pb.ts';
-import { checkAuthor, type OverrideAuthor } from '../../overrides/override-set.ts';
-import type { CounterQuery, CounterReading } from '../../replica/replica.ts';
+import type { CounterQuery, CounterReading } from '../replica/replica.ts';
 import { type AdminContext, resolveAuthor } from './context.ts';
 import { warnAboutTarget } from './counter-service.ts';
 import { requireDomain } from './customers/customer-target.ts';

@@ -11,11 +11,11 @@ import {
   type TargetedLimit,
 } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { Override, OverrideAuthor } from '../../customers/overrides/override-set.ts';
 import {
   type Override as OverrideMessage,
   OverrideSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
-import type { Override, OverrideAuthor } from '../../overrides/override-set.ts';
 import { type Change, ENTRIES_PER_REQUEST_MAX } from './history.ts';
 
 export function toOverrideMessage(

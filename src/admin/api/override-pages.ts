@@ -1,7 +1,7 @@
 /** Splits long lists of overrides into pages, because encoding thousands would block the event loop. */
 
 import { createPageTokenError } from '../../core/operation-error.ts';
-import { formatOverrideTarget, type Override } from '../../overrides/override-set.ts';
+import { formatOverrideTarget, type Override } from '../../customers/overrides/override-set.ts';
 
 /** Encoding this many overrides takes a few milliseconds. */
 const PAGE_SIZE_MAX = 200;

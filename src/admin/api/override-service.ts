@@ -27,6 +27,12 @@ import { formatUnit } from '../../core/rules/unit.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import { shortenNames } from '../../core/short-names.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
+import {
+  type ForcedMode,
+  formatOverrideTarget,
+  type Override,
+  type OverrideChange,
+} from '../../customers/overrides/override-set.ts';
 import type { CustomerLimits } from '../../customers/store/customer-limits.ts';
 import {
   type ClearOverridesRequest,
@@ -37,16 +43,10 @@ import {
   type Target,
   TargetSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
-import { expandEntries, expandRulePath } from '../../inspect/expand-names.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
-import {
-  type ForcedMode,
-  formatOverrideTarget,
-  type Override,
-  type OverrideChange,
-} from '../../overrides/override-set.ts';
 import { nextTurn } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
+import { expandEntries, expandRulePath } from '../inspect/expand-names.ts';
 import { describeReplicaCoverage, formatNames } from '../problems/replicas.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import { describeMeterScope, resolveNamedLimit } from './customers/customer-meters.ts';

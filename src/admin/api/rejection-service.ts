@@ -14,12 +14,15 @@ import {
 import type { Entry } from '../../core/rules/request.ts';
 import { shortenNames } from '../../core/short-names.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
-import { findCustomerEntry } from '../../customers/customer-record.ts';
+import { findCustomerEntry } from '../../customers/records/customer-record.ts';
 import {
   ListRejectionsResponseSchema,
   type RejectionService,
 } from '../../gen/weir/admin/v1/rejection_pb.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
+import { buildRejectionQuery } from '../live/rejection-table.ts';
+import { RUNNING_MS } from '../live/replica-registry.ts';
+import { formatNames } from '../problems/replicas.ts';
 import {
   mergeRejectionReports,
   REJECTION_ROWS_MAX,
@@ -27,10 +30,7 @@ import {
   type RejectionQuery,
   type RejectionReport,
   type RejectionRow,
-} from '../../replica/rejections.ts';
-import { buildRejectionQuery } from '../live/rejection-table.ts';
-import { RUNNING_MS } from '../live/replica-registry.ts';
-import { formatNames } from '../problems/replicas.ts';
+} from '../replica/rejections.ts';
 import type { AdminContext } from './context.ts';
 
 export function createRejectionService(

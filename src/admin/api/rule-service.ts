@@ -8,6 +8,7 @@ import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
+import { hasLastingUsage } from '../../customers/usage/select-limits.ts';
 import {
   ListRulesResponseSchema,
   RuleSchema,
@@ -15,7 +16,6 @@ import {
 } from '../../gen/weir/admin/v1/rule_pb.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
 import { nextTurn } from '../../runtime/pacer.ts';
-import { hasLastingUsage } from '../../usage/select-limits.ts';
 import type { AdminContext } from './context.ts';
 import { readCounters } from './counter-service.ts';
 import { requireDomain } from './customers/customer-target.ts';

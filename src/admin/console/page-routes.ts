@@ -4,9 +4,9 @@
  */
 import { readFile } from 'node:fs/promises';
 import { extname } from 'node:path';
-import { parseQuery, type RouteHandler, type Routes, sendText } from '../../http/http-listener.ts';
+import { parseQuery, type RouteHandler, type Routes, sendText } from '../http/http-listener.ts';
 
-const PAGE_FOLDER = new URL('./page/', import.meta.url);
+const PAGE_FOLDER = new URL('../../console/', import.meta.url);
 /** A build has a bundled `page.js` and a copy of the runbooks in PAGE_FOLDER. A source checkout has neither. */
 const IS_SOURCE_CHECKOUT = import.meta.url.endsWith('.ts');
 const SOURCE_RUNBOOKS = new URL('../../../docs/runbooks.md', import.meta.url);

@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import nodeModule from 'node:module';
 
 const ROOT = new URL('../../../', import.meta.url).href;
-const ENTRY = new URL('./page/main.ts', import.meta.url).href;
+const ENTRY = new URL('../../console/main.ts', import.meta.url).href;
 /** A static import or re-export at the start of a line. The console has no dynamic imports. */
 const IMPORT =
   /^((?:import|export)\s*(?:\{[^}]*\}|\*(?:\s*as\s+\w+)?|\w+)\s*from\s*|import\s*)['"]([^'"]+)['"]/gm;

@@ -7,9 +7,15 @@ import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { type MonotonicMs, type WallMs } from '../../core/time.ts';
-import { findCustomerRules, findIneffectiveParts } from '../../customers/customer-change.ts';
-import { type CustomerRecord, formatCustomerRecord } from '../../customers/customer-record.ts';
-import { listTransitions, resolveRecord } from '../../customers/record-timeline.ts';
+import {
+  findCustomerRules,
+  findIneffectiveParts,
+} from '../../customers/records/customer-change.ts';
+import {
+  type CustomerRecord,
+  formatCustomerRecord,
+} from '../../customers/records/customer-record.ts';
+import { listTransitions, resolveRecord } from '../../customers/records/record-timeline.ts';
 import {
   type CustomerLimits,
   type Entries,

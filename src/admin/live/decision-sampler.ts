@@ -17,6 +17,7 @@ import type { DecisionFailure } from '../../limiter/decide.ts';
 import type { Decision } from '../../limiter/decision.ts';
 import type { DecisionObserver } from '../../limiter/limiter.ts';
 import type { RejectionListener } from '../../limiter/rejections.ts';
+import { monotonicNow, TurnClock, wallNow } from '../../runtime/clocks.ts';
 import type {
   LiveQuery,
   LiveSample,
@@ -24,8 +25,7 @@ import type {
   SampledCounter,
   SampledDecision,
   TailFilter,
-} from '../../replica/live.ts';
-import { monotonicNow, TurnClock, wallNow } from '../../runtime/clocks.ts';
+} from '../replica/live.ts';
 import { RejectionTable } from './rejection-table.ts';
 import { RequestCapture } from './request-capture.ts';
 import { UnmatchedLog } from './unmatched-log.ts';

@@ -7,8 +7,8 @@
 
 import { formatHashTag } from '../../core/hash-tag.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type { LiveSample, ReplicaReport, TailFilter } from '../../replica/live.ts';
-import type { RejectionQuery, RejectionReport } from '../../replica/rejections.ts';
+import type { LiveSample, ReplicaReport, TailFilter } from '../replica/live.ts';
+import type { RejectionQuery, RejectionReport } from '../replica/rejections.ts';
 import type { Fleet } from './fleet.ts';
 
 type Queries = Readonly<Record<string, RejectionQuery>>;

@@ -8,11 +8,11 @@
 
 import { createInvalidError } from '../../core/operation-error.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type { LiveSample, RejectedKey, ReplicaReport, TailFilter } from '../../replica/live.ts';
-import type { RejectionQuery, RejectionReport } from '../../replica/rejections.ts';
-import type { Replica } from '../../replica/replica.ts';
 import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
+import type { LiveSample, RejectedKey, ReplicaReport, TailFilter } from '../replica/live.ts';
+import type { RejectionQuery, RejectionReport } from '../replica/rejections.ts';
+import type { Replica } from '../replica/replica.ts';
 import type { LiveChannel, LiveMessage } from './live-channel.ts';
 import { TailBuffer, type TailPage } from './tail-buffer.ts';
 

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { DurationMs } from '../../core/time.ts';
-import { readRedisInfo } from '../../replication/redis-info.ts';
+import { readRedisInfo } from '../../customers/replication/redis-info.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 
 /** A hanging Redis must not delay the status. */

@@ -15,6 +15,7 @@ import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import type { Decision } from '../../limiter/decision.ts';
 import type { RejectionLog } from '../../limiter/rejections.ts';
+import { pace } from '../../runtime/pacer.ts';
 import {
   mergeRejectionReports,
   REJECTION_CAUSES,
@@ -23,8 +24,7 @@ import {
   type RejectionQuery,
   type RejectionReport,
   type RejectionRow,
-} from '../../replica/rejections.ts';
-import { pace } from '../../runtime/pacer.ts';
+} from '../replica/rejections.ts';
 import { NAMES_LENGTH_MAX, type Source, SourceIndex } from './rejection-sources.ts';
 
 const SLOTS = 16_384;

@@ -10,24 +10,24 @@ import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import { truncate } from '../../core/visible-text.ts';
-import { RuleSetHash } from '../../inspect/rule-set-hash.ts';
+import type { OverrideController } from '../../customers/overrides/override-controller.ts';
+import type { ReplicationHealth } from '../../customers/replication/replication-health.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
-import type { OverrideController } from '../../overrides/override-controller.ts';
-import {
-  IDLE_LIMITS_REPORTED_MAX,
-  type LimitReport,
-  type RejectedKey,
-  type ReplicaReport,
-  selectBusiest,
-} from '../../replica/live.ts';
-import type { Replica } from '../../replica/replica.ts';
-import type { ReplicationHealth } from '../../replication/replication-health.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { version } from '../../runtime/version.ts';
 import { describeStore } from '../../settings/describe-settings.ts';
 import type { Settings } from '../../settings/settings.ts';
 import type { Telemetry, Totals } from '../../telemetry/telemetry.ts';
+import { RuleSetHash } from '../inspect/rule-set-hash.ts';
+import {
+  IDLE_LIMITS_REPORTED_MAX,
+  type LimitReport,
+  type RejectedKey,
+  type ReplicaReport,
+  selectBusiest,
+} from '../replica/live.ts';
+import type { Replica } from '../replica/replica.ts';
 import { formatReplicaName } from './replica-name.ts';
 
 export interface ReporterDependencies {

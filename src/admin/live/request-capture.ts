@@ -10,7 +10,7 @@ import { Code } from '../../core/verdict/response.ts';
 import { hasCounter } from '../../limiter/costs.ts';
 import type { Decision } from '../../limiter/decision.ts';
 import { isConcurrencyCheck, isSlotRelease, stripSlotToken } from '../../limiter/in-flight.ts';
-import type { CapturedDescriptor, CaptureFilter, SampledDecision } from '../../replica/live.ts';
+import type { CapturedDescriptor, CaptureFilter, SampledDecision } from '../replica/live.ts';
 
 /** The length of the JSON that one poll may return. A message between replicas holds 100,000 characters. */
 const TEXT_LENGTH_MAX = 80_000;

@@ -1,7 +1,7 @@
 /** Buffers decisions for one `weir tail` and tracks the ones that were lost. */
 
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type { SampledDecision } from '../../replica/live.ts';
+import type { SampledDecision } from '../replica/live.ts';
 import type { LiveMessage } from './live-channel.ts';
 
 const DECISIONS_MAX = 5000;

@@ -1,5 +1,5 @@
 /** Merges the replicas' busiest limits and most rejected keys for `weir top`. */
-import { type LimitReport, type ReplicaReport, selectBusiest } from '../../replica/live.ts';
+import { type LimitReport, type ReplicaReport, selectBusiest } from '../replica/live.ts';
 
 const REJECTED_KEYS_SHOWN_MAX = 20;
 

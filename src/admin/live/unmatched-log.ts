@@ -5,7 +5,7 @@
  */
 import type { Descriptor, Entry } from '../../core/rules/request.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type { UnmatchedKeys } from '../../replica/live.ts';
+import type { UnmatchedKeys } from '../replica/live.ts';
 import { WatchedDescriptors } from './watched-descriptors.ts';
 
 const RETENTION_MS: DurationMs = 300_000;

@@ -2,7 +2,7 @@
 import type { EntryPattern } from '../../core/limits-edit.ts';
 import type { Entry } from '../../core/rules/request.ts';
 import { classifyNode, NodeKind, type NodeSpec, RuleNode } from '../../core/rules/rule-node.ts';
-import type { WatchedDescriptor } from '../../replica/replica.ts';
+import type { WatchedDescriptor } from '../replica/replica.ts';
 
 interface Watch {
   readonly id: string;

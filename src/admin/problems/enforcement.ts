@@ -4,7 +4,7 @@ import { formatCount } from '../../core/format-count.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import { FAILURE_MODES, type FailureMode } from '../../core/verdict/failure-mode.ts';
-import type { ReplicaReport } from '../../replica/live.ts';
+import type { ReplicaReport } from '../replica/live.ts';
 
 const EFFECTS: Readonly<Record<FailureMode, string>> = {
   local: 'enforced approximately, with each replica allowing its share',

@@ -16,10 +16,10 @@ import type { Rule } from '../../core/rules/rule.ts';
 import type { RuleNode } from '../../core/rules/rule-node.ts';
 import type { MonotonicMs, WallMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
+import type { ActiveOverrides } from '../../customers/overrides/active-overrides.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
-import type { ActiveOverrides } from '../../overrides/active-overrides.ts';
-import type { Diagnosis, RejectingLimit, WatchedDescriptor } from '../../replica/replica.ts';
 import { pace } from '../../runtime/pacer.ts';
+import type { Diagnosis, RejectingLimit, WatchedDescriptor } from '../replica/replica.ts';
 import {
   findHarm,
   findToleratedLoss,

@@ -2,7 +2,7 @@
 import { formatCount } from '../../core/format-count.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
-import { IDLE_LIMITS_REPORTED_MAX, type ReplicaReport } from '../../replica/live.ts';
+import { IDLE_LIMITS_REPORTED_MAX, type ReplicaReport } from '../replica/live.ts';
 
 const NAMES_SHOWN_MAX = 10;
 

@@ -4,7 +4,7 @@ import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { RecentIncrease } from '../../core/recent-increase.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
-import type { WatchedDescriptor } from '../../replica/replica.ts';
+import type { WatchedDescriptor } from '../replica/replica.ts';
 import { identifyLimit, type LastChange } from './last-changes.ts';
 
 /** Each unmatched descriptor is compared with this many removed limits at most. */

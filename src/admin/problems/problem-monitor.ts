@@ -6,11 +6,11 @@ import { getErrorMessage } from '../../core/error-text.ts';
 import { indexProblems, PROBLEM_KINDS, type ServiceProblem } from '../../core/problem-kinds.ts';
 import { RecentIncrease } from '../../core/recent-increase.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { ReplicationHealth } from '../../customers/replication/replication-health.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
-import type { Replica } from '../../replica/replica.ts';
-import type { ReplicationHealth } from '../../replication/replication-health.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
+import type { Replica } from '../replica/replica.ts';
 import { findLocalProblems, type NoticeDependencies } from './find-problems.ts';
 import { LimitMonitor, type LimitMonitorDependencies } from './limit-monitor.ts';
 

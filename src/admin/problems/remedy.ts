@@ -7,7 +7,7 @@ import { getCapacityMax } from '../../core/rules/limit.ts';
 import { formatLimitPath } from '../../core/rules/overridden-limits.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
-import { SCALE_FACTOR_MAX } from '../../overrides/override-set.ts';
+import { SCALE_FACTOR_MAX } from '../../customers/overrides/override-set.ts';
 
 /** The longest override, which leaves time to correct the file after a night's sleep. */
 const OVERRIDE_FLAGS = ['--for', '24h'];

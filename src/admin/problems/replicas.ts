@@ -3,8 +3,8 @@
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { DurationMs } from '../../core/time.ts';
-import type { ReplicaReport } from '../../replica/live.ts';
 import { type RegistryListing, STALE_ENTRY_RETENTION_MS } from '../live/replica-registry.ts';
+import type { ReplicaReport } from '../replica/live.ts';
 
 /** A replica is missing if its last heartbeat is older than this, and `weir status` has no report from it. */
 const MISSING_AFTER_MS: DurationMs = 2000;

@@ -10,8 +10,8 @@ import type { RuleNode } from '../../core/rules/rule-node.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
 import { escapeInvisible, truncate } from '../../core/visible-text.ts';
-import type { ReplicaReport, UnmatchedKeys } from '../../replica/live.ts';
 import { pace } from '../../runtime/pacer.ts';
+import type { ReplicaReport, UnmatchedKeys } from '../replica/live.ts';
 
 const NOTICES_MAX = 5;
 const SHOWN_LENGTH_MAX = 200;

@@ -4,6 +4,8 @@
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
+import type { EnvoyReport } from '../../check/envoy/check-envoy.ts';
+import { runTests, type TestResults } from '../../check/limits/run-tests.ts';
 import { CheckedLimits } from '../../config/check-limits.ts';
 import { CALENDAR_SETTINGS } from '../../config/descriptors/simple-keys.ts';
 import { ManifestLimits } from '../../config/files/config-maps.ts';
@@ -22,18 +24,16 @@ import {
 import { DIRECTORY_BYTES_MAX } from '../../config/size-limits.ts';
 import type { Unit } from '../../core/rules/unit.ts';
 import { Calendar } from '../../core/rules/window.ts';
-import type { EnvoyReport } from '../../envoy-check/check-envoy.ts';
-import { runTests, type TestResults } from '../../limit-tests/run-tests.ts';
 import { type Environment, readSettings } from '../../settings/read-settings.ts';
-import { Allowances } from '../allowances.ts';
-import { type CheckResult, formatResult, reviewProblems, toJson } from '../check-report.ts';
+import { Allowances } from '../check/allowances.ts';
+import { type CheckResult, formatResult, reviewProblems, toJson } from '../check/check-report.ts';
+import { COMPATIBILITY_TARGETS, findUnsupportedKeys } from '../check/compatibility.ts';
+import { checkEnvoyFiles, ENVOY_BYTES_MAX } from '../check/envoy-report.ts';
+import { STANDARD_INPUT, withLimitsInput } from '../check/limits-input.ts';
 import { type CommandResult, defineCommand, type OptionValues } from '../command.ts';
-import { COMPATIBILITY_TARGETS, findUnsupportedKeys } from '../compatibility.ts';
-import { checkEnvoyFiles, ENVOY_BYTES_MAX } from '../envoy-report.ts';
 import { ExitCode, UsageError } from '../errors.ts';
-import { STANDARD_INPUT, withLimitsInput } from '../limits-input.ts';
 import { FILE_OPTIONS, JSON_OPTION } from '../options.ts';
-import { printJson, printLines } from '../output.ts';
+import { printJson, printLines } from '../output/output.ts';
 
 const OPTIONS = {
   tests: { value: 'path', help: 'also run the limit tests in this directory or file' },

@@ -1,6 +1,6 @@
 import { type CommandSpec, defineCommand, formatFlag } from '../command.ts';
 import { ExitCode } from '../errors.ts';
-import { printLines } from '../output.ts';
+import { printLines } from '../output/output.ts';
 
 /** `getCommands` is a function because this command is itself in the command table, which does not exist yet. */
 export function createCompletionCommand(getCommands: () => readonly CommandSpec[]): CommandSpec {

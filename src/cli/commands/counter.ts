@@ -16,8 +16,8 @@ import {
   rejectOptions,
   requireDescriptor,
 } from '../options.ts';
-import { printJson, printLines } from '../output.ts';
-import { formatTable } from '../table.ts';
+import { printJson, printLines } from '../output/output.ts';
+import { formatTable } from '../output/table.ts';
 
 const ARGUMENTS = { domain: DOMAIN, descriptor: DESCRIPTOR };
 const LIMIT_OPTION = { value: 'name', help: "select one of the descriptor's limits" } as const;

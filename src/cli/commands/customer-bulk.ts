@@ -5,11 +5,10 @@ import { formatCount } from '../../core/format-count.ts';
 import { DATE_ORDERS } from '../../customers/csv/billing-dates.ts';
 import { EXPORT_TITLES, toExportRow } from '../../customers/csv/export-row.ts';
 import { type OptionPair, parsePair } from '../../customers/csv/option-pair.ts';
-import { describeSkippedUndo } from '../../customers/removals.ts';
+import { describeSkippedUndo } from '../../customers/records/removals.ts';
 import type { Customer, ListCustomersResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getReceivedJson } from '../admin-client.ts';
 import { defineCommand } from '../command.ts';
-import { printCsv } from '../csv-writer.ts';
 import {
   COMMIT_TIMEOUT_MS,
   CUSTOMER_PAGE_SIZE,
@@ -26,9 +25,10 @@ import {
   MAX_REMOVALS,
   parseInteger,
 } from '../options.ts';
-import { printJson, printLines, printPage } from '../output.ts';
-import { withProgress } from '../progress.ts';
-import { formatTable } from '../table.ts';
+import { printCsv } from '../output/csv-writer.ts';
+import { printJson, printLines, printPage } from '../output/output.ts';
+import { withProgress } from '../output/progress.ts';
+import { formatTable } from '../output/table.ts';
 
 /** Caps `--max`, because all rows are kept in memory to align the columns. */
 const LISTED_MAX = 10_000;

@@ -10,6 +10,8 @@ import { type Context, defineCommand, formatFlag, type OptionValues } from '../c
 import { connectCustomers } from '../customers/connect.ts';
 import { formatHistory, formatRecord } from '../customers/format.ts';
 import { ApiError, CommandError, ExitCode, UsageError } from '../errors.ts';
+import { fetchRecentRejections } from '../explain/recent-rejections.ts';
+import { hasUnreadCounter } from '../explain/unread-counts.ts';
 import {
   ADMIN_OPTIONS,
   CHANGE_EXIT_CODES,
@@ -19,10 +21,14 @@ import {
   rejectOptions,
   requireDescriptor,
 } from '../options.ts';
-import { listEffects, NOTHING_CHANGED, printJson, printLines, printWarnings } from '../output.ts';
-import { fetchRecentRejections } from '../recent-rejections.ts';
-import { formatTable } from '../table.ts';
-import { hasUnreadCounter } from '../unread-counts.ts';
+import {
+  listEffects,
+  NOTHING_CHANGED,
+  printJson,
+  printLines,
+  printWarnings,
+} from '../output/output.ts';
+import { formatTable } from '../output/table.ts';
 import { formatCounterTable } from './counter.ts';
 import { formatOverride } from './override.ts';
 

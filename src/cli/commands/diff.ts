@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { ChangedRules } from '../../check/limits/prediction/changed-rules.ts';
 import { type Comparison, compareLimits } from '../../config/edits/compare-limits.ts';
 import { compileDomains } from '../../config/edits/compile-descriptors.ts';
 import { formatChange, formatTotals } from '../../config/edits/format-comparison.ts';
@@ -7,15 +8,14 @@ import type { LimitsFile } from '../../config/files/read-limits-file.ts';
 import { parseLimits } from '../../config/parse-limits.ts';
 import { formatProblem, isError, type Problem, sortByPosition } from '../../config/problem.ts';
 import { formatCount } from '../../core/format-count.ts';
-import { ChangedRules } from '../../limit-tests/prediction/changed-rules.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { type AdminClient, connectAdmin } from '../admin-client.ts';
+import { withLimitsInput } from '../check/limits-input.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
 import { type CustomerComparison, compareCustomers } from '../customers/compare-customers.ts';
 import { CommandError, ExitCode, UsageError } from '../errors.ts';
-import { withLimitsInput } from '../limits-input.ts';
 import { ADMIN_OPTIONS, FILE_OPTIONS, rejectOptions } from '../options.ts';
-import { type Output, pluralize, printJson, printLines } from '../output.ts';
+import { type Output, pluralize, printJson, printLines } from '../output/output.ts';
 import { checkMaxRejected, formatPrediction } from '../prediction/report.ts';
 import { readLimits } from './check.ts';
 

@@ -2,7 +2,7 @@ import { connectAdmin } from '../admin-client.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode } from '../errors.ts';
 import { ADMIN_OPTIONS } from '../options.ts';
-import { printJson, printLines } from '../output.ts';
+import { printJson, printLines } from '../output/output.ts';
 
 export const domainsCommand = defineCommand({
   name: 'domains',

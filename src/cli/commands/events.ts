@@ -1,6 +1,6 @@
 import { EVENT_KINDS } from '../../core/events/event.ts';
-import { FIRST_ID, parseId } from '../../events/stream-id.ts';
-import { FROM_NOW } from '../../events/stream-reader.ts';
+import { FIRST_ID, parseId } from '../../telemetry/events/stream-id.ts';
+import { FROM_NOW } from '../../telemetry/events/stream-reader.ts';
 import { defineCommand, type OptionValues } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { EventsQuery } from '../event-printer.ts';

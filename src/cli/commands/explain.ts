@@ -17,8 +17,15 @@ import {
   validateAddress,
 } from '../admin-client.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
-import { findDescriptorByValue } from '../descriptor-by-value.ts';
 import { CommandError, ExitCode, NoResponseError } from '../errors.ts';
+import { findDescriptorByValue } from '../explain/descriptor-by-value.ts';
+import { fetchRecentRejections } from '../explain/recent-rejections.ts';
+import { RuleOrigins } from '../explain/rule-origins.ts';
+import {
+  hasUnreadCounter,
+  hasUnreadLimit,
+  type JsonExplanation,
+} from '../explain/unread-counts.ts';
 import {
   ADMIN_OPTIONS,
   DESCRIPTOR,
@@ -27,10 +34,7 @@ import {
   rejectOptions,
   requireDescriptor,
 } from '../options.ts';
-import { type Output, printJson, printLines } from '../output.ts';
-import { fetchRecentRejections } from '../recent-rejections.ts';
-import { RuleOrigins } from '../rule-origins.ts';
-import { hasUnreadCounter, hasUnreadLimit, type JsonExplanation } from '../unread-counts.ts';
+import { type Output, printJson, printLines } from '../output/output.ts';
 
 const DEBUG_TIMEOUT_MS = 5000;
 /** Far larger than any explanation. If the address is wrong, another program could send an endless response. */

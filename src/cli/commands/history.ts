@@ -6,7 +6,7 @@ import { connectCustomers, fetchPages } from '../customers/connect.ts';
 import { formatHistory } from '../customers/format.ts';
 import { ExitCode } from '../errors.ts';
 import { ADMIN_OPTIONS, parseInteger, requireDescriptor } from '../options.ts';
-import { printJson, printLines } from '../output.ts';
+import { printJson, printLines } from '../output/output.ts';
 
 /** The most entries that the API returns in one page. */
 const PAGE_SIZE = 200;

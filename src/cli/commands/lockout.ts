@@ -5,8 +5,8 @@ import { type Context, defineCommand } from '../command.ts';
 import { fetchPages } from '../customers/connect.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, CHANGE_OPTIONS, DESCRIPTOR, DOMAIN, parseInteger } from '../options.ts';
-import { NOTHING_CHANGED, pluralize, printJson, printLines } from '../output.ts';
-import { formatTable } from '../table.ts';
+import { NOTHING_CHANGED, pluralize, printJson, printLines } from '../output/output.ts';
+import { formatTable } from '../output/table.ts';
 import { buildTarget, formatTimeLeft } from './counter.ts';
 
 const ARGUMENTS = { domain: DOMAIN, descriptor: { ...DESCRIPTOR, optional: true } } as const;

@@ -12,7 +12,11 @@ import {
 } from '../admin-client.ts';
 import { changeEachDomain, DOMAIN_OR_ALL, expandDomain } from '../all-domains.ts';
 import { defineCommand } from '../command.ts';
-import { importCustomerLimits, listCustomerLimits, setCustomerLimit } from '../customer-limits.ts';
+import {
+  importCustomerLimits,
+  listCustomerLimits,
+  setCustomerLimit,
+} from '../customers/customer-limits.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import {
   ADMIN_OPTIONS,
@@ -24,7 +28,7 @@ import {
   rejectOptions,
   requireDescriptor,
 } from '../options.ts';
-import { type Output, pluralize, printJson, printLines, printWarnings } from '../output.ts';
+import { type Output, pluralize, printJson, printLines, printWarnings } from '../output/output.ts';
 
 /** Overrides per response. */
 const PAGE_SIZE = 200;

@@ -1,9 +1,10 @@
 import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode, UsageError } from '../errors.ts';
-import { MEASURED_SERVERS_MAX } from '../measured-costs.ts';
 import { JSON_OPTION, parseInteger } from '../options.ts';
-import { type Output, printJson, printLines } from '../output.ts';
+import { type Output, printJson, printLines } from '../output/output.ts';
+import { formatTable } from '../output/table.ts';
+import { MEASURED_SERVERS_MAX } from '../plan/measured-costs.ts';
 import {
   CLUSTER_MAX,
   computeLeasedCountersMax,
@@ -12,8 +13,7 @@ import {
   type FleetLoad,
   recommendReplicas,
   UTILIZATION_MAX,
-} from '../sizing.ts';
-import { formatTable } from '../table.ts';
+} from '../plan/sizing.ts';
 
 /** If `replicas` is null, the command recommends a number. */
 type PlanOptions = Omit<FleetLoad, 'replicas'> & { readonly replicas: number | null };

@@ -1,18 +1,22 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { RaftEntry } from '../../core/raft/log-entry.ts';
 import {
   type DirectoryScan,
   formatFinding,
   type SegmentSummary,
   scanDirectory,
-} from '../../peers/storage/directory-scan.ts';
-import { isDataFile, isLockFile, parseSegmentNumber } from '../../peers/storage/file-names.ts';
-import type { SnapshotSummary } from '../../peers/storage/snapshot-file.ts';
+} from '../../quota/peers/storage/directory-scan.ts';
+import {
+  isDataFile,
+  isLockFile,
+  parseSegmentNumber,
+} from '../../quota/peers/storage/file-names.ts';
+import type { SnapshotSummary } from '../../quota/peers/storage/snapshot-file.ts';
+import type { RaftEntry } from '../../quota/raft/log-entry.ts';
 import { defineCommand } from '../command.ts';
 import { CommandError, ExitCode } from '../errors.ts';
 import { JSON_OPTION } from '../options.ts';
-import { printJson, printLines } from '../output.ts';
+import { printJson, printLines } from '../output/output.ts';
 
 /** Only the end of the log is shown, because a log can have 100,000 entries. */
 const ENTRIES_SHOWN_MAX = 20;

@@ -6,8 +6,8 @@ import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import { defineCommand, type OptionValues } from '../command.ts';
 import { ExitCode } from '../errors.ts';
 import { ADMIN_OPTIONS } from '../options.ts';
-import { formatRate, pluralize, printJson, printLines } from '../output.ts';
-import { formatTable } from '../table.ts';
+import { formatRate, pluralize, printJson, printLines } from '../output/output.ts';
+import { formatTable } from '../output/table.ts';
 
 export const statusCommand = defineCommand({
   name: 'status',

@@ -6,7 +6,7 @@ import { connectAdmin, formatTarget, getLimitName, getReceivedJson } from '../ad
 import { type Context, defineCommand } from '../command.ts';
 import { ExitCode, ignoreInterrupt, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, DESCRIPTOR, requireDescriptor } from '../options.ts';
-import { type Output, pluralize, printLines } from '../output.ts';
+import { type Output, pluralize, printLines } from '../output/output.ts';
 
 const POLL_MS = 500;
 /** The command prints a hint after this long without a match, because the filter may have a typo. */

@@ -4,8 +4,8 @@ import { connectAdmin, formatTarget, getLimitName, getReceivedJson } from '../ad
 import { defineCommand } from '../command.ts';
 import { ExitCode, ignoreInterrupt } from '../errors.ts';
 import { ADMIN_OPTIONS } from '../options.ts';
-import { formatRate, printJson, printLines } from '../output.ts';
-import { formatTable } from '../table.ts';
+import { formatRate, printJson, printLines } from '../output/output.ts';
+import { formatTable } from '../output/table.ts';
 
 const REFRESH_MS = 2000;
 

@@ -1,8 +1,8 @@
 import { parsePeriod } from '../../customers/csv/usage-table.ts';
-import { parseAcceptedNotes } from '../accepted-notes.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, DOMAIN } from '../options.ts';
+import { parseAcceptedNotes } from '../usage/accepted-notes.ts';
 
 export const usageCommand = defineCommand({
   name: 'usage',
@@ -63,7 +63,7 @@ export const usageCommand = defineCommand({
         `invalid --period '${period}': expected current, previous, a number of periods ago, such as 2, or a month, such as 2026-11`,
       );
     const query = { domain, limit, customer, ...selection };
-    const { printUsage } = await import('../usage-report.ts');
+    const { printUsage } = await import('../usage/usage-report.ts');
     const isDoubtful = await printUsage(
       query,
       { ...connection, format, strict, accepted },

@@ -3,16 +3,16 @@
  * customers that share a rule now may match different rules after the change.
  */
 
+import { CustomerImpact, type VoidedCustomerLimit } from '../../check/limits/customer-impact.ts';
+import type { RuleSets } from '../../check/limits/prediction/changed-rules.ts';
 import type { LimitsChange } from '../../config/edits/compare-limits.ts';
 import type { CompiledDomain } from '../../config/edits/samples.ts';
 import { formatCount } from '../../core/format-count.ts';
-import { toCustomerRecord } from '../../customers/customer-change.ts';
-import { CustomerImpact, type VoidedCustomerLimit } from '../../limit-tests/customer-impact.ts';
-import type { RuleSets } from '../../limit-tests/prediction/changed-rules.ts';
+import { toCustomerRecord } from '../../customers/records/customer-change.ts';
 import type { Connection } from '../admin-client.ts';
 import type { Context } from '../command.ts';
 import { ApiError } from '../errors.ts';
-import { withProgress } from '../progress.ts';
+import { withProgress } from '../output/progress.ts';
 import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from './connect.ts';
 
 export interface CustomerComparison {

@@ -3,15 +3,15 @@
 import { timestampDate } from '@bufbuild/protobuf/wkt';
 import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
-import { describeKeptValues } from '../../customers/removals.ts';
+import { describeKeptValues } from '../../customers/records/removals.ts';
 import type {
   CommitImportResponse,
   Customer,
   HistoryEntry,
   ImportCounts,
 } from '../../gen/weir/admin/v1/customer_pb.ts';
-import { NOTHING_CHANGED } from '../output.ts';
-import { formatTable } from '../table.ts';
+import { NOTHING_CHANGED } from '../output/output.ts';
+import { formatTable } from '../output/table.ts';
 
 export function formatRecord(customer: Customer | undefined): string {
   return customer?.summary || 'no record';

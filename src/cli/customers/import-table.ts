@@ -5,8 +5,8 @@ import { formatCount } from '../../core/format-count.ts';
 import type { TableErrorCode } from '../../customers/csv/cell-values.ts';
 import type { TableOptions } from '../../customers/csv/layout.ts';
 import { type Upload, uploadTable } from '../../customers/csv/upload-table.ts';
-import { parseExportTime, TIME_EXAMPLE } from '../../customers/dated-value.ts';
-import { describeRemovals, needsConfirmation } from '../../customers/removals.ts';
+import { parseExportTime, TIME_EXAMPLE } from '../../customers/records/dated-value.ts';
+import { describeRemovals, needsConfirmation } from '../../customers/records/removals.ts';
 import type {
   BeginImportResponse,
   CommitImportResponse,
@@ -14,8 +14,8 @@ import type {
 import type { Context, OptionValues } from '../command.ts';
 import { CommandError, ConfigurationError, InterruptedError, UsageError } from '../errors.ts';
 import type { CHANGE_OPTIONS } from '../options.ts';
-import { NOTHING_CHANGED } from '../output.ts';
-import { withProgress } from '../progress.ts';
+import { NOTHING_CHANGED } from '../output/output.ts';
+import { withProgress } from '../output/progress.ts';
 import { COMMIT_TIMEOUT_MS, type CustomerClient, connectCustomers } from './connect.ts';
 import { formatRemoved } from './format.ts';
 import { openTableFile, type TableFile } from './table-file.ts';

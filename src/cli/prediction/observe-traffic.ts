@@ -1,6 +1,11 @@
 /** Collects the requests of all replicas for some time. Under heavy traffic it selects some clients of each busy rule. */
 import { timestampMs } from '@bufbuild/protobuf/wkt';
 import type { Client } from '@connectrpc/connect';
+import {
+  buildTraffic,
+  type CallGroup,
+  type Traffic,
+} from '../../check/limits/prediction/traffic.ts';
 import { HITS_UNSET } from '../../core/rules/request.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type {
@@ -8,11 +13,6 @@ import type {
   TailRequestsResponse,
   TrafficService,
 } from '../../gen/weir/admin/v1/traffic_pb.ts';
-import {
-  buildTraffic,
-  type CallGroup,
-  type Traffic,
-} from '../../limit-tests/prediction/traffic.ts';
 
 export interface Observation {
   readonly traffic: Traffic;

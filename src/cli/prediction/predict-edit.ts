@@ -1,24 +1,24 @@
 /** Gets the traffic, overrides and customer limits from a running Weir, and predicts what an edit does to them. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
-import type { DurationMs } from '../../core/time.ts';
-import { toCustomerRecord } from '../../customers/customer-change.ts';
-import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
-import { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
-import type { ChangedRules } from '../../limit-tests/prediction/changed-rules.ts';
+import type { ChangedRules } from '../../check/limits/prediction/changed-rules.ts';
 import {
   buildOverrides,
   type LiveCustomer,
   type LiveOverride,
-} from '../../limit-tests/prediction/live-overrides.ts';
-import { type Prediction, predict } from '../../limit-tests/prediction/predict.ts';
-import { computeMemoryMs } from '../../limit-tests/prediction/projection.ts';
-import type { Traffic } from '../../limit-tests/prediction/traffic.ts';
+} from '../../check/limits/prediction/live-overrides.ts';
+import { type Prediction, predict } from '../../check/limits/prediction/predict.ts';
+import { computeMemoryMs } from '../../check/limits/prediction/projection.ts';
+import type { Traffic } from '../../check/limits/prediction/traffic.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { DurationMs } from '../../core/time.ts';
+import { toCustomerRecord } from '../../customers/records/customer-change.ts';
+import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
 import { type Connection, connectAdmin, connectService } from '../admin-client.ts';
 import type { Context } from '../command.ts';
 import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from '../customers/connect.ts';
 import { ApiError, UnsupportedMethodError } from '../errors.ts';
-import { withProgress } from '../progress.ts';
+import { withProgress } from '../output/progress.ts';
 import { type Observation, observeTraffic } from './observe-traffic.ts';
 
 /** Part of the JSON output of `weir diff`, except for `clients`. */

@@ -1,13 +1,14 @@
 /** Words a prediction, and checks it against `--max-rejected`. */
-import { formatInteger } from '../../core/format-count.ts';
+
 import type {
   LimitPrediction,
   Range,
   UnpredictedLimit,
-} from '../../limit-tests/prediction/predict.ts';
+} from '../../check/limits/prediction/predict.ts';
+import { formatInteger } from '../../core/format-count.ts';
 import { ExitCode } from '../errors.ts';
-import { formatRate } from '../output.ts';
-import { formatTable } from '../table.ts';
+import { formatRate } from '../output/output.ts';
+import { formatTable } from '../output/table.ts';
 import type { EditPrediction } from './predict-edit.ts';
 
 const LIMITS_SHOWN_MAX = 50;

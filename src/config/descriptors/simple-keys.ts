@@ -1,6 +1,6 @@
 /** Reads `replaces` and `required_keys`, and formats the messages about `quota`. */
 
-import { SHARES_PER_SESSION_MAX } from '../../core/quota/bounds.ts';
+import { SHARES_PER_SESSION_MAX } from '../../core/rules/leased/bounds.ts';
 import type { RequiredKey } from '../../core/rules/limits-file.ts';
 import { UNIT_NAMES, Unit } from '../../core/rules/unit.ts';
 import { isTreeMap, type TreeMap } from '../yaml/tree.ts';

@@ -9,7 +9,7 @@ import { formatLimitName, listLevels } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import { findCustomerEntry } from '../../customers/customer-record.ts';
+import { findCustomerEntry } from '../../customers/records/customer-record.ts';
 import { PASSTHROUGH_KEYS } from '../descriptors/passthrough-keys.ts';
 import { type CountedLimit, describeUsageEffect, explainReset } from './compare-counters.ts';
 import { comparePlans, type PlanChange } from './compare-plans.ts';

@@ -2,8 +2,8 @@
 
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import { listPlans } from '../../customers/customer-change.ts';
-import { findPlanRequests } from '../../customers/customer-record.ts';
+import { listPlans } from '../../customers/records/customer-change.ts';
+import { findPlanRequests } from '../../customers/records/customer-record.ts';
 
 /** Part of the JSON output of `weir diff`. */
 export interface PlanChange {

@@ -1,10 +1,10 @@
 /** Formats how a descriptor was matched, as text or JSON, for `weir explain` and a replica's APIs. */
 
-import { isValidName, NAME_BYTES_MAX } from '../quota/bounds.ts';
-import { toLeasedQuota } from '../quota/quota.ts';
 import type { DomainRules } from './domain-rules.ts';
 import type { ExplainedLimit, Explanation } from './explain.ts';
 import { formatCostTreatment } from './explain-costs.ts';
+import { isValidName, NAME_BYTES_MAX } from './leased/bounds.ts';
+import { toLeasedQuota } from './leased/quota.ts';
 import { formatLimitName } from './limit-name.ts';
 import type { Rule } from './rule.ts';
 import { formatUnit, UNIT_NAMES } from './unit.ts';

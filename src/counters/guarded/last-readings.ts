@@ -64,7 +64,7 @@ export function viewLastReadings(
 
 /**
  * A counter is copied if its failure mode is `local`, or if the charge is internal (`createInternalCharge` sets
- * `isCritical` and mode `error`). Prepaid counters (../prepaid) get their readings only from internal charges.
+ * `isCritical` and mode `error`). Prepaid counters (quota/prepaid) get their readings only from internal charges.
  */
 function needsFallback({ limit }: Charge): boolean {
   const { failureMode, isCritical } = limit;

@@ -1,7 +1,7 @@
 /** Converts a `dated_values` cell to the syntax of dated-value.ts. Its parts are read as in their own columns. */
 import { formatInstant } from '../../core/rules/civil-month.ts';
-import { parseInstant } from '../billing-instant.ts';
-import { DATED_EXAMPLES, parseTime, TIME_EXAMPLE } from '../dated-value.ts';
+import { parseInstant } from '../records/billing-instant.ts';
+import { DATED_EXAMPLES, parseTime, TIME_EXAMPLE } from '../records/dated-value.ts';
 import type { BillingDateReader } from './billing-dates.ts';
 import { readAmount, TableError } from './cell-values.ts';
 

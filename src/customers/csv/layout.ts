@@ -1,6 +1,6 @@
 /** Finds the header row of a table, and the meaning of each column. */
 import { findClosestName } from '../../core/edit-distance.ts';
-import { TIME_EXAMPLE } from '../dated-value.ts';
+import { TIME_EXAMPLE } from '../records/dated-value.ts';
 import type { DateOrder } from './billing-dates.ts';
 import { cleanCell, TableError } from './cell-values.ts';
 import type { OptionPair } from './option-pair.ts';

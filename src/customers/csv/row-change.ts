@@ -1,8 +1,8 @@
 /** Converts the value cells of a row to a customer update. An empty cell removes its field from the record. */
 
 import { OperationError } from '../../core/operation-error.ts';
-import { type CustomerChange, parseStandingLimit } from '../customer-change.ts';
-import { expandUnlimited, isJsonRecord } from '../customer-record.ts';
+import { type CustomerChange, parseStandingLimit } from '../records/customer-change.ts';
+import { expandUnlimited, isJsonRecord } from '../records/customer-record.ts';
 import { readAmount, readBlocked, TableError } from './cell-values.ts';
 import { readDatedValues, type ValueReaders } from './dated-cell.ts';
 import type { Column } from './layout.ts';

@@ -3,7 +3,7 @@
  * run it too. The server validates the updates against the limits, and finds duplicates.
  */
 import { truncate } from '../../core/visible-text.ts';
-import { formatKeys, type ReplaceScope } from '../replace-scope.ts';
+import { formatKeys, type ReplaceScope } from '../records/replace-scope.ts';
 import { BillingDateReader } from './billing-dates.ts';
 import { cleanCell, type Note, TableError } from './cell-values.ts';
 import { FORMULA_ERROR, readDescriptor, readId } from './customer-id.ts';

@@ -1,8 +1,8 @@
 /** Computes the customer records that result from an import, and detects conflicts with concurrent writes. */
 import { OperationError } from '../../core/operation-error.ts';
 import { truncate } from '../../core/visible-text.ts';
-import { includesWrite, type WriteId } from '../../replication/version-vector.ts';
-import { findKeepReason, WHOLE_DOMAIN } from '../replace-scope.ts';
+import { findKeepReason, WHOLE_DOMAIN } from '../records/replace-scope.ts';
+import { includesWrite, type WriteId } from '../replication/version-vector.ts';
 import type { Copy } from './copy.ts';
 import type { ChangeCounts, ImportOptions, RecordChange } from './customer-store.ts';
 import { predatesLoss } from './loss-repair.ts';

@@ -1,6 +1,6 @@
 /** One copy of all customer records. Each replica, each snapshot file and Redis has its own. */
 
-import type { VersionVector } from '../../replication/version-vector.ts';
+import type { VersionVector } from '../replication/version-vector.ts';
 import { RecordSet } from './record-set.ts';
 
 export interface Copy {

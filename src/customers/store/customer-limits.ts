@@ -21,8 +21,8 @@ import {
   parseCustomerRecord,
   resolveBaseRequests,
   sumTopUps,
-} from '../customer-record.ts';
-import { listTransitions, resolveRecord, settleRecord } from '../record-timeline.ts';
+} from '../records/customer-record.ts';
+import { listTransitions, resolveRecord, settleRecord } from '../records/record-timeline.ts';
 import {
   type Bucket,
   changeRecord,

@@ -7,8 +7,8 @@ import {
   type Snapshot,
   SnapshotKeeper,
   type SnapshotOptions,
-} from '../../replication/snapshot-keeper.ts';
-import { includesAll } from '../../replication/version-vector.ts';
+} from '../replication/snapshot-keeper.ts';
+import { includesAll } from '../replication/version-vector.ts';
 import type { Copy } from './copy.ts';
 import type { Intent } from './intent-log.ts';
 import { type Bucket, createBucket } from './record-bucket.ts';

@@ -5,7 +5,7 @@
  */
 
 import type { WallMs } from '../../core/time.ts';
-import type { ReplaceScope } from '../replace-scope.ts';
+import type { ReplaceScope } from '../records/replace-scope.ts';
 
 export interface RecordText {
   readonly domain: string;

@@ -5,12 +5,12 @@
 
 import { getErrorMessage } from '../../core/error-text.ts';
 import type { DurationMs } from '../../core/time.ts';
-import { hasReplyError, type ReplicationHealth } from '../../replication/replication-health.ts';
-import type { SnapshotOptions } from '../../replication/snapshot-keeper.ts';
-import { findLatestVersion } from '../../replication/version-vector.ts';
 import { wallNow } from '../../runtime/clocks.ts';
 import { awaitWithin, pause } from '../../runtime/waits.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import { hasReplyError, type ReplicationHealth } from '../replication/replication-health.ts';
+import type { SnapshotOptions } from '../replication/snapshot-keeper.ts';
+import { findLatestVersion } from '../replication/version-vector.ts';
 import { type ActivationTarget, activateRecords } from './activate-records.ts';
 import { CustomerSnapshot } from './customer-snapshot.ts';
 import { WriteConflict } from './record-table.ts';

@@ -4,8 +4,8 @@
  * Redis together with the records.
  */
 
-import { parseVersion, type WriteId } from '../../replication/version-vector.ts';
-import type { ReplaceScope } from '../replace-scope.ts';
+import type { ReplaceScope } from '../records/replace-scope.ts';
+import { parseVersion, type WriteId } from '../replication/version-vector.ts';
 import { hashText } from './record-bucket.ts';
 
 export interface Intent {

@@ -3,12 +3,12 @@
  * belonged to, so it treats every record from before the loss as possibly outdated until the record is written again.
  */
 
+import { pace } from '../../runtime/pacer.ts';
 import {
   findLatestVersion,
   parseVersion,
   type VersionVector,
-} from '../../replication/version-vector.ts';
-import { pace } from '../../runtime/pacer.ts';
+} from '../replication/version-vector.ts';
 import type { ImportOptions } from './customer-store.ts';
 import { listRecords, type StoredRecord } from './record-bucket.ts';
 import type { RecordSet } from './record-set.ts';

@@ -4,6 +4,8 @@
  */
 
 import { createHash } from 'node:crypto';
+import { combineRecords, includesField, UNDATED_FIELDS } from '../records/record-fields.ts';
+import { findKeepReason } from '../records/replace-scope.ts';
 import {
   addWrite,
   findLatestVersion,
@@ -15,9 +17,7 @@ import {
   parseVersion,
   type VersionVector,
   type WriteId,
-} from '../../replication/version-vector.ts';
-import { combineRecords, includesField, UNDATED_FIELDS } from '../record-fields.ts';
-import { findKeepReason } from '../replace-scope.ts';
+} from '../replication/version-vector.ts';
 import type { Copy } from './copy.ts';
 import type { Intent } from './intent-log.ts';
 import { hashText, parseRecordName, type StoredRecord } from './record-bucket.ts';

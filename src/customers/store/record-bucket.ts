@@ -4,7 +4,7 @@
  * buckets' digests, so the text format and the hash function must not change.
  */
 
-import type { WriteId } from '../../replication/version-vector.ts';
+import type { WriteId } from '../replication/version-vector.ts';
 import { OffHeapText } from './off-heap-text.ts';
 
 export interface StoredRecord {

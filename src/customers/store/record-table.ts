@@ -7,8 +7,8 @@
 import { randomUUID } from 'node:crypto';
 import { OperationError } from '../../core/operation-error.ts';
 import type { WallMs } from '../../core/time.ts';
-import type { WriteId } from '../../replication/version-vector.ts';
 import { pace } from '../../runtime/pacer.ts';
+import type { WriteId } from '../replication/version-vector.ts';
 import type { Copy } from './copy.ts';
 import type { HistoryNote } from './customer-store.ts';
 import { findIntentKind, type Intent, IntentLog } from './intent-log.ts';

@@ -1,8 +1,12 @@
 /** What a replica has repaired after Redis lost customer records, for the history and `weir status`. */
 
 import type { WallMs } from '../../core/time.ts';
-import { buildRecoveryNote } from '../../replication/replication-health.ts';
-import { compareBlocks, describeCustomerRecord, parseCustomerRecord } from '../customer-record.ts';
+import {
+  compareBlocks,
+  describeCustomerRecord,
+  parseCustomerRecord,
+} from '../records/customer-record.ts';
+import { buildRecoveryNote } from '../replication/replication-health.ts';
 import type { HistoryNote } from './customer-store.ts';
 import type { Conflict } from './merge-copies.ts';
 import { parseRecordName } from './record-bucket.ts';

@@ -8,11 +8,11 @@ import {
   rethrowAsUnavailable,
 } from '../../core/operation-error.ts';
 import type { DurationMs } from '../../core/time.ts';
-import { hasReplyError } from '../../replication/replication-health.ts';
-import { TaskQueue } from '../../replication/task-queue.ts';
-import { includesWrite, type WriteId } from '../../replication/version-vector.ts';
 import { pace } from '../../runtime/pacer.ts';
-import { WHOLE_DOMAIN } from '../replace-scope.ts';
+import { WHOLE_DOMAIN } from '../records/replace-scope.ts';
+import { hasReplyError } from '../replication/replication-health.ts';
+import { TaskQueue } from '../replication/task-queue.ts';
+import { includesWrite, type WriteId } from '../replication/version-vector.ts';
 import { applyImport } from './apply-import.ts';
 import type { Copy } from './copy.ts';
 import type {

@@ -8,12 +8,8 @@
  */
 
 import { formatHashTag } from '../../core/hash-tag.ts';
-import {
-  formatWriteId,
-  type VersionVector,
-  type WriteId,
-} from '../../replication/version-vector.ts';
-import { toLegacyText } from '../customer-record.ts';
+import { toLegacyText } from '../records/customer-record.ts';
+import { formatWriteId, type VersionVector, type WriteId } from '../replication/version-vector.ts';
 import type { StoredRecord } from './record-bucket.ts';
 import type { Recovery } from './recovery.ts';
 

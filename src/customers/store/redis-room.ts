@@ -1,8 +1,8 @@
 /** Keeps imports from filling Redis. No customer key has a TTL, so a full Redis would evict counters instead. */
 
 import { OperationError } from '../../core/operation-error.ts';
-import { readRedisInfo } from '../../replication/redis-info.ts';
-import { isJsonRecord } from '../customer-record.ts';
+import { isJsonRecord } from '../records/customer-record.ts';
+import { readRedisInfo } from '../replication/redis-info.ts';
 import type { StoredRecord } from './record-bucket.ts';
 import { RecordSet } from './record-set.ts';
 import { findCommonWriteId } from './record-table.ts';

@@ -3,8 +3,8 @@
  * verified against the stamp, the summary of the whole set in the last stream entry (redis-layout.ts).
  */
 
-import { addWrite, type WriteId } from '../../replication/version-vector.ts';
-import { toLegacyText } from '../customer-record.ts';
+import { toLegacyText } from '../records/customer-record.ts';
+import { addWrite, type WriteId } from '../replication/version-vector.ts';
 import { compressBucket } from './compression.ts';
 import type { Copy } from './copy.ts';
 import type { Bucket, StoredRecord } from './record-bucket.ts';

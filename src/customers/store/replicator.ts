@@ -16,7 +16,7 @@ import {
   type VersionVector,
   type WriteId,
   Writer,
-} from '../../replication/version-vector.ts';
+} from '../replication/version-vector.ts';
 import { type Copy, EMPTY_COPY } from './copy.ts';
 import type { Intent } from './intent-log.ts';
 import { type Conflict, mergeCopies } from './merge-copies.ts';

@@ -10,8 +10,8 @@
 import { randomUUID } from 'node:crypto';
 import { createNotFoundError, OperationError } from '../../core/operation-error.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
-import { TaskQueue } from '../../replication/task-queue.ts';
-import type { VersionVector } from '../../replication/version-vector.ts';
+import { TaskQueue } from '../replication/task-queue.ts';
+import type { VersionVector } from '../replication/version-vector.ts';
 import type { ImportRow, ImportTarget } from './customer-store.ts';
 import type { RecordSet } from './record-set.ts';
 import type { CustomerKeys, RedisCaller } from './redis-layout.ts';

@@ -2,7 +2,7 @@
 
 import { crc32 } from 'node:zlib';
 import { pace } from '../../runtime/pacer.ts';
-import { ALL_FIELDS } from '../record-fields.ts';
+import { ALL_FIELDS } from '../records/record-fields.ts';
 import { compress, compressBucket, decompress } from './compression.ts';
 import type { ImportRow } from './customer-store.ts';
 import { formatRecordName, hashText } from './record-bucket.ts';

@@ -18,7 +18,7 @@ export function createEditTask(settings: Settings, edits: EditRecorder): SideLis
   return {
     listen: async () => {
       if (settings.redis === null) return 0;
-      const { openSharedRedis } = await import('../shared-redis.ts');
+      const { openSharedRedis } = await import('../stores/shared-redis.ts');
       const redis = openSharedRedis(settings.redis, settings);
       shared = new SharedEdits(redis, settings.counters.keyPrefix);
       edits.share(shared, getValueHasher(settings) === null);

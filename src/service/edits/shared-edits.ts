@@ -10,7 +10,7 @@ import { type LimitsVersion, NO_VERSION } from '../../config/edits/limits-versio
 import { formatHashTag } from '../../core/hash-tag.ts';
 import type { LimitsEdit } from '../../core/limits-edit.ts';
 import type { WallMs } from '../../core/time.ts';
-import type { SharedRedis } from '../shared-redis.ts';
+import type { SharedRedis } from '../stores/shared-redis.ts';
 
 /** Running replicas renew the keys daily. */
 export const RETENTION_SECONDS = 7 * 86_400;

@@ -1,8 +1,8 @@
 /** Logs a sample of requests and their decisions at LOG_LEVEL=debug. */
 
 import { type DecisionLog, DecisionSampler } from '../../admin/live/decision-sampler.ts';
+import type { SampledCounter } from '../../admin/replica/live.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
-import type { SampledCounter } from '../../replica/live.ts';
 import type { Settings } from '../../settings/settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { getValueHasher } from '../value-hasher.ts';

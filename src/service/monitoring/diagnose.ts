@@ -1,6 +1,6 @@
 /** Answers the problem monitor's poll in a process that serves requests. */
 import type { UnmatchedLog } from '../../admin/live/unmatched-log.ts';
-import type { Replica } from '../../replica/replica.ts';
+import type { Replica } from '../../admin/replica/replica.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import type { RejectedClients } from './rejected-clients.ts';
 

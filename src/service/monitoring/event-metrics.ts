@@ -2,7 +2,7 @@ import type { AbuseMonitor } from '../../core/events/abuse-monitor.ts';
 import { EVENT_KINDS } from '../../core/events/event.ts';
 import type { ErrorCounts } from '../../counters/redis/error-counts.ts';
 import { REDIS_ERROR_ROWS } from '../../counters/redis/redis-error-rows.ts';
-import type { EventLog } from '../../events/event-log.ts';
+import type { EventLog } from '../../telemetry/events/event-log.ts';
 import { byLabel } from '../../telemetry/metric-registry.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 

@@ -5,7 +5,7 @@ import type { RedisCounterStore } from '../../counters/redis/redis-counter-store
 import { isReplyError } from '../../counters/redis/redis-errors.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import { Poller } from '../../runtime/poller.ts';
-import type { RedisBackend } from '../redis-nodes.ts';
+import type { RedisBackend } from '../stores/redis-nodes.ts';
 
 /** Redis does not date evictions, so those before the first reading go unnoticed. That reading must come early. */
 const TICK_MS: DurationMs = 1000;

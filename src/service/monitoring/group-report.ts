@@ -4,8 +4,8 @@
  * voters, as in a network partition.
  */
 import { type Audit, NO_AUDIT } from '../../core/events/event.ts';
-import type { GroupEvent } from '../../peers/group/group-options.ts';
-import type { PeerRejection } from '../../peers/transport/peer-rejection.ts';
+import type { GroupEvent } from '../../quota/peers/group/group-options.ts';
+import type { PeerRejection } from '../../quota/peers/transport/peer-rejection.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { BoundedLogThrottle } from './rejection-log.ts';

@@ -4,8 +4,8 @@
  */
 
 import { FAILURE_MODES } from '../../core/verdict/failure-mode.ts';
-import type { LeasedCounterStore } from '../../counters/leased/leased-counter-store.ts';
-import type { PrepaidCounterStore } from '../../counters/prepaid/prepaid-counter-store.ts';
+import type { PrepaidCounterStore } from '../../quota/prepaid/prepaid-counter-store.ts';
+import type { LeasedCounterStore } from '../../quota/store/leased-counter-store.ts';
 import { byLabel } from '../../telemetry/metric-registry.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 

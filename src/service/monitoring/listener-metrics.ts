@@ -1,11 +1,11 @@
 /** Metrics for the gRPC and HTTP ports and their certificates. The grpc-js listener provides no gRPC metrics. */
 
+import type { BodyMemory } from '../../admin/http/body-memory.ts';
+import type { ConnectionLimiter } from '../../admin/http/connection-limiter.ts';
 import { addCallerSources } from '../../admin/problems/problem-sources.ts';
-import type { BodyMemory } from '../../http/body-memory.ts';
-import type { ConnectionLimiter } from '../../http/connection-limiter.ts';
+import type { NativeServer } from '../../protocol/native/native-server.ts';
 import { byLabel } from '../../telemetry/metric-registry.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
-import type { NativeServer } from '../../wire/native/native-server.ts';
 import type { CertificateMonitor } from '../tls/certificate-monitor.ts';
 import type { HttpTls } from '../tls/http-tls.ts';
 import type { TlsReloader } from '../tls/tls-reload.ts';

@@ -3,9 +3,9 @@
  * period of flapping is logged as one overload.
  */
 import type { DurationMs } from '../../core/time.ts';
+import type { OverloadController } from '../../protocol/grpc/overload.ts';
 import { scheduleOnce } from '../../runtime/clocks.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { OverloadController } from '../../wire/grpc/overload.ts';
 
 /** An overload has ended once it has not recurred for this long. */
 const QUIET_PERIOD_MS: DurationMs = 10_000;

@@ -3,9 +3,9 @@
  * values.
  */
 
-import type { Ledger } from '../../core/quota/ledger.ts';
-import { type MessageKind, PeerCounts } from '../../peers/group/peer-counts.ts';
-import type { QuotaGroup } from '../../peers/group/quota-group.ts';
+import type { Ledger } from '../../quota/ledger/ledger.ts';
+import { type MessageKind, PeerCounts } from '../../quota/peers/group/peer-counts.ts';
+import type { QuotaGroup } from '../../quota/peers/group/quota-group.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import { byLabel } from '../../telemetry/metric-registry.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';

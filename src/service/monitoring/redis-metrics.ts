@@ -5,7 +5,7 @@ import { REDIS_ERROR_ROWS } from '../../counters/redis/redis-error-rows.ts';
 import type { SplitCounterStore } from '../../counters/split/split-counter-store.ts';
 import type { LabeledValue } from '../../telemetry/metric-registry.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
-import type { RedisBackend, RedisNode } from '../redis-nodes.ts';
+import type { RedisBackend, RedisNode } from '../stores/redis-nodes.ts';
 
 /** The `node` label of a cluster-wide breaker. */
 export const CLUSTER_NODE_LABEL = 'cluster';

@@ -2,6 +2,8 @@
  * Estimates how many clients each limit has rejected in the last one to two minutes, to tell a wrong limit from an
  * abuser. A client is one counter of the limit.
  */
+
+import type { RejectingLimit } from '../../admin/replica/replica.ts';
 import { ClientSample, hashClient } from '../../core/counting/client-sample.ts';
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
 import { measureLimit } from '../../core/limit-size.ts';
@@ -12,7 +14,6 @@ import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import type { RejectedClientLog } from '../../limiter/rejections.ts';
-import type { RejectingLimit } from '../../replica/replica.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import { buildRuleLabels } from './rule-page.ts';
 

@@ -7,8 +7,8 @@
 import { LogThrottle } from '../../core/log-throttle.ts';
 import { unmapAddress } from '../../core/socket-address.ts';
 import type { MonotonicMs } from '../../core/time.ts';
+import type { TlsRejection, WireRejection } from '../../protocol/tls/rejection.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { TlsRejection, WireRejection } from '../../wire/tls/rejection.ts';
 
 /** Clients can invent certificate subjects, so the number of kinds is capped. Further kinds share one throttle. */
 const KINDS_MAX = 100;

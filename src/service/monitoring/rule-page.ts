@@ -14,7 +14,7 @@ import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { GlobalModes } from '../../core/verdict/beyond-limit.ts';
 import { isInQuotaMode } from '../../core/verdict/quota-groups.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
-import type { ActiveOverrides } from '../../overrides/active-overrides.ts';
+import type { ActiveOverrides } from '../../customers/overrides/active-overrides.ts';
 import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { formatFamilyHeader, formatSample, withLabels } from '../../telemetry/page-text.ts';
 import { RULE_METRICS } from '../../telemetry/rule-metrics.ts';

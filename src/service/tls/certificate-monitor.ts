@@ -4,10 +4,10 @@
  */
 import { readFile } from 'node:fs/promises';
 import type { WallMs } from '../../core/time.ts';
+import { parseCertificates } from '../../protocol/tls/pem.ts';
+import { Revocations } from '../../protocol/tls/revocations.ts';
 import { Poller } from '../../runtime/poller.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { parseCertificates } from '../../wire/tls/pem.ts';
-import { Revocations } from '../../wire/tls/revocations.ts';
 import type { CertificateFile } from './certificate-files.ts';
 
 const POLL_INTERVAL_MS = 10_000;

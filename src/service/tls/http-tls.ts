@@ -2,19 +2,19 @@
  * TLS for the HTTP port, which reuses the gRPC port's certificates and client certificate settings. Kubernetes probes
  * cannot present a client certificate, so the handshake accepts every client and only `/json` requires a certificate.
  */
-import type { HttpListener, HttpSocket } from '../../http/http-listener.ts';
-import { monotonicNow } from '../../runtime/clocks.ts';
-import type { ServerTlsFiles } from '../../settings/settings.ts';
-import type { Logger } from '../../telemetry/logger.ts';
-import { ClientTrust } from '../../wire/tls/client-trust.ts';
+import type { HttpListener, HttpSocket } from '../../admin/http/http-listener.ts';
+import { ClientTrust } from '../../protocol/tls/client-trust.ts';
 import {
   createTlsRejectionCounts,
   type TlsRejection,
   type TlsSocket,
   toHandshakeRejection,
-} from '../../wire/tls/rejection.ts';
-import type { ServerTls } from '../../wire/tls/server-tls.ts';
-import { buildTlsOptions } from '../../wire/tls/tls-options.ts';
+} from '../../protocol/tls/rejection.ts';
+import type { ServerTls } from '../../protocol/tls/server-tls.ts';
+import { buildTlsOptions } from '../../protocol/tls/tls-options.ts';
+import { monotonicNow } from '../../runtime/clocks.ts';
+import type { ServerTlsFiles } from '../../settings/settings.ts';
+import type { Logger } from '../../telemetry/logger.ts';
 import { createRejectionLog } from '../monitoring/rejection-log.ts';
 import type { SideListener } from '../service.ts';
 import { readTls } from './tls-files.ts';

@@ -1,8 +1,9 @@
 /** Reads and reloads the PEM files for mTLS between the replicas of the quota group (QUOTA_PEERS). */
-import type { PeerTls } from '../../peers/transport/peer-tls.ts';
+
+import { assertKeyPair, parseCertificates } from '../../protocol/tls/pem.ts';
+import type { PeerTls } from '../../quota/peers/transport/peer-tls.ts';
 import type { QuotaTlsFiles } from '../../settings/settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { assertKeyPair, parseCertificates } from '../../wire/tls/pem.ts';
 import { readPem } from './tls-files.ts';
 import { TlsReloader } from './tls-reload.ts';
 

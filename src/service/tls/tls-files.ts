@@ -1,7 +1,7 @@
 /** Reads the PEM files of the TLS ports at startup. */
 import { readFileSync } from 'node:fs';
+import type { ServerTls } from '../../protocol/tls/server-tls.ts';
 import type { ServerTlsFiles } from '../../settings/settings.ts';
-import type { ServerTls } from '../../wire/tls/server-tls.ts';
 
 export function readTls(files: ServerTlsFiles): ServerTls {
   const { certPath, keyPath, clientCaPath, clientCrlPath, clientSan, minVersion } = files;

@@ -6,10 +6,10 @@
  * is reloaded independently of the client CA and CRL files.
  */
 import { readFile } from 'node:fs/promises';
+import type { ServerTls } from '../../protocol/tls/server-tls.ts';
 import { Poller } from '../../runtime/poller.ts';
 import type { ServerTlsFiles } from '../../settings/settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { ServerTls } from '../../wire/tls/server-tls.ts';
 
 const POLL_INTERVAL_MS = 1000;
 

@@ -2,7 +2,7 @@
  * Reads the caller's sampling decision from trace headers. This runs for every request, including the many that are not
  * traced, so it allocates nothing.
  */
-import type { TraceOrigin } from '../../rpc/request-trace.ts';
+import type { TraceOrigin } from '../../protocol/handlers/request-trace.ts';
 
 type Call = NonNullable<TraceOrigin['caller']>;
 

@@ -2,7 +2,7 @@
 
 import type { Attributes } from '@opentelemetry/api';
 import { unmapAddress } from '../../core/socket-address.ts';
-import type { RequestTrace, TracedStatus } from '../../rpc/request-trace.ts';
+import type { RequestTrace, TracedStatus } from '../../protocol/handlers/request-trace.ts';
 import type { TracingOptions } from './tracing-options.ts';
 
 type TracedResponse = RequestTrace['response'];

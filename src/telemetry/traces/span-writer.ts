@@ -12,7 +12,11 @@ import {
 import { CompositePropagator, W3CTraceContextPropagator } from '@opentelemetry/core';
 import { B3Propagator } from '@opentelemetry/propagator-b3';
 import type { IdGenerator, TracerProvider } from '@opentelemetry/sdk-trace';
-import type { RequestTrace, TracedStatus, TraceOrigin } from '../../rpc/request-trace.ts';
+import type {
+  RequestTrace,
+  TracedStatus,
+  TraceOrigin,
+} from '../../protocol/handlers/request-trace.ts';
 import {
   buildCallAttributes,
   buildDecisionAttributes,

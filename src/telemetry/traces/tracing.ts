@@ -4,7 +4,11 @@
  */
 
 import type { DurationMs } from '../../core/time.ts';
-import type { RequestTrace, RequestTracer, TraceOrigin } from '../../rpc/request-trace.ts';
+import type {
+  RequestTrace,
+  RequestTracer,
+  TraceOrigin,
+} from '../../protocol/handlers/request-trace.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import { readSamplingDecision } from './sampling.ts';
 import type { SpanWriter } from './span-writer.ts';

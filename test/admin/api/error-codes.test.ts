@@ -1,6 +1,6 @@
 /** Each kind of admin API failure has its own Connect code, and the CLI exits with 1 for all of them. */
 import { expect, test } from 'vitest';
-import { OVERRIDE_DOMAINS_MAX } from '../../../src/overrides/override-set.ts';
+import { OVERRIDE_DOMAINS_MAX } from '../../../src/customers/overrides/override-set.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
 
 const limitsFile = (domain: string): string =>

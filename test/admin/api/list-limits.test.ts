@@ -6,8 +6,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { createLimitsService } from '../../../src/admin/api/limits-service.ts';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import { buildLimitsFile, createLimitsDirectory } from '../../config/support.ts';
+import { ControlPlane } from '../../config/xds/control-plane.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
-import { ControlPlane } from '../../xds/control-plane.ts';
 
 interface Page {
   readonly files: readonly { domain: string; name: string; text: string }[];

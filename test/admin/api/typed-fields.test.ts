@@ -1,7 +1,7 @@
 /** The admin API has a field for each fact that a client would otherwise have to find in a text. */
 import { expect, test } from 'vitest';
 import { buildReplicaNotices } from '../../../src/admin/problems/replicas.ts';
-import type { ReplicaReport } from '../../../src/replica/live.ts';
+import type { ReplicaReport } from '../../../src/admin/replica/live.ts';
 import { connect } from '../../customers/store/connect.ts';
 import { createStore } from '../../customers/store/fixture.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { DecisionSampler } from '../../../src/admin/live/decision-sampler.ts';
-import type { TailFilter } from '../../../src/replica/live.ts';
+import type { TailFilter } from '../../../src/admin/replica/live.ts';
 import { createWorld } from '../../limiter/world.ts';
 import { parseTestDescriptors } from '../../support/limits-text.ts';
 import { testDescriptor } from '../../support/rules.ts';

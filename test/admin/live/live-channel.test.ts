@@ -2,7 +2,7 @@ import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { Fleet } from '../../../src/admin/live/fleet.ts';
 import { createLiveChannel } from '../../../src/admin/live/live-channel.ts';
-import type { ReplicaReport } from '../../../src/replica/live.ts';
+import type { ReplicaReport } from '../../../src/admin/replica/live.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 
 test('drops rejected keys from a message that is too long', async () => {

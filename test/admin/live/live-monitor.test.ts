@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { LiveMonitor } from '../../../src/admin/live/live-monitor.ts';
-import type { ReplicaReport } from '../../../src/replica/live.ts';
+import type { ReplicaReport } from '../../../src/admin/replica/live.ts';
 
 test('reports the local replica regardless of when a hanging Redis call fails', async () => {
   vi.useFakeTimers();

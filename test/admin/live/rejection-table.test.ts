@@ -1,12 +1,12 @@
 /** The table of recent rejections, behind a real limiter with a simulated clock. */
 import { expect, test } from 'vitest';
 import { buildRejectionQuery, RejectionTable } from '../../../src/admin/live/rejection-table.ts';
+import { mergeRejectionReports } from '../../../src/admin/replica/rejections.ts';
 import { formatDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { RateLimitResponse } from '../../../src/core/verdict/response.ts';
 import { BrokenDomains } from '../../../src/limiter/broken-domains.ts';
 import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
-import { mergeRejectionReports } from '../../../src/replica/rejections.ts';
 import { createWorld } from '../../limiter/world.ts';
 import { parseTestDescriptors } from '../../support/limits-text.ts';
 import { testDescriptor } from '../../support/rules.ts';

@@ -6,9 +6,9 @@ import { Fleet } from '../../../src/admin/live/fleet.ts';
 import { createLiveChannel, type LiveChannel } from '../../../src/admin/live/live-channel.ts';
 import { LiveMonitor } from '../../../src/admin/live/live-monitor.ts';
 import { TailBuffer } from '../../../src/admin/live/tail-buffer.ts';
+import type { SampledDecision } from '../../../src/admin/replica/live.ts';
 import { followDecisions } from '../../../src/cli/commands/tail.ts';
 import { TailResponseSchema } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
-import type { SampledDecision } from '../../../src/replica/live.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
 
 const DECISION: SampledDecision = { atMs: 0, answer: 'ok', domain: 'shop', counters: [] };

@@ -28,7 +28,7 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'a reset leaves a lockout that the current limit ignores',
-    file: 'src/inspect/read-lockout.ts',
+    file: 'src/admin/inspect/read-lockout.ts',
     right: 'LOCKOUT_KINDS.map(lift)',
     wrong: 'getLockoutMs(check) > 0 ? [lift(undefined)] : []',
     setup: 'single',

@@ -3,7 +3,7 @@ import { Agent, type IncomingMessage, request } from 'node:http';
 import { text as readText } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { runCli } from '../../../src/cli/program.ts';
-import { compose } from '../../../src/compose.ts';
+import { compose } from '../../../src/service/compose.ts';
 import { Child } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { parseTestSettings } from '../../support/settings.ts';

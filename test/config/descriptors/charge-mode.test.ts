@@ -1,12 +1,12 @@
 /** Validation and compilation of the `charge` key. */
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
+import { formatRuleLines } from '../../../src/admin/inspect/rule-lines.ts';
 import { CheckedLimits } from '../../../src/config/check-limits.ts';
 import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { formatProblem, isError } from '../../../src/config/problem.ts';
 import { compileDomain } from '../../../src/config/reload/compile-domain.ts';
 import { ParserClient } from '../../../src/config/reload/parse-worker.ts';
-import { formatRuleLines } from '../../../src/inspect/rule-lines.ts';
 import { buildLimitsFile, compileOptions, createLimitsDirectory } from '../support.ts';
 
 function listProblems(text: string): string[] {

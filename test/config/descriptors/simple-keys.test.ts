@@ -1,16 +1,16 @@
 /** Validation and compilation of `quota: leased`. */
 import { describe, expect, test } from 'vitest';
+import { formatRuleLines } from '../../../src/admin/inspect/rule-lines.ts';
 import { CheckedLimits } from '../../../src/config/check-limits.ts';
 import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
 import { formatProblem } from '../../../src/config/problem.ts';
 import { compileDomain } from '../../../src/config/reload/compile-domain.ts';
 import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
-import { SHARES_PER_SESSION_MAX } from '../../../src/core/quota/bounds.ts';
+import { SHARES_PER_SESSION_MAX } from '../../../src/core/rules/leased/bounds.ts';
 import type { DescriptorConfig } from '../../../src/core/rules/limits-file.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
-import { formatRuleLines } from '../../../src/inspect/rule-lines.ts';
 import { fc } from '../../support/seeded.ts';
 import { buildLimitsFile, compileOptions } from '../build-limits-file.ts';
 

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { buildLimitsSchema } from '../../../scripts/docs/limits-schema.ts';
+import { formatRuleLines } from '../../../src/admin/inspect/rule-lines.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { compileDomain } from '../../../src/config/reload/compile-domain.ts';
@@ -12,9 +13,8 @@ import { RuleStats } from '../../../src/core/counting/rule-stats.ts';
 import { createExactKeyFormat } from '../../../src/core/rules/key-format.ts';
 import type { RuleSet } from '../../../src/core/rules/rule-set.ts';
 import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
-import { formatRuleLines } from '../../../src/inspect/rule-lines.ts';
-import { ReceivedRuleSource } from '../../../src/workers/received-rules.ts';
-import { RetainedRules } from '../../../src/workers/retained-rules.ts';
+import { ReceivedRuleSource } from '../../../src/service/workers/received-rules.ts';
+import { RetainedRules } from '../../../src/service/workers/retained-rules.ts';
 
 const COMPILE = {
   keyFormat: createExactKeyFormat(''),

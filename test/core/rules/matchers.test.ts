@@ -1,9 +1,9 @@
 /** Matching, counting and display of descriptors with `values` or `cidr`. */
 import { describe, expect, test } from 'vitest';
+import { formatRuleLines } from '../../../src/admin/inspect/rule-lines.ts';
 import type { RuleStats } from '../../../src/core/counting/rule-stats.ts';
 import { explainMatch } from '../../../src/core/rules/explain.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
-import { formatRuleLines } from '../../../src/inspect/rule-lines.ts';
 import { compileDomain, type TestDescriptor, testDescriptor } from '../../support/rules.ts';
 
 function match(rules: readonly TestDescriptor[], text: string, stats?: Map<string, RuleStats>) {

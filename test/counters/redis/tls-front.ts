@@ -6,7 +6,7 @@ import { createServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 
 export const pem = (name: string) =>
-  fileURLToPath(new URL(`../../wire/tls/${name}.pem`, import.meta.url));
+  fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url));
 
 export interface TlsFront extends AsyncDisposable {
   readonly port: number;

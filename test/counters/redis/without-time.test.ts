@@ -4,9 +4,9 @@ import { Unit } from '../../../src/core/rules/unit.ts';
 import { createMeteredWindow } from '../../../src/core/rules/window.ts';
 import { group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
 import { createStore, listRecords, setRecords } from '../../customers/store/fixture.ts';
+import { DECADE, startUsageReplica } from '../../customers/usage/fixture.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { DECADE, startUsageReplica } from '../../usage/fixture.ts';
 import { startStore } from './cluster/fixture.ts';
 import { openStore, startFixture } from './fixture.ts';
 

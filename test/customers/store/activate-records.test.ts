@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { formatDescriptor, parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
+import { ActiveOverrides } from '../../../src/customers/overrides/active-overrides.ts';
 import { activateRecords } from '../../../src/customers/store/activate-records.ts';
 import { compressBucket } from '../../../src/customers/store/compression.ts';
 import { type Entries, PARSED_RECORDS_MAX } from '../../../src/customers/store/customer-limits.ts';
@@ -11,7 +12,6 @@ import {
   packRecord,
 } from '../../../src/customers/store/record-bucket.ts';
 import { RecordSet } from '../../../src/customers/store/record-set.ts';
-import { ActiveOverrides } from '../../../src/overrides/active-overrides.ts';
 
 type Texts = Readonly<Record<string, string>>;
 

@@ -1,7 +1,7 @@
 /** Writes to customer records follow a Redis Cluster's redirections. */
 import { expect, onTestFinished, test } from 'vitest';
 import { computeSlot } from '../../../src/counters/redis/cluster/slots.ts';
-import { openSharedRedis } from '../../../src/service/shared-redis.ts';
+import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
 import type { RedisSettings } from '../../../src/settings/settings.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import type { RedisNode } from '../../support/redis/redis-node.ts';

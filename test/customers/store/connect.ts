@@ -1,6 +1,6 @@
 import { Redis } from 'ioredis';
 import { onTestFinished } from 'vitest';
-import { openSharedRedis } from '../../../src/service/shared-redis.ts';
+import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
 import type { RedisSettings } from '../../../src/settings/settings.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 import { KEYS } from './fixture.ts';

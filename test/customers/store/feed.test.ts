@@ -11,10 +11,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { ActiveOverrides } from '../../../src/customers/overrides/active-overrides.ts';
+import { ReplicationHealth } from '../../../src/customers/replication/replication-health.ts';
 import { CustomerLimitFeed } from '../../../src/customers/store/feed.ts';
 import type { RedisCaller } from '../../../src/customers/store/redis-layout.ts';
-import { ActiveOverrides } from '../../../src/overrides/active-overrides.ts';
-import { ReplicationHealth } from '../../../src/replication/replication-health.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/waiting.ts';
 import { connect } from './connect.ts';

@@ -3,7 +3,7 @@
  * lost calls elsewhere. Records each call's last attempt, response time and replica.
  */
 import type { JsonObject } from '@bufbuild/protobuf';
-import { SHOULD_RATE_LIMIT } from '../../../src/rpc/should-rate-limit.ts';
+import { SHOULD_RATE_LIMIT } from '../../../src/protocol/handlers/should-rate-limit.ts';
 import { H2cConnection, STREAM_RESET } from '../../support/clients/h2c-connection.ts';
 import { type CallResult, LoadReport } from '../../support/clients/load-report.ts';
 import { requestBytes } from '../../support/clients/request-bytes.ts';

@@ -5,7 +5,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { createDataDirectory } from '../../peers/support/data-directory.ts';
+import { createDataDirectory } from '../../quota/peers/support/data-directory.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
 import {
@@ -20,7 +20,7 @@ import type { Logs } from './group-log.ts';
 import type { Network, ReplicaLocation } from './network.ts';
 
 const pem = (name: string): string =>
-  fileURLToPath(new URL(`../../wire/tls/${name}`, import.meta.url));
+  fileURLToPath(new URL(`../../protocol/tls/${name}`, import.meta.url));
 const MUTUAL_TLS = {
   QUOTA_TLS_CERT: pem('server.pem'),
   QUOTA_TLS_KEY: pem('server.key.pem'),

@@ -1,6 +1,6 @@
 /** Assertions for the guarantees of a quota group under any replica fault. */
 import { expect } from 'vitest';
-import { BURST_DIVISOR } from '../../../src/core/quota/quota.ts';
+import { BURST_DIVISOR } from '../../../src/core/rules/leased/quota.ts';
 import { expectTiming } from '../../support/timing.ts';
 import { computeMaxExcess } from './admitted.ts';
 import type { Fleet, Replica } from './fleet.ts';

@@ -1,7 +1,7 @@
 /** Calls a fleet through grpc-js with round-robin balancing and only the library's transparent retries. */
 import type { JsonObject } from '@bufbuild/protobuf';
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
-import { SHOULD_RATE_LIMIT } from '../../../src/rpc/should-rate-limit.ts';
+import { SHOULD_RATE_LIMIT } from '../../../src/protocol/handlers/should-rate-limit.ts';
 import { requestBytes } from '../../support/clients/request-bytes.ts';
 import { ResponseReader } from '../../support/clients/response-reader.ts';
 import type { Target } from './fleet-load.ts';

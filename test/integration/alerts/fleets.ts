@@ -1,10 +1,11 @@
 /** Fleets of real services, each with at most one incident. */
+
+import { ControlPlane } from '../../config/xds/control-plane.ts';
 import { Fleet } from '../../faults/quota/fleet.ts';
 import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { type Service, spawnService, startService } from '../../support/service.ts';
-import { ControlPlane } from '../../xds/control-plane.ts';
 
 const LIMIT = 'unit: hour, requests_per_unit: 1000000';
 const file = (limit: string): string =>

@@ -7,12 +7,12 @@ import { ServerCredentials } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
+import { ControlPlane } from '../../config/xds/control-plane.ts';
+import { findPem, readPems } from '../../protocol/tls/intermediate.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { Service } from '../../support/service.ts';
-import { findPem, readPems } from '../../wire/tls/intermediate.ts';
-import { ControlPlane } from '../../xds/control-plane.ts';
 import { startDeployment } from './deployment.ts';
 
 const limits = `domain: shop

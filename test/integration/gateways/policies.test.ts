@@ -3,11 +3,11 @@ import { fromJson } from '@bufbuild/protobuf';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitConfigSchema } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
+import { ControlPlane } from '../../config/xds/control-plane.ts';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { ControlPlane } from '../../xds/control-plane.ts';
 import { Pod } from '../integrators/pod.ts';
 import { ReplayedGateway } from './replay.ts';
 import {
@@ -31,7 +31,7 @@ const env = {
     ),
   ),
 };
-const readPem = (name: string): string => readProjectFile(`test/wire/tls/${name}.pem`);
+const readPem = (name: string): string => readProjectFile(`test/protocol/tls/${name}.pem`);
 
 const ANN = { 'x-user-id': 'ann' };
 const BOB = { 'x-user-id': 'bob' };

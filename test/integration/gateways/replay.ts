@@ -21,7 +21,7 @@ const PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 const WEIR_CLUSTER = /^(?:weir|ratelimit_cluster|outbound\|8081\|\|weir\.weir\..*)$/;
 
 const toPemFile = (name: string) => ({
-  filename: fileURLToPath(new URL(`../../wire/tls/${name}.pem`, import.meta.url)),
+  filename: fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url)),
 });
 const toLoopback = (port: number) => ({
   socket_address: { address: '127.0.0.1', port_value: port },

@@ -126,7 +126,7 @@ function buildRoute(name: string, path = `/${name}`): Resource {
 }
 
 function buildSite(routes: readonly Resource[]): Resource[] {
-  const encode = (name: string): string => btoa(readProjectFile(`test/wire/tls/${name}.pem`));
+  const encode = (name: string): string => btoa(readProjectFile(`test/protocol/tls/${name}.pem`));
   const certificate = {
     apiVersion: 'v1',
     kind: 'Secret',

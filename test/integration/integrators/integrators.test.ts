@@ -10,17 +10,17 @@ import { credentials, ServerCredentials } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
+import { ControlPlane, type Resource } from '../../config/xds/control-plane.ts';
 import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
 import { type StatsdServer, startStatsd } from '../../support/servers/statsd-server.ts';
-import { ControlPlane, type Resource } from '../../xds/control-plane.ts';
 import { ENVOY_AI_GATEWAY, ENVOY_GATEWAY, WITH_FILES } from './environments.ts';
 import { Pod } from './pod.ts';
 
 const pem = (name: string): Buffer =>
-  readFileSync(fileURLToPath(new URL(`../../wire/tls/${name}.pem`, import.meta.url)));
+  readFileSync(fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url)));
 const SLOTS = 16_384;
 const TWO_A_YEAR = { unit: RateLimitUnit.YEAR, requestsPerUnit: 2 };
 const LIMITS = `domain: shop

@@ -23,7 +23,7 @@ const POLLING = { interval: 1000 };
 
 /** An extra replica covers workers, TLS and an unavailable xDS control plane. */
 const pem = (name: string): string =>
-  fileURLToPath(new URL(`../../wire/tls/${name}`, import.meta.url));
+  fileURLToPath(new URL(`../../protocol/tls/${name}`, import.meta.url));
 const EXTRA_REPLICA_ENV = {
   WORKERS: '2',
   GRPC_SERVER_USE_TLS: 'true',

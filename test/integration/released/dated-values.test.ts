@@ -1,6 +1,6 @@
 /** What the upgrade guide says about a dated record and a replica of the previous release. */
 import { expect, test } from 'vitest';
-import { METERED, startSeller } from '../../customers/plans-fixture.ts';
+import { METERED, startSeller } from '../../customers/records/plans-fixture.ts';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithReleased } from '../../support/programs.ts';

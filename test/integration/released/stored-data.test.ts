@@ -1,5 +1,7 @@
 /** An earlier release writes to Redis and stops. This version then opens that data. */
 import { expect, test } from 'vitest';
+import { JOURNAL_KEY, type Server, startServers } from '../../customers/usage/faulty-redis.ts';
+import { CUSTOMERS, ROUND, startWeir, sumAllowed } from '../../customers/usage/tally.ts';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import {
@@ -11,8 +13,6 @@ import { formatRequest, startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
 import { until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { JOURNAL_KEY, type Server, startServers } from '../../usage/faulty-redis.ts';
-import { CUSTOMERS, ROUND, startWeir, sumAllowed } from '../../usage/tally.ts';
 
 const LIMITS = `domain: shop
 descriptors:

@@ -88,7 +88,7 @@ async function installOldGateway(): Promise<void> {
   await until(async () => (await operator.run(applyCrds)) !== '');
   await operator.run(`${HELM} install eg ${PUBLISHED_CHART} --skip-crds --timeout 10m \\
       --values ${HERE}/fixture-values.yaml --values ${USER_VALUES}
-    kubectl create secret tls site --cert test/wire/tls/server.pem --key test/wire/tls/server.key.pem
+    kubectl create secret tls site --cert test/protocol/tls/server.pem --key test/protocol/tls/server.key.pem
     kubectl apply -f ${HERE}/site.yaml`);
   await operator.run('kubectl apply -f -', POLICY);
   await limitRoute('daily', 5);

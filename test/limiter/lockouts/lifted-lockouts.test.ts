@@ -1,7 +1,7 @@
 /** How a process learns that the lockouts which it remembers have been lifted. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { liftLockout } from '../../../src/admin/inspect/read-lockout.ts';
 import type { Check } from '../../../src/core/verdict/check.ts';
-import { liftLockout } from '../../../src/inspect/read-lockout.ts';
 import { Rereader, type RereaderOptions } from '../../../src/limiter/cache/rereader.ts';
 import { testDescriptor } from '../../support/rules.ts';
 import type { World } from '../world.ts';

@@ -4,7 +4,10 @@ import { createExactKeyFormat } from '../../../src/core/rules/key-format.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { Check } from '../../../src/core/verdict/check.ts';
 import { type RateLimitResponse } from '../../../src/core/verdict/response.ts';
-import { EMPTY_RECORD, formatCustomerRecord } from '../../../src/customers/customer-record.ts';
+import {
+  EMPTY_RECORD,
+  formatCustomerRecord,
+} from '../../../src/customers/records/customer-record.ts';
 import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
 import { KNOWN_LOCKOUTS_MAX, KnownLockouts } from '../../../src/limiter/lockouts/known-lockouts.ts';
 import { buildLockoutKey } from '../../../src/limiter/lockouts/lockout-marker.ts';

@@ -1,7 +1,7 @@
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import type { Audit } from '../../../src/core/events/event.ts';
-import type { GroupEvent } from '../../../src/peers/group/group-options.ts';
+import type { GroupEvent } from '../../../src/quota/peers/group/group-options.ts';
 import {
   GroupReporter,
   type GroupReporterOptions,

@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, it } from 'vitest';
 import { registerGrpcMetrics } from '../../../src/service/monitoring/listener-metrics.ts';
+import { RawClient } from '../../protocol/grpc-js/raw-client.ts';
+import { startNative } from '../../protocol/native/native-fixture.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
-import { RawClient } from '../../wire/grpc-js/raw-client.ts';
-import { startNative } from '../../wire/native/native-fixture.ts';
 
 const PATH = '/weir.test.v1.Echo/Say';
 

@@ -8,7 +8,7 @@ import {
   createBreakerReporter,
   createRedisLog,
 } from '../../../src/service/monitoring/event-logs.ts';
-import { createRedisStore } from '../../../src/service/redis-store.ts';
+import { createRedisStore } from '../../../src/service/stores/redis-store.ts';
 import { readSettings } from '../../../src/settings/read-settings.ts';
 import { Logger } from '../../../src/telemetry/logger.ts';
 

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { NO_AUDIT } from '../../../src/core/events/event.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { createRedisStore } from '../../../src/service/redis-store.ts';
+import { createRedisStore } from '../../../src/service/stores/redis-store.ts';
 import { Logger } from '../../../src/telemetry/logger.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import type { TlsRejection } from '../../../src/protocol/tls/rejection.ts';
 import { createRejectionLog } from '../../../src/service/monitoring/rejection-log.ts';
-import type { TlsRejection } from '../../../src/wire/tls/rejection.ts';
 
 const MINUTE = 60_000;
 const REFUSAL: TlsRejection = {

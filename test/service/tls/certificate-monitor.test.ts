@@ -7,7 +7,7 @@ import { listCertificateFiles } from '../../../src/service/tls/certificate-files
 import { CertificateMonitor } from '../../../src/service/tls/certificate-monitor.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 
-const PEMS = fileURLToPath(new URL('../../wire/tls/', import.meta.url));
+const PEMS = fileURLToPath(new URL('../../protocol/tls/', import.meta.url));
 const HOUR = 3_600_000;
 const YEAR = 8760 * HOUR;
 

@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { connect, type TLSSocket } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { PeerListener } from '../../../src/peers/transport/peer-listener.ts';
-import type { PeerRejection } from '../../../src/peers/transport/peer-rejection.ts';
+import { PeerListener } from '../../../src/quota/peers/transport/peer-listener.ts';
+import type { PeerRejection } from '../../../src/quota/peers/transport/peer-rejection.ts';
 import { readPeerTls, watchPeerTls } from '../../../src/service/tls/quota-tls.ts';
 import { until } from '../../support/child.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 
 const resolvePem = (name: string): string => {
-  const area = name.startsWith('foreign') ? 'peers' : 'wire';
+  const area = name.startsWith('foreign') ? 'quota/peers' : 'protocol';
   return fileURLToPath(new URL(`../../${area}/tls/${name}.pem`, import.meta.url));
 };
 const WAIT_MS = 20_000;

@@ -4,17 +4,17 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { assertValidTls } from '../../../src/protocol/tls/server-tls.ts';
 import { registerTlsReloadMetrics } from '../../../src/service/monitoring/listener-metrics.ts';
 import { readTls } from '../../../src/service/tls/tls-files.ts';
 import { TlsReloader } from '../../../src/service/tls/tls-reload.ts';
 import type { ServerTlsFiles } from '../../../src/settings/settings.ts';
 import { Logger } from '../../../src/telemetry/logger.ts';
-import { assertValidTls } from '../../../src/wire/tls/server-tls.ts';
+import { startNative } from '../../protocol/native/native-fixture.ts';
 import { until } from '../../support/child.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
-import { startNative } from '../../wire/native/native-fixture.ts';
 
-const PEMS = fileURLToPath(new URL('../../wire/tls/', import.meta.url));
+const PEMS = fileURLToPath(new URL('../../protocol/tls/', import.meta.url));
 const POLL_INTERVAL_MS = 5;
 
 let folder = '';

@@ -1,7 +1,7 @@
 /** Proves that checks can fail even though no planted bug depends on them alone. */
 import { describe, expect, test } from 'vitest';
-import type { Persist } from '../../../src/core/raft/effect.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
+import type { Persist } from '../../../src/quota/raft/effect.ts';
 import { SLEW_MAX } from '../scenario.ts';
 import { DurableShadow } from './durable-shadow.ts';
 import { IntervalOracle } from './interval-oracle.ts';

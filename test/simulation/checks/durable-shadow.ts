@@ -1,7 +1,7 @@
 /** A model of a voter's acknowledged writes, which must survive a restart. */
-import type { Persist } from '../../../src/core/raft/effect.ts';
-import type { LogIndex, NodeId, Position, Term } from '../../../src/core/raft/log-entry.ts';
-import type { RestoredState } from '../../../src/core/raft/restored-state.ts';
+import type { Persist } from '../../../src/quota/raft/effect.ts';
+import type { LogIndex, NodeId, Position, Term } from '../../../src/quota/raft/log-entry.ts';
+import type { RestoredState } from '../../../src/quota/raft/restored-state.ts';
 
 const START: Position = { index: 0, term: 0 };
 

@@ -2,8 +2,9 @@
  * Verifies the history of grants and consumption after a run, independently of the per-step checks. No interval may
  * exceed its limit, and no session may consume more than it was granted. It sees only the ledger's command outcomes.
  */
-import type { Command, CommandOutcome, SessionId } from '../../../src/core/quota/command.ts';
-import { getQuotaUnitMs, type Quota } from '../../../src/core/quota/quota.ts';
+
+import { getQuotaUnitMs, type Quota } from '../../../src/core/rules/leased/quota.ts';
+import type { Command, CommandOutcome, SessionId } from '../../../src/quota/ledger/command.ts';
 import { SLEW_MAX } from '../scenario.ts';
 import { violated } from '../violation.ts';
 

@@ -2,12 +2,12 @@
  * Checks the lease invariants in true time on every spend, lease response and committed command. Between these events a
  * share can only expire.
  */
-import type { Command, SessionId } from '../../../src/core/quota/command.ts';
-import type { Holder } from '../../../src/core/quota/holder.ts';
-import type { Ledger } from '../../../src/core/quota/ledger.ts';
-import { isLowerVersion, type LedgerVersion } from '../../../src/core/quota/message.ts';
-import type { QuotaOptions } from '../../../src/core/quota/options.ts';
-import { isRevoking, type Session } from '../../../src/core/quota/share.ts';
+import type { Command, SessionId } from '../../../src/quota/ledger/command.ts';
+import type { Holder } from '../../../src/quota/ledger/holder.ts';
+import type { Ledger } from '../../../src/quota/ledger/ledger.ts';
+import { isLowerVersion, type LedgerVersion } from '../../../src/quota/ledger/message.ts';
+import type { QuotaOptions } from '../../../src/quota/ledger/options.ts';
+import { isRevoking, type Session } from '../../../src/quota/ledger/share.ts';
 import type { EventQueue } from '../event-queue.ts';
 import type { Machine } from '../machine.ts';
 import { ELECTION_MS } from '../scenario.ts';

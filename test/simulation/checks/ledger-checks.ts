@@ -2,11 +2,11 @@
  * Checks that all voters' ledgers have equal outcomes at every index and equal hashes periodically. Also maintains the
  * reference ledger of committed commands.
  */
-import type { Command, CommandOutcome } from '../../../src/core/quota/command.ts';
-import { decodeCommand } from '../../../src/core/quota/command-codec.ts';
-import { Ledger } from '../../../src/core/quota/ledger.ts';
-import { encodeLedger, hashLedger } from '../../../src/core/quota/ledger-codec.ts';
-import type { LogIndex, NodeId, RaftEntry } from '../../../src/core/raft/log-entry.ts';
+import type { Command, CommandOutcome } from '../../../src/quota/ledger/command.ts';
+import { decodeCommand } from '../../../src/quota/ledger/command-codec.ts';
+import { Ledger } from '../../../src/quota/ledger/ledger.ts';
+import { encodeLedger, hashLedger } from '../../../src/quota/ledger/ledger-codec.ts';
+import type { LogIndex, NodeId, RaftEntry } from '../../../src/quota/raft/log-entry.ts';
 import { violated } from '../violation.ts';
 
 /** Hashing the ledger costs more than applying a command. */

@@ -2,8 +2,9 @@
  * Checks the calm phase of each epoch: under high demand there must be a leader, leases, high utilization and no
  * starvation.
  */
-import { type QuotaOptions, toGrantorWaitMs } from '../../../src/core/quota/options.ts';
-import { computeWindowStart } from '../../../src/core/quota/quota.ts';
+
+import { computeWindowStart } from '../../../src/core/rules/leased/quota.ts';
+import { type QuotaOptions, toGrantorWaitMs } from '../../../src/quota/ledger/options.ts';
 import type { SimulationContext } from '../context.ts';
 import { MEASURED_COUNT, MEASURED_RATE, SLEW_MAX } from '../scenario.ts';
 import { violated } from '../violation.ts';

@@ -2,12 +2,12 @@
  * Checks the Raft invariants after every step, from what was sent, written and applied. The checks are incremental: log
  * matching, for example, follows from each entry having one payload and one predecessor everywhere.
  */
-import type { Effect, Persist } from '../../../src/core/raft/effect.ts';
-import type { Input } from '../../../src/core/raft/input.ts';
-import type { LogIndex, NodeId, RaftEntry, Term } from '../../../src/core/raft/log-entry.ts';
-import type { Message } from '../../../src/core/raft/message.ts';
-import type { RaftNode } from '../../../src/core/raft/raft-node.ts';
-import type { RestoredState } from '../../../src/core/raft/restored-state.ts';
+import type { Effect, Persist } from '../../../src/quota/raft/effect.ts';
+import type { Input } from '../../../src/quota/raft/input.ts';
+import type { LogIndex, NodeId, RaftEntry, Term } from '../../../src/quota/raft/log-entry.ts';
+import type { Message } from '../../../src/quota/raft/message.ts';
+import type { RaftNode } from '../../../src/quota/raft/raft-node.ts';
+import type { RestoredState } from '../../../src/quota/raft/restored-state.ts';
 import { violated } from '../violation.ts';
 import { DurableShadow } from './durable-shadow.ts';
 

@@ -2,9 +2,9 @@
  * Checks Q2 for a rate quota with a leaky bucket whose level must not exceed the burst. When the burst is lowered,
  * earlier intervals keep their bucket and later ones get a new one.
  */
-import type { RateQuota } from '../../../src/core/quota/quota.ts';
-import { getQuotaUnitMs } from '../../../src/core/quota/quota.ts';
-import type { RateShareSize } from '../../../src/core/quota/rate-bucket.ts';
+import type { RateQuota } from '../../../src/core/rules/leased/quota.ts';
+import { getQuotaUnitMs } from '../../../src/core/rules/leased/quota.ts';
+import type { RateShareSize } from '../../../src/quota/ledger/rate-bucket.ts';
 import { SLEW_MAX } from '../scenario.ts';
 import { violated } from '../violation.ts';
 

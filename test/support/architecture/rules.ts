@@ -16,15 +16,24 @@ const hasPrefix = (path: string, ...prefixes: readonly string[]): boolean =>
 
 export const FILE_RULES: readonly FileRule[] = [
   {
-    name: 'core uses no clock, timer, randomness, console or Node.js global',
-    appliesTo: (path) => hasPrefix(path, 'src/core/'),
+    name: 'core, Raft and the ledger use no clock, timer, randomness, console or Node.js global',
+    appliesTo: (path) =>
+      hasPrefix(
+        path,
+        'src/core/',
+        'src/quota/raft/',
+        'src/quota/ledger/',
+        'src/quota/prepaid/hot-key-sketch.ts',
+      ),
     findViolations: forbid(
       /(?<![.#\w])(?:Date|Math\.random|performance|setTimeout|setInterval|setImmediate|queueMicrotask|console|process|crypto|fetch|Buffer|globalThis|require)\b(?!\??:)/g,
     ),
   },
   {
     name: 'only the CLI and telemetry write to the console',
-    appliesTo: (path) => hasPrefix(path, 'src/') && !hasPrefix(path, 'src/cli/', 'src/telemetry/'),
+    appliesTo: (path) =>
+      hasPrefix(path, 'src/telemetry/events/') ||
+      (hasPrefix(path, 'src/') && !hasPrefix(path, 'src/cli/', 'src/telemetry/')),
     findViolations: forbid(/(?<![.#\w])console\.\w+/g),
   },
   {

@@ -4,7 +4,7 @@
  * not support padding, push or CONTINUATION.
  */
 import { connect, type Socket } from 'node:net';
-import { HpackDecoder } from '../../../src/wire/http2/hpack/decoder.ts';
+import { HpackDecoder } from '../../../src/protocol/http2/hpack/decoder.ts';
 import { FieldList } from '../field-list.ts';
 import { type Fields, frame, message, PREFACE, settings, windowUpdate } from './http2-frames.ts';
 

@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib';
 import { fromJson, type JsonObject, toBinary } from '@bufbuild/protobuf';
 import { encodeEnvelope } from '@connectrpc/connect/protocol';
 import { AdminService } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
-import { createRandomInt, mutateBytes, type RandomInt } from '../../wire/fuzzing.ts';
+import { createRandomInt, mutateBytes, type RandomInt } from '../../protocol/fuzzing.ts';
 import { encodeChunks, formatHead, type RawOptions } from './raw-http.ts';
 
 export type PortName = 'admin' | 'http' | 'debug' | 'metrics';

@@ -1,6 +1,6 @@
 /** Builds HTTP/2 frames by hand, so that tests can send invalid ones, and formats received frames as one line each. */
-import { HpackDecoder } from '../../../src/wire/http2/hpack/decoder.ts';
-import { encodeHeaders } from '../../../src/wire/http2/hpack/encoder.ts';
+import { HpackDecoder } from '../../../src/protocol/http2/hpack/decoder.ts';
+import { encodeHeaders } from '../../../src/protocol/http2/hpack/encoder.ts';
 import { FieldList } from '../field-list.ts';
 
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');

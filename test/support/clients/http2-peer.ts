@@ -1,13 +1,13 @@
 /** An in-memory client of an Http2Connection, with a manual clock. */
 
-import { GrpcService } from '../../../src/wire/grpc/grpc-service.ts';
-import type { Gunzip } from '../../../src/wire/grpc/message-reader.ts';
-import { gunzipMessage } from '../../../src/wire/grpc/message-reader.ts';
-import type { OverloadController } from '../../../src/wire/grpc/overload.ts';
-import { Http2Connection } from '../../../src/wire/http2/connection.ts';
-import { Http2Counters } from '../../../src/wire/http2/counters.ts';
-import { HTTP2_LIMITS, type Http2Limits } from '../../../src/wire/http2/limits.ts';
-import { OutputBuffer } from '../../../src/wire/http2/output-buffer.ts';
+import { GrpcService } from '../../../src/protocol/grpc/grpc-service.ts';
+import type { Gunzip } from '../../../src/protocol/grpc/message-reader.ts';
+import { gunzipMessage } from '../../../src/protocol/grpc/message-reader.ts';
+import type { OverloadController } from '../../../src/protocol/grpc/overload.ts';
+import { Http2Connection } from '../../../src/protocol/http2/connection.ts';
+import { Http2Counters } from '../../../src/protocol/http2/counters.ts';
+import { HTTP2_LIMITS, type Http2Limits } from '../../../src/protocol/http2/limits.ts';
+import { OutputBuffer } from '../../../src/protocol/http2/output-buffer.ts';
 import type {
   BidiHandler,
   RpcMethods,
@@ -15,7 +15,7 @@ import type {
   StreamHandler,
   UnaryCall,
   UnaryHandler,
-} from '../../../src/wire/rpc-server.ts';
+} from '../../../src/protocol/rpc-server.ts';
 import { ACK, describeFrames, frame, PREFACE, settings } from './http2-frames.ts';
 
 export interface PeerOptions {

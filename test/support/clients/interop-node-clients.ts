@@ -9,7 +9,7 @@ import {
   RateLimitResponse_Code,
   RateLimitResponseSchema,
 } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
-import { SHOULD_RATE_LIMIT } from '../../../src/rpc/should-rate-limit.ts';
+import { SHOULD_RATE_LIMIT } from '../../../src/protocol/handlers/should-rate-limit.ts';
 import { message } from './http2-frames.ts';
 import { buildClientRequest, CA_PATH, HOST, type Transport } from './interop.ts';
 

@@ -16,7 +16,7 @@ export const HOST = 'localhost';
 const CLIENT_MS_MAX = 60_000;
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
-const PEMS = fileURLToPath(new URL('../../wire/tls/', import.meta.url));
+const PEMS = fileURLToPath(new URL('../../protocol/tls/', import.meta.url));
 export const CA_PATH = `${PEMS}ca.pem`;
 export const PROTO_DIR = fileURLToPath(new URL('../../../proto', import.meta.url));
 export const RLS_PROTO = 'envoy/service/ratelimit/v3/rls.proto';

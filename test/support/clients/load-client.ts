@@ -4,7 +4,7 @@
  * records its own stalls.
  */
 import type { JsonObject } from '@bufbuild/protobuf';
-import { SHOULD_RATE_LIMIT } from '../../../src/rpc/should-rate-limit.ts';
+import { SHOULD_RATE_LIMIT } from '../../../src/protocol/handlers/should-rate-limit.ts';
 import { Metronome, TICK_MS } from '../metronome.ts';
 import { H2cConnection, type HeaderBlocks, STREAM_RESET } from './h2c-connection.ts';
 import type { Fields } from './http2-frames.ts';

@@ -1,5 +1,5 @@
 /** Reads the fields of a ShouldRateLimit response that load generators need, without allocating per response. */
-import { WireReader } from '../../../src/wire/rls/wire-reader.ts';
+import { WireReader } from '../../../src/protocol/rls/wire-reader.ts';
 
 const Tag = { CODE: 8, HEADER: 26, KEY: 10, VALUE: 18 } as const;
 const DEGRADED_HEADER = 'x-ratelimit-degraded';

@@ -1,6 +1,6 @@
 /** Encodes header blocks as a tracing Envoy does: every call adds a new `traceparent` to the HPACK table. */
 import { createHash } from 'node:crypto';
-import { computeHuffmanLength, encodeHuffman } from '../../../src/wire/http2/hpack/huffman.ts';
+import { computeHuffmanLength, encodeHuffman } from '../../../src/protocol/http2/hpack/huffman.ts';
 import type { Fields } from './http2-frames.ts';
 
 /** Two size updates, to 0 and back to 4,096 bytes, which empty the HPACK table (RFC 7541, 4.3). */

@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 
 /** The directory of the test certificates, with a trailing slash. */
-export const PEMS = fileURLToPath(new URL('../../wire/tls/', import.meta.url));
+export const PEMS = fileURLToPath(new URL('../../protocol/tls/', import.meta.url));
 
 /** Replaces an example's certificate paths and names with those of the test certificates. */
 export function useTestCertificates(example: string): string {

@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { Child } from '../child.ts';
 
-const PEMS = fileURLToPath(new URL('../../wire/tls/', import.meta.url));
+const PEMS = fileURLToPath(new URL('../../protocol/tls/', import.meta.url));
 /** The first output line contains the xDS address and the control address. */
 const ADDRESSES = /^127\.0\.0\.1:(\d+) (127\.0\.0\.1:\d+)$/m;
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { TraceOrigin } from '../../../src/rpc/request-trace.ts';
+import type { TraceOrigin } from '../../../src/protocol/handlers/request-trace.ts';
 import { readSamplingDecision, TRACE_HEADERS } from '../../../src/telemetry/traces/sampling.ts';
 
 const LONG = '0af7651916cd43dd8448eb211c80319c';

@@ -1,8 +1,8 @@
 /** Applies changes to customer records atomically, together with their history entries. */
 
-import type { ChangeContext } from '../../../customers/change-record.ts';
-import type { CustomerChange } from '../../../customers/customer-change.ts';
-import { toVisibleText } from '../../../customers/record-timeline.ts';
+import type { ChangeContext } from '../../../customers/records/change-record.ts';
+import type { CustomerChange } from '../../../customers/records/customer-change.ts';
+import { toVisibleText } from '../../../customers/records/record-timeline.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
 import type { AdminContext } from '../context.ts';
 import { type CustomerTarget, changeRecordText, requireStore } from './customer-target.ts';

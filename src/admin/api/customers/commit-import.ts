@@ -4,8 +4,8 @@ import { create } from '@bufbuild/protobuf';
 import { getErrorMessage } from '../../../core/error-text.ts';
 import { OperationError } from '../../../core/operation-error.ts';
 import { truncate } from '../../../core/visible-text.ts';
-import { toVisibleText } from '../../../customers/record-timeline.ts';
-import { describeRemovals, exceedsPercent } from '../../../customers/removals.ts';
+import { toVisibleText } from '../../../customers/records/record-timeline.ts';
+import { describeRemovals, exceedsPercent } from '../../../customers/records/removals.ts';
 import type {
   ImportOptions,
   ImportOutcome,

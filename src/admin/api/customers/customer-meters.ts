@@ -7,8 +7,8 @@ import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../../core/rules/request.ts';
 import { NodeKind, type RuleNode } from '../../../core/rules/rule-node.ts';
 import { escapeInvisible } from '../../../core/visible-text.ts';
-import { findCoveredRules } from '../../../customers/covered-rules.ts';
-import { findCustomerEntry } from '../../../customers/customer-record.ts';
+import { findCoveredRules } from '../../../customers/records/covered-rules.ts';
+import { findCustomerEntry } from '../../../customers/records/customer-record.ts';
 
 const METERS_NAMED_MAX = 5;
 

@@ -15,19 +15,19 @@ import {
   type ChangeContext,
   type ChangeResult,
   changeRecord,
-} from '../../../customers/change-record.ts';
+} from '../../../customers/records/change-record.ts';
 import {
   type CustomerChange,
   findCustomerRules,
   REMOVE_ALL_FIELDS,
-} from '../../../customers/customer-change.ts';
+} from '../../../customers/records/customer-change.ts';
 import {
   type CustomerRecord,
   type CustomerRule,
   EMPTY_RECORD,
   formatCustomerRecord,
   parseCustomerRecord,
-} from '../../../customers/customer-record.ts';
+} from '../../../customers/records/customer-record.ts';
 import type { Entries } from '../../../customers/store/customer-limits.ts';
 import type { CustomerStore } from '../../../customers/store/customer-store.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';

@@ -3,16 +3,16 @@ import { formatInstant } from '../../../core/rules/civil-month.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import type { WallMs } from '../../../core/time.ts';
 import { quoteForShell } from '../../../core/visible-text.ts';
-import { selectRules } from '../../../customers/change-record.ts';
+import { selectRules } from '../../../customers/records/change-record.ts';
 import {
   type DatedValue,
   formatDatedValue,
   getDatedField,
   isScheduledPlan,
   SCHEDULED_PLAN,
-} from '../../../customers/dated-value.ts';
-import { includesField } from '../../../customers/record-fields.ts';
-import { findPeriodEnd } from '../../../customers/resolve-span.ts';
+} from '../../../customers/records/dated-value.ts';
+import { includesField } from '../../../customers/records/record-fields.ts';
+import { findPeriodEnd } from '../../../customers/records/resolve-span.ts';
 import { readRecord } from './customer-target.ts';
 import type { AppliedChange } from './describe-change.ts';
 

@@ -8,12 +8,13 @@ import { formatLimitName } from '../../../core/rules/limit-name.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import { formatStartDay } from '../../../core/rules/start-day.ts';
 import type { WallMs } from '../../../core/time.ts';
-import type { ChangeResult } from '../../../customers/change-record.ts';
+import type { OverrideAuthor } from '../../../customers/overrides/override-set.ts';
+import type { ChangeResult } from '../../../customers/records/change-record.ts';
 import {
   findIneffectiveParts,
   LIMITS_SHOWN_MAX,
   resolveBillingDay,
-} from '../../../customers/customer-change.ts';
+} from '../../../customers/records/customer-change.ts';
 import {
   type CustomerRecord,
   compareBlocks,
@@ -24,23 +25,22 @@ import {
   inheritRecord,
   resolveBaseRequests,
   resolveRecordRequests,
-} from '../../../customers/customer-record.ts';
+} from '../../../customers/records/customer-record.ts';
 import {
   type DatedValue,
   formatDatedAmount,
   formatDatedValue,
   formatSpan,
   isActive,
-} from '../../../customers/dated-value.ts';
-import { ANY_DATED_PLAN, DATED_PLAN_FIELDS } from '../../../customers/record-fields.ts';
-import { listTransitions, resolveRecord } from '../../../customers/record-timeline.ts';
+} from '../../../customers/records/dated-value.ts';
+import { ANY_DATED_PLAN, DATED_PLAN_FIELDS } from '../../../customers/records/record-fields.ts';
+import { listTransitions, resolveRecord } from '../../../customers/records/record-timeline.ts';
 import type {
   ChangeCounts,
   HistoryNote,
   RecordChange,
 } from '../../../customers/store/customer-store.ts';
 import { type Customer, CustomerSchema } from '../../../gen/weir/admin/v1/customer_pb.ts';
-import type { OverrideAuthor } from '../../../overrides/override-set.ts';
 import type { AdminContext } from '../context.ts';
 import { ENTRIES_PER_REQUEST_MAX, toHistoryNote } from '../history.ts';
 import { warnAboutWildcards } from '../match-warnings.ts';

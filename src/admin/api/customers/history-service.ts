@@ -3,7 +3,7 @@ import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../../core/operation-error.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
-import { compareBlocks, findCustomerEntry } from '../../../customers/customer-record.ts';
+import { compareBlocks, findCustomerEntry } from '../../../customers/records/customer-record.ts';
 import type {
   HistoryEntry,
   HistoryQuery,

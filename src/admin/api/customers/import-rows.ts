@@ -2,16 +2,19 @@
 import { createInvalidError, OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import type { WallMs } from '../../../core/time.ts';
-import type { ChangeContext } from '../../../customers/change-record.ts';
-import { type CustomerChange, toCustomerRecord } from '../../../customers/customer-change.ts';
-import { formatCustomerRecord, hasDates } from '../../../customers/customer-record.ts';
+import type { ChangeContext } from '../../../customers/records/change-record.ts';
+import {
+  type CustomerChange,
+  toCustomerRecord,
+} from '../../../customers/records/customer-change.ts';
+import { formatCustomerRecord, hasDates } from '../../../customers/records/customer-record.ts';
 import {
   ANY_DATED_PLAN,
   combineRecords,
   includesField,
   listSetFields,
-} from '../../../customers/record-fields.ts';
-import { keepTemporaryValues, toVisibleText } from '../../../customers/record-timeline.ts';
+} from '../../../customers/records/record-fields.ts';
+import { keepTemporaryValues, toVisibleText } from '../../../customers/records/record-timeline.ts';
 import type {
   CustomerStore,
   ImportTarget,

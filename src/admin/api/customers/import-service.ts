@@ -6,7 +6,8 @@ import { create } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
 import { createInvalidError, OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
-import { listPlans } from '../../../customers/customer-change.ts';
+import { checkAuthor } from '../../../customers/overrides/override-set.ts';
+import { listPlans } from '../../../customers/records/customer-change.ts';
 import {
   AbortImportResponseSchema,
   type AddImportRowsRequest,
@@ -15,7 +16,6 @@ import {
   BeginImportResponseSchema,
   type CommitImportRequest,
 } from '../../../gen/weir/admin/v1/customer_pb.ts';
-import { checkAuthor } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
 import { checkDomainAccess, getCallerDomains } from '../domain-access.ts';
 import { warnAboutValues } from '../match-warnings.ts';

@@ -7,9 +7,9 @@ import {
   findCustomerRules,
   findIneffectiveParts,
   listPlans,
-} from '../../../customers/customer-change.ts';
-import type { CustomerRecord } from '../../../customers/customer-record.ts';
-import { resolveRecord, toVisibleText } from '../../../customers/record-timeline.ts';
+} from '../../../customers/records/customer-change.ts';
+import type { CustomerRecord } from '../../../customers/records/customer-record.ts';
+import { resolveRecord, toVisibleText } from '../../../customers/records/record-timeline.ts';
 import { CustomerLimits, type Entries } from '../../../customers/store/customer-limits.ts';
 import { type Counter } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import {

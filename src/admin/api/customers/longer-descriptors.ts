@@ -8,8 +8,11 @@ import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../../core/rules/request.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import { Check } from '../../../core/verdict/check.ts';
-import { findCoveredRules } from '../../../customers/covered-rules.ts';
-import { type CustomerChange, LIMITS_SHOWN_MAX } from '../../../customers/customer-change.ts';
+import { findCoveredRules } from '../../../customers/records/covered-rules.ts';
+import {
+  type CustomerChange,
+  LIMITS_SHOWN_MAX,
+} from '../../../customers/records/customer-change.ts';
 import {
   type CustomerRecord,
   type CustomerRule,
@@ -18,8 +21,8 @@ import {
   findCustomerEntry,
   findPlanRequests,
   inheritRecord,
-} from '../../../customers/customer-record.ts';
-import { toVisibleText } from '../../../customers/record-timeline.ts';
+} from '../../../customers/records/customer-record.ts';
+import { toVisibleText } from '../../../customers/records/record-timeline.ts';
 import { type Counter, CounterSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import { isCustomerBlocked, liftCustomerBlock } from '../../../limiter/blocked-customers.ts';
 import type { AdminContext } from '../context.ts';

@@ -8,6 +8,7 @@ import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { listLimitNames } from '../../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { WallMs } from '../../../core/time.ts';
+import { checkAuthor, type Override } from '../../../customers/overrides/override-set.ts';
 import {
   type CustomerChange,
   findIneffectiveParts,
@@ -15,9 +16,9 @@ import {
   listPlans,
   REMOVE_ALL_FIELDS,
   resolveLimitNames,
-} from '../../../customers/customer-change.ts';
-import { findCustomerEntry } from '../../../customers/customer-record.ts';
-import { toVisibleText } from '../../../customers/record-timeline.ts';
+} from '../../../customers/records/customer-change.ts';
+import { findCustomerEntry } from '../../../customers/records/customer-record.ts';
+import { toVisibleText } from '../../../customers/records/record-timeline.ts';
 import {
   type DeleteCustomerRequest,
   DeleteCustomerResponseSchema,
@@ -27,7 +28,6 @@ import {
   UpdateCustomerResponseSchema,
 } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';
-import { checkAuthor, type Override } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
 import { readCounters } from '../counter-service.ts';
 import { addSuggestions } from '../descriptor-search.ts';

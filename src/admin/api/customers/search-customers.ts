@@ -4,7 +4,7 @@
  */
 import { Code, ConnectError } from '@connectrpc/connect';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
-import type { CustomerRecord } from '../../../customers/customer-record.ts';
+import type { CustomerRecord } from '../../../customers/records/customer-record.ts';
 import type { CustomerLimits, Entries } from '../../../customers/store/customer-limits.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
 

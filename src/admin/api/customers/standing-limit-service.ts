@@ -3,15 +3,15 @@ import { create } from '@bufbuild/protobuf';
 import { createInvalidError, OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import type { WallMs } from '../../../core/time.ts';
-import { parseStandingLimit } from '../../../customers/customer-change.ts';
-import { toVisibleText } from '../../../customers/record-timeline.ts';
+import { checkAuthor } from '../../../customers/overrides/override-set.ts';
+import { parseStandingLimit } from '../../../customers/records/customer-change.ts';
+import { toVisibleText } from '../../../customers/records/record-timeline.ts';
 import {
   ListStandingLimitsResponseSchema,
   SetStandingLimitsResponseSchema,
   type StandingLimit,
 } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';
-import { checkAuthor } from '../../../overrides/override-set.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
 import { type AdminContext, type Methods, resolveAuthor } from '../context.ts';
 import { mayUseDomain } from '../domain-access.ts';

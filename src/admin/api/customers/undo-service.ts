@@ -1,13 +1,13 @@
 /** The admin API method that undoes an import. The undo is itself an import, so it is atomic and can be undone. */
 import { create } from '@bufbuild/protobuf';
 import { createNotFoundError } from '../../../core/operation-error.ts';
+import { checkAuthor } from '../../../customers/overrides/override-set.ts';
 import type {
   CustomerStore,
   ImportTarget,
   RecordChange,
 } from '../../../customers/store/customer-store.ts';
 import { UndoImportResponseSchema } from '../../../gen/weir/admin/v1/customer_pb.ts';
-import { checkAuthor } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
 import { commitImport } from './commit-import.ts';
 import { requireStore } from './customer-target.ts';

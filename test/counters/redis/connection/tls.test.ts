@@ -1,4 +1,4 @@
-/** Tests TLS against a real Redis and Sentinel, with the certificates in test/wire/tls. */
+/** Tests TLS against a real Redis and Sentinel, with the certificates in test/protocol/tls. */
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,7 +17,7 @@ import { type RedisServer, startRedis } from '../../../support/redis/redis-serve
 import { openStore } from '../fixture.ts';
 
 const pem = (name: string) =>
-  fileURLToPath(new URL(`../../../wire/tls/${name}.pem`, import.meta.url));
+  fileURLToPath(new URL(`../../../protocol/tls/${name}.pem`, import.meta.url));
 const home = mkdtempSync(join(tmpdir(), 'weir-redis-tls-'));
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 

@@ -7,15 +7,15 @@ import type { Redis } from 'ioredis';
 import {
   type CustomerChange,
   REMOVE_ALL_FIELDS,
-} from '../../../../src/customers/customer-change.ts';
+} from '../../../../src/customers/records/customer-change.ts';
 import {
   type CustomerRecord,
   formatCustomerRecord,
   parseCustomerRecord,
   sortAmounts,
-} from '../../../../src/customers/customer-record.ts';
-import { type DatedValue, getDatedField } from '../../../../src/customers/dated-value.ts';
-import { listSetFields } from '../../../../src/customers/record-fields.ts';
+} from '../../../../src/customers/records/customer-record.ts';
+import { type DatedValue, getDatedField } from '../../../../src/customers/records/dated-value.ts';
+import { listSetFields } from '../../../../src/customers/records/record-fields.ts';
 import type { RedisCustomerStore } from '../../../../src/customers/store/redis-customer-store.ts';
 import { createDice, type Dice } from '../../../support/dice.ts';
 import { createStore, listRecords } from '../fixture.ts';

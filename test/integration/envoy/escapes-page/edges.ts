@@ -6,7 +6,7 @@ import {
   listHttpFilters,
 } from '../../../support/servers/envoy-bootstrap.ts';
 
-const PEMS = fileURLToPath(new URL('../../../wire/tls/', import.meta.url));
+const PEMS = fileURLToPath(new URL('../../../protocol/tls/', import.meta.url));
 const FILTER = 'envoy.filters.http.ratelimit';
 const TYPES = 'type.googleapis.com/envoy.extensions';
 /** Longer than REQUEST_KEY_BYTES_MAX. */

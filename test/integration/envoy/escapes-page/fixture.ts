@@ -12,7 +12,7 @@ import { Upstream } from '../../../support/servers/upstream.ts';
 import { isListening, type Service, spawnService, startService } from '../../../support/service.ts';
 import { buildEdgesBootstrap, COST_HEADER, type EdgeName } from './edges.ts';
 
-const PEMS = fileURLToPath(new URL('../../../wire/tls/', import.meta.url));
+const PEMS = fileURLToPath(new URL('../../../protocol/tls/', import.meta.url));
 
 /** The default window outlasts every test. */
 export function buildLimitsFile(

@@ -1,8 +1,8 @@
 /** A scenario for each bypass in docs/guides/security.md, keyed by the row's first cell. */
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { RateLimitUnit } from '../../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
+import { ControlPlane, type Resource } from '../../../config/xds/control-plane.ts';
 import { until } from '../../../support/child.ts';
-import { ControlPlane, type Resource } from '../../../xds/control-plane.ts';
 import type { EdgeName } from './edges.ts';
 import { type BypassFixture, buildLimitsFile } from './fixture.ts';
 

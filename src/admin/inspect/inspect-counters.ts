@@ -1,0 +1,229 @@
+/** Reads the counters of one descriptor, and credits them (subtracts hits), for `weir counter`. */
+
+import { createInvalidError, createNotFoundError } from '../../core/operation-error.ts';
+import { extractCostEntry } from '../../core/rules/cost-entry.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { formatRuleLimit, getLimitFacts } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import { createDescriptor, type Descriptor } from '../../core/rules/request.ts';
+import { getListedPath, type Rule } from '../../core/rules/rule.ts';
+import { formatStartDay, normalizeStartDay } from '../../core/rules/start-day.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import type { CounterStore } from '../../limiter/counter-store.ts';
+import { isShadowLockout } from '../../limiter/lockouts/lockout-marker.ts';
+import type { OverrideSource } from '../../limiter/override-source.ts';
+import type { RequestLimitLog } from '../../limiter/request-limits.ts';
+import { RULES_MISSING, type RuleSource } from '../../limiter/rule-source.ts';
+import type { UsageRecorder } from '../../limiter/usage/usage-recorder.ts';
+import { wallNow } from '../../runtime/clocks.ts';
+import type { CounterQuery, CounterReading } from '../replica/replica.ts';
+import { type DayInUse, resolveBillingDays } from './billing-days.ts';
+import { chargeCheck, findDescriptorChecks } from './descriptor-checks.ts';
+import { type LockoutSources, liftLockout, readLockout } from './read-lockout.ts';
+
+export interface CounterSources extends LockoutSources {
+  readonly rules: Pick<RuleSource, 'current'>;
+  readonly overrides: OverrideSource;
+  readonly billing: Pick<UsageRecorder, 'credit'> | null;
+  readonly requestLimits: Pick<RequestLimitLog, 'find'>;
+}
+
+/** Returns one reading for each limit. Throws an OperationError if there is no such limit. */
+export async function inspectCounters(
+  { domain, entries, limit, credit, billingCredit, lockouts }: CounterQuery,
+  sources: CounterSources,
+): Promise<readonly CounterReading[]> {
+  const { overrides, requestLimits } = sources;
+  const { current } = sources.rules;
+  if (current === null) throw createNotFoundError(RULES_MISSING);
+  const rules = current.domains.get(domain);
+  if (rules === undefined)
+    throw createNotFoundError(`domain: no active limits file defines '${domain}'`);
+  const override = overrides.find(domain);
+  const requested = extractCostEntry(createDescriptor(entries));
+  const { descriptor, inferred } = await resolveBillingDays(
+    rules,
+    requested,
+    override,
+    sources.store,
+  );
+  if (credit > 0) checkBillingDayUnambiguous(inferred);
+  const found = await findDescriptorChecks(rules, descriptor, override, requestLimits);
+  // While an override replaces a request-supplied limit, that limit's counter is not shown. It is still credited,
+  // because the limit applies again when the override ends.
+  const fromRequests = found.areRequestLimitsIgnored && credit === 0 ? [] : found.fromRequests;
+  const counted = [...fromRequests, ...found.fromFile].filter(({ key }) => key !== '');
+  const lookupFailureReadings =
+    found.failure === null ? [] : [buildLookupFailureReading(found.failure)];
+  const text = formatDescriptor(entries);
+  if (counted.length === 0 && lookupFailureReadings.length > 0) return lookupFailureReadings;
+  if (counted.length === 0)
+    throw createNotFoundError(`descriptor: '${text}' has no limit in the domain '${domain}'`);
+  const selected = counted.filter(
+    ({ rule }) => limit === '' || listNames(rule as Rule).includes(limit),
+  );
+  if (selected.length === 0) {
+    const names = counted.map(({ rule }) => formatLimitName(rule as Rule)).join(', ');
+    throw createNotFoundError(
+      `limit: '${text}' has no limit named '${limit}'; available: ${names}`,
+    );
+  }
+  // A request-supplied limit can share its counter with a limit from the limits file. That counter must not be credited
+  // twice.
+  const distinct = selected
+    .filter(
+      (check) => credit === 0 || !selected.some((other) => sharesRequestCounter(check, other)),
+    )
+    .filter((check) => lockouts === undefined || !check.limit.isLeased);
+  const shouldLift = credit === Infinity || lockouts === 'lift';
+  const readings = await Promise.all(
+    distinct.map(async (check) => {
+      // The counter is credited first. Otherwise a request could find it exhausted, and start a new lockout.
+      const reading = {
+        ...(await readAndCreditCounter(check, credit, sources.store)),
+        ...(found.isCustomerBlocked && { isCustomerBlocked: true }),
+        ...findBillingDay(check, rules, descriptor),
+        ...(lockouts !== undefined && { isShadowMode: isShadowLockout(check, sources) }),
+      };
+      const billed = await creditBill(reading, check, billingCredit, sources);
+      return addLockout(billed, check, shouldLift, sources);
+    }),
+  );
+  // Limits that share a counter can have separate lockouts, for example if one is in shadow mode.
+  const skipped = selected.filter((check) => !distinct.includes(check));
+  if (shouldLift) await Promise.all(skipped.map((check) => liftLockout(check, sources)));
+  // If no counter could be read, the readings already report the outage.
+  return readings.every(({ error }) => error !== null)
+    ? readings
+    : [...readings, ...lookupFailureReadings];
+}
+
+async function creditBill(
+  reading: CounterReading,
+  check: Check,
+  hits: number | undefined,
+  { billing }: CounterSources,
+): Promise<CounterReading> {
+  const keepsUsage = billing !== null && check.rule?.options.keptPeriods !== undefined;
+  if (hits === undefined || !keepsUsage || reading.error !== null) return reading;
+  const before = await billing.credit(check, hits);
+  if (before !== null) return { ...reading, billed: { before, after: Math.max(0, before - hits) } };
+  const error = 'the store failed, so the recorded usage was not lowered';
+  return { ...reading, error, isOutcomeUnknown: reading.after < reading.before };
+}
+
+/** Adds the counter's lockout to its reading, and lifts the lockout if `shouldLift` is set. */
+async function addLockout(
+  reading: CounterReading,
+  check: Check,
+  shouldLift: boolean,
+  sources: LockoutSources,
+): Promise<CounterReading> {
+  if (reading.error !== null) return reading;
+  const { remainingMs: lockoutRemainingMs, error } = await readLockout(check, sources);
+  if (error !== null)
+    return { ...reading, error, isOutcomeUnknown: reading.after < reading.before };
+  const liftError = shouldLift ? await liftLockout(check, sources) : null;
+  const lockout = lockoutRemainingMs === 0 ? {} : { lockoutRemainingMs };
+  if (liftError === null)
+    return {
+      ...reading,
+      ...lockout,
+      ...(lockoutRemainingMs > 0 && { isLockoutLifted: shouldLift }),
+    };
+  const message = `cannot lift the lockout: ${liftError}`;
+  return { ...reading, ...lockout, error: message, isOutcomeUnknown: true };
+}
+
+function checkBillingDayUnambiguous(inferred: readonly DayInUse[]): void {
+  const ambiguous = inferred.find(({ days }) => days.length > 1);
+  if (ambiguous === undefined) return;
+  const days = ambiguous.days.map(formatStartDay).join(', ');
+  throw createInvalidError(
+    `the customer has usage under several billing days (${days}): add ${ambiguous.key}=DAY to the descriptor`,
+  );
+}
+
+/** Returns the billing day of the check's limit, from the customer's record or else from a descriptor entry. */
+function findBillingDay(
+  { rule }: Check,
+  rules: DomainRules,
+  descriptor: Descriptor,
+): Pick<CounterReading, 'billingDay'> {
+  const { starts } = descriptor;
+  if (starts === undefined) return {};
+  const fileRule = rules
+    .matchEach(createDescriptor(descriptor.entries))
+    .find((check) => check.rule?.path === rule?.path)?.rule;
+  if (!fileRule?.startsOn) return {};
+  const { startsOn, limit } = fileRule;
+  const supplied = starts.entries.find(({ key }) => key === startsOn.key)?.day ?? 0;
+  const { unit } = limit.window;
+  const day = normalizeStartDay(unit, starts.customerDay) || normalizeStartDay(unit, supplied);
+  return day === 0 ? {} : { billingDay: formatStartDay(day) };
+}
+
+function sharesRequestCounter(check: Check, other: Check): boolean {
+  const isSame = check.key === other.key && check.limit.window.id === other.limit.window.id;
+  return isSame && other.rule?.isFromRequest === true && check.rule?.isFromRequest === false;
+}
+
+function buildLookupFailureReading(error: string): CounterReading {
+  const limit = {
+    rule: 'request-supplied limits',
+    name: '',
+    displayName: '',
+    allows: '',
+    capacity: 0,
+    isShadowMode: false,
+  };
+  return { ...limit, isFromRequest: true, before: 0, after: 0, resetMs: 0, error };
+}
+
+function listNames(rule: Rule): string[] {
+  return [formatLimitName(rule), getListedPath(rule)];
+}
+
+async function readAndCreditCounter(
+  check: Check,
+  credit: number,
+  store: Pick<CounterStore, 'charge'>,
+): Promise<CounterReading> {
+  const rule = check.rule as Rule;
+  const { name, shadowMode: isShadowMode, limit, isFromRequest } = rule;
+  const { window, capacity, isLeased } = limit;
+  const limitFields = {
+    rule: getListedPath(rule),
+    name,
+    displayName: formatLimitName(rule),
+    allows: formatRuleLimit(rule),
+    ...getLimitFacts(rule),
+    capacity,
+    isShadowMode,
+    isFromRequest,
+  };
+  const emptyReading = { ...limitFields, before: 0, after: 0, resetMs: 0 };
+  // Reading a `quota: leased` limit would make this replica acquire a share of the quota.
+  if (isLeased)
+    return {
+      ...emptyReading,
+      isLeased,
+      error: 'the limit is leased: see /leases on the debug port',
+    };
+  const error = await chargeCheck(check, store);
+  if (error !== null) return { ...emptyReading, error };
+  const { after: before, resetMs } = check;
+  const current = { ...limitFields, before, after: before, resetMs, error: null };
+  if (credit === 0) return current;
+  // Even an empty counter is announced, because a replica may remember a count from before a refund.
+  const [untilMs, { lengthMs }] = [wallNow() + Math.ceil(resetMs), window];
+  const reading = { ...current, creditedCounter: { key: check.key, untilMs, lengthMs } };
+  if (before === 0) return reading;
+  check.hits = Math.min(credit, before);
+  check.isRefund = true;
+  const refundError = await chargeCheck(check, store);
+  return refundError === null
+    ? { ...reading, after: check.after, resetMs: check.resetMs }
+    : { ...reading, error: refundError, isOutcomeUnknown: true };
+}

@@ -1,0 +1,153 @@
+/**
+ * The interface through which the HTTP ports and a supervisor query a process. To add a query, declare it here,
+ * implement it in `src/service/replica.ts` and add a route. The supervisor forwards queries to workers by method name.
+ */
+
+import type { EntryPattern, LimitSize } from '../../core/limits-edit.ts';
+import type { ServiceProblem } from '../../core/problem-kinds.ts';
+import type { DurationMs } from '../../core/time.ts';
+import type { CreditedCounter } from '../../customers/overrides/override-set.ts';
+import type { LiveQuery, LiveSample, UnmatchedKeys } from './live.ts';
+import type { RejectionQuery, RejectionReport } from './rejections.ts';
+
+/** `cpu` produces a .cpuprofile. `heap` produces a .heapprofile of allocations that are still live. */
+export type ProfileKind = 'cpu' | 'heap';
+
+/** A `/json` response. `reason` says why the request failed, and is null for a decision. */
+export interface HttpResult {
+  readonly status: number;
+  readonly contentType: string;
+  readonly body: string;
+  readonly reason: string | null;
+}
+
+/** The lines have no trailing newline. */
+export interface TextResult {
+  readonly status: number;
+  readonly lines: readonly string[];
+  /** True if the text lacks a count, because the store could not be read. */
+  readonly isIncomplete?: boolean;
+}
+
+export interface CounterQuery {
+  readonly domain: string;
+  readonly entries: readonly { readonly key: string; readonly value: string }[];
+  /** The name or path of one limit, or '' for all. */
+  readonly limit: string;
+  /** Hits to subtract from the counter: Infinity resets the counter, and 0 only reads it. */
+  readonly credit: number;
+  /** Omits leased limits, which have no lockouts. `lift` ends the lockouts even without a reset. */
+  readonly lockouts?: 'read' | 'lift';
+  /** Hits to take off the allowed hits of limits with `keep_periods`. 0 only reads them. */
+  readonly billingCredit?: number | undefined;
+}
+
+export interface CounterReading {
+  readonly rule: string;
+  readonly name: string;
+  readonly displayName: string;
+  /** For example, `1000/hour` or `20 at once`. */
+  readonly allows: string;
+  /** For example, `month`. Empty for a concurrency limit. */
+  readonly unit?: string;
+  readonly isUnlimited?: boolean;
+  readonly capacity: number;
+  readonly isShadowMode: boolean;
+  /** True if the limit came from recent requests, and not from a limits file. */
+  readonly isFromRequest: boolean;
+  /** The count before and after the credit. */
+  readonly before: number;
+  readonly after: number;
+  /** The allowed hits of the period, before and after the `billingCredit`. Absent without that or `keep_periods`. */
+  readonly billed?: { readonly before: number; readonly after: number };
+  /** The time until some quota is available again. */
+  readonly resetMs: DurationMs;
+  /** The remaining time of the counter's lockout, before the credit. Absent if there was no lockout. */
+  readonly lockoutRemainingMs?: DurationMs;
+  /** True if resetting the counter lifted its lockout. */
+  readonly isLockoutLifted?: boolean;
+  /** What to announce to the replicas. Absent if no credit was attempted. */
+  readonly creditedCounter?: CreditedCounter;
+  /** Why the counter could not be read or credited, or null. */
+  readonly error: string | null;
+  /** The limit has `quota: leased`, so `error` does not indicate a failure. */
+  readonly isLeased?: boolean;
+  readonly isCustomerBlocked?: boolean;
+  /** Such as `15` or `03-15`. Absent unless the customer's record or requests supply the day. */
+  readonly billingDay?: string;
+  /** True if the credit may have been applied despite the error. */
+  readonly isOutcomeUnknown?: boolean;
+}
+
+/** A limit with rejections in the last one to two minutes. */
+export interface RejectingLimit {
+  readonly domain: string;
+  readonly rule: string;
+  readonly clients: number;
+  readonly hasLockouts: boolean;
+  /** The limit depends on the customer's record. */
+  readonly hasPlans: boolean;
+  /** The largest limit among the rejected clients, whose plans may differ. */
+  readonly size: LimitSize;
+}
+
+/** The descriptor of a limit that an edit has removed. */
+export interface WatchedDescriptor {
+  readonly id: string;
+  readonly domain: string;
+  readonly entries: readonly EntryPattern[];
+}
+
+/** With workers, the lists hold the entries of each worker. */
+export interface Diagnosis {
+  readonly problems: readonly ServiceProblem[];
+  readonly unmatched: readonly UnmatchedKeys[];
+  readonly isDraining: boolean;
+  readonly rejecting: readonly RejectingLimit[];
+  /** The unmatched requests of each watched descriptor. */
+  readonly watched: readonly (readonly [id: string, total: number])[];
+  /** The requests that lacked a required key. */
+  readonly missingKeys: readonly (readonly [domain: string, total: number])[];
+  /** The replicas that share the counters, and thus the traffic. */
+  readonly replicas: number;
+}
+
+/** The queries that a supervisor can forward to a worker. Arguments and results are plain data. */
+export interface ReplicaQueries {
+  /** Handles a `/json` request body. Never rejects. */
+  json(body: string): Promise<HttpResult>;
+  /** Explains which active rule matches a descriptor, written as `key=value,key=value`, and gives its current count. */
+  explain(domain: string, descriptor: string, format: ExplainFormat): Promise<TextResult>;
+  /**
+   * Returns a reading for each limit of a descriptor. Rejects with an OperationError if the descriptor has no limit.
+   */
+  counters(query: CounterQuery): Promise<readonly CounterReading[]>;
+  /** Returns the decisions that were sampled for `weir top` and `weir tail` since the previous call. */
+  live(query: LiveQuery): Promise<LiveSample>;
+  /** Returns this replica's recent rejections of a client. Never rejects. */
+  rejections(query: RejectionQuery): Promise<RejectionReport>;
+  /** Asks the problem sources of every process. `watched` replaces the watched descriptors. Never rejects. */
+  diagnose(watched?: readonly WatchedDescriptor[]): Promise<Diagnosis>;
+  /** Returns JSON for DevTools. `signal` ends the recording early, but is not forwarded to workers. */
+  profile(kind: ProfileKind, seconds: number, signal?: AbortSignal): Promise<string>;
+}
+
+export type ExplainFormat = 'text' | 'json';
+
+export interface Replica extends ReplicaQueries {
+  isHealthy(): boolean;
+  /** The reason that a failing /healthcheck reports. With null the body is empty, as in envoyproxy/ratelimit. */
+  whyUnhealthy(): string | null;
+  /** The Raft role in the group that grants leased limits, or null outside such a group. */
+  role(): string | null;
+  /** Why the replica should get no traffic, or null if it is ready. */
+  whyNotReady(): string | null;
+  /** Whether the counter store is failing its pings. */
+  isStoreUnresponsive(): boolean;
+  /** One `name: value` line per stat. */
+  listStatLines(): Iterable<string> | Promise<Iterable<string>>;
+  /** Renders the Prometheus metrics text in chunks. */
+  renderPageChunks(): AsyncIterable<string>;
+  /** Describes the leader and the shares of leased limits. Null if this process takes no part in leasing. */
+  readonly quotaLines: (() => Iterable<string>) | null;
+}

@@ -1,0 +1,63 @@
+/** Names the ways in which a client can avoid a limit that is otherwise configured correctly. */
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import type { PredictedEntry } from './actions.ts';
+import type { Message } from './message.ts';
+
+const HEADER_EVASIONS: ReadonlyMap<string, string> = new Map([
+  [
+    ':path',
+    ':path includes the query string, so adding ?x=1 misses an exact value or gets a new counter. Use a generic_key on a route of its own',
+  ],
+  [
+    ':authority',
+    ':authority keeps its case and port, so another spelling of the host evades the limit. Use a generic_key on the virtual host',
+  ],
+  [
+    'x-forwarded-for',
+    'clients can add to x-forwarded-for, and each value gets a new counter. Use the remote_address action',
+  ],
+]);
+
+/** A regular expression allows a query string if it mentions `?`, or ends with a repetition that can match one. */
+const QUERY_PATTERN = /\\\?|\[[^\]^]*\?|(?:\.|\\S|\[\^[^\]?]*\])[*+][)?$]*$/;
+
+/** Finds a matcher for `:path` that a query string defeats. */
+export function findMatcherEvasion(item: Message): string | undefined {
+  const isDefeated = item
+    .getList('actions')
+    .flatMap((action) => action.getChild('header_value_match') ?? [])
+    .filter((test) => !test.isFalse('expect_match'))
+    .flatMap((test) => test.getList('headers'))
+    .filter((matcher) => matcher.getText('name') === ':path' && !matcher.isTrue('invert_match'))
+    .some((matcher) => {
+      const strings = matcher.getChild('string_match');
+      const regex = strings?.getChild('safe_regex') ?? matcher.getChild('safe_regex_match');
+      if (regex !== undefined) return !QUERY_PATTERN.test(regex.getText('regex'));
+      return ['exact', 'suffix'].some((kind) => strings?.has(kind) || matcher.has(`${kind}_match`));
+    });
+  return isDefeated
+    ? ':path includes the query string, so adding ?x=1 evades this matcher. Use a generic_key on a route of its own'
+    : undefined;
+}
+
+export function findEvasion(
+  { key, action, header }: PredictedEntry,
+  manager: Message | undefined,
+  { requiredKeys }: DomainRules,
+): string | undefined {
+  if (action === 'jwt_claim')
+    return 'the jwt_claim action does not verify the token, so a client can choose its claims. Put jwt_authn first, with forward: true';
+  if (action.includes('remote_address')) {
+    if (
+      manager === undefined ||
+      manager.isTrue('use_remote_address') ||
+      manager.has('original_ip_detection_extensions')
+    )
+      return undefined;
+    return 'the address comes from x-forwarded-for, so a client that reaches Envoy directly can choose it. Set use_remote_address: true';
+  }
+  if (header === '' || header.startsWith(':') || HEADER_EVASIONS.has(header))
+    return HEADER_EVASIONS.get(header);
+  if (requiredKeys?.some((required) => required.key === key && !required.isOpen)) return undefined;
+  return `a client that can omit or change ${header} evades the limit. Set the header during authentication`;
+}

@@ -1,0 +1,162 @@
+/** Compares the descriptors that routes send with the limits. */
+import { findNearestKeys } from '../../core/nearest-keys.ts';
+import { formatEntries, type PredictedEntry } from './actions.ts';
+import type { DomainReach, Reach } from './domain-reach.ts';
+import { findEvasion, findMatcherEvasion } from './evasions.ts';
+import { GATEWAY_CLUSTER, type RateLimitFilter } from './filters.ts';
+import type { Findings } from './findings.ts';
+import { InputError, type Message } from './message.ts';
+
+export interface SentDescriptor {
+  readonly item: Message;
+  readonly filter: RateLimitFilter;
+  readonly domain: string;
+  /** The filter's configuration, or the override that sets the domain. */
+  readonly domainSource: Message;
+  readonly entries: readonly PredictedEntry[];
+  /** Envoy ignores the item's `hits_addend`. */
+  readonly isPlain: boolean;
+}
+
+/** A value from the request can match every sibling rule, so the work can grow with routes × rules. */
+const STEPS_MAX = 20_000_000;
+
+export const isRefund = (item: Message): boolean =>
+  item.getChild('hits_addend')?.isTrue('is_negative_hits') === true;
+
+export class SentDescriptors {
+  readonly texts = new Set<string>();
+  readonly #domains: ReadonlyMap<string, DomainReach>;
+  readonly #findings: Findings;
+  /** Several filters can send one item, which then needs a rule in only one of their domains. */
+  readonly #matched = new Set<Message>();
+  readonly #unmatched = new Map<Message, SentDescriptor>();
+  readonly #unknownDomains = new Map<string, SentDescriptor>();
+  readonly #servicesWithLimits = new Set<string>();
+
+  constructor(domains: ReadonlyMap<string, DomainReach>, findings: Findings) {
+    this.#domains = domains;
+    this.#findings = findings;
+  }
+
+  /** Returns the rules that the descriptor can match, or null if no limits file has its domain. */
+  match(
+    sent: SentDescriptor,
+    manager: Message | undefined,
+  ): Pick<Reach, 'rules' | 'isPartial'> | null {
+    const { item, filter, domain, entries } = sent;
+    this.texts.add(formatEntries(entries));
+    const reach = this.#domains.get(domain);
+    if (reach === undefined) {
+      const id = JSON.stringify([item.location.file, filter.service, domain]);
+      if (!this.#unknownDomains.has(id)) this.#unknownDomains.set(id, sent);
+      return null;
+    }
+    this.#servicesWithLimits.add(filter.service);
+    const { rules, isExpected, isPartial } = reach.match(entries, isRefund(item));
+    if (reach.steps > STEPS_MAX)
+      throw new InputError(
+        item.location,
+        `the routes match rules in more than ${STEPS_MAX} ways: check fewer routes at a time`,
+      );
+    const onlySuppliesKeys = entries.every(({ key }) =>
+      reach.rules.requiredKeys?.some((required) => required.key === key),
+    );
+    if (isExpected || onlySuppliesKeys || item.has('limit')) this.#matched.add(item);
+    else this.#unmatched.set(item, sent);
+    for (const entry of rules.length > 0 ? entries : []) {
+      const evasion = findEvasion(entry, manager, reach.rules);
+      if (evasion !== undefined) this.#findings.add('evasion', item, evasion);
+    }
+    const evasion = rules.length > 0 ? findMatcherEvasion(item) : undefined;
+    if (evasion !== undefined) this.#findings.add('evasion', item, evasion);
+    return { rules, isPartial };
+  }
+
+  /** Checks the descriptors of one request together. */
+  checkRequest(route: Message, descriptors: readonly SentDescriptor[]): void {
+    if (descriptors.length > 1) this.#checkDuplicates(descriptors);
+    for (const [filter, domain] of new Map(descriptors.map((sent) => [sent.filter, sent.domain]))) {
+      const upfront = descriptors.filter(
+        (sent) => sent.filter === filter && !sent.item.isTrue('apply_on_stream_done'),
+      );
+      for (const { key, isOpen } of this.#domains.get(domain)?.rules.requiredKeys ?? []) {
+        if (
+          isOpen ||
+          upfront.length === 0 ||
+          upfront.some(({ entries }) => entries.some((entry) => entry.key === key))
+        )
+          continue;
+        this.#findings.add(
+          'required-key',
+          route,
+          `this route never sends '${key}', which is in required_keys, so Weir rejects its requests. Add an action with that key`,
+        );
+      }
+    }
+  }
+
+  #checkDuplicates(descriptors: readonly SentDescriptor[]): void {
+    const seen = new Set<string>();
+    for (const { item, filter, domain, entries } of descriptors) {
+      const cost = item.getChild('hits_addend');
+      if (cost?.getText('number') === '0' || filter.isConditional) continue;
+      const id = JSON.stringify([
+        filter.service,
+        domain,
+        // The entries fully describe a request_headers action, whatever unknown fields Istio drops from it.
+        entries,
+        item.getList('actions').filter((action) => !action.has('request_headers')),
+        cost,
+        item.get('limit'),
+      ]);
+      const type = filter.config.getText('request_type') || 'both';
+      for (const origin of type === 'both' ? ['internal', 'external'] : [type]) {
+        if (seen.has(origin + id))
+          this.#findings.add(
+            'counted-twice',
+            item,
+            `'${formatEntries(entries)}' is sent twice for one request, so clients get half of the limit. Remove the repeated item or filter`,
+          );
+        seen.add(origin + id);
+      }
+    }
+  }
+
+  /** `localKeys` are the key sequences that the local rate limit filter uses. */
+  report(localKeys: ReadonlySet<string>): void {
+    for (const { filter, domain, domainSource } of this.#unknownDomains.values()) {
+      // Envoy Gateway names its domains NAMESPACE/NAME.
+      if (filter.service === GATEWAY_CLUSTER && domain.includes('/')) {
+        const message =
+          'Envoy Gateway generates the limits of this domain from a BackendTrafficPolicy, so they are not checked';
+        this.#findings.add('assumed', domainSource, message);
+        continue;
+      }
+      const cause = `no limits file defines the domain '${domain}'`;
+      if (this.#servicesWithLimits.size > 0 && !this.#servicesWithLimits.has(filter.service)) {
+        this.#findings.add(
+          'no-rule',
+          domainSource,
+          `${cause}, so its requests are not limited unless this filter calls another service. Pass that service's limits too`,
+        );
+        continue;
+      }
+      const nearest = findNearestKeys(domain, [...this.#domains.keys()]);
+      this.#findings.add(
+        'unknown-domain',
+        domainSource,
+        `${cause}, so its requests are not limited. Add a file for it${nearest === null ? '' : `, or use '${nearest}'`}`,
+      );
+    }
+    for (const { item, domain, entries } of this.#unmatched.values()) {
+      if (this.#matched.has(item) || localKeys.has(entries.map(({ key }) => key).join())) continue;
+      const fix = this.#domains.get(domain)?.suggestFix(entries, isRefund(item));
+      this.#findings.add(
+        'no-rule',
+        item,
+        `'${formatEntries(entries)}' matches no limit in the domain '${domain}', so it is not counted. ${fix}`,
+      );
+    }
+  }
+}

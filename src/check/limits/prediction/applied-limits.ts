@@ -1,0 +1,176 @@
+/** One version of the limits, applied to the observed clients. */
+
+import type { Domains } from '../../../config/edits/samples.ts';
+import { listLevels } from '../../../core/rules/limit-name.ts';
+import type { Rule } from '../../../core/rules/rule.ts';
+import { NodeKind, type RuleNode } from '../../../core/rules/rule-node.ts';
+import type { RuleSet } from '../../../core/rules/rule-set.ts';
+import { isWildcard } from '../../../core/rules/wildcard.ts';
+import { isConcurrencyWindow } from '../../../core/rules/window.ts';
+import type { Check } from '../../../core/verdict/check.ts';
+import type { ActiveOverrides } from '../../../customers/overrides/active-overrides.ts';
+import { hasCounter } from '../../../limiter/costs.ts';
+import { Decision } from '../../../limiter/decision.ts';
+import { match } from '../../../limiter/match.ts';
+import { createLimiterOptions, NOOP_LISTENER } from '../test-runner.ts';
+import {
+  type Activity,
+  type Bound,
+  computeMemoryMs,
+  computeSustainedRate,
+  countRegulars,
+  projectRate,
+  STEADY_MS,
+} from './projection.ts';
+import { Replay } from './replay.ts';
+import {
+  type Client,
+  computeLaterHits,
+  isEvenlyPaced,
+  type StoredCount,
+  type Traffic,
+} from './traffic.ts';
+
+type MatchedLimit = Check & { readonly rule: Rule };
+
+/**
+ * For windows of up to STEADY_MS, a rule's only counter is taken to be shared if it gets this many requests, as with a
+ * `generic_key` without a value.
+ */
+const SHARED_REQUESTS_MIN = 100;
+
+export class AppliedLimits {
+  /** The stored counts by counter key. Only the active version has them. */
+  readonly counts = new Map<string, StoredCount>();
+  readonly #ruleSet: RuleSet;
+  readonly #traffic: Traffic;
+  readonly #overrides: ActiveOverrides;
+  readonly #matches = new Map<Client, readonly Check[]>();
+
+  constructor(domains: Domains, traffic: Traffic, overrides: ActiveOverrides) {
+    this.#traffic = traffic;
+    this.#overrides = overrides;
+    const rules = new Map([...domains].map(([name, domain]) => [name, domain.rules]));
+    this.#ruleSet = { version: 1, domains: rules, brokenDomains: new Set() };
+    const options = createLimiterOptions(this.#ruleSet, overrides, () => 0);
+    for (const client of traffic.clients) {
+      const request = { domain: client.domain, descriptors: [client.descriptor], hitsAddend: 0 };
+      const decision = new Decision(request, NOOP_LISTENER, options);
+      match(decision, options);
+      this.#matches.set(client, decision.checks);
+      for (const { key, rule } of this.listLimits(client)) {
+        const count = client.descriptor.counts.find((stored) => stored.rule === rule.path);
+        if (count !== undefined && !this.counts.has(key)) this.counts.set(key, count);
+      }
+    }
+  }
+
+  /** Returns the path of the client's rule, or '' if no rule matches. */
+  findRule(client: Client): string {
+    return this.#matches.get(client)?.[0]?.rule?.descriptorPath ?? '';
+  }
+
+  /** Customer limits and overrides are applied. */
+  listLimits(client: Client): MatchedLimit[] {
+    return this.#matches.get(client)?.filter(hasCounter) ?? [];
+  }
+
+  /** Whether the client would exceed a new counter if it came back regularly, which only a stored count could tell. */
+  lacksHistory(client: Client, counts: AppliedLimits['counts']): boolean {
+    const { durationMs } = this.#traffic;
+    return this.listLimits(client).some(
+      ({ key, rule, limit }) =>
+        !counts.has(key) &&
+        !isConcurrencyWindow(limit.window) &&
+        !isSharedLimit(rule) &&
+        computeMemoryMs(limit) > durationMs &&
+        computeSustainedRate(limit) * durationMs < sumHits(client),
+    );
+  }
+
+  /** `counts` comes from the active version. */
+  replay(counts: AppliedLimits['counts'], bound: Bound): Replay {
+    const { durationMs } = this.#traffic;
+    const counters = new Map<string, { activity: Activity; factor: number; scale: number }>();
+    for (const { isShared, clients: byKey } of this.#groupCounters()) {
+      const all = [...byKey].map(([key, { limit, clients }]) => {
+        const sum = (count: (client: Client) => number): number =>
+          clients.reduce((total, client) => total + count(client), 0);
+        const requests = sum((client) => client.requests);
+        // If several clients share a counter, the sampled ones are charged for the others too.
+        const scale =
+          clients.length > 1 && requests > 0
+            ? Math.round(sum((client) => client.requests * client.descriptor.weight) / requests)
+            : 1;
+        const activity = {
+          limit,
+          stored: counts.get(key),
+          isShared:
+            isShared ||
+            (byKey.size === 1 &&
+              requests >= SHARED_REQUESTS_MIN &&
+              computeMemoryMs(limit) <= STEADY_MS),
+          firstMs: clients[0]?.firstMs ?? 0,
+          lastMs: clients.reduce((last, { lastMs }) => Math.max(last, lastMs), 0),
+          requests,
+          isEvenlyPaced: clients.every(isEvenlyPaced),
+          hits: scale * sum(sumHits),
+        };
+        return { key, activity, scale };
+      });
+      const regulars = countRegulars(
+        all.map(({ activity }) => activity),
+        durationMs,
+      );
+      for (const { key, activity, scale } of all)
+        counters.set(key, {
+          activity,
+          scale,
+          factor: projectRate(activity, regulars, durationMs, bound),
+        });
+    }
+    return new Replay({
+      traffic: this.#traffic,
+      ruleSet: this.#ruleSet,
+      overrides: this.#overrides,
+      counters,
+      bound,
+    });
+  }
+
+  /** Returns, for each limit, the clients of each counter in the order of their arrival. */
+  #groupCounters() {
+    const limits = new Map<
+      string,
+      { isShared: boolean; clients: Map<string, Pick<Check, 'limit'> & { clients: Client[] }> }
+    >();
+    for (const client of this.#traffic.clients) {
+      for (const { key, rule, limit } of this.listLimits(client)) {
+        const id = `${client.domain} ${rule.path}`;
+        const isShared = isSharedLimit(rule);
+        const group = limits.get(id) ?? { isShared, clients: new Map() };
+        const counter = group.clients.get(key) ?? { limit, clients: [] };
+        counter.clients.push(client);
+        group.clients.set(key, counter);
+        limits.set(id, group);
+      }
+    }
+    return limits.values();
+  }
+}
+
+/** Returns the hits that the client would use if all its requests were allowed. */
+function sumHits(client: Client): number {
+  return client.hits + client.requests * computeLaterHits(client);
+}
+
+/** Whether the rule has counters only for the values that the file lists. */
+export function isSharedLimit({ position }: Rule): boolean {
+  if (position === undefined) return false;
+  return (listLevels(position) as RuleNode[]).every(
+    ({ spec: { kind, values = [], shareThreshold } }) =>
+      shareThreshold ||
+      kind === NodeKind.LITERAL ||
+      (kind === NodeKind.LIST && !values.some(isWildcard)),
+  );
+}

@@ -1,0 +1,122 @@
+/** Relates the changes that `compareLimits` lists to rules and to clients. */
+
+import {
+  type Comparison,
+  compareLimits,
+  type LimitsChange,
+  requiresMoreKeys,
+} from '../../../config/edits/compare-limits.ts';
+import type { Domains } from '../../../config/edits/samples.ts';
+import { computeShortfall, measureLimit } from '../../../core/limit-size.ts';
+import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import { listLevels } from '../../../core/rules/limit-name.ts';
+import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import { createDescriptor, type Entry } from '../../../core/rules/request.ts';
+import type { Rule } from '../../../core/rules/rule.ts';
+import type { RuleNode } from '../../../core/rules/rule-node.ts';
+
+export interface RuleSets {
+  readonly old: Domains;
+  readonly next: Domains;
+}
+
+export interface ChangedRule {
+  readonly change: LimitsChange;
+  /** The limits of the rule in each version, without `unlimited` ones. */
+  readonly old: readonly Rule[];
+  readonly next: readonly Rule[];
+  /** The new limits are known to reject nothing that the old ones allow, whatever the traffic. */
+  readonly isOnlyLoosened: boolean;
+}
+
+export class ChangedRules {
+  readonly ruleSets: RuleSets;
+  readonly comparison: Comparison;
+  readonly all: ChangedRule[] = [];
+  /** The domains that may reject more although no rule changes, through `required_keys` or request-supplied limits. */
+  readonly stricterDomains: readonly string[];
+  /** By domain and name. A change that is named by a sample request is also listed under the rules that it matches. */
+  readonly #index = new Map<string, ChangedRule>();
+
+  constructor(ruleSets: RuleSets) {
+    this.ruleSets = ruleSets;
+    const getVersions = (domain: string) =>
+      [ruleSets.old.get(domain)?.rules, ruleSets.next.get(domain)?.rules] as const;
+    this.comparison = compareLimits(ruleSets.old, ruleSets.next, (change, sample) => {
+      const { domain, rule, allows, before } = change;
+      const { entries, old, next } = sample;
+      const versions = getVersions(domain);
+      const matches = versions.map((rules) => rules?.matchEach(createDescriptor(entries)) ?? []);
+      const [replaced = [], stillReplaced = []] = matches.map((checks) =>
+        checks.flatMap((check) => check.rule?.replaces ?? []),
+      );
+      const isOnlyLoosened =
+        // If the rates are the same, another setting has changed.
+        allows !== before &&
+        !hasStricterSettings(...versions) &&
+        replaced.every((name) => stillReplaced.includes(name)) &&
+        next.every((limit) => limit.shadowMode || old.some((other) => isLooser(limit, other)));
+      const changed = { change, old, next, isOnlyLoosened };
+      this.all.push(changed);
+      this.#index.set(`${domain} ${rule}`, changed);
+      const paths = matches.map(([check]) => check?.rule?.descriptorPath ?? '');
+      if (!paths.includes(rule)) this.#index.set(`${domain} ${paths.join('\n')}`, changed);
+    });
+    const listed = new Set(this.all.map(({ change }) => change.domain));
+    this.stricterDomains = [...ruleSets.next.keys()].filter(
+      (domain) =>
+        !listed.has(domain) &&
+        (!ruleSets.old.has(domain) || hasStricterSettings(...getVersions(domain))),
+    );
+  }
+
+  /** The domains whose traffic the edit can affect. */
+  get domains(): string[] {
+    return [...new Set(this.all.map(({ change }) => change.domain)), ...this.stricterDomains];
+  }
+
+  get isOnlyLoosened(): boolean {
+    return this.stricterDomains.length === 0 && this.all.every((rule) => rule.isOnlyLoosened);
+  }
+
+  /** Returns the changes that apply to a client, the most specific first. An edit can both add and remove its rule. */
+  find(
+    domain: string,
+    entries: readonly Entry[],
+    oldPath: string,
+    nextPath: string,
+  ): ChangedRule[] {
+    const get = (name: string): ChangedRule | undefined => this.#index.get(`${domain} ${name}`);
+    const [before, after] = [get(oldPath), get(nextPath)];
+    return [
+      get(formatDescriptor(entries)) ?? get(`${oldPath}\n${nextPath}`),
+      (oldPath === nextPath || after?.change.change === 'new') && after,
+      before?.change.change === 'gone' && before,
+    ].filter((changed) => changed !== undefined && changed !== false);
+  }
+}
+
+function hasStricterSettings(old: DomainRules | undefined, next: DomainRules | undefined): boolean {
+  if (requiresMoreKeys(old, next)) return true;
+  if (old === undefined || next === undefined) return false;
+  return (old.isAllOrNothing && !next.isAllOrNothing) || old.customerKey !== next.customerKey;
+}
+
+function isLooser(after: Rule, before: Rule): boolean {
+  return (
+    !before.shadowMode &&
+    computeShortfall(measureLimit(before), measureLimit(after)) === 1 &&
+    after.limit.lockoutMs <= before.limit.lockoutMs &&
+    describeCounting(after) === describeCounting(before)
+  );
+}
+
+/** Returns what, besides its size, decides which requests a limit rejects. Customer limits refer to the name. */
+function describeCounting(rule: Rule): string {
+  const { limit, name, plans, costs, countsRejected, quotaMode, position } = rule;
+  const pools = (listLevels(position as RuleNode) as RuleNode[])
+    .filter(({ spec }) => spec.shareThreshold)
+    .map(({ spec }) => [spec.key, spec.value]);
+  const algorithm = limit.window.meter?.algorithm;
+  return JSON.stringify([algorithm, name, plans, costs, countsRejected, quotaMode, pools]);
+}

@@ -1,0 +1,314 @@
+/** Predicts what an edit of the limits does to observed traffic, by replaying the traffic against both versions. */
+
+import { requiresMoreKeys } from '../../../config/edits/compare-limits.ts';
+import { formatLimitName } from '../../../core/rules/limit-name.ts';
+import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import type { ActiveOverrides } from '../../../customers/overrides/active-overrides.ts';
+import { isConcurrencyCheck } from '../../../limiter/in-flight.ts';
+import { AppliedLimits, isSharedLimit } from './applied-limits.ts';
+import type { ChangedRule, ChangedRules } from './changed-rules.ts';
+import { computeMemoryMs } from './projection.ts';
+import type { Shares } from './replay.ts';
+import { type Client, computeHoldMs, type Traffic } from './traffic.ts';
+
+/** A share of requests, from 0 to 1. The ends differ if the share depends on what was not observed. */
+export interface Range {
+  readonly low: number;
+  readonly high: number;
+}
+
+/** The effect on the requests of one rule. Part of the JSON output of `weir diff`. */
+export interface LimitPrediction {
+  readonly domain: string;
+  /** `rule` and `name` are as in the list of changes. */
+  readonly rule: string;
+  readonly name: string;
+  readonly requestsPerSecond: number;
+  /** The traffic that has a limit now and none afterward. */
+  readonly unlimitedPerSecond: number;
+  readonly rejectedNow: Range;
+  readonly rejectedAfter: Range;
+  /** As `rejectedAfter`, if the limits in shadow mode were enforced too. */
+  readonly exceededAfter: Range;
+  /** Adds up the clients that get more rejections, so that a client that gets fewer does not hide them. */
+  readonly newlyRejected: Range;
+  /** The number of clients that get more rejections. */
+  readonly clientsAffected: number;
+  readonly mostAffected: readonly {
+    descriptor: string;
+    rejectedNow: Range;
+    rejectedAfter: Range;
+  }[];
+  /** An override changes the result until it expires. */
+  readonly isOverridden: boolean;
+  /** A per-client limit starts with new counters, which clients could exceed by returning after the observation. */
+  readonly lacksHistory: boolean;
+  /** The limits reject nothing that they allow now, whatever the traffic. */
+  readonly isOnlyLoosened: boolean;
+}
+
+export interface UnpredictedLimit
+  extends Pick<LimitPrediction, 'domain' | 'rule' | 'name' | 'isOnlyLoosened'> {
+  /** `unknown_duration`: only an active concurrency limit shows how long requests last. */
+  readonly cause: 'no_requests' | 'unknown_duration';
+}
+
+/** Each client is written as `shop path=/checkout`. The names are released JSON fields of `weir diff`. */
+export interface AffectedClients {
+  readonly wouldPass: readonly string[];
+  readonly wouldBeRefused: readonly string[];
+  /** Clients whose stored counts were needed, but could not be read. */
+  readonly countUnknown: readonly string[];
+}
+
+export interface Prediction {
+  /** Those that newly reject the most come first. */
+  readonly limits: readonly LimitPrediction[];
+  readonly unpredicted: readonly UnpredictedLimit[];
+  readonly clients: AffectedClients;
+  /** Why the prediction is missing or incomplete. */
+  readonly gaps: readonly string[];
+}
+
+const MOST_AFFECTED_MAX = 3;
+const CLIENTS_LISTED_MAX = 100;
+/** A narrower range is given as its lower end. */
+const RANGE_WIDTH_MIN = 0.05;
+/** A smaller difference between two shares is no effect. */
+const EFFECT_MIN = 0.01;
+
+/** Each pair has the result for the `low` bound, and then for the `high` bound. */
+interface Outcome {
+  readonly client: Client;
+  readonly now: readonly Shares[];
+  readonly after: readonly Shares[];
+}
+
+interface Versions {
+  readonly old: AppliedLimits;
+  readonly next: AppliedLimits;
+  readonly overrides: ActiveOverrides;
+  readonly durationMs: number;
+}
+
+export function predict(
+  changed: ChangedRules,
+  traffic: Traffic,
+  overrides: ActiveOverrides,
+): Prediction {
+  const { ruleSets } = changed;
+  const old = new AppliedLimits(ruleSets.old, traffic, overrides);
+  const next = new AppliedLimits(ruleSets.next, traffic, overrides);
+  const versions = { old, next, overrides, durationMs: traffic.durationMs };
+  const [now = [], after = []] = [old, next].map((version) =>
+    (['low', 'high'] as const).map((bound) => version.replay(old.counts, bound)),
+  );
+  const unseen = new Set(changed.all);
+  const rows = new Map<
+    string,
+    { rule: string; change: ChangedRule | undefined; outcomes: Outcome[] }
+  >();
+  for (const client of traffic.clients.filter(({ requests }) => requests > 0)) {
+    const { domain, descriptor } = client;
+    const [oldPath, nextPath] = [old.findRule(client), next.findRule(client)];
+    const changes = changed.find(domain, descriptor.entries, oldPath, nextPath);
+    for (const change of changes) unseen.delete(change);
+    const rule =
+      changes[0]?.change.rule ??
+      (nextPath || oldPath || descriptor.entries.map(({ key }) => key).join('.'));
+    const row = rows.get(`${domain} ${rule}`) ?? { rule, change: changes[0], outcomes: [] };
+    rows.set(`${domain} ${rule}`, row);
+    const getShares = (replays: typeof now) => replays.map((replay) => replay.getShares(client));
+    row.outcomes.push({ client, now: getShares(now), after: getShares(after) });
+  }
+  const limits: LimitPrediction[] = [];
+  const unpredicted = [...unseen].map((change) => describeUnpredicted(change, 'no_requests'));
+  const predicted: Outcome[][] = [];
+  const gaps = findDomainGaps(changed, traffic);
+  for (const { rule, change, outcomes } of rows.values()) {
+    const lacksDuration = ({ client }: Outcome): boolean =>
+      computeHoldMs(client) === null && next.listLimits(client).some(isConcurrencyCheck);
+    if (change !== undefined && outcomes.some(lacksDuration)) {
+      unpredicted.push(describeUnpredicted(change, 'unknown_duration'));
+      continue;
+    }
+    const limit = summarize(rule, change, outcomes, versions);
+    // A limit that is not edited can be affected too, for example if it gets the requests that another rejects now.
+    if (
+      change === undefined &&
+      limit.newlyRejected.high < EFFECT_MIN &&
+      limit.unlimitedPerSecond === 0
+    )
+      continue;
+    limits.push(limit);
+    predicted.push(outcomes);
+    if (!limit.isOnlyLoosened) gaps.push(...findLimitGaps(limit, outcomes, versions));
+  }
+  limits.sort(
+    (a, b) =>
+      b.newlyRejected.low - a.newlyRejected.low ||
+      `${a.domain} ${a.rule}`.localeCompare(`${b.domain} ${b.rule}`),
+  );
+  return { limits, unpredicted, gaps, clients: listAffectedClients(predicted.flat(), versions) };
+}
+
+function findDomainGaps(
+  { domains, stricterDomains, ruleSets }: ChangedRules,
+  traffic: Traffic,
+): string[] {
+  return domains.flatMap((domain) => {
+    const clients = traffic.clients.filter((client) => client.domain === domain);
+    if (clients.length === 0 && stricterDomains.includes(domain))
+      return [`no requests were seen in ${domain}, whose settings change`];
+    const isSampled = clients.some(({ descriptor }) => descriptor.weight > 1);
+    if (
+      isSampled &&
+      requiresMoreKeys(ruleSets.old.get(domain)?.rules, ruleSets.next.get(domain)?.rules)
+    )
+      return [
+        `a sample of the clients in ${domain} cannot show which requests lack a required key`,
+      ];
+    return [];
+  });
+}
+
+function findLimitGaps(
+  { domain, name }: LimitPrediction,
+  outcomes: readonly Outcome[],
+  { old, next, overrides, durationMs }: Versions,
+): string[] {
+  const [before = [], after = []] = [old, next].map((version) =>
+    outcomes.flatMap(({ client }) => version.listLimits(client)),
+  );
+  const isHidden =
+    Boolean(overrides.find(domain)?.forced) ||
+    after.every(({ rule }) => rule.changedBy === 'override');
+  if (after.length > 0 && isHidden)
+    return [`an override hides what ${domain} ${name} will reject once the override expires`];
+  if (before.some(({ limit }) => limit.isLeased && computeMemoryMs(limit) > durationMs))
+    return [`${domain} ${name} is leased, so its count from before the observation is unknown`];
+  return [];
+}
+
+function describeUnpredicted(
+  changed: ChangedRule,
+  cause: UnpredictedLimit['cause'],
+): UnpredictedLimit {
+  const { domain, rule, name } = changed.change;
+  return { domain, rule, name, isOnlyLoosened: changed.isOnlyLoosened, cause };
+}
+
+function summarize(
+  rule: string,
+  change: ChangedRule | undefined,
+  outcomes: readonly Outcome[],
+  versions: Versions,
+): LimitPrediction {
+  const { old, next, overrides, durationMs } = versions;
+  const { client: first } = outcomes[0] as Outcome;
+  const { domain } = first;
+  const perSecond = (some: readonly Outcome[]): number => (1000 * countRequests(some)) / durationMs;
+  const limits = outcomes.flatMap(({ client }) => next.listLimits(client));
+  // The only counter of a shared limit is not a client.
+  const isShared = outcomes.length === 1 && limits.every((check) => isSharedLimit(check.rule));
+  const affected = (isShared ? [] : outcomes)
+    .filter(
+      (outcome) =>
+        computeIncrease(outcome, 1) >= EFFECT_MIN || computeIncrease(outcome, 0) >= EFFECT_MIN,
+    )
+    .sort((a, b) => countNewRejections(b) - countNewRejections(a));
+  const [limit] = [...limits, ...old.listLimits(first)];
+  return {
+    domain,
+    rule,
+    name: change?.change.name ?? (limit === undefined ? rule : formatLimitName(limit.rule)),
+    requestsPerSecond: perSecond(outcomes),
+    unlimitedPerSecond: perSecond(
+      outcomes.filter(
+        ({ client }) => old.listLimits(client).length > 0 && next.listLimits(client).length === 0,
+      ),
+    ),
+    ...averageShares(outcomes),
+    exceededAfter: average(outcomes, ({ after }, bound) => after[bound]?.exceeded ?? 0),
+    newlyRejected: average(outcomes, computeIncrease),
+    clientsAffected: affected.reduce((sum, { client }) => sum + client.descriptor.weight, 0),
+    mostAffected: affected.slice(0, MOST_AFFECTED_MAX).map((outcome) => ({
+      descriptor: formatDescriptor(outcome.client.descriptor.entries),
+      ...averageShares([outcome]),
+    })),
+    isOverridden:
+      Boolean(overrides.find(domain)?.forced) ||
+      limits.some((check) => check.rule.changedBy === 'override'),
+    lacksHistory: outcomes.some(({ client }) => next.lacksHistory(client, old.counts)),
+    isOnlyLoosened: change?.isOnlyLoosened === true,
+  };
+}
+
+function countRequests(outcomes: readonly Outcome[]): number {
+  return outcomes.reduce((sum, { client }) => sum + client.requests * client.descriptor.weight, 0);
+}
+
+function computeIncrease({ now, after }: Outcome, bound: number): number {
+  return Math.max(0, (after[bound]?.rejected ?? 0) - (now[bound]?.rejected ?? 0));
+}
+
+function countNewRejections(outcome: Outcome): number {
+  return outcome.client.requests * (computeIncrease(outcome, 0) + computeIncrease(outcome, 1));
+}
+
+function averageShares(
+  outcomes: readonly Outcome[],
+): Pick<LimitPrediction, 'rejectedNow' | 'rejectedAfter'> {
+  return {
+    rejectedNow: average(outcomes, ({ now }, bound) => now[bound]?.rejected ?? 0),
+    rejectedAfter: average(outcomes, ({ after }, bound) => after[bound]?.rejected ?? 0),
+  };
+}
+
+/** Weights each client by its requests. */
+function average(
+  outcomes: readonly Outcome[],
+  getShare: (outcome: Outcome, bound: number) => number,
+): Range {
+  const ends = [0, 1].map(
+    (bound) =>
+      outcomes.reduce(
+        (sum, outcome) => sum + countRequests([outcome]) * getShare(outcome, bound),
+        0,
+      ) / countRequests(outcomes),
+  );
+  const [low = 0, high = 0] = ends
+    .map((share) => Math.round(1e4 * share) / 1e4)
+    .sort((a, b) => a - b);
+  return { low, high: high - low < RANGE_WIDTH_MIN ? low : high };
+}
+
+function isRejected([low]: readonly Shares[]): boolean {
+  return (low?.rejected ?? 0) >= EFFECT_MIN;
+}
+
+function listAffectedClients(
+  outcomes: readonly Outcome[],
+  { old, durationMs }: Versions,
+): AffectedClients {
+  const list = (isListed: (outcome: Outcome) => boolean): string[] =>
+    outcomes
+      .filter(isListed)
+      .sort((a, b) => b.client.requests - a.client.requests)
+      .slice(0, CLIENTS_LISTED_MAX)
+      .map(({ client }) => `${client.domain} ${formatDescriptor(client.descriptor.entries)}`);
+  return {
+    wouldPass: list(({ now, after }) => isRejected(now) && !isRejected(after)),
+    wouldBeRefused: list(({ now, after }) => !isRejected(now) && isRejected(after)),
+    countUnknown: list(({ client }) =>
+      old
+        .listLimits(client)
+        .some(
+          ({ key, limit }) =>
+            old.counts.has(key) &&
+            old.counts.get(key)?.used === undefined &&
+            computeMemoryMs(limit) > durationMs,
+        ),
+    ),
+  };
+}

@@ -1,0 +1,109 @@
+/**
+ * Customer limits: `weir override import`, and the `--standing` form of list, set and clear. The admin API calls
+ * customer limits "standing limits", and reports invalid ones in its `faults` field.
+ */
+import type { JsonValue } from '@bufbuild/protobuf';
+import { connectAdmin, getReceivedJson } from '../admin-client.ts';
+import type { Context, OptionValues } from '../command.ts';
+import { CommandError, ExitCode } from '../errors.ts';
+import type { ADMIN_OPTIONS, CHANGE_OPTIONS } from '../options.ts';
+import {
+  listEffects,
+  NOTHING_CHANGED,
+  pluralize,
+  printJson,
+  printLines,
+  printPage,
+  printWarnings,
+} from '../output/output.ts';
+import { fetchPages } from './connect.ts';
+import { formatImportDetails } from './format.ts';
+import type { ImportOptions } from './import-table.ts';
+
+type ChangeOptions = OptionValues<typeof CHANGE_OPTIONS>;
+
+interface CustomerLimit {
+  readonly descriptor: string;
+  /** An empty limit removes the customer limit. */
+  readonly limit: string;
+}
+
+export async function setCustomerLimit(
+  domain: string,
+  { descriptor, limit }: CustomerLimit,
+  options: ChangeOptions,
+  context: Context,
+): Promise<ExitCode> {
+  const { by = context.user, reason, dryRun: validateOnly } = options;
+  const request = { domain, limits: [{ descriptor, limit }], by, reason, validateOnly };
+  const response = await (await connectAdmin(options, context)).setStandingLimits(request);
+  if (response.faults[0] !== undefined) throw new CommandError(response.faults[0].text);
+  if (limit === '' && response.removed === 0) {
+    throw new CommandError(`nothing to clear: '${descriptor}' has no customer limit`);
+  }
+  const effect = limit === '' ? 'the limits file applies again' : `${limit}, until it is cleared`;
+  if (options.json) printJson(getReceivedJson(response), context.output);
+  else if (validateOnly) printLines([...listEffects(response), NOTHING_CHANGED], context.output);
+  else printLines([`${descriptor}: ${effect}`, ...listEffects(response)], context.output);
+  printWarnings(response.warnings, context.output);
+  return ExitCode.OK;
+}
+
+/** An empty descriptor lists the whole domain. */
+export async function listCustomerLimits(
+  filter: { readonly domain: string; readonly descriptor: string },
+  options: OptionValues<typeof ADMIN_OPTIONS>,
+  context: Context,
+): Promise<ExitCode> {
+  const { output } = context;
+  // JSON is printed after the last page, so that a failure never leaves half a document.
+  const limits: JsonValue[] = [];
+  let count = 0;
+  const client = await connectAdmin(options, context);
+  for await (const page of fetchPages((pageToken) =>
+    client.listStandingLimits({ ...filter, pageToken }),
+  )) {
+    count += page.limits.length;
+    if (options.json) limits.push(...((getReceivedJson(page)['limits'] ?? []) as JsonValue[]));
+    else
+      await printPage(
+        page.limits.map(({ descriptor, limit }) => `${quoteCsv(descriptor)},${quoteCsv(limit)}`),
+        output,
+      );
+  }
+  if (options.json) printJson({ limits }, output);
+  else if (count === 0) output.printError('no customer limits: the limits files apply');
+  return ExitCode.OK;
+}
+
+export async function importCustomerLimits(
+  options: ImportOptions,
+  context: Context,
+): Promise<ExitCode> {
+  const { output } = context;
+  // Loaded lazily, so that other commands do not load the CSV parser.
+  const { importTable } = await import('./import-table.ts');
+  const { rows, response } = await importTable({ ...options, isPositional: true }, context);
+  const { added = 0, changed = 0, unchanged = 0, removed = 0 } = response.counts ?? {};
+  const { kept } = response;
+  if (options.json) {
+    const notInFile = kept + (options.replace ? removed : 0);
+    printJson({ added, changed, unchanged, removed, notInFile }, output);
+    return ExitCode.OK;
+  }
+  output.print(
+    `${pluralize(rows, 'limit')}: ${added} new, ${changed} changed, ${unchanged} unchanged, ${removed} removed`,
+  );
+  const { domain, replace, dryRun } = options;
+  printLines(
+    formatImportDetails(domain, replace ? response : { ...response, kept: 0 }, options),
+    output,
+  );
+  if (!dryRun && !replace && kept > 0)
+    output.print(`kept ${pluralize(kept, 'limit')} not in the file: use --replace to remove them`);
+  return ExitCode.OK;
+}
+
+function quoteCsv(text: string): string {
+  return /[,"]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}

@@ -1,0 +1,51 @@
+/** Finds the descriptor that an operator means by a bare value, such as an IP address, as the console's search does. */
+import { parseNetwork } from '../../core/rules/networks.ts';
+import type { FoundDescriptor } from '../../gen/weir/admin/v1/rule_pb.ts';
+import { type Connection, connectService } from '../admin-client.ts';
+import type { Context } from '../command.ts';
+import { CommandError, InterruptedError } from '../errors.ts';
+
+const ALTERNATIVES_SHOWN_MAX = 5;
+const ADDRESS_ENTRY = /(?:^|,)(?:masked_)?remote_address=/;
+
+/** The evidence that a descriptor is the one meant. Without any, the value may well be a mistyped key. */
+const Evidence = { NONE: 0, ADDRESS: 1, USED: 2, OVER: 3, LOCKED_OUT: 4 } as const;
+
+/** Returns the likeliest descriptor, or null. Prints the choice and the alternatives to stderr. */
+export async function findDescriptorByValue(
+  { domain, descriptor: value, ...connection }: Connection & { domain: string; descriptor: string },
+  context: Context,
+): Promise<string | null> {
+  const { RuleService: service } = await import('../../gen/weir/admin/v1/rule_pb.ts');
+  const client = await connectService(service, connection, context);
+  const { descriptors } = await client
+    .findDescriptors({ domain, search: value })
+    .catch((error: unknown) => {
+      // If the search fails, the text can still be explained as it was typed.
+      if (!(error instanceof CommandError) || error instanceof InterruptedError) throw error;
+      return { descriptors: [] };
+    });
+  const isAddress = parseNetwork(value) !== null;
+  const [best, ...others] = descriptors
+    .filter(({ descriptor, isPartial }) => !isPartial && descriptor.includes('='))
+    .map((found) => ({ text: found.descriptor, evidence: weighEvidence(found, isAddress) }))
+    .filter(({ evidence }) => evidence > Evidence.NONE)
+    .toSorted((a, b) => b.evidence - a.evidence);
+  const { printError } = context.output;
+  if (best === undefined) {
+    printError(`'${value}' is read as a key without a value. To explain a client, use KEY=VALUE.`);
+    return null;
+  }
+  printError(`'${value}' is a value, so this explains ${best.text}.`);
+  for (const { text } of others.slice(0, ALTERNATIVES_SHOWN_MAX))
+    printError(`It is also counted as ${text}.`);
+  return best.text;
+}
+
+function weighEvidence({ descriptor, counters }: FoundDescriptor, isAddress: boolean): number {
+  if (counters.some(({ blockedUntil }) => blockedUntil !== undefined)) return Evidence.LOCKED_OUT;
+  if (counters.some(({ isOver, capacity, isBlocked }) => isBlocked || (isOver && capacity > 0)))
+    return Evidence.OVER;
+  if (counters.some(({ used = 0 }) => used > 0)) return Evidence.USED;
+  return isAddress && ADDRESS_ENTRY.test(descriptor) ? Evidence.ADDRESS : Evidence.NONE;
+}

@@ -1,0 +1,126 @@
+/** Signs the operator in, and holds the session, the open dialog and the toast that reports a change's result. */
+import { Code, ConnectError } from '@connectrpc/connect';
+import { h, type JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { GetCallerResponse } from '../gen/weir/admin/v1/admin_pb.ts';
+import { adminApi, describeError, hasToken, storeToken, UNAUTHENTICATED_EVENT } from './api.ts';
+import { renderIcon } from './components/icons.ts';
+import { el } from './element.ts';
+import { groupDigits } from './format.ts';
+import { SLOW_REFRESH_MS } from './polling.ts';
+import { type Session, SessionContext } from './session.ts';
+import { Shell } from './shell.ts';
+import { ConnectionFailure, SignIn } from './views/sign-in.ts';
+
+const TOAST_DURATION_MS = 15_000;
+
+type Access =
+  | { readonly kind: 'connecting' }
+  | { readonly kind: 'signed-out'; readonly problem: string | null }
+  | { readonly kind: 'failed'; readonly problem: string }
+  | { readonly kind: 'signed-in'; readonly caller: GetCallerResponse };
+
+export function App(): JSX.Element | null {
+  const [access, setAccess] = useState<Access>({ kind: 'connecting' });
+  const signOut = (problem: string | null): void => {
+    storeToken(null);
+    setAccess({ kind: 'signed-out', problem });
+  };
+  const connect = async (): Promise<void> => {
+    try {
+      const caller = await adminApi.getCaller({});
+      // The name is '' if Weir requires no token. Otherwise, check that the operator did not sign out meanwhile.
+      if (caller.name === '' || hasToken()) setAccess({ kind: 'signed-in', caller });
+    } catch (error) {
+      if (ConnectError.from(error).code === Code.Unauthenticated) return;
+      const failed = { kind: 'failed', problem: describeError(error) } as const;
+      // Stay signed in: the console's banner reports the lost connection.
+      setAccess((current) => (current.kind === 'signed-in' ? current : failed));
+    }
+  };
+  useEffect(() => {
+    const onUnauthenticated = (): void => {
+      if (hasToken()) signOut('The token is invalid or has been revoked.');
+      else
+        setAccess((current) =>
+          current.kind === 'signed-out' ? current : { kind: 'signed-out', problem: null },
+        );
+    };
+    window.addEventListener(UNAUTHENTICATED_EVENT, onUnauthenticated);
+    void connect();
+    return () => window.removeEventListener(UNAUTHENTICATED_EVENT, onUnauthenticated);
+  }, []);
+  // Domains and permissions can change while the console is open.
+  useEffect(() => {
+    if (access.kind !== 'signed-in') return undefined;
+    const timer = window.setInterval(() => void (document.hidden || connect()), SLOW_REFRESH_MS);
+    return () => clearInterval(timer);
+  }, [access.kind]);
+  const signIn = (token: string): void => {
+    storeToken(token);
+    void connect();
+  };
+  if (access.kind === 'connecting') return null;
+  if (access.kind === 'signed-out') return h(SignIn, { problem: access.problem, signIn });
+  if (access.kind === 'failed')
+    return h(ConnectionFailure, { problem: access.problem, retry: () => void connect() });
+  return h(SignedIn, { caller: access.caller, signOut: () => signOut(null) });
+}
+
+interface Toast {
+  readonly title: string;
+  readonly effects: readonly string[];
+  readonly icon: 'check' | 'alert';
+}
+
+function SignedIn({
+  caller,
+  signOut,
+}: {
+  caller: GetCallerResponse;
+  signOut: () => void;
+}): JSX.Element {
+  const [isPollingPaused, setPollingPaused] = useState(false);
+  const [revision, setRevision] = useState(0);
+  const [dialog, showDialog] = useState<JSX.Element | null>(null);
+  const [toast, setToast] = useState<Toast | null>(null);
+  useEffect(() => {
+    const timer = window.setTimeout(() => setToast(null), TOAST_DURATION_MS);
+    return () => clearTimeout(timer);
+  }, [toast]);
+  const session: Session = {
+    caller,
+    canChange: caller.role === 'change',
+    isPollingPaused,
+    revision,
+    showDialog,
+    showChangeResult: (title, effects, icon) => {
+      setToast({ title, effects, icon: icon ?? 'check' });
+      setRevision((current) => current + 1);
+    },
+  };
+  return h(
+    SessionContext.Provider,
+    { value: session },
+    h(Shell, { signOut, togglePause: () => setPollingPaused(!isPollingPaused) }),
+    dialog,
+    el('div.toasts', { role: 'status' }, toast && renderToast(toast, () => setToast(null))),
+  );
+}
+
+function renderToast({ title, effects, icon }: Toast, dismiss: () => void): JSX.Element {
+  return el(
+    `div.toast.${icon}`,
+    renderIcon(icon),
+    el(
+      'div',
+      el('strong', title),
+      effects.map((text) => el('p', groupDigits(text))),
+    ),
+    el(
+      'button.icon-button',
+      { type: 'button', 'aria-label': 'Dismiss', onClick: dismiss },
+      renderIcon('close'),
+    ),
+  );
+}

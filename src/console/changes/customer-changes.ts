@@ -1,0 +1,282 @@
+/** Defines the console's dialogs for the changes that `weir customer` and `weir counter` make. */
+import { createInvalidError, OperationError } from '../../core/operation-error.ts';
+import { describeSkippedUndo } from '../../customers/records/removals.ts';
+import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
+import type {
+  Customer,
+  GetCustomerResponse,
+  HistoryEntry,
+} from '../../gen/weir/admin/v1/customer_pb.ts';
+import { adminApi, customerApi } from '../api.ts';
+import {
+  formatImportCounts,
+  formatRecord,
+  getLimitName,
+  getStoredLimitName,
+  groupDigits,
+  localizeTimes,
+} from '../format.ts';
+import {
+  addWarnings,
+  type Change,
+  type ChangeMetadata,
+  type Effect,
+  type Field,
+  type Values,
+} from './change.ts';
+import { removeSeparators } from './override-changes.ts';
+
+/** Long, because the replica compares up to a million rows with the active records. */
+export const COMMIT_TIMEOUT_MS = 600_000;
+
+/** The descriptor that a customer page shows. It may have no customer record. */
+export interface DomainDescriptor {
+  readonly domain: string;
+  readonly descriptor: string;
+  readonly entries: { key: string; value: string }[];
+}
+
+export interface RecordChange {
+  plan?: string;
+  billingDay?: string;
+  blocked?: boolean;
+  clearLimits?: boolean;
+  limits?: { name: string; amount: string }[];
+  from?: string;
+  until?: string;
+  cancel?: string[];
+}
+
+/** `counters` must not be empty, and the first one is preselected. */
+export function buildCredit(
+  target: DomainDescriptor,
+  counters: readonly Counter[],
+  kind: 'reset' | 'credit',
+): Change {
+  const { domain, descriptor, entries } = target;
+  const choices = counters.map(
+    (counter) =>
+      [
+        counter.target?.rule ?? '',
+        `${getLimitName(counter)} (${groupDigits(counter.allows)})`,
+      ] as const,
+  );
+  const ruleField: Field = {
+    name: 'rule',
+    label: 'Limit',
+    initial: choices[0]?.[0] ?? '',
+    choices: choices.length > 1 ? [...choices, ['', 'All limits']] : choices,
+  };
+  const isReset = kind === 'reset';
+  return {
+    title: isReset ? 'Reset usage' : 'Refund hits',
+    subject: `${domain} ${descriptor}`,
+    successTitle: isReset ? 'Usage reset' : 'Hits refunded',
+    isDangerous: isReset,
+    fields: isReset ? [ruleField] : [ruleField, { name: 'hits', label: 'Hits', initial: '1' }],
+    toCommand: ({ rule = '', hits = '' }) => [
+      'counter',
+      kind,
+      domain,
+      descriptor,
+      ...(rule === '' ? [] : ['--limit', rule]),
+      ...(isReset ? [] : ['--hits', removeSeparators(hits)]),
+    ],
+    send: async ({ rule = '', hits = '' }, metadata) => {
+      const amount = isReset
+        ? ({ case: 'all', value: true } as const)
+        : ({ case: 'hits', value: parseHits(hits) } as const);
+      const response = await adminApi.creditCounters({
+        target: { domain, entries, rule },
+        amount,
+        ...metadata,
+      });
+      const isPartial =
+        !metadata.validateOnly && response.counters.some(({ unknown }) => unknown !== '');
+      if (isPartial)
+        throw new OperationError(
+          'unavailable',
+          `Only some limits changed. ${response.effects.join('; ')}`,
+        );
+      return response.effects;
+    },
+  };
+}
+
+function parseHits(text: string): number {
+  const digits = removeSeparators(text);
+  if (/^\d+$/.test(digits)) return Number(digits);
+  throw createInvalidError(`Invalid number of hits '${text}': expected a whole number.`);
+}
+
+export function buildBlock(target: DomainDescriptor, blocked: boolean): Change {
+  return {
+    title: blocked ? 'Block' : 'Unblock',
+    subject: `${target.domain} ${target.descriptor}`,
+    successTitle: blocked ? 'Customer blocked' : 'Customer unblocked',
+    isDangerous: blocked,
+    fields: [],
+    toCommand: () => ['customer', blocked ? 'block' : 'unblock', target.domain, target.descriptor],
+    send: (_values, metadata) => updateCustomer(target, { blocked }, metadata),
+  };
+}
+
+export function buildDelete({ domain, descriptor }: DomainDescriptor): Change {
+  return {
+    title: 'Delete record',
+    subject: `${domain} ${descriptor}`,
+    successTitle: 'Record deleted',
+    isDangerous: true,
+    fields: [],
+    toCommand: () => ['customer', 'delete', domain, descriptor],
+    send: async (_values, metadata) => {
+      const { before, effects } = await customerApi.deleteCustomer({
+        domain,
+        descriptor,
+        ...metadata,
+      });
+      return describeUpdate(before, undefined, effects);
+    },
+  };
+}
+
+export function buildUndo({ domain, undoId }: HistoryEntry): Change {
+  return {
+    title: 'Undo import',
+    subject: `${domain} ${undoId}`,
+    successTitle: 'Import undone',
+    isDangerous: true,
+    fields: [],
+    toCommand: () => ['customer', 'undo', domain, undoId],
+    send: async (_values, metadata) => {
+      const request = { domain, undoId, ...metadata };
+      const { result, skipped, skippedSample } = await customerApi.undoImport(request, {
+        timeoutMs: COMMIT_TIMEOUT_MS,
+      });
+      const skip = skipped > 0 ? [describeSkippedUndo(skipped, skippedSample)] : [];
+      return [formatImportCounts(result?.counts), ...skip, ...(result?.warnings ?? [])];
+    },
+  };
+}
+
+/** Sends only the fields that the operator edits, so concurrent changes to other fields are kept. */
+export function buildRecordChange(
+  target: DomainDescriptor,
+  { customer, counters, coveredCounters, plans }: GetCustomerResponse,
+): Change {
+  const { plan = '', billingDay = '', limits = [] } = customer ?? {};
+  const names = [
+    ...new Set([
+      ...[...counters, ...coveredCounters]
+        .filter(({ fromRequest }) => !fromRequest)
+        .map(getStoredLimitName),
+      ...limits.map(({ name }) => name),
+    ]),
+  ];
+  // A record can hold several unnamed limits, one for each unit.
+  const ownLimits = names.flatMap((name) => {
+    const own = limits.filter((limit) => limit.name === name);
+    return own.length > 0 ? own : [{ name, amount: '' }];
+  });
+  const diff = (values: Values): RecordChange => {
+    const entered = ownLimits.map(({ name }, index) => ({
+      name,
+      amount: removeSeparators(values[`limit${index}`] ?? ''),
+    }));
+    const edited = entered.filter(({ amount }, index) => amount !== ownLimits[index]?.amount);
+    // The API can remove a single limit only by name. To edit an unnamed limit, clear all limits and set them again.
+    const clearLimits = edited.some(({ name }) => name === '');
+    return {
+      ...(values['plan'] !== plan && { plan: values['plan'] ?? '' }),
+      ...(values['billingDay'] !== billingDay && { billingDay: values['billingDay'] ?? '' }),
+      clearLimits,
+      limits: clearLimits ? entered.filter(({ amount }) => amount !== '') : edited,
+    };
+  };
+  const planChoices = [...new Set(['', ...plans, plan])].map(
+    (name) => [name, name || 'No plan'] as const,
+  );
+  return {
+    title: 'Change plan',
+    subject: `${target.domain} ${target.descriptor}`,
+    successTitle: 'Customer updated',
+    fields: [
+      { name: 'plan', label: 'Plan', initial: plan, choices: planChoices },
+      ...ownLimits.map(({ name, amount }, index) => ({
+        name: `limit${index}`,
+        label: name === '' ? 'Own limit' : `Own limit for ${name}`,
+        initial: amount,
+        isOptional: true,
+        ...(index === ownLimits.length - 1 && {
+          hint: "The customer's own limit takes precedence over the plan. Leave it empty to use the plan.",
+        }),
+      })),
+      {
+        name: 'billingDay',
+        label: 'Billing day',
+        initial: billingDay,
+        isOptional: true,
+        hint: 'A day of the month, or a date for yearly limits.',
+      },
+    ],
+    toCommand: (values) => [
+      'customer',
+      'set',
+      target.domain,
+      target.descriptor,
+      ...toCliOptions(diff(values)),
+    ],
+    send: async (values, metadata) =>
+      toCliOptions(diff(values)).length === 0 ? [] : updateCustomer(target, diff(values), metadata),
+  };
+}
+
+export function toCliOptions(change: RecordChange): string[] {
+  const { plan, billingDay, clearLimits, limits = [], from, until, cancel = [] } = change;
+  return [
+    ...toCliOption('plan', plan),
+    ...toCliOption('billing-day', billingDay),
+    ...(clearLimits === true ? ['--unset', 'limits'] : []),
+    ...limits.flatMap(({ name, amount }) =>
+      amount === '' ? ['--unset', name] : ['--limit', name === '' ? amount : `${name}=${amount}`],
+    ),
+    ...toCliOption('from', from),
+    ...toCliOption('until', until),
+    ...cancel.flatMap((name) => ['--cancel', name]),
+  ];
+}
+
+export async function updateCustomer(
+  { domain, descriptor }: DomainDescriptor,
+  change: RecordChange,
+  metadata: ChangeMetadata & { readonly requestId?: string },
+): Promise<Effect[]> {
+  const { before, after, effects, warnings } = await customerApi.updateCustomer({
+    domain,
+    descriptor,
+    change,
+    ...metadata,
+  });
+  return addWarnings(
+    describeUpdate(before, after, effects.map(localizeTimes)),
+    warnings.map(localizeTimes),
+  );
+}
+
+export function describeRecord(customer: Customer | undefined): string {
+  return formatRecord(customer?.summary || 'no record');
+}
+
+function describeUpdate(
+  before: Customer | undefined,
+  after: Customer | undefined,
+  effects: string[],
+): string[] {
+  const [from, to] = [describeRecord(before), describeRecord(after)];
+  return from === to ? effects : [`${from} → ${to}`, ...effects];
+}
+
+function toCliOption(flag: string, value: string | undefined): string[] {
+  if (value === undefined) return [];
+  return value === '' ? ['--unset', flag] : [`--${flag}`, value];
+}

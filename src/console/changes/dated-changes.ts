@@ -1,0 +1,114 @@
+/** Defines the dialogs that schedule a plan, add a top-up and cancel a dated value. */
+import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
+import type { DatedValue } from '../../gen/weir/admin/v1/customer_pb.ts';
+import { getStoredLimitName, groupDigits } from '../format.ts';
+import type { Change, Values } from './change.ts';
+import {
+  type DomainDescriptor,
+  type RecordChange,
+  toCliOptions,
+  updateCustomer,
+} from './customer-changes.ts';
+import { removeSeparators } from './override-changes.ts';
+
+export function buildDatedPlan(target: DomainDescriptor, plans: readonly string[]): Change {
+  const { domain, descriptor } = target;
+  const choices = [...plans, ''].map((name) => [name, name || 'No plan'] as const);
+  const time = { initial: '', isOptional: true, presets: ['period-end'] };
+  return {
+    title: 'Schedule plan',
+    subject: `${domain} ${descriptor}`,
+    successTitle: 'Plan scheduled',
+    fields: [
+      { name: 'plan', label: 'Plan', initial: plans[0] ?? '', choices },
+      {
+        ...time,
+        name: 'from',
+        label: 'From',
+        hint: 'For a downgrade. Leave it empty to start now.',
+      },
+      {
+        ...time,
+        name: 'until',
+        label: 'Until',
+        hint: 'For a trial. Write 2027-02-01 (UTC) or 2027-02-01T09:00+01:00.',
+      },
+    ],
+    toCommand: (values) => [
+      'customer',
+      'set',
+      domain,
+      descriptor,
+      ...toCliOptions(toPlanChange(values)),
+    ],
+    // Without a time, the change would be permanent.
+    send: async (values, metadata) =>
+      values['from'] || values['until']
+        ? updateCustomer(target, toPlanChange(values), metadata)
+        : [],
+  };
+}
+
+/** The first of `counters` is preselected. */
+export function buildTopUp(target: DomainDescriptor, counters: readonly Counter[]): Change {
+  const { domain, descriptor } = target;
+  const allows = new Map(counters.map((counter) => [getStoredLimitName(counter), counter.allows]));
+  const choices = [...allows].map(
+    ([name, text]) => [name, `${name} (${groupDigits(text)})`] as const,
+  );
+  // One ID per dialog makes a retry after a timeout safe. `randomUUID` is unavailable on plain HTTP.
+  const requestId = crypto.getRandomValues(new Uint32Array(2)).join('-');
+  return {
+    title: 'Top up',
+    subject: `${domain} ${descriptor}`,
+    successTitle: 'Top-up added',
+    fields: [
+      { name: 'name', label: 'Limit', initial: choices[0]?.[0] ?? '', choices },
+      { name: 'amount', label: 'Amount to add', initial: '' },
+      { name: 'until', label: 'Until', initial: 'period-end', presets: ['period-end'] },
+    ],
+    toCommand: (values) => [
+      'customer',
+      'set',
+      domain,
+      descriptor,
+      ...toCliOptions(toTopUpChange(values)),
+    ],
+    send: (values, metadata) =>
+      updateCustomer(target, toTopUpChange(values), { ...metadata, requestId }),
+  };
+}
+
+export function buildCancel(target: DomainDescriptor, { value, until }: DatedValue): Change {
+  const { domain, descriptor } = target;
+  const plan = until === undefined ? 'scheduled-plan' : 'temporary-plan';
+  const change = { cancel: [value.case === 'limit' ? value.value.name : plan] };
+  return {
+    title: 'Remove dated value',
+    subject: `${domain} ${descriptor}`,
+    successTitle: 'Dated value removed',
+    isDangerous: true,
+    fields: [],
+    toCommand: () => ['customer', 'set', domain, descriptor, ...toCliOptions(change)],
+    // Ending the value is the purpose of this dialog, so it needs no warning.
+    send: async (_values, metadata) =>
+      (await updateCustomer(target, change, metadata)).map((effect) =>
+        typeof effect === 'string' ? effect : effect.warning,
+      ),
+  };
+}
+
+function toPlanChange({ plan = '', from, until }: Values): RecordChange {
+  return {
+    plan,
+    ...(from && { from }),
+    ...(until && { until }),
+  };
+}
+
+function toTopUpChange({ name = '', amount = '', until = '' }: Values): RecordChange {
+  return {
+    limits: [{ name, amount: `+${removeSeparators(amount.replace(/^\+/, ''))}` }],
+    ...(until && { until }),
+  };
+}

@@ -1,0 +1,33 @@
+/** Defines the console's dialog for `weir lockout lift`. */
+import { parseDescriptor } from '../../core/rules/parse-descriptor.ts';
+import { lockoutApi } from '../api.ts';
+import type { Change } from './change.ts';
+
+/**
+ * An empty `rule` selects all of the client's lockouts. A counter that is still at its limit is reset, because the next
+ * request would otherwise start a new lockout.
+ */
+export function buildLift(domain: string, descriptor: string, rule = ''): Change {
+  const entries = [...(parseDescriptor(descriptor)?.entries ?? [])];
+  const limit = rule === '' ? [] : ['--limit', rule];
+  return {
+    title: 'Lift lockout',
+    subject: `${domain} ${descriptor}`,
+    successTitle: 'Lockout lifted',
+    fields: [],
+    toCommand: () => ['lockout', 'lift', domain, descriptor, ...limit, '--reset'],
+    send: async (_values, metadata) => {
+      const { lifted, warnings } = await lockoutApi.liftLockouts({
+        target: { domain, rule, entries },
+        resetCounters: true,
+        ...metadata,
+      });
+      const effects = lifted.map(({ rule: path, used, capacity }) =>
+        capacity > 0 && used >= capacity
+          ? `${path}: the lockout ends, and the usage of ${used} is reset so that the next request starts no new lockout`
+          : `${path}: the lockout ends, with ${used} of ${capacity} used`,
+      );
+      return [...effects, ...warnings];
+    },
+  };
+}

@@ -1,0 +1,121 @@
+/** The search field in the top bar, an ARIA combobox. The `/` key focuses it. */
+import type { JSX } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { RefusedKey } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { el } from '../element.ts';
+import { useDebounced, usePoll } from '../polling.ts';
+import { findSuggestions, type Suggestion } from '../search.ts';
+import { useSession } from '../session.ts';
+import { renderIcon } from './icons.ts';
+
+export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JSX.Element {
+  const { caller } = useSession();
+  const input = useRef<HTMLInputElement>(null);
+  const [text, setText] = useState('');
+  const [isFocused, setFocused] = useState(false);
+  const [activeIndex, setActiveIndex] = useState(0);
+  // Remembers that Enter was pressed, because the suggestions may not have arrived yet.
+  const [isSubmitted, setSubmitted] = useState(false);
+  const query = useDebounced(text.trim());
+  const { data } = usePoll(
+    async (signal) => (query === '' ? undefined : findSuggestions(query, caller, rejected, signal)),
+    [query],
+    null,
+  );
+  const result = query === text.trim() ? data : undefined;
+  const suggestions = result?.suggestions ?? [];
+  const changeText = (value: string): void => {
+    setText(value);
+    setActiveIndex(0);
+    setSubmitted(false);
+  };
+  const open = ({ href }: Suggestion): void => {
+    changeText('');
+    location.hash = href;
+  };
+  const active = suggestions[activeIndex];
+  useEffect(() => {
+    if (isSubmitted && active !== undefined) open(active);
+  }, [isSubmitted, active]);
+  useSlashKey(() => input.current?.focus());
+  const onKeyDown = (event: KeyboardEvent): void => {
+    const step = { ArrowDown: 1, ArrowUp: suggestions.length - 1 }[event.key];
+    if (event.key === 'Enter') setSubmitted(true);
+    else if (event.key === 'Escape') changeText('');
+    else if (step !== undefined && suggestions.length > 0)
+      setActiveIndex((activeIndex + step) % suggestions.length);
+    else return;
+    event.preventDefault();
+  };
+  const isOpen = isFocused && text.trim() !== '';
+  const hasList = isOpen && active !== undefined;
+  const status =
+    result === undefined
+      ? 'Searching…'
+      : (result.problem ??
+        (!hasList && 'No matches. Try an ID, an IP address, a rule or key=value.'));
+  return el(
+    'div.search',
+    renderIcon('search'),
+    el('input', {
+      ref: input,
+      type: 'text',
+      role: 'combobox',
+      value: text,
+      placeholder: 'Search IDs, addresses and rules',
+      autocomplete: 'off',
+      spellcheck: false,
+      'aria-label': 'Search',
+      'aria-autocomplete': 'list',
+      'aria-expanded': hasList,
+      'aria-controls': hasList ? 'suggestions' : undefined,
+      'aria-activedescendant': hasList ? `suggestion-${activeIndex}` : undefined,
+      onInput: (event) => changeText(event.currentTarget.value),
+      onFocus: () => setFocused(true),
+      onBlur: () => setFocused(false),
+      onKeyDown,
+    }),
+    el('kbd', { 'aria-hidden': true }, '/'),
+    isOpen &&
+      el(
+        'div.suggestions',
+        hasList && renderSuggestions(suggestions, activeIndex, open),
+        status && el('p.muted', status),
+      ),
+  );
+}
+
+function renderSuggestions(
+  suggestions: readonly Suggestion[],
+  activeIndex: number,
+  open: (suggestion: Suggestion) => void,
+): JSX.Element {
+  const options = suggestions.map((suggestion, index) =>
+    el(
+      'li',
+      {
+        id: `suggestion-${index}`,
+        role: 'option',
+        'aria-selected': index === activeIndex,
+        // The field must keep the focus, or the list would close before the click.
+        onMouseDown: (event) => event.preventDefault(),
+        onClick: () => open(suggestion),
+      },
+      el('span.name', suggestion.title),
+      el('small', [suggestion.domain, suggestion.detail].filter(Boolean).join(' · ')),
+    ),
+  );
+  return el('ul', { id: 'suggestions', role: 'listbox', 'aria-label': 'Suggestions' }, options);
+}
+
+function useSlashKey(focus: () => void): void {
+  useEffect(() => {
+    const onKeyDown = (event: KeyboardEvent): void => {
+      if (event.key !== '/' || (event.target as Element).closest('input, select, dialog')) return;
+      event.preventDefault();
+      focus();
+    };
+    document.addEventListener('keydown', onKeyDown);
+    return () => document.removeEventListener('keydown', onKeyDown);
+  }, []);
+}

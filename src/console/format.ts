@@ -1,0 +1,124 @@
+/** Formats numbers, times and API messages for display. */
+
+import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
+import { formatRoughDuration } from '../core/rough-duration.ts';
+import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
+import { shortenNames } from '../core/short-names.ts';
+import type { Counter, Override } from '../gen/weir/admin/v1/admin_pb.ts';
+import type { ImportCounts } from '../gen/weir/admin/v1/customer_pb.ts';
+
+const INTEGER = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
+const CLOCK = new Intl.DateTimeFormat('en-US', { timeStyle: 'medium', hourCycle: 'h23' });
+const DATE_TIME = new Intl.DateTimeFormat('en-US', {
+  year: 'numeric',
+  month: 'short',
+  day: 'numeric',
+  hour: '2-digit',
+  minute: '2-digit',
+  hourCycle: 'h23',
+  timeZoneName: 'short',
+});
+
+export function formatNumber(value: number): string {
+  return INTEGER.format(value);
+}
+
+export function formatRate(rate: number): string {
+  return rate < 10 ? String(Math.round(10 * rate) / 10) : formatNumber(rate);
+}
+
+export function formatPercent(fraction: number): string {
+  return `${formatRate(100 * fraction)}%`;
+}
+
+/** Adds thousands separators to the amounts in the API's text, such as `1000000/day`. IDs and dates are unchanged. */
+export function groupDigits(text: string): string {
+  return text.replace(/(?<=^|[ (])\d{4,}(?=\/| at once| used| of |\))/g, (digits) =>
+    INTEGER.format(BigInt(digits)),
+  );
+}
+
+/** Adds thousands separators to a customer record, such as `plan pro, monthly=25000`. */
+export function formatRecord(summary: string): string {
+  const grouped = groupDigits(summary).replace(/(?<==\+?|^|, )\d{4,}(?=$|[,/ ])/g, (digits) =>
+    INTEGER.format(BigInt(digits)),
+  );
+  return localizeTimes(grouped);
+}
+
+export function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+/** Capitalizes an API message and adds a period. A leading name, such as `weir-0:`, keeps its letter case. */
+export function toSentence(text: string): string {
+  return (/^(?:the|no|other|cannot|replicas|with) /.test(text) ? capitalize(text) : text).replace(
+    /(?<![.?])$/,
+    '.',
+  );
+}
+
+/** Converts the RFC 3339 times in the API's text to the browser's time zone. */
+export function localizeTimes(text: string): string {
+  return text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) =>
+    Number.isNaN(Date.parse(time)) ? time : DATE_TIME.format(Date.parse(time)),
+  );
+}
+
+export function formatClock(ms: number): string {
+  return CLOCK.format(ms);
+}
+
+export function formatDateTime(time: Timestamp): string {
+  return DATE_TIME.format(timestampMs(time));
+}
+
+/** Formats how far `time` is in the past or the future, such as `90 minutes`. */
+export function formatDistance(time: Timestamp): string {
+  return formatRoughDuration(Math.ceil(Math.abs(timestampMs(time) - Date.now()) / 1000));
+}
+
+export function formatTarget(target: {
+  domain: string;
+  entries: readonly { key: string; value: string }[];
+  rule?: string;
+}): string {
+  const parts = [target.domain, formatDescriptor(target.entries), target.rule];
+  return shortenNames(parts.filter(Boolean).join(' '));
+}
+
+/** Replicas before 0.7.0 report no display name. */
+export function getLimitName(limit: {
+  displayName: string;
+  name?: string;
+  target?: { rule: string } | undefined;
+}): string {
+  return limit.displayName || limit.name || shortenNames(limit.target?.rule ?? '');
+}
+
+/** Returns the name under which a customer record stores its own value for the limit. */
+export function getStoredLimitName({ name, target }: Counter): string {
+  return name || (target?.rule ?? '');
+}
+
+const MODE_TITLES: Readonly<Record<string, string>> = {
+  open: 'Open: all requests allowed',
+  closed: 'Closed: all requests rejected',
+  local: 'Local counters',
+};
+
+export function isBlockingOverride({ effect }: Override): boolean {
+  return effect.case === 'limit' && Number.parseInt(effect.value, 10) === 0;
+}
+
+export function formatEffect(override: Override): string {
+  const { effect } = override;
+  if (effect.case === 'scale') return `${effect.value}× the limit`;
+  if (effect.case === 'mode') return MODE_TITLES[effect.value] ?? effect.value;
+  return isBlockingOverride(override) ? 'Blocked' : groupDigits(effect.value ?? '');
+}
+
+export function formatImportCounts(counts: ImportCounts | undefined): string {
+  const kinds = ['added', 'changed', 'removed', 'unchanged'] as const;
+  return kinds.map((kind) => `${formatNumber(counts?.[kind] ?? 0)} ${kind}`).join(', ');
+}

@@ -1,0 +1,60 @@
+/** Loads a usage listing into the browser. The result is the whole listing or an error, never a part of the listing. */
+import { createInvalidError } from '../core/operation-error.ts';
+import { formatCsv } from '../customers/csv/csv-row.ts';
+import {
+  compareUsage,
+  createUsageCsv,
+  parsePeriod,
+  UsageSummary,
+} from '../customers/csv/usage-table.ts';
+import type { Usage } from '../gen/weir/admin/v1/usage_pb.ts';
+import { usageApi } from './api.ts';
+import type { Progress } from './changes/customer-file.ts';
+import { formatNumber } from './format.ts';
+
+/** The tab holds every row in memory. The CLI streams any number of rows. */
+const USAGE_ROWS_MAX = 50_000;
+
+export type UsageQuery = Readonly<Record<'domain' | 'limit' | 'period', string>>;
+
+export interface UsageListing {
+  /** Most usage first. */
+  readonly rows: readonly Usage[];
+  readonly summary: UsageSummary;
+  readonly csvParts: string[];
+  readonly atMs: number;
+}
+
+export async function loadUsage(
+  { domain, limit, period }: UsageQuery,
+  { signal, report }: Progress,
+): Promise<UsageListing> {
+  const selection = parsePeriod(period);
+  if (selection === null)
+    throw createInvalidError(`'${period}' is not a period. Choose another one.`);
+  const summary = new UsageSummary(createTextSet);
+  const toCsvRows = createUsageCsv(limit);
+  const rows: Usage[] = [];
+  const csvParts: string[] = [];
+  let pageToken = '';
+  do {
+    const page = await usageApi.listUsage({ domain, limit, ...selection, pageToken }, { signal });
+    pageToken = page.nextPageToken;
+    const added = summary.addPage(page);
+    if (added === null) continue;
+    if (summary.total > USAGE_ROWS_MAX)
+      throw createInvalidError(
+        `the console holds at most ${formatNumber(USAGE_ROWS_MAX)} rows. To export all rows, run the command below.`,
+      );
+    const usages = added.indexes.map((index) => page.usages[index] as Usage);
+    for (const usage of usages) rows.push(usage);
+    csvParts.push(formatCsv(toCsvRows(usages, added.keys)));
+    report(summary.total);
+  } while (pageToken !== '');
+  return { rows: rows.sort(compareUsage), summary, csvParts, atMs: Date.now() };
+}
+
+function createTextSet(): { add(text: string): boolean } {
+  const texts = new Set<string>();
+  return { add: (text) => texts.size < texts.add(text).size };
+}

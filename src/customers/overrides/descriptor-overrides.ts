@@ -1,0 +1,133 @@
+/**
+ * A domain's overrides that each target one descriptor, indexed by counter key. Descriptors that share a counter share
+ * its override. Adding or removing an override does not touch the others.
+ *
+ * Counter keys depend on the rules, so after a reload the index is refreshed over several event loop turns. Meanwhile a
+ * lookup first refreshes the overrides of its own descriptor. The other overrides keep their old keys until the refresh
+ * reaches them.
+ */
+
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { findTargetedLimits, type LimitTarget } from '../../core/rules/overridden-limits.ts';
+
+const REFRESHED_PER_TURN = 200;
+
+type Entries = NonNullable<LimitTarget['descriptor']>;
+
+interface IndexedOverride<T> {
+  readonly target: LimitTarget;
+  readonly value: T;
+  /** Higher for a newer override. */
+  readonly sequence: number;
+  /** This override's counter keys in `#byKey`. They were derived from `rules`. */
+  keys: readonly string[];
+  rules: DomainRules | null;
+}
+
+export class DescriptorOverrides<T> {
+  readonly #all = new Map<LimitTarget, IndexedOverride<T>>();
+  /** The overrides of each counter. The last one applies. */
+  readonly #byKey = new Map<string, IndexedOverride<T>[]>();
+  readonly #byDescriptor = new Map<string, IndexedOverride<T>[]>();
+  /** The rules of the latest lookup. */
+  #rules: DomainRules | null = null;
+  /** The overrides that the refresh has not reached. Null when the index is up to date. */
+  #stale: Iterator<IndexedOverride<T>, undefined> | null = null;
+  #sequence = 0;
+
+  get size(): number {
+    return this.#all.size;
+  }
+
+  add(target: LimitTarget, value: T): void {
+    this.#sequence += 1;
+    const entry = { target, value, sequence: this.#sequence, keys: [], rules: null };
+    this.#all.set(target, entry);
+    insert(this.#byDescriptor, joinValues(target.descriptor), entry);
+    this.#updateIndex(entry);
+  }
+
+  /** `target` must be the object that was passed to `add`. */
+  remove(target: LimitTarget): void {
+    const entry = this.#all.get(target);
+    if (entry === undefined) return;
+    this.#all.delete(target);
+    drop(this.#byDescriptor, joinValues(target.descriptor), entry);
+    for (const key of entry.keys) drop(this.#byKey, key, entry);
+  }
+
+  /** Returns the override for a counter. `key` must come from matching `entries` against `rules`. */
+  find(key: string, rules: DomainRules, entries: Entries): T | undefined {
+    if (this.#rules !== rules) {
+      const isRefreshing = this.#stale !== null;
+      this.#rules = rules;
+      this.#stale = this.#all.values();
+      if (!isRefreshing) this.#refresh();
+    }
+    if (this.#stale !== null) {
+      for (const entry of this.#byDescriptor.get(joinValues(entries)) ?? [])
+        this.#updateIndex(entry);
+    }
+    return this.#byKey.get(key)?.at(-1)?.value;
+  }
+
+  #refresh(): void {
+    for (let count = 0; count < REFRESHED_PER_TURN; count += 1) {
+      const entry = this.#stale?.next().value;
+      if (entry === undefined) {
+        this.#stale = null;
+        return;
+      }
+      this.#updateIndex(entry);
+    }
+    setImmediate(() => this.#refresh());
+  }
+
+  #updateIndex(entry: IndexedOverride<T>): void {
+    const rules = this.#rules;
+    if (rules === null || entry.rules === rules) return;
+    for (const key of entry.keys) drop(this.#byKey, key, entry);
+    entry.rules = rules;
+    entry.keys = findTargetedLimits(rules, entry.target).map(({ key }) => key);
+    for (const key of entry.keys) insert(this.#byKey, key, entry);
+  }
+}
+
+/**
+ * Builds the key for `#byDescriptor`. A collision is harmless: it only refreshes another descriptor's overrides early.
+ */
+function joinValues(entries: Entries = []): string {
+  let text = '';
+  for (const { value } of entries) text += value;
+  return text;
+}
+
+/** An override that names a limit wins over one for all limits. Otherwise the newer one wins. */
+function comparePrecedence(a: IndexedOverride<unknown>, b: IndexedOverride<unknown>): number {
+  return Number(a.target.rule !== '') - Number(b.target.rule !== '') || a.sequence - b.sequence;
+}
+
+function insert<T>(
+  index: Map<string, IndexedOverride<T>[]>,
+  key: string,
+  entry: IndexedOverride<T>,
+): void {
+  const listed = index.get(key);
+  if (listed === undefined) index.set(key, [entry]);
+  else
+    listed.splice(
+      listed.findLastIndex((other) => comparePrecedence(other, entry) < 0) + 1,
+      0,
+      entry,
+    );
+}
+
+function drop<T>(
+  index: Map<string, IndexedOverride<T>[]>,
+  key: string,
+  entry: IndexedOverride<T>,
+): void {
+  const listed = index.get(key);
+  if (listed === undefined || listed.length === 1) index.delete(key);
+  else listed.splice(listed.indexOf(entry), 1);
+}

@@ -1,0 +1,37 @@
+/** Describes what an import removes or an undo skips, and decides when a person must confirm a removal. */
+import { formatCount, formatInteger } from '../../core/format-count.ts';
+
+const UNCONFIRMED_PERCENT_MAX = 10;
+
+/** `covered` is the number of existing records that the import lists or removes. */
+export function needsConfirmation(removed: number, covered: number): boolean {
+  return exceedsPercent(removed, covered, UNCONFIRMED_PERCENT_MAX);
+}
+
+export function exceedsPercent(removed: number, covered: number, percent: number): boolean {
+  return removed * 100 > covered * percent;
+}
+
+/** Formats as `4,799 of 10,000 customers (48%)`. */
+export function describeRemovals(removed: number, covered: number): string {
+  const percent = Math.ceil((removed * 100) / covered);
+  return `${formatInteger(removed)} of ${formatCount(covered, 'customer')} (${percent}%)`;
+}
+
+export function describeSkippedUndo(count: number, sample: readonly string[]): string {
+  const names = sample.join('; ') + (count > sample.length ? '; …' : '');
+  return `skipped ${formatCount(count, 'customer')} that changed after the import: ${names}`;
+}
+
+/** Explains where the records differ from the imported file. */
+export function describeKeptValues(
+  response: Record<'keptNewer' | 'keptUnlisted', number>,
+): string[] {
+  const { keptNewer, keptUnlisted } = response;
+  return [
+    keptNewer > 0 &&
+      `kept changes that are newer than the file for ${formatCount(keptNewer, 'customer')}`,
+    keptUnlisted > 0 &&
+      `kept the trials, top-ups, future starts or newer changes of ${formatCount(keptUnlisted, 'customer')} not in the file`,
+  ].filter((line) => line !== false);
+}

@@ -1,0 +1,146 @@
+/**
+ * Decodes `envoy.service.ratelimit.v3.RateLimitRequest`. The decoder is handwritten because it runs for every request
+ * and the generated code takes 4× as long. The tests in test/protocol/rls compare the two.
+ *
+ * The decoder follows proto3. If a scalar field repeats, the last value wins. If an embedded message repeats, the
+ * copies are merged. Unknown fields and fields with the wrong wire type are skipped.
+ */
+import {
+  type Descriptor,
+  type Entry,
+  HITS_UNSET,
+  type LimitOverride,
+  type RateLimitRequest,
+} from '../../core/rules/request.ts';
+import { WireReader } from './wire-reader.ts';
+
+/** Tags: field number << 3 | wire type. */
+const REQUEST_DOMAIN = 0x0a;
+const REQUEST_DESCRIPTORS = 0x12;
+const REQUEST_HITS_ADDEND = 0x18;
+const DESCRIPTOR_ENTRIES = 0x0a;
+const DESCRIPTOR_LIMIT = 0x12;
+const DESCRIPTOR_HITS_ADDEND = 0x1a;
+const DESCRIPTOR_IS_NEGATIVE_HITS = 0x20;
+const ENTRY_KEY = 0x0a;
+const ENTRY_VALUE = 0x12;
+const OVERRIDE_REQUESTS_PER_UNIT = 0x08;
+const OVERRIDE_UNIT = 0x10;
+const OVERRIDE_UNIT_MULTIPLIER = 0x1a;
+const WRAPPER_VALUE = 0x08;
+
+/** Decoding is synchronous, so all requests can share one reader. */
+const reader = new WireReader();
+
+/**
+ * Decodes a request in time and memory proportional to its size. The caller must limit the number of descriptors and
+ * entries. Throws only MalformedMessageError.
+ */
+export function decodeRateLimitRequest(bytes: Uint8Array): RateLimitRequest {
+  reader.open(bytes);
+  try {
+    return decodeRequest();
+  } finally {
+    reader.close();
+  }
+}
+
+function decodeRequest(): RateLimitRequest {
+  let domain = '';
+  let hitsAddend = 0;
+  let descriptors: Descriptor[] | null = null;
+  while (!reader.isAtEnd) {
+    const tag = reader.tag();
+    if (tag === REQUEST_DOMAIN) domain = reader.cachedText('domain');
+    else if (tag === REQUEST_DESCRIPTORS) descriptors = append(descriptors, decodeDescriptor());
+    else if (tag === REQUEST_HITS_ADDEND) hitsAddend = reader.uint32();
+    else reader.skip(tag);
+  }
+  return { domain, descriptors: descriptors ?? [], hitsAddend };
+}
+
+function decodeDescriptor(): Descriptor {
+  let entries: Entry[] | null = null;
+  let limit: LimitOverride | null = null;
+  let hitsAddend = HITS_UNSET;
+  let isNegativeHits = false;
+  const outerEnd = reader.enter();
+  while (!reader.isAtEnd) {
+    const tag = reader.tag();
+    if (tag === DESCRIPTOR_ENTRIES) entries = append(entries, decodeEntry());
+    else if (tag === DESCRIPTOR_LIMIT) limit = decodeLimitOverride(limit);
+    else if (tag === DESCRIPTOR_HITS_ADDEND) hitsAddend = decodeHitsAddend(hitsAddend);
+    else if (tag === DESCRIPTOR_IS_NEGATIVE_HITS) isNegativeHits = reader.bool();
+    else reader.skip(tag);
+  }
+  reader.leave(outerEnd);
+  return { entries: entries ?? [], limit, hitsAddend, isNegativeHits };
+}
+
+function decodeEntry(): Entry {
+  let key = '';
+  let value = '';
+  const outerEnd = reader.enter();
+  while (!reader.isAtEnd) {
+    const tag = reader.tag();
+    if (tag === ENTRY_KEY) key = reader.cachedText('entry key');
+    else if (tag === ENTRY_VALUE) value = reader.text();
+    else reader.skip(tag);
+  }
+  reader.leave(outerEnd);
+  const bytes = reader.takeInvalidBytes();
+  return bytes === null ? { key, value } : { key, value, bytes };
+}
+
+/** Decodes a descriptor's `limit` (Envoy's RateLimitOverride). If the field repeats, merges it into `previous`. */
+function decodeLimitOverride(previous: LimitOverride | null): LimitOverride {
+  let requestsPerUnit = previous === null ? 0 : previous.requestsPerUnit;
+  let unit = previous === null ? 0 : previous.unit;
+  let unitMultiplier = previous?.unitMultiplier;
+  const outerEnd = reader.enter();
+  while (!reader.isAtEnd) {
+    const tag = reader.tag();
+    if (tag === OVERRIDE_REQUESTS_PER_UNIT) requestsPerUnit = reader.uint32();
+    else if (tag === OVERRIDE_UNIT) unit = reader.int32();
+    else if (tag === OVERRIDE_UNIT_MULTIPLIER)
+      unitMultiplier = decodeUint32Value(unitMultiplier ?? 0);
+    else reader.skip(tag);
+  }
+  reader.leave(outerEnd);
+  return unitMultiplier === undefined
+    ? { requestsPerUnit, unit }
+    : { requestsPerUnit, unit, unitMultiplier };
+}
+
+/** Decodes a UInt32Value. An empty wrapper means 0. */
+function decodeUint32Value(previous: number): number {
+  let count = previous;
+  const outerEnd = reader.enter();
+  while (!reader.isAtEnd) {
+    const tag = reader.tag();
+    if (tag === WRAPPER_VALUE) count = reader.uint32();
+    else reader.skip(tag);
+  }
+  reader.leave(outerEnd);
+  return count;
+}
+
+/** Decodes a UInt64Value. An empty wrapper means 0, and large values are capped at MAX_SAFE_INTEGER. */
+function decodeHitsAddend(previous: number): number {
+  let hits = previous === HITS_UNSET ? 0 : previous;
+  const outerEnd = reader.enter();
+  while (!reader.isAtEnd) {
+    const tag = reader.tag();
+    if (tag === WRAPPER_VALUE) hits = reader.uint53();
+    else reader.skip(tag);
+  }
+  reader.leave(outerEnd);
+  return hits;
+}
+
+/** Creates the list with its first item, to save memory. A push to an empty array makes V8 allocate 17 elements. */
+function append<T>(list: T[] | null, item: T): T[] {
+  if (list === null) return [item];
+  list.push(item);
+  return list;
+}

@@ -1,0 +1,176 @@
+/**
+ * Counts the serving replicas of this fleet for LOCAL_LIMITER_REPLICAS=auto. Each process renews its entry in one Redis
+ * key and gets the list in return. During an outage, the last count stays in effect.
+ *
+ * The key is a string, so the script needs no permissions beyond those for counters, and works behind a proxy.
+ */
+import { randomBytes } from 'node:crypto';
+import { Fleet } from '../../admin/live/fleet.ts';
+import { formatHashTag } from '../../core/hash-tag.ts';
+import type { DurationMs } from '../../core/time.ts';
+import { RedisCommandError } from '../../counters/redis/redis-commands.ts';
+import { classifyReplyError } from '../../counters/redis/redis-errors.ts';
+import { wallNow } from '../../runtime/clocks.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+import type { RedisSettings, Settings } from '../../settings/settings.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { openSharedRedis, type SharedRedis } from './shared-redis.ts';
+
+/** A longer list is renewed less often, so that Redis runs the script at most 50 times per second. */
+const INTERVAL_MS_MIN: DurationMs = 1000;
+const INTERVAL_MS_PER_PROCESS: DurationMs = 20;
+/**
+ * An entry expires after this many intervals. The count is also the highest of this many readings, because the list is
+ * incomplete just after Redis has recovered or lost its data.
+ */
+const INTERVALS_KEPT = 5;
+const KEY_SECONDS = 600;
+const ID_DIGITS = 12;
+/** How long startup and shutdown wait for Redis. */
+const REDIS_WAIT_MS: DurationMs = 500;
+/** The error classes (redis-error-rows.ts) that no recovery of Redis ends. */
+const FORBIDDEN_CLASSES: readonly string[] = ['noperm', 'unknown_command'];
+
+/**
+ * An entry is `name:workers:time`, and counts as 1/workers of a replica. The name is the process's ID followed by its
+ * fleet signature, because release 0.6.0 would drop a fourth field when it rewrites the list.
+ *
+ * ARGV: this replica's time (used if Redis forbids TIME), the name, and the number of workers, or 0 to remove the entry.
+ * Returns the entries, the interval, and 1 if TIME failed.
+ */
+const HEARTBEAT_SCRIPT = `local time = redis.pcall('TIME')
+local now = time.err and ARGV[1] + 0 or time[1] * 1000 + math.floor(time[2] / 1000)
+local text = redis.call('GET', KEYS[1]) or ''
+local interval = math.max(${INTERVAL_MS_MIN}, select(2, string.gsub(text, ' ', '')) * ${INTERVAL_MS_PER_PROCESS})
+local entries = {}
+if ARGV[3] ~= '0' then entries = { ARGV[2] .. string.format(':%s:%.0f', ARGV[3], now) } end
+for entry, name, seenAt in string.gmatch(text, '((%x+):%d+:(%d+))') do
+  if name:sub(1, ${ID_DIGITS}) ~= ARGV[2]:sub(1, ${ID_DIGITS}) and math.abs(now - seenAt) < ${INTERVALS_KEPT} * interval then
+    entries[#entries + 1] = entry
+  end
+end
+redis.call('SET', KEYS[1], table.concat(entries, ' '), 'EX', ${KEY_SECONDS})
+return { entries, interval, time.err and 1 or 0 }`;
+
+export class ReplicaCounter {
+  readonly #settings: Settings;
+  readonly #logger: Logger;
+  readonly #id = randomBytes(ID_DIGITS / 2).toString('hex');
+  /** Set this before `start`. By default, every replica counts. */
+  fleet = new Fleet({ current: null });
+  /** The latest counts, oldest first. */
+  #readings: readonly number[] = [];
+  #intervalMs = INTERVAL_MS_MIN;
+  #timer: NodeJS.Timeout | undefined;
+  /** Opened by the first heartbeat. */
+  #shared: SharedRedis | null = null;
+  #isStopped = false;
+  #hasWarned = false;
+  #lacksTime = false;
+  /** The setting, or the count if the setting is `auto`. At least 1. */
+  replicas: number;
+  /** The latest count, whatever the setting. Null until Redis has responded. */
+  counted: number | null = null;
+
+  constructor(settings: Settings, logger: Logger) {
+    this.#settings = settings;
+    this.#logger = logger;
+    const { localReplicas } = settings.counters;
+    this.replicas = localReplicas === 'auto' ? 1 : localReplicas;
+  }
+
+  /** A worker is always started with a number. */
+  get #workers(): number {
+    const { workers } = this.#settings.server;
+    return workers === 'auto' ? 1 : workers;
+  }
+
+  /** The local fallback divides each limit by this number. */
+  get processes(): number {
+    return this.replicas * this.#workers;
+  }
+
+  /** Whether `replicas` is only an assumption, because Redis has not responded yet. */
+  get isUnknown(): boolean {
+    return this.#settings.counters.localReplicas === 'auto' && this.#readings.length === 0;
+  }
+
+  /** Never rejects. `hasServed` tells whether this process has received a request. */
+  async start(hasServed: () => boolean): Promise<void> {
+    const run = async (): Promise<void> => {
+      await this.refresh(hasServed());
+      if (!this.#isStopped) this.#timer = setTimeout(() => void run(), this.#intervalMs).unref();
+    };
+    await awaitWithin(run(), REDIS_WAIT_MS);
+  }
+
+  /** Never rejects: if Redis is unavailable, the entry expires. */
+  async stop(): Promise<void> {
+    const shared = this.#shared;
+    this.#shared = null;
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+    if (shared === null) return;
+    await awaitWithin(Promise.allSettled([this.#sendHeartbeat(shared, false)]), REDIS_WAIT_MS);
+    shared.redis.close();
+  }
+
+  /**
+   * Sends one heartbeat, even with a fixed number, so that the others count this replica. A voter counts only after its
+   * first request, because voters often run outside the load balancer, as in the Helm chart. Never rejects.
+   */
+  async refresh(hasServed: boolean): Promise<void> {
+    if (this.#isStopped) return;
+    const { redis, quota, counters } = this.#settings;
+    const shared = (this.#shared ??= openSharedRedis(redis as RedisSettings, this.#settings));
+    try {
+      const listed = await this.#sendHeartbeat(shared, hasServed || quota.listen === null);
+      this.counted = Math.max(1, listed);
+      if (counters.localReplicas === 'auto' && !this.#isStopped) this.#record(listed);
+    } catch (error) {
+      this.#warnIfForbidden(error);
+    }
+  }
+
+  async #sendHeartbeat({ key, redis }: SharedRedis, isServing: boolean): Promise<number> {
+    // The hash tag puts the list on the server that the connection leads to.
+    const listKey = `${this.#settings.counters.keyPrefix}weir:serving${formatHashTag(key)}`;
+    const name = `${this.#id}${this.fleet.signature}`;
+    const args = [HEARTBEAT_SCRIPT, 1, listKey, wallNow(), name, isServing ? this.#workers : 0];
+    const reply = (await redis.call('EVAL', args)) as [string[], DurationMs, 0 | 1];
+    const [entries, intervalMs, lacksTime] = reply;
+    if (lacksTime === 1 && !this.#lacksTime)
+      this.#logger.warn(
+        "Redis forbids TIME, so windows follow the replicas' clocks: keep them synchronized",
+      );
+    this.#lacksTime = lacksTime === 1;
+    this.#intervalMs = intervalMs;
+    return this.#countReplicas(entries);
+  }
+
+  #countReplicas(entries: readonly string[]): number {
+    let replicas = 0;
+    for (const entry of entries) {
+      const [name = '', workers] = entry.split(':');
+      if (this.fleet.includes(name.slice(ID_DIGITS))) replicas += 1 / Number(workers);
+    }
+    // The margin absorbs the rounding errors of the fractions.
+    return Math.max(0, Math.ceil(replicas - 1e-6));
+  }
+
+  #record(listed: number): void {
+    this.#readings = [...this.#readings, listed].slice(-INTERVALS_KEPT);
+    this.replicas = Math.max(1, ...this.#readings);
+  }
+
+  /** The counter store already logs outages. */
+  #warnIfForbidden(error: unknown): void {
+    const reply = error instanceof RedisCommandError ? (error.replyError ?? '') : '';
+    if (this.#hasWarned || !FORBIDDEN_CLASSES.includes(classifyReplyError(reply).name)) return;
+    this.#hasWarned = true;
+    this.#logger.warn(
+      'cannot count the replicas: during an outage, each replica may allow the whole limit',
+      { error: reply, fix: 'set LOCAL_LIMITER_REPLICAS to a number on every replica' },
+    );
+  }
+}

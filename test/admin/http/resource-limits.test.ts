@@ -1,0 +1,287 @@
+/** The connection and body memory limits of an HTTP port. */
+import { readFileSync } from 'node:fs';
+import { Agent, get } from 'node:https';
+import { connect, type Socket } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import { BodyMemory } from '../../../src/admin/http/body-memory.ts';
+import {
+  DEFAULT_HTTP_LIMITS,
+  type HttpLimits,
+  type HttpListener,
+  type TlsOptions,
+} from '../../../src/admin/http/http-listener.ts';
+import { createHttpServer } from '../../../src/admin/http/http-server.ts';
+import { type JsonRouteOptions } from '../../../src/admin/http/json-route.ts';
+import type { HttpResult } from '../../../src/admin/replica/replica.ts';
+import { until } from '../../support/child.ts';
+
+const OK_RESULT: HttpResult = {
+  status: 200,
+  contentType: 'application/json',
+  body: '{}',
+  reason: null,
+};
+const BLOCK = 16_384;
+
+const cleanups: (() => Promise<void> | void)[] = [];
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0)) await cleanup();
+});
+
+interface Port {
+  readonly listener: HttpListener;
+  readonly bodies: BodyMemory;
+  readonly port: number;
+}
+
+async function serve(
+  limits: Partial<HttpLimits>,
+  handleJson: JsonRouteOptions['json'] = () => Promise.resolve(OK_RESULT),
+  tls?: TlsOptions,
+): Promise<Port> {
+  const bodies = new BodyMemory({ bodyBytesMax: 10 * BLOCK, totalBytesMax: 8 * BLOCK });
+  const listener = createHttpServer({
+    address: { name: 'HTTP', host: '', port: 0, setting: 'PORT' },
+    json: handleJson,
+    bodies,
+    isHealthy: () => true,
+    whyUnhealthy: () => null,
+    whyNotReady: () => null,
+    isStoreUnresponsive: () => false,
+    log: () => {},
+    limits: { ...DEFAULT_HTTP_LIMITS, ...limits },
+    ...(tls !== undefined && { tls }),
+  });
+  const port = await listener.listen();
+  cleanups.push(() => listener.close(0));
+  return { listener, bodies, port };
+}
+
+/** Records what a connection receives and whether it was closed. */
+class Client {
+  readonly socket: Socket;
+  text = '';
+  isClosed = false;
+
+  /** `from` is the loopback source address. */
+  constructor(port: number, from = '127.0.0.1') {
+    this.socket = connect({ port, host: '127.0.0.1', localAddress: from });
+    cleanups.push(() => void this.socket.destroy());
+    this.socket.on('error', () => {});
+    this.socket.on('data', (chunk) => {
+      this.text += chunk.toString('latin1');
+    });
+    this.socket.once('close', () => {
+      this.isClosed = true;
+    });
+  }
+
+  async request(path: string): Promise<string> {
+    this.text = '';
+    this.socket.write(`GET ${path} HTTP/1.1\r\nhost: x\r\n\r\n`);
+    await until(
+      () => this.text !== '' || this.isClosed,
+      (isDone) => isDone,
+    );
+    return this.text.slice(0, 12);
+  }
+
+  post(contentLength: number, sent: number): void {
+    const head = `POST /json HTTP/1.1\r\nhost: x\r\ncontent-length: ${contentLength}\r\n\r\n`;
+    this.socket.write(head + 'x'.repeat(sent));
+  }
+}
+
+async function connectClients(port: number, count: number, from?: string): Promise<Client[]> {
+  const clients: Client[] = [];
+  for (let index = 0; index < count; index += 1) {
+    const client = new Client(port, from);
+    await new Promise((resolve) => client.socket.once('connect', resolve));
+    clients.push(client);
+  }
+  return clients;
+}
+
+describe('at the connection limit, a new connection', () => {
+  it('evicts the least recently used one', async () => {
+    const { listener, port } = await serve({ connectionsMax: 3 });
+    const [first, second, third] = (await connectClients(port, 3)) as [Client, Client, Client];
+    expect(await first.request('/healthcheck')).toBe('HTTP/1.1 200');
+    const fourth = new Client(port);
+    expect(await fourth.request('/livez')).toBe('HTTP/1.1 200');
+    await until(
+      () => second.isClosed,
+      (isClosed) => isClosed,
+    );
+    expect([first.isClosed, third.isClosed, fourth.isClosed]).toEqual([false, false, false]);
+    expect(listener.connections.counts).toEqual({ evicted: 1, refused: 0 });
+    expect(listener.connections.size).toBe(3);
+  });
+
+  it('evicts one in a TLS handshake rather than one that was just used', async () => {
+    const readPem = (name: string): Buffer =>
+      readFileSync(new URL(`../../protocol/tls/${name}.pem`, import.meta.url));
+    const tls = { cert: readPem('server'), key: readPem('server.key') };
+    const { listener, port } = await serve({ connectionsMax: 2 }, undefined, tls);
+    const agent = new Agent({ keepAlive: true, maxSockets: 1, rejectUnauthorized: false });
+    cleanups.push(() => agent.destroy());
+    const request = (): Promise<Socket> =>
+      new Promise((resolve, reject) => {
+        get({ port, host: '127.0.0.1', path: '/livez', agent }, (response) => {
+          const { socket } = response;
+          response.resume().once('end', () => resolve(socket));
+        }).once('error', reject);
+      });
+    const received = await request();
+    const [handshaking] = (await connectClients(port, 1)) as [Client];
+    expect(await request()).toBe(received);
+    const [next] = (await connectClients(port, 1)) as [Client];
+    await until(
+      () => handshaking.isClosed,
+      (isClosed) => isClosed,
+    );
+    expect([received.destroyed, next.isClosed, listener.connections.size]).toEqual([
+      false,
+      false,
+      2,
+    ]);
+  });
+
+  it('evicts only connections from its own address at the per-address limit', async () => {
+    const { listener, port } = await serve({ connectionsMax: 10, addressConnectionsMax: 2 });
+    const [otherAddress] = (await connectClients(port, 1, '127.0.0.2')) as [Client];
+    const flood = await connectClients(port, 20);
+    await until(
+      () => flood.filter(({ isClosed }) => isClosed).length,
+      (closed) => closed === 18,
+    );
+    expect(flood.slice(18).map(({ isClosed }) => isClosed)).toEqual([false, false]);
+    expect(await otherAddress.request('/healthcheck')).toBe('HTTP/1.1 200');
+    expect(listener.connections.size).toBe(3);
+  });
+
+  it('is refused while all others await a response', async () => {
+    const received = Promise.withResolvers<void>();
+    const result = Promise.withResolvers<HttpResult>();
+    const { listener, port } = await serve({ connectionsMax: 1 }, () => {
+      received.resolve();
+      return result.promise;
+    });
+    const [busy] = (await connectClients(port, 1)) as [Client];
+    busy.post(1, 1);
+    await received.promise;
+    expect(await new Client(port).request('/healthcheck')).toBe('');
+    expect(listener.connections.counts).toEqual({ evicted: 0, refused: 1 });
+    result.resolve(OK_RESULT);
+    await until(
+      () => busy.text.slice(0, 12),
+      (start) => start === 'HTTP/1.1 200',
+    );
+    // After its response, the connection can be evicted again.
+    expect(await new Client(port).request('/healthcheck')).toBe('HTTP/1.1 200');
+  });
+});
+
+describe('incomplete bodies', () => {
+  it('from one address use at most half of the memory, and release it', async () => {
+    const { bodies, port } = await serve({});
+    const [large, sameAddress, otherAddress] = [
+      new Client(port),
+      new Client(port),
+      new Client(port, '127.0.0.2'),
+    ];
+    large.post(5 * BLOCK, 4 * BLOCK);
+    await until(
+      () => bodies.bytes,
+      (bytes) => bytes === 3 * BLOCK,
+    );
+    sameAddress.post(3 * BLOCK, 1);
+    await until(
+      () => sameAddress.isClosed,
+      (isClosed) => isClosed,
+    );
+    expect(sameAddress.text).toContain('503 Service Unavailable');
+    expect(bodies.rejected).toBe(1);
+    otherAddress.post(3 * BLOCK, 3 * BLOCK);
+    await until(
+      () => otherAddress.text.slice(0, 12),
+      (start) => start === 'HTTP/1.1 200',
+    );
+    large.socket.destroy();
+    await until(
+      () => bodies.bytes,
+      (bytes) => bytes === 0,
+    );
+  });
+
+  it('do not block requests of normal size', async () => {
+    const { bodies, port } = await serve({});
+    for (const from of ['127.0.0.1', '127.0.0.2']) {
+      new Client(port, from).post(5 * BLOCK, 5 * BLOCK - 1);
+    }
+    await until(
+      () => bodies.bytes,
+      (bytes) => bytes === 8 * BLOCK,
+    );
+    const small = new Client(port);
+    small.post(BLOCK, BLOCK);
+    await until(
+      () => small.text.slice(0, 12),
+      (start) => start === 'HTTP/1.1 200',
+    );
+  });
+
+  it('in tiny chunks are reassembled and size-limited', async () => {
+    const texts: string[] = [];
+    const { bodies, port } = await serve({}, (text) => {
+      texts.push(text);
+      return Promise.resolve(OK_RESULT);
+    });
+    const head = 'POST /json HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n';
+    const client = new Client(port);
+    client.socket.write(`${head}${'1\r\nä\r\n'.replace('1', '2').repeat(9000)}0\r\n\r\n`);
+    await until(
+      () => client.text.slice(0, 12),
+      (start) => start === 'HTTP/1.1 200',
+    );
+    expect(texts).toEqual(['ä'.repeat(9000)]);
+    expect(bodies.bytes).toBe(0);
+    const endless = new Client(port);
+    endless.socket.write(
+      `${head}${`${BLOCK.toString(16)}\r\n${'x'.repeat(BLOCK)}\r\n`.repeat(11)}`,
+    );
+    await until(
+      () => endless.isClosed,
+      (isClosed) => isClosed,
+    );
+    expect(bodies.bytes).toBe(0);
+    expect(texts).toHaveLength(1);
+  });
+});
+
+describe('JSON_ENDPOINT', () => {
+  const request = async (access: 'on' | 'loopback' | 'off'): Promise<[number, string]> => {
+    const listener = createHttpServer({
+      address: { name: 'HTTP', host: '127.0.0.1', port: 0, setting: 'PORT' },
+      json: () => Promise.resolve(OK_RESULT),
+      access,
+      bodies: new BodyMemory({ bodyBytesMax: 100, totalBytesMax: BLOCK }),
+      isHealthy: () => true,
+      whyUnhealthy: () => null,
+      whyNotReady: () => null,
+      isStoreUnresponsive: () => false,
+      log: () => {},
+    });
+    cleanups.push(() => listener.close(0));
+    const url = `http://127.0.0.1:${await listener.listen()}`;
+    expect((await fetch(`${url}/healthcheck`)).status).toBe(200);
+    const response = await fetch(`${url}/json`, { method: 'POST', body: '{}' });
+    return [response.status, await response.text()];
+  };
+
+  it('controls access to /json', async () => {
+    expect(await request('on')).toEqual([200, '{}']);
+    expect(await request('loopback')).toEqual([200, '{}']);
+    expect(await request('off')).toEqual([404, '/json is disabled by JSON_ENDPOINT=off\n']);
+  });
+});

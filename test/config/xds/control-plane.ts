@@ -1,0 +1,108 @@
+/**
+ * An xDS control plane that behaves like go-control-plane. It responds to the first request immediately, or never if it
+ * has no resources. It then waits for the ACK or NACK, resends immediately after a NACK, and varies the order of
+ * resources.
+ */
+import { create, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
+import { anyPack } from '@bufbuild/protobuf/wkt';
+import { Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
+import { LIMITS_TYPE } from '../../../src/config/xds/exchange.ts';
+import {
+  type DiscoveryRequest,
+  DiscoveryRequestSchema,
+  DiscoveryResponseSchema,
+} from '../../../src/gen/envoy/service/discovery/v3/ads_pb.ts';
+import { RateLimitConfigSchema } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
+
+export type Resource = MessageInitShape<typeof RateLimitConfigSchema>;
+type Stream = ServerDuplexStream<DiscoveryRequest, Uint8Array>;
+
+export class ControlPlane {
+  /** All requests received, in order. */
+  readonly requests: DiscoveryRequest[] = [];
+  readonly #server = new Server();
+  readonly #streams = new Map<Stream, { nonce: string; version: string }>();
+  #resources: readonly Resource[] | null = null;
+  #version = 0;
+  #nonce = 0;
+  port = 0;
+
+  async listen(
+    port = 0,
+    tls: ServerCredentials = ServerCredentials.createInsecure(),
+  ): Promise<void> {
+    this.#server.addService(
+      {
+        stream: {
+          path: '/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources',
+          requestStream: true,
+          responseStream: true,
+          requestSerialize: (bytes: Buffer) => bytes,
+          requestDeserialize: (bytes: Buffer) => fromBinary(DiscoveryRequestSchema, bytes),
+          responseSerialize: (bytes: Uint8Array) => Buffer.from(bytes),
+          responseDeserialize: (bytes: Buffer) => bytes,
+        },
+      },
+      { stream: (stream: Stream) => this.#open(stream) },
+    );
+    this.port = await new Promise((resolve, reject) => {
+      this.#server.bindAsync(`127.0.0.1:${port}`, tls, (error, bound) => {
+        if (error === null) resolve(bound);
+        else reject(error);
+      });
+    });
+  }
+
+  /** Null simulates an unknown node, which gets no response. Pass `version` to simulate a restart. */
+  set(resources: readonly Resource[] | null, version = this.#version + 1): void {
+    this.#resources = resources;
+    this.#version = version;
+    for (const stream of this.#streams.keys()) this.#respond(stream);
+  }
+
+  /** Sends an undecodable message. */
+  sendGarbage(): void {
+    for (const stream of this.#streams.keys()) stream.write(Uint8Array.of(0xff));
+  }
+
+  /** Ends every stream with OK, as in a graceful shutdown. */
+  endStreams(): void {
+    for (const stream of this.#streams.keys()) stream.end();
+  }
+
+  [Symbol.dispose](): void {
+    this.#server.forceShutdown();
+  }
+
+  #open(stream: Stream): void {
+    stream.on('error', () => {});
+    stream.on('end', () => this.#streams.delete(stream));
+    stream.on('data', (request: DiscoveryRequest) => {
+      this.requests.push(request);
+      const sent = this.#streams.get(stream);
+      if (sent !== undefined && request.responseNonce !== sent.nonce) return;
+      const { errorDetail, versionInfo: version } = request;
+      // An unchanged version is not resent, even on a new stream.
+      this.#streams.set(stream, { nonce: '', version: errorDetail === undefined ? version : '-' });
+      this.#respond(stream);
+    });
+  }
+
+  /** Responds at most once per request, and only if the client's version is out of date. */
+  #respond(stream: Stream): void {
+    const sent = this.#streams.get(stream);
+    const version = String(this.#version);
+    if (this.#resources === null || sent === undefined) return;
+    if (sent.nonce !== '' || sent.version === version) return;
+    this.#nonce += 1;
+    const nonce = String(this.#nonce);
+    this.#streams.set(stream, { nonce, version });
+    const shift = this.#nonce % Math.max(1, this.#resources.length);
+    const rotated = [...this.#resources.slice(shift), ...this.#resources.slice(0, shift)];
+    const resources = rotated.map((resource) =>
+      anyPack(RateLimitConfigSchema, create(RateLimitConfigSchema, resource)),
+    );
+    const response = { versionInfo: version, nonce, resources, typeUrl: LIMITS_TYPE };
+    stream.write(toBinary(DiscoveryResponseSchema, create(DiscoveryResponseSchema, response)));
+  }
+}

@@ -1,0 +1,141 @@
+/** Usage listings on each kind of Redis, and when Redis changes between two pages. */
+import { Redis } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
+import { BINS_DEFAULT, Bins } from '../../../src/counters/redis/cluster/bins.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
+import type { MoveStep } from '../../support/redis/cluster-slots.ts';
+import type { RedisNode } from '../../support/redis/redis-node.ts';
+import { SENTINEL_PRIMARY, startSentinelFixture } from '../../support/redis/sentinel-fixture.ts';
+import { startServerlessRedis } from '../../support/redis/serverless-redis.ts';
+import { until } from '../../support/waiting.ts';
+import { DECADE, omitPeriods, startUsageReplica } from './fixture.ts';
+
+const RULES = `  - { key: customer, rate_limit: { ${DECADE}, keep_periods: 1 } }`;
+
+const toRows = (customers: readonly string[]): string[] =>
+  customers.map((customer) => `${customer},1,1,0,5,`);
+
+async function callRedis(port: number, command: string, ...args: string[]): Promise<void> {
+  const redis = new Redis({ host: '127.0.0.1', port });
+  await redis.call(command, ...args).finally(() => redis.disconnect());
+}
+
+test('lists all primaries of a cluster, and fails instead of missing the keys of a moving slot', async () => {
+  const cluster = await startClusterFixture();
+  onTestFinished(() => cluster[Symbol.asyncDispose]());
+  await cluster.tolerateDelays();
+  const [seed, second] = cluster.nodes() as [RedisNode, RedisNode];
+  const env = { REDIS_TYPE: 'CLUSTER', CACHE_KEY_PREFIX: 'p:' };
+  const replica = await startUsageReplica(RULES, { redisPort: seed.port, env });
+  await until(
+    () => replica.weir('counter', 'get', 'shop', 'customer=c0'),
+    ([code]) => code === 0,
+  );
+  const customers = await replica.addCustomers(400);
+  expect(omitPeriods(await replica.listCsv('customer'))).toEqual(toRows(customers));
+
+  const { nextPageToken: pageToken } = await replica.listPage({});
+  const slot = new Bins(BINS_DEFAULT, 'p:').slots[0] as number;
+  const from = await cluster.findOwner(slot);
+  const outcomes: unknown[] = [];
+  const onStep = async ({ phase }: MoveStep): Promise<void> => {
+    if (phase === 'marked')
+      outcomes.push((await replica.weir('usage', 'shop', '--limit', 'customer')).join(' '));
+  };
+  await cluster.reshard([slot], { from, to: from === seed ? second : seed, onStep });
+  outcomes.push((await replica.listPage({ pageToken })).message);
+  const moved = 'slots of the Redis Cluster moved during the listing: start it again';
+  expect(outcomes).toEqual([`1 weir: ${moved}`, moved]);
+});
+
+test('lists all shards of a serverless endpoint, which rejects scripts without keys', async () => {
+  const redis = await startServerlessRedis();
+  onTestFinished(async () => await redis[Symbol.asyncDispose]());
+  const env = { REDIS_TYPE: 'CLUSTER' };
+  const replica = await startUsageReplica(RULES, { redisPort: redis.port, env });
+  await until(
+    () => replica.weir('counter', 'get', 'shop', 'customer=c0'),
+    ([code]) => code === 0,
+  );
+  const customers = await replica.addCustomers(120);
+  expect(omitPeriods(await replica.listCsv('customer'))).toEqual(toRows(customers));
+});
+
+test('lists the primary that the Sentinels name', async () => {
+  const fixture = await startSentinelFixture();
+  onTestFinished(() => fixture[Symbol.asyncDispose]());
+  await fixture.tolerateDelays();
+  const env = {
+    REDIS_TYPE: 'SENTINEL',
+    REDIS_URL: `${SENTINEL_PRIMARY},${fixture.sentinelAddresses()}`,
+  };
+  const replica = await startUsageReplica(RULES, { env });
+  await until(
+    () => replica.weir('counter', 'get', 'shop', 'customer=c0'),
+    ([code]) => code === 0,
+  );
+  const customers = await replica.addCustomers(3);
+  expect(omitPeriods(await replica.listCsv('customer'))).toEqual(toRows(customers));
+});
+
+test('continues a listing on another replica, but not on a restarted Redis', async () => {
+  const redis = await startOwnRedis();
+  const first = await startUsageReplica(RULES, { redisPort: redis.port });
+  const second = await startUsageReplica(RULES, { redisPort: redis.port });
+  await first.addCustomers(400);
+  const { nextPageToken: pageToken } = await first.listPage({});
+  expect((await second.listPage({ pageToken })).usages).not.toEqual([]);
+  expect((await second.listPage({ pageToken: `${pageToken}x` })).code).toBe('invalid_argument');
+
+  await redis.kill();
+  expect((await first.listPage({ pageToken })).code).toBe('unavailable');
+  await startOwnRedis(redis.port);
+  expect(await first.listPage({ pageToken })).toEqual({
+    code: 'aborted',
+    message: 'Redis restarted or failed over during the listing: start it again',
+  });
+});
+
+test('records the usage of an outage when Redis returns', async () => {
+  const redis = await startOwnRedis();
+  const replica = await startUsageReplica(RULES, {
+    redisPort: redis.port,
+    env: { STORE_FAILURE_MODE: 'open' },
+  });
+  await redis.kill();
+  await until(
+    () => replica.metrics(),
+    (text) => /^weir_store_healthy(?:\{.*\})? 0$/m.test(text),
+  );
+  expect(await replica.send('customer=acme', 4)).toBe(200);
+  await startOwnRedis(redis.port);
+  const { usages } = await until(
+    () => replica.listPage({}),
+    (page) => page.usages?.length > 0,
+  );
+  expect(usages).toMatchObject([{ descriptor: 'customer=acme', used: 0, allowed: 4 }]);
+});
+
+test('names the missing permission, and a key that holds no count', async () => {
+  const { port } = await startOwnRedis();
+  const { listPage } = await startUsageReplica(RULES, { redisPort: port });
+  await callRedis(port, 'SET', '10y4:shop,8:customer=acme', 'text');
+  expect((await listPage({})).message).toContain(
+    "'10y4:shop,8:customer=acme' does not hold a count",
+  );
+  await callRedis(port, 'ACL', 'SETUSER', 'default', '-scan');
+  expect(await listPage({})).toEqual({
+    code: 'failed_precondition',
+    message: expect.stringContaining('needs +scan +mget'),
+  });
+});
+
+test('says that a declared proxy prevents a listing', async () => {
+  const { port } = await startOwnRedis();
+  const { listPage } = await startUsageReplica(RULES, {
+    redisPort: port,
+    env: { REDIS_TYPE: 'PROXY' },
+  });
+  expect((await listPage({})).message).toBe('cannot list usage: a Redis proxy cannot list keys');
+});

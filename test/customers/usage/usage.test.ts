@@ -1,0 +1,310 @@
+/** `weir usage` against in-process replicas, with counters in memory and in a Redis whose clock the test sets. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { describeWithMovedClock } from '../../support/programs.ts';
+import { until } from '../../support/waiting.ts';
+import { DECADE, omitPeriods, startClock, startUsageReplica } from './fixture.ts';
+
+const MONTHLY = `
+  - key: customer
+    timezone: Europe/Berlin
+    rate_limit:
+      { name: monthly, unit: month, starts_on: billing_day, requests_per_unit: 3, plans: { pro: 50 }, keep_periods: 2 }
+`;
+
+function defineListingTests(faketime?: string): void {
+  test("lists each customer's own periods until they expire", async () => {
+    const { moveTo, redisPort } = await startClock(faketime);
+    const { send, flush, listCsv, weir } = await startUsageReplica(MONTHLY, { redisPort });
+    for (const hits of [2, 1, 1, 1]) await send('customer=acme,billing_day=15', hits);
+    await send('customer=bits,billing_day=31');
+    await send('customer=cora');
+    await flush();
+    const february = [
+      'customer=acme,2028-02-14T23:00:00Z,2028-03-14T23:00:00Z,,3,2,3,',
+      'customer=bits,2028-01-30T23:00:00Z,2028-02-28T23:00:00Z,,1,0,3,',
+      'customer=cora,2028-01-31T23:00:00Z,2028-02-29T23:00:00Z,,1,0,3,',
+    ];
+    expect(await listCsv('monthly', 'previous')).toEqual([expect.stringContaining('no usage')]);
+
+    moveTo('2028-03-10T12:00:00Z');
+    await send('customer=bits,billing_day=31', 2);
+    await flush();
+    expect(await listCsv('monthly')).toEqual([
+      'customer=acme,2028-02-14T23:00:00Z,2028-03-14T23:00:00Z,5,3,2,3,',
+      'customer=bits,2028-02-28T23:00:00Z,2028-03-30T22:00:00Z,2,2,0,3,',
+    ]);
+    expect(await listCsv('monthly', 'previous')).toEqual(february.slice(1));
+
+    moveTo('2028-04-29T21:59:59Z');
+    expect(await listCsv('monthly', '2')).toEqual(february);
+    expect(await weir('usage', 'shop', '--limit', 'monthly', '--period', '3')).toEqual([
+      1,
+      expect.stringContaining('it has keep_periods: 2, so older periods have expired'),
+    ]);
+  });
+
+  test('prints each customer once, whatever the number of pages and the format', async () => {
+    const { redisPort } = await startClock(faketime);
+    const replica = await startUsageReplica(MONTHLY, {
+      redisPort,
+      env: { CACHE_KEY_PREFIX: 'a[*]\\:' },
+    });
+    const customers = await replica.addCustomers(800);
+    const rows = await replica.listCsv('monthly');
+    expect(omitPeriods(rows)).toEqual(customers.map((customer) => `${customer},1,1,0,3,`));
+    const [, ...json] = await replica.weir('usage', 'shop', '--limit', 'monthly', '--json');
+    const { usages } = JSON.parse(json.filter((line) => !line.startsWith('weir:')).join('\n')) as {
+      usages: { descriptor: string }[];
+    };
+    expect(usages.map(({ descriptor }) => descriptor).toSorted()).toEqual(customers);
+  });
+
+  test('recovers every kind of descriptor, and only those of the named limit', async () => {
+    const { redisPort } = await startClock(faketime);
+    const { send, listCsv } = await startUsageReplica(
+      `
+  - { key: customer, rate_limit: { name: all, ${DECADE} } }
+  - { key: customer, value: vip, rate_limit: { name: all, unit: day, requests_per_unit: 9 } }
+  - { key: customer, value: staff, rate_limit: { name: other, ${DECADE} } }
+  - { key: path, value: /dl/*, share_threshold: true, rate_limit: { name: all, ${DECADE} } }
+  - { key: ip, cidr: [10.0.0.0/8], share_threshold: true, rate_limit: { name: all, ${DECADE} } }
+  - { key: year, rate_limit: { name: all, unit: year, starts_on: since, requests_per_unit: 7 } }
+  - key: org
+    descriptors:
+      - { key: user, rate_limits: [{ unit: day, requests_per_unit: 9 }, { name: all, ${DECADE} }] }
+`,
+      { redisPort },
+    );
+    const sent = ['customer=a=😀', 'customer=vip', 'customer=staff', 'path=/dl/a', 'path=/dl/b'];
+    sent.push(
+      'ip=10.1.2.3',
+      'org=3:x\\,y,user=1',
+      'year=y,since=2024-02-29',
+      `customer=${'x'.repeat(2000)}`,
+    );
+    for (const descriptor of sent) await send(descriptor);
+    expect(omitPeriods(await listCsv('all'))).toEqual([
+      '"org=3:x\\,y,user=1",1,,,5,',
+      'customer=a=😀,1,,,5,',
+      'customer=vip,1,,,9,',
+      'ip=10.0.0.0/8,1,,,5,',
+      'path=/dl/*,2,,,5,',
+      'weir: skipped 1 counter with a value that is too long or is not UTF-8',
+      'year=y,1,,,7,',
+    ]);
+  });
+
+  test('fails if a period ends between two pages', async () => {
+    const { moveTo, redisPort } = await startClock(faketime);
+    const { addCustomers, listPage } = await startUsageReplica(MONTHLY, { redisPort });
+    await addCustomers(300);
+    const { nextPageToken: pageToken } = await listPage({});
+    moveTo('2028-02-20T23:00:00Z');
+    expect(await listPage({ pageToken })).toEqual({
+      code: 'aborted',
+      message: expect.stringContaining('a period ended during the listing'),
+    });
+  });
+
+  test('keeps the hits of a period when keep_periods is added or changed, or the counter is reset', async () => {
+    const { redisPort } = await startClock(faketime);
+    const rules = (keys: string) => `  - { key: customer, rate_limit: { ${DECADE}${keys} } }`;
+    const replica = await startUsageReplica(rules(''), { redisPort });
+    await replica.send('customer=early');
+    for (const periods of [1, 2]) {
+      const text = `domain: shop\ndescriptors:\n${rules(`, keep_periods: ${periods}`)}`;
+      writeFileSync(join(replica.directory, 'shop.yaml'), text);
+      await until(
+        () => replica.explain('customer=acme'),
+        (lines) => lines.includes(`keep_periods: ${periods}`),
+      );
+      await replica.send('customer=acme', periods);
+    }
+    await replica.weir('counter', 'reset', 'shop', 'customer=acme', '--reason', 'goodwill');
+    // The note for the whole period is written in the background.
+    await until(
+      () => replica.listRows('current', 'customer'),
+      (rows) => rows.includes('listing: unrecorded_hits'),
+    );
+    expect(omitPeriods(await replica.listCsv('customer'))).toEqual([
+      'customer=acme,0,3,0,5,',
+      'customer=early,1,0,0,5,',
+      expect.stringContaining(
+        `note unrecorded_hits (${faketime ? 'from 2019-12-20T00:00:00Z until 2028-02-20T12:00:00Z' : 'this period'})`,
+      ),
+    ]);
+  });
+}
+
+describe('in memory', () => defineListingTests());
+
+describeWithMovedClock('in Redis', (faketime) => {
+  defineListingTests(faketime);
+
+  test("adds up two replicas, and shows the customer's plan, billing day and override", async () => {
+    const { redisPort } = await startClock(faketime);
+    const first = await startUsageReplica(MONTHLY, { redisPort });
+    const second = await startUsageReplica(MONTHLY, { redisPort });
+    const table = join(first.directory, '.customers.csv');
+    writeFileSync(table, 'descriptor,limit\ncustomer=acme,pro starts_on 10\n');
+    expect((await first.weir('override', 'import', 'shop', table, '--reason', 'signed'))[0]).toBe(
+      0,
+    );
+    await first.weir(
+      'override',
+      'set',
+      'shop',
+      'customer=bits',
+      '--limit',
+      '7',
+      '--for',
+      '1h',
+      '--reason',
+      'trial',
+    );
+    for (const replica of [first, second]) {
+      await until(
+        () => replica.weir('counter', 'get', 'shop', 'customer=acme'),
+        (lines) => lines.join().includes('50/month'),
+      );
+      await until(
+        () => replica.weir('counter', 'get', 'shop', 'customer=bits'),
+        (lines) => lines.join().includes('7/month'),
+      );
+      await replica.send('customer=acme,billing_day=15', 6);
+      await replica.send('customer=bits');
+      await replica.flush();
+    }
+    expect(await first.weir('usage', 'shop', '--limit', 'monthly')).toEqual([
+      0,
+      'CUSTOMER       PERIOD START          PERIOD END            USED  ALLOWED  REJECTED  LIMIT  PLAN  REFUNDED  NOTES',
+      'customer=acme  2028-02-09T23:00:00Z  2028-03-09T23:00:00Z    12       12         0     50  pro          0  partial_period',
+      'customer=bits  2028-01-31T23:00:00Z  2028-02-29T23:00:00Z     2        2         0      7               0  partial_period',
+      expect.stringContaining('note partial_period (until 2028-02-20T12:00:00Z)'),
+    ]);
+  });
+
+  test('finds per-second limits in their own Redis', async () => {
+    const [{ redisPort }, perSecond] = [await startClock(faketime), await startClock(faketime)];
+    const env = {
+      REDIS_PERSECOND: 'true',
+      REDIS_PERSECOND_URL: `127.0.0.1:${perSecond.redisPort}`,
+      REDIS_PERSECOND_TIMEOUT: '1m',
+    };
+    const { send, flush, listCsv, weir } = await startUsageReplica(
+      `
+  - { key: customer, rate_limit: { name: both, unit: second, requests_per_unit: 1, keep_periods: 5 } }
+  - { key: user, rate_limit: { name: both, ${DECADE} } }
+`,
+      { redisPort, env },
+    );
+    for (const descriptor of ['customer=acme', 'customer=acme', 'user=ann']) await send(descriptor);
+    await flush();
+    expect(omitPeriods([...(await listCsv('customer')), ...(await listCsv('user'))])).toEqual([
+      'customer=acme,2,1,1,1,',
+      expect.stringContaining('note not_durable'),
+      'user=ann,1,,,5,',
+    ]);
+    expect(await weir('usage', 'shop', '--limit', 'both')).toEqual([
+      1,
+      expect.stringContaining('select one by its path'),
+    ]);
+    expect((await weir('usage', 'shop', '--limit', 'gone')).join()).toContain(
+      'per-second Redis is not searched',
+    );
+  });
+});
+
+test('says why a listing is impossible, and prints no table', async () => {
+  const { weir, listPage } = await startUsageReplica(`
+  - { key: customer, rate_limit: { ${DECADE} } }
+  - { key: free, rate_limit: { unlimited: true } }
+  - { key: hot, value: x, rate_limit: { name: leased, unit: second, requests_per_unit: 9, quota: leased } }
+  - { key: bucket, rate_limit: { unit: day, requests_per_unit: 9, algorithm: token_bucket } }
+  - { key: 'x-*', rate_limit: { ${DECADE} } }
+  - { key: two, rate_limits: [{ name: daily, unit: day, requests_per_unit: 9 }, { name: long, ${DECADE} }] }
+`);
+  const cases = [
+    ['shop --limit customer --period previous', 1, 'Add keep_periods to the limit'],
+    ['shop --limit free', 1, 'it is unlimited'],
+    ['shop --limit leased', 1, "'leased': it is leased"],
+    ['shop --limit bucket', 1, 'only fixed windows have periods'],
+    ['shop --limit x-*', 1, 'wildcard in a key'],
+    ['shop --limit two', 1, 'choose one of: daily, long'],
+    ['shop --limit montly', 1, "no limit named 'montly'; available: customer.rate_limit"],
+    ['shp --limit customer', 1, "no active limits file defines 'shp'"],
+    ['shop --limit customer --period march', 2, "invalid --period 'march'"],
+    ['shop --limit customer --json', 0, '{"usages": ['],
+    ['shop --limit customer --json --format csv', 2, '--json cannot be used with --format csv'],
+    ['shop --limit customer', 0, "no usage of 'customer' is recorded in this period"],
+  ] as const;
+  for (const [args, code, text] of cases) {
+    expect((await weir('usage', ...args.split(' '))).slice(0, 2)).toEqual([
+      code,
+      expect.stringContaining(text),
+    ]);
+  }
+  expect((await listPage({ limit: '' })).code).toBe('invalid_argument');
+  expect((await listPage({ pageToken: 'x' })).code).toBe('invalid_argument');
+});
+
+test('rejects a page token that is reused in memory, or belongs to another limit', async () => {
+  const { addCustomers, listPage } = await startUsageReplica(`
+  - { key: customer, rate_limit: { ${DECADE} } }
+  - { key: user, rate_limit: { ${DECADE} } }
+`);
+  await addCustomers(300);
+  const { nextPageToken: pageToken } = await listPage({});
+  expect((await listPage({ pageToken, limit: 'user' })).code).toBe('aborted');
+  expect((await listPage({ pageToken })).usages).toHaveLength(100);
+  expect((await listPage({ pageToken })).code).toBe('aborted');
+});
+
+test.each(['KEY_FORMAT', 'VALUE_HASH_KEY_FILE'])(
+  'says that %s prevents a listing',
+  async (setting) => {
+    const directory = mkdtempSync(join(tmpdir(), 'weir-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    writeFileSync(join(directory, 'key'), 'k'.repeat(32));
+    const env = { [setting]: setting === 'KEY_FORMAT' ? 'reference' : join(directory, 'key') };
+    const { send, listPage } = await startUsageReplica(MONTHLY, { env });
+    expect(await send('customer=acme')).toBe(200);
+    expect(await listPage({})).toEqual({
+      code: 'failed_precondition',
+      message: expect.stringContaining(setting),
+    });
+  },
+);
+
+test("a token that is restricted to other domains cannot list a domain's usage", async () => {
+  await startClock();
+  const directory = mkdtempSync(join(tmpdir(), 'weir-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const names = ['shop', 'blog'];
+  const tokens = names.map((name) => `${name} read ${name.repeat(8)} domains=${name}\n`);
+  writeFileSync(join(directory, 'tokens'), tokens.join(''));
+  const { send, weir } = await startUsageReplica(MONTHLY, {
+    env: { ADMIN_TOKEN_FILE: join(directory, 'tokens') },
+  });
+  await send('customer=acme');
+  const outputs: string[] = [];
+  for (const name of names) {
+    writeFileSync(join(directory, name), name.repeat(8));
+    const result = await weir(
+      'usage',
+      'shop',
+      '--limit',
+      'customer',
+      '--token-file',
+      join(directory, name),
+    );
+    outputs.push(result.join('\n'));
+  }
+  expect(outputs).toEqual([
+    expect.stringMatching(/^0\n.*customer=acme/s),
+    expect.stringMatching(/^1\nweir: permission denied/),
+  ]);
+});

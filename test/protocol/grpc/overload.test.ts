@@ -1,0 +1,399 @@
+/** Tests load shedding on an in-memory connection, with the frames that real clients send. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { OverloadController } from '../../../src/protocol/grpc/overload.ts';
+import { Http2Counters } from '../../../src/protocol/http2/counters.ts';
+import {
+  ACK,
+  bodyFrame,
+  call,
+  callFields,
+  frame,
+  headers,
+  message,
+  PREFACE,
+  settings,
+  windowUpdate,
+} from '../../support/clients/http2-frames.ts';
+import { Http2Peer, type PeerOptions } from '../../support/clients/http2-peer.ts';
+
+const SHED_STATUS = /grpc-status=8/;
+
+/** Encodes two-frame calls on consecutive client streams. */
+function calls(count: number, from = 1, text = 'a', timeout = ''): Buffer {
+  const fields = buildFields(timeout);
+  return Buffer.concat(Array.from({ length: count }, (_, i) => call(from + 2 * i, text, fields)));
+}
+
+/** Returns the payload length of each frame. */
+function readFrameLengths(bytes: Uint8Array): number[] {
+  const lengths: number[] = [];
+  for (let offset = 0; offset < bytes.length; offset += 9 + (lengths.at(-1) ?? 0)) {
+    lengths.push(Buffer.from(bytes).readUIntBE(offset, 3));
+  }
+  return lengths;
+}
+
+/** Counts the served and the shed calls. */
+function countOutcomes(lines: readonly string[]): { served: number; shed: number } {
+  return {
+    served: lines.filter((line) => line.startsWith('DATA')).length,
+    shed: lines.filter((line) => SHED_STATUS.test(line)).length,
+  };
+}
+
+function buildFields(timeout: string): ReturnType<typeof callFields> {
+  return callFields('/test.Service/Echo', timeout === '' ? [] : [['grpc-timeout', timeout]]);
+}
+
+/** Creates a peer of an overloaded server with the given quota per turn. */
+function createOverloadedPeer(
+  quota: number,
+  { timeout = '', ...options }: PeerOptions & { timeout?: string } = {},
+): { peer: Http2Peer; overload: OverloadController } {
+  const overload = new OverloadController(() => 0);
+  const peer = Http2Peer.connected({ overload, ...options });
+  // The first call puts its header block in the cache, which the fast path needs.
+  peer.send(call(1, 'first', buildFields(timeout)));
+  peer.readFrames();
+  overload.begin(peer.nowMs);
+  overload.callsPerTurn = quota;
+  return { peer, overload };
+}
+
+describe('without overload', () => {
+  it('serves all calls', () => {
+    const peer = Http2Peer.connected({ overload: new OverloadController(() => 0) });
+    peer.send(calls(100));
+    expect(countOutcomes(peer.readFrames())).toEqual({ served: 100, shed: 0 });
+  });
+});
+
+describe('during overload', () => {
+  it('serves a quota of calls per connection and turn, and sheds the rest immediately', async () => {
+    const { peer, overload } = createOverloadedPeer(10);
+    const reported: number[] = [];
+    overload.onShed = (count) => reported.push(count);
+    peer.send(calls(100, 3));
+    expect(countOutcomes(peer.readFrames())).toEqual({ served: 10, shed: 90 });
+    expect(overload.shedCount).toBe(90);
+    await expect.poll(() => reported).toEqual([90]);
+    expect(peer.connection.callCount).toBe(0);
+    overload.turn++;
+    peer.send(calls(5, 203));
+    expect(countOutcomes(peer.readFrames())).toEqual({ served: 5, shed: 0 });
+  });
+
+  it('applies the same quota however the input is fragmented', () => {
+    const { peer } = createOverloadedPeer(3);
+    peer.sendBytewise(calls(10, 3));
+    expect(countOutcomes(peer.readFrames())).toEqual({ served: 3, shed: 7 });
+  });
+
+  it('handles fragmented and invalid calls on the normal path', () => {
+    const { peer } = createOverloadedPeer(0);
+    peer.send(headers(3, callFields()), bodyFrame(3, message('ab').subarray(0, 3), 0));
+    peer.send(bodyFrame(3, message('ab').subarray(3)));
+    peer.send(call(5, 'x', callFields('/test.Service/Nothing')));
+    peer.send(calls(1, 7));
+    const lines = peer.readFrames();
+    expect(lines.filter((line) => line.startsWith('HEADERS 3')).join()).not.toMatch(/status=12/);
+    expect(lines.find((line) => line.startsWith('HEADERS 5'))).toMatch(/grpc-status=12/);
+    expect(lines.find((line) => line.startsWith('HEADERS 7'))).toMatch(SHED_STATUS);
+  });
+
+  it('serves a quiet connection whatever the others send', () => {
+    const { peer, overload } = createOverloadedPeer(4);
+    const quiet = Http2Peer.connected({ overload });
+    quiet.send(call(1, 'first'));
+    quiet.readFrames();
+    peer.send(calls(100, 3));
+    quiet.send(calls(2, 3));
+    expect(countOutcomes(quiet.readFrames())).toEqual({ served: 2, shed: 0 });
+  });
+
+  it('never sheds refunds', () => {
+    const { peer } = createOverloadedPeer(0);
+    const refund = '\u0020\u0001';
+    peer.send(calls(3, 3, `x${refund}`), calls(3, 9, `x${refund}\u0018\u0005`), calls(3, 15, 'x'));
+    expect(countOutcomes(peer.readFrames())).toEqual({ served: 6, shed: 3 });
+  });
+
+  it.each([
+    ['weir_cost\u0012\u0008reported\u001a\u0002\u0008\u0005', false, 'served'],
+    ['weir_cost\u0012\u0009estimated\u001a\u0002\u0008\u0005', false, 'served'],
+    ['weir_cost\u0012\u0007upfront\u001a\u0002\u0008\u0005', false, 'shed'],
+    ['ann\u001a\u0002\u0008\u0005', true, 'served'],
+    ['ann\u0018\u0005', true, 'served'],
+    ['ann\u001a\u0000', true, 'shed'],
+    ['ann\u0018\u0001', true, 'shed'],
+  ])(
+    'never sheds reported costs: %j with costs: reported %s is %s',
+    async (text, hasKey, outcome) => {
+      const { peer, overload } = createOverloadedPeer(0);
+      overload.hasReportedRules = () => hasKey;
+      await new Promise(setImmediate);
+      overload.begin(peer.nowMs);
+      overload.callsPerTurn = 0;
+      peer.send(calls(1, 3, 'x'), calls(3, 5, text), calls(1, 11, 'x'));
+      expect(countOutcomes(peer.readFrames()).served).toBe(outcome === 'served' ? 3 : 0);
+    },
+  );
+
+  it('serves a repeated request from the cache and counts it', async () => {
+    const { peer, overload } = createOverloadedPeer(1);
+    let counted = 0;
+    const policy = { ttlMs: 1000, onReused: (times: number) => (counted += times) };
+    overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), policy);
+    peer.send(calls(50, 3, 'again'), calls(3, 103, 'other'));
+    const lines = peer.readFrames();
+    expect(lines.filter((line) => line.includes('no"'))).toHaveLength(50);
+    expect(lines.filter((line) => line.includes('other"'))).toHaveLength(1);
+    expect(countOutcomes(lines)).toEqual({ served: 51, shed: 2 });
+    overload.flushCacheHits();
+    expect(counted).toBe(50);
+    // The cached response has expired in a later turn.
+    await new Promise(setImmediate);
+    overload.poll(peer.nowMs + 1000);
+    peer.send(calls(1, 201, 'again'));
+    expect(peer.readFrames().join()).not.toContain('no"');
+  });
+
+  it('serves fragmented requests from the cache, even without quota', () => {
+    const { peer, overload } = createOverloadedPeer(0);
+    let counted = 0;
+    const policy = { ttlMs: 1000, onReused: (times: number) => (counted += times) };
+    overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), policy);
+    peer.sendBytewise(calls(5, 3, 'again'));
+    expect(countOutcomes(peer.readFrames())).toEqual({ served: 5, shed: 0 });
+    overload.flushCacheHits();
+    expect(counted).toBe(5);
+  });
+
+  it('does not serve a cached response after it expires', async () => {
+    const { peer, overload } = createOverloadedPeer(1);
+    overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), {
+      ttlMs: 10,
+      onReused: () => {},
+    });
+    await new Promise(setImmediate);
+    overload.poll(peer.nowMs + 10);
+    peer.send(calls(1, 3, 'again'));
+    expect(peer.readFrames().join()).not.toContain('no"');
+  });
+
+  describe('if the queuing delay exceeds half of the timeout', () => {
+    /** About ten calls of 100 bytes are exempt from shedding. */
+    const texts = [
+      ...Array.from({ length: 12 }, () => 'x'.repeat(100)),
+      'again',
+      'vital',
+      'refund\u0020\u0001',
+      'new',
+    ];
+
+    /** Returns the streams that were served and those that received RESOURCE_EXHAUSTED. */
+    function sendDelayedCalls(timeout: string, lagMs: number) {
+      const { peer, overload } = createOverloadedPeer(100, { timeout, lagMs });
+      let counted = 0;
+      const policy = { ttlMs: 1000, onReused: (times: number) => (counted += times) };
+      overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), policy);
+      overload.applyRepeatPolicy(Buffer.from('vital'), Buffer.from('yes'), 'priority');
+      peer.send(...texts.map((text, i) => call(3 + 2 * i, text, buildFields(timeout))));
+      overload.flushCacheHits();
+      const lines = peer.readFrames();
+      expect(peer.connection.callCount).toBe(0);
+      const findStreamIds = (matches: (line: string) => boolean): string[] =>
+        lines.filter(matches).map((line) => line.split(' ')[1] ?? '');
+      const served = findStreamIds((line) => line.startsWith('DATA'));
+      return {
+        served,
+        reported: findStreamIds((line) => SHED_STATUS.test(line)),
+        shed: overload.shedCount,
+        counted,
+      };
+    }
+
+    it.each([
+      ['fails if its client is still waiting', 11, true],
+      ['gets no response if its client has timed out', 20, false],
+    ])('a call beyond the first few of a read %s', (_, lagMs, isReported) => {
+      const { served, reported, shed, counted } = sendDelayedCalls('20m', lagMs);
+      expect(served.slice(-2)).toEqual(['29', '31']);
+      expect(served.length).toBeGreaterThan(4);
+      expect(served.length + shed).toBe(texts.length);
+      expect(shed).toBeGreaterThan(2);
+      expect(reported).toHaveLength(isReported ? shed : 0);
+      expect(counted).toBe(0);
+    });
+
+    it.each(['', '25m', '2S'])('serves all calls that have a longer timeout (%j)', (timeout) => {
+      const all = texts.map((_, i) => String(3 + 2 * i));
+      expect(sendDelayedCalls(timeout, 11)).toEqual({
+        served: all,
+        reported: [],
+        shed: 0,
+        counted: 1,
+      });
+    });
+  });
+
+  it('does not mistake distance for queuing: serves a client 11 ms away with a 20 ms timeout', () => {
+    const overload = new OverloadController(() => 0);
+    const peer = new Http2Peer({ overload });
+    const sendDelayed = (...frames: readonly Buffer[]): string[] => {
+      peer.nowMs += 11;
+      peer.send(...frames);
+      return peer.readFrames();
+    };
+    peer.readFrames();
+    sendDelayed(
+      PREFACE,
+      settings(),
+      frame('SETTINGS', 0, ACK),
+      call(1, 'first', buildFields('20m')),
+    );
+    overload.begin(peer.nowMs);
+    overload.callsPerTurn = 1000;
+    let pings = 0;
+    for (let from = 3; from < 2000; from += 200) {
+      const lines = sendDelayed(calls(100, from, 'x', '20m'));
+      expect(countOutcomes(lines)).toEqual({ served: 100, shed: 0 });
+      if (!lines.includes('PING 0 weir-lag')) continue;
+      pings++;
+      sendDelayed(frame('PING', 0, ACK, Buffer.from('weir-lag')));
+    }
+    expect(pings).toBeGreaterThan(2);
+  });
+
+  it('sends no PINGs to a client that makes one call at a time', () => {
+    const { peer } = createOverloadedPeer(1000, { timeout: '20m' });
+    for (let id = 3; id < 1000; id += 2) {
+      peer.nowMs += 5;
+      peer.send(call(id, 'x', buildFields('20m')));
+    }
+    const lines = peer.readFrames();
+    expect(countOutcomes(lines)).toEqual({ served: 499, shed: 0 });
+    expect(lines.filter((line) => line.startsWith('PING'))).toEqual([]);
+  });
+
+  it('serves a priority request without quota', () => {
+    const { peer, overload } = createOverloadedPeer(0);
+    overload.applyRepeatPolicy(Buffer.from('vital'), Buffer.from('yes'), 'priority');
+    peer.send(calls(5, 3, 'vital'), calls(5, 13, 'other'));
+    expect(countOutcomes(peer.readFrames())).toEqual({ served: 5, shed: 5 });
+  });
+
+  it.each([
+    ['together', (peer: Http2Peer, frames: Buffer) => peer.send(frames)],
+    ['byte by byte', (peer: Http2Peer, frames: Buffer) => peer.sendBytewise(frames)],
+  ])('splits a cached response into frames for calls that arrive %s', (_, send) => {
+    const { peer, overload } = createOverloadedPeer(100);
+    const text = 'no'.repeat(10_000);
+    const policy = { ttlMs: 1000, onReused: () => {} };
+    overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from(text), policy);
+    send(peer, calls(2, 3, 'again'));
+    const { length } = peer.output;
+    const frames = readFrameLengths(peer.output.bytes.subarray(0, length));
+    expect(Math.max(...frames)).toBe(16_384);
+    const bodies = peer.readFrames().filter((line) => line.startsWith('DATA'));
+    const texts = bodies.map((line) => JSON.parse(line.slice(line.indexOf('"'))) as string);
+    expect(texts.join('').replaceAll(/[^no]/g, '')).toBe(text.repeat(2));
+  });
+
+  it('still closes the connection for an oversized frame', () => {
+    const { peer } = createOverloadedPeer(0);
+    peer.send(call(3, 'x'.repeat(16_384)));
+    expect(peer.readFrames()).toEqual([
+      'GOAWAY 0 last=3 FRAME_SIZE_ERROR frame too large (RFC 9113, 4.2)',
+    ]);
+  });
+
+  it('applies flow control to cached responses', () => {
+    const { peer, overload } = createOverloadedPeer(100);
+    let counted = 0;
+    overload.applyRepeatPolicy(Buffer.from('again'), Buffer.alloc(60_000), {
+      ttlMs: 1000,
+      onReused: (times) => (counted += times),
+    });
+    peer.send(calls(3, 3, 'again'));
+    expect(peer.readFrames().filter((line) => line.startsWith('HEADERS'))).not.toHaveLength(0);
+    expect(peer.connection.callCount).toBeLessThanOrEqual(3);
+    overload.flushCacheHits();
+    expect(counted).toBe(3);
+  });
+});
+
+describe('overload detection', () => {
+  interface Load {
+    /** The fractions of the time that the process is idle, and that it spends on reading calls. */
+    readonly idle?: number;
+    readonly reading?: number;
+    /** Of each 2,000 calls. */
+    readonly timeouts?: number;
+  }
+
+  /** Simulates a process that receives 2,000 calls per 20 ms. Returns true if it is overloaded after `ms`. */
+  function isOverloadedAfter(ms: number, { idle = 0, reading = 0.5, timeouts = 100 }: Load = {}) {
+    let idleMs = 0;
+    const counters = new Http2Counters();
+    const overload = new OverloadController(() => idleMs);
+    overload.setCounters(counters);
+    for (let nowMs = 20; nowMs <= ms; nowMs += 20) {
+      counters.streamsOpened += 2000;
+      counters.streamsAbandoned += timeouts;
+      idleMs += 20 * idle;
+      overload.readMs += 20 * reading;
+      overload.poll(nowMs);
+    }
+    return overload.isActive;
+  }
+
+  it('starts after about 100 ms of timeouts without idle time, and not earlier', () => {
+    expect(isOverloadedAfter(60)).toBe(false);
+    expect(isOverloadedAfter(100)).toBe(true);
+  });
+
+  it.each<[string, Load]>([
+    ['there is idle time', { idle: 0.1 }],
+    ['only a few calls are canceled', { timeouts: 3 }],
+    ['other work takes most of the time', { reading: 0.15 }],
+  ])('never starts while %s', (_, load) => {
+    expect(isOverloadedAfter(10_000, load)).toBe(false);
+  });
+
+  it.each([
+    ['continues while the cache saves more than the idle time', 0.5, true],
+    ['ends when there would be idle time even without the cache', 1.5, false],
+  ])('%s', async (_, fraction, isActive) => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const savedMs = (): number => overload.cacheHits / 1000;
+    // The idle time is the threshold of 3% plus a fraction of the time that the cache saves.
+    const overload = new OverloadController(() => 0.03 * performance.now() + fraction * savedMs());
+    const peer = Http2Peer.connected({ overload });
+    peer.send(call(1, 'first'));
+    overload.begin();
+    const endMs = performance.now() + 1000;
+    for (let from = 3; overload.isActive && performance.now() < endMs; from += 2000) {
+      overload.poll(performance.now());
+      overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), {
+        ttlMs: 1000,
+        onReused: () => {},
+      });
+      // Without the window update, responses would be blocked and none would come from the cache.
+      peer.send(windowUpdate(0, 10_000), calls(1000, from, 'again'));
+      peer.readFrames();
+      vi.advanceTimersByTime(25);
+      await new Promise(setImmediate);
+    }
+    expect(overload.isActive).toBe(isActive);
+  });
+
+  it('ends when traffic stops', async () => {
+    const overload = new OverloadController();
+    overload.begin();
+    const pollTimer = setInterval(() => overload.poll(performance.now()), 5);
+    await expect.poll(() => overload.isActive).toBe(false);
+    clearInterval(pollTimer);
+  });
+});

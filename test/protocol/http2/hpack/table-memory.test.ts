@@ -1,0 +1,42 @@
+/** The size limit of the dynamic table counts string bytes. This test measures its real memory. */
+import { expect, it } from 'vitest';
+import { HpackDecoder } from '../../../../src/protocol/http2/hpack/decoder.ts';
+import { FieldList } from '../../../support/field-list.ts';
+import { measureMemoryBytes } from '../../memory.ts';
+
+const TABLE_BYTES_MAX = 4096;
+const TABLES = 100;
+/** 4 KiB of the shortest fields take 12.7 KiB as objects. */
+const MEMORY_BYTES_MAX = 16 * 1024;
+
+/** Encodes a literal with incremental indexing. Each string must have fewer than 127 or at least 254 bytes. */
+function literal(name: Uint8Array, value: Uint8Array): Buffer {
+  return Buffer.concat([Buffer.from([0x40]), withLength(name), withLength(value)]);
+}
+
+function withLength(text: Uint8Array): Buffer {
+  const rest = text.length - 127;
+  const length = rest < 0 ? [text.length] : [0x7f, (rest & 0x7f) | 0x80, rest >> 7];
+  return Buffer.concat([Buffer.from(length), text]);
+}
+
+const LONG = Buffer.alloc(4000, 0x61);
+const SHORT = Buffer.from('ab');
+
+it.each([
+  ['a long value', literal(SHORT, LONG)],
+  ['a long name', literal(LONG, SHORT)],
+  ['a long name whose value is malformed', literal(LONG, Buffer.from(' '))],
+  ['a long value that is malformed', literal(SHORT, Buffer.concat([LONG, Buffer.from('\r')]))],
+  ['a long name that is malformed', literal(Buffer.concat([LONG, Buffer.from('A')]), SHORT)],
+  ['short fields', Buffer.concat(Array.from({ length: 113 }, () => literal(SHORT, SHORT)))],
+])('a full table uses at most 4× its size limit: %s', async (_name, block) => {
+  const decoders = Array.from({ length: TABLES }, () => new HpackDecoder(TABLE_BYTES_MAX));
+  const before = await measureMemoryBytes();
+  for (const decoder of decoders) {
+    decoder.decode(block, 0, block.length, new FieldList(TABLE_BYTES_MAX));
+  }
+  const bytes = ((await measureMemoryBytes()) - before) / TABLES;
+  expect(decoders.every(({ tableBytes }) => tableBytes > 4000)).toBe(true);
+  expect(bytes).toBeLessThan(MEMORY_BYTES_MAX);
+});

@@ -1,0 +1,183 @@
+/** Tests that lease messages carry only changes, and that no change is lost. */
+import { describe, expect, test } from 'vitest';
+import { SHARES_PER_SESSION_MAX } from '../../../src/core/rules/leased/bounds.ts';
+import type { Quota } from '../../../src/core/rules/leased/quota.ts';
+import { Unit } from '../../../src/core/rules/unit.ts';
+import type { HeldRate } from '../../../src/quota/ledger/held-rate.ts';
+import type { GrantedLease } from '../../../src/quota/ledger/message.ts';
+import { QUOTA_DEFAULTS } from '../../../src/quota/ledger/options.ts';
+import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
+import { Fleet } from './support/fleet.ts';
+
+const COUNT: Quota = { kind: 'count', limit: 1000, unit: Unit.DAY };
+const RATE: Quota = { kind: 'rate', limit: 100, unit: Unit.SECOND, burst: 10 };
+
+const getRate = (fleet: Fleet, name: string): number =>
+  (fleet.holder(name).find('r')?.share as HeldRate | undefined)?.size.rate ?? 0;
+
+/** Runs one exchange and returns both messages. */
+function exchange(fleet: Fleet, name: string) {
+  const request = fleet.request(name);
+  const response = fleet.respond(request) as GrantedLease;
+  fleet.holder(name).receive(response, fleet.now, fleet.moment.wall);
+  return { request, response };
+}
+
+/** Replica `a` holds the rate `r` and has no demand for it. */
+function createSettledFleet(): Fleet {
+  const fleet = new Fleet('lead', 'a');
+  fleet.track('r', RATE, 'a');
+  fleet.advance(6000);
+  return fleet;
+}
+
+/** Replica `a` also holds the count `c`, and the leader has just checked all of its grants. */
+function createFleetWithCount(): Fleet {
+  const fleet = createSettledFleet();
+  fleet.track('c', COUNT, 'a');
+  fleet.spend('a', 'c', 1);
+  fleet.advance(11_000);
+  fleet.now += 250;
+  exchange(fleet, 'a');
+  return fleet;
+}
+
+const listGranted = (fleet: Fleet): string[] =>
+  exchange(fleet, 'a').response.grants.map(({ resource }) => resource);
+
+describe.each([COUNT, RATE])('with 1,000 keys of a $kind quota', (quota) => {
+  test('messages carry only the key that changed, and every key stays spendable', () => {
+    const fleet = new Fleet('lead', 'a');
+    const keys = Array.from({ length: 1000 }, (_, index) => `key-${index}`);
+    for (const key of keys) {
+      fleet.track(key, quota, 'a');
+      fleet.spend('a', key, 1);
+    }
+    fleet.advance(11_000);
+    fleet.now += QUOTA_DEFAULTS.renewMs;
+    expect(exchange(fleet, 'a')).toMatchObject({
+      request: { wants: [], report: null },
+      response: { grants: [] },
+    });
+    fleet.track('new', quota, 'a');
+    fleet.spend('a', 'new', 1);
+    expect(exchange(fleet, 'a')).toMatchObject({
+      request: { wants: [{ resource: 'new' }] },
+      response: { grants: [{ resource: 'new' }] },
+    });
+    expect(keys.filter((key) => fleet.spend('a', key, 1) !== SpendResult.SPENT)).toEqual([]);
+  });
+});
+
+describe('a lost message', () => {
+  test('does not lose a want', () => {
+    const fleet = createSettledFleet();
+    fleet.track('other', RATE, 'a');
+    fleet.request('a');
+    expect(exchange(fleet, 'a').request.wants).toMatchObject([{ resource: 'other' }]);
+    expect(exchange(fleet, 'a').request.wants).toEqual([]);
+  });
+
+  test('does not lose a lowered share', () => {
+    const fleet = createSettledFleet();
+    fleet.apply([{ kind: 'set-quota', ts: 0, resource: 'r', quota: { ...RATE, limit: 10 } }]);
+    fleet.now += 250;
+    fleet.tick();
+    fleet.respond(fleet.request('a'));
+    expect(getRate(fleet, 'a')).toBeGreaterThan(10);
+    fleet.renew('a');
+    expect(getRate(fleet, 'a')).toBeLessThanOrEqual(10);
+  });
+
+  test('does not lose a change of a count, although the next request follows immediately', () => {
+    const fleet = createFleetWithCount();
+    fleet.apply([{ kind: 'set-quota', ts: 0, resource: 'c', quota: { ...COUNT, limit: 500 } }]);
+    fleet.now += 250;
+    fleet.respond(fleet.request('a'));
+    expect(listGranted(fleet)).toEqual(['c']);
+  });
+});
+
+describe('a response that follows another one immediately', () => {
+  test('leaves a changed count for later, unless the request names it', () => {
+    const fleet = createFleetWithCount();
+    fleet.apply([{ kind: 'set-quota', ts: 0, resource: 'c', quota: { ...COUNT, limit: 500 } }]);
+    fleet.track('new', COUNT, 'a');
+    expect(listGranted(fleet)).toEqual(['new']);
+    fleet.now += 250;
+    expect(listGranted(fleet)).toEqual(['c']);
+  });
+
+  test('includes a lowered share of a rate', () => {
+    const fleet = createFleetWithCount();
+    const { session } = fleet.holder('a');
+    const generation = fleet.ledger.accounts.get('r')?.shares.get(session)?.generation ?? 0;
+    fleet.apply([
+      { kind: 'revoke', ts: 0, resource: 'r', session, generation, amount: 1, burst: 1 },
+    ]);
+    exchange(fleet, 'a');
+    expect(getRate(fleet, 'a')).toBe(1);
+  });
+});
+
+test('a delayed request does not undo a later one', () => {
+  const fleet = createSettledFleet();
+  const delayed = fleet.holder('a').toFullRequest(fleet.request('a'));
+  fleet.track('other', RATE, 'a');
+  fleet.renew('a');
+  fleet.respond(delayed);
+  fleet.advance(3000);
+  expect(fleet.ledger.accounts.get('other')?.shares.size).toBe(1);
+});
+
+test('a dropped resource leaves the ledger and then the responses', () => {
+  const fleet = createSettledFleet();
+  fleet.advance(65_000);
+  expect(fleet.ledger.accounts.size).toBe(0);
+  expect(exchange(fleet, 'a')).toMatchObject({
+    request: { dropped: [] },
+    response: { grants: [] },
+  });
+});
+
+test('a new leader keeps the shares and gets a full request next', () => {
+  const fleet = createSettledFleet();
+  const rate = getRate(fleet, 'a');
+  fleet.term = 2;
+  fleet.lead('lead');
+  expect(exchange(fleet, 'a').response).toMatchObject({ serial: 0, isPartial: false });
+  expect(fleet.tick()).toEqual([]);
+  expect(fleet.holder('a').nextRequestAt).toBe(fleet.now + QUOTA_DEFAULTS.urgentMs);
+  expect(exchange(fleet, 'a').request).toMatchObject({ base: 0, wants: [{ resource: 'r' }] });
+  expect(getRate(fleet, 'a')).toBe(rate);
+});
+
+test('polling for a contended rate adds no usage reports to the log', () => {
+  const fleet = new Fleet('lead', 'a');
+  fleet.track('r', RATE, 'lead', 'a');
+  fleet.track('c', { ...COUNT, limit: 1_000_000 }, 'a');
+  const spend = (): void => {
+    for (const name of ['lead', 'a']) fleet.spendEach(name, 'r', 5);
+    fleet.spend('a', 'c', 1);
+  };
+  fleet.advance(10_000, spend);
+  expect(fleet.holder('a').nextRequestAt - fleet.now).toBeLessThanOrEqual(400);
+  const before = fleet.outcomes.length;
+  fleet.advance(4 * QUOTA_DEFAULTS.renewMs, spend);
+  const reports = fleet.outcomes.slice(before).filter(({ command }) => command.kind === 'report');
+  expect(reports).toHaveLength(4);
+  fleet.advance(10_000);
+  expect(exchange(fleet, 'a').response.pollMs).toBe(0);
+});
+
+test("the leader's own resources displace the rates that it tracks for other replicas", () => {
+  const fleet = new Fleet('lead');
+  const leader = fleet.holder('lead');
+  let borrowed = 0;
+  while (leader.track(`borrowed-${borrowed}`, RATE, 0, true)) borrowed += 1;
+  expect(borrowed).toBeGreaterThan(1000);
+  for (let own = 0; own < SHARES_PER_SESSION_MAX; own += 1) {
+    expect(leader.track(`own-${own}`, RATE, 0)).toBe(true);
+    if (own % 8 === 0) fleet.request('lead');
+  }
+});

@@ -1,0 +1,130 @@
+/**
+ * Replicas with leased stores, one leader and a manual clock. Messages have no delay, and nothing runs in the
+ * background.
+ */
+
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import type { ChargeGroup, CounterStore } from '../../../src/limiter/counter-store.ts';
+import type { HeldResource, Holder, ResponseOutcome } from '../../../src/quota/ledger/holder.ts';
+import type { Grant } from '../../../src/quota/ledger/message.ts';
+import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
+import type { LeasedCounterStore } from '../../../src/quota/store/leased-counter-store.ts';
+import type {
+  LeaderDecision,
+  LeaderQuery,
+  LeasedShares,
+} from '../../../src/quota/store/leased-shares.ts';
+import { sendGroups } from '../../contract/charges.ts';
+import { Fleet } from '../ledger/support/fleet.ts';
+import { createLeasedStore } from './create-leased-store.ts';
+
+/** Maximum renewals for the leader's own share to cover a query. */
+const LEADER_ROUNDS = 3;
+export const DECIDE_MS = 20;
+
+export class LeasedFleet extends Fleet {
+  readonly own: string;
+  /** Replicas that cannot reach the leader. */
+  readonly cutOff = new Set<string>();
+  /** Leader queries, in arrival order. */
+  readonly queries: LeaderQuery[] = [];
+  /** Replaces the leader's decisions if set. */
+  decideOverride: (() => Promise<LeaderDecision | null>) | null = null;
+  /** If set, first charges wait for `renew`, which nothing calls in the background. Otherwise, they query the leader. */
+  awaitsGrants = false;
+  readonly listeners = new Map<string, Set<(outcome: ResponseOutcome) => void>>();
+
+  constructor(own: string, ...others: string[]) {
+    super(own, ...others);
+    this.own = own;
+  }
+
+  override renew(name: string): readonly Grant[] {
+    if (this.cutOff?.has(name)) {
+      const { at, wall } = this.moment;
+      this.holder(name).request(at, wall, 1);
+      return [];
+    }
+    const grants = super.renew(name);
+    for (const listener of this.listeners?.get(name) ?? []) listener('accepted');
+    return grants;
+  }
+
+  getShares(name: string): LeasedShares {
+    const holder = (): Holder => this.holder(name);
+    return {
+      get leasedUntil() {
+        return holder().leasedUntil;
+      },
+      find: (resource) => this.holder(name).find(resource),
+      track: (resource, quota, now) => this.holder(name).track(resource, quota, now),
+      isAwaitingGrant: (resource) => this.awaitsGrants && holder().isAwaitingGrant(resource),
+      findSpendableShare: (resource, now, wall) =>
+        this.holder(name).findSpendableShare(resource, now, wall),
+      spendHeld: (held: HeldResource, hits, now, wall) =>
+        this.holder(name).spendHeld(held, hits, now, wall),
+      retrySpendHeld: (held: HeldResource, hits, now, wall) =>
+        this.holder(name).retrySpendHeld(held, hits, now, wall),
+      decide: (query) => this.#decide(name, query),
+      onResponse: (listener) => {
+        const listeners = this.listeners.get(name) ?? new Set();
+        this.listeners.set(name, listeners.add(listener));
+        return () => listeners.delete(listener);
+      },
+    };
+  }
+
+  replica(name: string, options: Partial<LeasedReplicaOptions> = {}): LeasedReplica {
+    return new LeasedReplica(this, { shares: this.getShares(name), ...options });
+  }
+
+  async #decide(name: string, query: LeaderQuery): Promise<LeaderDecision | null> {
+    this.queries.push(query);
+    if (this.decideOverride !== null) return await this.decideOverride();
+    if (this.cutOff.has(name)) return null;
+    this.track(query.resource, query.quota, this.own);
+    for (let round = 0; round < LEADER_ROUNDS; round += 1) {
+      const decision = this.#spendOwn(query, query.hits) ?? this.#spendOwn(query, query.least);
+      if (decision !== null) return decision;
+      this.renew(this.own);
+    }
+    return { result: SpendResult.OVER, admitted: 0 };
+  }
+
+  #spendOwn({ resource }: LeaderQuery, hits: number): LeaderDecision | null {
+    const result = this.spend(this.own, resource, hits);
+    return result === SpendResult.SPENT ? { result, admitted: hits } : null;
+  }
+}
+
+export interface LeasedReplicaOptions {
+  readonly shares: LeasedShares;
+  readonly inner: CounterStore;
+  /** The number of replicas that split a limit in failure mode `local`. */
+  readonly replicas: number;
+}
+
+export class LeasedReplica {
+  readonly memory: MemoryCounterStore;
+  readonly store: LeasedCounterStore;
+
+  constructor(
+    fleet: LeasedFleet,
+    { shares, inner, replicas = 1 }: Partial<LeasedReplicaOptions> & { shares: LeasedShares },
+  ) {
+    const now = (): number => fleet.moment.wall;
+    this.memory = new MemoryCounterStore({ now });
+    this.store = createLeasedStore({
+      inner: inner ?? this.memory,
+      shares,
+      moment: () => ({ at: fleet.moment.at, wall: fleet.moment.wall }),
+      monotonic: () => fleet.moment.at,
+      decideMs: DECIDE_MS,
+      local: { store: this.memory, replicas, now },
+    });
+  }
+
+  charge(...groups: ChargeGroup[]): Promise<readonly ChargeGroup[]> {
+    return sendGroups(this.store, groups);
+  }
+}

@@ -1,0 +1,123 @@
+/** A Redis setting that has never worked fails the health checks. An outage does not. */
+import { fileURLToPath } from 'node:url';
+import { Redis } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
+import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
+import type { RedisSettings } from '../../../src/settings/settings.ts';
+import { startAdminReplica } from '../../support/admin-replica.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { parseTestSettings } from '../../support/settings.ts';
+
+const FILES = {
+  'shop.yaml': `domain: shop
+descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 5 } }]`,
+};
+const HEALTHY = ['200 OK', '200 OK', '200 OK'];
+const pem = (name: string): string =>
+  fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url));
+
+async function startServer(password: string, args: readonly string[] = []) {
+  const server = await startRedis({
+    args: ['--requirepass', password, ...args],
+    ...(password !== '' && { password }),
+  });
+  const admin = new Redis(server.port, '127.0.0.1', { password });
+  onTestFinished(async () => {
+    admin.disconnect();
+    await server.kill();
+  });
+  return { port: server.port, admin };
+}
+
+async function startReplica(redisPort: number, env: Record<string, string> = {}) {
+  const replica = await startAdminReplica({ files: FILES, redisPort, env });
+  const get = async (path: string): Promise<string> => {
+    const response = await fetch(`http://127.0.0.1:${replica.httpPort}${path}`);
+    return `${response.status} ${await response.text()}`.trim();
+  };
+  return { ...replica, probe: () => Promise.all(['/ready', '/healthcheck', '/livez'].map(get)) };
+}
+
+function buildRefusal(cause: string): unknown[] {
+  const reason = expect.stringMatching(`^500 Redis has refused this replica .*${cause}`);
+  return [reason, reason, '200 OK'];
+}
+
+test('a replica without the password answers calls, and is ready from its first success', async () => {
+  const { port, admin } = await startServer('secret');
+  const replica = await startReplica(port);
+  expect(await replica.probe()).toEqual(buildRefusal('Redis requires a password: set REDIS_AUTH'));
+  expect(await replica.check('user', 'ann')).toBe(200);
+
+  await admin.config('SET', 'requirepass', '');
+  await expect.poll(replica.probe).toEqual(HEALTHY);
+
+  await admin.config('SET', 'requirepass', 'secret');
+  const countRefusals = async () => (await replica.metrics()).match(/^.*class="noauth".*$/gm);
+  const before = await countRefusals();
+  await admin.call('CLIENT', 'KILL', 'TYPE', 'normal');
+  await expect.poll(countRefusals).not.toEqual(before);
+  expect(await replica.probe()).toEqual(HEALTHY);
+});
+
+test.each([
+  ['a wrong password', { REDIS_AUTH: 'wrong' }, 'The user name or password is wrong'],
+  ['a cluster that is none', { REDIS_AUTH: 'secret', REDIS_TYPE: 'cluster' }, 'REDIS_TYPE=SINGLE'],
+] as const)('%s fails the health checks', async (_, env, cause) => {
+  const { port } = await startServer('secret');
+  expect(await (await startReplica(port, env)).probe()).toEqual(buildRefusal(cause));
+});
+
+test('an untrusted certificate fails the health checks', async () => {
+  const port = await freePort();
+  const files = ['--tls-cert-file', pem('stranger'), '--tls-key-file', pem('stranger.key')];
+  await startServer('', ['--tls-port', String(port), '--tls-auth-clients', 'no', ...files]);
+  const replica = await startReplica(port, { REDIS_TLS: 'true', REDIS_TLS_CACERT: pem('ca') });
+  expect(await replica.probe()).toEqual(buildRefusal('The TLS handshake failed'));
+});
+
+test('a cluster node fails the health checks, although it accepts the connection', async () => {
+  await using cluster = await startClusterFixture({ hasReplicas: false });
+  const replica = await startReplica(cluster.nodes()[0]?.port as number);
+  expect(await replica.probe()).toEqual(buildRefusal('set REDIS_TYPE=CLUSTER'));
+  await replica.stop();
+});
+
+test('a cluster node fails the health checks unless it has the slot of a tagged key prefix', async () => {
+  await using cluster = await startClusterFixture({ hasReplicas: false });
+  const probes = [];
+  for (const { port } of cluster.nodes()) {
+    const replica = await startReplica(port, { CACHE_KEY_PREFIX: '{shop}' });
+    probes.push(await replica.probe());
+    await replica.stop();
+  }
+  const refusal = buildRefusal('set REDIS_TYPE=CLUSTER');
+  expect(probes.filter(([ready]) => ready !== '200 OK')).toEqual([refusal, refusal]);
+});
+
+test('a working main Redis does not hide a refusal by the per-second Redis', async () => {
+  const [main, perSecond] = await Promise.all([startServer(''), startServer('secret')]);
+  const env = {
+    REDIS_PERSECOND: 'true',
+    REDIS_PERSECOND_SOCKET_TYPE: 'tcp',
+    REDIS_PERSECOND_URL: `127.0.0.1:${perSecond.port}`,
+  };
+  const replica = await startReplica(main.port, env);
+  expect(await replica.probe()).toEqual(buildRefusal('set REDIS_PERSECOND_AUTH'));
+});
+
+test('a replica that starts during an outage is ready', async () => {
+  expect(await (await startReplica(await freePort())).probe()).toEqual(HEALTHY);
+});
+
+test('a long command without a password gets the advice to set one', async () => {
+  const { port } = await startServer('secret');
+  const settings = parseTestSettings({ REDIS_URL: `127.0.0.1:${port}` });
+  const { redis } = openSharedRedis(settings.redis as RedisSettings, settings);
+  onTestFinished(() => redis.close());
+  await expect(redis.call('MGET', Array<string>(20).fill('key'))).rejects.toThrow(
+    'unauthenticated multibulk length. Redis requires a password: set REDIS_AUTH.',
+  );
+});

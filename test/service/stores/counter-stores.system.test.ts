@@ -1,0 +1,139 @@
+/** Checks the order of store layers against the table in docs/internals/architecture.md. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
+import type { CounterStore } from '../../../src/limiter/counter-store.ts';
+import { createCounterStores } from '../../../src/service/stores/counter-stores.ts';
+import { group, sendGroups } from '../../contract/charges.ts';
+import { until } from '../../support/child.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { buildServerArgs, type RedisNode, startRedisNode } from '../../support/redis/redis-node.ts';
+import { parseTestSettings } from '../../support/settings.ts';
+import { createTestLogger } from '../../support/test-logger.ts';
+import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
+
+interface StoreClass {
+  readonly name: string;
+  readonly prototype: CounterStore;
+}
+
+const SOURCE = fileURLToPath(new URL('../../../src', import.meta.url));
+const STORE_CLASS = /^(?:export )?class (\w+)\s[^{]*\bCounterStore(?:Decorator)?\b/gm;
+const STORES = await importStores();
+const ROWS = [...readPage().matchAll(/^\| (.+) \| `(\w+(?: → \w+)+)` \|$/gm)];
+
+const dataDirectory = mkdtempSync(join(tmpdir(), 'weir-stores-'));
+const nodes: RedisNode[] = [];
+
+/** A single server that owns all slots is a cluster. */
+beforeAll(async () => {
+  const args = (port: number) => buildServerArgs(port, dataDirectory);
+  const busPort = String(await freePort());
+  const clusterArgs = ['--cluster-enabled', 'yes', '--cluster-port', busPort];
+  const single = await startRedisNode({ name: 'single', args });
+  nodes.push(single);
+  const cluster = await startRedisNode({
+    name: 'cluster',
+    args: (port) => [...args(port), ...clusterArgs],
+  });
+  nodes.push(cluster);
+  await cluster.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383);
+  // The cluster needs a second to become ready. Until then, a breaker could open and cut the path short.
+  await until(
+    () => cluster.text('CLUSTER', 'INFO'),
+    (text) => text.includes('cluster_state:ok'),
+  );
+});
+
+afterAll(async () => {
+  await Promise.all(nodes.map((node) => node.kill()));
+  rmSync(dataDirectory, { recursive: true, force: true });
+});
+
+/** Finds the stores in the source, because a list in this file could omit the same store as the page. */
+function importStores(): Promise<StoreClass[]> {
+  const paths = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.ts'))
+    .map((path) => join(SOURCE, path));
+  return Promise.all(
+    paths.flatMap((path) =>
+      [...readFileSync(path, 'utf8').matchAll(STORE_CLASS)].map(async ([, name = '']) => {
+        const store = ((await import(path)) as Record<string, StoreClass>)[name];
+        if (store === undefined) throw new Error(`cannot trace ${name}: export it from ${path}`);
+        return store;
+      }),
+    ),
+  );
+}
+
+function readPage(): string {
+  return readFileSync(new URL('../../../docs/internals/architecture.md', import.meta.url), 'utf8');
+}
+
+/** `row` is the first cell of a table row. */
+function buildEnv(row: string): Record<string, string> {
+  const [single = '', cluster = ''] = nodes.map(({ address }) => address);
+  const envs: Record<string, Record<string, string>> = {
+    memory: {},
+    'single Redis': { REDIS_URL: single },
+    'Redis Cluster': { REDIS_URL: cluster, REDIS_TYPE: 'CLUSTER' },
+    'all options': {
+      REDIS_URL: cluster,
+      REDIS_TYPE: 'CLUSTER',
+      REDIS_PERSECOND: 'true',
+      REDIS_PERSECOND_URL: single,
+      QUOTA_PROMOTE_RATE: '1000',
+    },
+  };
+  const env = envs[row];
+  if (env === undefined) throw new Error(`no settings are known for: ${row}`);
+  return { ...env, REDIS_TIMEOUT: '1s' };
+}
+
+/** Returns the stores that a charge passes through, in order. All of them are called synchronously. */
+function traceCharge(store: CounterStore): string[] {
+  const passed: string[] = [];
+  for (const { prototype, name } of STORES) {
+    const { charge } = prototype;
+    vi.spyOn(prototype, 'charge').mockImplementation(function (this: CounterStore, ...args) {
+      passed.push(name);
+      charge.apply(this, args);
+    });
+  }
+  void sendGroups(store, [group({ key: 'stores' })]);
+  vi.restoreAllMocks();
+  return passed;
+}
+
+test('the page has a row for each configuration', () => {
+  expect(ROWS).toHaveLength(4);
+});
+
+test('the table names every store', () => {
+  const named = ROWS.flatMap(({ 2: path = '' }) => path.split(' → '));
+  expect(new Set(named)).toEqual(new Set(STORES.map(({ name }) => name)));
+});
+
+test.each(ROWS.map(([, row = '', path = '']) => [row, path]))('%s: %s', async (row, path) => {
+  const { store } = await createCounterStores(parseTestSettings(buildEnv(row)), {
+    telemetry: createTestTelemetry().telemetry,
+    logger: createTestLogger().logger,
+    audit: () => {},
+    hybridClock: new HybridClock(),
+    isWorker: false,
+  });
+  try {
+    store.start().catch(() => {});
+    // The connections may not be ready yet.
+    await until(
+      () => sendGroups(store, [group({ key: 'stores' })]),
+      ([settled]) => settled?.failure === null,
+    );
+    expect(traceCharge(store)).toEqual(path.split(' → '));
+  } finally {
+    await store.close();
+  }
+});
