@@ -79,6 +79,29 @@ describeWithPrometheus('with promtool', () => {
     ).toBe('');
   });
 
+  test.each([
+    ['outlives the repair', 'unit: hour', 'unit: minute', true],
+    ['is still needed after another reduction', '60, unit', '50, unit', false],
+  ])('an override that %s', async (name, from, to, isLeftover) => {
+    const { problems, evaluate } = await stage({
+      name,
+      limits: PER_KEY,
+      traffic: [{ ...KEYS, rate: 2 }],
+      events: {
+        ...reload('minute', 'hour'),
+        [ONSET + 1]: (fleet) => fleet.override({ kind: 'scale', rule: 'api_key', factor: 60 }),
+        [ONSET + 3]: (fleet) => fleet.reload(from, to),
+      },
+    });
+    const first = problems.find(({ kind }) => kind === 'leftover_override');
+    const text = 'is now 60/minute, but an override still raises it to 3600/minute';
+    expect(first && [Math.floor(first.seconds / 60), first.text]).toEqual(
+      isLeftover ? [3, expect.stringContaining(text)] : undefined,
+    );
+    const tickets = isLeftover ? ['alertname="WeirProblem",kind="leftover_override"'] : [];
+    expect(await evaluate([[ONSET + 25, EVER_FIRED, ...tickets]])).toBe('');
+  });
+
   const checkout = (value: string) =>
     `{ key: route, value: ${value}, descriptors: [{ key: api_key, ${limit(30, 'minute')} }] }`;
   const ROUTES = file(`${checkout('checkout')}, { key: api_key, ${limit(60, 'minute')} }`);
