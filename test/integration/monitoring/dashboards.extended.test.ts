@@ -20,6 +20,17 @@ const START_MS_MAX = 240_000;
 const RANGE = '2m';
 /** Results change only once per scrape. */
 const POLLING = { interval: 1000 };
+/** These selectors need an incident, or more than 5 minutes of history. */
+const STAGED_ELSEWHERE = [
+  // In incidents.test.ts.
+  'alertname="WeirRuleQuiet"',
+  'kind=~"evictions',
+  // In situations.system.test.ts.
+  'alertname="WeirRejectsManyClients"',
+  'weir:rule_lost:',
+  'weir:rule_usual_allowed:rate5m',
+  'kind=~"limit_lost',
+];
 
 /** An extra replica covers workers, TLS and an unavailable xDS control plane. */
 const pem = (name: string): string =>
@@ -94,9 +105,8 @@ describeWithEnvoy('with a real Envoy', (envoy) => {
         ...listAnnotationAndVariableQueries(RANGE),
       ]);
       expect(selectors.length).toBeGreaterThan(30);
-      // incidents.test.ts stages the events that these two selectors need.
       const queries = selectors
-        .filter((selector) => !/alertname="WeirRuleQuiet"|kind=~"evictions/.test(selector))
+        .filter((selector) => !STAGED_ELSEWHERE.some((text) => selector.includes(text)))
         .map((selector) => ({
           source: 'rules',
           expression: `last_over_time(${selector}[${RANGE}])`,
