@@ -334,7 +334,9 @@ describeWithChromium('support in the console', (chromiumPath) =>
       for (const [index, team] of ['a', 'b', 'b', 'c', 'c', 'c', 'c', 'd'].entries())
         await check('plans', { team }, index % 2 === 0 ? first : second);
       await page.goto(`http://${server}/#/limits?domain=plans`);
+      // Each replica reports on its own schedule, so wait for the last request of each.
       await see('4 clients');
+      await row('3/year125%').waitFor();
       await see('2 of 2 replicas');
       const rows = page.locator('.evidence tbody tr');
       expect((await rows.allTextContents()).slice(0, 4)).toEqual([

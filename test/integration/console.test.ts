@@ -7,8 +7,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { fromBinary } from '@bufbuild/protobuf';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { ClearOverridesRequestSchema } from '../../src/gen/weir/admin/v1/admin_pb.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { Child, until } from '../support/child.ts';
 import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
@@ -291,8 +293,17 @@ describeWithChromium('the console', (executablePath) => {
     await click('Clear all');
     await dialog().getByText('customer=early').waitFor();
     await setOverride('customer=late', '--scale', '3');
+    // A preview that ran while the change is in flight would find no override, and report an error.
+    await page.route('**/ClearOverrides', async (route) => {
+      const response = await route.fetch();
+      const body = route.request().postDataBuffer() as Buffer;
+      if (!fromBinary(ClearOverridesRequestSchema, body).validateOnly)
+        for (let polls = 0; polls < 2; polls++) await page.waitForResponse('**/ListOverrides');
+      await route.fulfill({ response });
+    });
     await confirm('Clear all overrides', 'customer=late', 'customer=late');
     await see('No overrides');
+    await page.unrouteAll();
   });
 
   test('reports that the domain in the address does not exist', async () => {

@@ -55,6 +55,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
   const [failure, setFailure] = useState<{ text: string; count: number } | null>(null);
   // `isApplying` updates only at the next render, which is too late to stop a double click.
   const isSent = useRef(false);
+  const shownEffects = useRef<readonly Effect[] | undefined>(undefined);
   const { by, reason, fields: authorFields } = useAuthorship(isApplying);
   const entered = trimTypedValues(change.fields, values);
   const isComplete = change.fields.every(
@@ -66,7 +67,11 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
   const isReady = isComplete && hasStoppedTyping;
   // A failed change may have been applied in part, so a retry needs a new preview.
   const preview = usePoll(
-    async () => (isReady ? change.send(entered, PREVIEW_METADATA) : undefined),
+    async () => {
+      // While the change is in flight, a dry run could fail because the change has already been made.
+      if (isSent.current) return shownEffects.current;
+      return isReady ? await change.send(entered, PREVIEW_METADATA) : undefined;
+    },
     [debouncedValues, isReady, failure?.count],
     change.refreshesPreview === true ? REFRESH_MS : null,
     { ignoresPause: true },
@@ -74,6 +79,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
   const apply = async (): Promise<void> => {
     if (isSent.current) return;
     isSent.current = true;
+    shownEffects.current = preview.data;
     setApplying(true);
     try {
       const effects = await change.send(entered, { by, reason, validateOnly: false });
