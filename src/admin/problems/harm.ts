@@ -60,8 +60,6 @@ export interface Harm {
   /** Returns these clients' part of the limit's traffic. */
   readonly isolate: (recent: Period) => Traffic;
   readonly isFromEdit: boolean;
-  /** Whether the clients' own behavior cannot be the cause. Otherwise, the timing must rule out a coincidence. */
-  readonly isExplained: boolean;
 }
 
 /** Returns null if the limit does no harm. */
@@ -70,14 +68,14 @@ export function findHarm(facts: LimitFacts, now: MonotonicMs): Harm | null {
     const recent = facts.history.measureRecent(lengthMs, facts.tightening?.atMs);
     const regulars = describeRegulars(facts, recent, lengthMs, now);
     for (const harm of [regulars, ...describeInherited(facts, regulars.usual, now)]) {
-      const { usual, isolate, isFromEdit, isExplained } = harm;
+      const { usual, isolate, isFromEdit } = harm;
       const lost = computeLoss(usual, isolate(recent));
       const lostMin = Math.max(
         LOSS_RATIO_MIN * usual.allowed,
         computeNoise(usual.allowed, recent.seconds, facts),
         computeToleratedLoss(facts, usual.allowed, isFromEdit),
       );
-      if (lost > lostMin && (isExplained || !hasSeparateCauses(facts, usual))) return harm;
+      if (lost > lostMin && !hasSeparateCauses(facts, harm)) return harm;
     }
   }
   return null;
@@ -103,10 +101,10 @@ export function measureHarm(
 export function findToleratedLoss(facts: LimitFacts, now: MonotonicMs, isHarmful: boolean): number {
   const [, lengthMs] = PERIODS_MS;
   const recent = facts.history.measureRecent(lengthMs, facts.tightening?.atMs);
-  const { usual, isFromEdit, isExplained } = describeRegulars(facts, recent, lengthMs, now);
-  if (!isHarmful && !isExplained && hasSeparateCauses(facts, usual)) return Infinity;
+  const regulars = describeRegulars(facts, recent, lengthMs, now);
+  if (!isHarmful && hasSeparateCauses(facts, regulars)) return Infinity;
   // Prometheus has its own idea of the usual traffic, so what depends on that is left to the replicas.
-  return computeToleratedLoss(facts, Infinity, isFromEdit);
+  return computeToleratedLoss(facts, Infinity, regulars.isFromEdit);
 }
 
 /** Describes the clients who send the limit's usual traffic. */
@@ -125,7 +123,7 @@ function describeRegulars(
     const rejected = sent * period.rejectionChance;
     return sent - rejected < period.allowed ? { allowed: sent - rejected, rejected } : period;
   };
-  return { usual, isolate, isFromEdit, isExplained: isFromEdit || !hasOwnQuotas(facts.counters) };
+  return { usual, isolate, isFromEdit };
 }
 
 /**
@@ -145,14 +143,16 @@ function describeInherited(facts: LimitFacts, own: Traffic, now: MonotonicMs): H
     const rejected = Math.min(Math.max(rise, 0), allowed);
     return { allowed: allowed - rejected, rejected };
   };
-  return [{ usual: { allowed, rejected: 0 }, isolate, isFromEdit: true, isExplained: true }];
+  return [{ usual: { allowed, rejected: 0 }, isolate, isFromEdit: true }];
 }
 
 function computeLoss(usual: Traffic, recent: Traffic): number {
   return Math.min(usual.allowed - recent.allowed, recent.rejected - usual.rejected);
 }
 
-function hasSeparateCauses(facts: LimitFacts, usual: Traffic): boolean {
+/** If the clients' own behavior can be the cause, the timing must rule out a coincidence. */
+function hasSeparateCauses(facts: LimitFacts, { usual, isFromEdit }: Harm): boolean {
+  if (isFromEdit || !hasOwnQuotas(facts.counters)) return false;
   const [lengthMs] = PERIODS_MS;
   const minutes = [
     facts.history.measureRecent(lengthMs),

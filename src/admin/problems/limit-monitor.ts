@@ -34,6 +34,7 @@ import { type ActiveLimit, LimitTraffic } from './limit-traffic.ts';
 import { LostLimits, listWatchedDescriptors } from './lost-limits.ts';
 import {
   buildLiftCommand,
+  buildMaximumCommand,
   buildOpenCommand,
   buildRaiseCommand,
   buildScaleCommand,
@@ -63,8 +64,8 @@ export interface LimitVerdict {
   readonly toleratedLoss: number;
   /** The fraction of requests that the limit wrongly rejects, or 0. */
   readonly harmRatio: number;
-  /** The commands that would restore service, as one line. */
-  readonly undo: string;
+  /** The commands that would restore service. */
+  readonly undo: readonly string[];
 }
 
 interface OngoingHarm extends Harm {
@@ -96,15 +97,12 @@ export class LimitMonitor {
     this.#traffic = new LimitTraffic(deps.monotonicNow);
   }
 
-  /** `undo` is the command that reverses a reduction of a limit with traffic, or ''. */
-  listChanges(): (LastChange & { readonly undo: string })[] {
+  /** `undo` has the commands that reverse a reduction of a limit with traffic. */
+  listChanges(): (LastChange & Pick<LimitVerdict, 'undo'>)[] {
     return Array.from(this.#changes, ([id, change]) => {
       const limit = this.#traffic.limits.get(id);
       const isReduced = limit !== undefined && measureTightening({ limit, change }) > 1;
-      return {
-        ...change,
-        undo: isReduced ? this.#listRemedies({ limit, change }).join(' && ') : '',
-      };
+      return { ...change, undo: isReduced ? this.#listRemedies({ limit, change }) : [] };
     });
   }
 
@@ -133,7 +131,7 @@ export class LimitMonitor {
       const subject = { limit, change: changes.get(id) };
       const verdict = this.#judge(subject, rejecting.get(id), replicas);
       if (verdict !== null) verdicts.push(verdict);
-      if (verdict?.harmRatio) problems.push(this.#describeHarm(subject));
+      if (verdict?.harmRatio) problems.push(this.#describeHarm(subject, verdict.undo));
       problems.push(...this.#checkSecondCall(limit), ...this.#checkLeftoverOverride(subject));
       await pace();
     }
@@ -177,7 +175,7 @@ export class LimitMonitor {
       rule: limit.rule?.path ?? REQUIRED_KEYS_RULE,
       toleratedLoss: findToleratedLoss(facts, now, harm !== undefined),
       harmRatio,
-      undo: this.#listRemedies(subject).join(' && '),
+      undo: this.#listRemedies(subject),
     };
   }
 
@@ -218,8 +216,7 @@ export class LimitMonitor {
   }
 
   /** The text has no measurements, so that `weir status` can merge those of all replicas. */
-  #describeHarm(subject: Subject): ServiceProblem {
-    const { limit, change } = subject;
+  #describeHarm({ limit, change }: Subject, commands: readonly string[]): ServiceProblem {
     const { domain, rule } = limit;
     const lowered = this.#findLoweringOverride(limit);
     const causes = [
@@ -231,7 +228,6 @@ export class LimitMonitor {
         ? 'and all clients share it, so find out who sends more than usual. Raise it only if the backend can take that load'
         : 'so check what Envoy sends';
     const cause = causes.join('. ') || `It has no recent edit, ${advice}`;
-    const commands = this.#listRemedies(subject);
     const scope = commands.includes(buildOpenCommand(domain))
       ? `. The command suspends all limits in ${domain} for an hour`
       : '';
@@ -240,14 +236,13 @@ export class LimitMonitor {
   }
 
   #listRemedies(subject: Subject): string[] {
-    const { limit, change = null } = subject;
+    const { limit, change } = subject;
     const { domain, rule } = limit;
     if (rule === null) return [buildOpenCommand(domain)];
-    const isReduced = measureTightening(subject) > 1;
-    const raise =
-      isReduced || this.#findLoweringOverride(limit) === null
-        ? buildRaiseCommand(domain, rule, isReduced ? change : null)
-        : buildScaleCommand(domain, rule, 1);
+    let raise: string;
+    if (change && measureTightening(subject) > 1) raise = buildRaiseCommand(domain, rule, change);
+    else if (this.#findLoweringOverride(limit)) raise = buildScaleCommand(domain, rule, 1);
+    else raise = buildMaximumCommand(domain, rule);
     return rule.limit.lockoutMs > 0 ? [raise, buildLiftCommand(domain, rule)] : [raise];
   }
 

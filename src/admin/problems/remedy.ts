@@ -22,21 +22,29 @@ export function computeTightening(rule: Rule, { previous, planFactor = 1 }: Edit
   return Math.max(computeShortfall(previous, measureLimit(rule)), planFactor || Infinity);
 }
 
-/** Returns the override that gives back what the edit took. Without an edit, it raises the limit as far as it can. */
-export function buildRaiseCommand(domain: string, rule: Rule, edit: EditedLimit | null): string {
-  const factor = edit === null ? Infinity : computeTightening(rule, edit);
-  const isZero = rule.requestsPerUnit === 0;
+/** Returns the override that gives back what the edit took. */
+export function buildRaiseCommand(domain: string, rule: Rule, edit: EditedLimit): string {
+  const { previous, planFactor } = edit;
+  if (planFactor === 0) return buildOpenCommand(domain);
+  const factor = computeTightening(rule, edit);
   // A limit with plans may be 0 on purpose, to admit only the customers who have a plan.
-  const wasZero = edit === null || edit.previous?.requests === 0;
-  const needsScale = rule.plans === null ? !isZero && edit === null : !isZero || wasZero;
-  const isBeyondScale = needsScale && edit !== null && factor > SCALE_FACTOR_MAX;
-  if (isBeyondScale || edit?.planFactor === 0) return buildOpenCommand(domain);
-  if (needsScale)
-    return buildScaleCommand(domain, rule, Math.min(Math.ceil(factor), SCALE_FACTOR_MAX));
-  const { previous = null } = edit ?? {};
+  if (rule.plans !== null && (rule.requestsPerUnit > 0 || previous?.requests === 0))
+    return factor > SCALE_FACTOR_MAX
+      ? buildOpenCommand(domain)
+      : buildScaleCommand(domain, rule, Math.ceil(factor));
+  if (rule.requestsPerUnit > 0 && factor < Infinity)
+    return buildLimitCommand(domain, rule, rule.requestsPerUnit * factor);
   const restored = previous && convertRequests(previous, measureLimit(rule).windowMs);
-  const wanted =
-    isZero || factor === Infinity ? (restored ?? GENEROUS_REQUESTS) : rule.requestsPerUnit * factor;
+  return buildLimitCommand(domain, rule, restored ?? GENEROUS_REQUESTS);
+}
+
+export function buildMaximumCommand(domain: string, rule: Rule): string {
+  return rule.requestsPerUnit === 0 && rule.plans === null
+    ? buildLimitCommand(domain, rule, GENEROUS_REQUESTS)
+    : buildScaleCommand(domain, rule, SCALE_FACTOR_MAX);
+}
+
+function buildLimitCommand(domain: string, rule: Rule, wanted: number): string {
   // The margin keeps a rounding error from adding 1.
   const requests = Math.min(Math.ceil(wanted - 1e-6), getCapacityMax(rule.limit));
   const value = formatRuleLimit(rule, requests).replace(' at once', '');

@@ -84,6 +84,7 @@ export function registerProblemMetrics(
   );
 }
 
-function toCommandLabel(undo: string): string {
+function toCommandLabel(commands: readonly string[]): string {
+  const undo = commands.join(' && ');
   return undo.length > COMMAND_LENGTH_MAX ? '' : undo;
 }
