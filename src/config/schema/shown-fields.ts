@@ -1,5 +1,6 @@
 /** Formats the keys that `weir explain` and /rlconfig show as `name: value`. */
 
+import { type ShownOption } from '../../core/rules/limits-file.ts';
 import { truncate } from '../../core/visible-text.ts';
 import type { TreeMap, TreeValue } from '../yaml/tree.ts';
 import { FIELD_TABLE, getDescription } from './field-table.ts';
@@ -9,13 +10,13 @@ const VALUE_LENGTH_MAX = 200;
 
 const SHOWN_FIELDS = FIELD_TABLE.filter(({ isShownInExplain }) => isShownInExplain === true);
 
-export function formatShownFields(map: TreeMap, level: Level): string[] {
+export function formatShownFields(map: TreeMap, level: Level): ShownOption[] {
   return SHOWN_FIELDS.flatMap((field) => {
     const value = map[field.name];
     // The field table describes a key only at the levels where the key is valid.
     if (getDescription(field, level) === undefined || value === undefined || value === null)
       return [];
-    return [`${field.name}: ${formatFlowYaml(value)}`];
+    return [{ key: field.name, value: formatFlowYaml(value) }];
   });
 }
 

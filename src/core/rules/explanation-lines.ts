@@ -3,6 +3,7 @@
 import type { DomainRules } from './domain-rules.ts';
 import type { ExplainedLimit, Explanation } from './explain.ts';
 import { formatCostTreatment } from './explain-costs.ts';
+import { formatOptionLines } from './format-rule-limit.ts';
 import { isValidName, NAME_BYTES_MAX } from './leased/bounds.ts';
 import { toLeasedQuota } from './leased/quota.ts';
 import { formatLimitName } from './limit-name.ts';
@@ -82,7 +83,7 @@ function formatLimitLines(
   lines.push(`limit: ${describeLimit(rule, counterKey)}`);
   if (counterKey !== '') lines.push(`counter: ${counterKey}`);
   if (rule.replaces.length > 0) lines.push(`replaces: ${rule.replaces.join(', ')}`);
-  lines.push(...rule.displayLines);
+  lines.push(...formatOptionLines(rule));
   const startKey = rule.startsOn?.key ?? '';
   if (startKey !== '')
     lines.push(

@@ -13,8 +13,14 @@ export interface JsonObject {
   [key: string]: JsonValue;
 }
 
+export function isJsonObject(value: JsonValue | undefined): value is JsonObject {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
 /** The number of requests that each plan allows, by plan name. `unlimited` is stored as UNLIMITED. */
 export type Plans = Readonly<Record<string, number>>;
+
+export type ShownOption = Readonly<Record<'key' | 'value', string>>;
 
 /** The `starts_on` of a limit. */
 export interface StartsOn {
@@ -68,8 +74,8 @@ export interface LimitConfig extends LimitOptions {
    */
   readonly expiresMs?: number;
   readonly plans?: Plans;
-  /** The limit's optional keys as `name: value` lines, for display. */
-  readonly displayLines?: readonly string[];
+  /** The limit's optional keys and their values, for display. */
+  readonly shownOptions?: readonly ShownOption[];
   /** Distinguishes the limit from the others of its descriptor: its name, or text such as `100/minute`. */
   readonly label?: string;
   /** The `shadow_mode` of an item of `rate_limits`. */
