@@ -1,7 +1,7 @@
-/** Reads the CPU limit of this process from Linux control groups, version 1 or 2. */
-import { readFileSync } from 'node:fs';
+/** Reads the CPU limit of this process from Linux control groups, version 1 or 2. The kernel serves the files from memory. */
 import { join } from 'node:path';
 import type { DurationMs } from '../core/time.ts';
+import { readOptionalFile } from './optional-file.ts';
 
 /** When a cgroup has used `cores * periodMs` of CPU time, the kernel stops all of its threads until the period ends. */
 export interface CpuLimit {
@@ -13,7 +13,7 @@ export interface CpuLimit {
 
 /** Returns the lowest limit of this process's cgroup and its ancestors, or null if none is visible. */
 export function findCpuLimit(root = '/'): CpuLimit | null {
-  const memberships = readOptional(root, 'proc/self/cgroup');
+  const memberships = readOptionalFile(join(root, 'proc/self/cgroup'));
   const v1Path = /^\d+:(?:\w+,)*cpu(?:,\w+)*:(.*)$/m.exec(memberships)?.[1];
   const names = (v1Path ?? /^0::(.*)$/m.exec(memberships)?.[1])?.split('/') ?? [];
   const mount = join(root, 'sys/fs/cgroup', v1Path === undefined ? '' : 'cpu');
@@ -28,24 +28,17 @@ export function findCpuLimit(root = '/'): CpuLimit | null {
 
 /** Returns the total number of periods in which the cgroup reached its limit, or 0 if the kernel does not tell. */
 export function countThrottledPeriods({ directory }: CpuLimit): number {
-  return Number(/^nr_throttled (\d+)$/m.exec(readOptional(directory, 'cpu.stat'))?.[1] ?? 0);
+  return Number(
+    /^nr_throttled (\d+)$/m.exec(readOptionalFile(join(directory, 'cpu.stat')))?.[1] ?? 0,
+  );
 }
 
 function readCpuLimit(directory: string): CpuLimit | null {
-  const read = (name: string): string => readOptional(directory, name);
+  const read = (name: string): string => readOptionalFile(join(directory, name));
   const text = read('cpu.max') || `${read('cpu.cfs_quota_us')} ${read('cpu.cfs_period_us')}`;
   // Without a limit, the quota is `max` in version 2 and -1 in version 1.
   const [quotaUs = 0, periodUs = 0] = text.split(' ').map(Number);
   return quotaUs > 0 && periodUs > 0
     ? { cores: quotaUs / periodUs, periodMs: periodUs / 1000, directory }
     : null;
-}
-
-/** Returns '' if the file is missing or unreadable. The kernel serves these files from memory. */
-function readOptional(directory: string, name: string): string {
-  try {
-    return readFileSync(join(directory, name), 'utf8');
-  } catch {
-    return '';
-  }
 }

@@ -1,9 +1,9 @@
 /** Tells `weir status` whether the Redis server that holds the customer records evicts keys, and can lose the records. */
 
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { DurationMs } from '../../core/time.ts';
 import { readRedisInfo } from '../../customers/replication/redis-info.ts';
+import { readOptionalFile } from '../../runtime/optional-file.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 
 /** A hanging Redis must not delay the status. */
@@ -24,7 +24,9 @@ export class RedisInspector {
   constructor(options: RedisInspectorOptions) {
     this.#options = options;
     const directory = options.snapshotDirectory;
-    const storage = directory && findEphemeralStorage(resolve(directory), readMounts());
+    const storage =
+      directory &&
+      findEphemeralStorage(resolve(directory), readOptionalFile('/proc/self/mountinfo'));
     this.#snapshotGap =
       directory === '' ? 'SNAPSHOT_DIR is not set' : storage && `SNAPSHOT_DIR is in ${storage}`;
   }
@@ -53,15 +55,6 @@ export class RedisInspector {
       );
     }
     return notes;
-  }
-}
-
-/** Returns '' on systems other than Linux. */
-function readMounts(): string {
-  try {
-    return readFileSync('/proc/self/mountinfo', 'utf8');
-  } catch {
-    return '';
   }
 }
 

@@ -4,8 +4,9 @@
  * treats a list of directories as one path. This module searches the same paths as envoyproxy/ratelimit (Go's
  * defaults).
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import tls from 'node:tls';
+import { readOptionalFile } from '../../../runtime/optional-file.ts';
 
 /** The paths of Debian and Alpine, Fedora, openSUSE, Red Hat and others. The first readable file is used. */
 const BUNDLE_PATHS = [
@@ -40,11 +41,11 @@ export function getDefaultCas(paths: SystemCaPaths): readonly string[] {
 
 function readDefaultCas({ file, folders }: SystemCaPaths): readonly string[] {
   const files = file === undefined ? BUNDLE_PATHS : [file];
-  const bundle = files.map(readOrEmpty).find((text) => text !== '') ?? '';
+  const bundle = files.map(readOptionalFile).find((text) => text !== '') ?? '';
   const folderFiles = (folders === undefined ? CA_DIRECTORIES : folders.split(':')).flatMap(
     listFiles,
   );
-  const texts = [bundle, ...folderFiles.slice(0, FILES_MAX).map(readOrEmpty)];
+  const texts = [bundle, ...folderFiles.slice(0, FILES_MAX).map(readOptionalFile)];
   const found = texts.flatMap((text) => text.match(PEM) ?? []);
   // Most certificates appear several times, and each copy slows down every TLS context rebuild.
   return [...new Set([...getNodeCas(), ...found].map(normalizePem))];
@@ -65,13 +66,5 @@ function listFiles(folder: string): string[] {
     return readdirSync(folder).map((name) => `${folder}/${name}`);
   } catch {
     return [];
-  }
-}
-
-function readOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
   }
 }

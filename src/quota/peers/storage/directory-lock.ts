@@ -11,10 +11,11 @@
  * host name cannot see each other's processes, so they treat each other's locks as stale. The operator must therefore
  * mount the volume in only one container at a time.
  */
-import { constants, readFileSync } from 'node:fs';
+import { constants } from 'node:fs';
 import { link, open, readdir, readFile, rm } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename, join } from 'node:path';
+import { readOptionalFile } from '../../../runtime/optional-file.ts';
 import { isLockFile, LOCK_PREFIX, TEMPORARY_SUFFIX } from './file-names.ts';
 import { StorageError } from './storage-error.ts';
 
@@ -118,20 +119,11 @@ function describeCurrentProcess(): LockHolder {
  * because it may contain spaces. Returns '' for a zombie, whose state (field 3) is Z.
  */
 function readStartTime(pid: number): string {
-  const stat = readFileOrEmpty(`/proc/${pid}/stat`);
+  const stat = readOptionalFile(`/proc/${pid}/stat`);
   const fields = stat.slice(stat.lastIndexOf(')') + 1).split(' ');
   return fields[1] === 'Z' ? '' : (fields[20] ?? '');
 }
 
 function readBootId(): string {
-  return readFileOrEmpty('/proc/sys/kernel/random/boot_id').trim();
-}
-
-/** Returns '' if the file cannot be read, as on systems other than Linux. */
-function readFileOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
+  return readOptionalFile('/proc/sys/kernel/random/boot_id').trim();
 }
