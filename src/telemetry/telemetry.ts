@@ -4,6 +4,7 @@
  */
 
 import type { RuleStats, RuleTally } from '../core/counting/rule-stats.ts';
+import { getErrorStack } from '../core/error-text.ts';
 import type { ProblemSource, ServiceProblem } from '../core/problem-kinds.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { DurationMs } from '../core/time.ts';
@@ -197,13 +198,13 @@ export class Telemetry implements Observer, RpcObserver {
 
   internalError(error: unknown): void {
     this.#service.internalErrors += 1;
-    this.#logger.error('internal error while handling a request', { error: formatError(error) });
+    this.#logger.error('internal error while handling a request', { error: getErrorStack(error) });
   }
 
   /** The number of requests since startup, and how many of them the counter store failed to serve. */
   get requestTotals(): { readonly requests: number; readonly failures: number } {
     const { responseTimes, storeFailures } = this.#service;
-    const failures = Object.values(storeFailures).reduce((sum, count) => sum + count, 0);
+    const failures = sumAll(Object.values(storeFailures));
     return { requests: responseTimes.ShouldRateLimit.count, failures };
   }
 
@@ -341,9 +342,4 @@ function sumAll(numbers: readonly number[]): number {
 
 function toUnmatchedSample(domain: string, cause: string, value: number) {
   return { labels: { domain, cause }, value };
-}
-
-function formatError(error: unknown): string {
-  if (error instanceof Error) return error.stack ?? error.message;
-  return String(error);
 }

@@ -2,6 +2,7 @@
 import { getErrorMessage } from '../../core/error-text.ts';
 import { createPageTokenError } from '../../core/operation-error.ts';
 import type { WallMs } from '../../core/time.ts';
+import { truncate } from '../../core/visible-text.ts';
 import type { OverrideAuthor } from '../../customers/overrides/override-set.ts';
 import type {
   ChangeCounts,
@@ -67,9 +68,9 @@ export interface Change extends ChangeDetails {
 
 export function toHistoryNote({ domain, descriptor = '', ...details }: Change): HistoryNote {
   const text = JSON.stringify(details, (_, value: unknown) =>
-    typeof value === 'string' ? shorten(value) : value,
+    typeof value === 'string' ? truncate(value, TEXT_LENGTH_MAX) : value,
   );
-  return { domain, descriptor: shorten(descriptor), text };
+  return { domain, descriptor: truncate(descriptor, TEXT_LENGTH_MAX), text };
 }
 
 /** Returns null for text that Weir did not write. */
@@ -80,10 +81,6 @@ export function parseHistoryText(text: string): ChangeDetails | null {
   } catch {
     return null;
   }
-}
-
-function shorten(text: string): string {
-  return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text;
 }
 
 /** Never throws, because the changes have already been applied. On failure, returns a warning for the caller. */

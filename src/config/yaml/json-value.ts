@@ -8,7 +8,7 @@ import {
   type YAMLMap,
   type YAMLSeq,
 } from 'yaml';
-import type { JsonObject, JsonValue } from '../../core/rules/limits-file.ts';
+import { isJsonObject, type JsonValue } from '../../core/rules/limits-file.ts';
 import { isMergeKey, type NodeWalk, scalarToString, YAML_ERROR_PREFIX } from './node-walk.ts';
 
 /** Keys keep their source text, and numbers become doubles. Infinity and NaN are errors. */
@@ -37,14 +37,10 @@ function readMergedEntries(walk: NodeWalk, node: Node | null): [string, JsonValu
   const value = readJsonValue(walk, node);
   const sources = Array.isArray(value) ? value.toReversed() : [value];
   return sources.flatMap((source) => {
-    if (isObject(source)) return Object.entries(source);
+    if (isJsonObject(source)) return Object.entries(source);
     walk.error(node, `${YAML_ERROR_PREFIX}map merge requires map or sequence of maps as the value`);
     return [];
   });
-}
-
-function isObject(value: JsonValue): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function readPair(walk: NodeWalk, pair: Pair<Node | null, Node | null>): [string, JsonValue] {

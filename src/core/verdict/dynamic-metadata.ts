@@ -3,7 +3,7 @@
  * exceeded. In quota mode, it also lists the Envoy AI Gateway backends that have quota left. Envoy stores it under
  * `envoy.filters.http.ratelimit` for later filters and access logs.
  */
-import type { JsonObject, JsonValue } from '../rules/limits-file.ts';
+import { isJsonObject, type JsonObject, type JsonValue } from '../rules/limits-file.ts';
 import {
   type Descriptor,
   type Entry,
@@ -98,15 +98,12 @@ function merge(into: JsonObject, from: JsonObject): void {
   for (const [key, value] of Object.entries(from)) {
     const present = Object.hasOwn(into, key) ? into[key] : undefined;
     if (present === undefined) defineOwnProperty(into, key, value);
-    else if (present !== value && isObject(present) && isObject(value)) merge(present, value);
+    else if (present !== value && isJsonObject(present) && isJsonObject(value))
+      merge(present, value);
   }
 }
 
 /** Sets a key as data even when it is `__proto__`. */
 function defineOwnProperty(into: JsonObject, key: string, value: JsonValue): void {
   Object.defineProperty(into, key, { value, enumerable: true, writable: true, configurable: true });
-}
-
-function isObject(value: JsonValue | undefined): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -46,6 +46,11 @@ export class RedisCommandError extends Error {
   }
 }
 
+/** Returns the error reply of a RedisCommandError, or '' if there is none. */
+export function getErrorReply(error: unknown): string {
+  return error instanceof RedisCommandError ? (error.replyError ?? '') : '';
+}
+
 export class RedisCommands {
   readonly #options: ResolvedRedisOptions;
   readonly #source: PrimarySource;

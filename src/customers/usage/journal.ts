@@ -14,7 +14,7 @@
 import { rethrowAsUnavailable } from '../../core/operation-error.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { UsageNote } from '../../core/usage-notes.ts';
-import { RedisCommandError } from '../../counters/redis/redis-commands.ts';
+import { getErrorReply } from '../../counters/redis/redis-commands.ts';
 import { loadScript } from '../../counters/redis/scripts/load.ts';
 import { type SharedCommands, shareCommands } from '../../counters/redis/shared-commands.ts';
 import { pause } from '../../runtime/waits.ts';
@@ -102,7 +102,7 @@ export class UsageJournal {
         await pause(SETTLE_POLL_MS, timeout);
       }
     } catch (error) {
-      if (!hasReply(error, 'NOPERM')) return rethrowAsUnavailable(error);
+      if (!getErrorReply(error).startsWith('NOPERM')) return rethrowAsUnavailable(error);
       return [{ kind: 'unverified', id: '', from: 0, to: now, hits: 0 }];
     }
   }
@@ -151,13 +151,9 @@ export class UsageJournal {
     const reply = await this.#redis
       .call('EVALSHA', [SCRIPT.sha, ...rest])
       .catch((error: unknown) => {
-        if (!hasReply(error, 'NOSCRIPT')) throw error;
+        if (!getErrorReply(error).startsWith('NOSCRIPT')) throw error;
         return this.#redis.call('EVAL', [SCRIPT.text, ...rest]);
       });
     return reply as string | null;
   }
-}
-
-function hasReply(error: unknown, code: string): boolean {
-  return error instanceof RedisCommandError && error.replyError?.startsWith(code) === true;
 }

@@ -15,7 +15,11 @@ import type { WallMs } from '../../core/time.ts';
 import { BINS_DEFAULT, Bins } from '../../counters/redis/cluster/bins.ts';
 import { parseClusterView } from '../../counters/redis/cluster/cluster-view.ts';
 import { KEY_CHARACTERS_MAX, shortenKey } from '../../counters/redis/counter-key.ts';
-import { RedisCommandError, RedisCommands } from '../../counters/redis/redis-commands.ts';
+import {
+  getErrorReply,
+  type RedisCommandError,
+  RedisCommands,
+} from '../../counters/redis/redis-commands.ts';
 import { resolveRedisOptions } from '../../counters/redis/redis-options.ts';
 import { type SharedCommands, shareCommands } from '../../counters/redis/shared-commands.ts';
 import { wallNow } from '../../runtime/clocks.ts';
@@ -69,7 +73,7 @@ export class RedisSource implements CounterSource {
     } catch (error) {
       throwIfTimeout(error);
       await this.#throwIfProxy();
-      const reply = ((error as Error).cause as RedisCommandError | undefined)?.replyError ?? '';
+      const reply = getErrorReply((error as Error).cause);
       if (/^(?:NOPERM|ERR) /.test(reply)) return wallNow();
       throw error;
     }
@@ -199,7 +203,7 @@ export class RedisSource implements CounterSource {
       await this.#call(0, 'EVAL', ['return 1', 2, ...keys]);
     } catch (error) {
       throwIfTimeout(error);
-      const reply = ((error as Error).cause as RedisCommandError | undefined)?.replyError ?? '';
+      const reply = getErrorReply((error as Error).cause);
       if (/^(?!ERR |CROSSSLOT )[A-Z]+ /.test(reply)) throw error;
       if (reply === '') await this.#call(0, 'PING', []);
       throw new OperationError(
@@ -219,7 +223,7 @@ export class RedisSource implements CounterSource {
     try {
       return await this.#getConnection(firstBin).call(command, args);
     } catch (error) {
-      const reply = error instanceof RedisCommandError ? (error.replyError ?? '') : '';
+      const reply = getErrorReply(error);
       if (this.#bins !== null && /^(?:MOVED|ASK|TRYAGAIN) /.test(reply))
         throw createReshardingError();
       if (!/^NOPERM |^ERR .*(?:ACL|can't run this command)/.test(reply))

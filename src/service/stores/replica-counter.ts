@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto';
 import { Fleet } from '../../admin/live/fleet.ts';
 import { formatHashTag } from '../../core/hash-tag.ts';
 import type { DurationMs } from '../../core/time.ts';
-import { RedisCommandError } from '../../counters/redis/redis-commands.ts';
+import { getErrorReply } from '../../counters/redis/redis-commands.ts';
 import { classifyReplyError } from '../../counters/redis/redis-errors.ts';
 import { wallNow } from '../../runtime/clocks.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
@@ -165,7 +165,7 @@ export class ReplicaCounter {
 
   /** The counter store already logs outages. */
   #warnIfForbidden(error: unknown): void {
-    const reply = error instanceof RedisCommandError ? (error.replyError ?? '') : '';
+    const reply = getErrorReply(error);
     if (this.#hasWarned || !FORBIDDEN_CLASSES.includes(classifyReplyError(reply).name)) return;
     this.#hasWarned = true;
     this.#logger.warn(

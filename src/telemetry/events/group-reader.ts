@@ -5,7 +5,7 @@
  */
 
 import type { DurationMs } from '../../core/time.ts';
-import { RedisCommandError, type RedisCommands } from '../../counters/redis/redis-commands.ts';
+import { getErrorReply, type RedisCommands } from '../../counters/redis/redis-commands.ts';
 import {
   type EntryReader,
   expectArray,
@@ -78,7 +78,7 @@ export class GroupReader implements EntryReader {
         // oxlint-disable-next-line no-await-in-loop
         await this.#commands.call('xgroup', ['CREATE', key, group, startId, 'MKSTREAM']);
       } catch (error) {
-        if (!isGroupExistsError(error)) throw error;
+        if (!getErrorReply(error).startsWith('BUSYGROUP')) throw error;
       }
       this.#pendingCursors.set(key, FIRST_ID);
       this.#claimCursors.set(key, FIRST_ID);
@@ -122,8 +122,4 @@ export class GroupReader implements EntryReader {
     const args = ['GROUP', group, consumer, 'COUNT', PAGE_ENTRIES, 'STREAMS', ...keys, ...ids];
     return parseReadReply(await this.#commands.call('xreadgroup', args), streams);
   }
-}
-
-function isGroupExistsError(error: unknown): boolean {
-  return error instanceof RedisCommandError && error.replyError?.startsWith('BUSYGROUP') === true;
 }

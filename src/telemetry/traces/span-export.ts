@@ -18,6 +18,7 @@ import {
   resourceFromAttributes,
 } from '@opentelemetry/resources';
 import { AlwaysOnSampler, BatchSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
+import { getErrorMessage } from '../../core/error-text.ts';
 import { SpanWriter, TraceIdGenerator } from './span-writer.ts';
 import type { SpanCounts, TracingOptions } from './tracing-options.ts';
 
@@ -33,7 +34,7 @@ export function createSpanWriter(
   counts: SpanCounts,
   log: (reason: string) => void,
 ): SpanWriter {
-  setGlobalErrorHandler((error) => log(getReason(error)));
+  setGlobalErrorHandler((error) => log(getErrorMessage(error)));
   diag.setLogger(
     { error: log, warn: log, info: ignore, debug: ignore, verbose: ignore },
     { logLevel: DiagLogLevel.WARN, suppressOverrideMessage: true },
@@ -96,8 +97,4 @@ function createCountingMeterProvider(counts: SpanCounts): MeterProvider {
     createCounter: { value: () => ({ add }) },
   });
   return { getMeter: () => meter };
-}
-
-function getReason(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

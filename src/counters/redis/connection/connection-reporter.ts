@@ -2,6 +2,8 @@
  * Counts a connection's errors and emits events for the log. An outage is reported when it starts, then at growing
  * intervals, and when it ends.
  */
+
+import { getErrorStack } from '../../../core/error-text.ts';
 import type { DurationMs, MonotonicMs } from '../../../core/time.ts';
 import type { RedisErrorRow } from '../redis-error-rows.ts';
 import {
@@ -79,8 +81,7 @@ export class ConnectionReporter {
 
   /** Reports an exception that no caller can catch. It comes from Weir's own code or from a listener. */
   reportBug(error: unknown, node: string): void {
-    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    this.#emit({ kind: 'error', address: node, text: `internal error: ${text}` });
+    this.#emit({ kind: 'error', address: node, text: `internal error: ${getErrorStack(error)}` });
   }
 
   #emit(event: RedisEvent): void {

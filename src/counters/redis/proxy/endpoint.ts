@@ -11,6 +11,7 @@
  */
 import type { Redis } from 'ioredis';
 import { BINS_DEFAULT, Bins } from '../cluster/bins.ts';
+import { isReplyError } from '../redis-errors.ts';
 import { BinRoutes, buildRoutingKey, CounterRoutes, type PartRoutes } from './part-routes.ts';
 
 /** A proxy either sends each call to the server of its first key, or enforces hash slots as Redis Cluster does. */
@@ -186,10 +187,6 @@ async function captureError(reply: Promise<unknown>): Promise<Error | null> {
   } catch (error) {
     return error as Error;
   }
-}
-
-function isReplyError(error: Error | null): error is Error {
-  return error?.name === 'ReplyError';
 }
 
 function hasErrorCode(error: Error | null, code: string): boolean {
