@@ -12,9 +12,6 @@ import {
 } from '@bufbuild/protobuf';
 import { FeatureSet_FieldPresence } from '@bufbuild/protobuf/wkt';
 import type { Client, Transport } from '@connectrpc/connect';
-import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
-import type { Entry } from '../core/rules/request.ts';
-import { shortenNames } from '../core/short-names.ts';
 import type { AdminService } from '../gen/weir/admin/v1/admin_pb.ts';
 import { type Environment, readSettings } from '../settings/read-settings.ts';
 import type { Context } from './command.ts';
@@ -203,28 +200,4 @@ export function describeFetchError(error: unknown): string {
   const { cause = error } = error as Error;
   const { code, message } = cause as NodeJS.ErrnoException;
   return typeof code === 'string' ? code : message;
-}
-
-/** For example `shop user=ann`. */
-export function formatTarget({
-  domain = '',
-  rule = '',
-  entries = [],
-}: {
-  domain?: string;
-  rule?: string;
-  entries?: readonly Entry[];
-} = {}): string {
-  return shortenNames([domain, formatDescriptor(entries), rule].filter(Boolean).join(' '));
-}
-
-interface ReportedLimit {
-  readonly displayName: string;
-  readonly name?: string;
-  readonly target?: { readonly rule: string } | undefined;
-}
-
-/** Returns the name to print for a limit in an API response. Replicas before 0.7.0 send no display name. */
-export function getLimitName({ displayName, name, target }: ReportedLimit): string {
-  return displayName || name || shortenNames(target?.rule ?? '');
 }

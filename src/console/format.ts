@@ -2,8 +2,6 @@
 
 import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
 import { formatRoughDuration } from '../core/rough-duration.ts';
-import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
-import { shortenNames } from '../core/short-names.ts';
 import type { Counter, Override } from '../gen/weir/admin/v1/admin_pb.ts';
 import type { ImportCounts } from '../gen/weir/admin/v1/customer_pb.ts';
 
@@ -76,24 +74,6 @@ export function formatDateTime(time: Timestamp): string {
 /** Formats how far `time` is in the past or the future, such as `90 minutes`. */
 export function formatDistance(time: Timestamp): string {
   return formatRoughDuration(Math.ceil(Math.abs(timestampMs(time) - Date.now()) / 1000));
-}
-
-export function formatTarget(target: {
-  domain: string;
-  entries: readonly { key: string; value: string }[];
-  rule?: string;
-}): string {
-  const parts = [target.domain, formatDescriptor(target.entries), target.rule];
-  return shortenNames(parts.filter(Boolean).join(' '));
-}
-
-/** Replicas before 0.7.0 report no display name. */
-export function getLimitName(limit: {
-  displayName: string;
-  name?: string;
-  target?: { rule: string } | undefined;
-}): string {
-  return limit.displayName || limit.name || shortenNames(limit.target?.rule ?? '');
 }
 
 /** Returns the name under which a customer record stores its own value for the limit. */

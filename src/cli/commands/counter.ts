@@ -1,8 +1,9 @@
 import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
+import { getLimitName } from '../../core/rules/limit-name.ts';
 import { findAnyKeyValue } from '../../core/rules/parse-descriptor.ts';
 import type { Counter, GetCountersResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
-import { connectAdmin, getLimitName, getReceivedJson } from '../admin-client.ts';
+import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import { findClientCounters } from '../client-counters.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
 import { ExitCode } from '../errors.ts';

@@ -1,11 +1,12 @@
 /** The `weir customer` commands that read or change one customer's record. */
 
 import { randomUUID } from 'node:crypto';
+import { getLimitName } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { RowChange } from '../../customers/csv/row-change.ts';
 import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { GetCustomerResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
-import { getLimitName, getReceivedJson } from '../admin-client.ts';
+import { getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand, formatFlag, type OptionValues } from '../command.ts';
 import { connectCustomers } from '../customers/connect.ts';
 import { formatHistory, formatRecord } from '../customers/format.ts';

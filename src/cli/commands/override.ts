@@ -1,15 +1,10 @@
 /** The `weir override` commands. The flag `--standing` selects customer limits, which do not expire. */
 import { type JsonValue, type Message, toJson } from '@bufbuild/protobuf';
 import { durationFromMs, type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
+import { formatTarget, getLimitName } from '../../core/rules/limit-name.ts';
 import type { ClearOverridesResponse, Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
-import {
-  type AdminClient,
-  connectAdmin,
-  formatTarget,
-  getLimitName,
-  getReceivedJson,
-} from '../admin-client.ts';
+import { type AdminClient, connectAdmin, getReceivedJson } from '../admin-client.ts';
 import { changeEachDomain, DOMAIN_OR_ALL, expandDomain } from '../all-domains.ts';
 import { defineCommand } from '../command.ts';
 import {

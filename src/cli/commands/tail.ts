@@ -1,8 +1,9 @@
 import type { JsonValue } from '@bufbuild/protobuf';
 import { timestampDate } from '@bufbuild/protobuf/wkt';
+import { formatTarget, getLimitName } from '../../core/rules/limit-name.ts';
 import type { Counter, Decision, TailResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { pause } from '../../runtime/waits.ts';
-import { connectAdmin, formatTarget, getLimitName, getReceivedJson } from '../admin-client.ts';
+import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand } from '../command.ts';
 import { ExitCode, ignoreInterrupt, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, DESCRIPTOR, requireDescriptor } from '../options.ts';

@@ -1,6 +1,7 @@
+import { formatTarget, getLimitName } from '../../core/rules/limit-name.ts';
 import type { GetTopResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { pause } from '../../runtime/waits.ts';
-import { connectAdmin, formatTarget, getLimitName, getReceivedJson } from '../admin-client.ts';
+import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode, ignoreInterrupt } from '../errors.ts';
 import { ADMIN_OPTIONS } from '../options.ts';

@@ -1,5 +1,6 @@
 /** Defines the console's dialogs for the changes that `weir customer` and `weir counter` make. */
 import { createInvalidError, OperationError } from '../../core/operation-error.ts';
+import { getLimitName } from '../../core/rules/limit-name.ts';
 import { describeSkippedUndo } from '../../customers/records/removals.ts';
 import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type {
@@ -11,7 +12,6 @@ import { adminApi, customerApi } from '../api.ts';
 import {
   formatImportCounts,
   formatRecord,
-  getLimitName,
   getStoredLimitName,
   groupDigits,
   localizeTimes,

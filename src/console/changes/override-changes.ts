@@ -1,17 +1,12 @@
 /** Defines the console's dialogs for the changes that `weir override set` and `weir override clear` make. */
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../core/operation-error.ts';
+import { formatTarget } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { adminApi } from '../api.ts';
-import {
-  formatDateTime,
-  formatEffect,
-  formatTarget,
-  groupDigits,
-  isBlockingOverride,
-} from '../format.ts';
+import { formatDateTime, formatEffect, groupDigits, isBlockingOverride } from '../format.ts';
 import {
   addWarnings,
   type Change,

@@ -1,6 +1,7 @@
 /** The page of one descriptor, with or without a customer record. */
 
 import type { JSX } from 'preact';
+import { getLimitName } from '../../core/rules/limit-name.ts';
 import {
   describeInvalidDescriptor,
   formatDescriptor,
@@ -46,7 +47,6 @@ import {
   formatDateTime,
   formatNumber,
   formatRecord,
-  getLimitName,
   groupDigits,
   isBlockingOverride,
 } from '../format.ts';

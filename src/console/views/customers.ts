@@ -1,6 +1,7 @@
 import { h, type JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { formatCount } from '../../core/format-count.ts';
+import { getLimitName } from '../../core/rules/limit-name.ts';
 import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { Customer, GetCustomerSummaryResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi, describeError } from '../api.ts';
@@ -25,7 +26,7 @@ import {
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatNumber, formatRecord, getLimitName, groupDigits } from '../format.ts';
+import { formatNumber, formatRecord, groupDigits } from '../format.ts';
 import { useDebounced, usePages, usePoll } from '../polling.ts';
 import { type Params, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';

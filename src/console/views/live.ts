@@ -2,6 +2,7 @@ import { timestampMs } from '@bufbuild/protobuf/wkt';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { createInvalidError } from '../../core/operation-error.ts';
+import { getLimitName } from '../../core/rules/limit-name.ts';
 import {
   describeInvalidDescriptor,
   formatDescriptor,
@@ -25,14 +26,7 @@ import {
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import {
-  capitalize,
-  formatClock,
-  formatNumber,
-  getLimitName,
-  groupDigits,
-  toSentence,
-} from '../format.ts';
+import { capitalize, formatClock, formatNumber, groupDigits, toSentence } from '../format.ts';
 import { useDebounced, usePoll } from '../polling.ts';
 import { type Params, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';

@@ -1,6 +1,7 @@
 import type { Duration } from '@bufbuild/protobuf/wkt';
 import { h, type JSX } from 'preact';
 import { formatCount } from '../../core/format-count.ts';
+import { formatTarget, getLimitName } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { BusyLimit, RefusedKey, Replica } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { RateChart } from '../components/chart.ts';
@@ -20,14 +21,7 @@ import {
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { type Snapshot, sumRates } from '../fleet.ts';
-import {
-  formatPercent,
-  formatRate,
-  formatTarget,
-  getLimitName,
-  groupDigits,
-  toSentence,
-} from '../format.ts';
+import { formatPercent, formatRate, groupDigits, toSentence } from '../format.ts';
 import { formatLink } from '../route.ts';
 
 const TOP_ROWS = 8;

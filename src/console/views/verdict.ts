@@ -1,11 +1,12 @@
 /** Explains whether a client's next request would be allowed or rejected, and why. */
+
+import { getLimitName } from '../../core/rules/limit-name.ts';
 import type { Counter, GetCountersResponse, Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { GetCustomerResponse, HistoryEntry } from '../../gen/weir/admin/v1/customer_pb.ts';
 import type { Tone } from '../components/layout.ts';
 import {
   formatDateTime,
   formatDistance,
-  getLimitName,
   groupDigits,
   isBlockingOverride,
   toSentence,

@@ -1,6 +1,7 @@
 /** The one name by which people see a limit, in the CLI, the console, alerts and dashboards. */
 import { shortenNames } from '../short-names.ts';
 import { formatDescriptor } from './parse-descriptor.ts';
+import { type Entry } from './request.ts';
 import type { Rule, RulePosition } from './rule.ts';
 
 /**
@@ -30,4 +31,21 @@ export function listLevels(position: RulePosition): RulePosition[] {
   const levels: RulePosition[] = [];
   for (let level = position; level.parent !== null; level = level.parent) levels.unshift(level);
   return levels;
+}
+
+/** Returns the name to print for a limit in an API response. Replicas before 0.7.0 send no display name. */
+export function getLimitName(limit: {
+  readonly displayName: string;
+  readonly name?: string;
+  readonly target?: { readonly rule: string } | undefined;
+}): string {
+  return limit.displayName || limit.name || shortenNames(limit.target?.rule ?? '');
+}
+
+/** For example `shop user=ann`. */
+export function formatTarget(
+  target: { domain?: string; entries?: readonly Entry[]; rule?: string } = {},
+): string {
+  const parts = [target.domain, formatDescriptor(target.entries ?? []), target.rule];
+  return shortenNames(parts.filter(Boolean).join(' '));
 }
