@@ -122,22 +122,8 @@ export class AbuseMonitor {
     { key, limit, rule }: Omit<OverLimit, 'hits' | 'requests'>,
     reading: Details,
   ): void {
-    const details = {
-      domain,
-      rule: rule?.path ?? '',
-      key: truncateWellFormed(key, KEY_LENGTH_MAX),
-    };
-    this.#emit({
-      kind: 'abuse',
-      name: 'near-limit',
-      details: {
-        ...details,
-        limit: limit.capacity,
-        ...reading,
-        leftOut: this.#droppedSinceLastEvent,
-      },
-    });
-    this.#droppedSinceLastEvent = 0;
+    const details = { limit: limit.capacity, ...reading };
+    this.#report('near-limit', { domain, rule: rule?.path ?? '', key }, details);
   }
 
   /**
@@ -151,22 +137,8 @@ export class AbuseMonitor {
     now: MonotonicMs,
   ): void {
     if (!this.#tryReserveEvent(now)) return;
-    const counter = {
-      domain,
-      rule: rule?.path ?? '',
-      key: truncateWellFormed(key, KEY_LENGTH_MAX),
-    };
-    this.#emit({
-      kind: 'abuse',
-      name: 'blocked',
-      details: {
-        ...counter,
-        limit: limit.capacity,
-        ...lockout,
-        leftOut: this.#droppedSinceLastEvent,
-      },
-    });
-    this.#droppedSinceLastEvent = 0;
+    const details = { limit: limit.capacity, ...lockout };
+    this.#report('blocked', { domain, rule: rule?.path ?? '', key }, details);
   }
 
   /** Emits the summaries of intervals that have ended. Call it once per second. */
@@ -203,23 +175,21 @@ export class AbuseMonitor {
   #emitOverLimit(key: string, tracked: TrackedKey, now: MonotonicMs): void {
     if (!this.#tryReserveEvent(now)) return;
     const { domain, rule, limit, hits, requests, since } = tracked;
-    const details = {
-      domain,
-      rule,
-      key: truncateWellFormed(key, KEY_LENGTH_MAX),
-      limit,
-      hits,
-      requests,
-    };
     const ms = Math.round(now - since);
-    this.#emit({
-      kind: 'abuse',
-      name: 'over-limit',
-      details: { ...details, ms, leftOut: this.#droppedSinceLastEvent },
-    });
-    this.#droppedSinceLastEvent = 0;
+    this.#report('over-limit', { domain, rule, key }, { limit, hits, requests, ms });
     tracked.hits = 0;
     tracked.requests = 0;
     tracked.since = now;
+  }
+
+  #report(
+    name: 'near-limit' | 'blocked' | 'over-limit',
+    counter: Readonly<Record<'domain' | 'rule' | 'key', string>>,
+    details: Details,
+  ): void {
+    const key = truncateWellFormed(counter.key, KEY_LENGTH_MAX);
+    const leftOut = this.#droppedSinceLastEvent;
+    this.#emit({ kind: 'abuse', name, details: { ...counter, key, ...details, leftOut } });
+    this.#droppedSinceLastEvent = 0;
   }
 }
