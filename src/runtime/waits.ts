@@ -18,3 +18,17 @@ export async function awaitWithin<T>(work: Promise<T>, ms: DurationMs): Promise<
 export async function pause(ms: DurationMs, signal: AbortSignal | undefined): Promise<void> {
   await delay(ms, undefined, { signal }).catch(() => {});
 }
+
+/** `finish(null)` resolves `started`, and a text or the timeout rejects it. Only the first outcome has an effect. */
+export function awaitStart(timeoutMs: DurationMs, describeTimeout: () => string) {
+  let finish!: (failure: string | null) => void;
+  const started = new Promise<void>((resolve, reject) => {
+    const timer = setTimeout(() => finish(describeTimeout()), timeoutMs);
+    finish = (failure) => {
+      clearTimeout(timer);
+      if (failure === null) resolve();
+      else reject(new Error(failure));
+    };
+  });
+  return { started, finish };
+}

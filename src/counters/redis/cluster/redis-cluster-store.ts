@@ -14,6 +14,7 @@ import type {
   CounterStore,
   StoreFailure,
 } from '../../../limiter/counter-store.ts';
+import { awaitStart } from '../../../runtime/waits.ts';
 import { type Rollback, RollbackSender } from '../../split/rollback.ts';
 import type { LossCounts } from '../acknowledged-calls.ts';
 import type { CallOutcomes } from '../call-outcomes.ts';
@@ -158,18 +159,11 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
   /** Resolves when every bin has a connected owner. */
   start(): Promise<void> {
     const { startMaxMs } = this.#options;
-    const started = new Promise<void>((resolve, reject) => {
-      const timer = setTimeout(() => {
-        this.#finishStart(
-          `${this.#displayName} was not ready in ${startMaxMs} ms: ${this.#lastError}`,
-        );
-      }, startMaxMs);
-      this.#finishStart = (failure) => {
-        clearTimeout(timer);
-        if (failure === null) resolve();
-        else reject(new Error(failure));
-      };
-    });
+    const { started, finish } = awaitStart(
+      startMaxMs,
+      () => `${this.#displayName} was not ready in ${startMaxMs} ms: ${this.#lastError}`,
+    );
+    this.#finishStart = finish;
     this.#monitor.start();
     return started;
   }

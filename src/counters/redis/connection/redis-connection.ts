@@ -9,6 +9,7 @@
  * handshake times out after `silenceMaxMs`. After the handshake, the caller must call `drop` if a reply is overdue.
  */
 import { Redis } from 'ioredis';
+import { awaitStart } from '../../../runtime/waits.ts';
 import { PlainCall } from '../proxy/plain-call.ts';
 import {
   type CallFailure,
@@ -39,7 +40,6 @@ const BACKOFF_EXPONENT_MAX = 20;
 /** How often a pending search for the primary reports its state. */
 const SEARCH_REPORT_INTERVAL_MS = 10_000;
 const SEARCH_REPORT_DELAY_MS = 1000;
-const CLOSED_BEFORE_READY = 'closed before it was ready';
 
 /** Each call invokes exactly one of these methods, always asynchronously. */
 export interface CallListener {
@@ -110,7 +110,12 @@ export class RedisConnection {
 
   /** Resolves once the connection is ready. Rejects if `startMaxMs` passes or `close` is called first. */
   start(): Promise<void> {
-    const started = this.#waitUntilReady();
+    const { startMaxMs } = this.#options;
+    const { started, finish } = awaitStart(startMaxMs, () => {
+      const reason = this.#source.describe() || this.#lastError;
+      return `${this.#name} was not ready in ${startMaxMs} ms: ${reason}`;
+    });
+    this.#finishStart = finish;
     this.#source.start({
       onMoved: (to) => this.#onPrimaryMoved(to),
       onError: (error, node, command) => this.#reportError(error, { node, command }),
@@ -118,26 +123,6 @@ export class RedisConnection {
     this.#stopWatchingDemotions = watchDemotions((node, text) => void this.#onDemotion(node, text));
     void this.#attempt();
     return started;
-  }
-
-  #waitUntilReady(): Promise<void> {
-    const { startMaxMs } = this.#options;
-    return new Promise<void>((resolve, reject) => {
-      const timer = setTimeout(() => {
-        const reason = this.#source.describe() || this.#lastError;
-        this.#finishStart(`${this.#name} was not ready in ${startMaxMs} ms: ${reason}`);
-      }, startMaxMs);
-      this.#finishStart = (failure) => {
-        clearTimeout(timer);
-        if (failure === null) resolve();
-        else
-          reject(
-            new Error(
-              failure === CLOSED_BEFORE_READY ? `${this.#name}: ${CLOSED_BEFORE_READY}` : failure,
-            ),
-          );
-      };
-    });
   }
 
   /** Runs `send`. If `isCorked`, its commands go out in one socket write instead of one each. */
@@ -231,7 +216,7 @@ export class RedisConnection {
   close(): Promise<void> {
     const redis = this.#redis;
     this.#isClosed = true;
-    this.#finishStart(CLOSED_BEFORE_READY);
+    this.#finishStart(`${this.#name}: closed before it was ready`);
     this.#source.close();
     this.#stopWatchingDemotions();
     if (this.#retryTimer !== null) clearTimeout(this.#retryTimer);
