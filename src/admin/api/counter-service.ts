@@ -194,10 +194,10 @@ async function recordCredit(
     .filter(({ isOutcomeUnknown }) => isOutcomeUnknown)
     .map(formatLimitName);
   const credit = { domain, descriptor: formatDescriptor(entries), hits, by, reason };
-  const unblocked = readings.filter(({ isLockoutLifted }) => isLockoutLifted).map(formatLimitName);
+  const lifted = readings.filter(({ isLockoutLifted }) => isLockoutLifted).map(formatLimitName);
   const details = {
     ...credit,
-    ...(unblocked.length > 0 && { unblocked: unblocked.join(', ') }),
+    ...(lifted.length > 0 && { unblocked: lifted.join(', ') }),
     ...(uncertainLimits.length > 0 && { unsure: uncertainLimits.join(', ') }),
   };
   logger.announce('counters were credited', details);
@@ -205,7 +205,7 @@ async function recordCredit(
   const historyWarnings = await recordChanges(context, [
     { ...change, ...describeCredit(context, target, readings) },
   ]);
-  const warnings = await announceReset(context, readings, unblocked.length > 0);
+  const warnings = await announceReset(context, readings, lifted.length > 0);
   // With the cache, the client stays rejected until a retry succeeds.
   if (hasOverLimitCache && warnings.length > 0 && readings.some(({ error }) => error === null))
     throw new OperationError('unavailable', `the counters were credited, but Weir ${warnings[0]}`);

@@ -85,10 +85,10 @@ export async function explainDescriptor(
     ...describeEffectiveLimits(found, override?.forced ?? null),
     ...formatExplanation(withEffectiveRules(explanation, found), rules, formatFailureMode),
   ];
-  for (const { check, failure, blockedSeconds } of counts.filter((count) => count !== null)) {
+  for (const { check, failure, lockoutSeconds } of counts.filter((count) => count !== null)) {
     const label = counts.length === 1 ? '' : ` of ${formatLimitName(check.rule as Rule)}`;
     lines.push(`count${label}: ${formatUsage(check, failure)}`);
-    lines.push(...describeLockout(label, check, blockedSeconds));
+    lines.push(...describeLockout(label, check, lockoutSeconds));
     lines.push(...describeChange(label, check, found, explanation));
   }
   lines.push(...describeRequestLimits(found, requestLimitCounts, counts));
@@ -190,7 +190,7 @@ function describeRequestLimits(
       `${limit}, replaces the above for requests that supply it`,
       `counter: ${check.key}`,
       `count of the request-supplied limit: ${formatUsage(check, requestLimitCounts[index]?.failure ?? null)}`,
-      ...describeLockout('', check, requestLimitCounts[index]?.blockedSeconds),
+      ...describeLockout('', check, requestLimitCounts[index]?.lockoutSeconds),
     ];
   });
 }
@@ -236,7 +236,7 @@ interface CounterState {
   readonly check: Check;
   readonly failure: string | null;
   /** The time until the counter's lockout ends. Absent or 0 if there is none. */
-  readonly blockedSeconds?: number;
+  readonly lockoutSeconds?: number;
 }
 
 function hasReadFailure(
@@ -264,7 +264,7 @@ async function readCount(check: Check, sources: LockoutSources): Promise<Counter
   ]);
   const error = countError ?? lockout.error;
   if (error !== null) return { check, failure: `${UNKNOWN_COUNT_PREFIX}${error}` };
-  return { check, failure: null, blockedSeconds: Math.ceil(lockout.remainingMs / 1000) };
+  return { check, failure: null, lockoutSeconds: Math.ceil(lockout.remainingMs / 1000) };
 }
 
 function computeRemaining({ after, left, limit }: Check): number {
@@ -282,12 +282,13 @@ function formatUsage(check: Check, failure: string | null): string {
 
 function toCountJson(count: CounterState | null, explanation: Explanation): object | null {
   if (count === null) return null;
-  const { check, failure, blockedSeconds = 0 } = count;
+  const { check, failure, lockoutSeconds = 0 } = count;
   const override = describeOverride(check, explanation);
   const overridden = override === null ? {} : { override, changedBy: check.rule?.changedBy };
   if (failure !== null) return { count: null, countFailure: failure, ...overridden };
   const { after, resetSeconds } = check;
-  const lockoutFields = blockedSeconds === 0 ? {} : { remaining: 0, blockedSeconds };
+  const lockoutFields =
+    lockoutSeconds === 0 ? {} : { remaining: 0, blockedSeconds: lockoutSeconds };
   return {
     count: after,
     remaining: computeRemaining(check),
