@@ -132,7 +132,8 @@ export class LimitMonitor {
       const verdict = this.#judge(subject, rejecting.get(id), replicas);
       if (verdict !== null) verdicts.push(verdict);
       if (verdict?.harmRatio) problems.push(this.#describeHarm(subject, verdict.undo));
-      problems.push(...this.#checkSecondCall(limit), ...this.#checkLeftoverOverride(subject));
+      if (limit.isLoaded)
+        problems.push(...this.#checkSecondCall(limit), ...this.#checkLeftoverOverride(subject));
       await pace();
     }
     const isUsed = (id: string): boolean => this.#traffic.limits.has(id);

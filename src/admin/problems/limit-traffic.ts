@@ -19,6 +19,8 @@ export interface ActiveLimit {
   /** Null for the domain's `required_keys`, which reject requests as a limit does. */
   rule: Rule | null;
   readonly history: TrafficHistory;
+  /** Whether the last update found the limit in the active rules. Otherwise, `rule` is from before an edit. */
+  isLoaded: boolean;
 }
 
 interface Counts {
@@ -29,8 +31,6 @@ interface Counts {
 
 interface TrackedLimit extends ActiveLimit, Counts {
   activeAt: MonotonicMs;
-  /** Whether the current update has found the limit in the active rules. */
-  isLoaded: boolean;
 }
 
 export interface TrafficReading {
@@ -58,6 +58,7 @@ export class LimitTraffic {
   }
 
   async update(reading: TrafficReading): Promise<void> {
+    for (const limit of this.#limits.values()) limit.isLoaded = false;
     for (const domain of reading.set.domains.values()) await this.#readDomain(domain, reading);
     const now = this.#now();
     for (const [id, limit] of this.#limits) {
@@ -67,7 +68,7 @@ export class LimitTraffic {
       // An edited limit's new tally may still be empty.
       const isGone = !limit.isLoaded && !reading.edited.has(id);
       if (isGone || now - limit.activeAt > IDLE_MS) this.#limits.delete(id);
-      Object.assign(limit, { allowed: 0, rejected: 0, isLoaded: false });
+      Object.assign(limit, { allowed: 0, rejected: 0 });
     }
     this.#updatedAt = now;
   }
@@ -102,7 +103,11 @@ export class LimitTraffic {
     this.#add(id, { domain, rule: null, allowed, rejected }, reading);
   }
 
-  #add(id: string, added: Omit<ActiveLimit, 'history'> & Counts, { edited }: TrafficReading): void {
+  #add(
+    id: string,
+    added: Pick<ActiveLimit, 'domain' | 'rule'> & Counts,
+    { edited }: TrafficReading,
+  ): void {
     const limit = this.#limits.get(id);
     if (limit !== undefined) {
       Object.assign(limit, { rule: added.rule, isLoaded: true });

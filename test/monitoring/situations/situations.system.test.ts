@@ -102,6 +102,19 @@ describeWithPrometheus('with promtool', () => {
     expect(await evaluate([[ONSET + 25, EVER_FIRED, ...tickets]])).toBe('');
   });
 
+  test("a removed limit's problem ends when another limit takes over its requests", async () => {
+    const own = `{ key: api_key, value: k1, ${limit(1000, 'minute')} }, `;
+    const { problems } = await stage({
+      name: 'removed limit',
+      limits: PER_KEY.replace('[', `[${own}`),
+      traffic: [{ send: 'api_key=k1', rate: 5, cost: 0 }],
+      events: { 5: (fleet) => fleet.reload(own, '') },
+      minutes: [5, 7],
+    });
+    const last = problems.findLast(({ text }) => text.includes("the limit 'api_key=k1'"));
+    expect(last).toMatchObject({ kind: 'second_call_missing', seconds: expect.closeTo(-5) });
+  });
+
   const checkout = (value: string) =>
     `{ key: route, value: ${value}, descriptors: [{ key: api_key, ${limit(30, 'minute')} }] }`;
   const ROUTES = file(`${checkout('checkout')}, { key: api_key, ${limit(60, 'minute')} }`);
