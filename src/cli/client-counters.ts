@@ -1,5 +1,6 @@
 /** `weir counter get DOMAIN '*=VALUE'`: finds a client's counters without knowing the keys of their rules. */
 import type { JsonValue } from '@bufbuild/protobuf';
+import { fetchPages } from '../core/pages.ts';
 import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Counter } from '../gen/weir/admin/v1/admin_pb.ts';
 import { type Connection, connectAdmin, connectService, getReceivedJson } from './admin-client.ts';
@@ -20,12 +21,10 @@ export async function findClientCounters(
   const found = [];
   for (const domain of (await expandDomain(client, requested)) ?? [requested]) {
     const patterns = new Set<string>();
-    let pageToken = '';
-    do {
-      const page = await ruleClient.listRules({ domain, pageToken, pageSize: RULES_PER_PAGE });
+    const request = { domain, pageSize: RULES_PER_PAGE };
+    for await (const page of fetchPages(ruleClient.listRules, request)) {
       for (const { descriptor } of page.rules) patterns.add(descriptor);
-      pageToken = page.nextPageToken;
-    } while (pageToken !== '');
+    }
     for (const pattern of patterns) {
       const specs = parseDescriptor(pattern)?.entries ?? [];
       if (specs.filter((spec) => spec.value === '').length !== 1) continue;

@@ -1,5 +1,6 @@
 /** Loads a usage listing into the browser. The result is the whole listing or an error, never a part of the listing. */
 import { createInvalidError } from '../core/operation-error.ts';
+import { fetchPages } from '../core/pages.ts';
 import { formatCsv } from '../customers/csv/csv-row.ts';
 import {
   compareUsage,
@@ -36,10 +37,8 @@ export async function loadUsage(
   const toCsvRows = createUsageCsv(limit);
   const rows: Usage[] = [];
   const csvParts: string[] = [];
-  let pageToken = '';
-  do {
-    const page = await usageApi.listUsage({ domain, limit, ...selection, pageToken }, { signal });
-    pageToken = page.nextPageToken;
+  const request = { domain, limit, ...selection };
+  for await (const page of fetchPages(usageApi.listUsage, request, { signal })) {
     const added = summary.addPage(page);
     if (added === null) continue;
     if (summary.total > USAGE_ROWS_MAX)
@@ -50,7 +49,7 @@ export async function loadUsage(
     for (const usage of usages) rows.push(usage);
     csvParts.push(formatCsv(toCsvRows(usages, added.keys)));
     report(summary.total);
-  } while (pageToken !== '');
+  }
   return { rows: rows.sort(compareUsage), summary, csvParts, atMs: Date.now() };
 }
 

@@ -2,6 +2,7 @@
 
 import type { JsonValue } from '@bufbuild/protobuf';
 import { formatCount } from '../../core/format-count.ts';
+import { fetchPages } from '../../core/pages.ts';
 import { DATE_ORDERS } from '../../customers/csv/billing-dates.ts';
 import { EXPORT_TITLES, toExportRow } from '../../customers/csv/export-row.ts';
 import { type OptionPair, parsePair } from '../../customers/csv/option-pair.ts';
@@ -9,12 +10,7 @@ import { describeSkippedUndo } from '../../customers/records/removals.ts';
 import type { Customer, ListCustomersResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getReceivedJson } from '../admin-client.ts';
 import { defineCommand } from '../command.ts';
-import {
-  COMMIT_TIMEOUT_MS,
-  CUSTOMER_PAGE_SIZE,
-  connectCustomers,
-  fetchPages,
-} from '../customers/connect.ts';
+import { COMMIT_TIMEOUT_MS, CUSTOMER_PAGE_SIZE, connectCustomers } from '../customers/connect.ts';
 import { formatCounts, formatImportDetails } from '../customers/format.ts';
 import { CommandError, ExitCode, UsageError } from '../errors.ts';
 import {
@@ -60,9 +56,7 @@ const listCommand = defineCommand({
     const pageSize = Math.min(max + 1, CUSTOMER_PAGE_SIZE);
     const customers: Customer[] = [];
     const json: JsonValue[] = [];
-    for await (const page of fetchPages((pageToken) =>
-      client.listCustomers({ ...filter, pageSize, pageToken }),
-    )) {
+    for await (const page of fetchPages(client.listCustomers, { ...filter, pageSize })) {
       json.push(...getCustomersJson(page));
       if (customers.push(...page.customers) > max) break;
     }
@@ -186,9 +180,7 @@ const exportCommand = defineCommand({
   async run({ domain, ...options }, context) {
     const { output, terminal } = context;
     const client = await connectCustomers(options, context);
-    const pages = fetchPages((pageToken) =>
-      client.listCustomers({ domain, pageSize: CUSTOMER_PAGE_SIZE, pageToken }),
-    );
+    const pages = fetchPages(client.listCustomers, { domain, pageSize: CUSTOMER_PAGE_SIZE });
     let count = 0;
     let isHeaderPrinted = false;
     await withProgress(terminal, async (report) => {

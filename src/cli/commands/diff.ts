@@ -8,6 +8,7 @@ import type { LimitsFile } from '../../config/files/read-limits-file.ts';
 import { parseLimits } from '../../config/parse-limits.ts';
 import { formatProblem, isError, type Problem, sortByPosition } from '../../config/problem.ts';
 import { formatCount } from '../../core/format-count.ts';
+import { fetchPages } from '../../core/pages.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { type AdminClient, connectAdmin } from '../admin-client.ts';
 import { withLimitsInput } from '../check/limits-input.ts';
@@ -223,17 +224,14 @@ interface ActiveFile {
 
 async function fetchActiveFiles(client: AdminClient): Promise<ActiveFile[]> {
   const files: ActiveFile[] = [];
-  let pageToken = '';
-  do {
-    const page = await client.listLimits({ pageToken });
+  for await (const page of fetchPages(client.listLimits, {})) {
     for (const file of page.files) {
       // A large file spans several pages.
       const last = files.at(-1);
       if (last?.domain === file.domain && last.name === file.name) last.text += file.text;
       else files.push(file);
     }
-    pageToken = page.nextPageToken;
-  } while (pageToken !== '');
+  }
   return files;
 }
 

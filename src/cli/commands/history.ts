@@ -1,8 +1,9 @@
 import type { JsonValue } from '@bufbuild/protobuf';
+import { fetchPages } from '../../core/pages.ts';
 import type { HistoryEntry } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getReceivedJson } from '../admin-client.ts';
 import { defineCommand } from '../command.ts';
-import { connectCustomers, fetchPages } from '../customers/connect.ts';
+import { connectCustomers } from '../customers/connect.ts';
 import { formatHistory } from '../customers/format.ts';
 import { ExitCode } from '../errors.ts';
 import { ADMIN_OPTIONS, parseInteger, requireDescriptor } from '../options.ts';
@@ -35,9 +36,7 @@ export const historyCommand = defineCommand({
     const filter = { domain, descriptor: descriptor ?? '', pageSize: Math.min(max + 1, PAGE_SIZE) };
     const entries: HistoryEntry[] = [];
     const json: JsonValue[] = [];
-    for await (const page of fetchPages((pageToken) =>
-      client.listHistory({ ...filter, pageToken }),
-    )) {
+    for await (const page of fetchPages(client.listHistory, filter)) {
       json.push(...((getReceivedJson(page)['entries'] ?? []) as JsonValue[]));
       if (entries.push(...page.entries) > max) break;
     }

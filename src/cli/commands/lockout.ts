@@ -1,8 +1,8 @@
 import type { JsonValue } from '@bufbuild/protobuf';
+import { fetchPages } from '../../core/pages.ts';
 import type { Lockout } from '../../gen/weir/admin/v1/lockout_pb.ts';
 import { type Connection, connectService, getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand } from '../command.ts';
-import { fetchPages } from '../customers/connect.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, CHANGE_OPTIONS, DESCRIPTOR, DOMAIN, parseInteger } from '../options.ts';
 import { NOTHING_CHANGED, pluralize, printJson, printLines } from '../output/output.ts';
@@ -30,9 +30,7 @@ export const lockoutCommands = [
       const client = await connectLockouts(values, context);
       const found = new LockoutSet(max);
       let skipped = 0;
-      for await (const page of fetchPages((pageToken) =>
-        client.listLockouts({ target, pageToken }),
-      )) {
+      for await (const page of fetchPages(client.listLockouts, { target })) {
         found.add(page.lockouts, getReceivedJson(page)['lockouts']);
         skipped += page.skipped;
         if (found.isTruncated) break;
@@ -69,9 +67,7 @@ export const lockoutCommands = [
       const { output } = context;
       const [lifted, kept] = [new LockoutSet(LISTED_MAX), new LockoutSet(LISTED_MAX)];
       let skipped = 0;
-      for await (const page of fetchPages((pageToken) =>
-        client.liftLockouts({ ...request, pageToken }),
-      )) {
+      for await (const page of fetchPages(client.liftLockouts, request)) {
         const added = lifted.add(page.lifted, getReceivedJson(page)['lifted']);
         const addedKept = kept.add(page.kept, getReceivedJson(page)['kept']);
         skipped += page.skipped;

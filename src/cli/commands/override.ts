@@ -1,8 +1,13 @@
 /** The `weir override` commands. The flag `--standing` selects customer limits, which do not expire. */
 import { type JsonValue, type Message, toJson } from '@bufbuild/protobuf';
 import { durationFromMs, type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
+import { fetchPages } from '../../core/pages.ts';
 import { formatTarget, getLimitName } from '../../core/rules/limit-name.ts';
-import type { ClearOverridesResponse, Override } from '../../gen/weir/admin/v1/admin_pb.ts';
+import type {
+  ClearOverridesResponse,
+  ListOverridesResponse,
+  Override,
+} from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { type AdminClient, connectAdmin, getReceivedJson } from '../admin-client.ts';
 import { changeEachDomain, DOMAIN_OR_ALL, expandDomain } from '../all-domains.ts';
@@ -204,22 +209,16 @@ async function listOverrides(
   json: boolean,
   output: Output,
 ): Promise<ExitCode> {
-  let page = await client.listOverrides({ domain, pageSize: PAGE_SIZE });
-  const pages = [page];
-  while (page.nextPageToken !== '') {
-    page = await client.listOverrides({
-      domain,
-      pageSize: PAGE_SIZE,
-      pageToken: page.nextPageToken,
-    });
+  const pages = [];
+  for await (const page of fetchPages(client.listOverrides, { domain, pageSize: PAGE_SIZE }))
     pages.push(page);
-  }
-  const { standing = 0, standingUnknown } = page;
+  const last = pages.at(-1) as ListOverridesResponse;
+  const { standing = 0, standingUnknown } = last;
   if (json) {
     const overrides = pages.flatMap(
       (response) => (getReceivedJson(response)['overrides'] ?? []) as JsonValue[],
     );
-    printJson({ ...getReceivedJson(page), overrides }, output);
+    printJson({ ...getReceivedJson(last), overrides }, output);
   } else {
     const lines = pages.flatMap(({ overrides }) => overrides.map(formatOverride));
     printLines(lines.length === 0 ? ['no overrides: the limits files apply'] : lines, output);

@@ -8,12 +8,13 @@ import type { RuleSets } from '../../check/limits/prediction/changed-rules.ts';
 import type { LimitsChange } from '../../config/edits/compare-limits.ts';
 import type { CompiledDomain } from '../../config/edits/samples.ts';
 import { formatCount } from '../../core/format-count.ts';
+import { fetchPages } from '../../core/pages.ts';
 import { toCustomerRecord } from '../../customers/records/customer-change.ts';
 import type { Connection } from '../admin-client.ts';
 import type { Context } from '../command.ts';
 import { ApiError } from '../errors.ts';
 import { withProgress } from '../output/progress.ts';
-import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from './connect.ts';
+import { CUSTOMER_PAGE_SIZE, connectCustomers } from './connect.ts';
 
 export interface CustomerComparison {
   /** Part of the JSON output of `weir diff`. */
@@ -41,9 +42,7 @@ export async function compareCustomers(
     if (hasSameLimits(before, after)) return;
     const impact = new CustomerImpact(domain, before?.rules, after?.rules);
     const request = { domain, pageSize: CUSTOMER_PAGE_SIZE };
-    for await (const { customers } of fetchPages((pageToken) =>
-      client.listCustomers({ ...request, pageToken }),
-    )) {
+    for await (const { customers } of fetchPages(client.listCustomers, request)) {
       for (const customer of customers) impact.add(customer.descriptor, toCustomerRecord(customer));
       count += customers.length;
       report(`compared ${formatCount(count, 'customer')}`);

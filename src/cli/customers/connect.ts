@@ -20,15 +20,3 @@ export async function connectCustomers(
   const { CustomerService: service } = await import('../../gen/weir/admin/v1/customer_pb.ts');
   return connectService(service, connection, context);
 }
-
-/** Yields the pages of a listing, one request at a time. */
-export async function* fetchPages<Page extends { readonly nextPageToken: string }>(
-  fetchPage: (pageToken: string) => Promise<Page>,
-): AsyncGenerator<Page> {
-  let pageToken = '';
-  do {
-    const page = await fetchPage(pageToken);
-    yield page;
-    pageToken = page.nextPageToken;
-  } while (pageToken !== '');
-}

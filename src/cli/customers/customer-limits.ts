@@ -3,6 +3,7 @@
  * customer limits "standing limits", and reports invalid ones in its `faults` field.
  */
 import type { JsonValue } from '@bufbuild/protobuf';
+import { fetchPages } from '../../core/pages.ts';
 import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import type { Context, OptionValues } from '../command.ts';
 import { CommandError, ExitCode } from '../errors.ts';
@@ -16,7 +17,6 @@ import {
   printPage,
   printWarnings,
 } from '../output/output.ts';
-import { fetchPages } from './connect.ts';
 import { formatImportDetails } from './format.ts';
 import type { ImportOptions } from './import-table.ts';
 
@@ -60,9 +60,7 @@ export async function listCustomerLimits(
   const limits: JsonValue[] = [];
   let count = 0;
   const client = await connectAdmin(options, context);
-  for await (const page of fetchPages((pageToken) =>
-    client.listStandingLimits({ ...filter, pageToken }),
-  )) {
+  for await (const page of fetchPages(client.listStandingLimits, filter)) {
     count += page.limits.length;
     if (options.json) limits.push(...((getReceivedJson(page)['limits'] ?? []) as JsonValue[]));
     else

@@ -9,6 +9,7 @@ import {
 import { type Prediction, predict } from '../../check/limits/prediction/predict.ts';
 import { computeMemoryMs } from '../../check/limits/prediction/projection.ts';
 import type { Traffic } from '../../check/limits/prediction/traffic.ts';
+import { fetchPages } from '../../core/pages.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { DurationMs } from '../../core/time.ts';
 import { toCustomerRecord } from '../../customers/records/customer-change.ts';
@@ -16,7 +17,7 @@ import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
 import { type Connection, connectAdmin, connectService } from '../admin-client.ts';
 import type { Context } from '../command.ts';
-import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from '../customers/connect.ts';
+import { CUSTOMER_PAGE_SIZE, connectCustomers } from '../customers/connect.ts';
 import { ApiError, UnsupportedMethodError } from '../errors.ts';
 import { withProgress } from '../output/progress.ts';
 import { type Observation, observeTraffic } from './observe-traffic.ts';
@@ -119,9 +120,8 @@ async function fetchOverrides(
 ): Promise<LiveOverride[]> {
   const client = await connectAdmin(connection, context);
   const all: LiveOverride[] = [];
-  for await (const { overrides } of fetchPages((pageToken) =>
-    client.listOverrides({ pageToken, pageSize: OVERRIDES_PAGE_SIZE }),
-  ))
+  const request = { pageSize: OVERRIDES_PAGE_SIZE };
+  for await (const { overrides } of fetchPages(client.listOverrides, request))
     all.push(...overrides.map(toLiveOverride).filter(({ domain }) => domains.includes(domain)));
   return all;
 }
@@ -157,9 +157,7 @@ async function fetchCustomers(
     );
     if (wanted.size === 0) continue;
     const request = { domain, pageSize: CUSTOMER_PAGE_SIZE };
-    for await (const { customers } of fetchPages((pageToken) =>
-      client.listCustomers({ ...request, pageToken }),
-    )) {
+    for await (const { customers } of fetchPages(client.listCustomers, request)) {
       for (const customer of customers.filter(({ descriptor }) => wanted.has(descriptor)))
         found.push({ domain, descriptor: customer.descriptor, record: toCustomerRecord(customer) });
     }

@@ -3,6 +3,7 @@
  * dropped. CSV and JSON are streamed.
  */
 import type { JsonValue } from '@bufbuild/protobuf';
+import { fetchPages } from '../../core/pages.ts';
 import { explainUsageNote } from '../../core/usage-notes.ts';
 import {
   compareUsage,
@@ -64,12 +65,9 @@ export async function printUsage(
   const summary = new UsageSummary(() => new DigestSet());
   const allGaps: JsonValue[] = [];
   await withProgress(context.terminal, async (report) => {
-    let pageToken = '';
-    do {
-      const page = await client.listUsage({ ...query, pageToken });
+    for await (const page of fetchPages(client.listUsage, query)) {
       const { usages, gaps = [] } = getReceivedJson(page);
       allGaps.push(...(gaps as JsonValue[]));
-      pageToken = page.nextPageToken;
       const added = summary.addPage(page);
       if (added === null) continue;
       const rows = added.indexes.map((index) => ({
@@ -79,7 +77,7 @@ export async function printUsage(
       report('');
       await printer.addPage(rows, added.keys);
       report(`listed ${pluralize(summary.total, 'row')}`);
-    } while (pageToken !== '');
+    }
   });
   await printer.finish(summary.total, [...summary.notes], allGaps);
   for (const line of listWarnings(summary, query)) context.output.printError(`weir: ${line}`);

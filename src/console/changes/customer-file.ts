@@ -1,5 +1,6 @@
 /** Uploads and downloads customer tables in pieces, so that a million rows do not freeze the tab. */
 import { parse } from 'csv-parse/browser/esm';
+import { fetchPages } from '../../core/pages.ts';
 import { TableError } from '../../customers/csv/cell-values.ts';
 import { formatCsv } from '../../customers/csv/csv-row.ts';
 import { EXPORT_TITLES, toExportRow } from '../../customers/csv/export-row.ts';
@@ -53,19 +54,14 @@ export async function downloadCustomers(
   const parts = [new Blob([formatCsv([EXPORT_TITLES])])];
   // A concurrent change can make the listing repeat a customer. Skip repeats, because an import rejects them.
   const seen = new Set<string>();
-  let pageToken = '';
-  do {
-    const page = await customerApi.listCustomers(
-      { domain, pageSize: EXPORT_PAGE_SIZE, pageToken },
-      { signal },
-    );
+  const request = { domain, pageSize: EXPORT_PAGE_SIZE };
+  for await (const page of fetchPages(customerApi.listCustomers, request, { signal })) {
     const unseen = page.customers.filter(
       ({ descriptor }) => !seen.has(descriptor) && seen.add(descriptor),
     );
     parts.push(new Blob([formatCsv(unseen.map(toExportRow))]));
     report(seen.size);
-    pageToken = page.nextPageToken;
-  } while (pageToken !== '');
+  }
   saveCsv(`${domain}-customers.csv`, parts);
   return seen.size;
 }
