@@ -8,7 +8,7 @@ import { type Content, el } from '../element.ts';
 import type { Fleet } from '../fleet.ts';
 import { formatDateTime, formatDistance, formatNumber } from '../format.ts';
 import type { Paged, Polled } from '../polling.ts';
-import { formatLink, type Params } from '../route.ts';
+import { formatLink, type Params, replaceRoute, type ViewName } from '../route.ts';
 import { useCustomerDescriptor } from '../session.ts';
 
 export interface ViewProps {
@@ -186,6 +186,11 @@ export function renderDomainSelect(
     (name) => [name, name || 'All domains'] as const,
   );
   return renderSelect('Domain', domain, choices, select);
+}
+
+/** Choosing a domain drops the view's other parameters. */
+export function renderDomainSwitch(view: ViewName, domains: readonly string[], domain: string) {
+  return renderDomainSelect(domains, domain, (name) => replaceRoute(view, { domain: name }));
 }
 
 export function renderNoDomains(title: string): JSX.Element {

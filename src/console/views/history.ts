@@ -5,7 +5,7 @@ import { renderChangeButton } from '../changes/change-dialog.ts';
 import { buildUndo } from '../changes/customer-changes.ts';
 import {
   renderClientLink,
-  renderDomainSelect,
+  renderDomainSwitch,
   renderEmpty,
   renderHeading,
   renderPager,
@@ -18,7 +18,7 @@ import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { formatDateTime, formatImportCounts, formatRecord, localizeTimes } from '../format.ts';
 import { SLOW_REFRESH_MS, usePages } from '../polling.ts';
-import { formatLink, replaceRoute } from '../route.ts';
+import { formatLink } from '../route.ts';
 import { useSession } from '../session.ts';
 
 const ACTION_TITLES: Readonly<Record<string, string>> = {
@@ -56,9 +56,7 @@ export function HistoryView({ params: { domain = '', descriptor = '' } }: ViewPr
       'div.card',
       el(
         'div.toolbar',
-        renderDomainSelect(['', ...caller.domains], domain, (selected) =>
-          replaceRoute('history', { domain: selected }),
-        ),
+        renderDomainSwitch('history', ['', ...caller.domains], domain),
         descriptor !== '' && [
           el('span.name', descriptor),
           el('a', { href: formatLink('history', { domain }) }, 'Show all'),

@@ -10,7 +10,7 @@ import { buildLimitOverride, buildModeOverride } from '../changes/override-chang
 import {
   renderBadge,
   renderCard,
-  renderDomainSelect,
+  renderDomainSwitch,
   renderEmpty,
   renderFilter,
   renderHeading,
@@ -98,9 +98,7 @@ export function LimitsView({ params, fleet }: ViewProps): JSX.Element {
       'div.card',
       el(
         'div.toolbar',
-        renderDomainSelect(caller.domains, domain, (selected) =>
-          replaceRoute('limits', { domain: selected }),
-        ),
+        renderDomainSwitch('limits', caller.domains, domain),
         renderFilter('Filter rules', params.search ?? '', (text) =>
           replaceRoute('limits', { domain, search: text }),
         ),

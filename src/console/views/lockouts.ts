@@ -8,7 +8,7 @@ import { buildLift } from '../changes/lockout-changes.ts';
 import {
   renderBadge,
   renderClientLink,
-  renderDomainSelect,
+  renderDomainSwitch,
   renderEmpty,
   renderHeading,
   renderNoDomains,
@@ -22,7 +22,6 @@ import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { formatDateTime, formatNumber } from '../format.ts';
 import { usePages } from '../polling.ts';
-import { replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
 
 /** Each listing scans all keys in Redis. */
@@ -50,12 +49,7 @@ export function LockoutsView({ params }: ViewProps): JSX.Element {
     renderHeading('Lockouts', 'Clients that are rejected for exceeding a limit with block_for.'),
     el(
       'div.card',
-      el(
-        'div.toolbar',
-        renderDomainSelect(caller.domains, domain, (selected) =>
-          replaceRoute('lockouts', { domain: selected }),
-        ),
-      ),
+      el('div.toolbar', renderDomainSwitch('lockouts', caller.domains, domain)),
       renderPolled(pages, ({ items }) => renderLockouts(domain, items, { canChange, isOnlyPage })),
       renderPager(pages),
     ),

@@ -9,7 +9,7 @@ import { buildClear, buildClearAll, buildModeOverride } from '../changes/overrid
 import {
   renderBadge,
   renderClientLink,
-  renderDomainSelect,
+  renderDomainSwitch,
   renderEmpty,
   renderHeading,
   renderPager,
@@ -22,7 +22,6 @@ import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { formatEffect, isBlockingOverride } from '../format.ts';
 import { REFRESH_MS, usePages } from '../polling.ts';
-import { replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
 
 /** The API's maximum. */
@@ -60,9 +59,7 @@ export function OverridesView({ params: { domain = '' } }: ViewProps): JSX.Eleme
       'div.card',
       el(
         'div.toolbar',
-        renderDomainSelect(['', ...caller.domains], domain, (selected) =>
-          replaceRoute('overrides', { domain: selected }),
-        ),
+        renderDomainSwitch('overrides', ['', ...caller.domains], domain),
         pages.data !== undefined &&
           el('span.muted.total', formatCount(pages.data.overridesTotal, 'override')),
       ),

@@ -20,7 +20,7 @@ import {
   renderCard,
   renderCode,
   renderCustomerLink,
-  renderDomainSelect,
+  renderDomainSwitch,
   renderEmpty,
   renderFilter,
   renderHeading,
@@ -88,9 +88,7 @@ export function UsageView({ params }: ViewProps): JSX.Element {
       'div.card',
       el(
         'div.toolbar',
-        renderDomainSelect(caller.domains, domain, (selected) =>
-          replaceRoute('usage', { domain: selected }),
-        ),
+        renderDomainSwitch('usage', caller.domains, domain),
         limit !== '' && renderSelectors(limits.data, { limit, period, search }, update),
         complete !== undefined &&
           el(
