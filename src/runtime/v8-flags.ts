@@ -53,6 +53,16 @@ export function tuneV8(): void {
   const load = createRequire(import.meta.url);
   for (const name of NODE_MODULES) load(`node:${name}`);
   setFlags(FLAGS);
+  detachBuffer();
+}
+
+/**
+ * V8 assumes that no ArrayBuffer is ever detached. The first call to the admin API detaches one, and V8 would then
+ * discard all optimized code that reads bytes. Under load, responses would be late for up to a second.
+ */
+function detachBuffer(): void {
+  const buffer = new ArrayBuffer(0);
+  structuredClone(buffer, { transfer: [buffer] });
 }
 
 /** Keeps the flags that the user has set. Call this after `saveBytecode`, so that the image's bytecode stays valid. */

@@ -15,13 +15,17 @@ function countCalls() {
 console.log(countCalls());
 `;
 
-function countCallsUntilOptimized(setup: string, ...options: string[]): number {
+function runProgram(program: string, ...options: string[]): string {
   const flags = ['--allow-natives-syntax', '--no-concurrent-recompilation', ...options];
-  const args = [...flags, '--no-warnings', '--input-type=module', '--eval', setup + PROGRAM];
+  const args = [...flags, '--no-warnings', '--input-type=module', '--eval', program];
   const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
   // V8 only prints an error for a flag that it no longer has.
   expect(stderr).toBe('');
-  return Number(stdout);
+  return stdout.trim();
+}
+
+function countCallsUntilOptimized(setup: string, ...options: string[]): number {
+  return Number(runProgram(setup + PROGRAM, ...options));
 }
 
 test('a function is fully optimized after far fewer calls, unless the user sets the threshold', () => {
@@ -35,4 +39,20 @@ test('under a CPU limit, a function is fully optimized late, but still is', () =
   const calls = countCallsUntilOptimized(TUNE + TUNE.replace('tuneV8', 'tuneV8ForCpuLimit'));
   expect(calls).toBeGreaterThan(20_000);
   expect(calls).toBeLessThan(100_000);
+});
+
+test('optimized code that reads bytes survives the first detached buffer', () => {
+  const program = `
+const read = (bytes) => bytes[0];
+const bytes = new Uint8Array(1);
+%PrepareFunctionForOptimization(read);
+read(bytes);
+%OptimizeFunctionOnNextCall(read);
+read(bytes);
+const buffer = new ArrayBuffer(1);
+structuredClone(buffer, { transfer: [buffer] });
+console.log(%ActiveTierIsTurbofan(read));
+`;
+  expect(runProgram(program)).toBe('false');
+  expect(runProgram(TUNE + program)).toBe('true');
 });
