@@ -8,6 +8,7 @@ import { Check } from '../../core/verdict/check.ts';
 import type { OverrideSource } from '../../limiter/override-source.ts';
 import { computeAllowed, SUMMED_KINDS, type Totals } from '../../limiter/usage/usage-counters.ts';
 import { identifyLimit, type Terms } from '../../limiter/usage/usage-terms.ts';
+import { pace } from '../../runtime/pacer.ts';
 import { Completeness, type UsageGap } from './completeness.ts';
 import { type CounterSource, type ScannedKey, toAddress } from './counter-source.ts';
 import type { JournalEntry } from './journal.ts';
@@ -135,6 +136,7 @@ export class UsageListing {
     const customers = new Map<string, Customer>();
     let skipped = 0;
     for (const key of page.keys) {
+      await pace();
       const { kind, period, suffix } = this.#parse(key) as ParsedKey & { period: Period };
       const entries = suffix === null ? null : parseEntries(period.descriptorKeys, suffix);
       const isListed = (): boolean => limits.usesScope(period) && this.#isWanted(period);
@@ -148,6 +150,7 @@ export class UsageListing {
     const rowPeriods = new Set<Period>();
     const wanted = [...customers.values()].filter((customer) => this.#mayHaveRow(customer));
     for (const usage of await readUsage(source, wanted)) {
+      await pace();
       const row = this.#buildRow(usage);
       if (typeof row === 'string') notes.add(row);
       else if (row !== null) {

@@ -13,6 +13,7 @@ import {
   type UsageKind,
 } from '../../limiter/usage/usage-counters.ts';
 import { decodeTerms, listPartSuffixes, type Terms } from '../../limiter/usage/usage-terms.ts';
+import { pace } from '../../runtime/pacer.ts';
 import type { CounterAddress, CounterSource } from './counter-source.ts';
 import type { ParsedWindow } from './usage-keys.ts';
 
@@ -44,6 +45,9 @@ export interface CustomerUsage extends Customer {
 }
 
 export const FLAG_NOTES = { unrecorded: 'unrecorded_hits', lost: 'data_loss' } as const;
+
+/** Building a read of this size and parsing its reply each delay requests by about 1 ms. */
+const ITEMS_PER_READ = 50;
 
 export async function readUsage(
   source: CounterSource,
@@ -105,13 +109,20 @@ function locate(period: Period, kind: UsageKind, suffix: string): CounterAddress
   };
 }
 
-/** Reads several counters for each item, all in one call. */
+/** Reads several counters for each item. The counters of one item are read in the same call. */
 async function readGroups<Item>(
   source: CounterSource,
   items: readonly Item[],
   listCounters: (item: Item) => CounterAddress[],
 ): Promise<Map<Item, number[]>> {
-  const groups = items.map(listCounters);
-  const counts = await source.read(groups.flat());
-  return new Map(items.map((item, at) => [item, counts.splice(0, groups[at]?.length)]));
+  const groups = new Map<Item, number[]>();
+  for (let start = 0; start < items.length; start += ITEMS_PER_READ) {
+    await pace();
+    const batch = items.slice(start, start + ITEMS_PER_READ);
+    const counters = batch.map(listCounters);
+    const counts = await source.read(counters.flat());
+    for (const [at, item] of batch.entries())
+      groups.set(item, counts.splice(0, counters[at]?.length));
+  }
+  return groups;
 }
