@@ -2,6 +2,7 @@
 
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import {
   createInvalidError,
   createNotFoundError,
@@ -118,7 +119,7 @@ export function createCounterService(
       if (target.rule === '') effects.push(...describeSkippedMeters(rules, target.entries));
       if (isUnused(readings))
         effects.push(...(await warnAboutTarget(context, target)).map(formatWarning));
-      if (validateOnly) effects.push('nothing was changed');
+      if (validateOnly) effects.push(NOTHING_CHANGED);
       else effects.push(...(await recordCredit(context, target, change, changed)));
       const counters = changed.map((reading) => toCounterMessage(target, reading, wallNow()));
       return create(CreditCountersResponseSchema, { counters, effects });

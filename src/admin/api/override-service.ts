@@ -1,6 +1,8 @@
 /** The admin API methods for overrides. */
+
 import { create } from '@bufbuild/protobuf';
 import { durationMs, timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { getErrorMessage } from '../../core/error-text.ts';
 import { createInvalidError, createNotFoundError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
@@ -154,7 +156,7 @@ export function createOverrideService(
         ...descriptorTexts,
         ...match.notes,
         ...historyWarnings,
-        validateOnly ? 'nothing was changed' : await describePropagation(context),
+        validateOnly ? NOTHING_CHANGED : await describePropagation(context),
       ];
       return create(SetOverrideResponseSchema, {
         effects: summary,

@@ -1,6 +1,7 @@
 /** The `weir customer` commands that read or change one customer's record. */
 
 import { randomUUID } from 'node:crypto';
+import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { getLimitName } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { RowChange } from '../../customers/csv/row-change.ts';
@@ -22,13 +23,7 @@ import {
   rejectOptions,
   requireDescriptor,
 } from '../options.ts';
-import {
-  listEffects,
-  NOTHING_CHANGED,
-  printJson,
-  printLines,
-  printWarnings,
-} from '../output/output.ts';
+import { listEffects, printJson, printLines, printWarnings } from '../output/output.ts';
 import { formatTable } from '../output/table.ts';
 import { formatCounterTable } from './counter.ts';
 import { formatOverride } from './override.ts';

@@ -1,11 +1,12 @@
 import type { JsonValue } from '@bufbuild/protobuf';
+import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { fetchPages } from '../../core/pages.ts';
 import type { Lockout } from '../../gen/weir/admin/v1/lockout_pb.ts';
 import { type Connection, connectService, getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand } from '../command.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, CHANGE_OPTIONS, DESCRIPTOR, DOMAIN, parseInteger } from '../options.ts';
-import { NOTHING_CHANGED, pluralize, printJson, printLines } from '../output/output.ts';
+import { pluralize, printJson, printLines } from '../output/output.ts';
 import { formatTable } from '../output/table.ts';
 import { buildTarget, formatTimeLeft } from './counter.ts';
 

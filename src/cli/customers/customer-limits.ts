@@ -2,7 +2,9 @@
  * Customer limits: `weir override import`, and the `--standing` form of list, set and clear. The admin API calls
  * customer limits "standing limits", and reports invalid ones in its `faults` field.
  */
+
 import type { JsonValue } from '@bufbuild/protobuf';
+import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { fetchPages } from '../../core/pages.ts';
 import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import type { Context, OptionValues } from '../command.ts';
@@ -10,7 +12,6 @@ import { CommandError, ExitCode } from '../errors.ts';
 import type { ADMIN_OPTIONS, CHANGE_OPTIONS } from '../options.ts';
 import {
   listEffects,
-  NOTHING_CHANGED,
   pluralize,
   printJson,
   printLines,

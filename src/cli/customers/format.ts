@@ -1,6 +1,7 @@
 /** Formats customer records and their history as text. */
 
 import { timestampDate } from '@bufbuild/protobuf/wkt';
+import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
 import { describeKeptValues } from '../../customers/records/removals.ts';
@@ -10,7 +11,6 @@ import type {
   HistoryEntry,
   ImportCounts,
 } from '../../gen/weir/admin/v1/customer_pb.ts';
-import { NOTHING_CHANGED } from '../output/output.ts';
 import { formatTable } from '../output/table.ts';
 
 export function formatRecord(customer: Customer | undefined): string {

@@ -1,6 +1,7 @@
 /** Streams a CSV table of customers to the server, which applies all of the rows or none. */
 
 import { type Timestamp, timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { formatCount } from '../../core/format-count.ts';
 import type { TableErrorCode } from '../../customers/csv/cell-values.ts';
 import type { TableOptions } from '../../customers/csv/layout.ts';
@@ -14,7 +15,6 @@ import type {
 import type { Context, OptionValues } from '../command.ts';
 import { CommandError, ConfigurationError, InterruptedError, UsageError } from '../errors.ts';
 import type { CHANGE_OPTIONS } from '../options.ts';
-import { NOTHING_CHANGED } from '../output/output.ts';
 import { withProgress } from '../output/progress.ts';
 import { COMMIT_TIMEOUT_MS, type CustomerClient, connectCustomers } from './connect.ts';
 import { formatRemoved } from './format.ts';

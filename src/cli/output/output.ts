@@ -34,8 +34,6 @@ export function printJson(value: unknown, output: Output): void {
   printLines(JSON.stringify(value, null, 2).split('\n'), output);
 }
 
-export const NOTHING_CHANGED = 'nothing was changed';
-
 export function pluralize(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

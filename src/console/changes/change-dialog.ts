@@ -1,6 +1,8 @@
 /** The dialog for changes. It previews the effect with a dry run, and sends only values that it has previewed. */
+
 import { h, type JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
+import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { describeChangeError, describeError } from '../api.ts';
 import { renderNote } from '../components/layout.ts';
 import { type Content, el } from '../element.ts';
@@ -19,8 +21,6 @@ import { Modal, renderField, useAuthorship } from './modal.ts';
 
 /** The API requires an author and a reason. The preview runs before they are entered, so it sends placeholders. */
 const PREVIEW_METADATA = { by: '?', reason: '?', validateOnly: true };
-/** Every dry run ends with this sentence. */
-const DRY_RUN_EFFECT = 'nothing was changed';
 
 interface ButtonProps {
   readonly label: string;
@@ -157,7 +157,7 @@ function renderPreview(
     );
   const effects = data
     .filter((effect) => typeof effect === 'string')
-    .filter((text) => text !== DRY_RUN_EFFECT);
+    .filter((text) => text !== NOTHING_CHANGED);
   return [
     listWarnings(data).map((text) => renderNote('warning', text)),
     effects.length === 0
