@@ -1,5 +1,6 @@
 /** The `/json` route: access control, the body size limit and the response. */
 import type { ServerResponse } from 'node:http';
+import { recordRequests } from '../../runtime/pacer.ts';
 import type { HttpResult, Replica } from '../replica/replica.ts';
 import type { BodyMemory } from './body-memory.ts';
 import { explainNonLocal } from './caller-checks.ts';
@@ -41,6 +42,7 @@ export function createJsonRoute(options: JsonRouteOptions): RouteHandler {
     const body = await bodies.read(request).catch(() => null);
     // The client disconnected.
     if (body === null) return;
+    recordRequests();
     if (body.kind !== 'complete') response.setHeader('connection', 'close');
     if (body.kind === 'complete') sendResult(response, await options.json(body.bytes.toString()));
     else if (body.kind === 'no-capacity') {

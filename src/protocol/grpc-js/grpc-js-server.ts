@@ -15,6 +15,7 @@ import {
   type ServerWritableStream,
   type sendUnaryData,
 } from '@grpc/grpc-js';
+import { recordRequests } from '../../runtime/pacer.ts';
 import {
   clearStaleSocket,
   formatBindError,
@@ -132,6 +133,7 @@ export class GrpcJsServer implements RpcServer {
     const UnaryCall =
       this.#options.exposedHeaders === undefined ? GrpcJsUnaryCall : GrpcJsUnaryCallWithHeaders;
     const serve = (call: BytesCall, callback: sendUnaryData<Uint8Array>): void => {
+      recordRequests();
       const unary = new UnaryCall(call, callback);
       try {
         handler(call.request, unary);
