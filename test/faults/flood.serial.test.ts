@@ -91,16 +91,12 @@ describeWithFlood('a flood', (program) => {
   );
 
   test('rejects an over-limit client from memory and counts each call', async () => {
-    await using service = await startService({
-      files: { 'flood.yaml': LIMITS },
-      env: { GRPC_OVERLOAD_CONTROL: 'true' },
-    });
-    const reports = await runFlood(
-      program,
-      service,
-      FLOOD_S,
-      `over,${SATURATING_RATE / 2},0,32,over,1`,
-    );
+    const start = (control: string): Promise<Service> =>
+      startService({ files: { 'flood.yaml': LIMITS }, env: { GRPC_OVERLOAD_CONTROL: control } });
+    await using uncontrolled = await start('false');
+    const over = `over,${FLOOD_FACTOR * (await measureCapacity(program, uncontrolled))},0,32,over,1`;
+    await using service = await start('true');
+    const reports = await runFlood(program, service, FLOOD_S, over);
     const labels = 'domain="flood",key1="over"';
     const hits = await service.metric(`ratelimit_service_rate_limit_total_hits{${labels}}`);
     expect(hits).toBeGreaterThanOrEqual(reports['over']?.over ?? Infinity);
