@@ -188,15 +188,15 @@ export class GrpcConnection implements RequestListener, CallContext {
     const overload = this.service.options.overload as OverloadController;
     const plan = (head.memo as CallPlan | null) ?? this.#planCall(head);
     if (plan.kind !== 'unary' || plan.requestId !== '' || this.#denial !== null) return null;
-    overload.recordTimeout(plan.timeoutMs);
+    overload.recordTimeout(plan.attemptTimeoutMs);
     const cached = overload.lookUp(bytes, start + PREFIX_BYTES, end);
     // Null means that the request has priority and must not be shed. Undefined is a cache miss.
     if (cached === null) return null;
     // A cached rejection is neither a refund nor a reported cost, so its bytes need no search.
     const searchStart = cached === undefined ? start + PREFIX_BYTES : end;
-    const canShed = !overload.isNeverShed(plan.timeoutMs, bytes, searchStart, end);
+    const canShed = !overload.isNeverShed(plan.attemptTimeoutMs, bytes, searchStart, end);
     const lateResponse =
-      canShed && start > EXEMPT_READ_BYTES ? this.#shedIfLate(plan.timeoutMs) : null;
+      canShed && start > EXEMPT_READ_BYTES ? this.#shedIfLate(plan.attemptTimeoutMs) : null;
     if (lateResponse !== null) {
       overload.shedCount++;
       return lateResponse;

@@ -53,7 +53,7 @@ const SAVED_PER_CACHE_HIT_MS = 0.001;
 /** Without overload, idle time is sampled after this many calls, and at most once per interval. */
 const SAMPLE_INTERVAL_CALLS = 1024;
 const SAMPLE_INTERVAL_MS = 20;
-/** The initial, minimum and maximum budget of calls per connection and turn. */
+/** The budget of calls per connection and turn. The initial one is for TIMEOUT_MS_MIN, and grows with the timeout. */
 const CALLS_PER_TURN_INITIAL = 64;
 const CALLS_PER_TURN_MIN = 4;
 const CALLS_PER_TURN_MAX = 1000;
@@ -144,6 +144,8 @@ export class OverloadController {
     const clampedMs = Math.max(TIMEOUT_MS_MIN, Math.min(timeoutMs, this.timeoutMsMax));
     const isRecent = this.#turnStartMs - this.#timeoutSeenMs < TIMEOUT_TTL_MS;
     if (clampedMs > this.#timeoutMs && isRecent) return;
+    // Adapting over several turns would shed calls that have time to spare.
+    if (clampedMs !== this.#timeoutMs) this.#scaleBudget(clampedMs / this.#timeoutMs);
     this.#timeoutMs = clampedMs;
     this.#timeoutSeenMs = this.#turnStartMs;
   }
@@ -221,6 +223,7 @@ export class OverloadController {
     if (!this.isActive) this.onChange(true);
     this.isActive = true;
     this.callsPerTurn = CALLS_PER_TURN_INITIAL;
+    this.#scaleBudget(this.#timeoutMs / TIMEOUT_MS_MIN);
     this.#calmSinceMs = 0;
     this.#turnEndMs = nowMs;
     this.#streamsClosedAtTurnEnd = this.#counters.streamsClosed;
@@ -261,16 +264,8 @@ export class OverloadController {
     const factor =
       this.#timeoutMs *
       Math.min(TARGET_TURN_RATIO / turnMs, TARGET_LATENCY_RATIO / (turnMs + backlogMs));
-    if (factor < 1)
-      this.callsPerTurn = Math.max(
-        CALLS_PER_TURN_MIN,
-        this.callsPerTurn * Math.max(factor, SHRINK_FACTOR_MIN),
-      );
-    else if (shed > 0)
-      this.callsPerTurn = Math.min(
-        CALLS_PER_TURN_MAX,
-        this.callsPerTurn * Math.min(factor, GROWTH_FACTOR_MAX),
-      );
+    if (factor < 1) this.#scaleBudget(Math.max(factor, SHRINK_FACTOR_MIN));
+    else if (shed > 0) this.#scaleBudget(Math.min(factor, GROWTH_FACTOR_MAX));
     if (nowMs - this.#sample.atMs < SAMPLE_INTERVAL_MS) return;
     const change = this.#takeSample(nowMs);
     // A background task can keep the event loop busy long after a flood.
@@ -280,6 +275,11 @@ export class OverloadController {
     else if (this.#calmSinceMs === 0) this.#calmSinceMs = nowMs;
     else if (nowMs - this.#calmSinceMs >= EXIT_AFTER_MS) this.#end();
   };
+
+  #scaleBudget(factor: number): void {
+    const calls = this.callsPerTurn * factor;
+    this.callsPerTurn = Math.max(CALLS_PER_TURN_MIN, Math.min(calls, CALLS_PER_TURN_MAX));
+  }
 
   #end(): void {
     this.isActive = false;

@@ -150,7 +150,8 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
 
   #handleDuringOverload(message: Uint8Array, overload: OverloadController): void {
     const { length } = message;
-    overload.recordTimeout(this.#plan.timeoutMs);
+    const { attemptTimeoutMs } = this.#plan;
+    overload.recordTimeout(attemptTimeoutMs);
     const cached = overload.lookUp(message, 0, length);
     if (cached !== undefined && cached !== null && this.requestId === '') {
       this.#stream.sender.sendResponse(this.#stream, cached, cached.message, NO_MESSAGE);
@@ -158,7 +159,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
       return;
     }
     const isAdmitted = this.#connection.tryAdmit(overload) || cached === null;
-    if (!isAdmitted && !overload.isNeverShed(this.#plan.timeoutMs, message, 0, length)) {
+    if (!isAdmitted && !overload.isNeverShed(attemptTimeoutMs, message, 0, length)) {
       overload.shedCount++;
       this.#stream.sender.sendHeadersOnly(this.#stream, SHED_TRAILERS);
       return;

@@ -68,6 +68,30 @@ it('sheds nothing if background work makes calls late', () => {
   expect(simulate(scenario)).toEqual(without);
 });
 
+it("meets Envoy's per-try timeout during a flood", () => {
+  const headers: [string, string][] = [
+    ['grpc-timeout', '100m'],
+    ['x-envoy-expected-rq-timeout-ms', '20'],
+  ];
+  const clients = [{ connections: 4, timeoutMs: 20, headers, load: () => 4 }];
+  const scenario = { clients, storeMs: STORE_MS, measuredFromMs: 700, durationMs: 1000 };
+  const [outcomes] = simulate(scenario).outcomes as [Outcomes];
+  expect(outcomes.timely / 300 / CAPACITY_PER_MS).toBeGreaterThan(0.8);
+});
+
+it('sheds nothing from callers with time to spare if others hang up during background work', () => {
+  const patient = { connections: 2, timeoutMs: 900, load: () => 0.4 };
+  const headers: [string, string][] = [['grpc-timeout', '900m']];
+  const hangingUp = { connections: 1, timeoutMs: 2, headers, load: () => 0.01 };
+  const clients = [patient, hangingUp];
+  expect(
+    simulate({ clients, backgroundMs: 10, storeMs: STORE_MS, durationMs: 1000 }),
+  ).toMatchObject({
+    wasOverloaded: true,
+    outcomes: [{ shed: 0, late: 0 }, { shed: 0 }],
+  });
+});
+
 it('uses a long timeout to wait for a distant store during a flood', () => {
   const clients = [{ connections: 16, timeoutMs: 100, load: () => 2 }];
   const { outcomes } = simulate({ clients, storeMs: 25, measuredFromMs: 1500, durationMs: 2000 });

@@ -24,6 +24,8 @@ export interface Outcomes {
 
 export interface ProxyOptions {
   readonly timeoutMs: number;
+  /** Replaces the `grpc-timeout` header, which otherwise states `timeoutMs`. */
+  readonly headers: readonly [string, string][] | undefined;
   readonly isTraced: boolean;
   /** Calls that start before this time are left out of `outcomes`. */
   readonly measuredFromMs: number;
@@ -151,8 +153,9 @@ export class ProxySocket extends EventEmitter {
 }
 
 /** Returns a function from the call number to the call's HEADERS frame. */
-function createHeaderSource({ timeoutMs, isTraced }: ProxyOptions): (call: number) => Buffer {
-  const fields = callFields('/test.Service/Echo', [['grpc-timeout', `${timeoutMs}m`]]);
+function createHeaderSource(options: ProxyOptions): (call: number) => Buffer {
+  const { timeoutMs, isTraced, headers = [['grpc-timeout', `${timeoutMs}m`]] } = options;
+  const fields = callFields('/test.Service/Echo', headers);
   const toFrame = (block: Buffer): Buffer => frame('HEADERS', 0, Flag.END_HEADERS, block);
   if (isTraced) {
     const frames = encodeTracedBlocks(fields).map(toFrame);

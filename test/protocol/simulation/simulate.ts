@@ -16,6 +16,8 @@ import { type Outcomes, ProxySocket } from './proxy-socket.ts';
 export interface Client {
   readonly connections: number;
   readonly timeoutMs: number;
+  /** As in ProxyOptions. */
+  readonly headers?: readonly [string, string][];
   /** The call rate at a given time, as a multiple of CAPACITY_PER_MS. */
   readonly load: (nowMs: number) => number;
 }
@@ -155,7 +157,8 @@ class Simulation {
       this.#spentMs += COST_MS.io;
       return this.#nowMs;
     };
-    const options = { timeoutMs: client.timeoutMs, isTraced, measuredFromMs, outcomes, onWrite };
+    const { timeoutMs, headers } = client;
+    const options = { timeoutMs, headers, isTraced, measuredFromMs, outcomes, onWrite };
     const sockets = Array.from({ length: client.connections }, () => new ProxySocket(options));
     return { client, sockets, outcomes, due: 0, sent: 0 };
   }
