@@ -70,14 +70,25 @@ function install() {
   );
 }
 
+/** `npm start` builds Weir if it can, and otherwise runs the source. */
+function tryInstallBundlerBinding() {
+  try {
+    installBundlerBinding();
+  } catch (error) {
+    console.error(`weir: ${error.message}`);
+  }
+}
+
 /** @param {{ runtimeOnly?: boolean }} [options] */
 export async function installPackages({ runtimeOnly = false } = {}) {
   const needsBinding = () => !runtimeOnly && lacksBundlerBinding();
   if (isInstalled(runtimeOnly) && !needsBinding() && hasTypeScriptNode()) return;
   await withFileLock(join(ROOT, '.cache/install-packages.lock'), () => {
     // Another process may have installed the packages while this one waited for the lock.
-    if (!isInstalled(runtimeOnly)) install();
+    const isFresh = !isInstalled(runtimeOnly);
+    if (isFresh) install();
     if (needsBinding()) installBundlerBinding();
+    else if (isFresh) tryInstallBundlerBinding();
     if (!hasTypeScriptNode()) fetchNode();
   });
 }
