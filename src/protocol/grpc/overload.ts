@@ -37,7 +37,7 @@ const ENTER_AFTER_MS = 60;
 /** Overload starts with this many timeouts in one sample. Envoy also cancels a call if its own client disconnects. */
 const ENTER_TIMEOUTS_MIN = 4;
 /**
- * Overload starts only if reading calls takes this fraction of the time. Otherwise other work keeps the event loop
+ * Overload starts and lasts only if reading calls takes this fraction of the time. Otherwise other work keeps the event loop
  * busy, such as an import, and shedding would not shorten the delay.
  */
 const READ_FRACTION_MIN = 0.2;
@@ -195,7 +195,7 @@ export class OverloadController {
     this.#nextSampleAtStreamCount = streamsOpened + SAMPLE_INTERVAL_CALLS;
     if (nowMs - this.#sample.atMs < SAMPLE_INTERVAL_MS) return;
     const change = this.#takeSample(nowMs);
-    if (!isBusy(change) || change.readMs < READ_FRACTION_MIN * change.atMs) this.#busySinceMs = 0;
+    if (!isBusyWithCalls(change)) this.#busySinceMs = 0;
     else if (this.#busySinceMs === 0) this.#busySinceMs = nowMs;
     else if (nowMs - this.#busySinceMs >= ENTER_AFTER_MS && change.timeouts >= ENTER_TIMEOUTS_MIN)
       this.begin(nowMs);
@@ -271,7 +271,7 @@ export class OverloadController {
     // A background task can keep the event loop busy long after a flood.
     const hasExcessCalls =
       change.shed + change.cacheHits > 0 || change.timeouts >= ENTER_TIMEOUTS_MIN;
-    if (isBusy(change) && hasExcessCalls) this.#calmSinceMs = 0;
+    if (isBusyWithCalls(change) && hasExcessCalls) this.#calmSinceMs = 0;
     else if (this.#calmSinceMs === 0) this.#calmSinceMs = nowMs;
     else if (nowMs - this.#calmSinceMs >= EXIT_AFTER_MS) this.#end();
   };
@@ -290,7 +290,8 @@ export class OverloadController {
   }
 }
 
-/** Returns true if the event loop had no idle time between two samples. */
-function isBusy({ atMs, idleMs, cacheHits }: Sample): boolean {
+/** Returns true if the event loop had no idle time between two samples, and calls were a cause. */
+function isBusyWithCalls({ atMs, idleMs, readMs, cacheHits }: Sample): boolean {
+  if (readMs < READ_FRACTION_MIN * atMs) return false;
   return idleMs < IDLE_FRACTION_MIN * atMs + cacheHits * SAVED_PER_CACHE_HIT_MS;
 }

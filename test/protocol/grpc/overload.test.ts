@@ -384,6 +384,7 @@ describe('overload detection', () => {
       peer.send(windowUpdate(0, 10_000), calls(1000, from, 'again'));
       peer.readFrames();
       vi.advanceTimersByTime(25);
+      overload.readMs += 20;
       await new Promise(setImmediate);
     }
     expect(overload.isActive).toBe(isActive);

@@ -92,6 +92,21 @@ it('sheds nothing from callers with time to spare if others hang up during backg
   });
 });
 
+it('stops shedding after the last hang-up, although background work continues', () => {
+  const headers: [string, string][] = [['grpc-timeout', '20m']];
+  const load = (nowMs: number): number => (nowMs < 200 ? 0.02 : 0);
+  const clients = [
+    { connections: 2, timeoutMs: 20, load: () => 0.4 },
+    { connections: 1, timeoutMs: 2, headers, load },
+  ];
+  const scenario = { clients, backgroundMs: 3, storeMs: STORE_MS, measuredFromMs: 1000 };
+  expect(simulate({ ...scenario, durationMs: 1200 })).toMatchObject({
+    wasOverloaded: true,
+    isOverloaded: false,
+    outcomes: [{ shed: 0, late: 0 }, {}],
+  });
+});
+
 it('uses a long timeout to wait for a distant store during a flood', () => {
   const clients = [{ connections: 16, timeoutMs: 100, load: () => 2 }];
   const { outcomes } = simulate({ clients, storeMs: 25, measuredFromMs: 1500, durationMs: 2000 });
