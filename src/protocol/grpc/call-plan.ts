@@ -79,8 +79,8 @@ export function planCall(head: RequestHead, methods: RpcMethods): CallPlan {
   if (!isGrpc(contentType))
     return createNonGrpcPlan(415, 'content-type must be application/grpc\n');
   if (head.method !== 'POST') return createNonGrpcPlan(405, 'the method must be POST\n');
-  const timeoutMs = timeout === '' ? 0 : parseGrpcTimeout(timeout);
-  if (timeoutMs < 0) {
+  const parsedMs = timeout === '' ? 0 : parseGrpcTimeout(timeout);
+  if (parsedMs < 0) {
     return createErrorPlan(
       GrpcStatus.INTERNAL,
       `malformed grpc-timeout: ${truncateValue(timeout)}`,
@@ -94,10 +94,11 @@ export function planCall(head: RequestHead, methods: RpcMethods): CallPlan {
       block: encodeUnsupportedEncoding(GrpcStatus.UNIMPLEMENTED, text),
     };
   }
+  const timeoutMs = timeout === '' ? 0 : Math.max(parsedMs, TIMEOUT_MS_MIN);
   const params = {
     path: head.path,
     requestId: parseRequestId(requestId),
-    timeoutMs: timeout === '' ? 0 : Math.max(timeoutMs, TIMEOUT_MS_MIN),
+    timeoutMs,
     attemptTimeoutMs: perTryMs > 0 ? Math.min(perTryMs, timeoutMs || perTryMs) : timeoutMs,
     isGzip: encoding === 'gzip',
   };

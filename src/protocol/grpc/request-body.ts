@@ -14,8 +14,8 @@ export function createReader(connection: CallContext, params: CallParams): Messa
 }
 
 /** Returns the deadline on the monotonic clock, or 0 if the client set no timeout. */
-export function computeDeadline(stream: Http2Stream, params: CallParams): number {
-  return params.timeoutMs === 0 ? 0 : stream.openedMs + params.timeoutMs;
+export function computeDeadline(stream: Http2Stream, timeoutMs: number): number {
+  return timeoutMs === 0 ? 0 : stream.openedMs + timeoutMs;
 }
 
 /** Fails a call whose message is invalid or too large. */

@@ -46,7 +46,7 @@ export class StreamGrpcCall implements StreamCall, StreamOwner, PartialCall {
     this.#stream = stream;
     this.#plan = plan;
     this.#reader = createReader(connection, plan);
-    this.deadlineMs = computeDeadline(stream, plan);
+    this.deadlineMs = computeDeadline(stream, plan.timeoutMs);
   }
 
   onBody(bytes: Uint8Array, start: number, end: number, isLast: boolean): void {

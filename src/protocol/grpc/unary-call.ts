@@ -53,7 +53,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
     this.#connection = connection;
     this.#stream = stream;
     this.#plan = plan;
-    this.deadlineMs = computeDeadline(stream, plan);
+    this.deadlineMs = computeDeadline(stream, plan.attemptTimeoutMs);
   }
 
   get arrivedMs(): number {

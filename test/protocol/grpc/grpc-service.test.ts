@@ -75,6 +75,21 @@ describe('a unary call', () => {
     expect(peer.held[0]?.deadlineMs).toBeCloseTo(deadlineMs, 6);
   });
 
+  it.each([
+    ['50', 1050],
+    ['2000', 1900],
+    ['0', 1900],
+    ['soon', 1900],
+  ])("has the earlier deadline if Envoy's per-try timeout is %s", (perTry, deadlineMs) => {
+    const peer = Http2Peer.connected();
+    const fields = callFields(HOLD, [
+      ['grpc-timeout', '900m'],
+      ['x-envoy-expected-rq-timeout-ms', perTry],
+    ]);
+    peer.send(call(1, '', fields));
+    expect(peer.held[0]?.deadlineMs).toBe(deadlineMs);
+  });
+
   it('has no deadline without grpc-timeout', () => {
     const peer = Http2Peer.connected();
     peer.send(call(1, '', callFields(HOLD)));

@@ -31,7 +31,7 @@ const SPECIAL_NAMES: ReadonlyMap<string, HeaderFieldKind> = new Map([
   ['content-type', HeaderFieldKind.GRPC],
   ['grpc-encoding', HeaderFieldKind.GRPC],
   ['grpc-timeout', HeaderFieldKind.GRPC],
-  // Only this field shows a per-try timeout, which billing must not take for a client that hung up.
+  // Only this field shows a per-try timeout, after which Envoy no longer waits for the response.
   ['x-envoy-expected-rq-timeout-ms', HeaderFieldKind.GRPC],
   [REQUEST_ID_HEADER, HeaderFieldKind.GRPC],
   // RFC 9113, 8.2.2 forbids connection-specific fields.
