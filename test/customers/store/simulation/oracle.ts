@@ -1,4 +1,5 @@
 /** Judges copies of the records by what clients were told. Every write stores a text that no other write uses. */
+import { isDeepStrictEqual } from 'node:util';
 import type { Table } from '../fixture.ts';
 
 export type Invariant =
@@ -74,15 +75,30 @@ export class Oracle {
         if (operation.outcome !== 'acknowledged') continue;
         if (actual !== undefined && actual === operation.before[descriptor])
           throw new Violation('undone write', `${descriptor} is ${actual} again`);
-        if (text === '' || actual === text) continue;
+        if (text === '' || this.#isResult(operation, descriptor, actual)) continue;
         // The record may have a rival's text, or whatever a rival's removal left.
-        const isExplained = this.#listRivals(operation, descriptor).some(({ writes }) =>
-          ['', actual].includes(writes[descriptor]),
+        const isExplained = this.#listRivals(operation, descriptor).some(
+          (rival) => rival.writes[descriptor] === '' || this.#isResult(rival, descriptor, actual),
         );
         if (!isExplained)
           throw new Violation('lost write', `${descriptor} is ${actual}, not ${text}`);
       }
     }
+  }
+
+  /** A write that found no record, because Redis had lost it, may get the other fields of the lost record back. */
+  #isResult(
+    { writes, before }: Operation,
+    descriptor: string,
+    actual: string | undefined,
+  ): boolean {
+    const text = writes[descriptor];
+    if (actual === text) return true;
+    if (!text || actual === undefined || before[descriptor] !== undefined) return false;
+    return this.#operations.some(({ writes: { [descriptor]: lost }, outcome }) => {
+      if (!lost || outcome === 'rejected') return false;
+      return isDeepStrictEqual(parseFields(actual), { ...parseFields(lost), ...parseFields(text) });
+    });
   }
 
   #findAuthor(descriptor: string, text: string | undefined): Operation | undefined {
@@ -99,4 +115,10 @@ export class Oracle {
         descriptor in other.writes,
     );
   }
+}
+
+/** Returns the fields that have a value. A text that is not JSON names only a plan. */
+function parseFields(text: string): Record<string, unknown> {
+  const fields = text.startsWith('{') ? (JSON.parse(text) as object) : { plan: text };
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== null));
 }
