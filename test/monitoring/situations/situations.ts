@@ -267,6 +267,8 @@ export const OUTAGES: readonly Outage[] = [
     ),
     traffic: [KEYS, { send: 'api_key=acme', rate: 12 }],
     events: reload('acme', 'amce'),
+    // The customer loses 92% of its traffic, and the threshold is 90%, so random arrivals can delay the verdict.
+    within: [90, 7],
     rule: 'api_key',
     says: "took over from the removed limit 'api_key=acme'",
   },
