@@ -30,8 +30,9 @@ describe('npm run sim', { timeout: TEST_MS_MAX }, () => {
     // This seed fails early, so shrinking is fast.
     const { status, text } = runSim('--seed 5 --hours 0.06 --bug failed-sync-ignored');
     expect(text).toMatch(/seed 5: storage: /);
+    // Of over 40 faults, only the failed sync remains, and at most one that causes the write.
     expect(text).toMatch(
-      /npm run sim -- --seed 5 --hours 0.06 --bug failed-sync-ignored --keep \d+\n/,
+      /npm run sim -- --seed 5 --hours 0.06 --bug failed-sync-ignored --keep \d+(?:,\d+)?\n/,
     );
     expect(text).toMatch(/ s {2}[a-z-]+ m.* for \d+ ms/);
     expect(text).toContain('1 seeds of 1 failed');
