@@ -57,7 +57,7 @@ function toDescriptor({ limits, countsRejected }: ModelRule, key: string): TestD
       requestsPerUnit: requests,
       label: `l${index}`,
       ...(isShadow && { isShadow }),
-      ...(lockoutMs > 0 && { blockMs: lockoutMs, shownOptions: [] }),
+      ...(lockoutMs > 0 && { blockMs: lockoutMs, displayLines: [] }),
       ...(kind === 'concurrent' && { expiresMs: lengthMs, unit: Unit.UNKNOWN }),
       ...(kind !== 'concurrent' && { unit: (model as typeof model & { unit: Unit }).unit }),
       ...(kind === 'token_bucket' && { burst: capacity }),

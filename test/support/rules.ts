@@ -130,7 +130,7 @@ export function testRule({ unit = Unit.HOUR, ...extra }: TestRule = {}): Rule {
     thresholds: null,
     plans: null,
     startsOn: null,
-    shownOptions: [],
+    displayLines: [],
     metadata: null,
     onLimit: null,
     keyTag: null,

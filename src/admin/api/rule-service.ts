@@ -3,7 +3,7 @@
 import { create } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
 import { createNotFoundError, createPageTokenError } from '../../core/operation-error.ts';
-import { formatOptionLines, formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Rule } from '../../core/rules/rule.ts';
@@ -107,7 +107,7 @@ function formatPattern(node: RuleNode): string {
 }
 
 function toRuleMessage(node: RuleNode, rule: Rule) {
-  const { path, name, unlimited, shadowMode, tally, plans, shownOptions } = rule;
+  const { path, name, unlimited, shadowMode, tally, plans, displayLines } = rule;
   return create(RuleSchema, {
     descriptor: formatPattern(node),
     path,
@@ -122,8 +122,11 @@ function toRuleMessage(node: RuleNode, rule: Rule) {
         formatRuleLimit(rule, requests),
       ]),
     ),
-    options: formatOptionLines(rule),
-    optionEntries: [...shownOptions],
+    options: [...displayLines],
+    optionEntries: displayLines.map((line) => {
+      const [key = '', value = ''] = line.split(/: (.*)/s);
+      return { key, value };
+    }),
     candidates: [...(rule.thresholds?.candidateLimits ?? [])],
     keptPeriods: rule.options.keptPeriods ?? 0,
     windowSeconds: rule.limit.window.lengthMs / 1000,

@@ -2,8 +2,6 @@
  * Formats the active rules like `/rlconfig` in envoyproxy/ratelimit. Control characters are escaped, so each rule is
  * one line.
  */
-
-import { formatOptionLines } from '../../core/rules/format-rule-limit.ts';
 import { listPathNodes } from '../../core/rules/node-compiler.ts';
 import { buildCompositeKey, NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
@@ -33,8 +31,8 @@ function* formatSubtree(node: RuleNode, domain: string, suffix: string): Generat
   }
   for (const { rule } of [node, ...node.additionalNodes]) {
     if (rule === null) break;
-    const { path, limit, requestsPerUnit, shadowMode, quotaMode } = rule;
-    const attributes = escapeInvisible(['', ...formatOptionLines(rule)].join(', '));
+    const { path, limit, requestsPerUnit, shadowMode, quotaMode, displayLines } = rule;
+    const attributes = displayLines.map((text) => `, ${escapeInvisible(text)}`).join('');
     yield `${escapeInvisible(`${domain}.${path}`)}: unit=${UNIT_NAMES[limit.window.unit]} requests_per_unit=${requestsPerUnit}, ` +
       `shadow_mode: ${shadowMode}, quota_mode: ${quotaMode}${attributes}${suffix}`;
   }

@@ -41,8 +41,8 @@ export function readConcurrent(
     expiresMs,
     label: KEY,
     ...readPlans(tree, { error: (path, text) => problems.error([KEY, ...path], text) }, COUNT_MAX),
-    shownOptions: [
-      { key: KEY, value: `{requests: ${requests}, expires: ${asString(tree['expires'])}}` },
+    displayLines: [
+      `${KEY}: {requests: ${requests}, expires: ${asString(tree['expires'])}}`,
       ...formatShownFields(tree, KEY),
       ...formatShownFields(item, 'descriptor'),
     ],

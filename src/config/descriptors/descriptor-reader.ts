@@ -353,14 +353,14 @@ export class DescriptorReader {
     this.#checkWindow(tree, limit, unitMultiplier);
     if (isLeased) this.#checkLeased(unit, perValueDescriptorName);
     const lockout = readBlockFor(tree, this.#reporter);
-    const shownOptions = [
+    const displayLines = [
       ...formatShownFields(tree, 'rate_limits'),
       ...formatShownFields(item, 'descriptor'),
     ];
     const isListEntry = this.#path.at(-1) !== 'rate_limit';
     const isShadowMode = isListEntry && tree['shadow_mode'] === true;
-    // Every key below except `shadow_mode` is shown, so an empty list means that none of them is set.
-    if (shownOptions.length === 0 && !isShadowMode) return limit;
+    // Every key below except `shadow_mode` adds a display line, so no lines means that none of them is set.
+    if (displayLines.length === 0 && !isShadowMode) return limit;
     return {
       ...limit,
       ...(isShadowMode && { isShadow: isShadowMode }),
@@ -370,7 +370,7 @@ export class DescriptorReader {
       ...lockout,
       ...readStartsOn(tree),
       ...readPlans(tree, this.#reporter),
-      ...(shownOptions.length > 0 && { shownOptions }),
+      ...(displayLines.length > 0 && { displayLines }),
       ...(isLeased && { isLeased }),
     };
   }

@@ -1,6 +1,5 @@
 /** Formats the keys that `weir explain` and /rlconfig show as `name: value`. */
 
-import { type ShownOption } from '../../core/rules/limits-file.ts';
 import { truncate } from '../../core/visible-text.ts';
 import type { TreeMap, TreeValue } from '../yaml/tree.ts';
 import { FIELD_TABLE, getDescription } from './field-table.ts';
@@ -10,13 +9,13 @@ const VALUE_LENGTH_MAX = 200;
 
 const SHOWN_FIELDS = FIELD_TABLE.filter(({ isShownInExplain }) => isShownInExplain === true);
 
-export function formatShownFields(map: TreeMap, level: Level): ShownOption[] {
+export function formatShownFields(map: TreeMap, level: Level): string[] {
   return SHOWN_FIELDS.flatMap((field) => {
     const value = map[field.name];
     // The field table describes a key only at the levels where the key is valid.
     if (getDescription(field, level) === undefined || value === undefined || value === null)
       return [];
-    return [{ key: field.name, value: formatFlowYaml(value) }];
+    return [`${field.name}: ${formatFlowYaml(value)}`];
   });
 }
 

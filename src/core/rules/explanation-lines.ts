@@ -3,7 +3,6 @@
 import type { DomainRules } from './domain-rules.ts';
 import type { ExplainedLimit, Explanation } from './explain.ts';
 import { formatCostTreatment } from './explain-costs.ts';
-import { formatOptionLines } from './format-rule-limit.ts';
 import { isValidName, NAME_BYTES_MAX } from './leased/bounds.ts';
 import { toLeasedQuota } from './leased/quota.ts';
 import { formatLimitName } from './limit-name.ts';
@@ -83,7 +82,7 @@ function formatLimitLines(
   lines.push(`limit: ${describeLimit(rule, counterKey)}`);
   if (counterKey !== '') lines.push(`counter: ${counterKey}`);
   if (rule.replaces.length > 0) lines.push(`replaces: ${rule.replaces.join(', ')}`);
-  lines.push(...formatOptionLines(rule));
+  lines.push(...rule.displayLines);
   const startKey = rule.startsOn?.key ?? '';
   if (startKey !== '')
     lines.push(

@@ -22,7 +22,3 @@ export function getLimitFacts({ limit: { window }, whenLimited }: Rule) {
     isUnlimited: whenLimited !== undefined,
   };
 }
-
-export function formatOptionLines({ shownOptions }: Rule): string[] {
-  return shownOptions.map(({ key, value }) => `${key}: ${value}`);
-}

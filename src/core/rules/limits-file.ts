@@ -20,8 +20,6 @@ export function isJsonObject(value: JsonValue | undefined): value is JsonObject 
 /** The number of requests that each plan allows, by plan name. `unlimited` is stored as UNLIMITED. */
 export type Plans = Readonly<Record<string, number>>;
 
-export type ShownOption = Readonly<Record<'key' | 'value', string>>;
-
 /** The `starts_on` of a limit. */
 export interface StartsOn {
   /** The key of the descriptor entry that supplies the day, or '' if the file gives the day. */
@@ -74,8 +72,8 @@ export interface LimitConfig extends LimitOptions {
    */
   readonly expiresMs?: number;
   readonly plans?: Plans;
-  /** The limit's optional keys and their values, for display. */
-  readonly shownOptions?: readonly ShownOption[];
+  /** The limit's optional keys as `name: value` lines, for display. */
+  readonly displayLines?: readonly string[];
   /** Distinguishes the limit from the others of its descriptor: its name, or text such as `100/minute`. */
   readonly label?: string;
   /** The `shadow_mode` of an item of `rate_limits`. */

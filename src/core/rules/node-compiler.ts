@@ -7,12 +7,7 @@ import { computeNearThreshold, type RuleStats, type RuleTally } from '../countin
 import type { FailureMode } from '../verdict/failure-mode.ts';
 import { type KeyFormat, selectKeyFormat } from './key-format.ts';
 import type { Limit } from './limit.ts';
-import {
-  type DescriptorConfig,
-  type LimitConfig,
-  NO_LIMIT_OPTIONS,
-  type ShownOption,
-} from './limits-file.ts';
+import { type DescriptorConfig, type LimitConfig, NO_LIMIT_OPTIONS } from './limits-file.ts';
 import type { CustomStart, LimitThresholds, Rule } from './rule.ts';
 import { buildCompositeKey, NodeKind, RuleNode } from './rule-node.ts';
 import { formatStartDay, normalizeStartDay, type StartDay } from './start-day.ts';
@@ -26,7 +21,7 @@ import {
   NO_WINDOW,
 } from './window.ts';
 
-const NO_SHOWN_OPTIONS: readonly ShownOption[] = [];
+const NO_DISPLAY_LINES: readonly string[] = [];
 
 export interface RuleDefinition {
   readonly limit: LimitConfig;
@@ -83,13 +78,13 @@ export function attachRule(
     replaces: limit.replaces,
     countsRejected: descriptor.countsRejected ?? false,
     costs: descriptor.costs ?? null,
-    // Every option is shown, so a limit without `shownOptions` has no options. Using the shared empty object then
+    // Every option adds a display line, so a limit without lines has no options. Using the shared empty object then
     // lets `limit` be garbage collected.
-    options: limit.shownOptions === undefined ? NO_LIMIT_OPTIONS : limit,
+    options: limit.displayLines === undefined ? NO_LIMIT_OPTIONS : limit,
     thresholds: buildThresholds(limit),
     plans: limit.plans ?? null,
     startsOn: buildCustomStart(limit, descriptor, options),
-    shownOptions: listShownOptions(limit, descriptor),
+    displayLines: buildDisplayLines(limit, descriptor),
     metadata: node.spec.metadata,
     onLimit: descriptor.onLimit ?? null,
     keyTag,
@@ -152,13 +147,13 @@ export function copyNodeWithStart(
   day: StartDay,
   { domain, keyFormat }: { readonly domain: string; readonly keyFormat: KeyFormat },
 ): RuleNode {
-  const { limit, startsOn, shownOptions, ...unchanged } = node.rule as Rule;
+  const { limit, startsOn, displayLines, ...unchanged } = node.rule as Rule;
   const { getWindow } = startsOn as CustomStart;
   const rule: Rule = Object.freeze({
     ...unchanged,
     limit: Object.freeze({ ...limit, window: getWindow(day) }),
     startsOn: null,
-    shownOptions: [...shownOptions, { key: 'starts on', value: formatStartDay(day) }],
+    displayLines: [...displayLines, `starts on: ${formatStartDay(day)}`],
   });
   const copy = new RuleNode(node.spec, node.parent);
   copy.rule = rule;
@@ -194,13 +189,13 @@ export function compileLimit(
 }
 
 /** Adds the effective time zone and week start, which may be inherited. */
-function listShownOptions(
-  { shownOptions = NO_SHOWN_OPTIONS, usesCalendar, unit }: LimitConfig,
+function buildDisplayLines(
+  { displayLines = NO_DISPLAY_LINES, usesCalendar, unit }: LimitConfig,
   { timeZone = 'UTC', weekStart = 'Monday' }: LocalCalendar,
-): readonly ShownOption[] {
-  if (usesCalendar !== true) return shownOptions;
-  const week = unit === Unit.WEEK ? [{ key: 'week_starts', value: weekStart.toLowerCase() }] : [];
-  return [...shownOptions, { key: 'timezone', value: timeZone }, ...week];
+): readonly string[] {
+  if (usesCalendar !== true) return displayLines;
+  const week = unit === Unit.WEEK ? [`week_starts: ${weekStart.toLowerCase()}`] : [];
+  return [...displayLines, `timezone: ${timeZone}`, ...week];
 }
 
 function selectWindow(

@@ -108,7 +108,7 @@ export function createRequestRule(input: RequestRuleInput, settings: RequestRule
     thresholds: null,
     plans: null,
     startsOn: sharesWindow ? counterpart.startsOn : null,
-    shownOptions: [],
+    displayLines: [],
     metadata: null,
     onLimit: counterpart === null ? input.onLimit : counterpart.onLimit,
     keyTag: null,

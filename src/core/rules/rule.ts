@@ -1,13 +1,7 @@
 /** A compiled rule for a descriptor, from a limits file or a request-supplied limit. */
 import type { RuleStats, RuleTally } from '../counting/rule-stats.ts';
 import type { Limit } from './limit.ts';
-import {
-  type JsonObject,
-  type LimitOptions,
-  type OnLimit,
-  type Plans,
-  type ShownOption,
-} from './limits-file.ts';
+import type { JsonObject, LimitOptions, OnLimit, Plans } from './limits-file.ts';
 import type { CostDeclaration, Entry } from './request.ts';
 import type { StartDay } from './start-day.ts';
 import type { LimitWindow } from './window.ts';
@@ -58,8 +52,8 @@ export interface Rule {
   readonly plans: Plans | null;
   /** Set if the rule has `starts_on` and the customer's day is not resolved yet. */
   readonly startsOn: CustomStart | null;
-  /** The rule's optional keys and their values, for display. */
-  readonly shownOptions: readonly ShownOption[];
+  /** The rule's optional keys as `name: value` lines, for display. */
+  readonly displayLines: readonly string[];
   readonly metadata: JsonObject | null;
   /** The headers and body of a rejection by this rule. */
   readonly onLimit: OnLimit | null;
