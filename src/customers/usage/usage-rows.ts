@@ -46,7 +46,7 @@ export interface CustomerUsage extends Customer {
 
 export const FLAG_NOTES = { unrecorded: 'unrecorded_hits', lost: 'data_loss' } as const;
 
-/** Building a read of this size and parsing its reply each delay requests by about 1 ms. */
+/** Building a read and parsing its reply cannot yield to requests, so reads are small. */
 const ITEMS_PER_READ = 50;
 
 export async function readUsage(
