@@ -129,8 +129,6 @@ function chargeAll(
     quotas.every(({ index }) =>
       quotas.some((quota) => quota.index === index && !quota.limit.isShadow && isExhausted(quota)),
     );
-  const isKnownOver = ({ isCached, withheld, runningUntil, action }: Reading): boolean =>
-    isCached || withheld !== undefined || (runningUntil !== undefined && action === 'check');
   const isOutOfQuota = areAllQuotas(
     (quota) => isKnownOver(quota) || (quota.isOver && canBlock(quota)),
   );
@@ -151,6 +149,11 @@ function chargeAll(
     const isCounted = isOver ? isFixed && !(isAtomic && isBlocked) : !isBlocked;
     return isCounted ? applyHits(reading, now) : reading;
   });
+}
+
+/** Whether the cache or a lockout settles this limit before any counter is charged. */
+export function isKnownOver({ isCached, withheld, runningUntil, action }: Reading): boolean {
+  return isCached || withheld !== undefined || (runningUntil !== undefined && action === 'check');
 }
 
 /** Where a rejection counts nothing, a zero-hit check asks for room for one hit. Elsewhere the count itself shows that. */

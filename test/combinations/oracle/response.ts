@@ -8,7 +8,14 @@ import {
   type ResponseFields,
   type StatusFields,
 } from '../transcript.ts';
-import { type Choose, isQuota, isViolated, type Outcome, type Reading } from './decide.ts';
+import {
+  type Choose,
+  isKnownOver,
+  isQuota,
+  isViolated,
+  type Outcome,
+  type Reading,
+} from './decide.ts';
 import type { Limit } from './limits.ts';
 import type { Plan, PlanContext } from './plan.ts';
 import { buildReport, longest, type Report } from './times.ts';
@@ -42,7 +49,7 @@ export function buildResponse(
     return { ...response, headers: [...response.headers, ...near] };
   }
   const isAtomic = plan.policy === 'all_or_nothing';
-  const hasCacheHit = readings.some(({ isCached, withheld }) => isCached || withheld !== undefined);
+  const hasCacheHit = readings.some(isKnownOver);
   const timeContext = { ...context, isAtomic, hasCacheHit, isForced: operator.mode !== null };
   const reports = readings.map((reading) => buildReport(reading, timeContext));
   const deciding = listDecidingLimits(reports, settings, choose);
