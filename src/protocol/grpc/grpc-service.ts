@@ -126,6 +126,10 @@ export class GrpcConnection implements RequestListener, CallContext {
     return this.#transport.endpoints ?? {};
   }
 
+  get queueDelayMs(): number {
+    return this.#transport.queueDelayMs ?? 0;
+  }
+
   /** A message can expand 1,000×, so its decompressed size counts against the read budget. */
   gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | MessageFailure {
     const outcome = this.service.options.gunzip(bytes, bytesMax);
@@ -196,14 +200,16 @@ export class GrpcConnection implements RequestListener, CallContext {
     const searchStart = cached === undefined ? start + PREFIX_BYTES : end;
     const canShed = !overload.isNeverShed(plan.attemptTimeoutMs, bytes, searchStart, end);
     const lateResponse =
-      canShed && start > EXEMPT_READ_BYTES ? this.#shedIfLate(plan.attemptTimeoutMs) : null;
+      canShed && start > EXEMPT_READ_BYTES
+        ? this.#shedIfLate(plan.attemptTimeoutMs, overload)
+        : null;
     if (lateResponse !== null) {
       overload.shedCount++;
       return lateResponse;
     }
     if (cached !== undefined) return cached;
     const isWithinTurnBudget =
-      this.#budgetTurn !== overload.turn || this.#callsInTurn < overload.callsPerTurn;
+      this.#budgetTurn !== overload.turn || overload.budget.admits(this.#callsInTurn);
     if (isWithinTurnBudget || !canShed) return null;
     overload.shedCount++;
     return SHED_RESPONSE;
@@ -212,16 +218,19 @@ export class GrpcConnection implements RequestListener, CallContext {
   /**
    * Returns the response that sheds a call that would finish too late, or null if the call has enough time.
    *
-   * A call is shed once the queue delay exceeds half of (timeout - base RTT). Without that margin, the queue would grow
-   * until every call missed its deadline. A client that is still waiting gets an error, which frees one of its HTTP/2
-   * streams. A client that has timed out gets no response.
+   * A client that is still waiting gets an error, which frees one of its HTTP/2 streams. A client that has timed out
+   * gets no response.
    */
-  #shedIfLate(timeoutMs: number): PreparedResponse | null {
+  #shedIfLate(
+    timeoutMs: number,
+    { turnAgeMs, budget }: OverloadController,
+  ): PreparedResponse | null {
     if (timeoutMs === 0) return null;
-    const { queueDelayMs = 0, baseRttMs = 0 } = this.#transport;
-    const remainingMs = Math.max(timeoutMs - baseRttMs, 0);
-    if (queueDelayMs * 2 <= remainingMs) return null;
-    return queueDelayMs < remainingMs ? SHED_RESPONSE : NO_RESPONSE;
+    const { baseRttMs = 0 } = this.#transport;
+    // At the start of a flood, no PING has returned yet.
+    const queueDelayMs = Math.max(this.queueDelayMs, turnAgeMs);
+    if (budget.admitsDelay(queueDelayMs, baseRttMs, timeoutMs)) return null;
+    return queueDelayMs + baseRttMs < timeoutMs ? SHED_RESPONSE : NO_RESPONSE;
   }
 
   tryAdmit(overload: OverloadController): boolean {
@@ -229,8 +238,7 @@ export class GrpcConnection implements RequestListener, CallContext {
       this.#budgetTurn = overload.turn;
       this.#callsInTurn = 0;
     }
-    this.#callsInTurn++;
-    return this.#callsInTurn <= overload.callsPerTurn;
+    return overload.budget.admits(this.#callsInTurn++);
   }
 
   reportInvalidCall(reason: string): void {

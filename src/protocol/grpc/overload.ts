@@ -4,38 +4,26 @@
  * Envoy waits about 20 ms. Without shedding, a process that falls behind works through calls that have already timed
  * out. No response arrives in time, and the proxies fail open for every request.
  *
- * Overload starts when callers time out while calls keep the event loop busy. Until a deadline is missed, nothing is
- * shed, however long a burst or a background task lasts.
+ * Overload starts when callers time out while calls keep the event loop busy. Envoy cancels a call in the same way if its
+ * own client hangs up, so cancellations count as timeouts only if the measured latency has reached a caller's timeout.
+ * Until then nothing is shed, however long a burst or a background task lasts.
  *
- * Each connection then gets a budget of calls per turn (one iteration of the event loop). The budget shrinks when the
- * queue delay, which is a turn plus the wait for the counter store, takes too much of the callers' timeout. Calls above
- * the budget fail immediately. Clients that send few calls stay within the budget.
+ * Each connection then gets a budget of calls per turn (one iteration of the event loop), and calls above it fail
+ * immediately.
  */
 import { Http2Counters } from '../http2/counters.ts';
 import type { PreparedResponse } from '../http2/frame-sender.ts';
 import type { RepeatPolicy } from '../rpc-server.ts';
+import { CallBudget, TIMEOUT_MS_MIN } from './call-budget.ts';
 import { encodeMessagePrefix, PREFIX_BYTES } from './message-reader.ts';
 import { hasEncodedCost, hasReportedEntry } from './reported-costs.ts';
 import { OK_BLOCKS } from './response-blocks.ts';
 import { isRefund, ResponseCache } from './response-cache.ts';
 
-/** The target latency of a call, which is one turn plus the wait for the counter store, as a fraction of the timeout. */
-const TARGET_LATENCY_RATIO = 0.6;
-/** The target duration of a turn. A long turn delays every client, even if the counter store has no backlog. */
-const TARGET_TURN_RATIO = 0.3;
-/**
- * The ratios apply to the shortest timeout of recent calls, because all calls wait for the same turns. A shorter or
- * missing timeout counts as Envoy's default, so that one client cannot make the process shed everything.
- */
-const TIMEOUT_MS_MIN = 20;
-/** Longer turns would gain no throughput. */
-const TIMEOUT_MS_MAX = 250;
-/** How long the shortest timeout applies after its last call. */
-const TIMEOUT_TTL_MS = 1000;
 /** Overload starts only after this long without idle time. Anything shorter is a burst, or the backlog of a pause. */
 const ENTER_AFTER_MS = 60;
-/** Overload starts with this many timeouts in one sample. Envoy also cancels a call if its own client disconnects. */
-const ENTER_TIMEOUTS_MIN = 4;
+/** A sample with fewer cancellations shows no timeouts. */
+const CANCELLATIONS_MIN = 4;
 /**
  * Overload starts and lasts only if reading calls takes this fraction of the time. Otherwise other work keeps the event loop
  * busy, such as an import, and shedding would not shorten the delay.
@@ -53,13 +41,6 @@ const SAVED_PER_CACHE_HIT_MS = 0.001;
 /** Without overload, idle time is sampled after this many calls, and at most once per interval. */
 const SAMPLE_INTERVAL_CALLS = 1024;
 const SAMPLE_INTERVAL_MS = 20;
-/** The budget of calls per connection and turn. The initial one is for TIMEOUT_MS_MIN, and grows with the timeout. */
-const CALLS_PER_TURN_INITIAL = 64;
-const CALLS_PER_TURN_MIN = 4;
-const CALLS_PER_TURN_MAX = 1000;
-/** After each turn, the budget is multiplied by a factor between these two values. */
-const GROWTH_FACTOR_MAX = 1.2;
-const SHRINK_FACTOR_MIN = 0.5;
 
 /**
  * Calls with at least this timeout are never shed. They probably do not come from a proxy with a waiting user, so a
@@ -75,7 +56,8 @@ interface Sample {
   readonly atMs: number;
   readonly idleMs: number;
   readonly readMs: number;
-  readonly timeouts: number;
+  readonly canceled: number;
+  readonly late: number;
   readonly shed: number;
   readonly cacheHits: number;
 }
@@ -83,16 +65,17 @@ interface Sample {
 export class OverloadController {
   /** True while calls may be shed. */
   isActive = false;
-  /** How many calls of each connection are served per turn. */
-  callsPerTurn = CALLS_PER_TURN_INITIAL;
+  /** True while calls keep the event loop busy, and during overload. Latency is measured only then. */
+  isMeasuring = false;
+  readonly budget = new CallBudget();
   /** The number of the current turn. */
   turn = 0;
   /** The total number of shed calls. */
   shedCount = 0;
   /** The total time spent on socket reads, which includes the synchronous work of their calls. */
   readMs = 0;
-  /** The longest timeout that the targets follow. */
-  timeoutMsMax = TIMEOUT_MS_MAX;
+  /** How long the socket that is being read has waited in this turn. Valid while `isMeasuring`. */
+  turnAgeMs = 0;
   /** The duration of the last turn; 0 without overload. */
   lastTurnMs = 0;
   /** Called when overload starts or ends. */
@@ -107,19 +90,22 @@ export class OverloadController {
   readonly #idleMs: () => number;
   #counters: Readonly<Http2Counters> = new Http2Counters();
   #nextSampleAtStreamCount = SAMPLE_INTERVAL_CALLS;
-  #sample: Sample = { atMs: 0, idleMs: 0, readMs: 0, timeouts: 0, shed: 0, cacheHits: 0 };
+  #sample: Sample = { atMs: 0, idleMs: 0, readMs: 0, canceled: 0, late: 0, shed: 0, cacheHits: 0 };
   #busySinceMs = 0;
   #calmSinceMs = 0;
-  /** The shortest timeout of recent calls. */
-  #timeoutMs = TIMEOUT_MS_MIN;
-  #timeoutSeenMs = Number.NEGATIVE_INFINITY;
+  #hasCancellations = false;
+  /** The total number of measured calls that were late. */
+  #lateCount = 0;
   #isInTurn = false;
   #turnStartMs = 0;
-  #shedCountAtTurnStart = 0;
-  #turnEndMs = 0;
-  #streamsClosedAtTurnEnd = 0;
-  /** Completed calls per millisecond, as a moving average. */
-  #callsPerMs = 1;
+  /** The totals when the last turn ended. */
+  #turnEnd = { atMs: 0, idleMs: 0, calls: 0, shed: 0 };
+  /** The last values of the TurnReport fields. */
+  #waitMs = 0;
+  #serviceMs = 0;
+  /** The measured responses since the last turn, and the sum of their service times. */
+  #responses = 0;
+  #responsesMs = 0;
 
   /** `idleMs` returns the total idle time of the event loop since the process started. */
   constructor(idleMs = () => performance.eventLoopUtilization().idle) {
@@ -141,13 +127,21 @@ export class OverloadController {
 
   /** Call this for each call during overload. `timeoutMs` is 0 if the call has no timeout. */
   recordTimeout(timeoutMs: number): void {
-    const clampedMs = Math.max(TIMEOUT_MS_MIN, Math.min(timeoutMs, this.timeoutMsMax));
-    const isRecent = this.#turnStartMs - this.#timeoutSeenMs < TIMEOUT_TTL_MS;
-    if (clampedMs > this.#timeoutMs && isRecent) return;
-    // Adapting over several turns would shed calls that have time to spare.
-    if (clampedMs !== this.#timeoutMs) this.#scaleBudget(clampedMs / this.#timeoutMs);
-    this.#timeoutMs = clampedMs;
-    this.#timeoutSeenMs = this.#turnStartMs;
+    this.budget.recordTimeout(timeoutMs, this.#turnStartMs);
+  }
+
+  /** While `isMeasuring`, call this for a sample of the calls that are read. It notes whether the call will be late. */
+  measureCall(timeoutMs: number, connection: { readonly queueDelayMs: number }): void {
+    // Only a PING shows a backlog that outlasts a turn. It costs system calls, so it waits for a sign of trouble.
+    const backlogMs = this.#hasCancellations ? connection.queueDelayMs : 0;
+    const latencyMs = Math.max(this.#waitMs, this.turnAgeMs, backlogMs) + this.#serviceMs;
+    if (latencyMs >= Math.max(timeoutMs, TIMEOUT_MS_MIN)) this.#lateCount++;
+  }
+
+  /** While `isMeasuring`, call this for a sample of the responses, with the time since the call was read. */
+  measureResponse(serviceMs: number): void {
+    this.#responses++;
+    this.#responsesMs += serviceMs;
   }
 
   /** Returns true for refunds, reported costs and calls with a long timeout. The request is bytes[start, end). */
@@ -187,32 +181,43 @@ export class OverloadController {
   /** Updates the overload state. Call it periodically and for every socket read. */
   poll(nowMs: number): void {
     const { streamsOpened } = this.#counters;
-    if (this.isActive) {
-      this.#beginTurn(nowMs);
-      return;
+    if (!this.isActive && streamsOpened >= this.#nextSampleAtStreamCount) {
+      this.#nextSampleAtStreamCount = streamsOpened + SAMPLE_INTERVAL_CALLS;
+      if (nowMs - this.#sample.atMs >= SAMPLE_INTERVAL_MS) this.#detectOverload(nowMs);
     }
-    if (streamsOpened < this.#nextSampleAtStreamCount) return;
-    this.#nextSampleAtStreamCount = streamsOpened + SAMPLE_INTERVAL_CALLS;
-    if (nowMs - this.#sample.atMs < SAMPLE_INTERVAL_MS) return;
+    if (this.isMeasuring) this.#beginTurn(nowMs);
+  }
+
+  #detectOverload(nowMs: number): void {
     const change = this.#takeSample(nowMs);
-    if (!isBusyWithCalls(change)) this.#busySinceMs = 0;
-    else if (this.#busySinceMs === 0) this.#busySinceMs = nowMs;
-    else if (nowMs - this.#busySinceMs >= ENTER_AFTER_MS && change.timeouts >= ENTER_TIMEOUTS_MIN)
-      this.begin(nowMs);
+    if (!isBusyWithCalls(change)) this.isMeasuring = false;
+    else if (!this.isMeasuring) this.#startMeasuring(nowMs);
+    else if (nowMs - this.#busySinceMs >= ENTER_AFTER_MS && hasTimeouts(change)) this.begin(nowMs);
+  }
+
+  #startMeasuring(nowMs: number): void {
+    this.isMeasuring = true;
+    this.#busySinceMs = nowMs;
+    this.#waitMs = 0;
+    this.#serviceMs = 0;
+    this.#markTurnEnd(nowMs);
   }
 
   /** Returns the change since the last sample. */
   #takeSample(nowMs: number): Sample {
     const last = this.#sample;
     const { readMs, shedCount: shed, cacheHits } = this;
-    const timeouts = this.#counters.streamsAbandoned;
+    const canceled = this.#counters.streamsAbandoned;
+    const late = this.#lateCount;
     const idleMs = this.#idleMs();
-    this.#sample = { atMs: nowMs, idleMs, readMs, timeouts, shed, cacheHits };
+    this.#sample = { atMs: nowMs, idleMs, readMs, canceled, late, shed, cacheHits };
+    this.#hasCancellations = canceled - last.canceled >= CANCELLATIONS_MIN;
     return {
       atMs: nowMs - last.atMs,
       idleMs: idleMs - last.idleMs,
       readMs: readMs - last.readMs,
-      timeouts: timeouts - last.timeouts,
+      canceled: canceled - last.canceled,
+      late: late - last.late,
       shed: shed - last.shed,
       cacheHits: cacheHits - last.cacheHits,
     };
@@ -222,11 +227,9 @@ export class OverloadController {
   begin(nowMs = performance.now()): void {
     if (!this.isActive) this.onChange(true);
     this.isActive = true;
-    this.callsPerTurn = CALLS_PER_TURN_INITIAL;
-    this.#scaleBudget(this.#timeoutMs / TIMEOUT_MS_MIN);
+    this.budget.reset();
     this.#calmSinceMs = 0;
-    this.#turnEndMs = nowMs;
-    this.#streamsClosedAtTurnEnd = this.#counters.streamsClosed;
+    if (!this.isMeasuring) this.#startMeasuring(nowMs);
     this.#beginTurn(nowMs);
   }
 
@@ -235,50 +238,50 @@ export class OverloadController {
    * loop idle.
    */
   #beginTurn(nowMs: number): void {
+    this.turnAgeMs = this.#isInTurn ? nowMs - this.#turnStartMs : 0;
     if (this.#isInTurn) return;
     this.#isInTurn = true;
     this.#sparesCosts = this.hasReportedRules();
     this.#turnStartMs = nowMs;
-    this.#shedCountAtTurnStart = this.shedCount;
     setImmediate(this.#endTurn);
   }
 
   readonly #endTurn = (): void => {
     const nowMs = performance.now();
-    const turnMs = Math.max(nowMs - this.#turnStartMs, 0.01);
-    const { streamsClosed, streamsOpened } = this.#counters;
-    const shed = this.shedCount - this.#shedCountAtTurnStart;
-    if (shed > 0) this.onShed(shed);
-    // The store's replies also complete calls between turns.
-    const completed = streamsClosed - this.#streamsClosedAtTurnEnd - shed;
-    const elapsedMs = Math.max(nowMs - this.#turnEndMs, turnMs);
-    this.#callsPerMs += (completed / elapsedMs - this.#callsPerMs) / 8;
-    this.#streamsClosedAtTurnEnd = streamsClosed;
-    this.#turnEndMs = nowMs;
-    // The estimated time that the store needs for the calls in flight.
-    const backlogMs = (streamsOpened - streamsClosed) / Math.max(this.#callsPerMs, 1);
+    const last = this.#turnEnd;
+    this.#markTurnEnd(nowMs);
     this.#isInTurn = false;
-    this.lastTurnMs = turnMs;
     this.turn++;
+    const elapsedMs = nowMs - last.atMs;
+    // A call that just missed its socket's read waits for everything else that the event loop does.
+    const waitMs = Math.max(elapsedMs - (this.#turnEnd.idleMs - last.idleMs), 0);
+    const serviceMs = this.#responses > 0 ? this.#responsesMs / this.#responses : this.#serviceMs;
+    this.#waitMs = waitMs;
+    this.#serviceMs = serviceMs;
+    this.#responses = 0;
+    this.#responsesMs = 0;
+    if (!this.isActive) return;
+    const calls = this.#turnEnd.calls - last.calls;
+    const shed = this.shedCount - last.shed;
+    if (shed > 0) this.onShed(shed);
+    this.lastTurnMs = nowMs - this.#turnStartMs;
     this.flushCacheHits();
-    const factor =
-      this.#timeoutMs *
-      Math.min(TARGET_TURN_RATIO / turnMs, TARGET_LATENCY_RATIO / (turnMs + backlogMs));
-    if (factor < 1) this.#scaleBudget(Math.max(factor, SHRINK_FACTOR_MIN));
-    else if (shed > 0) this.#scaleBudget(Math.min(factor, GROWTH_FACTOR_MAX));
-    if (nowMs - this.#sample.atMs < SAMPLE_INTERVAL_MS) return;
+    this.budget.endTurn({ elapsedMs, waitMs, serviceMs, calls, shed });
+    if (nowMs - this.#sample.atMs >= SAMPLE_INTERVAL_MS) this.#detectRecovery(nowMs);
+  };
+
+  #markTurnEnd(atMs: number): void {
+    const calls = this.#counters.streamsOpened;
+    this.#turnEnd = { atMs, idleMs: this.#idleMs(), calls, shed: this.shedCount };
+  }
+
+  #detectRecovery(nowMs: number): void {
     const change = this.#takeSample(nowMs);
     // A background task can keep the event loop busy long after a flood.
-    const hasExcessCalls =
-      change.shed + change.cacheHits > 0 || change.timeouts >= ENTER_TIMEOUTS_MIN;
+    const hasExcessCalls = change.shed + change.cacheHits > 0 || hasTimeouts(change);
     if (isBusyWithCalls(change) && hasExcessCalls) this.#calmSinceMs = 0;
     else if (this.#calmSinceMs === 0) this.#calmSinceMs = nowMs;
     else if (nowMs - this.#calmSinceMs >= EXIT_AFTER_MS) this.#end();
-  };
-
-  #scaleBudget(factor: number): void {
-    const calls = this.callsPerTurn * factor;
-    this.callsPerTurn = Math.max(CALLS_PER_TURN_MIN, Math.min(calls, CALLS_PER_TURN_MAX));
   }
 
   #end(): void {
@@ -286,8 +289,12 @@ export class OverloadController {
     this.lastTurnMs = 0;
     this.onChange(false);
     this.#cache.clear();
-    this.#busySinceMs = 0;
+    this.isMeasuring = false;
   }
+}
+
+function hasTimeouts({ canceled, late }: Sample): boolean {
+  return canceled >= CANCELLATIONS_MIN && late > 0;
 }
 
 /** Returns true if the event loop had no idle time between two samples, and calls were a cause. */

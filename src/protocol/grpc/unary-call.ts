@@ -35,6 +35,8 @@ import {
 import { encodeTrailersOnly, OK_BLOCKS } from './response-blocks.ts';
 
 const NO_MESSAGE = new Uint8Array(0);
+/** Overload control measures the calls whose stream ID has none of these bits, which is one call in 16. */
+const UNMEASURED_ID_BITS = 0b11110;
 const SHED_TRAILERS = encodeTrailersOnly(GrpcStatus.RESOURCE_EXHAUSTED, 'the server is overloaded');
 
 export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
@@ -54,6 +56,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
     this.#stream = stream;
     this.#plan = plan;
     this.deadlineMs = computeDeadline(stream, plan.attemptTimeoutMs);
+    this.#findMeasurer()?.measureCall(plan.attemptTimeoutMs, connection);
   }
 
   get arrivedMs(): number {
@@ -170,6 +173,13 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
     this.#cacheableRequest = null;
   }
 
+  /** Returns the overload controller if it measures this call's latency. */
+  #findMeasurer(): OverloadController | null {
+    if ((this.#stream.id & UNMEASURED_ID_BITS) !== 0) return null;
+    const { overload } = this.#connection.service.options;
+    return overload?.isMeasuring === true ? overload : null;
+  }
+
   #clearReader(): void {
     if (this.#reader === null) return;
     this.#connection.partialCalls.delete(this);
@@ -194,6 +204,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
     this.#isHandling = false;
     const stream = this.#stream;
     const { sender } = stream;
+    this.#findMeasurer()?.measureResponse(performance.now() - stream.openedMs);
     const isInTime = this.deadlineMs === 0 || sender.now() < this.deadlineMs;
     if (isInTime && !stream.isClosed) return true;
     this.#connection.service.counters.callsLate++;

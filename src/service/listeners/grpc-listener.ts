@@ -54,7 +54,10 @@ export function createOverloadControl(
   const overload = new OverloadController(server.overloadControl ? undefined : alwaysIdle);
   // A queue that outlasts a fixed REDIS_TIMEOUT would be decided by the failure modes.
   if (redis !== null)
-    overload.timeoutMsMax = Math.min(overload.timeoutMsMax, 2 * computeTimeoutMs(redis));
+    overload.budget.timeoutMsMax = Math.min(
+      overload.budget.timeoutMsMax,
+      2 * computeTimeoutMs(redis),
+    );
   overload.hasReportedRules = () => {
     for (const domain of rules.current?.domains.values() ?? [])
       if (domain.hasReportedCosts) return true;

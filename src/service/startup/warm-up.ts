@@ -41,6 +41,8 @@ const IN_FLIGHT_PER_CONNECTION = 5;
 /** The size of the full warm-up. More rounds showed no gain at a limit of 250m. */
 const ROUNDS = 20;
 const CALLS_PER_ROUND = 100;
+/** Less than the calls of `sendFlood`, so that some are served and some are shed. */
+const FLOOD_BUDGET = 64;
 const HOST = '127.0.0.1';
 const TARGET = { host: HOST, path: SHOULD_RATE_LIMIT };
 const DOMAIN = 'weir-rehearsal';
@@ -82,6 +84,7 @@ export function warmUp(
     await Promise.all(Array.from({ length: CONNECTIONS }, () => sendWarmUpCalls(client)));
     // Also warm up the code that sheds load.
     overload.begin();
+    overload.budget.callsPerTurn = FLOOD_BUDGET;
     await sendFlood({ host: HOST, port }, SHOULD_RATE_LIMIT, messages[0] as Buffer);
   });
 }

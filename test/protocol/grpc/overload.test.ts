@@ -56,7 +56,7 @@ function createOverloadedPeer(
   peer.send(call(1, 'first', buildFields(timeout)));
   peer.readFrames();
   overload.begin(peer.nowMs);
-  overload.callsPerTurn = quota;
+  overload.budget.callsPerTurn = quota;
   return { peer, overload };
 }
 
@@ -133,7 +133,7 @@ describe('during overload', () => {
       overload.hasReportedRules = () => hasKey;
       await new Promise(setImmediate);
       overload.begin(peer.nowMs);
-      overload.callsPerTurn = 0;
+      overload.budget.callsPerTurn = 0;
       peer.send(calls(1, 3, 'x'), calls(3, 5, text), calls(1, 11, 'x'));
       expect(countOutcomes(peer.readFrames()).served).toBe(outcome === 'served' ? 3 : 0);
     },
@@ -226,6 +226,16 @@ describe('during overload', () => {
       expect(counted).toBe(0);
     });
 
+    it('sheds the calls that have waited in a long turn, before any PING shows the delay', () => {
+      const { peer, overload } = createOverloadedPeer(1000, { timeout: '20m', lagMs: 0 });
+      overload.poll(peer.nowMs + 10);
+      peer.send(calls(100, 3, 'a', '20m'));
+      expect(overload.shedCount).toBe(0);
+      overload.poll(peer.nowMs + 11);
+      peer.send(calls(100, 203, 'a', '20m'));
+      expect(overload.shedCount).toBeGreaterThan(80);
+    });
+
     it.each(['', '25m', '2S'])('serves all calls that have a longer timeout (%j)', (timeout) => {
       const all = texts.map((_, i) => String(3 + 2 * i));
       expect(sendDelayedCalls(timeout, 11)).toEqual({
@@ -253,7 +263,7 @@ describe('during overload', () => {
       call(1, 'first', buildFields('20m')),
     );
     overload.begin(peer.nowMs);
-    overload.callsPerTurn = 1000;
+    overload.budget.callsPerTurn = 1000;
     let pings = 0;
     for (let from = 3; from < 2000; from += 200) {
       const lines = sendDelayed(calls(100, from, 'x', '20m'));
@@ -328,37 +338,50 @@ describe('overload detection', () => {
     /** The fractions of the time that the process is idle, and that it spends on reading calls. */
     readonly idle?: number;
     readonly reading?: number;
-    /** Of each 2,000 calls. */
-    readonly timeouts?: number;
+    /** Per 20 ms. */
+    readonly canceled?: number;
+    readonly queueDelayMs?: number;
+    readonly timeoutMs?: number;
   }
 
-  /** Simulates a process that receives 2,000 calls per 20 ms. Returns true if it is overloaded after `ms`. */
-  function isOverloadedAfter(ms: number, { idle = 0, reading = 0.5, timeouts = 100 }: Load = {}) {
+  /** Simulates a process that receives 2,000 calls per 10 ms turn. Returns true if overload starts within `ms`. */
+  async function isOverloadedAfter(ms: number, load: Load = {}) {
+    const { idle = 0, reading = 0.5, canceled = 100, queueDelayMs = 50, timeoutMs = 50 } = load;
+    vi.useFakeTimers({ toFake: ['performance'] });
+    onTestFinished(() => void vi.useRealTimers());
     let idleMs = 0;
     const counters = new Http2Counters();
     const overload = new OverloadController(() => idleMs);
     overload.setCounters(counters);
-    for (let nowMs = 20; nowMs <= ms; nowMs += 20) {
+    for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
+      vi.advanceTimersByTime(10);
       counters.streamsOpened += 2000;
-      counters.streamsAbandoned += timeouts;
-      idleMs += 20 * idle;
-      overload.readMs += 20 * reading;
-      overload.poll(nowMs);
+      counters.streamsAbandoned += canceled / 2;
+      idleMs += 10 * idle;
+      overload.readMs += 10 * reading;
+      overload.poll(performance.now());
+      if (overload.isMeasuring) overload.measureCall(timeoutMs, { queueDelayMs });
+      if (overload.isActive) return true;
+      await new Promise(setImmediate);
     }
-    return overload.isActive;
+    return false;
   }
 
-  it('starts after about 100 ms of timeouts without idle time, and not earlier', () => {
-    expect(isOverloadedAfter(60)).toBe(false);
-    expect(isOverloadedAfter(100)).toBe(true);
+  it.each([
+    [60, false],
+    [100, true],
+  ])('after %i ms of timeouts without idle time, has started: %s', async (ms, isActive) => {
+    expect(await isOverloadedAfter(ms)).toBe(isActive);
   });
 
   it.each<[string, Load]>([
     ['there is idle time', { idle: 0.1 }],
-    ['only a few calls are canceled', { timeouts: 3 }],
+    ['only a few calls are canceled', { canceled: 3 }],
     ['other work takes most of the time', { reading: 0.15 }],
-  ])('never starts while %s', (_, load) => {
-    expect(isOverloadedAfter(10_000, load)).toBe(false);
+    ['calls are canceled within their timeout', { queueDelayMs: 49 }],
+    ["only a timeout below Envoy's default is missed", { queueDelayMs: 19, timeoutMs: 1 }],
+  ])('never starts while %s', async (_, load) => {
+    expect(await isOverloadedAfter(10_000, load)).toBe(false);
   });
 
   it.each([

@@ -143,7 +143,7 @@ describe('traced calls', () => {
     const overload = new OverloadController(() => 0);
     const peer = Http2Peer.connected({ overload });
     overload.begin(peer.nowMs);
-    overload.callsPerTurn = 10;
+    overload.budget.callsPerTurn = 10;
     const blocks = encodeTracedBlocks(
       callFields('/test.Service/Echo', [['x-long', '~'.repeat(70)]]),
     );

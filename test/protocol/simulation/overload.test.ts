@@ -79,32 +79,73 @@ it("meets Envoy's per-try timeout during a flood", () => {
   expect(outcomes.timely / 300 / CAPACITY_PER_MS).toBeGreaterThan(0.8);
 });
 
-it('sheds nothing from callers with time to spare if others hang up during background work', () => {
-  const patient = { connections: 2, timeoutMs: 900, load: () => 0.4 };
-  const headers: [string, string][] = [['grpc-timeout', '900m']];
+/** Loads that leave no idle time and can be served in time, some of them only just. */
+describe.each([
+  { timeoutMs: 20, connections: 2, load: 0.4, backgroundMs: 3, storeMs: 1 },
+  { timeoutMs: 20, connections: 2, load: 0.58, backgroundMs: 2, storeMs: 1, isTraced: true },
+  { timeoutMs: 20, connections: 16, load: 0.55, backgroundMs: 2, restMs: 2, storeMs: 0.3 },
+  { timeoutMs: 50, connections: 4, load: 0.77, backgroundMs: 3, isTraced: true },
+  { timeoutMs: 100, connections: 64, load: 0.76, backgroundMs: 3, storeMs: 3, isTraced: true },
+  { timeoutMs: 900, connections: 64, load: 0.4, backgroundMs: 10, storeMs: 1 },
+])('$load of the capacity with a timeout of $timeoutMs ms, beside background work', (row) => {
+  const { timeoutMs, connections, load, ...server } = row;
+  const headers: [string, string][] = [['grpc-timeout', `${timeoutMs}m`]];
   const hangingUp = { connections: 1, timeoutMs: 2, headers, load: () => 0.01 };
-  const clients = [patient, hangingUp];
-  expect(
-    simulate({ clients, backgroundMs: 10, storeMs: STORE_MS, durationMs: 1000 }),
-  ).toMatchObject({
+
+  it('is no overload if some clients hang up', () => {
+    const clients = [{ connections, timeoutMs, load: () => load }, hangingUp];
+    const result = simulate({ ...server, clients, durationMs: 1000 });
+    expect(result).toMatchObject({ wasOverloaded: false, outcomes: [{ shed: 0, late: 0 }, {}] });
+    expect(result.outcomes[1]?.late).toBeGreaterThan(200);
+  });
+
+  it('is served in full again after a flood', () => {
+    const floodMs = Math.max(300, 2 * timeoutMs);
+    const afterFlood = (nowMs: number): number => (nowMs < floodMs ? 3 : load);
+    const clients = [{ connections, timeoutMs, load: afterFlood }, hangingUp];
+    // The backlog must drain, and the next probe must succeed.
+    const measuredFromMs = floodMs + 1000 + 25 * Math.min(timeoutMs, 100);
+    const times = { measuredFromMs, durationMs: measuredFromMs + 300 };
+    expect(simulate({ ...server, ...times, clients })).toMatchObject({
+      wasOverloaded: true,
+      isOverloaded: false,
+      outcomes: [{ shed: 0, late: 0 }, { shed: 0 }],
+    });
+  });
+});
+
+it('sheds nothing at the start of an overload while calls are still in time', () => {
+  const headers: [string, string][] = [['grpc-timeout', '20m']];
+  const clients = [
+    { connections: 2, timeoutMs: 20, load: () => 0.86 },
+    { connections: 1, timeoutMs: 2, headers, load: () => 0.005 },
+  ];
+  expect(simulate({ clients, backgroundMs: 3, restMs: 2, durationMs: 1000 })).toMatchObject({
     wasOverloaded: true,
     outcomes: [{ shed: 0, late: 0 }, { shed: 0 }],
   });
 });
 
-it('stops shedding after the last hang-up, although background work continues', () => {
-  const headers: [string, string][] = [['grpc-timeout', '20m']];
-  const load = (nowMs: number): number => (nowMs < 200 ? 0.02 : 0);
-  const clients = [
-    { connections: 2, timeoutMs: 20, load: () => 0.4 },
-    { connections: 1, timeoutMs: 2, headers, load },
-  ];
-  const scenario = { clients, backgroundMs: 3, storeMs: STORE_MS, measuredFromMs: 1000 };
-  expect(simulate({ ...scenario, durationMs: 1200 })).toMatchObject({
-    wasOverloaded: true,
-    isOverloaded: false,
-    outcomes: [{ shed: 0, late: 0 }, {}],
-  });
+it.each([undefined, STORE_MS])(
+  'serves a quiet client during a mild overload (store: %s ms)',
+  (storeMs) => {
+    const clients = [{ connections: 4, timeoutMs: 20, load: () => 1.2 }, POLITE];
+    const scenario = {
+      clients,
+      ...(storeMs && { storeMs }),
+      measuredFromMs: 500,
+      durationMs: 2000,
+    };
+    const [flooding, polite] = simulate(scenario).outcomes as [Outcomes, Outcomes];
+    expect(flooding.timely / 1500 / CAPACITY_PER_MS).toBeGreaterThan(0.85);
+    expect(computeTimelyRatio(polite)).toBeGreaterThan(0.95);
+  },
+);
+
+it('detects a flood on one connection, whose turns stay short', () => {
+  const clients = [{ connections: 1, timeoutMs: 20, load: () => 3 }];
+  const { outcomes } = simulate({ clients, isTraced: true, measuredFromMs: 700, durationMs: 1000 });
+  expect((outcomes[0]?.timely ?? 0) / 300 / CAPACITY_PER_MS).toBeGreaterThan(0.7);
 });
 
 it('uses a long timeout to wait for a distant store during a flood', () => {

@@ -31,6 +31,8 @@ export interface Scenario {
   readonly storeMs?: number;
   /** A task that takes this long in every turn, and so leaves no idle time. */
   readonly backgroundMs?: number;
+  /** The task rests for this long between its slices, as an import does. */
+  readonly restMs?: number;
   /** The process stops for `pauseMs` at each of these times. */
   readonly pausesAtMs?: readonly number[];
   readonly pauseMs?: number;
@@ -101,6 +103,7 @@ class Simulation {
   #spentMs = 1;
   #idleMs = 0;
   #nextTickMs = 1;
+  #nextSliceMs = 0;
 
   constructor(scenario: Scenario, hasControl: boolean) {
     this.#scenario = scenario;
@@ -183,7 +186,8 @@ class Simulation {
 
   /** One iteration of the event loop: poll, read, and run the immediates. */
   #runTurn(sockets: readonly ProxySocket[]): void {
-    const { backgroundMs = 0 } = this.#scenario;
+    const { backgroundMs: sliceMs = 0, restMs = 0 } = this.#scenario;
+    const backgroundMs = this.#nowMs >= this.#nextSliceMs ? sliceMs : 0;
     this.#runProxies();
     const readable = sockets.filter((socket) => socket.isReadable);
     const replyAtMs = this.#replies[0]?.atMs ?? Infinity;
@@ -200,6 +204,7 @@ class Simulation {
       this.#invoke(() => socket.deliver());
     }
     this.#spentMs += backgroundMs;
+    if (backgroundMs > 0) this.#nextSliceMs = this.#nowMs + restMs;
     for (const callback of this.#immediates.splice(0)) this.#invoke(callback);
   }
 

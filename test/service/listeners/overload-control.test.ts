@@ -8,5 +8,5 @@ test.each([
   ['5s', 250],
 ])('with REDIS_TIMEOUT=%s, the queue follows timeouts of up to %i ms', (timeout, expectedMs) => {
   const settings = parseTestSettings({ REDIS_URL: '127.0.0.1:6379', REDIS_TIMEOUT: timeout });
-  expect(createOverloadControl(settings, { current: null }).timeoutMsMax).toBe(expectedMs);
+  expect(createOverloadControl(settings, { current: null }).budget.timeoutMsMax).toBe(expectedMs);
 });
