@@ -33,7 +33,10 @@ export class FrameReader {
   fastPath: FastPath | null = null;
   readonly #listener: FrameListener;
   readonly #frame = new Frame();
-  /** Buffers an incomplete frame. It grows to the size of the frame once the header is complete. */
+  /**
+   * Buffers an incomplete frame. It grows to the size of the frame once the header is complete. It is a Buffer like the
+   * chunks, or the first split frame of a flood would make V8 discard the optimized code that reads frames.
+   */
   #partial: Uint8Array = NO_BYTES;
   #bufferedBytes = 0;
   #splitFrameCount = 0;
@@ -119,7 +122,7 @@ export class FrameReader {
   #bufferRemainder(chunk: Uint8Array, offset: number): void {
     const rest = chunk.length - offset;
     this.#splitFrameCount++;
-    this.#partial = new Uint8Array(FRAME_HEADER_BYTES);
+    this.#partial = Buffer.alloc(FRAME_HEADER_BYTES);
     this.#bufferedBytes = 0;
     const next = this.#fill(chunk, offset, Math.min(rest, FRAME_HEADER_BYTES));
     if (rest < FRAME_HEADER_BYTES || this.#resizePartial() < 0) return;
@@ -130,7 +133,7 @@ export class FrameReader {
   #resizePartial(): number {
     const length = this.#parseHeader(this.#partial, 0);
     if (length < 0) return length;
-    const frameBytes = new Uint8Array(FRAME_HEADER_BYTES + length);
+    const frameBytes = Buffer.alloc(FRAME_HEADER_BYTES + length);
     frameBytes.set(this.#partial.subarray(0, FRAME_HEADER_BYTES));
     this.#partial = frameBytes;
     return length;

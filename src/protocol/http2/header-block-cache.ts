@@ -29,14 +29,6 @@ class Slot {
 export class HeaderBlockCache {
   readonly #slots: (Slot | undefined)[] = [];
   #generation = -1;
-  #lastHead: RequestHead | null = null;
-
-  /** Returns the previous head instead of `head` if they are equal, so that the gRPC layer can reuse its `memo`. */
-  deduplicate(head: RequestHead, blockBytes: number): RequestHead {
-    if (this.#lastHead?.equals(head) === true) return this.#lastHead;
-    this.#lastHead = blockBytes <= BLOCK_BYTES_MAX ? head : null;
-    return head;
-  }
 
   /** Returns the cached head for bytes[start, end), or null. */
   find(bytes: Uint8Array, start: number, end: number, generation: number): RequestHead | null {

@@ -98,10 +98,8 @@ export class HeaderBlockReader {
     const cached = this.#cache.find(bytes, start, end, generation);
     if (cached !== null) return cached;
     if (!this.#decodeBlock(bytes, start, end, this.#selectSink(true))) return undefined;
-    const decoded = this.#headBuilder.finish();
-    if (decoded === null) return null;
-    const head = this.#cache.deduplicate(decoded, end - start);
-    if (generation === this.#decoder.generation) {
+    const head = this.#headBuilder.finish();
+    if (head !== null && generation === this.#decoder.generation) {
       this.#cache.add(bytes.subarray(start, end), generation, head);
     }
     return head;

@@ -17,34 +17,30 @@ export class RequestHead {
   contentLength = -1;
   /** The retained fields, in order. */
   readonly fields: HeaderField[] = [];
-  /** Lets the gRPC layer cache what it derived from the fields. Identical header blocks share one RequestHead. */
+  /** Lets the gRPC layer cache what it derived from the fields. Requests with the same fields share one RequestHead. */
   memo: unknown = null;
-
-  /** Compares `fields` by identity. They come from the HPACK table, so they rarely change. */
-  equals(other: RequestHead): boolean {
-    const { fields } = this;
-    if (this.path !== other.path || this.method !== other.method) return false;
-    if (this.scheme !== other.scheme || this.authority !== other.authority) return false;
-    if (this.contentLength !== other.contentLength) return false;
-    if (fields.length !== other.fields.length) return false;
-    for (let i = 0; i < fields.length; i++) if (fields[i] !== other.fields[i]) return false;
-    return true;
-  }
 }
 
 /** 15 digits are enough for any allowed size, and a JavaScript number represents them exactly. */
 const CONTENT_LENGTH = /^[0-9]{1,15}$/;
 /**
- * The maximum number of retained gRPC fields; a normal call has at most four. HPACK can repeat a field with one byte,
- * so a block could otherwise hold millions.
+ * The maximum number of fields that make up a head: four pseudo-headers, and 16 others where a normal call has at most
+ * five. HPACK can repeat a field with one byte, so a block could otherwise hold millions.
  */
-const FIELDS_MAX = 16;
+const FIELDS_MAX = 20;
+/** A larger head is not kept for the next request, so that an idle connection holds little memory. */
+const SHARED_HEAD_BYTES_MAX = 1024;
 
-/** Builds a RequestHead from decoded fields. */
+/**
+ * Builds a RequestHead from decoded fields. A request that differs from the previous one only in ignored fields, such as
+ * trace IDs, gets the same head and allocates nothing.
+ */
 export class HeadBuilder implements FieldSink {
-  #head = new RequestHead();
-  /** A bit set, indexed by HeaderFieldKind. */
-  #seenPseudoHeaders = 0;
+  /** The first `#count` fields are the current request's. They overwrite those of the previous request. */
+  readonly #fields: HeaderField[] = [];
+  #count = 0;
+  /** The head that all of `#fields` make up; null once one of them has changed. */
+  #lastHead: RequestHead | null = null;
   #hasRegularField = false;
   #isMalformed = false;
   readonly #exposedHeaders: ReadonlySet<string> | undefined;
@@ -58,56 +54,77 @@ export class HeadBuilder implements FieldSink {
 
   /** Whether no value of a field with this name can affect the head. `te` allows only one value. */
   ignoresValue({ kind, name }: HeaderField): boolean {
-    if (kind !== HeaderFieldKind.REGULAR || name === 'te') return false;
+    if (kind !== HeaderFieldKind.REGULAR || (name.length === 2 && name === 'te')) return false;
     return this.#exposedHeaders?.has(name) !== true;
   }
 
   add(field: HeaderField): void {
-    const { kind, value } = field;
-    const head = this.#head;
+    const { kind } = field;
     if (kind === HeaderFieldKind.REGULAR) {
       this.#hasRegularField = true;
-      if (this.#exposedHeaders !== undefined && this.#exposedHeaders.has(field.name))
-        addIfNameIsNew(head.fields, field);
-    } else if (kind === HeaderFieldKind.GRPC) {
+      if (this.#exposedHeaders === undefined || !this.#isFirstExposed(field.name)) return;
+    } else if (kind === HeaderFieldKind.GRPC || kind === HeaderFieldKind.CONTENT_LENGTH) {
       this.#hasRegularField = true;
-      if (head.fields.length < this.#fieldsMax) head.fields.push(field);
-      else this.#isMalformed = true;
-    } else if (kind === HeaderFieldKind.CONTENT_LENGTH) {
-      this.#hasRegularField = true;
-      if (!addContentLength(head, value)) this.#isMalformed = true;
-    } else this.#addPseudo(kind, value);
+    } else if (this.#hasRegularField) this.#isMalformed = true;
+    if (this.#fields[this.#count] === field) this.#count++;
+    else this.#addChanged(field);
   }
 
   /** Returns the head, or null if the request is malformed, and resets the builder. */
   finish(): RequestHead | null {
-    const head = this.#head;
+    const count = this.#count;
     const isMalformed = this.#isMalformed;
-    this.#head = new RequestHead();
-    this.#seenPseudoHeaders = 0;
+    this.#count = 0;
     this.#hasRegularField = false;
     this.#isMalformed = false;
-    const isComplete = head.method !== '' && head.scheme !== '' && head.path !== '';
-    return isComplete && !isMalformed ? head : null;
+    const isSame = this.#lastHead !== null && count === this.#fields.length;
+    const head = isSame ? this.#lastHead : this.#replaceHead(count);
+    return isMalformed ? null : head;
   }
 
-  #addPseudo(kind: HeaderFieldKind, value: string): void {
-    const bit = 1 << kind;
-    if (
-      kind === HeaderFieldKind.MALFORMED ||
-      (this.#seenPseudoHeaders & bit) !== 0 ||
-      this.#hasRegularField
-    ) {
-      this.#isMalformed = true;
-      return;
-    }
-    this.#seenPseudoHeaders |= bit;
-    const head = this.#head;
-    if (kind === HeaderFieldKind.METHOD) head.method = value;
+  #isFirstExposed(name: string): boolean {
+    if (this.#exposedHeaders?.has(name) !== true) return false;
+    for (let i = 0; i < this.#count; i++) if (this.#fields[i]?.name === name) return false;
+    return true;
+  }
+
+  #addChanged(field: HeaderField): void {
+    this.#lastHead = null;
+    if (this.#count < this.#fieldsMax) this.#fields[this.#count++] = field;
+    else this.#isMalformed = true;
+  }
+
+  #replaceHead(count: number): RequestHead | null {
+    const fields = this.#fields;
+    if (fields.length > count) fields.length = count;
+    const head = buildHead(fields);
+    let bytes = 0;
+    for (const { size } of fields) bytes += size;
+    const isShared = bytes <= SHARED_HEAD_BYTES_MAX;
+    this.#lastHead = isShared ? head : null;
+    if (!isShared) fields.length = 0;
+    return head;
+  }
+}
+
+/** Returns null if a field is malformed, or a pseudo-header is missing or repeated. */
+function buildHead(fields: readonly HeaderField[]): RequestHead | null {
+  const head = new RequestHead();
+  /** A bit set, indexed by HeaderFieldKind. */
+  let seenKinds = 0;
+  for (const field of fields) {
+    const { kind, value } = field;
+    if (kind === HeaderFieldKind.REGULAR || kind === HeaderFieldKind.GRPC) head.fields.push(field);
+    else if (kind === HeaderFieldKind.CONTENT_LENGTH) {
+      if (!addContentLength(head, value)) return null;
+    } else if (kind === HeaderFieldKind.MALFORMED || (seenKinds & (1 << kind)) !== 0) return null;
+    else if (kind === HeaderFieldKind.METHOD) head.method = value;
     else if (kind === HeaderFieldKind.SCHEME) head.scheme = value;
     else if (kind === HeaderFieldKind.PATH) head.path = value;
     else head.authority = value;
+    seenKinds |= 1 << kind;
   }
+  return head.method !== '' && head.scheme !== '' && head.path !== '' ? head : null;
 }
 
 /** Checks that trailers contain no pseudo-headers or malformed fields. Their content is ignored. */
@@ -121,10 +138,6 @@ export class TrailerValidator implements FieldSink {
       kind === HeaderFieldKind.CONTENT_LENGTH;
     if (!isRegular) this.isValid = false;
   }
-}
-
-function addIfNameIsNew(fields: HeaderField[], field: HeaderField): void {
-  if (!fields.some(({ name }) => name === field.name)) fields.push(field);
 }
 
 /** Returns false if the value is invalid or differs from an earlier `content-length` header. */

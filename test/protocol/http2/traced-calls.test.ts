@@ -12,6 +12,7 @@ import {
   call,
   callFields,
   END_HEADERS,
+  type Fields,
   frame,
   message,
   PREFACE,
@@ -113,6 +114,82 @@ describe('a decoder that omits unread values', () => {
     const coded = bytes.subarray(0, encodeHuffman('/aaaaaaa', bytes, 0));
     expect(decode(decoder, Buffer.of(4, coded.length, ...coded))?.[0]?.value).toBe(
       coded.toString('latin1'),
+    );
+  });
+});
+
+describe('the literal cache', () => {
+  it('returns the same field when a literal is repeated', () => {
+    const block = encodeIndexedLiteral(['grpc-timeout', '20m']);
+    const [first, second] = [1, 2].map(() => decode(createDecoder(4096), block)?.[0]);
+    expect(first).toMatchObject({ name: 'grpc-timeout', value: '20m' });
+    expect(second).toBe(first);
+  });
+
+  it('does not confuse literals whose name is in the dynamic table', () => {
+    const byIndex = Buffer.concat([Buffer.of(0x40 | NEWEST), encodeHuffmanString('20m')]);
+    for (const name of ['grpc-timeout', 'idempotency-key']) {
+      const block = Buffer.concat([encodeIndexedLiteral([name, 'a']), byIndex]);
+      expect(decode(createDecoder(4096), block)?.[1]).toMatchObject({ name, value: '20m' });
+    }
+  });
+
+  it('tells apart values that differ in any one byte', () => {
+    const decoder = createDecoder(4096);
+    for (let position = 0; position < 100; position += 1) {
+      for (const letter of 'ac') {
+        const value = letter.padStart(position + 1, 'a').padEnd(100, 'a');
+        expect(decode(decoder, encodeHeaders([[':path', value]]))?.[0]?.value).toBe(value);
+      }
+    }
+  });
+});
+
+describe('a head builder', () => {
+  const toFields = (fields: Fields) => fields.map(([name, value]) => new HeaderField(name, value));
+  const usual = toFields(callFields());
+  const build = (builder: HeadBuilder, fields: readonly HeaderField[]) => {
+    for (const field of fields) builder.add(field);
+    return builder.finish();
+  };
+
+  it.each([
+    ['shares a head between calls with different trace IDs', 'key', true],
+    ['does not keep a large head', 'k'.repeat(1000), false],
+  ])('%s', (_, key, isShared) => {
+    const builder = new HeadBuilder();
+    const fields = [...usual, new HeaderField('idempotency-key', key)];
+    const [first, second] = [1, 2].map((id) =>
+      build(builder, [...fields, new HeaderField('traceparent', buildTraceparent(id))]),
+    );
+    expect(second?.fields.at(-1)?.value).toBe(key);
+    expect(first === second).toBe(isShared);
+  });
+
+  it('builds each head as if it were the first', () => {
+    const exposed = new Set(['traceparent']);
+    const extras = toFields([
+      ['grpc-timeout', '20m'],
+      ['idempotency-key', 'k'.repeat(1000)],
+      ['traceparent', 'a'],
+      ['traceparent', 'b'],
+      ['content-length', '7'],
+      ['x-ignored', 'a'],
+      ['connection', 'close'],
+      [':path', '/again'],
+    ]);
+    const extra = fc.array(fc.constantFrom(...extras), { maxLength: 3 });
+    const request = fc.oneof(
+      { weight: 4, arbitrary: extra.map((fields) => [...usual, ...fields]) },
+      { weight: 1, arbitrary: extra.map((fields) => [...fields, ...usual]) },
+      { weight: 1, arbitrary: fc.subarray(usual) },
+    );
+    fc.assert(
+      fc.property(fc.array(request), (requests) => {
+        const builder = new HeadBuilder(exposed);
+        for (const fields of requests)
+          expect(build(builder, fields)).toEqual(build(new HeadBuilder(exposed), fields));
+      }),
     );
   });
 });

@@ -11,9 +11,9 @@
  * the decoder skips that value too, without validating it. The entry then counts as smaller than it does for the peer,
  * so this table evicts later than the peer's. Indexes count from the newest entry, so they still agree.
  */
-import { HeaderField, HeaderFieldKind } from './header-field.ts';
+import { HeaderField } from './header-field.ts';
 import { decodeHuffman } from './huffman.ts';
-import { findLastPath, rememberPath } from './last-path.ts';
+import { findLiteral, rememberLiteral } from './literal-cache.ts';
 import { DynamicTable, STATIC_FIELDS } from './tables.ts';
 
 /** Receives the fields of a block in order. */
@@ -106,28 +106,59 @@ export class HpackDecoder {
   #readAll(sink: FieldSink): number {
     if (this.#bytesToSkip > 0) this.#skip(this.#bytesToSkip);
     while (this.#offset < this.#end) {
+      if (!this.#mustSkipValue) this.#readKnownFields(sink);
       const start = this.#offset;
-      const first = this.#bytes[start] as number;
       this.#needsMoreInput = false;
-      if (this.#mustSkipValue) {
-        if (!this.#skipValue()) return this.#needsMoreInput ? start : INVALID;
-        continue;
-      }
-      if ((first & 0xe0) === 0x20) {
-        if (!this.#readSizeUpdate()) return this.#needsMoreInput ? start : INVALID;
-        continue;
-      }
-      let field: HeaderField | null;
-      if (first > 0x80 && first < 0xff) {
-        // Most fields are an index of one byte.
-        this.#offset = start + 1;
-        field = this.#lookUpField(first & 0x7f);
-      } else field = this.#readField(first);
-      if (field === null) return this.#needsMoreInput ? start : INVALID;
-      this.#hasFields = true;
-      sink.add(field);
+      if (start < this.#end && !this.#readNext(sink)) return this.#needsMoreInput ? start : INVALID;
     }
     return this.#end;
+  }
+
+  /**
+   * Reads fields for as long as they need no decoding: short indexes, unread values and cached literals. That covers a
+   * whole traced call, which must be cheap enough to shed. Everything else, including any error, is left to `#readNext`.
+   */
+  #readKnownFields(sink: FieldSink): void {
+    const bytes = this.#bytes;
+    const end = this.#end;
+    let offset = this.#offset;
+    while (offset < end) {
+      const first = bytes[offset] as number;
+      if (first === 0xff || (first & 0xe0) === 0x20) break;
+      const mask = first >= 0x80 ? 0x7f : first >= 0x40 ? 0x3f : 0x0f;
+      let index = first & mask;
+      let next = offset + 1;
+      if (index === mask) {
+        if (next === end || (bytes[next] as number) >= 0x80) break;
+        index += bytes[next++] as number;
+      }
+      let field = this.#lookUpField(index);
+      if (first < 0x80) {
+        if (index === 0) next = skipShortString(bytes, next, end);
+        next = skipShortString(bytes, next, end);
+        if (next > end) break;
+        if (field === null || field.value.length > 0 || !this.#isUnread(field))
+          field = findLiteral(bytes, offset, next);
+        if (field !== null && first >= 0x40) this.#table.add(field);
+      }
+      if (field === null) break;
+      sink.add(field);
+      offset = next;
+    }
+    if (offset > this.#offset) this.#hasFields = true;
+    this.#offset = offset;
+  }
+
+  /** Reads one field or size update. Returns false if it is incomplete or invalid. */
+  #readNext(sink: FieldSink): boolean {
+    if (this.#mustSkipValue) return this.#skipValue();
+    const first = this.#bytes[this.#offset] as number;
+    if ((first & 0xe0) === 0x20) return this.#readSizeUpdate();
+    const field = this.#readField(first);
+    if (field === null) return false;
+    this.#hasFields = true;
+    sink.add(field);
+    return true;
   }
 
   /** Size updates must precede all fields in a block. */
@@ -140,12 +171,12 @@ export class HpackDecoder {
   #readField(first: number): HeaderField | null {
     if (first >= 0x80) return this.#lookUpField(this.#readInteger(0x7f));
     if (first >= 0x40) {
-      const field = this.#readLiteral(this.#readInteger(0x3f), this.#tableStringBytesMax);
+      const field = this.#readLiteral(0x3f, this.#tableStringBytesMax);
       if (field !== null) this.#table.add(field);
       return field;
     }
     // "Never indexed" (0001) only matters to intermediaries, so it is read like "without indexing" (0000).
-    return this.#readLiteral(this.#readInteger(0x0f), STRING_BYTES_MAX);
+    return this.#readLiteral(0x0f, STRING_BYTES_MAX);
   }
 
   #lookUpField(index: number): HeaderField | null {
@@ -154,7 +185,9 @@ export class HpackDecoder {
     return this.#table.get(index - STATIC_FIELDS.length - 1) ?? null;
   }
 
-  #readLiteral(nameIndex: number, bytesMax: number): HeaderField | null {
+  #readLiteral(indexMask: number, bytesMax: number): HeaderField | null {
+    const start = this.#offset;
+    const nameIndex = this.#readInteger(indexMask);
     const named = this.#lookUpField(nameIndex);
     const name = nameIndex === 0 ? this.#readName(bytesMax) : named?.name;
     if (this.#mustSkipValue) return new HeaderField('', '', Number.MAX_SAFE_INTEGER);
@@ -170,23 +203,10 @@ export class HpackDecoder {
       this.#skip(length);
       return named.value === '' ? named : new HeaderField(name, '');
     }
-    if (isHuffman && named?.kind === HeaderFieldKind.PATH) return this.#readPath(length);
     const value = this.#readString(length, isHuffman);
-    return value === null ? null : new HeaderField(name, value);
-  }
-
-  #readPath(length: number): HeaderField | null {
-    const start = this.#offset;
-    const end = start + length;
-    const last = end <= this.#end ? findLastPath(this.#bytes, start, end) : null;
-    if (last !== null) {
-      this.#offset = end;
-      return last;
-    }
-    const value = this.#readString(length, true);
     if (value === null) return null;
-    const field = new HeaderField(':path', value);
-    rememberPath(this.#bytes, start, end, field);
+    const field = new HeaderField(name, value);
+    if (nameIndex <= STATIC_FIELDS.length) rememberLiteral(this.#bytes, start, this.#offset, field);
     return field;
   }
 
@@ -246,4 +266,10 @@ export class HpackDecoder {
     this.#needsMoreInput = true;
     return INVALID;
   }
+}
+
+/** Returns the offset after a string whose length fits in one byte. For any other string, the result exceeds `end`. */
+function skipShortString(bytes: Uint8Array, offset: number, end: number): number {
+  const length = offset < end ? (bytes[offset] as number) & 0x7f : 0x7f;
+  return length === 0x7f ? end + 1 : offset + 1 + length;
 }
