@@ -5,6 +5,7 @@ import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/adm
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import { startForwarder } from '../../support/servers/forwarder.ts';
 import { until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { startDeployment } from './deployment.ts';
@@ -15,7 +16,7 @@ const formatLimits = (keys: string): string =>
 const ACME = { 'x-customer': 'acme' };
 
 describeWithEnvoy('usage through Envoy', (envoyPath) => {
-  async function deploy(filter: object, env = {}) {
+  async function deploy(filter: object, env = {}, cluster = {}) {
     await ensureTimeInWindow(86_400, 120);
     const redis = await startOwnRedis();
     const admin = { ADMIN_PORT: String(await freePort()) };
@@ -24,6 +25,7 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
       limits: formatLimits('unit: month, starts_on: 1, keep_periods: 3'),
       redisUrl: `127.0.0.1:${redis.port}`,
       replicas: 2,
+      cluster,
       env: (index) => ({ ...env, ...(index === 0 && admin) }),
       adapt: ({ static_resources }) => {
         const [rateLimit] = static_resources.listeners
@@ -75,15 +77,21 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
   });
 
   test('a per-try timeout long before the deadline is billed, because Envoy fails open', async () => {
-    const initial_metadata = [{ key: 'x-envoy-upstream-rq-per-try-timeout-ms', value: '200' }];
+    const initial_metadata = [{ key: 'x-envoy-upstream-rq-per-try-timeout-ms', value: '2000' }];
     const grpc_service = { envoy_grpc: { cluster_name: 'weir' }, initial_metadata };
-    const { envoy, application, redis, list } = await deploy(
+    // Weir answers before the per-try timeout even without Redis, so the network must delay the responses.
+    await using network = await startForwarder(0);
+    const address = { socket_address: { address: '127.0.0.1', port_value: network.port } };
+    const endpoints = [{ lb_endpoints: [{ endpoint: { address } }] }];
+    const { envoy, application, replicas, list } = await deploy(
       { rate_limit_service: { transport_api_version: 'V3', grpc_service } },
-      { REDIS_TIMEOUT: '1m' },
+      {},
+      { load_assignment: { cluster_name: 'weir', endpoints } },
     );
-    redis.freeze();
-    await envoy.statuses(4, '/', ACME);
-    redis.thaw();
+    network.target = replicas[0]?.ports.grpc ?? 0;
+    network.holdsResponses = true;
+    await Promise.all(Array.from({ length: 4 }, () => envoy.get('/', ACME)));
+    network.releaseResponses();
     const { code, row } = await list('');
     expect([code, application.served, row]).toMatchObject([0, 4, { allowed: 4, unread: 4 }]);
     expect(row.notes).toContain('unread_responses');

@@ -9,6 +9,8 @@ export class Forwarder {
   readonly port: number;
   /** The port that new connections are forwarded to. */
   target: number;
+  /** While true, new connections get no response until `releaseResponses`. */
+  holdsResponses = false;
   readonly #server: Server;
   readonly #sockets: ReadonlySet<Socket>;
 
@@ -17,6 +19,11 @@ export class Forwarder {
     this.target = target;
     this.#server = server;
     this.#sockets = sockets;
+  }
+
+  releaseResponses(): void {
+    this.holdsResponses = false;
+    for (const socket of this.#sockets) socket.uncork();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -31,6 +38,7 @@ export async function startForwarder(target: number): Promise<Forwarder> {
   const sockets = new Set<Socket>();
   const server = createServer((client) => {
     const upstream = connect(forwarder.target, '127.0.0.1');
+    if (forwarder.holdsResponses) client.cork();
     client.pipe(upstream).pipe(client);
     for (const [socket, other] of [
       [client, upstream],
