@@ -84,6 +84,8 @@ export interface Match {
   /** The rule of the file, if it has a limit. */
   readonly rule: FileRule | null;
   readonly isUnlimited: boolean;
+  /** The rule has or inherits `charge`, `costs` or `on_limit`. */
+  readonly hasWeirKeys: boolean;
   /** The file's limits with the operators' changes. */
   readonly fileLimits: readonly Limit[];
   /** The limits that are enforced. They differ from `fileLimits` only if the request supplies a limit. */
@@ -135,6 +137,10 @@ function matchDescriptor(
     costs,
     rule,
     isUnlimited,
+    hasWeirKeys:
+      costs !== null ||
+      (rule?.on_limit ?? context.file.on_limit) !== undefined ||
+      [context.file, ...rules].some(({ charge }) => charge === 'all'),
     fileLimits,
     limits: fileLimits,
     supplied: null,

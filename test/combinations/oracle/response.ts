@@ -49,12 +49,16 @@ export function buildResponse(
     return { ...response, headers: [...response.headers, ...near] };
   }
   const isAtomic = plan.policy === 'all_or_nothing';
-  const hasCacheHit = readings.some(isKnownOver);
+  const hasCacheHit = readings.some((reading) =>
+    isAtomic && isQuota(reading.limit, settings)
+      ? isKnownOver(reading)
+      : reading.isCached || reading.withheld !== undefined,
+  );
   const timeContext = { ...context, isAtomic, hasCacheHit, isForced: operator.mode !== null };
   const reports = readings.map((reading) => buildReport(reading, timeContext));
   const deciding = listDecidingLimits(reports, settings, choose);
   const retryDelay = longest(deciding.map(({ delay }) => delay));
-  const isExtended = isAtomic || !isReferenceCompatible(reports, settings);
+  const isExtended = isAtomic || !isReferenceCompatible(plan, reports, settings);
   const reported = plan.matches.map((_, index) => {
     const report = chooseReported(
       reports.filter((item) => item.index === index),
@@ -95,8 +99,14 @@ export function buildResponse(
 }
 
 /** Such responses keep the reset times of envoyproxy/ratelimit. */
-function isReferenceCompatible(reports: readonly Report[], settings: Settings): boolean {
+function isReferenceCompatible(
+  { matches }: Plan,
+  reports: readonly Report[],
+  settings: Settings,
+): boolean {
   if (settings.LIMIT_RETRY_AFTER || settings.LIMIT_POLICY_HEADERS) return false;
+  // An unlimited rule has no report.
+  if (matches.some(({ isUnlimited, hasWeirKeys }) => isUnlimited && hasWeirKeys)) return false;
   return !reports.some(
     ({ limit, hasCostsKey }) =>
       hasCostsKey || limit.hasOwnKeys || limit.chargesAll || limit.onLimit,
