@@ -1,4 +1,4 @@
-/** What is counted and billed with declared costs, on a replica with Redis. */
+/** What is counted and billed for requests with costs, on a replica with Redis. */
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { formatRequest, startReplica } from '../support/replica-pair.ts';
@@ -9,9 +9,9 @@ const DAILY = 'rate_limit: { unit: day, requests_per_unit: 10000, algorithm: sli
 const formatFile = (keys: string, ...rules: string[]): string =>
   `domain: shop\n${keys}\ndescriptors:\n${rules.map((rule) => `  - { ${rule} }\n`).join('')}`;
 
-async function start(limits: string) {
+async function start(limits: string, env: Record<string, string> = {}) {
   const redis = await startOwnRedis();
-  const replica = await startReplica(limits, { redisPort: redis.port });
+  const replica = await startReplica(limits, { redisPort: redis.port, env });
   /** Usage is written after the response, so callers poll. */
   const usage = (rule: string, descriptor: string) => async () => {
     const [, ...lines] = await replica.weir('usage', 'shop', '--limit', rule, '--format', 'csv');
@@ -60,6 +60,26 @@ test('bills finished work in full, and a rejected request never', async () => {
     .toEqual({ used: 100, allowed: 100, rejected: 25_000 });
 });
 
+test.each(['', 'charge: all_or_nothing'])(
+  'bills a payment although its replica has cached the limit and missed the zero-hit check (%s)',
+  async (keys) => {
+    const limits = formatFile(keys, `key: user, ${monthly(2)}`);
+    const { send, allowed, usage, redis } = await start(limits, {
+      LOCAL_CACHE_SIZE_IN_BYTES: '100000',
+    });
+    const other = await startReplica(limits, { redisPort: redis.port });
+    await other.send('user=ann@0');
+    expect(await allowed('user=ann', 3)).toBe(2);
+    const [before = 0] = await other.counts('user=ann');
+    await send('user=ann@1000');
+    await expect
+      .poll(usage('user', 'ann'))
+      .toEqual({ used: before + 1000, allowed: 1002, rejected: 1 });
+    await send('user=ann@-400');
+    expect(await other.counts('user=ann')).toEqual([before + 600]);
+  },
+);
+
 test("applies a blocked customer's reports and refunds to the request-supplied limit", async () => {
   const { json, weir } = await start(formatFile('costs: reported', `key: user, ${monthly(5000)}`));
   const send = (text: string) => json(formatRequest('shop', `${text}~1000/YEAR`));
@@ -97,7 +117,7 @@ test('ignores the marker of an earlier recipe once the rule declares its costs',
   });
   expect(await next.allowed('user=ann@4000', 5)).toBe(2);
   await next.allowed('user=ann@-3000', 2);
-  expect(await counts('user=ann')).toEqual([2000]);
+  expect(await other.counts('user=ann')).toEqual([2000]);
   expect(await allowed('user=ann@4000', 1)).toBe(1);
   expect(await next.weir('explain', 'shop', 'user=ann')).toContain(
     'costs: upfront, declared in the limits file',

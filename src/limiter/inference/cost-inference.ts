@@ -9,6 +9,7 @@ import type { Rule } from '../../core/rules/rule.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { isCustomerBlocked } from '../blocked-customers.ts';
+import type { KnownOverOptions } from '../cache/known-over.ts';
 import {
   getRequestedHits,
   hasExplicitCost,
@@ -34,7 +35,10 @@ import {
 } from './dropped-costs.ts';
 import { type MarkedRule, type PaymentMarkerOptions, PaymentMarkers } from './payment-markers.ts';
 
-export interface InferenceOptions extends PaymentMarkerOptions, RequiredKeyOptions {
+export interface InferenceOptions
+  extends PaymentMarkerOptions,
+    RequiredKeyOptions,
+    KnownOverOptions {
   readonly wallNow: () => WallMs;
   /** Called for each undeclared cost above 1 that was not counted although its counter had quota left. */
   readonly onCostDropped?: (domain: string, rule: Rule) => void;
@@ -118,16 +122,31 @@ export class CostInference {
   /** If the store did not count a cost, reads its rule's marker, and has the cost charged again if it was a payment. */
   confirm(decision: Decision, recharge: Step, proceed: Step): void {
     const mayHaveDropped =
-      decision.inference === 'charging' && decision.charges.length > 0 && this.#markers.isShared;
+      decision.inference === 'charging' &&
+      this.#markers.isShared &&
+      this.#mayWaitForMarkers(decision);
     const rules = mayHaveDropped ? findUnconfirmedCosts(decision, this.#markers) : null;
     if (rules === null) this.#finish(decision, proceed);
     else this.#recover(decision, rules, recharge, proceed);
   }
 
+  /**
+   * A request that the over-limit cache has rejected waits for the store only if a bill depends on it. During overload it
+   * never does, because the replica could then no longer reject a flood from memory.
+   */
+  #mayWaitForMarkers(decision: Decision): boolean {
+    if (decision.charges.length > 0) return true;
+    if (!decision.keepsUsage || !this.#usesStore(decision) || this.#options.pressure?.isActive)
+      return false;
+    return decision.checks.some(
+      (check, index) => needsMarkerForUsage(check) && hasNonDefaultCost(decision, index),
+    );
+  }
+
   /** Separate from `confirm`, so that a request within its limits creates no closure. */
   #recover(decision: Decision, rules: readonly MarkedRule[], recharge: Step, proceed: Step): void {
     this.#read(decision, rules, () => {
-      if (recoverPayments(decision, this.#markers)) recharge(decision);
+      if (recoverPayments(decision, this.#markers, this.#options)) recharge(decision);
       else this.#finish(decision, proceed);
     });
   }

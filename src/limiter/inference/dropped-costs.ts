@@ -13,6 +13,7 @@ import type { Check } from '../../core/verdict/check.ts';
 import { exceedsLimit } from '../../core/verdict/evaluate.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { isCustomerBlocked } from '../blocked-customers.ts';
+import { type KnownOverOptions, revokeCachedRejection } from '../cache/known-over.ts';
 import { applyPolicy } from '../charge.ts';
 import { getRequestedHits, hasCounter, hasExplicitCost } from '../costs.ts';
 import { ChargePolicy } from '../counter-store.ts';
@@ -64,7 +65,11 @@ export function findUnconfirmedCosts(
  * Turns the dropped costs of marked rules into payments, and sets `decision.charges` to what is still to be charged.
  * Returns false if nothing is left to charge.
  */
-export function recoverPayments(decision: Decision, markers: PaymentMarkers): boolean {
+export function recoverPayments(
+  decision: Decision,
+  markers: PaymentMarkers,
+  options: KnownOverOptions,
+): boolean {
   const { checks, request, policy } = decision;
   const payments: Check[] = [];
   const unchargedChecks: Check[] = [];
@@ -85,7 +90,8 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
   const resent = resendsGroup ? [...payments, ...unchargedChecks] : payments;
   if (!isAnyMarked || resent.length === 0) return false;
   for (const check of payments) {
-    Object.assign(check, { isPayment: true, isKnownOver: false });
+    check.isPayment = true;
+    if (check.isKnownOver) revokeCachedRejection(check, decision, options);
   }
   prepareRecharge(decision, resent, resendsGroup);
   return true;
