@@ -8,6 +8,7 @@
  * process shedding after a flood has ended. The budget therefore probes now and then: it drops the margin until a turn
  * is too slow even so. If no turn is, the load can be served, and the overload ends.
  */
+import { clamp } from '../../core/clamp.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
 /** A shorter or missing timeout counts as Envoy's default, so that one client cannot make the process shed everything. */
@@ -120,8 +121,4 @@ export class CallBudget {
     this.#probeWaitMs = 0;
     this.#probeInMs = PROBE_INTERVAL_TIMEOUTS * this.#timeoutMs;
   }
-}
-
-function clamp(value: number, min: number, max: number): number {
-  return Math.max(min, Math.min(value, max));
 }

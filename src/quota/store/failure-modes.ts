@@ -9,6 +9,7 @@
  *   in that second.
  */
 
+import { clamp } from '../../core/clamp.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { addHits } from '../../counters/count.ts';
@@ -113,10 +114,6 @@ function scaleLocalReading(charge: Charge, localCharge: Charge, replicas: number
   charge.resetMs = localCharge.resetMs;
   charge.degraded = 'lease';
   charge.isGuess = hits <= capacity;
-}
-
-function clamp(value: number, min: number, max: number): number {
-  return Math.min(max, Math.max(min, value));
 }
 
 /** Returns how many hits this replica may allow on its own. */
