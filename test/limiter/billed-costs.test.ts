@@ -117,7 +117,7 @@ test('ignores the marker of an earlier recipe once the rule declares its costs',
   });
   expect(await next.allowed('user=ann@4000', 5)).toBe(2);
   await next.allowed('user=ann@-3000', 2);
-  expect(await other.counts('user=ann')).toEqual([2000]);
+  expect(await counts('user=ann')).toEqual([2000]);
   expect(await allowed('user=ann@4000', 1)).toBe(1);
   expect(await next.weir('explain', 'shop', 'user=ann')).toContain(
     'costs: upfront, declared in the limits file',
