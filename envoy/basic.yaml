@@ -141,6 +141,6 @@ static_resources:
       # up to 1 s later.
       common_lb_config: { healthy_panic_threshold: { value: 1 }, update_merge_window: 0s }
       # Envoy's defaults are too low: 3 concurrent retries when a replica stops, and 1,024 outstanding calls across all
-      # replicas. Beyond those, Envoy skips the call and fails open (docs/guides/high-availability.md#load-shedding).
+      # replicas. Beyond those, Envoy skips the call and fails open (docs/guides/high-availability.md#configure-envoy).
       circuit_breakers:
         thresholds: [{ max_retries: 256, max_requests: 100000, max_pending_requests: 100000 }]

@@ -418,7 +418,7 @@ groups:
       - alert: WeirProblem
         expr: |
           max by (job, namespace, kind, domain, runbook, summary) (
-            weir_problem{job="weir",kind!~"redis_unavailable|fallback|mass_rejections|invalid_limits|unknown_domain|replication|tls_failures|evictions|hits_lost|limit_lost|override_expiring"}
+            weir_problem{job="weir",kind!~"redis_unavailable|fallback|overloaded|mass_rejections|invalid_limits|unknown_domain|replication|tls_failures|evictions|hits_lost|limit_lost|override_expiring"}
             unless (weir_problem{job="weir",kind="not_ready"} and on (job, namespace, instance) weir_rule_set_version{job="weir"} == 0)
           )
         for: 15m

@@ -27,6 +27,7 @@ export const PROBLEM_KINDS = {
   redis_unavailable: critical('redis', 'Redis is unavailable'),
   not_ready: critical('gone', 'A replica is not ready'),
   fallback: critical('answers-degraded', 'Decisions are made without the shared counters'),
+  overloaded: critical('overloaded', 'Calls are shed, so their requests are not limited'),
   mass_rejections: critical('wrong-limit', 'A limit rejects traffic that it used to allow'),
   limit_lost: warning('lost-limit', 'An edit took the limit from traffic that keeps arriving'),
   second_call_missing: warning('second-call', 'A limit gets no releases or no costs'),

@@ -3,7 +3,9 @@
 import type { BodyMemory } from '../../admin/http/body-memory.ts';
 import type { ConnectionLimiter } from '../../admin/http/connection-limiter.ts';
 import { addCallerSources } from '../../admin/problems/problem-sources.ts';
+import { watchShedding } from '../../admin/problems/shedding.ts';
 import type { NativeServer } from '../../protocol/native/native-server.ts';
+import { monotonicNow } from '../../runtime/clocks.ts';
 import { byLabel } from '../../telemetry/metric-registry.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import type { CertificateMonitor } from '../tls/certificate-monitor.ts';
@@ -52,6 +54,8 @@ export function registerGrpcMetrics(telemetry: Telemetry, server: NativeServer):
   registerFloodAndCapMetrics(telemetry, server);
   addCallerSources(telemetry, server.counters);
   const { overload } = server;
+  const readTotals = () => ({ calls: http2.streamsOpened, shed: overload.shedCount });
+  telemetry.addProblemSource(watchShedding(readTotals, monotonicNow));
   telemetry.register('weir_overloaded', () => Number(overload.isActive));
   telemetry.register('weir_overload_turn_seconds', () => overload.lastTurnMs / 1000);
   telemetry.register('weir_calls_shed_total', () =>
