@@ -6,6 +6,7 @@ import { degrade } from '../../src/counters/guarded/degrade.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
+import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor, testLimit } from '../support/rules.ts';
 import { createWorld, summarize, type World } from './world.ts';
 
@@ -34,6 +35,24 @@ function createOverloadedWorld(): { world: World; pressure: { isActive: boolean 
 type Repeatable = Exclude<RateLimitResponse['repeatPolicy'], 'priority' | undefined>;
 const getRepeatPlan = (answer: unknown): RateLimitResponse['repeatPolicy'] =>
   (answer as RateLimitResponse).repeatPolicy;
+
+it.each([
+  ['reads the payment marker for a billed cost', 'keep_periods: 1', 5, false, true],
+  ['makes no store call for a billed cost during overload', 'keep_periods: 1', 5, true, false],
+  ['makes no store call for the default cost', 'keep_periods: 1', 1, false, false],
+  ['makes no store call for a cost that is not billed', '', 5, false, false],
+])('a cached rejection %s', (_, keys, hitsAddend, isActive, callsStore) => {
+  const rule = `{ key: one, rate_limit: { unit: hour, requests_per_unit: 1, ${keys} } }`;
+  const world = createWorld(parseTestDescriptors(`domain: d\ndescriptors: [${rule}]`), {
+    pressure: { isActive },
+    overLimitCache: new OverLimitCache(1e6),
+    sharedKeyPrefix: '',
+  });
+  for (let i = 0; i < 2; i++) world.ask('one=a');
+  const before = world.charged();
+  expect(summarize(world.ask('one=a', { hitsAddend }))).toMatch(/^OVER/);
+  expect(world.charged() > before).toBe(callsStore);
+});
 
 describe('an exceeded counter', () => {
   it('is read once per second during overload, and on every request otherwise', () => {

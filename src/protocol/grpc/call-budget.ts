@@ -49,7 +49,7 @@ export interface TurnReport {
 
 export class CallBudget {
   callsPerTurn = CALLS_MAX;
-  /** The longest timeout that the target follows. */
+  /** The longest timeout that the target follows. A value below TIMEOUT_MS_MIN counts as that. */
   timeoutMsMax = TIMEOUT_MS_MAX;
   /** The shortest timeout of recent calls. It sets the target, because all calls wait for the same turns. */
   #timeoutMs = TIMEOUT_MS_MIN;
@@ -82,13 +82,13 @@ export class CallBudget {
   admitsDelay(queueDelayMs: DurationMs, baseRttMs: DurationMs, timeoutMs: DurationMs): boolean {
     if (2 * queueDelayMs <= Math.max(timeoutMs - baseRttMs, 0)) return true;
     if (queueDelayMs + baseRttMs <= Math.min(this.#probeWaitMs, timeoutMs)) return true;
-    this.#endProbe();
+    this.endProbe();
     return false;
   }
 
   /** `timeoutMs` is 0 if the call has no timeout. */
   recordTimeout(timeoutMs: DurationMs, nowMs: MonotonicMs): void {
-    const clampedMs = clamp(timeoutMs, TIMEOUT_MS_MIN, this.timeoutMsMax);
+    const clampedMs = Math.max(TIMEOUT_MS_MIN, Math.min(timeoutMs, this.timeoutMsMax));
     if (clampedMs > this.#timeoutMs && nowMs - this.#timeoutSeenMs < TIMEOUT_TTL_MS) return;
     this.#timeoutMs = clampedMs;
     this.#timeoutSeenMs = nowMs;
@@ -100,7 +100,7 @@ export class CallBudget {
     const latencyMs = waitMs + serviceMs;
     const probeLatencyMs = PROBE_LATENCY_RATIO * timeoutMs;
     this.#probeInMs -= elapsedMs;
-    if (latencyMs > probeLatencyMs) this.#endProbe();
+    if (latencyMs > probeLatencyMs) this.endProbe();
     if (this.#probeInMs <= 0 && shed <= PROBE_SHED_FRACTION_MAX * calls) this.#isProbing = true;
     this.#probeWaitMs = this.#isProbing ? probeLatencyMs - serviceMs : 0;
     const headroom =
@@ -115,7 +115,8 @@ export class CallBudget {
     this.#demand = 0;
   }
 
-  #endProbe(): void {
+  /** Call this when calls time out. A distant or impatient caller can do so below the probe's own target. */
+  endProbe(): void {
     if (!this.#isProbing) return;
     this.#isProbing = false;
     this.#probeWaitMs = 0;

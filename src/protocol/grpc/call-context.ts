@@ -47,8 +47,9 @@ export interface CallContext {
     trackStream(call: OpenStreamCall): boolean;
   };
   readonly endpoints: ConnectionEndpoints;
-  /** As in ConnectionTransport; 0 if unknown. */
+  /** These two are as in ConnectionTransport; 0 if unknown. */
   readonly queueDelayMs: number;
+  readonly baseRttMs: number;
   readonly assembly: ConnectionAssembly;
   /** The calls that hold memory from `assembly`, the connection's budget for reassembling messages. */
   readonly partialCalls: Set<PartialCall>;

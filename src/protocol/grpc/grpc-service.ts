@@ -130,6 +130,10 @@ export class GrpcConnection implements RequestListener, CallContext {
     return this.#transport.queueDelayMs ?? 0;
   }
 
+  get baseRttMs(): number {
+    return this.#transport.baseRttMs ?? 0;
+  }
+
   /** A message can expand 1,000×, so its decompressed size counts against the read budget. */
   gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | MessageFailure {
     const outcome = this.service.options.gunzip(bytes, bytesMax);
@@ -226,7 +230,7 @@ export class GrpcConnection implements RequestListener, CallContext {
     { turnAgeMs, budget }: OverloadController,
   ): PreparedResponse | null {
     if (timeoutMs === 0) return null;
-    const { baseRttMs = 0 } = this.#transport;
+    const { baseRttMs } = this;
     // At the start of a flood, no PING has returned yet.
     const queueDelayMs = Math.max(this.queueDelayMs, turnAgeMs);
     if (budget.admitsDelay(queueDelayMs, baseRttMs, timeoutMs)) return null;

@@ -22,8 +22,16 @@ import { isRefund, ResponseCache } from './response-cache.ts';
 
 /** Overload starts only after this long without idle time. Anything shorter is a burst, or the backlog of a pause. */
 const ENTER_AFTER_MS = 60;
+/** A faster call is never late, so that a distant or impatient client cannot start an overload at a normal latency. */
+const LATE_MS_MIN = 10;
 /** A sample with fewer cancellations shows no timeouts. */
 const CANCELLATIONS_MIN = 4;
+/**
+ * The measured latency is an estimate, and shedding costs throughput. So unless this fraction of the calls is canceled, a
+ * call counts as late only if it exceeds its timeout by the factor LATE_MARGIN.
+ */
+const MANY_CANCELED_FRACTION = 0.15;
+const LATE_MARGIN = 1.5;
 /**
  * Overload starts and lasts only if reading calls takes this fraction of the time. Otherwise other work keeps the event loop
  * busy, such as an import, and shedding would not shorten the delay.
@@ -56,6 +64,7 @@ interface Sample {
   readonly atMs: number;
   readonly idleMs: number;
   readonly readMs: number;
+  readonly calls: number;
   readonly canceled: number;
   readonly late: number;
   readonly shed: number;
@@ -90,10 +99,21 @@ export class OverloadController {
   readonly #idleMs: () => number;
   #counters: Readonly<Http2Counters> = new Http2Counters();
   #nextSampleAtStreamCount = SAMPLE_INTERVAL_CALLS;
-  #sample: Sample = { atMs: 0, idleMs: 0, readMs: 0, canceled: 0, late: 0, shed: 0, cacheHits: 0 };
+  #sample: Sample = {
+    atMs: 0,
+    idleMs: 0,
+    readMs: 0,
+    calls: 0,
+    canceled: 0,
+    late: 0,
+    shed: 0,
+    cacheHits: 0,
+  };
   #busySinceMs = 0;
   #calmSinceMs = 0;
+  /** These two describe the last sample. */
   #hasCancellations = false;
+  #hasManyCancellations = false;
   /** The total number of measured calls that were late. */
   #lateCount = 0;
   #isInTurn = false;
@@ -131,11 +151,16 @@ export class OverloadController {
   }
 
   /** While `isMeasuring`, call this for a sample of the calls that are read. It notes whether the call will be late. */
-  measureCall(timeoutMs: number, connection: { readonly queueDelayMs: number }): void {
+  measureCall(
+    timeoutMs: number,
+    connection: Readonly<Record<'queueDelayMs' | 'baseRttMs', number>>,
+  ): void {
     // Only a PING shows a backlog that outlasts a turn. It costs system calls, so it waits for a sign of trouble.
     const backlogMs = this.#hasCancellations ? connection.queueDelayMs : 0;
     const latencyMs = Math.max(this.#waitMs, this.turnAgeMs, backlogMs) + this.#serviceMs;
-    if (latencyMs >= Math.max(timeoutMs, TIMEOUT_MS_MIN)) this.#lateCount++;
+    const availableMs = (timeoutMs || TIMEOUT_MS_MIN) - connection.baseRttMs;
+    const margin = this.#hasManyCancellations ? 1 : LATE_MARGIN;
+    if (latencyMs >= margin * Math.max(availableMs, LATE_MS_MIN)) this.#lateCount++;
   }
 
   /** While `isMeasuring`, call this for a sample of the responses, with the time since the call was read. */
@@ -207,15 +232,18 @@ export class OverloadController {
   #takeSample(nowMs: number): Sample {
     const last = this.#sample;
     const { readMs, shedCount: shed, cacheHits } = this;
-    const canceled = this.#counters.streamsAbandoned;
+    const { streamsOpened: calls, streamsAbandoned: canceled } = this.#counters;
     const late = this.#lateCount;
     const idleMs = this.#idleMs();
-    this.#sample = { atMs: nowMs, idleMs, readMs, canceled, late, shed, cacheHits };
+    this.#sample = { atMs: nowMs, idleMs, readMs, calls, canceled, late, shed, cacheHits };
     this.#hasCancellations = canceled - last.canceled >= CANCELLATIONS_MIN;
+    this.#hasManyCancellations =
+      canceled - last.canceled > MANY_CANCELED_FRACTION * (calls - last.calls);
     return {
       atMs: nowMs - last.atMs,
       idleMs: idleMs - last.idleMs,
       readMs: readMs - last.readMs,
+      calls: calls - last.calls,
       canceled: canceled - last.canceled,
       late: late - last.late,
       shed: shed - last.shed,
@@ -277,6 +305,7 @@ export class OverloadController {
 
   #detectRecovery(nowMs: number): void {
     const change = this.#takeSample(nowMs);
+    if (this.#hasManyCancellations && hasTimeouts(change)) this.budget.endProbe();
     // A background task can keep the event loop busy long after a flood.
     const hasExcessCalls = change.shed + change.cacheHits > 0 || hasTimeouts(change);
     if (isBusyWithCalls(change) && hasExcessCalls) this.#calmSinceMs = 0;

@@ -31,6 +31,13 @@ it.each([
   expect(runTurn(createAfterFailedProbe(), turn)).toBe(expected);
 });
 
+it('keeps the targets of a 20 ms timeout if REDIS_TIMEOUT is very short', () => {
+  const budget = createAfterFailedProbe();
+  budget.timeoutMsMax = 4;
+  budget.recordTimeout(100, 0);
+  expect(runTurn(budget, { waitMs: 4, serviceMs: 8 })).toBe(100);
+});
+
 describe('a probe', () => {
   it.each([
     [499, 100, 50],

@@ -338,15 +338,19 @@ describe('overload detection', () => {
     /** The fractions of the time that the process is idle, and that it spends on reading calls. */
     readonly idle?: number;
     readonly reading?: number;
-    /** Per 20 ms. */
+    /** Per two turns. */
     readonly canceled?: number;
     readonly queueDelayMs?: number;
     readonly timeoutMs?: number;
+    readonly baseRttMs?: number;
+    readonly serviceMs?: number;
+    readonly turnMs?: number;
   }
 
-  /** Simulates a process that receives 2,000 calls per 10 ms turn. Returns true if overload starts within `ms`. */
+  /** Simulates a process that receives 2,000 calls per turn. Returns true if overload starts within `ms`. */
   async function isOverloadedAfter(ms: number, load: Load = {}) {
-    const { idle = 0, reading = 0.5, canceled = 100, queueDelayMs = 50, timeoutMs = 50 } = load;
+    const { idle = 0, reading = 0.5, canceled = 1000, queueDelayMs = 50, timeoutMs = 50 } = load;
+    const { baseRttMs = 0, serviceMs = 0, turnMs = 10 } = load;
     vi.useFakeTimers({ toFake: ['performance'] });
     onTestFinished(() => void vi.useRealTimers());
     let idleMs = 0;
@@ -354,13 +358,16 @@ describe('overload detection', () => {
     const overload = new OverloadController(() => idleMs);
     overload.setCounters(counters);
     for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
-      vi.advanceTimersByTime(10);
+      vi.advanceTimersByTime(turnMs);
       counters.streamsOpened += 2000;
       counters.streamsAbandoned += canceled / 2;
-      idleMs += 10 * idle;
-      overload.readMs += 10 * reading;
+      idleMs += turnMs * idle;
+      overload.readMs += turnMs * reading;
       overload.poll(performance.now());
-      if (overload.isMeasuring) overload.measureCall(timeoutMs, { queueDelayMs });
+      if (overload.isMeasuring) {
+        overload.measureCall(timeoutMs, { queueDelayMs, baseRttMs });
+        overload.measureResponse(serviceMs);
+      }
       if (overload.isActive) return true;
       await new Promise(setImmediate);
     }
@@ -375,11 +382,44 @@ describe('overload detection', () => {
   });
 
   it.each<[string, Load]>([
+    ['the queue and the store together', { queueDelayMs: 30, serviceMs: 20 }],
+    ['the queue and the network together', { queueDelayMs: 30, baseRttMs: 20 }],
+    ['long turns alone', { queueDelayMs: 0, turnMs: 25, timeoutMs: 20 }],
+  ])('starts if %s use up the timeout', async (_, load) => {
+    expect(await isOverloadedAfter(1000, load)).toBe(true);
+  });
+
+  it('starts for a few callers whose timeout is far exceeded', async () => {
+    expect(await isOverloadedAfter(1000, { canceled: 4, queueDelayMs: 75 })).toBe(true);
+  });
+
+  it('starts each overload with a full budget, which idle time does not shrink', async () => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const counters = new Http2Counters();
+    const overload = new OverloadController(() => performance.now());
+    overload.setCounters(counters);
+    const { callsPerTurn } = overload.budget;
+    overload.budget.callsPerTurn = 4;
+    overload.begin();
+    counters.streamsOpened++;
+    vi.advanceTimersByTime(50);
+    await new Promise(setImmediate);
+    expect([overload.turn, overload.budget.callsPerTurn]).toEqual([1, callsPerTurn]);
+  });
+
+  it.each<[string, Load]>([
+    [
+      'few calls are canceled, and the latency is near the timeout',
+      { canceled: 600, queueDelayMs: 74 },
+    ],
     ['there is idle time', { idle: 0.1 }],
-    ['only a few calls are canceled', { canceled: 3 }],
+    ['only a few calls are canceled', { canceled: 3, queueDelayMs: 100 }],
     ['other work takes most of the time', { reading: 0.15 }],
     ['calls are canceled within their timeout', { queueDelayMs: 49 }],
-    ["only a timeout below Envoy's default is missed", { queueDelayMs: 19, timeoutMs: 1 }],
+    ['only a timeout below 10 ms is missed', { queueDelayMs: 9, turnMs: 9, timeoutMs: 1 }],
+    ['only the network makes calls late', { queueDelayMs: 9, turnMs: 9, baseRttMs: 100 }],
+    ["calls without a timeout meet Envoy's default", { queueDelayMs: 19, timeoutMs: 0 }],
   ])('never starts while %s', async (_, load) => {
     expect(await isOverloadedAfter(10_000, load)).toBe(false);
   });

@@ -114,14 +114,14 @@ describe.each([
   });
 });
 
-it('sheds nothing at the start of an overload while calls are still in time', () => {
+it('is no overload if a few clients hang up while calls are only just in time', () => {
   const headers: [string, string][] = [['grpc-timeout', '20m']];
   const clients = [
     { connections: 2, timeoutMs: 20, load: () => 0.86 },
     { connections: 1, timeoutMs: 2, headers, load: () => 0.005 },
   ];
   expect(simulate({ clients, backgroundMs: 3, restMs: 2, durationMs: 1000 })).toMatchObject({
-    wasOverloaded: true,
+    wasOverloaded: false,
     outcomes: [{ shed: 0, late: 0 }, { shed: 0 }],
   });
 });
@@ -141,6 +141,25 @@ it.each([undefined, STORE_MS])(
     expect(computeTimelyRatio(polite)).toBeGreaterThan(0.95);
   },
 );
+
+it.each([
+  { timeoutMs: 20, rttMs: 6, connections: 32, load: 0.84 },
+  { timeoutMs: 20, rttMs: 6, connections: 4, load: 0.82, backgroundMs: 1 },
+  { timeoutMs: 15, rttMs: 0, connections: 32, load: 0.85 },
+  { timeoutMs: 12, rttMs: 0, connections: 16, load: 0.9 },
+])('sheds near capacity for a timeout of $timeoutMs ms and a round trip of $rttMs ms', (row) => {
+  const { load, backgroundMs = 0, ...client } = row;
+  const clients = [{ ...client, load: (nowMs: number) => (nowMs < 50 ? 0 : load) }];
+  const scenario = {
+    clients,
+    backgroundMs,
+    storeMs: STORE_MS,
+    measuredFromMs: 1000,
+    durationMs: 2000,
+  };
+  expect(computeTimelyRatio(simulate(scenario, false).outcomes[0] as Outcomes)).toBeLessThan(0.6);
+  expect(computeTimelyRatio(simulate(scenario).outcomes[0] as Outcomes)).toBeGreaterThan(0.8);
+});
 
 it('detects a flood on one connection, whose turns stay short', () => {
   const clients = [{ connections: 1, timeoutMs: 20, load: () => 3 }];

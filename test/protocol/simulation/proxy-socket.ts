@@ -62,7 +62,7 @@ export class ProxySocket extends EventEmitter {
     super();
     this.#options = options;
     this.#getHeaders = createHeaderSource(options);
-    const frames = [PREFACE, settings(), windowUpdate(0, 2 ** 30), frame('SETTINGS', 0, ACK)];
+    const frames = [PREFACE, settings(), windowUpdate(0, 2 ** 30)];
     for (const bytes of frames) this.#send(bytes);
   }
 
@@ -120,6 +120,8 @@ export class ProxySocket extends EventEmitter {
       if (type === FrameType.DATA) this.#endCall(call, 'timely');
       else if (type === FrameType.HEADERS && endsStream) this.#endCall(call, 'shed');
       else if (type === FrameType.RST_STREAM) this.#endCall(call, 'late');
+      // The flag ACK has the same bit as END_STREAM.
+      else if (type === FrameType.SETTINGS && !endsStream) this.#send(frame('SETTINGS', 0, ACK));
       else if (type === FrameType.PING)
         this.#send(frame('PING', 0, ACK, bytes.subarray(start + FRAME_HEADER_BYTES, end)));
     }

@@ -14,6 +14,8 @@ import type { UnaryCall } from '../../../src/protocol/rpc-server.ts';
 import { type Outcomes, ProxySocket } from './proxy-socket.ts';
 
 export interface Client {
+  /** The network's round-trip time. All of it delays the responses. */
+  readonly rttMs?: number;
   readonly connections: number;
   readonly timeoutMs: number;
   /** As in ProxyOptions. */
@@ -158,7 +160,7 @@ class Simulation {
     const outcomes = { timely: 0, shed: 0, late: 0 };
     const onWrite = (): number => {
       this.#spentMs += COST_MS.io;
-      return this.#nowMs;
+      return this.#nowMs + (client.rttMs ?? 0);
     };
     const { timeoutMs, headers } = client;
     const options = { timeoutMs, headers, isTraced, measuredFromMs, outcomes, onWrite };
