@@ -15,6 +15,13 @@ import { Http2Counters } from '../http2/counters.ts';
 import type { PreparedResponse } from '../http2/frame-sender.ts';
 import type { RepeatPolicy } from '../rpc-server.ts';
 import { CallBudget, TIMEOUT_MS_MIN } from './call-budget.ts';
+import {
+  EMPTY_SAMPLE,
+  isBusy,
+  isBusyWithCalls,
+  type LoadSample,
+  subtractSample,
+} from './load-sample.ts';
 import { encodeMessagePrefix, PREFIX_BYTES } from './message-reader.ts';
 import { hasEncodedCost, hasReportedEntry } from './reported-costs.ts';
 import { OK_BLOCKS } from './response-blocks.ts';
@@ -32,20 +39,8 @@ const CANCELLATIONS_MIN = 4;
  */
 const MANY_CANCELED_FRACTION = 0.15;
 const LATE_MARGIN = 1.5;
-/**
- * Overload starts and lasts only if reading calls takes this fraction of the time. Otherwise other work keeps the event loop
- * busy, such as an import, and shedding would not shorten the delay.
- */
-const READ_FRACTION_MIN = 0.2;
 /** Overload ends after every sample has been calm for this long. A shorter lull may be temporary. */
 const EXIT_AFTER_MS = 200;
-/** The event loop counts as busy if it is idle for less than this fraction of the time. */
-const IDLE_FRACTION_MIN = 0.03;
-/**
- * A cached response saves at least this much CPU time, which is subtracted from the measured idle time. Otherwise the
- * cache would create idle time and end the overload while the load is still high.
- */
-const SAVED_PER_CACHE_HIT_MS = 0.001;
 /** Without overload, idle time is sampled after this many calls, and at most once per interval. */
 const SAMPLE_INTERVAL_CALLS = 1024;
 const SAMPLE_INTERVAL_MS = 20;
@@ -59,22 +54,10 @@ const LONG_TIMEOUT_MS = 1000;
 /** Pass to OverloadController to disable overload detection: it reports all time as idle. */
 export const alwaysIdle = (): number => performance.now();
 
-/** Running totals at one moment. The difference between two samples describes the time between them. */
-interface Sample {
-  readonly atMs: number;
-  readonly idleMs: number;
-  readonly readMs: number;
-  readonly calls: number;
-  readonly canceled: number;
-  readonly late: number;
-  readonly shed: number;
-  readonly cacheHits: number;
-}
-
 export class OverloadController {
   /** True while calls may be shed. */
   isActive = false;
-  /** True while calls keep the event loop busy, and during overload. Latency is measured only then. */
+  /** True while calls arrive and the event loop is busy, and during overload. Latency is measured only then. */
   isMeasuring = false;
   readonly budget = new CallBudget();
   /** The number of the current turn. */
@@ -99,16 +82,7 @@ export class OverloadController {
   readonly #idleMs: () => number;
   #counters: Readonly<Http2Counters> = new Http2Counters();
   #nextSampleAtStreamCount = SAMPLE_INTERVAL_CALLS;
-  #sample: Sample = {
-    atMs: 0,
-    idleMs: 0,
-    readMs: 0,
-    calls: 0,
-    canceled: 0,
-    late: 0,
-    shed: 0,
-    cacheHits: 0,
-  };
+  #sample = EMPTY_SAMPLE;
   #busySinceMs = 0;
   #calmSinceMs = 0;
   /** These two describe the last sample. */
@@ -126,6 +100,9 @@ export class OverloadController {
   /** The measured responses since the last turn, and the sum of their service times. */
   #responses = 0;
   #responsesMs = 0;
+  /** The total time from a callback's first measured response to its end, and when the current one began; 0 if none. */
+  #respondMs = 0;
+  #respondingSinceMs = 0;
 
   /** `idleMs` returns the total idle time of the event loop since the process started. */
   constructor(idleMs = () => performance.eventLoopUtilization().idle) {
@@ -167,7 +144,15 @@ export class OverloadController {
   measureResponse(serviceMs: number): void {
     this.#responses++;
     this.#responsesMs += serviceMs;
+    if (this.#respondingSinceMs > 0) return;
+    this.#respondingSinceMs = performance.now();
+    queueMicrotask(this.#endResponding);
   }
+
+  readonly #endResponding = (): void => {
+    this.#respondMs += performance.now() - this.#respondingSinceMs;
+    this.#respondingSinceMs = 0;
+  };
 
   /** Returns true for refunds, reported costs and calls with a long timeout. The request is bytes[start, end). */
   isNeverShed(timeoutMs: number, bytes: Uint8Array, start: number, end: number): boolean {
@@ -215,8 +200,9 @@ export class OverloadController {
 
   #detectOverload(nowMs: number): void {
     const change = this.#takeSample(nowMs);
-    if (!isBusyWithCalls(change)) this.isMeasuring = false;
+    if (!isBusy(change)) this.isMeasuring = false;
     else if (!this.isMeasuring) this.#startMeasuring(nowMs);
+    else if (!isBusyWithCalls(change)) this.#busySinceMs = nowMs;
     else if (nowMs - this.#busySinceMs >= ENTER_AFTER_MS && hasTimeouts(change)) this.begin(nowMs);
   }
 
@@ -229,26 +215,23 @@ export class OverloadController {
   }
 
   /** Returns the change since the last sample. */
-  #takeSample(nowMs: number): Sample {
+  #takeSample(nowMs: number): LoadSample {
     const last = this.#sample;
-    const { readMs, shedCount: shed, cacheHits } = this;
-    const { streamsOpened: calls, streamsAbandoned: canceled } = this.#counters;
-    const late = this.#lateCount;
-    const idleMs = this.#idleMs();
-    this.#sample = { atMs: nowMs, idleMs, readMs, calls, canceled, late, shed, cacheHits };
-    this.#hasCancellations = canceled - last.canceled >= CANCELLATIONS_MIN;
-    this.#hasManyCancellations =
-      canceled - last.canceled > MANY_CANCELED_FRACTION * (calls - last.calls);
-    return {
-      atMs: nowMs - last.atMs,
-      idleMs: idleMs - last.idleMs,
-      readMs: readMs - last.readMs,
-      calls: calls - last.calls,
-      canceled: canceled - last.canceled,
-      late: late - last.late,
-      shed: shed - last.shed,
-      cacheHits: cacheHits - last.cacheHits,
+    this.#sample = {
+      atMs: nowMs,
+      idleMs: this.#idleMs(),
+      readMs: this.readMs,
+      respondMs: this.#respondMs,
+      calls: this.#counters.streamsOpened,
+      canceled: this.#counters.streamsAbandoned,
+      late: this.#lateCount,
+      shed: this.shedCount,
+      cacheHits: this.cacheHits,
     };
+    const change = subtractSample(this.#sample, last);
+    this.#hasCancellations = change.canceled >= CANCELLATIONS_MIN;
+    this.#hasManyCancellations = change.canceled > MANY_CANCELED_FRACTION * change.calls;
+    return change;
   }
 
   /** Enters overload immediately. Overload ends on its own. */
@@ -322,12 +305,6 @@ export class OverloadController {
   }
 }
 
-function hasTimeouts({ canceled, late }: Sample): boolean {
+function hasTimeouts({ canceled, late }: LoadSample): boolean {
   return canceled >= CANCELLATIONS_MIN && late > 0;
-}
-
-/** Returns true if the event loop had no idle time between two samples, and calls were a cause. */
-function isBusyWithCalls({ atMs, idleMs, readMs, cacheHits }: Sample): boolean {
-  if (readMs < READ_FRACTION_MIN * atMs) return false;
-  return idleMs < IDLE_FRACTION_MIN * atMs + cacheHits * SAVED_PER_CACHE_HIT_MS;
 }

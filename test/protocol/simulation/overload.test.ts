@@ -167,6 +167,24 @@ it('detects a flood on one connection, whose turns stay short', () => {
   expect((outcomes[0]?.timely ?? 0) / 300 / CAPACITY_PER_MS).toBeGreaterThan(0.7);
 });
 
+it.each([1.3, 4])(
+  'sheds %f times the capacity if most of the work follows the store call',
+  (factor) => {
+    const capacity = 0.2;
+    const responseMs = (1 / capacity - 1) / CAPACITY_PER_MS;
+    const clients = [{ connections: 4, timeoutMs: 20, load: () => factor * capacity }];
+    const scenario = {
+      clients,
+      responseMs,
+      storeMs: STORE_MS,
+      measuredFromMs: 1500,
+      durationMs: 3000,
+    };
+    const [outcomes] = simulate(scenario).outcomes as [Outcomes];
+    expect(outcomes.timely / 1500 / CAPACITY_PER_MS).toBeGreaterThan(0.8 * capacity);
+  },
+);
+
 it('uses a long timeout to wait for a distant store during a flood', () => {
   const clients = [{ connections: 16, timeoutMs: 100, load: () => 2 }];
   const { outcomes } = simulate({ clients, storeMs: 25, measuredFromMs: 1500, durationMs: 2000 });

@@ -31,6 +31,8 @@ export interface Scenario {
   readonly isTraced?: boolean;
   /** The round-trip time to the counter store. Without it, counters are in memory. */
   readonly storeMs?: number;
+  /** More CPU time per response, as for usage or a failure mode. */
+  readonly responseMs?: number;
   /** A task that takes this long in every turn, and so leaves no idle time. */
   readonly backgroundMs?: number;
   /** The task rests for this long between its slices, as an import does. */
@@ -247,7 +249,7 @@ class Simulation {
   }
 
   #respond(call: UnaryCall): void {
-    this.#spentMs += COST_MS.decision;
+    this.#spentMs += COST_MS.decision + (this.#scenario.responseMs ?? 0);
     call.reply(RESPONSE);
   }
 }
