@@ -4,7 +4,7 @@
  * A request through Redis needs several turns of the event loop, and a task that ran in every turn would delay each of
  * them. While requests arrive, tasks that use `pace` or `nextTurn` therefore rest between their slices.
  */
-import type { DurationMs } from '../core/time.ts';
+import type { DurationMs, MonotonicMs } from '../core/time.ts';
 import { monotonicNow } from './clocks.ts';
 
 const SLICE_MS: DurationMs = 2;
@@ -18,6 +18,11 @@ let hasRequests = false;
 /** Call this when requests arrive. */
 export function recordRequests(): void {
   hasRequests = true;
+}
+
+/** Whether a task has had a slice since the given time. */
+export function hasPacedSince(since: MonotonicMs): boolean {
+  return sliceEnd > since;
 }
 
 /** Resolves after the event loop has polled for I/O. */

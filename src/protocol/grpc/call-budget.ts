@@ -115,6 +115,11 @@ export class CallBudget {
     this.#demand = 0;
   }
 
+  /** Call this when the process has time to spare, so that shedding does not wait for the next regular probe to end. */
+  startProbe(): void {
+    this.#isProbing = true;
+  }
+
   /** Call this when calls time out. A distant or impatient caller can do so below the probe's own target. */
   endProbe(): void {
     if (!this.#isProbing) return;

@@ -29,6 +29,11 @@ import { isRefund, ResponseCache } from './response-cache.ts';
 
 /** Overload starts only after this long without idle time. Anything shorter is a burst, or the backlog of a pause. */
 const ENTER_AFTER_MS = 60;
+/**
+ * Applies instead if only a few calls are canceled, or if a background task has run within this time. The backlog of such a
+ * task's slow step drains by itself, with fewer losses than shedding would cause.
+ */
+const ENTER_IN_DOUBT_AFTER_MS = 500;
 /** A faster call is never late, so that a distant or impatient client cannot start an overload at a normal latency. */
 const LATE_MS_MIN = 10;
 /** A sample with fewer cancellations shows no timeouts. */
@@ -76,6 +81,8 @@ export class OverloadController {
   onShed: (calls: number) => void = () => {};
   /** Whether a limits file has `costs: reported`, so that any call with a cost may report finished work. */
   hasReportedRules: () => boolean = () => false;
+  /** Whether a background task has run since the given time. */
+  hasPacedSince: (sinceMs: number) => boolean = () => false;
   /** `hasReportedRules` at the start of the turn. */
   #sparesCosts = false;
   readonly #cache = new ResponseCache();
@@ -200,10 +207,17 @@ export class OverloadController {
 
   #detectOverload(nowMs: number): void {
     const change = this.#takeSample(nowMs);
+    const isInDoubt =
+      !this.#hasManyCancellations || this.hasPacedSince(nowMs - ENTER_IN_DOUBT_AFTER_MS);
+    const enterAfterMs = isInDoubt ? ENTER_IN_DOUBT_AFTER_MS : ENTER_AFTER_MS;
     if (!isBusy(change)) this.isMeasuring = false;
     else if (!this.isMeasuring) this.#startMeasuring(nowMs);
-    else if (!isBusyWithCalls(change)) this.#busySinceMs = nowMs;
-    else if (nowMs - this.#busySinceMs >= ENTER_AFTER_MS && hasTimeouts(change)) this.begin(nowMs);
+    else if (
+      nowMs - this.#busySinceMs >= enterAfterMs &&
+      isBusyWithCalls(change) &&
+      hasTimeouts(change)
+    )
+      this.begin(nowMs);
   }
 
   #startMeasuring(nowMs: number): void {
@@ -289,6 +303,7 @@ export class OverloadController {
   #detectRecovery(nowMs: number): void {
     const change = this.#takeSample(nowMs);
     if (this.#hasManyCancellations && hasTimeouts(change)) this.budget.endProbe();
+    else if (!isBusyWithCalls(change)) this.budget.startProbe();
     // A background task can keep the event loop busy long after a flood.
     const hasExcessCalls = change.shed + change.cacheHits > 0 || hasTimeouts(change);
     if (isBusyWithCalls(change) && hasExcessCalls) this.#calmSinceMs = 0;

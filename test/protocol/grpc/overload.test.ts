@@ -345,6 +345,7 @@ describe('overload detection', () => {
     readonly baseRttMs?: number;
     readonly serviceMs?: number;
     readonly turnMs?: number;
+    readonly hasTask?: boolean;
   }
 
   /** Simulates a process that receives 2,000 calls per turn. Returns true if overload starts within `ms`. */
@@ -357,6 +358,7 @@ describe('overload detection', () => {
     const counters = new Http2Counters();
     const overload = new OverloadController(() => idleMs);
     overload.setCounters(counters);
+    overload.hasPacedSince = () => load.hasTask === true;
     for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
       vi.advanceTimersByTime(turnMs);
       counters.streamsOpened += 2000;
@@ -389,9 +391,16 @@ describe('overload detection', () => {
     expect(await isOverloadedAfter(1000, load)).toBe(true);
   });
 
-  it('starts for a few callers whose timeout is far exceeded', async () => {
-    expect(await isOverloadedAfter(1000, { canceled: 4, queueDelayMs: 75 })).toBe(true);
-  });
+  it.each([
+    [400, false],
+    [600, true],
+  ])(
+    'after %i ms of only a few timeouts, or beside a background task, has started: %s',
+    async (ms, isActive) => {
+      expect(await isOverloadedAfter(ms, { canceled: 4, queueDelayMs: 75 })).toBe(isActive);
+      expect(await isOverloadedAfter(ms, { hasTask: true })).toBe(isActive);
+    },
+  );
 
   it('starts each overload with a full budget, which idle time does not shrink', async () => {
     vi.useFakeTimers({ toFake: ['performance'] });

@@ -191,6 +191,17 @@ it('uses a long timeout to wait for a distant store during a flood', () => {
   expect((outcomes[0]?.timely ?? 0) / 500 / CAPACITY_PER_MS).toBeGreaterThan(0.8);
 });
 
+it('stops shedding before the overload ends, if an import leaves time for all calls', () => {
+  const clients = [
+    { connections: 4, timeoutMs: 20, load: (nowMs: number) => (nowMs < 300 ? 2 : 0.2) },
+  ];
+  const scenario = { clients, backgroundMs: 6, restMs: 2, measuredFromMs: 440, durationMs: 800 };
+  expect(simulate(scenario)).toMatchObject({
+    wasOverloaded: true,
+    outcomes: [{ shed: 0, late: 0 }],
+  });
+});
+
 it('ends the overload after a flood, although background work continues', () => {
   const load = (nowMs: number): number => (nowMs < 300 ? 4 : 0.2);
   const clients = [{ connections: 4, timeoutMs: 20, load }];
