@@ -13,14 +13,14 @@ export class RecentIncrease {
     this.#windowMs = windowMs;
   }
 
-  /** Growth since the previous call is dated `now`. */
+  /** Growth since the previous call is dated `now`. Instances that are updated together cover the same time. */
   update(total: number, now: MonotonicMs): number {
     const amount = Math.max(0, total - this.#total);
     this.#total = total;
     this.#steps = this.#steps.filter(({ endsAt }) => now - endsAt < this.#windowMs);
     const last = this.#steps.at(-1);
     if (last !== undefined && now < last.endsAt) last.amount += amount;
-    else if (amount > 0) this.#steps.push({ endsAt: now + this.#windowMs / STEPS_MAX, amount });
+    else this.#steps.push({ endsAt: now + this.#windowMs / STEPS_MAX, amount });
     return this.#steps.reduce((sum, step) => sum + step.amount, 0);
   }
 }

@@ -16,10 +16,10 @@ export function watchShedding(
   const recentShed = new RecentIncrease(WINDOW_MS);
   return () => {
     const totals = readTotals();
-    const shed = recentShed.update(totals.shed, now());
-    // The two windows advance in separate steps, so the calls can expire first.
-    const calls = recentCalls.update(totals.calls, now());
-    if (shed > calls || shed <= SHED_RATIO_MAX * calls) return [];
+    const at = now();
+    const shed = recentShed.update(totals.shed, at);
+    const calls = recentCalls.update(totals.calls, at);
+    if (shed <= SHED_RATIO_MAX * calls) return [];
     const text = `${Math.round((100 * shed) / calls)}% of the calls in the last minute were shed, and got no decision: add replicas`;
     return [{ kind: 'overloaded', text }];
   };

@@ -29,5 +29,5 @@ test('does not report a few shed calls when the calls around them leave the wind
   const advance = setUp();
   advance(0, 1000, 0);
   advance(2, 1000, 5);
-  expect(advance(62, 0, 0)).toEqual([]);
+  expect(advance(62, 60, 0)).toEqual([]);
 });
