@@ -10,8 +10,13 @@ import { monotonicNow } from './clocks.ts';
 const SLICE_MS: DurationMs = 2;
 /** Enough for a request to be read, batched, counted and answered. */
 const REST_MS: DurationMs = 2;
+/** A task is long after this many slices without a longer gap. A scrape or a single admin request needs fewer. */
+const LONG_TASK_SLICES_MIN = 10;
+const LONG_TASK_GAP_MS_MAX: DurationMs = 100;
 
 let sliceEnd = 0;
+let consecutiveSlices = 0;
+let longTaskRanAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 /** Whether requests have arrived since the current slice began. */
 let hasRequests = false;
 
@@ -20,9 +25,9 @@ export function recordRequests(): void {
   hasRequests = true;
 }
 
-/** Whether a task has had a slice since the given time. */
-export function hasPacedSince(since: MonotonicMs): boolean {
-  return sliceEnd > since;
+/** Whether a long task, such as an import, has had a slice since the given time. */
+export function hasLongTaskSince(since: MonotonicMs): boolean {
+  return longTaskRanAt > since;
 }
 
 /** Resolves after the event loop has polled for I/O. */
@@ -41,16 +46,20 @@ export async function pace(): Promise<void> {
 /** Calls `resume` after the event loop has polled for I/O, and after a rest if one is due. */
 function scheduleStep(resume: () => void): void {
   const step = (): void => {
-    if (monotonicNow() >= sliceEnd) {
-      hasRequests = false;
-      sliceEnd = monotonicNow() + SLICE_MS;
-    }
+    if (monotonicNow() >= sliceEnd) beginSlice(monotonicNow());
     resume();
   };
   setImmediate(() => {
     if (hasRequests && monotonicNow() >= sliceEnd) setTimeout(() => setImmediate(step), REST_MS);
     else step();
   });
+}
+
+function beginSlice(now: MonotonicMs): void {
+  if (now - sliceEnd > LONG_TASK_GAP_MS_MAX) consecutiveSlices = 0;
+  if (++consecutiveSlices >= LONG_TASK_SLICES_MIN) longTaskRanAt = now;
+  hasRequests = false;
+  sliceEnd = now + SLICE_MS;
 }
 
 /** The resolvers of pending `nextTurn` calls: at most one per connection. */

@@ -42,3 +42,16 @@ describe.each(['pace', 'nextTurn'] as const)('a task that awaits %s', (name) => 
     expect(performance.now()).toBe(6);
   });
 });
+
+it.each([
+  ['an import', true, 50, 4],
+  ['a scrape', false, 3, 4],
+  ['a console that polls', false, 50, 250],
+])('%s is a long task: %s', async (_, isLong, slices, intervalMs) => {
+  for (let slice = 0; slice < slices; slice++) {
+    await pacer.pace();
+    vi.advanceTimersByTime(intervalMs);
+  }
+  expect(pacer.hasLongTaskSince(0)).toBe(isLong);
+  expect(pacer.hasLongTaskSince(performance.now())).toBe(false);
+});

@@ -30,8 +30,8 @@ import { isRefund, ResponseCache } from './response-cache.ts';
 /** Overload starts only after this long without idle time. Anything shorter is a burst, or the backlog of a pause. */
 const ENTER_AFTER_MS = 60;
 /**
- * Applies instead if only a few calls are canceled, or if a background task has run within this time. The backlog of such a
- * task's slow step drains by itself, with fewer losses than shedding would cause.
+ * Applies instead if only a few calls are canceled, or if a long background task has run within this time. The backlog of
+ * such a task's slow step drains by itself, with fewer losses than shedding would cause.
  */
 const ENTER_IN_DOUBT_AFTER_MS = 500;
 /** A faster call is never late, so that a distant or impatient client cannot start an overload at a normal latency. */
@@ -81,8 +81,8 @@ export class OverloadController {
   onShed: (calls: number) => void = () => {};
   /** Whether a limits file has `costs: reported`, so that any call with a cost may report finished work. */
   hasReportedRules: () => boolean = () => false;
-  /** Whether a background task has run since the given time. */
-  hasPacedSince: (sinceMs: number) => boolean = () => false;
+  /** Whether a long background task has run since the given time. */
+  hasLongTaskSince: (sinceMs: number) => boolean = () => false;
   /** `hasReportedRules` at the start of the turn. */
   #sparesCosts = false;
   readonly #cache = new ResponseCache();
@@ -207,8 +207,10 @@ export class OverloadController {
 
   #detectOverload(nowMs: number): void {
     const change = this.#takeSample(nowMs);
-    const isInDoubt =
-      !this.#hasManyCancellations || this.hasPacedSince(nowMs - ENTER_IN_DOUBT_AFTER_MS);
+    const hasTask = this.hasLongTaskSince(nowMs - ENTER_IN_DOUBT_AFTER_MS);
+    const isInDoubt = hasTask || !this.#hasManyCancellations;
+    // A task can leave no idle time while every call is timely, which must not use up the wait.
+    if (hasTask && !hasTimeouts(change)) this.#busySinceMs = nowMs;
     const enterAfterMs = isInDoubt ? ENTER_IN_DOUBT_AFTER_MS : ENTER_AFTER_MS;
     if (!isBusy(change)) this.isMeasuring = false;
     else if (!this.isMeasuring) this.#startMeasuring(nowMs);

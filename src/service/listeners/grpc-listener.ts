@@ -21,7 +21,7 @@ import {
 import { NativeServer } from '../../protocol/native/native-server.ts';
 import type { RpcMethods, RpcServer, UnaryHandler } from '../../protocol/rpc-server.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
-import { hasPacedSince } from '../../runtime/pacer.ts';
+import { hasLongTaskSince } from '../../runtime/pacer.ts';
 import type { Settings } from '../../settings/settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { createErrorLog } from '../monitoring/error-log.ts';
@@ -59,7 +59,7 @@ export function createOverloadControl(
       overload.budget.timeoutMsMax,
       2 * computeTimeoutMs(redis),
     );
-  overload.hasPacedSince = hasPacedSince;
+  overload.hasLongTaskSince = hasLongTaskSince;
   overload.hasReportedRules = () => {
     for (const domain of rules.current?.domains.values() ?? [])
       if (domain.hasReportedCosts) return true;

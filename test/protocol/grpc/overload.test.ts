@@ -358,7 +358,7 @@ describe('overload detection', () => {
     const counters = new Http2Counters();
     const overload = new OverloadController(() => idleMs);
     overload.setCounters(counters);
-    overload.hasPacedSince = () => load.hasTask === true;
+    overload.hasLongTaskSince = () => load.hasTask === true;
     for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
       vi.advanceTimersByTime(turnMs);
       counters.streamsOpened += 2000;

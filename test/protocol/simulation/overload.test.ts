@@ -193,13 +193,21 @@ it('uses a long timeout to wait for a distant store during a flood', () => {
 
 it('stops shedding before the overload ends, if an import leaves time for all calls', () => {
   const clients = [
-    { connections: 4, timeoutMs: 20, load: (nowMs: number) => (nowMs < 300 ? 2 : 0.2) },
+    { connections: 4, timeoutMs: 20, load: (nowMs: number) => (nowMs < 800 ? 2 : 0.2) },
   ];
-  const scenario = { clients, backgroundMs: 6, restMs: 2, measuredFromMs: 440, durationMs: 800 };
+  const scenario = { clients, backgroundMs: 6, restMs: 2, measuredFromMs: 940, durationMs: 1300 };
   expect(simulate(scenario)).toMatchObject({
     wasOverloaded: true,
     outcomes: [{ shed: 0, late: 0 }],
   });
+});
+
+it('sheds nothing after a slow step of an import that has left no idle time', () => {
+  const clients = [{ connections: 4, timeoutMs: 20, load: () => 0.5 }];
+  const scenario = { clients, backgroundMs: 2, restMs: 2, pausesAtMs: [800], pauseMs: 80 };
+  const { wasOverloaded, outcomes } = simulate({ ...scenario, durationMs: 1400 });
+  expect(outcomes[0]?.late).toBeGreaterThan(0);
+  expect(wasOverloaded).toBe(false);
 });
 
 it('ends the overload after a flood, although background work continues', () => {

@@ -113,6 +113,7 @@ class Simulation {
     this.#scenario = scenario;
     this.#overload = new OverloadController(() => (hasControl ? this.#idleMs : this.#nowMs));
     this.#overload.setCounters(this.#counters);
+    this.#overload.hasLongTaskSince = () => scenario.restMs !== undefined;
     const handler = (_request: Uint8Array, call: UnaryCall): void => this.#decide(call);
     this.#service = new GrpcService({
       methods: { unary: new Map([['/test.Service/Echo', handler]]), serverStreaming: new Map() },

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { pace } from '../../../src/runtime/pacer.ts';
 import { createOverloadControl } from '../../../src/service/listeners/grpc-listener.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 
@@ -9,4 +10,15 @@ test.each([
 ])('with REDIS_TIMEOUT=%s, the queue follows timeouts of up to %i ms', (timeout, expectedMs) => {
   const settings = parseTestSettings({ REDIS_URL: '127.0.0.1:6379', REDIS_TIMEOUT: timeout });
   expect(createOverloadControl(settings, { current: null }).budget.timeoutMsMax).toBe(expectedMs);
+});
+
+test('overload control learns of long tasks', async () => {
+  const overload = createOverloadControl(parseTestSettings({}), { current: null });
+  expect(overload.hasLongTaskSince(0)).toBe(false);
+  for (
+    const endMs = performance.now() + 3000;
+    performance.now() < endMs && !overload.hasLongTaskSince(0);
+  )
+    await pace();
+  expect(overload.hasLongTaskSince(0)).toBe(true);
 });
