@@ -215,7 +215,7 @@ const GROUPS = {
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'envoy', 'weir06'],
+  bench: ['redis', 'envoy', 'flood', 'weir06'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

@@ -11,7 +11,7 @@ import { readPeakResidentBytes } from './process-usage.ts';
 import { type Program, startProgram, withNodeOption } from './programs.ts';
 import type { Figures } from './rows.ts';
 
-const FILES = {
+export const CUSTOMER_FILES = {
   'shop.yaml': `domain: shop
 descriptors:
   - key: customer
@@ -37,7 +37,11 @@ export async function measureCustomers(size: number, session: Session): Promise<
   const runStep = async (step: string, snapshots: string, isImport = false): Promise<void> => {
     const env = { ADMIN_PORT: String(await freePort()), SNAPSHOT_DIR: join(directory, snapshots) };
     const since = performance.now();
-    await using replica = await startProgram(program, { files: FILES, redisPort: redis.port, env });
+    await using replica = await startProgram(program, {
+      files: CUSTOMER_FILES,
+      redisPort: redis.port,
+      env,
+    });
     if (isImport) await importTable(program, table, env.ADMIN_PORT, deadline);
     await awaitCustomers(replica, size, deadline);
     const seconds = (performance.now() - since) / 1000;
@@ -51,7 +55,7 @@ export async function measureCustomers(size: number, session: Session): Promise<
   await runStep('Start from a snapshot', 'second');
 }
 
-async function importTable(
+export async function importTable(
   { command }: Program,
   table: string,
   adminPort: string,
@@ -77,7 +81,11 @@ async function importTable(
   }
 }
 
-async function awaitCustomers(replica: Service, count: number, deadline: number): Promise<void> {
+export async function awaitCustomers(
+  replica: Service,
+  count: number,
+  deadline: number,
+): Promise<void> {
   while ((await replica.metricSum('weir_standing_limits')) < count) {
     if (performance.now() > deadline) throw new Error('the replica did not load all customers');
     await pause(POLL_MS);
@@ -85,7 +93,7 @@ async function awaitCustomers(replica: Service, count: number, deadline: number)
 }
 
 /** One customer in ten has its own limit. */
-function formatTable(size: number): string {
+export function formatTable(size: number): string {
   const lines = Array.from({ length: size }, (_, index) => {
     const ownLimit = index % 10 === 0 ? 2000 + (index % 1000) : '';
     const plan = index % 3 === 0 ? 'team' : 'pro';

@@ -9,7 +9,7 @@ import {
   FrameType,
 } from '../../src/protocol/http2/protocol.ts';
 import type { HeaderBlocks } from '../support/clients/h2c-connection.ts';
-import { CLEAR_TABLE } from '../support/clients/traced-headers.ts';
+import { CLEAR_TABLE, encodeHuffmanString } from '../support/clients/traced-headers.ts';
 import { Envoy } from '../support/servers/envoy.ts';
 import { type Bootstrap, createTestBootstrap } from '../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../support/servers/upstream.ts';
@@ -80,6 +80,16 @@ export async function recordHeaders(envoyPath: string, tracing: Tracing): Promis
     throw new Error(`recorded ${later.length + 1} calls from Envoy instead of ${CALLS}`);
   // Blocks refer to the table entries of earlier blocks, so each repetition starts with an empty table.
   return { first, cycle: [...later, Buffer.concat([CLEAR_TABLE, first])] };
+}
+
+/** Replaces the long `grpc-timeout` of a recording with Envoy's default. A shorter value leaves every HPACK index valid. */
+export function withDefaultTimeout({ first, cycle }: HeaderBlocks): HeaderBlocks {
+  const recorded = encodeHuffmanString('120000m').toString('latin1');
+  const standard = encodeHuffmanString('20m').toString('latin1');
+  const replace = (block: Uint8Array): Buffer =>
+    Buffer.from(Buffer.from(block).toString('latin1').replace(recorded, standard), 'latin1');
+  if (replace(first).equals(first)) throw new Error("Envoy's calls lack the expected grpc-timeout");
+  return { first: replace(first), cycle: cycle.map(replace) };
 }
 
 async function listen(server: Server): Promise<number> {

@@ -6,8 +6,8 @@
  * - `--peer HOST:PORT[,PID[,REDIS_PID]]` compares with a service that is already running (see running-peer.ts).
  * - `--baseline DIR` compares with another checkout instead of the previous release. That checkout runs twice, to show
  *   the noise. `--baseline none` omits the comparison.
- * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `customers` and `cpu-limit`, which
- *   needs root, run only if named.
+ * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `flood`, `flood-b3`, `import`,
+ *   `customers` and `cpu-limit`, which needs root, run only if named.
  * - `--report` measures nothing, and formats the saved results again.
  * - `--quick` is short for `--rows 2000,saturation --rounds 1`, and `--customers` for `--rows customers`.
  * - `--leased [--control MAIN]` measures leased limits instead, beside another build's `main.js`.
@@ -27,6 +27,7 @@ import { findRedisProgram, readPrograms } from '../support/programs.ts';
 import { measureCpuLimit } from './cpu-limit.ts';
 import { measureCustomers } from './customers.ts';
 import { recordHeaders } from './envoy-headers.ts';
+import { measureFloods } from './flood.ts';
 import { MAIN } from './footprint.ts';
 import { measureIdle } from './idle.ts';
 import { runLeasedRates } from './leased-rates.ts';
@@ -35,13 +36,19 @@ import { describePinning, pinGenerator } from './one-core.ts';
 import { measureBackgroundLoad } from './process-usage.ts';
 import { buildPrograms, PREVIOUS } from './programs.ts';
 import { formatProgress, formatReport } from './report.ts';
-import { LOAD_ROWS, type LoadRow, type Results, type Tracing } from './rows.ts';
+import { FLOOD_ROWS, IMPORT_ROW, LOAD_ROWS, type Results, type Tracing } from './rows.ts';
 import { parsePeer } from './running-peer.ts';
 
 const SAVED = fileURLToPath(new URL('../../.cache/bench-results', import.meta.url));
 const DEFAULT_ROWS = ['idle', ...LOAD_ROWS.map(({ id }) => id)];
 const QUICK_ROWS = ['2000', 'saturation'];
-const ALL_ROWS = [...DEFAULT_ROWS, 'customers', 'cpu-limit'];
+const ALL_ROWS = [
+  ...DEFAULT_ROWS,
+  ...FLOOD_ROWS.map(({ id }) => id),
+  IMPORT_ROW.id,
+  'customers',
+  'cpu-limit',
+];
 /** The benchmark warns if other processes use more cores than this. */
 const BUSY_CORES_MAX = 0.3;
 
@@ -118,16 +125,20 @@ async function measure(): Promise<void> {
   const fail = (row: string) => (error: unknown) => session.onFailure(`row ${row}: ${error}`);
   if (rows.includes('idle')) await measureIdle(session).catch(fail('idle'));
   const loadRows = LOAD_ROWS.filter(({ id }) => rows.includes(id));
-  await measureLoads(loadRows, { ...session, headers: await recordAllHeaders(loadRows) });
+  const floodRows = [...FLOOD_ROWS, IMPORT_ROW].filter(({ id }) => rows.includes(id));
+  const headers = await recordAllHeaders([...loadRows, ...floodRows].map((row) => row.tracing));
+  await measureLoads(loadRows, { ...session, headers });
+  if (floodRows.length > 0)
+    await measureFloods(floodRows, { ...session, headers }).catch(fail('flood'));
   if (rows.includes('cpu-limit')) await measureCpuLimit(session).catch(fail('cpu-limit'));
   if (rows.includes('customers'))
     await measureCustomers(customers, session).catch(fail('customers'));
 }
 
-async function recordAllHeaders(loadRows: readonly LoadRow[]): Promise<Map<Tracing, HeaderBlocks>> {
+async function recordAllHeaders(tracings: readonly Tracing[]): Promise<Map<Tracing, HeaderBlocks>> {
   const { envoy } = readPrograms();
   const headers = new Map<Tracing, HeaderBlocks>();
-  for (const tracing of new Set(loadRows.map((row) => row.tracing))) {
+  for (const tracing of new Set(tracings)) {
     if (envoy.kind === 'absent') throw new Error(`cannot record Envoy's calls: ${envoy.reason}`);
     headers.set(tracing, await recordHeaders(envoy.path, tracing));
   }

@@ -8,6 +8,7 @@ import {
   type Column,
   type Figure,
   type Figures,
+  FLOOD_ROWS,
   LOAD_ROWS,
   type Results,
   readMedian,
@@ -58,8 +59,25 @@ const TABLES: Readonly<Record<string, readonly Line[]>> = {
   ],
 };
 
+/** Separate from TABLES, in which a lower figure is always better. */
+const FLOOD_TABLES: typeof TABLES = {
+  'Flood at 4× the capacity': FLOOD_ROWS.flatMap(({ id, title }): Line[] => [
+    [`${title}: capacity (1,000 calls/s)`, id, 'capacity', 1000],
+    [`${title}: timely decisions (1,000/s)`, id, 'timelyPerSecond', 1000],
+    [`${title}: timely decisions (% of capacity)`, id, 'timelyPercent', 1],
+    [`${title}: decisions without Redis (%)`, id, 'degradedPercent', 1],
+    [`${title}: polite client rejected in time (%)`, id, 'politePercent', 1],
+    [`${title}: OK responses to the polite client`, id, 'politeAllowed', 1],
+  ]),
+  'Import of 100,000 customers': [
+    ['Capacity (1,000 calls/s)', 'import', 'capacity', 1000],
+    ['Shed (%)', 'import', 'shedPercent', 1],
+    ['Shed or late (%)', 'import', 'latePercent', 1],
+  ],
+};
+
 export function formatReport(results: Results): string {
-  const tables = Object.entries(TABLES).map(([heading, lines]) => {
+  const tables = Object.entries({ ...TABLES, ...FLOOD_TABLES }).map(([heading, lines]) => {
     const columns = COLUMNS.filter(
       (column) => column === 'weir' || lines.some(([, row]) => results[row]?.[column]),
     );
@@ -90,8 +108,8 @@ export function formatProgress(results: Results): string {
   const lines = Object.entries(results).flatMap(([row, columns]) =>
     Object.entries(columns).map(([column, rounds]) => {
       const values = rounds.map(
-        ({ latePercent, serviceUs, startMs, seconds }) =>
-          latePercent ?? serviceUs ?? startMs ?? seconds,
+        ({ timelyPercent, latePercent, serviceUs, startMs, seconds }) =>
+          timelyPercent ?? latePercent ?? serviceUs ?? startMs ?? seconds,
       );
       return `${row}, ${column}: ${values.map(formatNumber).join(' ')}`;
     }),

@@ -104,6 +104,15 @@ export const LOAD_ROWS: readonly LoadRow[] = [
   defineRow('cluster-saturation', 'Cluster, saturation', SATURATION, ON_CLUSTER),
 ];
 
+export type FloodRow = Pick<LoadRow, 'id' | 'title' | 'tracing'>;
+
+export const FLOOD_ROWS: readonly FloodRow[] = [
+  { id: 'flood', title: 'Plain', tracing: 'plain' },
+  { id: 'flood-b3', title: 'B3', tracing: 'b3' },
+];
+
+export const IMPORT_ROW: FloodRow = { id: 'import', title: 'Import', tracing: 'plain' };
+
 /** The results of one round. CPU time and network bytes are per request that Redis counted. */
 export interface Figures {
   readonly serviceUs?: number;
@@ -126,7 +135,17 @@ export interface Figures {
   readonly peakBytes?: number;
   /** Calls without a successful response within Envoy's default timeout. */
   readonly latePercent?: number;
+  readonly shedPercent?: number;
   readonly throttledPeriods?: number;
+  /** Timely decisions per second before a flood, during it, and the second rate as a percentage of the first. */
+  readonly capacity?: number;
+  readonly timelyPerSecond?: number;
+  readonly timelyPercent?: number;
+  /** The decisions, timely or not, that the failure mode made because Redis timed out. */
+  readonly degradedPercent?: number;
+  /** The calls of a low-rate client that were rejected in time during the flood, and those allowed beyond its limit. */
+  readonly politePercent?: number;
+  readonly politeAllowed?: number;
 }
 export type Figure = keyof Figures;
 

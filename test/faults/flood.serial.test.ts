@@ -1,20 +1,12 @@
 /** Overloads one process. Low-rate clients must get responses, and clients over their limit must be rejected. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
+import { FLOOD_LIMITS, runFlood } from '../support/clients/flood.ts';
 import { describeWithFlood } from '../support/programs.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, startService } from '../support/service.ts';
 import { expectTiming } from '../support/timing.ts';
 
-const LIMITS = `
-domain: flood
-descriptors:
-  - { key: free, rate_limit: { unit: year, requests_per_unit: 4000000000 } }
-  - { key: over, rate_limit: { unit: year, requests_per_unit: 1 } }
-  - { key: polite, rate_limit: { unit: year, requests_per_unit: 1 } }
-`;
 /** Calls per second, several times what one process can decide on any machine. */
 const SATURATING_RATE = 1_500_000;
 /** Shedding costs CPU time too, so a much larger multiple of the capacity would leave none for decisions. */
@@ -22,32 +14,16 @@ const FLOOD_FACTOR = 3;
 const POLITE = 'polite,200,32,1,polite,1';
 const FLOOD_S = 3;
 
-interface ClassReport {
-  readonly ok: number;
-  readonly over: number;
-}
-
-/** `classes` are the CLASS arguments of flood.c. */
-async function runFlood(
-  program: string,
-  { ports }: Service,
-  seconds: number,
-  ...classes: readonly string[]
-): Promise<Readonly<Record<string, ClassReport>>> {
-  const { stdout } = await promisify(execFile)(program, [
-    String(ports.grpc),
-    String(seconds),
-    ...classes,
-  ]);
-  return (JSON.parse(stdout) as { classes: Record<string, ClassReport> }).classes;
-}
-
 /** Returns the calls per second that a service without overload control decides, whether in time or not. */
 async function measureCapacity(program: string, service: Service): Promise<number> {
   const runRound = async (): Promise<number> => {
     const before = await service.metricSum('weir_answers_total');
     const startMs = performance.now();
-    await runFlood(program, service, 1, `free,${SATURATING_RATE},0,4,free,1000`);
+    await runFlood(
+      { program, port: service.ports.grpc },
+      1,
+      `free,${SATURATING_RATE},0,4,free,1000`,
+    );
     const answers = (await service.metricSum('weir_answers_total')) - before;
     return (1000 * answers) / (performance.now() - startMs);
   };
@@ -68,17 +44,24 @@ describeWithFlood('a flood', (program) => {
       let capacity: number | undefined;
       for (const control of ['false', 'true']) {
         await using service = await startService({
-          files: { 'flood.yaml': LIMITS },
+          files: { 'flood.yaml': FLOOD_LIMITS },
           redisPort: redis?.port,
           env: { REDIS_TIMEOUT: '10ms', GRPC_OVERLOAD_CONTROL: control },
         });
         capacity ??= await measureCapacity(program, service);
         const free = `free,${FLOOD_FACTOR * capacity},0,32,free,1000`;
-        const reports = await runFlood(program, service, FLOOD_S, free, POLITE);
+        const reports = await runFlood(
+          { program, port: service.ports.grpc },
+          FLOOD_S,
+          free,
+          POLITE,
+        );
         const { ok = 0, over = 0 } = reports[measuredClass] ?? {};
         answered.push(ok + over);
         const shed = await service.metric('weir_calls_shed_total{how="no_turn"}');
         expect(shed > 0).toBe(control === 'true');
+        if (shed > 0)
+          await until(() => service.metricSum('weir_problem', 'kind="overloaded"'), Boolean);
         await until(
           () => service.metric('weir_overloaded'),
           (isActive) => isActive === 0,
@@ -92,11 +75,14 @@ describeWithFlood('a flood', (program) => {
 
   test('rejects an over-limit client from memory and counts each call', async () => {
     const start = (control: string): Promise<Service> =>
-      startService({ files: { 'flood.yaml': LIMITS }, env: { GRPC_OVERLOAD_CONTROL: control } });
+      startService({
+        files: { 'flood.yaml': FLOOD_LIMITS },
+        env: { GRPC_OVERLOAD_CONTROL: control },
+      });
     await using uncontrolled = await start('false');
     const over = `over,${FLOOD_FACTOR * (await measureCapacity(program, uncontrolled))},0,32,over,1`;
     await using service = await start('true');
-    const reports = await runFlood(program, service, FLOOD_S, over);
+    const reports = await runFlood({ program, port: service.ports.grpc }, FLOOD_S, over);
     const labels = 'domain="flood",key1="over"';
     const hits = await service.metric(`ratelimit_service_rate_limit_total_hits{${labels}}`);
     expect(hits).toBeGreaterThanOrEqual(reports['over']?.over ?? Infinity);

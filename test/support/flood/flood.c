@@ -5,6 +5,9 @@
  *   flood PORT SECONDS CLASS...
  *   CLASS: name,calls/s,first connection,connections,descriptor key,distinct values (0: unique per call)[,from,to]
  *
+ * FLOOD_HEADERS names a file of header blocks to replay, each preceded by its length in two bytes. A connection sends the
+ * first block once, and then cycles through the others.
+ *
  * Prints JSON with each class's scheduled calls and its OK, OVER_LIMIT and error responses within 20 ms, in total and
  * per 100 ms. It respects the server's stream limit, and a call that gets no stream in time fails.
  */
@@ -125,6 +128,29 @@ static void putRequestHead(Connection *to, uint32_t stream, int isFirst) {
     }
   }
   putFrame(to, HEADERS, 4, stream, block, length);
+}
+
+#define BLOCKS_MAX 1024
+static const uint8_t *blocks[BLOCKS_MAX];
+static int blockCount;
+
+static void readBlocks(const char *path) {
+  static uint8_t bytes[BUFFER];
+  FILE *file = fopen(path, "rb");
+  size_t length = file == NULL ? 0 : fread(bytes, 1, sizeof bytes, file), at = 0;
+  for (; at + 2 <= length && blockCount < BLOCKS_MAX; at += 2 + (bytes[at] << 8 | bytes[at + 1])) {
+    blocks[blockCount++] = bytes + at;
+  }
+  if (at != length || blockCount < 2) {
+    fprintf(stderr, "invalid FLOOD_HEADERS '%s': expected a file of 2 to %d header blocks\n", path, BLOCKS_MAX);
+    exit(2);
+  }
+  fclose(file);
+}
+
+static void putRecordedHead(Connection *to, uint32_t stream, uint32_t call) {
+  const uint8_t *block = blocks[call == 0 ? 0 : 1 + (call - 1) % (blockCount - 1)];
+  putFrame(to, HEADERS, 4, stream, block + 2, block[0] << 8 | block[1]);
 }
 
 #define VALUE_LENGTH 16
@@ -291,7 +317,8 @@ static void makeCall(Connection *connection, Class *class, double due) {
   connection->calls[call % CALLS] = (Call){.due = due, .class = class - classes, .isOpen = 1};
   connection->open++;
   connection->window -= class->bodyLength;
-  putRequestHead(connection, stream, call == 0);
+  if (blockCount > 0) putRecordedHead(connection, stream, call);
+  else putRequestHead(connection, stream, call == 0);
   putFrame(connection, DATA, 1, stream, class->body, class->bodyLength);
 }
 
@@ -342,6 +369,7 @@ int main(int count, char **words) {
   port = atoi(words[1]);
   double seconds = atof(words[2]);
   for (int i = 3; i < count; i++) readClass(words[i], seconds);
+  if (getenv("FLOOD_HEADERS") != NULL) readBlocks(getenv("FLOOD_HEADERS"));
   poller = epoll_create1(0);
   chance ^= (uint64_t)(now() * 1e9);
   for (int i = 0; i < connectionCount; i++) {
