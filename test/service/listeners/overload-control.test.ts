@@ -14,11 +14,8 @@ test.each([
 
 test('overload control learns of long tasks', async () => {
   const overload = createOverloadControl(parseTestSettings({}), { current: null });
-  expect(overload.hasLongTaskSince(0)).toBe(false);
-  for (
-    const endMs = performance.now() + 3000;
-    performance.now() < endMs && !overload.hasLongTaskSince(0);
-  )
-    await pace();
-  expect(overload.hasLongTaskSince(0)).toBe(true);
+  const startMs = performance.now();
+  expect(overload.hasLongTaskSince(startMs)).toBe(false);
+  while (performance.now() < startMs + 3000 && !overload.hasLongTaskSince(startMs)) await pace();
+  expect(overload.hasLongTaskSince(startMs)).toBe(true);
 });
