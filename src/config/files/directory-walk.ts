@@ -222,9 +222,16 @@ async function addFolderToSignature(
 /** Returns at most `max` entry names, sorted. Rejects if the folder cannot be read. */
 async function readNames(folder: string, max: number): Promise<string[]> {
   const names: string[] = [];
-  for await (const { name } of await opendir(folder, { bufferSize: READ_BATCH_SIZE })) {
-    names.push(name);
-    if (names.length === max) break;
+  const handle = await opendir(folder, { bufferSize: READ_BATCH_SIZE });
+  try {
+    while (names.length < max) {
+      const entry = await handle.read();
+      if (entry === null) break;
+      names.push(entry.name);
+    }
+  } finally {
+    // Closing a folder needs no disk I/O, and a trip through the thread pool would add two wake-ups to every poll.
+    handle.closeSync();
   }
   return names.sort(compareText);
 }
