@@ -69,7 +69,8 @@ function secret(text: string) {
 
 /** A token contains the time. With a frozen clock, a real Redis can check it as a password. */
 function freezeDate(): void {
-  vi.useFakeTimers({ toFake: ['Date'] });
+  // `expect.poll` would advance the clock of `vi.useFakeTimers`.
+  vi.setSystemTime(Date.now());
   onTestFinished(() => void vi.useRealTimers());
 }
 
