@@ -39,6 +39,8 @@ export interface EditedLimit {
   /** The edit added the rule for one value, as a ban or as an exception to the rule for all values. */
   readonly isException?: true;
   readonly isAdded?: true;
+  /** The path of the limit that an added rule's requests matched before. */
+  readonly splitFrom?: string;
   /** The path of a limit that the edit removed, whose requests now match this limit. */
   readonly predecessor?: string;
   /** Set if the limit was removed, and the file no longer mentions its descriptors. */

@@ -12,6 +12,8 @@ export interface LastChange extends EditedLimit {
   readonly atMs: WallMs;
   /** By `identifyLimit`, every limit that the edit removed in favor of this one. */
   readonly predecessors: readonly string[];
+  /** The limits that the same edit added. */
+  readonly additions: readonly EditedLimit[];
   /** The size that an earlier edit had reduced the limit to. */
   readonly reducedTo?: LimitSize;
 }
@@ -24,6 +26,7 @@ export function identifyLimit(domain: string, rule: string): string {
 export function indexLastChanges(edits: readonly LimitsEdit[]): Map<string, LastChange> {
   const changes = new Map<string, LastChange>();
   for (const { domain, atMs, limits } of edits) {
+    const additions = limits.filter(({ isAdded }) => isAdded);
     for (const limit of limits) {
       const id = identifyLimit(domain, limit.rule);
       const earlier = changes.get(id);
@@ -45,6 +48,7 @@ export function indexLastChanges(edits: readonly LimitsEdit[]): Map<string, Last
         domain,
         atMs,
         predecessors,
+        additions,
         ...(reducedTo && { reducedTo }),
         ...(keepsEarlier && { previous: earlier.previous }),
       });

@@ -1,5 +1,5 @@
 /** Notices an edit that took the limit from traffic which keeps arriving, as a mistyped `value` does. */
-import { describeEdit } from '../../core/limits-edit.ts';
+import { describeEdit, type EditedLimit } from '../../core/limits-edit.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { RecentIncrease } from '../../core/recent-increase.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
@@ -11,7 +11,16 @@ import { identifyLimit, type LastChange } from './last-changes.ts';
 const WATCHED_MAX = 20;
 /** The last requests of a route that was removed with its limit are no problem. */
 const REQUESTS_MIN = 5;
+/** A limit that is narrowed to 1% of its traffic gets none of this many requests in 1 of 23,000 cases. */
+const NARROWED_REQUESTS_MIN = 1000;
 const WINDOW_MS: DurationMs = 300_000;
+
+interface Watch {
+  readonly arrivals: RecentIncrease;
+  readonly startedAt: MonotonicMs;
+  /** A narrower limit has had traffic, or every limit that the edit added has. It stays set if they go idle. */
+  isDeliberate: boolean;
+}
 
 /** Returns the descriptors whose unmatched requests the serving processes must count. */
 export function listWatchedDescriptors(
@@ -27,35 +36,54 @@ export function listWatchedDescriptors(
 
 export class LostLimits {
   /** By the ID of the watched descriptor. */
-  #arrivals = new Map<string, RecentIncrease>();
+  #watches = new Map<string, Watch>();
 
-  /** `totals` has the requests of each watched descriptor. `isUsed` tells whether a limit has had any request. */
+  /** `totals` has the requests of each watched descriptor. `isUsed` tells whether a limit has recent requests. */
   update(
     changes: ReadonlyMap<string, LastChange>,
     totals: ReadonlyMap<string, number>,
     isUsed: (id: string) => boolean,
     now: MonotonicMs,
   ): ServiceProblem[] {
-    this.#arrivals = new Map(
+    this.#watches = new Map(
       Array.from(totals.keys(), (id) => [
         id,
-        this.#arrivals.get(id) ?? new RecentIncrease(WINDOW_MS),
+        this.#watches.get(id) ?? {
+          arrivals: new RecentIncrease(WINDOW_MS),
+          startedAt: now,
+          isDeliberate: false,
+        },
       ]),
     );
-    return [...this.#arrivals].flatMap(([id, arrivals]): ServiceProblem[] => {
+    return [...this.#watches].flatMap(([id, watch]): ServiceProblem[] => {
       const removed = changes.get(id);
-      if (arrivals.update(totals.get(id) ?? 0, now) < REQUESTS_MIN || !removed?.unlimited)
-        return [];
-      const { domain, atMs } = removed;
-      const added = [...changes.values()].filter(
-        (change) => change.domain === domain && change.atMs === atMs && change.isAdded,
-      );
-      // If every rule that the edit added has traffic, the edit narrowed the limit on purpose.
-      const unused = added.find(({ rule }) => !isUsed(identifyLimit(domain, rule)));
-      if (added.length > 0 && unused === undefined) return [];
+      if (!removed?.unlimited) return [];
+      const { domain, atMs, additions } = removed;
+      const total = totals.get(id) ?? 0;
+      const hasTraffic = ({ rule }: EditedLimit): boolean => isUsed(identifyLimit(domain, rule));
+      const narrower = listNarrowerLimits(removed, changes);
+      watch.isDeliberate ||=
+        narrower.some(hasTraffic) || (additions.length > 0 && additions.every(hasTraffic));
+      if (watch.isDeliberate || watch.arrivals.update(total, now) < REQUESTS_MIN) return [];
+      const isEarly = total < NARROWED_REQUESTS_MIN || now - watch.startedAt < WINDOW_MS;
+      if (narrower.length > 0 && isEarly) return [];
+      const unused = narrower[0] ?? additions.find((limit) => !hasTraffic(limit));
       const successor = unused ? `. The new limit '${unused.name}' has had no request` : '';
       const text = `requests keep arriving for the limit '${removed.name}' in ${domain}, which ${describeEdit(removed, atMs)}${successor}`;
       return [{ kind: 'limit_lost', domain, text: escapeInvisible(text) }];
     });
   }
+}
+
+/** Returns the limits that took over a part of a removed limit's requests, or their replacements from a later edit. */
+function listNarrowerLimits(
+  { domain, rule, additions }: LastChange,
+  changes: ReadonlyMap<string, LastChange>,
+): EditedLimit[] {
+  return additions
+    .filter(({ splitFrom }) => splitFrom === rule)
+    .flatMap((limit) => {
+      const latest = changes.get(identifyLimit(domain, limit.rule));
+      return latest?.unlimited ? latest.additions : [limit];
+    });
 }

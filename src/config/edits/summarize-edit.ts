@@ -111,7 +111,7 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
         ...(planFactor !== undefined && { planFactor }),
         ...(isException && { isException }),
         ...(removed && { predecessor: removed.path }),
-        ...(change.change === 'new' && { isAdded: true }),
+        ...(change.change === 'new' && { isAdded: true, ...(old && { splitFrom: old.path }) }),
       },
     ];
   });

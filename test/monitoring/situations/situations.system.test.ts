@@ -188,4 +188,55 @@ describeWithPrometheus('with promtool', () => {
     expect(log).toEqual([line, line]);
     expect(await evaluate([[ONSET + 25, EVER_FIRED]])).toBe('');
   });
+
+  const forKeys = (...values: string[]) =>
+    values.map((value) => `key: api_key, value: ${value}, ${limit(30, 'minute')}`).join(' }, { ');
+  const client = (rate: number) => ({ send: 'route=checkout,api_key=partner', rate });
+
+  /** Narrows the checkout limit at minute 1, and returns the reports of a lost limit. */
+  async function narrow(values: string[], situation: Partial<Situation>) {
+    const { problems } = await stage({
+      name: 'narrowed',
+      limits: ROUTES,
+      minutes: [1, 12],
+      ...situation,
+      traffic: [
+        { send: 'route=checkout,api_key=k#', clients: 500, rate: 10 },
+        ...(situation.traffic ?? []),
+      ],
+      events: {
+        1: (fleet) => fleet.reload(`key: api_key, ${limit(30, 'minute')}`, forKeys(...values)),
+        ...situation.events,
+      },
+    });
+    return problems.filter(({ kind }) => kind === 'limit_lost');
+  }
+
+  test.each([
+    ['sends 2% of the requests to 8 replicas', { traffic: [client(0.2)], replicas: 8 }],
+    ['pauses for 4 minutes', { traffic: [{ ...client(0.5), from: 5 }] }],
+    ['later goes idle', { traffic: [{ ...client(0.5), until: 3 }], minutes: [1, 36] }],
+    [
+      'gets another size in new pods',
+      { traffic: [client(0.5)], events: { 3: (fleet) => fleet.rollOut('30, unit', '40, unit') } },
+    ],
+  ] satisfies [string, Partial<Situation>][])(
+    'a limit that is narrowed to a client that %s is not lost',
+    async (_name, situation) => {
+      expect((await narrow(['partner'], situation))[0]).toBeUndefined();
+    },
+  );
+
+  test('a limit that is narrowed to an active and an idle client is not lost', async () => {
+    expect((await narrow(['partner', 'idle'], { traffic: [client(0.5)] }))[0]).toBeUndefined();
+  });
+
+  test('a limit that is narrowed to a mistyped value is lost until the value is corrected', async () => {
+    const lost = await narrow(['partnr'], {
+      traffic: [client(4)],
+      events: { 9: (fleet) => fleet.reload('partnr', 'partner') },
+    });
+    expect(lost[0]?.text).toContain("'route=checkout,api_key=partnr' has had no request");
+    expect([lost[0], lost.at(-1)].map((p) => Math.round(Number(p?.seconds) / 60))).toEqual([5, 8]);
+  });
 });
