@@ -26,10 +26,13 @@ export interface EntryPattern {
   readonly isNetwork?: true;
 }
 
-export interface EditedLimit {
+export interface NamedLimit {
   /** The limit's path, as in the `rule` label. */
   readonly rule: string;
   readonly name: string;
+}
+
+export interface EditedLimit extends NamedLimit {
   /** The predicate of a sentence about the limit, such as `went from 100/second to 100/hour`. */
   readonly change: string;
   /** What the same requests were allowed before. Null if no limit was enforced on them. */
@@ -39,12 +42,12 @@ export interface EditedLimit {
   /** The edit added the rule for one value, as a ban or as an exception to the rule for all values. */
   readonly isException?: true;
   readonly isAdded?: true;
-  /** The path of the limit that an added rule's requests matched before. */
-  readonly splitFrom?: string;
   /** The path of a limit that the edit removed, whose requests now match this limit. */
   readonly predecessor?: string;
   /** Set if the limit was removed, and the file no longer mentions its descriptors. */
   readonly unlimited?: readonly EntryPattern[];
+  /** With `unlimited`: the limits whose new values or networks match a part of this limit's requests. */
+  readonly narrowedTo?: readonly NamedLimit[];
 }
 
 export interface LimitsEdit {

@@ -63,6 +63,20 @@ test.each([
   expect(summary?.limits[0]).toMatchObject(limit);
 });
 
+test.each([
+  ['', 'value: a, ', 1],
+  ['', 'values: [a, b], ', 1],
+  ['value: a*, ', 'value: ab*, ', 1],
+  ['cidr: [10.0.0.0/8], ', 'cidr: [10.1.0.0/16], ', 1],
+  ['value: a, ', 'value: b, ', 0],
+  ['values: [a, b], ', 'values: [a, c], ', 0],
+  ['cidr: [10.1.0.0/16, 10.2.0.0/16], ', 'cidr: [10.11.0.0/16, 10.2.0.0/16], ', 0],
+])("an edit from '%s' to '%s' leaves %i narrower limits", async (before, after, count) => {
+  const summary = await summarize([rule(before, 2)], [rule(after, 2)]);
+  const removed = summary?.limits.filter(({ unlimited }) => unlimited !== undefined);
+  expect(removed?.map(({ narrowedTo = [] }) => narrowedTo.length)).toEqual([count]);
+});
+
 test('reordering literal rules is no edit', async () => {
   expect(await summarize(MANY, MANY.toReversed())).toBeNull();
 });

@@ -1,5 +1,5 @@
 /** Notices an edit that took the limit from traffic which keeps arriving, as a mistyped `value` does. */
-import { describeEdit, type EditedLimit } from '../../core/limits-edit.ts';
+import { describeEdit, type NamedLimit } from '../../core/limits-edit.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { RecentIncrease } from '../../core/recent-increase.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
@@ -60,7 +60,7 @@ export class LostLimits {
       if (!removed?.unlimited) return [];
       const { domain, atMs, additions } = removed;
       const total = totals.get(id) ?? 0;
-      const hasTraffic = ({ rule }: EditedLimit): boolean => isUsed(identifyLimit(domain, rule));
+      const hasTraffic = ({ rule }: NamedLimit): boolean => isUsed(identifyLimit(domain, rule));
       const narrower = listNarrowerLimits(removed, changes);
       watch.isDeliberate ||=
         narrower.some(hasTraffic) || (additions.length > 0 && additions.every(hasTraffic));
@@ -77,13 +77,11 @@ export class LostLimits {
 
 /** Returns the limits that took over a part of a removed limit's requests, or their replacements from a later edit. */
 function listNarrowerLimits(
-  { domain, rule, additions }: LastChange,
+  { domain, atMs, narrowedTo = [] }: LastChange,
   changes: ReadonlyMap<string, LastChange>,
-): EditedLimit[] {
-  return additions
-    .filter(({ splitFrom }) => splitFrom === rule)
-    .flatMap((limit) => {
-      const latest = changes.get(identifyLimit(domain, limit.rule));
-      return latest?.unlimited ? latest.additions : [limit];
-    });
+): NamedLimit[] {
+  return narrowedTo.flatMap((limit): readonly NamedLimit[] => {
+    const latest = changes.get(identifyLimit(domain, limit.rule));
+    return latest?.unlimited && latest.atMs > atMs ? latest.additions : [limit];
+  });
 }

@@ -41,6 +41,8 @@ export interface Comparison {
 /** What an edit does to one sample request. */
 export interface SampleComparison {
   readonly entries: Entries;
+  /** Whether only the new version has the descriptor, value or network that the sample stands for. */
+  readonly isNew: boolean;
   /** The finite limits that the request matches in each version. */
   readonly old: readonly Rule[];
   readonly next: readonly Rule[];
@@ -73,7 +75,7 @@ export function* compareDomain(
 ): Generator<SampleComparison> {
   const matchBoth = (entries: Entries) =>
     [matchSample(old, entries), matchSample(next, entries)] as const;
-  for (const [rule, entries] of listSamples(old, next)) {
+  for (const { rule, entries, isNew } of listSamples(old, next)) {
     const results = matchBoth(entries);
     const change = describeChange(rule, results);
     const changes: LimitsChange[] = [];
@@ -90,7 +92,7 @@ export function* compareDomain(
         changes.push({ domain, rule: text, name: nameSample(withDay), ...difference });
     }
     const isUnchanged = change === null && results[1].rule !== '';
-    yield { entries, old: results[0].limits, next: results[1].limits, changes, isUnchanged };
+    yield { entries, isNew, old: results[0].limits, next: results[1].limits, changes, isUnchanged };
   }
 }
 

@@ -30,7 +30,7 @@ const ANY_VALUE = '…';
 export function listSamples(
   old: CompiledDomain | undefined,
   next: CompiledDomain | undefined,
-): Samples {
+): { rule: string; entries: Entries; isNew: boolean }[] {
   const [oldSamples, newSamples] = [new Map(generateSamples(old)), new Map(generateSamples(next))];
   const samples = new Map([...oldSamples, ...newSamples]);
   const sampled = new Set([...samples.values()].map(formatDescriptor));
@@ -41,7 +41,11 @@ export function listSamples(
     const text = formatDescriptor(path);
     if (!sampled.has(text)) samples.set(text, path);
   }
-  return samples;
+  return Array.from(samples, ([rule, entries]) => ({
+    rule,
+    entries,
+    isNew: newSamples.has(rule) && !oldSamples.has(rule),
+  }));
 }
 
 /**

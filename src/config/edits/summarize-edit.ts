@@ -60,9 +60,15 @@ export async function summarizeEdit(
   const changes: LimitsChange[] = [];
   const keys = listAddedKeys(old.rules, next.rules);
   const limits = [...keys];
+  /** By the path of the limit that their requests matched before. */
+  const successors = new Map<string, Set<Rule>>();
   for (const sample of compareDomain(domain, old, next)) {
     changes.push(...sample.changes);
     limits.push(...listEditedLimits(sample, next.rules));
+    const [successor] = sample.next;
+    if (sample.isNew && successor !== undefined)
+      for (const { path } of sample.old)
+        successors.set(path, (successors.get(path) ?? new Set<Rule>()).add(successor));
     await pace();
   }
   const lines = [
@@ -77,9 +83,19 @@ export async function summarizeEdit(
       ...(lines.length > LINES_MAX ? [`and ${lines.length - LINES_MAX} more lines`] : []),
     ],
     limits: limits
+      .map((limit) => markNarrowed(limit, successors.get(limit.rule)))
       .filter((limit) => JSON.stringify(limit).length <= LIMIT_JSON_LENGTH_MAX)
       .slice(0, LIMITS_MAX),
   };
+}
+
+function markNarrowed(limit: EditedLimit, successors: ReadonlySet<Rule> | undefined): EditedLimit {
+  if (limit.unlimited === undefined || successors === undefined) return limit;
+  const narrowedTo = [...successors].map((rule) => ({
+    rule: rule.path,
+    name: formatLimitName(rule),
+  }));
+  return { ...limit, narrowedTo };
 }
 
 /** A request without a newly required key is rejected, as if by a new limit. */
@@ -111,7 +127,7 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
         ...(planFactor !== undefined && { planFactor }),
         ...(isException && { isException }),
         ...(removed && { predecessor: removed.path }),
-        ...(change.change === 'new' && { isAdded: true, ...(old && { splitFrom: old.path }) }),
+        ...(change.change === 'new' && { isAdded: true }),
       },
     ];
   });
