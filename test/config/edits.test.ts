@@ -77,6 +77,17 @@ test.each([
   expect(removed?.map(({ narrowedTo = [] }) => narrowedTo.length)).toEqual([count]);
 });
 
+test('a value that moves out of a list does not hide a typo in another', async () => {
+  const after = [rule('value: aa, ', 2), rule('value: b, ', 2)];
+  const summary = await summarize([rule('values: [a, b], ', 2)], after);
+  expect(summary?.limits[0]).toMatchObject({ unlimited: [{ value: 'a' }], narrowedTo: [] });
+});
+
+test('a limit that is narrowed to many values names 50 of them', async () => {
+  const summary = await summarize([rule('', 5)], MANY.slice(0, 100));
+  expect(summary?.limits[0]?.narrowedTo).toHaveLength(50);
+});
+
 test('reordering literal rules is no edit', async () => {
   expect(await summarize(MANY, MANY.toReversed())).toBeNull();
 });

@@ -1,15 +1,12 @@
 /** Counts the unmatched descriptors that a recently removed limit would have matched. */
-import type { EntryPattern } from '../../core/limits-edit.ts';
+import { compilePatterns } from '../../core/rules/entry-patterns.ts';
 import type { Entry } from '../../core/rules/request.ts';
-import { classifyNode, NodeKind, type NodeSpec, RuleNode } from '../../core/rules/rule-node.ts';
 import type { WatchedDescriptor } from '../replica/replica.ts';
 
 interface Watch {
   readonly id: string;
   readonly domain: string;
-  /** A tree with one branch, which matches as the removed rule did. */
-  readonly root: RuleNode;
-  readonly depth: number;
+  readonly matches: (entries: readonly Entry[]) => boolean;
   total: number;
 }
 
@@ -23,8 +20,7 @@ export class WatchedDescriptors {
         this.#watches.find((watch) => watch.id === id) ?? {
           id,
           domain,
-          root: buildBranch(entries),
-          depth: entries.length,
+          matches: compilePatterns(entries),
           total: 0,
         },
     );
@@ -33,32 +29,11 @@ export class WatchedDescriptors {
   record(domain: string, entries: readonly Entry[]): void {
     for (let index = 0; index < this.#watches.length; index += 1) {
       const watch = this.#watches[index] as Watch;
-      if (watch.depth !== entries.length || watch.domain !== domain) continue;
-      let node: RuleNode | null = watch.root;
-      for (const entry of entries) node = node?.step(entry) ?? null;
-      if (node !== null) watch.total += 1;
+      if (watch.domain === domain && watch.matches(entries)) watch.total += 1;
     }
   }
 
   listTotals(): [id: string, total: number][] {
     return this.#watches.map(({ id, total }) => [id, total]);
   }
-}
-
-function buildBranch(entries: readonly EntryPattern[]): RuleNode {
-  const root = new RuleNode(toSpec({ key: '', value: '' }), null);
-  let parent = root;
-  for (const entry of entries) {
-    const child = new RuleNode(toSpec(entry), parent);
-    parent.addChild(child);
-    parent = child;
-  }
-  return root;
-}
-
-function toSpec({ key, value, isNetwork }: EntryPattern): NodeSpec {
-  const spec = { key, value, valueToMetric: false, shareThreshold: false, metadata: null };
-  return isNetwork
-    ? { ...spec, kind: NodeKind.CIDR, values: [value] }
-    : { ...spec, kind: classifyNode(key, value) };
 }

@@ -18,7 +18,7 @@ const WINDOW_MS: DurationMs = 300_000;
 interface Watch {
   readonly arrivals: RecentIncrease;
   readonly startedAt: MonotonicMs;
-  /** A narrower limit has had traffic, or every limit that the edit added has. It stays set if they go idle. */
+  /** The edit's new limits have had traffic. It stays set if they go idle. */
   isDeliberate: boolean;
 }
 
@@ -58,16 +58,18 @@ export class LostLimits {
     return [...this.#watches].flatMap(([id, watch]): ServiceProblem[] => {
       const removed = changes.get(id);
       if (!removed?.unlimited) return [];
-      const { domain, atMs, additions } = removed;
+      const { domain, atMs, additions, narrowedTo = [] } = removed;
       const total = totals.get(id) ?? 0;
       const hasTraffic = ({ rule }: NamedLimit): boolean => isUsed(identifyLimit(domain, rule));
       const narrower = listNarrowerLimits(removed, changes);
-      watch.isDeliberate ||=
-        narrower.some(hasTraffic) || (additions.length > 0 && additions.every(hasTraffic));
+      // Any other new limit without traffic may be the removed one with a typo.
+      const others = additions.filter(({ rule }) => !narrowedTo.some((to) => to.rule === rule));
+      const suspects = narrower.some(hasTraffic) ? others : [...narrower, ...others];
+      const unused = suspects.find((limit) => !hasTraffic(limit));
+      watch.isDeliberate ||= narrower.length + others.length > 0 && unused === undefined;
       if (watch.isDeliberate || watch.arrivals.update(total, now) < REQUESTS_MIN) return [];
       const isEarly = total < NARROWED_REQUESTS_MIN || now - watch.startedAt < WINDOW_MS;
       if (narrower.length > 0 && isEarly) return [];
-      const unused = narrower[0] ?? additions.find((limit) => !hasTraffic(limit));
       const successor = unused ? `. The new limit '${unused.name}' has had no request` : '';
       const text = `requests keep arriving for the limit '${removed.name}' in ${domain}, which ${describeEdit(removed, atMs)}${successor}`;
       return [{ kind: 'limit_lost', domain, text: escapeInvisible(text) }];
@@ -75,13 +77,19 @@ export class LostLimits {
   }
 }
 
-/** Returns the limits that took over a part of a removed limit's requests, or their replacements from a later edit. */
+/** Returns the limits that took over a part of a removed limit's requests, or their replacements from later edits. */
 function listNarrowerLimits(
   { domain, atMs, narrowedTo = [] }: LastChange,
   changes: ReadonlyMap<string, LastChange>,
 ): NamedLimit[] {
-  return narrowedTo.flatMap((limit): readonly NamedLimit[] => {
+  const limits = new Set(narrowedTo);
+  const current: NamedLimit[] = [];
+  // The loop also visits the limits that it adds, once each.
+  for (const limit of limits) {
     const latest = changes.get(identifyLimit(domain, limit.rule));
-    return latest?.unlimited && latest.atMs > atMs ? latest.additions : [limit];
-  });
+    if (latest?.unlimited && latest.atMs > atMs) {
+      for (const addition of latest.additions) limits.add(addition);
+    } else current.push(limit);
+  }
+  return current;
 }

@@ -41,7 +41,7 @@ export interface Comparison {
 /** What an edit does to one sample request. */
 export interface SampleComparison {
   readonly entries: Entries;
-  /** Whether only the new version has the descriptor, value or network that the sample stands for. */
+  /** Whether only the new version has the descriptor or list item that the sample stands for. */
   readonly isNew: boolean;
   /** The finite limits that the request matches in each version. */
   readonly old: readonly Rule[];

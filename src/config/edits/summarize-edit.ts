@@ -5,9 +5,11 @@ import {
   type EditedLimit,
   type EntryPattern,
   type LimitSize,
+  type NamedLimit,
   REQUIRED_KEYS_RULE,
 } from '../../core/limits-edit.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { compilePatterns } from '../../core/rules/entry-patterns.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName, listLevels } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
@@ -60,15 +62,11 @@ export async function summarizeEdit(
   const changes: LimitsChange[] = [];
   const keys = listAddedKeys(old.rules, next.rules);
   const limits = [...keys];
-  /** By the path of the limit that their requests matched before. */
-  const successors = new Map<string, Set<Rule>>();
+  const newSamples: SampleComparison[] = [];
   for (const sample of compareDomain(domain, old, next)) {
     changes.push(...sample.changes);
     limits.push(...listEditedLimits(sample, next.rules));
-    const [successor] = sample.next;
-    if (sample.isNew && successor !== undefined)
-      for (const { path } of sample.old)
-        successors.set(path, (successors.get(path) ?? new Set<Rule>()).add(successor));
+    if (sample.isNew) newSamples.push(sample);
     await pace();
   }
   const lines = [
@@ -83,18 +81,26 @@ export async function summarizeEdit(
       ...(lines.length > LINES_MAX ? [`and ${lines.length - LINES_MAX} more lines`] : []),
     ],
     limits: limits
-      .map((limit) => markNarrowed(limit, successors.get(limit.rule)))
-      .filter((limit) => JSON.stringify(limit).length <= LIMIT_JSON_LENGTH_MAX)
-      .slice(0, LIMITS_MAX),
+      .filter(isShareable)
+      .slice(0, LIMITS_MAX)
+      .map((limit) => markNarrowed(limit, newSamples)),
   };
 }
 
-function markNarrowed(limit: EditedLimit, successors: ReadonlySet<Rule> | undefined): EditedLimit {
-  if (limit.unlimited === undefined || successors === undefined) return limit;
-  const narrowedTo = [...successors].map((rule) => ({
-    rule: rule.path,
-    name: formatLimitName(rule),
-  }));
+function isShareable(limit: NamedLimit): boolean {
+  return JSON.stringify(limit).length <= LIMIT_JSON_LENGTH_MAX;
+}
+
+function markNarrowed(limit: EditedLimit, newSamples: readonly SampleComparison[]): EditedLimit {
+  if (limit.unlimited === undefined) return limit;
+  const matches = compilePatterns(limit.unlimited);
+  const rules = newSamples
+    .filter(({ entries, old }) => old.some(({ path }) => path === limit.rule) && matches(entries))
+    .flatMap(({ next }) => next);
+  const narrowedTo = [...new Set(rules)]
+    .slice(0, LIMITS_MAX)
+    .map((rule) => ({ rule: rule.path, name: formatLimitName(rule) }))
+    .filter(isShareable);
   return { ...limit, narrowedTo };
 }
 

@@ -231,10 +231,23 @@ describeWithPrometheus('with promtool', () => {
     expect((await narrow(['partner', 'idle'], { traffic: [client(0.5)] }))[0]).toBeUndefined();
   });
 
+  test("a client's new limit does not hide a mistyped key in the same edit", async () => {
+    const lost = await narrow([], {
+      traffic: [client(0.5)],
+      events: {
+        1: (fleet) => fleet.reload('key: api_key', `${forKeys('partner')} }, { key: apikey`),
+      },
+    });
+    expect(lost[0]?.text).toContain("'route=checkout,apikey' has had no request");
+  });
+
   test('a limit that is narrowed to a mistyped value is lost until the value is corrected', async () => {
     const lost = await narrow(['partnr'], {
       traffic: [client(4)],
-      events: { 9: (fleet) => fleet.reload('partnr', 'partner') },
+      events: {
+        8: (fleet) => fleet.reload('partnr', 'partne'),
+        9: (fleet) => fleet.reload('partne', 'partner'),
+      },
     });
     expect(lost[0]?.text).toContain("'route=checkout,api_key=partnr' has had no request");
     expect([lost[0], lost.at(-1)].map((p) => Math.round(Number(p?.seconds) / 60))).toEqual([5, 8]);
