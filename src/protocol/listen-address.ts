@@ -3,8 +3,9 @@
  *
  * A killed process leaves its Unix socket file behind. `clearStaleSocket` removes the file if nothing listens on it.
  */
+import { once } from 'node:events';
 import { lstat, unlink } from 'node:fs/promises';
-import { connect, type ListenOptions } from 'node:net';
+import { connect, type ListenOptions, type Server } from 'node:net';
 
 export type ListenAddress = TcpAddress | UnixAddress;
 
@@ -20,8 +21,24 @@ interface UnixAddress {
   readonly socketPath: string;
 }
 
+/** Resolves with the bound port, or 0 for a Unix socket. */
+export async function bindServer(
+  server: Server,
+  address: ListenAddress,
+  log: (message: string, error: unknown) => void,
+): Promise<number> {
+  if ('socketPath' in address) await clearStaleSocket(address.socketPath);
+  await once(server.listen(toListenOptions(address)), 'listening').catch((error: Error) => {
+    throw new Error(formatBindError(address, error.message));
+  });
+  // A failed accept, for example without free file descriptors, affects only that client.
+  server.on('error', (error) => log('gRPC: the listener failed', error));
+  const bound = server.address();
+  return bound === null || typeof bound === 'string' ? 0 : bound.port;
+}
+
 /** Without a host, Node listens on both address families, or on IPv4 if the machine lacks IPv6. */
-export function toListenOptions(address: ListenAddress): ListenOptions {
+function toListenOptions(address: ListenAddress): ListenOptions {
   if ('socketPath' in address) return { path: toSystemPath(address.socketPath) };
   const { host, port } = address;
   return host === '' ? { port } : { host, port };

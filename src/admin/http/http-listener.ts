@@ -4,6 +4,7 @@
  *
  * Routes match exact paths. If a handler fails, the error is logged and the client gets a 500.
  */
+import { once } from 'node:events';
 import type * as Http from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type * as Https from 'node:https';
@@ -134,22 +135,15 @@ export class HttpListener {
   }
 
   /** Resolves with the bound port. */
-  listen(): Promise<number> {
-    const { host, port } = this.#address;
-    return new Promise((resolve, reject) => {
-      const onError = (error: NodeJS.ErrnoException): void => {
-        reject(new Error(describeListenError(this.#address, error)));
-      };
-      this.#server.once('error', onError);
-      this.#server.listen({ port, ...(host !== '' && { host }) }, () => {
-        this.#server.off('error', onError);
-        // An accept() error must not crash the process.
-        this.#server.on('error', (error) =>
-          this.#log(`${this.#address.name}: the listener failed`, error),
-        );
-        resolve((this.#server.address() as { port: number }).port);
-      });
+  async listen(): Promise<number> {
+    const { host, port, name } = this.#address;
+    this.#server.listen({ port, ...(host !== '' && { host }) });
+    await once(this.#server, 'listening').catch((error: NodeJS.ErrnoException) => {
+      throw new Error(describeListenError(this.#address, error));
     });
+    // An accept() error must not crash the process.
+    this.#server.on('error', (error) => this.#log(`${name}: the listener failed`, error));
+    return (this.#server.address() as { port: number }).port;
   }
 
   /**

@@ -16,7 +16,7 @@ import { gunzipMessage, PREFIX_BYTES } from '../grpc/message-reader.ts';
 import { alwaysIdle, OverloadController } from '../grpc/overload.ts';
 import { Http2Counters } from '../http2/counters.ts';
 import type { Http2Limits } from '../http2/limits.ts';
-import { clearStaleSocket, formatBindError, toListenOptions } from '../listen-address.ts';
+import { bindServer } from '../listen-address.ts';
 import type { RpcServer } from '../rpc-server.ts';
 import type { ClientTrust } from '../tls/client-trust.ts';
 import {
@@ -155,27 +155,10 @@ export class NativeServer implements RpcServer {
   }
 
   async listen(): Promise<number> {
-    const { listen, usesHandoff } = this.#options;
-    if (usesHandoff === true) {
-      this.#ticker.start(this.#tuning.tickMs);
-      return 0;
-    }
-    if ('socketPath' in listen) await clearStaleSocket(listen.socketPath);
-    return new Promise((resolve, reject) => {
-      const server = this.#server;
-      const fail = (error: Error): void =>
-        reject(new Error(formatBindError(listen, error.message)));
-      server.once('error', fail);
-      const onListening = (): void => {
-        server.removeListener('error', fail);
-        // A failed accept, for example without free file descriptors, affects only that client.
-        server.on('error', (error) => this.#options.log('gRPC: the listener failed', error));
-        this.#ticker.start(this.#tuning.tickMs);
-        const address = server.address();
-        resolve(address === null || typeof address === 'string' ? 0 : address.port);
-      };
-      server.listen(toListenOptions(listen), onListening);
-    });
+    const { listen, log, usesHandoff } = this.#options;
+    const port = usesHandoff === true ? 0 : await bindServer(this.#server, listen, log);
+    this.#ticker.start(this.#tuning.tickMs);
+    return port;
   }
 
   /** Serves a socket that another process accepted and has not read from. */

@@ -4,12 +4,7 @@
  * work. A worker that dies leaves no connections stranded in its accept queue.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import {
-  clearStaleSocket,
-  formatBindError,
-  type ListenAddress,
-  toListenOptions,
-} from '../../protocol/listen-address.ts';
+import { bindServer, type ListenAddress } from '../../protocol/listen-address.ts';
 
 export interface AcceptPortOptions {
   readonly listen: ListenAddress;
@@ -32,21 +27,8 @@ export class AcceptPort {
   }
 
   /** Resolves with the bound port, or 0 for a Unix socket. */
-  async listen(): Promise<number> {
-    const { listen, log } = this.#options;
-    if ('socketPath' in listen) await clearStaleSocket(listen.socketPath);
-    return new Promise((resolve, reject) => {
-      const server = this.#server;
-      const fail = (error: Error): void =>
-        reject(new Error(formatBindError(listen, error.message)));
-      server.once('error', fail);
-      server.listen(toListenOptions(listen), () => {
-        server.removeListener('error', fail);
-        server.on('error', (error) => log('gRPC: the listener failed', error));
-        const address = server.address();
-        resolve(address === null || typeof address === 'string' ? 0 : address.port);
-      });
-    });
+  listen(): Promise<number> {
+    return bindServer(this.#server, this.#options.listen, this.#options.log);
   }
 
   close(): void {

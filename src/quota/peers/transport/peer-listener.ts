@@ -6,6 +6,7 @@
  * peers that are still trusted reconnect.
  */
 import { lookup } from 'node:dns/promises';
+import { once } from 'node:events';
 import { createServer, isIP, type Server, type Socket } from 'node:net';
 import {
   createServer as createTlsServer,
@@ -99,18 +100,13 @@ export class PeerListener {
     return boundPort;
   }
 
-  #bind(host: string, port: number): Promise<number> {
+  async #bind(host: string, port: number): Promise<number> {
     const server = this.#createServer();
     server.maxConnections = CONNECTIONS_MAX;
     this.#servers.push(server);
-    return new Promise((resolve, reject) => {
-      server.once('error', reject);
-      server.listen({ host, port }, () => {
-        server.off('error', reject);
-        server.on('error', () => undefined);
-        resolve((server.address() as { port: number }).port);
-      });
-    });
+    await once(server.listen({ host, port }), 'listening');
+    server.on('error', () => undefined);
+    return (server.address() as { port: number }).port;
   }
 
   #createServer(): Server {
