@@ -1,5 +1,5 @@
 /**
- * Measures the server's objects and buffers per connection (about 5.7 KiB) and per call (about 0.4 KiB). The clients
+ * Measures the server's objects and buffers per connection (about 8 KiB) and per call (about 0.4 KiB). The clients
  * run in another process. docs/internals/process.md also covers kernel memory.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
