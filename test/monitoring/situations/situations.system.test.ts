@@ -215,6 +215,7 @@ describeWithPrometheus('with promtool', () => {
   test.each([
     ['sends 2% of the requests to 8 replicas', { traffic: [client(0.2)], replicas: 8 }],
     ['pauses for 4 minutes', { traffic: [{ ...client(0.5), from: 5 }] }],
+    ['pauses for 700 requests per replica', { traffic: [{ ...client(2), from: 10 }], replicas: 8 }],
     ['later goes idle', { traffic: [{ ...client(0.5), until: 3 }], minutes: [1, 36] }],
     [
       'gets another size in new pods',
