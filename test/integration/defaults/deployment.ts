@@ -163,6 +163,9 @@ export function buildCluster(options: Partial<DeploymentOptions>, replicas: read
     name: 'weir',
     http2_protocol_options: {},
     load_assignment: { cluster_name: 'weir', endpoints: [{ lb_endpoints }] },
+    // Kubernetes would remove a stopped replica's endpoint. Here, Envoy must retry every call to it instead, and by
+    // default it fails open beyond 3 concurrent retries. The shipped configurations have the same value.
+    circuit_breakers: { thresholds: [{ max_retries: 256 }] },
     ...options.cluster,
   };
 }

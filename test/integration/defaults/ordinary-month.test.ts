@@ -150,8 +150,12 @@ describeWithEnvoy('an ordinary month', (envoyPath) => {
     const { usages } = JSON.parse(lines.filter((line) => !messages.includes(line)).join('')) as {
       usages: { entries: { customer: string }; allowed: number }[];
     };
-    const bills = usages.map(({ entries, allowed }) => [entries.customer, allowed]);
-    expect(Object.fromEntries(bills)).toEqual(tally);
+    const bills = new Map(usages.map(({ entries, allowed }) => [entries.customer, allowed]));
+    const wrongBills = [...new Set([...bills.keys(), ...Object.keys(tally)])]
+      .filter((customer) => bills.get(customer) !== tally[customer])
+      .map((customer) => `${customer}: billed ${bills.get(customer)}, served ${tally[customer]}`);
+    expect(await deployment.countFailedOpen(), 'requests that failed open').toBe(0);
+    expect(wrongBills).toEqual([]);
     expect([code, ...messages]).toEqual([0, expect.stringContaining('note partial_period')]);
   }, 180_000);
 });

@@ -112,9 +112,7 @@ describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
   });
 
   test('stalls and a rolling restart under traffic lose no hit', async () => {
-    // Kubernetes would remove a stopped replica's endpoint. Here, Envoy must retry every call to it instead.
-    const cluster = { circuit_breakers: { thresholds: [{ max_retries: 256 }] } };
-    await using fixture = await start({ replicas: 2, cluster });
+    await using fixture = await start({ replicas: 2 });
     const done = new AbortController();
     const traffic = Array.from({ length: 4 }, async (_, client) => {
       for (let sent = 0; !done.signal.aborted; sent++) {
