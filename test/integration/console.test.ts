@@ -12,7 +12,7 @@ import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { ClearOverridesRequestSchema } from '../../src/gen/weir/admin/v1/admin_pb.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
-import { Child, until } from '../support/child.ts';
+import { Child, EVENT_MS_MAX, until } from '../support/child.ts';
 import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
 import { freePort } from '../support/free-ports.ts';
 import { describeWithChromium } from '../support/programs.ts';
@@ -445,7 +445,8 @@ describeWithChromium('the console', (executablePath) => {
     const { SERVICE_MAIN: _bundle, ...env } = process.env;
     const demo = new Child({ command: [process.execPath, script], env });
     try {
-      await demo.ready(async () => demo.output.includes('Ctrl-C'));
+      // Two processes start from source, one after the other.
+      await demo.ready(async () => demo.output.includes('Ctrl-C'), 2 * EVENT_MS_MAX);
       ({ page, problems } = await openPage(browser));
       await page.goto(/http:\S+/.exec(demo.output)?.[0] ?? '');
       await search('scraper', 'customer=scraper');
