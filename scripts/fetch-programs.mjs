@@ -74,6 +74,7 @@ const WEIR_0_3 = '6a2ac9e0d41a539d2188ea6ec4967020849ec71f';
 const WEIR_0_4 = '75320813da5a618373bdb8227d7dab7d114dca30';
 const WEIR_0_5 = '3c589bd91c25ac0b11f167c81adcf54aef865937';
 const WEIR_0_6 = 'ffed5cce673f4b49df3b95909bdd98d782aafa14';
+const WEIR_0_7 = 'a4dd1ec2ee2d82e93979e49f736c6d6382cb66ab';
 
 /** `pin` identifies the required version of a program. When it changes, the program is fetched again. */
 const PROGRAMS = {
@@ -195,6 +196,7 @@ const PROGRAMS = {
   weir04: defineReleaseProgram('Weir 0.4.0', WEIR_0_4),
   weir05: defineReleaseProgram('Weir 0.5.0', WEIR_0_5),
   weir06: defineReleaseProgram('Weir 0.6.0', WEIR_0_6),
+  weir07: defineReleaseProgram('Weir 0.7.0', WEIR_0_7),
   ghz: defineOptionalProgram('ghz', GHZ),
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
@@ -209,7 +211,7 @@ const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
 const GROUPS = {
   test: QUICK_PROGRAMS,
   seeds: [...QUICK_PROGRAMS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir06'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir06', 'weir07'],
   system: DEFAULT_PROGRAMS,
   faults: [
     'redis',
@@ -219,13 +221,14 @@ const GROUPS = {
     'toxiproxy',
     'flood',
     'weir06',
+    'weir07',
     'envoy',
     'prometheus',
   ],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'envoy', 'flood', 'weir06'],
+  bench: ['redis', 'envoy', 'flood', 'weir07'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

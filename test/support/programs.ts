@@ -47,6 +47,7 @@ const NAMES = {
   weir04: 'Weir 0.4.0',
   weir05: 'Weir 0.5.0',
   weir06: 'Weir 0.6.0',
+  weir07: 'Weir 0.7.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -117,6 +118,7 @@ const RELEASES = {
   '0.4.0': 'weir04',
   '0.5.0': 'weir05',
   '0.6.0': 'weir06',
+  '0.7.0': 'weir07',
 } as const;
 export type Release = keyof typeof RELEASES;
 
