@@ -33,10 +33,10 @@ services:
     network_mode: service:weir
     depends_on: [weir]
 
-  # A placeholder for your application.
+  # A placeholder for your application. It borrows Node from the image that the weir service builds.
   application:
     image: weir
-    build: .
+    pull_policy: never
     command: [node, -e, "require('node:http').createServer((_, answer) => answer.end('hello\\n')).listen(8000)"]
     network_mode: service:weir
     depends_on: [weir]
