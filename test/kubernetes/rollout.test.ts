@@ -10,7 +10,7 @@ import { ensureBaseImage } from '../../scripts/image/base-image.ts';
 import { buildImage } from '../../scripts/image/build-image.ts';
 import { Podman } from '../../scripts/image/podman.ts';
 import { loadCrd } from '../shipped/gateway-schemas.ts';
-import { installKubernetesTools, KUBERNETES_TOOLS } from '../shipped/kubernetes-tools.ts';
+import { HELM, installKubernetesTools, KUBECTL } from '../shipped/kubernetes-tools.ts';
 import { buildProgramImage } from '../shipped/program-image.ts';
 import { findRedisProgram } from '../support/programs.ts';
 import { installKubernetesPrograms } from './programs.ts';
@@ -56,12 +56,12 @@ test(
     await installKubernetesTools();
     const options = {
       programs: await installKubernetesPrograms(),
-      kubectl: join(KUBERNETES_TOOLS, 'bin/kubectl'),
+      kubectl: KUBECTL,
       images: await buildImageArchive(new Podman()),
       pauseImage: PAUSE,
       state: join(HOME, 'state'),
     };
-    const argument = [options, join(KUBERNETES_TOOLS, 'bin/python'), saveMonitoringCrds()];
+    const argument = [options, HELM, saveMonitoringCrds()];
     const { monitored, codes, steps } = await runScenario(SCENARIO, argument, SCENARIO_MS_MAX);
     expect(monitored).toEqual(['server', 'server', 'voter', 'voter', 'voter']);
     expect(codes).toEqual(['OK', 'OK', 'OK', 'OK', 'OK', 'OVER_LIMIT']);

@@ -3,7 +3,7 @@
  * step as JSON.
  */
 import { execFile } from 'node:child_process';
-import { chmodSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -13,9 +13,8 @@ import { isReady } from './dns.ts';
 import { type Count, Traffic } from './traffic.ts';
 
 const CHART = fileURLToPath(new URL('../../k8s/chart', import.meta.url));
-const HELM = fileURLToPath(new URL('./helm.py', import.meta.url));
 const VOTERS = 3;
-const WAIT = { wait: 'watcher', timeout: 300 };
+const WAIT = ['--wait', '--timeout=300s'];
 /** One small limit, one that is never reached, and one leased limit. */
 const LIMITS = `domain: shop
 descriptors:
@@ -78,7 +77,7 @@ function createVolumes(state: string): Manifest[] {
   });
 }
 
-const [options, python, crds] = JSON.parse(process.argv[2] ?? '') as [
+const [options, helmPath, crds] = JSON.parse(process.argv[2] ?? '') as [
   ClusterOptions,
   string,
   string,
@@ -87,10 +86,10 @@ const cluster = await Cluster.start(options);
 const log = (text: string): boolean => process.stderr.write(`${text}\n`);
 log('the cluster is ready');
 
-async function helm(method: string, positional: unknown[], named: object): Promise<void> {
-  const args = [HELM, cluster.kubeconfig, method, 'weir', JSON.stringify([positional, named])];
-  await promisify(execFile)(python, args);
-  log(`helm ${method}`);
+async function helm(command: string, ...args: readonly string[]): Promise<void> {
+  const flags = [`--kubeconfig=${cluster.kubeconfig}`, '--namespace=default'];
+  await promisify(execFile)(helmPath, [command, 'weir', ...args, ...flags]);
+  log(`helm ${command}`);
 }
 
 function listPods(component: string): Promise<Manifest[]> {
@@ -149,10 +148,13 @@ function killPodProcess(pod: string): void {
 cluster.kubectl('create', `--filename=${crds}`);
 await until(() => cluster.kubectl('get', 'podmonitors,prometheusrules') === '');
 cluster.apply(...createVolumes(options.state), ...REDIS);
-await helm('install', [CHART, VALUES], WAIT);
+const values = join(options.state, 'values.json');
+writeFileSync(values, JSON.stringify(VALUES));
+const release = [CHART, `--values=${values}`];
+await helm('install', ...release, ...WAIT);
 await until(async () => (await findLeader()) !== undefined);
 const monitored = await scrapeMonitoredPods();
-await helm('test', [], { timeout: 120 });
+await helm('test', '--timeout=120s');
 
 const ip = cluster.kubectl('get', 'service', 'weir', '-o=jsonpath={.spec.clusterIP}');
 const address = `http://${ip}:8081`;
@@ -177,10 +179,8 @@ async function during(name: string, change: () => Promise<void>): Promise<void> 
   steps[name] = await traffic.take();
   log(`${name}: ${JSON.stringify(steps[name])}`);
 }
-await during('upgrade', () =>
-  helm('upgrade', [CHART, { ...VALUES, podLabels: { new: 'yes' } }], WAIT),
-);
-await during('rollback', () => helm('rollback', [], WAIT));
+await during('upgrade', () => helm('upgrade', ...release, '--set=podLabels.new=yes', ...WAIT));
+await during('rollback', () => helm('rollback', ...WAIT));
 await during('eviction', async () =>
   cluster.evict((await listPods('server'))[0]?.['metadata'].name),
 );

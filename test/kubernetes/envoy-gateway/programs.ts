@@ -5,6 +5,7 @@ import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { fromApt, fromConda, fromPath, isProgram } from '../../../scripts/program-sources.mjs';
+import { CLIENT_PACKAGES } from '../../shipped/kubernetes-tools.ts';
 import { installKubernetesPrograms } from '../programs.ts';
 
 export const HOME = fileURLToPath(new URL('../../../.cache/kubernetes', import.meta.url));
@@ -22,10 +23,7 @@ const CONDA_PACKAGES = {
     '631a0431adb3dde7c9599b4dc0f8b8b2c53d2c7bb3b1dc558f66adef0024c907',
   'linux-64/kubernetes-node-1.34.3-h6950dcc_0.conda':
     'd1f62e267993e810823d9feecd9937b0295115d285a703e345630a9df4131c16',
-  'linux-64/kubernetes-client-1.34.3-h6950dcc_0.conda':
-    '1d64241b9bc5bd6513094543b98e19ce80918b9df392cee6e001aebaafadcc8e',
-  'linux-64/kubernetes-helm-4.2.0-h519d9b9_0.conda':
-    '3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b',
+  ...CLIENT_PACKAGES,
 };
 
 const run = promisify(execFile);
