@@ -1,3 +1,5 @@
+{{- /* `helm upgrade --reuse-values` from an older chart has no severities. */}}
+{{- $severity := merge (dict) (.Values.metrics.prometheusRule.severities | default dict) (dict "page" "page" "ticket" "ticket" "escalate" "escalate") }}
 {{- if .Values.metrics.podMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -23,8 +25,12 @@ metadata:
     grafana_dashboard: "1"
   annotations: { grafana_folder: Weir }
 data:
+  {{- /* The queries are JSON strings, so the quotes around a label's value are escaped. */}}
+  {{- $page := printf "%q" $severity.page | toJson | trimPrefix `"` | trimSuffix `"` }}
   {{- (.Files.Glob "dashboards/*.json").AsConfig
     | replace "https://weir.example/docs/runbooks.md" .Values.metrics.prometheusRule.runbooks
+    | replace `severity=\"page\"` (print "severity=" $page)
+    | replace `severity!=\"page\"` (print "severity!=" $page)
     | nindent 2 }}
 {{- end }}
 {{- with .Values.metrics.prometheusRule }}
@@ -39,8 +45,6 @@ metadata:
     {{- with .labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   {{- $job := .job | default (printf "%s/%s" $.Release.Namespace (include "weir.fullname" $)) }}
-  {{- /* `helm upgrade --reuse-values` from an older chart has no severities. */}}
-  {{- $severity := merge (dict) (.severities | default dict) (dict "page" "page" "ticket" "ticket" "escalate" "escalate") }}
   {{- if eq $severity.page $severity.ticket }}
   {{- fail "metrics.prometheusRule.severities: page and ticket must differ, because some alerts exist with both" }}
   {{- end }}

@@ -12,7 +12,7 @@ interface Panel {
   readonly panels?: readonly Panel[];
   readonly targets?: readonly { readonly expr: string }[];
 }
-interface Board {
+export interface Board {
   readonly title: string;
   readonly panels: readonly Panel[];
   readonly annotations: {
@@ -42,15 +42,15 @@ export interface Query {
   readonly expression: string;
 }
 
-function readBoards(): Board[] {
+export function readBoards(): Board[] {
   return readdirSync(DASHBOARDS).map(
     (file) => JSON.parse(readFileSync(DASHBOARDS + file, 'utf8')) as Board,
   );
 }
 
 /** Returns the panel queries for the job `weir`, with variables set to All and rates over `range`. */
-export function listPanelQueries(range: string): Query[] {
-  return readBoards().flatMap(({ title, panels }) =>
+export function listPanelQueries(range: string, boards = readBoards()): Query[] {
+  return boards.flatMap(({ title, panels }) =>
     panels
       .flatMap((panel) => [panel, ...(panel.panels ?? [])])
       .flatMap((panel) =>
@@ -63,8 +63,8 @@ export function listPanelQueries(range: string): Query[] {
 }
 
 /** Returns the annotation and variable queries. */
-export function listAnnotationAndVariableQueries(range: string): Query[] {
-  return readBoards().flatMap(({ title, annotations, templating }) => [
+export function listAnnotationAndVariableQueries(range: string, boards = readBoards()): Query[] {
+  return boards.flatMap(({ title, annotations, templating }) => [
     ...annotations.list.map(({ name, expr }) => ({
       source: `${title}, annotation ${name}`,
       expression: substituteVariables(expr, range),
