@@ -1,5 +1,6 @@
 /** The words of a prediction and the result of `--max-rejected`, for evenly paced traffic on simulated replicas. */
 import { expect, test } from 'vitest';
+import { RUNNING_MS } from '../../../../src/admin/live/replica-registry.ts';
 import {
   buildOverrides,
   type LiveOverride,
@@ -206,6 +207,16 @@ async function checkEdit(old: string, next: string, source: TrafficSource, durat
 test.each([
   ['a key is required too', wrap('', USER(60)), wrap('required_keys: [org]', USER(90))],
   ['a key is required in a domain without rules', wrap(''), wrap('required_keys: [org]')],
+  [
+    'it starts a lockout',
+    wrap('', USER(60)),
+    wrap('', `key: user, ${rate(90, 'minute', 'block_for: 1h')}`),
+  ],
+  [
+    'its lockout gets longer',
+    wrap('', `key: user, ${rate(60, 'minute', 'block_for: 5m')}`),
+    wrap('', `key: user, ${rate(90, 'minute', 'block_for: 1h')}`),
+  ],
   ['rejected requests now count', wrap('charge: all_or_nothing', USER(60)), wrap('', USER(90))],
   [
     'its clients now share it',
@@ -259,4 +270,15 @@ test('an incomplete sample passes --max-rejected only if no limit is tightened',
     return checkMaxRejected({ ...prediction, gaps: ['weir-2 sent no sample'] }, 0.1).code;
   };
   expect([await check(200), await check(90), await check(6)]).toEqual([0, 2, 1]);
+});
+
+test.each([
+  ['is running', 0, 2, ['cannot check --max-rejected 10%: weir-3 sent no sample']],
+  ['has stopped', RUNNING_MS, 0, []],
+])('a replica that sends no sample and %s', async (_, silentMs, code, reasons) => {
+  const source: TrafficSource = (atMs) => [{ atMs, descriptors: ['user=ann'] }];
+  const fleet = new SimulatedFleet(file([USER(9, 'second')]), source, buildOverrides([], []), 0);
+  fleet.otherReplicas.push({ id: '3', name: 'weir-3', silentMs });
+  const prediction = await fleet.predict(file([USER(5, 'second')]), 10_000);
+  expect(checkMaxRejected(prediction, 0.1)).toEqual({ code, reasons });
 });

@@ -51,6 +51,8 @@ export function compile(body: string): Domains {
 }
 
 export class SimulatedFleet {
+  /** Further replicas in the registry, which send no sample. */
+  readonly otherReplicas: { id: string; name: string; silentMs: number }[] = [];
   #now: number;
   #domains: Domains;
   #requests = 0;
@@ -150,7 +152,7 @@ export class SimulatedFleet {
     const context = {
       live: { tail },
       hashValue: null,
-      registry: null,
+      registry: { list: async () => ({ kind: 'listed', replicas: this.otherReplicas }) },
       isShadowMode: false,
       wallNow,
     };
