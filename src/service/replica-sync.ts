@@ -8,6 +8,7 @@ import { Fleet } from '../admin/live/fleet.ts';
 import { createLiveChannel } from '../admin/live/live-channel.ts';
 import { LiveMonitor } from '../admin/live/live-monitor.ts';
 import { ReplicaRegistry } from '../admin/live/replica-registry.ts';
+import { SAMPLE_INTERVAL_MS } from '../admin/live/minute-rates.ts';
 import { ReplicaReporter } from '../admin/live/replica-report.ts';
 import type { Replica } from '../admin/replica/replica.ts';
 import type { Audit } from '../core/events/event.ts';
@@ -127,7 +128,9 @@ export async function startReplicaSync(
   }
   const channel = multiKeyRedis && createLiveChannel({ ...multiKeyRedis, id, fleet, monotonicNow });
   const live = new LiveMonitor({ replica, reporter, channel, monotonicNow });
+  const rateTimer = setInterval(() => reporter.sampleRates(), SAMPLE_INTERVAL_MS).unref();
   const stop = async (): Promise<void> => {
+    clearInterval(rateTimer);
     live.close();
     overrideSync?.stop();
     await overrideSync?.flush();

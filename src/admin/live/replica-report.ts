@@ -1,6 +1,6 @@
 /**
- * Builds this replica's report for `weir status` and `top`: request rates and the busiest limits since the previous
- * report.
+ * Builds this replica's report for `weir status` and `top`: request rates over the last minute, and the busiest limits
+ * since the previous report.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -28,6 +28,7 @@ import {
   selectBusiest,
 } from '../replica/live.ts';
 import type { Replica } from '../replica/replica.ts';
+import { MinuteRates } from './minute-rates.ts';
 import { formatReplicaName } from './replica-name.ts';
 
 export interface ReporterDependencies {
@@ -64,6 +65,7 @@ export class ReplicaReporter {
   readonly #voters: readonly string[];
   readonly #startedMs = wallNow() - Math.round(process.uptime() * 1000);
   readonly #hash = new RuleSetHash();
+  readonly #rates = new MinuteRates();
   #hashedRuleSet: RuleSet | null = null;
   #baseline: Baseline | null = null;
 
@@ -74,13 +76,19 @@ export class ReplicaReporter {
     this.#deps = deps;
     this.#voters = quota.peers.map(({ id }) => id).toSorted();
     this.#isGlobalShadowMode = modes.shadow;
+    this.sampleRates();
+  }
+
+  /** Call it every SAMPLE_INTERVAL_MS, so that the first report already covers a minute. */
+  sampleRates(): ReturnType<MinuteRates['update']> {
+    return this.#rates.update(this.#deps.telemetry.totals, monotonicNow());
   }
 
   resetBaseline(): void {
     this.#baseline = null;
   }
 
-  /** Returns the rates since the previous call. The first call only sets the baseline and returns null. */
+  /** Measures the time since the previous call. The first call only sets the baseline and returns null. */
   async report(rejectedKeys: readonly RejectedKey[]): Promise<ReplicaReport | null> {
     const { rules, telemetry, replica, replication } = this.#deps;
     const { current } = rules;
@@ -115,8 +123,7 @@ export class ReplicaReporter {
       voters: this.#voters,
       store: this.#store,
       whyNotReady: replica.whyNotReady() ?? '',
-      requestsPerSecond: requests / seconds,
-      refusedPerSecond: (currentTotals.rejected - previousTotals.rejected) / seconds,
+      ...this.sampleRates(),
       degraded: requests > 0 ? (currentTotals.degraded - previousTotals.degraded) / requests : 0,
       redisMs: calls > 0 ? (currentTotals.storeMs - previousTotals.storeMs) / calls : null,
       ...limits,

@@ -164,6 +164,7 @@ export interface ReplicaReport {
   readonly voters?: readonly string[];
   /** Empty if the replica is ready. */
   readonly whyNotReady: string;
+  /** Both rates cover the last minute, or a second before 0.8.0. */
   readonly requestsPerSecond: number;
   readonly refusedPerSecond: number;
   /** The fraction of responses made without the shared counters, from 0 to 1. */

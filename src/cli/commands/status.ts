@@ -12,7 +12,7 @@ import { formatTable } from '../output/table.ts';
 export const statusCommand = defineCommand({
   name: 'status',
   summary: 'Show the rule set, load and Redis latency of every replica',
-  details: 'Measures rates for 2 seconds, and lists any problems that need attention.',
+  details: 'Lists any problems that need attention. The request rates cover the last minute.',
   options: ADMIN_OPTIONS,
   exitCodes: { 0: 'there are no problems', 1: 'a problem needs attention, or the request failed' },
   async run(options, context) {

@@ -829,12 +829,14 @@ export type Replica = Message<"weir.admin.v1.Replica"> & {
   notReady: string;
 
   /**
+   * The average over the last minute. Before 0.8.0, it covers a second.
+   *
    * @generated from field: double requests_per_second = 7;
    */
   requestsPerSecond: number;
 
   /**
-   * Rejected requests per second.
+   * Rejected requests per second, over the same time.
    *
    * @generated from field: double refused_per_second = 8;
    */
