@@ -122,7 +122,7 @@ async function diffWithServer(
   const { durationMs, maxShare } = options;
   const isCurrent = async () => isDeepStrictEqual(await fetchActiveFiles(client), files);
   const prediction = await predictEdit({ changed, isCurrent, durationMs }, options, context);
-  const { clients = NO_CLIENTS, ...predicted } = prediction ?? {};
+  const { clients = NO_CLIENTS, isServerTooOld, ...predicted } = prediction ?? {};
   if (options.json)
     printJson(
       { ...comparison, ...clients, ...customers.report, prediction: prediction && predicted },
@@ -133,6 +133,11 @@ async function diffWithServer(
     prediction === null || maxShare === null ? null : checkMaxRejected(prediction, maxShare);
   for (const reason of check?.reasons ?? []) output.printError(`weir: ${reason}`);
   if (check !== null && check.code !== ExitCode.OK) return check.code;
+  // A program that reads only `wouldBeRefused` would take an empty list for a pass.
+  const [gap] = prediction?.isOnlyLoosened === false ? prediction.gaps : [];
+  if (gap !== undefined && options.json)
+    output.printError(`weir: wouldBeRefused is incomplete: ${gap}`);
+  if (gap !== undefined && isServerTooOld) return ExitCode.USAGE;
   if (clients.countUnknown.length > 0 || customersUnknown !== '') return ExitCode.USAGE;
   return options.exitCode && changes.length + voidedCustomerLimits.length > 0
     ? ExitCode.FAILED

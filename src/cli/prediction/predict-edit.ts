@@ -22,8 +22,9 @@ import { ApiError, UnsupportedMethodError } from '../errors.ts';
 import { withProgress } from '../output/progress.ts';
 import { type Observation, observeTraffic } from './observe-traffic.ts';
 
-/** Part of the JSON output of `weir diff`, except for `clients`. */
+/** Part of the JSON output of `weir diff`, except for `clients` and `isServerTooOld`. */
 export interface EditPrediction extends Prediction {
+  readonly isServerTooOld?: boolean;
   readonly observedSeconds: number;
   /** Of the busiest rules, one client in this many was sampled. */
   readonly sampledOneIn: number;
@@ -85,6 +86,7 @@ export async function predictEdit(
     if (!(error instanceof UnsupportedMethodError || error instanceof ApiError)) throw error;
     const clients = { wouldPass: [], wouldBeRefused: [], countUnknown: [] };
     return {
+      isServerTooOld: error instanceof UnsupportedMethodError,
       observedSeconds: 0,
       sampledOneIn: 1,
       gaps: [error.message],

@@ -8,7 +8,7 @@ test.each([
 ])('%i s after a burst of 120 requests, the rates are %d and %d', (seconds, requests, rejected) => {
   const rates = new MinuteRates();
   let latest = rates.update({ requests: 1000, rejected: 500 }, 0);
-  for (let now = SAMPLE_INTERVAL_MS; now <= 1000 * seconds; now += SAMPLE_INTERVAL_MS)
+  for (let now: number = SAMPLE_INTERVAL_MS; now <= 1000 * seconds; now += SAMPLE_INTERVAL_MS)
     latest = rates.update({ requests: 1120, rejected: 530 }, now);
   expect(latest).toEqual({ requestsPerSecond: requests, refusedPerSecond: rejected });
 });

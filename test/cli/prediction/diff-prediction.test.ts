@@ -1,8 +1,11 @@
 /** `weir diff` predicts from the traffic of real replicas. test/check/limits/prediction checks the figures. */
+import { once } from 'node:events';
+import { createServer, request as sendRequest } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
-import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { pause, until } from '../../support/child.ts';
 
 const limits = (checkout: number, user: number, more = '') => ({
@@ -122,4 +125,29 @@ test('rejects invalid options and requests', async () => {
     });
     expect(status).toBe(400);
   }
+});
+
+test('a server without TailRequests, such as 0.6.0, cannot pass a cut with an empty list', async () => {
+  const { url } = await startAdminReplica({ files: OLD });
+  const older = createServer((request, response) => {
+    if (request.url?.includes('TrafficService')) return void response.writeHead(404).end();
+    const options = { method: 'POST', headers: { 'content-type': 'application/json' } };
+    request.pipe(
+      sendRequest(new URL(request.url ?? '', url), options, (answer) =>
+        answer.pipe(response.writeHead(answer.statusCode ?? 500, answer.headers)),
+      ),
+    );
+  }).listen(0, '127.0.0.1');
+  await once(older, 'listening');
+  onTestFinished(() => void older.close());
+  const server = `127.0.0.1:${(older.address() as AddressInfo).port}`;
+  const diff = (files: typeof OLD, ...flags: string[]) =>
+    runAdminCli({}, ['diff', createLimitsDirectory(files), '--server', server, ...flags]);
+  const [code, ...lines] = await diff(NEXT, '--json');
+  expect([code, lines.at(-1)]).toEqual([
+    2,
+    expect.stringMatching(/^weir: wouldBeRefused is incomplete: .* does not support TailRequests/),
+  ]);
+  expect((await diff(NEXT, '--json', '--for', '0'))[0]).toBe(0);
+  expect((await diff(limits(0, 2_000_000, EXPORT), '--json'))[0]).toBe(0);
 });
