@@ -41,11 +41,13 @@ static_resources:
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
                               rate_limits:
                                 - actions:
-                                    - request_headers:
-                                        { header_name: x-tenant-id, descriptor_key: tenant }
+                                    - metadata:
+                                        descriptor_key: tenant
+                                        metadata_key: { key: identity, path: [{ key: tenant }] }
                                 - actions:
-                                    - request_headers:
-                                        { header_name: x-tenant-id, descriptor_key: tenant }
+                                    - metadata:
+                                        descriptor_key: tenant
+                                        metadata_key: { key: identity, path: [{ key: tenant }] }
                                     - metadata:
                                         descriptor_key: weir_place
                                         metadata_key:
@@ -54,6 +56,13 @@ static_resources:
                                   hits_addend: { number: 1, is_negative_hits: true }
                                   apply_on_stream_done: true
                 http_filters:
+                  # Put authentication before this filter. Both calls read this copy of the header, because a route or a
+                  # later filter may change the header itself before the second call.
+                  - name: envoy.filters.http.header_to_metadata
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.header_to_metadata.v3.Config
+                      request_rules:
+                        - { header: x-tenant-id, on_header_present: { metadata_namespace: identity, key: tenant } }
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit

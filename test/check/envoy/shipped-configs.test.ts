@@ -20,6 +20,7 @@ import {
   cloneListener,
   type Listener,
 } from '../../support/servers/envoy-listeners.ts';
+import { addAuthentication, addRewrites } from '../../support/servers/envoy-surroundings.ts';
 import { CLEAN, check } from './support.ts';
 
 test.each(readdirSync('envoy/limits'))('envoy/%s', async (name) => {
@@ -33,6 +34,9 @@ test.each(listRecipes())('the recipe $title', async ({ envoy, limits }) => {
   const listener = cloneListener('shop', static_resources.listeners[0] as Listener);
   applyRecipe(listener, envoy);
   static_resources.listeners = [listener];
+  expect(await check(limits, JSON.stringify({ static_resources }))).toMatchObject(CLEAN);
+  addAuthentication(listener);
+  addRewrites(listener);
   expect(await check(limits, JSON.stringify({ static_resources }))).toMatchObject(CLEAN);
   // Recipes combine only if they all use the same form.
   expect(envoy.split('rate_limits:').length).toBe(envoy.split('RateLimitPerRoute').length);

@@ -13,7 +13,7 @@ import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import { getConnectionConfig } from '../../support/servers/envoy-listeners.ts';
+import { getConnectionConfig, getHttpFilters } from '../../support/servers/envoy-listeners.ts';
 import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import { pause, until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
@@ -47,12 +47,14 @@ async function startApplication() {
 function applyRecipe({ static_resources: resources }: Bootstrap, port: number): void {
   const page = readFileSync('docs/guides/recipes.md', 'utf8');
   const [, recipe = ''] = /## Refund server errors.*?```yaml\n(.*?)```/s.exec(page) ?? [];
-  const { routes } = parse(
-    recipe.replaceAll('x-user-id, descriptor_key: user', 'x-customer, descriptor_key: customer'),
+  const { routes, http_filters } = parse(
+    recipe.replace('x-user-id', 'x-customer').replaceAll('key: user', 'key: customer'),
   );
   const host = { name: 'shop', domains: ['*'], routes };
-  for (const listener of resources.listeners)
+  for (const listener of resources.listeners) {
     getConnectionConfig(listener).route_config.virtual_hosts = [host];
+    getHttpFilters(listener).unshift(...http_filters);
+  }
   const socket_address = { address: '127.0.0.1', port_value: port };
   const endpoints = [{ lb_endpoints: [{ endpoint: { address: { socket_address } } }] }];
   for (const cluster of resources.clusters)

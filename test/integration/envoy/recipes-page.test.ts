@@ -9,11 +9,17 @@ import { describeWithEnvoy } from '../../support/programs.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import {
+  ADDRESS_FILTER,
   applyRecipe,
   cloneListener,
   getConnectionConfig,
   type Listener,
 } from '../../support/servers/envoy-listeners.ts';
+import {
+  addAuthentication,
+  addRewrites,
+  IDENTITY_HEADERS,
+} from '../../support/servers/envoy-surroundings.ts';
 import { GENERATION_PATH } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
@@ -29,28 +35,42 @@ const CLIENT_CONNECTIONS = 'http.http.downstream_cx_active';
 interface Recipe extends Example {
   /** A separate domain gives each recipe its own counters and listener. */
   readonly domain: string;
+  /** The recipe runs behind authentication, on routes that rewrite the path, the host and the identity headers. */
+  readonly isSurrounded: boolean;
 }
 
-const RECIPES: readonly Recipe[] = listRecipes().map((recipe, index) => ({
-  ...recipe,
-  domain: `recipe-${index}`,
-}));
-
-function createListener(template: Listener, { domain, envoy }: Recipe): Listener {
+function createListener(template: Listener, { domain, envoy, isSurrounded }: Recipe): Listener {
   const listener = cloneListener(domain, template);
   // The test cannot set Envoy's clock, so it sends the time in a header.
   applyRecipe(listener, envoy.replaceAll('request.time', "timestamp(request.headers['x-time'])"));
   // The test acts as a front proxy that supplies the client address.
   getConnectionConfig(listener).xff_num_trusted_hops = 1;
+  if (isSurrounded) {
+    addAuthentication(listener);
+    addRewrites(listener);
+  }
   return listener;
 }
 
-function adapt({ static_resources }: Bootstrap): void {
+function adapt({ static_resources }: Bootstrap, recipes: readonly Recipe[]): void {
   const template = static_resources.listeners[0] as Listener;
-  static_resources.listeners = RECIPES.map((recipe) => createListener(template, recipe));
+  static_resources.listeners = recipes.map((recipe) => createListener(template, recipe));
 }
 
-/** Sends a request written as on the page: `/login from 192.0.2.7, x-answer: 401`. `sub` goes into a token, and `model` into the body. */
+/** Moves the identity to a token, and forges its headers. A client of an address recipe has no valid token unless its login succeeds. */
+function authenticate(headers: Record<string, string>, { envoy }: Recipe): void {
+  const names = IDENTITY_HEADERS.filter((name) => name in headers);
+  const isGuess = envoy.includes(ADDRESS_FILTER) && headers['x-answer'] !== '200';
+  headers['authorization'] ??= isGuess
+    ? 'Bearer wrong'
+    : buildBearer(Object.fromEntries(names.map((name) => [name, headers[name]])));
+  for (const name of names) headers[name] = 'forged';
+}
+
+/**
+ * Sends a request written as on the page: `/login from 192.0.2.7, x-answer: 401`. `sub` goes into a token, and `model` and
+ * `tool` into the body. With `content-length`, the body is announced but never sent.
+ */
 class Client {
   readonly #url: string;
   readonly #target: { readonly method: string; readonly path: string };
@@ -58,23 +78,30 @@ class Client {
   readonly #body: string | undefined;
   readonly #agent = new Agent({ keepAlive: true });
 
-  constructor(url: string, text: string, isGeneration: boolean) {
+  constructor(url: string, text: string, recipe: Recipe) {
     const [, path = '/', address, headers = ''] =
       /^(\/\S*?)?(?: from (\S+?))?(?:,? ?(\S+: .*))?$/.exec(text) ?? [];
     this.#url = url;
-    this.#target = isGeneration
-      ? { method: 'POST', path: GENERATION_PATH }
-      : { method: 'GET', path };
     const fields = headers.split(', ').flatMap((field) => {
       const [name = '', value] = field.split(': ');
       return value === undefined ? [] : [[name, value]];
     });
     if (address !== undefined) fields.push(['x-forwarded-for', address]);
-    const { sub, model, ...others } = Object.fromEntries(fields);
+    const { sub, model, tool, ...others } = Object.fromEntries(fields);
     this.#headers = others;
-    if (sub) others.authorization = buildBearer({ iss: 'https://login.shop.example', sub });
+    this.#target = recipe.envoy.includes('token.usage')
+      ? { method: 'POST', path: GENERATION_PATH }
+      : { method: tool || others['content-length'] ? 'POST' : 'GET', path };
+    if (sub)
+      others.authorization = buildBearer({
+        iss: 'https://login.shop.example',
+        sub: sub.replace("''", ''),
+      });
+    if (recipe.isSurrounded) authenticate(others, recipe);
     if (model) others['content-type'] = 'application/json';
-    this.#body = model && JSON.stringify({ model: model.replace("''", '') });
+    this.#body = tool
+      ? JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: tool } })
+      : model && JSON.stringify({ model: model.replace("''", '') });
   }
 
   /** Returns the response with its body unread. */
@@ -88,6 +115,8 @@ class Client {
   async status(): Promise<number> {
     const answer = await this.request();
     await once(answer.resume(), 'end');
+    // The connection still owes the announced body, so it cannot carry another request.
+    if ('content-length' in this.#headers) this.#agent.destroy();
     return answer.statusCode as number;
   }
 
@@ -113,11 +142,7 @@ async function runExample(
   // The previous example's requests can still call Weir until Envoy has closed their connections.
   await envoy.waitForStat(CLIENT_CONNECTIONS, (now) => now === 0);
   await envoy.waitForStat(IN_FLIGHT, (now) => now === 0);
-  using client = new Client(
-    envoy.urls.get(recipe.domain) as string,
-    request,
-    recipe.envoy.includes('token.usage'),
-  );
+  using client = new Client(envoy.urls.get(recipe.domain) as string, request, recipe);
   if (result.includes('at once')) return await measureConcurrency(client);
   if (result === 'not found') return (await client.status()) === 404 ? result : 'found';
   const isSuccessfulLogin = /^\/login .*x-answer: 200/.test(request);
@@ -129,6 +154,8 @@ async function runExample(
   return await runRecipe(recipe, result, async () => {
     const callsBefore = isPaid ? await envoy.stat(CALLS) : 0;
     const status = await client.status();
+    // Otherwise, a request that never reached the rate limit filter would pass for an allowed one.
+    if (!recipe.envoy.includes(ADDRESS_FILTER)) expect(status).not.toBe(401);
     // Envoy reports the cost or refund after the response.
     if (isPaid && status !== 429) {
       await envoy.waitForStat(CALLS, (now) => now === callsBefore + 2);
@@ -139,39 +166,56 @@ async function runExample(
 }
 
 describeWithEnvoy('recipes of the page', (envoyPath) => {
-  test('each recipe produces its documented results', { timeout: 600_000 }, async () => {
-    expect(RECIPES.length).toBeGreaterThan(12);
-    const application = await startApplication();
-    await using fixture = await startEnvoyFixture({
-      envoyPath,
-      bootstrap: 'basic.yaml',
-      upstreams: { application },
-      files: Object.fromEntries(
-        RECIPES.map(({ domain, limits }) => [
-          `${domain}.yaml`,
-          // On a busy machine, a recipe's hundreds of requests can outlast the rest of a minute.
-          limits
-            .replace('domain: shop', `domain: ${domain}`)
-            .replaceAll('unit: minute', 'unit: day'),
-        ]),
-      ),
-      adapt,
-    });
-    for (const recipe of RECIPES) {
-      expect(recipe.outcomes.length, recipe.title).toBeGreaterThan(0);
-      // Every window of the recipes ends on the hour.
-      await ensureTimeInWindow(3600, ROOM_SECONDS);
-      for (const { time, request, result } of recipe.outcomes) {
-        const timed = time === '' ? request : `${request}, x-time: 2026-01-01T${time}Z`;
-        const actual = await runExample(recipe, timed, result, fixture);
-        expect(actual, `${recipe.title}: ${request}`).toBe(result);
+  test.each([
+    { setup: 'as written', isSurrounded: false },
+    { setup: 'behind authentication and with rewrites', isSurrounded: true },
+  ])(
+    'each recipe produces its documented results $setup',
+    { timeout: 600_000 },
+    async ({ isSurrounded }) => {
+      const recipes = listRecipes()
+        .map((recipe, index) => ({ ...recipe, domain: `recipe-${index}`, isSurrounded }))
+        // The LLM recipes still read their identity from headers.
+        .filter(
+          ({ envoy }) =>
+            !isSurrounded || !envoy.includes('token.usage') || envoy.includes('key: identity'),
+        );
+      expect(recipes.length).toBeGreaterThan(12);
+      const application = await startApplication();
+      await using fixture = await startEnvoyFixture({
+        envoyPath,
+        bootstrap: 'basic.yaml',
+        upstreams: { application },
+        files: Object.fromEntries(
+          recipes.map(({ domain, limits }) => [
+            `${domain}.yaml`,
+            // On a busy machine, a recipe's hundreds of requests can outlast the rest of a minute.
+            limits
+              .replace('domain: shop', `domain: ${domain}`)
+              .replaceAll('unit: minute', 'unit: day'),
+          ]),
+        ),
+        adapt: (bootstrap) => adapt(bootstrap, recipes),
+      });
+      for (const recipe of recipes) {
+        expect(recipe.outcomes.length, recipe.title).toBeGreaterThan(0);
+        // Every window of the recipes ends on the hour.
+        await ensureTimeInWindow(3600, ROOM_SECONDS);
+        for (const { time, request, result } of recipe.outcomes) {
+          const timed = time === '' ? request : `${request}, x-time: 2026-01-01T${time}Z`;
+          // A second round finds any slots that the first did not release.
+          for (let rounds = result.includes('at once') ? 2 : 1; rounds > 0; rounds--) {
+            const actual = await runExample(recipe, timed, result, fixture);
+            expect.soft(actual, `${recipe.title}: ${request}`).toBe(result);
+          }
+        }
       }
-    }
-    const shadowDomain = RECIPES.find(({ title }) => title.includes('shadow mode'))
-      ?.domain as string;
-    const labels = `{domain="${shadowDomain}",key1="user",key2="trial"}`;
-    const readShadowRejections = () =>
-      fixture.service.metric(`ratelimit_service_rate_limit_shadow_mode${labels}`);
-    expect(await until(readShadowRejections, (count) => count > 0)).toBe(80);
-  });
+      const shadowDomain = recipes.find(({ title }) => title.includes('shadow mode'))
+        ?.domain as string;
+      const labels = `{domain="${shadowDomain}",key1="user",key2="trial"}`;
+      const readShadowRejections = () =>
+        fixture.service.metric(`ratelimit_service_rate_limit_shadow_mode${labels}`);
+      expect(await until(readShadowRejections, (count) => count > 0)).toBe(80);
+    },
+  );
 });

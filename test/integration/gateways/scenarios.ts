@@ -53,7 +53,14 @@ function readRecipe(title: string): { rateLimits: Resource[]; descriptors: Resou
   const recipe = listRecipes().find((candidate) => candidate.title === title);
   if (recipe === undefined) throw new Error(`no recipe has the title ${title}`);
   // The recordings have the failed-login recipe without its constant entry. The /login route covers such an entry.
-  const envoy = recipe.envoy.replaceAll(/^.*descriptor_value: failed-logins.*\n/gm, '');
+  const envoy = recipe.envoy
+    .replaceAll(/^.*descriptor_value: failed-logins.*\n/gm, '')
+    // The guides patch in one filter, and no copy of the identity.
+    .replaceAll('ratelimit/address', 'ratelimit')
+    .replaceAll(
+      /metadata: .*key: identity.*/g,
+      'request_headers: { header_name: x-tenant-id, descriptor_key: tenant }',
+    );
   const [{ route, typed_per_filter_config: perFilter }] = parse(envoy).routes;
   const { rate_limits: rateLimits } = perFilter?.['envoy.filters.http.ratelimit'] ?? route;
   const descriptors = parse(recipe.limits).descriptors.flatMap((rule: Resource) =>

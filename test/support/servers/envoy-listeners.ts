@@ -3,9 +3,11 @@
  */
 import { parse } from 'yaml';
 import { LOCAL_JWKS } from '../clients/jwt.ts';
+import { readCodeBlock } from '../docs/code-blocks.ts';
 import { type Bootstrap, listHttpFilters, readBootstrap } from './envoy-bootstrap.ts';
 
 const FILTER = 'envoy.filters.http.ratelimit';
+export const ADDRESS_FILTER = `${FILTER}/address`;
 
 /** The fields of `HttpConnectionManager` that recipes change. */
 interface HttpConnectionConfig {
@@ -16,6 +18,19 @@ export type Listener = Bootstrap['static_resources']['listeners'][number];
 
 export function getConnectionConfig(listener: Listener): HttpConnectionConfig {
   return listener.filter_chains[0]?.filters[0]?.typed_config as unknown as HttpConnectionConfig;
+}
+
+/** Returns the listener's own list, which the caller may change. */
+export const getHttpFilters = (listener: Listener): ReturnType<typeof listHttpFilters> =>
+  listener.filter_chains[0]?.filters[0]?.typed_config.http_filters ?? [];
+
+/** Puts the filter of docs/guides/ip-addresses.md first, with the domain and the timeout of the listener's other filter. */
+function addAddressFilter(listener: Listener): void {
+  const filters = getHttpFilters(listener);
+  const { domain, timeout } = filters.find(({ name }) => name === FILTER)?.typed_config ?? {};
+  const [filter] = parse(readCodeBlock('guides/ip-addresses.md', 'http_filters:')).http_filters;
+  Object.assign(filter.typed_config, { domain, timeout });
+  filters.unshift(filter);
 }
 
 /** Returns a copy of the listener that uses, and is named after, another rate limit domain. */
@@ -44,6 +59,7 @@ export function applyRecipe(listener: Listener, envoyYaml: string): void {
   } = parse(envoyYaml.replace('{ filename: jwks.json }', JSON.stringify(LOCAL_JWKS)));
   listener.filter_chains[0]?.filters[0]?.typed_config.http_filters.unshift(...http_filters);
   if (envoyYaml.includes('token.usage')) addUsageFilter(listener);
+  if (envoyYaml.includes(ADDRESS_FILTER)) addAddressFilter(listener);
   const { route_config } = getConnectionConfig(listener);
   if (virtual_hosts !== undefined) route_config.virtual_hosts = virtual_hosts;
   else Object.assign(route_config.virtual_hosts[0] as object, { routes });
