@@ -1,4 +1,4 @@
-# A typical API: limits per address, per key and for failed logins, on two replicas of Weir.
+# A typical API: API keys, and limits per address, per key and for failed logins, on two replicas of Weir.
 #
 # docs/getting-started/starter.md shows how to run and adapt it. The limits are in envoy/limits/starter.yaml, and
 # envoy/basic.yaml explains the other settings.
@@ -24,34 +24,22 @@ static_resources:
                   virtual_hosts:
                     - name: all
                       domains: ["*"]
-                      # These items apply to every route that has no list of its own.
-                      typed_per_filter_config:
-                        envoy.filters.http.ratelimit:
-                          "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
-                          rate_limits:
-                            - &per-address
-                              actions:
-                                - masked_remote_address: { v6_prefix_mask_len: 64 }
-                            # Your authentication filter must set this header. Without the header, only the address is limited.
-                            - &per-key
-                              actions:
-                                - request_headers: { header_name: x-api-key-id, descriptor_key: api_key }
                       routes:
                         - match: { prefix: /login, case_sensitive: false }
                           route: { cluster: application }
                           typed_per_filter_config:
-                            envoy.filters.http.ratelimit:
+                            envoy.filters.http.ratelimit/address:
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
                               rate_limits:
-                                # This list replaces the virtual host's, so it repeats those items.
-                                - *per-address
-                                - *per-key
+                                # This list replaces the address filter's own list, so it repeats that item.
+                                - actions:
+                                    - masked_remote_address: { v6_prefix_mask_len: 64 }
                                 # Before the login, check for a lockout without counting.
                                 - actions:
                                     - generic_key: { descriptor_key: limit, descriptor_value: failed-logins }
                                     - masked_remote_address: { v6_prefix_mask_len: 64 }
                                   hits_addend: { number: 0 }
-                                # After the login, count a failure.
+                                # After the login, count a 401 from the application or from authentication.
                                 - actions:
                                     - generic_key: { descriptor_key: limit, descriptor_value: failed-logins }
                                     - masked_remote_address: { v6_prefix_mask_len: 64 }
@@ -61,13 +49,17 @@ static_resources:
                         - match: { prefix: / }
                           route: { cluster: application }
                 http_filters:
-                  - name: envoy.filters.http.ratelimit
+                  # 1. Limit addresses before authentication, so that wrong keys count too.
+                  - name: envoy.filters.http.ratelimit/address
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: starter
                       timeout: 0.1s
                       failure_mode_deny: false
-                      rate_limit_service:
+                      rate_limits:
+                        - actions:
+                            - masked_remote_address: { v6_prefix_mask_len: 64 }
+                      rate_limit_service: &weir
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: { cluster_name: weir }
@@ -80,6 +72,27 @@ static_resources:
                                 typed_config:
                                   "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
                             host_selection_retry_max_attempts: 10
+                  # 2. Respond with 401 unless the key is valid. Then overwrite x-api-key-id with the key's ID, and remove the key.
+                  - name: envoy.filters.http.api_key_auth
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.api_key_auth.v3.ApiKeyAuth
+                      # Replace these public keys before you deploy.
+                      credentials:
+                        - { key: demo-key-1, client: k1 }
+                        - { key: demo-key-2, client: k2 }
+                      key_sources: [{ header: x-api-key }]
+                      forwarding: { header: x-api-key-id, hide_credentials: true }
+                  # 3. Limit keys after authentication, so that clients cannot choose their counter.
+                  - name: envoy.filters.http.ratelimit
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
+                      domain: starter
+                      timeout: 0.1s
+                      failure_mode_deny: false
+                      rate_limits:
+                        - actions:
+                            - request_headers: { header_name: x-api-key-id, descriptor_key: api_key }
+                      rate_limit_service: *weir
                   - name: envoy.filters.http.router
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router

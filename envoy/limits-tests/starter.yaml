@@ -4,10 +4,9 @@ tests:
     - masked_remote_address=192.0.2.7/32: 300 allowed, then rejected by per-address
     - masked_remote_address=192.0.2.8/32: allowed
 
-  a key has 100 requests per minute, from any address:
-    - masked_remote_address=192.0.2.7/32 + api_key=k1: 100 allowed, then rejected by per-key
-    - masked_remote_address=192.0.2.8/32 + api_key=k1: rejected by per-key
-    - masked_remote_address=192.0.2.8/32 + api_key=k2: allowed
+  a key has 100 requests per minute:
+    - api_key=k1: 100 allowed, then rejected by per-key
+    - api_key=k2: allowed
 
   the hourly limit rejects nothing:
     - api_key=k1,weir_cost=reported: costs 1000

@@ -1,12 +1,14 @@
 # The limits of envoy/starter.yaml. See docs/getting-started/starter.md.
 domain: starter
 costs: upfront
+on_limit:
+  headers: { retry-after: "{seconds}" }
 descriptors:
-  # Every request. An IPv6 /64 counts as one address.
+  # Every request, even with a wrong key. An IPv6 /64 counts as one address.
   - key: masked_remote_address
     rate_limit: { name: per-address, unit: minute, requests_per_unit: 300, algorithm: sliding_window }
 
-  # Requests with an API key.
+  # Requests with a valid API key.
   - key: api_key
     rate_limits:
       - { name: per-key, unit: minute, requests_per_unit: 100, algorithm: sliding_window }

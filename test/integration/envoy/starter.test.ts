@@ -1,21 +1,31 @@
 /** Follows docs/getting-started/starter.md, with free ports and with days instead of minutes. */
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { parse } from 'yaml';
 import { runAdminCli } from '../../support/admin-replica.ts';
+import { readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap, readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import {
+  type Bootstrap,
+  createTestBootstrap,
+  readBootstrap,
+} from '../../support/servers/envoy-bootstrap.ts';
+import { getConnectionConfig, type Listener } from '../../support/servers/envoy-listeners.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { SHIPPED_LIMITS } from './fixture.ts';
+import { SHIPPED_LIMITS, startEnvoyFixture } from './fixture.ts';
 
 const PAGE = readFileSync('docs/getting-started/starter.md', 'utf8');
 const CALLS = 'cluster.weir.upstream_rq_total';
+const KEY = { 'x-api-key': 'demo-key-2' };
 /** The shadow limit is lowered, so that the page's requests exceed it. */
 const LIMITS = (SHIPPED_LIMITS['starter.yaml'] as string)
   .replaceAll('unit: minute', 'unit: day')
@@ -33,6 +43,47 @@ test("Envoy calls the ports of the page's two replicas", () => {
   expect(new Set(ports).size).toBe(2);
 });
 
+/** Runs the page's block that contains `text` in `directory`, and returns the output. */
+async function runBlock(text: string, directory: string, adminPort = ''): Promise<string> {
+  const script = readCodeBlock('getting-started/starter.md', text)
+    .replace('weir diff', '"$1" "$2" diff --for 0')
+    .replace('6071', adminPort);
+  const args = ['-ec', script, 'sh', process.execPath, resolve('src/cli/weir.ts')];
+  return (await promisify(execFile)('sh', args, { cwd: directory })).stdout;
+}
+
+test("the page loads only the starter's limits, and previews a change to them", async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'weir-starter-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  symlinkSync(resolve('envoy'), join(directory, 'envoy'));
+  await runBlock('mkdir', directory);
+  const [name = '', ...others] = new Set(PAGE.match(/(?<=LIMITS_DIRECTORY=)\S+/g));
+  expect(others).toEqual([]);
+  expect(readdirSync(join(directory, name))).toEqual(['starter.yaml']);
+
+  const ADMIN_PORT = String(await freePort());
+  const LIMITS_DIRECTORY = join(directory, name);
+  await using _ = await startService({
+    env: { ADMIN_PORT, LIMITS_DIRECTORY, RUNTIME_ROOT: '', RUNTIME_SUBDIRECTORY: '' },
+  });
+  const output = await runBlock('weir diff', directory, ADMIN_PORT);
+  expect(output).toMatch(/api_key: 50\/minute.*was 100\/minute/);
+  expect(output).toContain('0 new, 1 changed, 0 removed');
+});
+
+/** Returns the status of a login. Envoy reports a failure after the response, so this waits for that report. */
+async function logIn(envoy: Envoy, headers: Record<string, string>): Promise<number> {
+  const calls = await envoy.stat(CALLS);
+  const { status } = await envoy.get('/login', headers);
+  if (status === 401) {
+    await envoy.waitForStat(CALLS, (now) => now === calls + 2);
+    await envoy.waitForStat('cluster.weir.upstream_rq_active', (now) => now === 0);
+  }
+  return status;
+}
+
+const repeat = (count: number, status: number): number[] => Array(count).fill(status);
+
 describeWithEnvoy('the starter', (envoyPath) => {
   test('enforces its limits on two replicas, and on one', { timeout: 300_000 }, async () => {
     await using redis = await startRedis();
@@ -48,7 +99,7 @@ describeWithEnvoy('the starter', (envoyPath) => {
     );
     await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
     await ensureTimeInWindow(86_400, 120);
-    const [perKey = '', logins = ''] = PAGE.match(/curl -so.*/g) ?? [];
+    const [perKey = '', logins = '', guesses = ''] = PAGE.match(/curl -so.*/g) ?? [];
     const run = async (command: string): Promise<string> => {
       const local = command.replace('localhost:10000', envoy.url);
       return (await promisify(execFile)('sh', ['-c', local])).stdout.replaceAll(/\s+/g, ' ').trim();
@@ -61,25 +112,69 @@ describeWithEnvoy('the starter', (envoyPath) => {
       ),
     );
     expect(Math.min(...shadowed)).toBeGreaterThan(0);
-    expect(await envoy.statuses(10, '/login')).toEqual(Array(10).fill(200));
+    // The key decides the counter, whatever ID the client claims.
+    const rejected = await envoy.get('/', { 'x-api-key': 'demo-key-1', 'x-api-key-id': 'k3' });
+    expect(rejected.status).toBe(429);
+    expect(Number(rejected.headers.get('retry-after'))).toBeGreaterThan(0);
+    expect(await envoy.statuses(10, '/login', KEY)).toEqual(repeat(10, 200));
 
-    // Envoy reports a failure after the response, so each attempt waits for the previous report.
-    for (let attempt = 0; attempt < 5; attempt++) {
-      const calls = await envoy.stat(CALLS);
-      expect(await run(logins.replace('[1-10]', '[1-1]'))).toBe('1 401');
-      await envoy.waitForStat(CALLS, (now) => now === calls + 2);
-      await envoy.waitForStat('cluster.weir.upstream_rq_active', (now) => now === 0);
-    }
+    for (let attempt = 0; attempt < 5; attempt++)
+      expect(await logIn(envoy, { 'x-api-key': 'wrong' })).toBe(401);
     expect(await run(logins)).toBe('10 429');
 
     await second.child.stop('SIGTERM');
     await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 1);
-    expect(await envoy.statuses(1, '//Login')).toEqual([429]);
+    expect(await envoy.statuses(1, '//Login', KEY)).toEqual([429]);
     const lift = /`weir (lockout lift[^`]*)`/.exec(PAGE)?.[1] ?? '';
     await runAdminCli({ ADMIN_PORT }, lift.replace('192.0.2.7', '127.0.0.1').split(' '));
-    expect(await envoy.statuses(1, '/login')).toEqual([200]);
+    expect(await envoy.statuses(1, '/login', KEY)).toEqual([200]);
 
-    // The address has used 116 of its 300 requests, because rejected requests are free.
-    expect((await envoy.statuses(185, '/')).indexOf(429)).toBe(184);
+    // The address has used 127 of its 300 requests. Only those that the address filter rejected were free.
+    expect(await run(guesses)).toBe('173 401 27 429');
+  });
+
+  async function start(adapt: (bootstrap: Bootstrap) => void = () => {}) {
+    await ensureTimeInWindow(86_400, 120);
+    const upstreams = { application: await startApplication() };
+    const files = { 'starter.yaml': LIMITS };
+    return await startEnvoyFixture({
+      envoyPath,
+      bootstrap: 'starter.yaml',
+      upstreams,
+      files,
+      adapt,
+    });
+  }
+
+  test('limits a client that guesses keys', { timeout: 300_000 }, async () => {
+    await using fixture = await start();
+    const { envoy } = fixture;
+    const logins: number[] = [];
+    for (let guess = 0; guess < 20; guess++)
+      logins.push(await logIn(envoy, { 'x-api-key': `guess-${guess}` }));
+    expect(logins).toEqual([...repeat(5, 401), ...repeat(15, 429)]);
+    const { headers } = await envoy.get('/login');
+    expect(Number(headers.get('retry-after'))).toBeGreaterThan(3000);
+    const others: number[] = [];
+    for (let guess = 0; guess < 400; guess++)
+      others.push((await envoy.get('/', { 'x-api-key': `guess-${guess}` })).status);
+    expect(others).toEqual([...repeat(295, 401), ...repeat(105, 429)]);
+  });
+
+  test("a login that needs no key keeps its lockout, and cannot use up a key's limit", async () => {
+    const [, auth = '', limiter = '', disabled = ''] =
+      /set both `(.+?)` and `(.+?)` to `(.+?)`/.exec(PAGE) ?? [];
+    await using fixture = await start(({ static_resources }) => {
+      const { route_config } = getConnectionConfig(static_resources.listeners[0] as Listener);
+      const login = route_config.virtual_hosts[0]?.routes[0] as { typed_per_filter_config: object };
+      for (const name of [auth, limiter])
+        Object.assign(login.typed_per_filter_config, { [name]: parse(disabled) });
+    });
+    const { envoy } = fixture;
+    expect(await envoy.statuses(101, '/login', { 'x-api-key-id': 'k2' })).toEqual(repeat(101, 200));
+    expect(await envoy.statuses(1, '/', KEY)).toEqual([200]);
+    for (let attempt = 0; attempt < 5; attempt++)
+      expect(await logIn(envoy, { 'x-answer': '401' })).toBe(401);
+    expect(await envoy.statuses(1, '/login')).toEqual([429]);
   });
 });
