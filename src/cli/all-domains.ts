@@ -1,8 +1,7 @@
 /** The domain `*`, which stands for every domain. Under Envoy Gateway, each listener is a domain. */
+import { ALL_DOMAINS } from '../core/rules/domain-scope.ts';
 import type { AdminClient } from './admin-client.ts';
 import { ApiError, CommandError } from './errors.ts';
-
-const ALL_DOMAINS = '*';
 
 export const DOMAIN_OR_ALL = { help: "rate limit domain, or '*' for every domain" } as const;
 
@@ -13,11 +12,24 @@ export async function expandDomain(client: AdminClient, domain: string): Promise
   return domains.includes(ALL_DOMAINS) ? null : domains;
 }
 
+/** Changes the domain. If it stands for all domains, returns the response for each that has the target. */
+export async function changeDomains<Response>(
+  client: AdminClient,
+  domain: string,
+  change: (domain: string) => Promise<Response>,
+): Promise<Response | Map<string, Response>> {
+  if (domain !== ALL_DOMAINS) return change(domain);
+  const { domains, acceptsAllDomains } = await client.getCaller({});
+  return acceptsAllDomains || domains.includes(ALL_DOMAINS)
+    ? change(domain)
+    : changeEachDomain(domains, change);
+}
+
 /**
- * Changes one domain after another, and skips those that lack the target. Throws if every domain lacks it, and at the
- * first other error.
+ * Changes one domain after another, for a restricted token or a replica before 0.8.0. Skips the domains that lack the
+ * target. Throws if every domain lacks it, and at the first other error.
  */
-export async function changeEachDomain<Response>(
+async function changeEachDomain<Response>(
   domains: readonly string[],
   change: (domain: string) => Promise<Response>,
 ): Promise<Map<string, Response>> {

@@ -1,6 +1,8 @@
 /** `weir counter get DOMAIN '*=VALUE'`: finds a client's counters without knowing the keys of their rules. */
+
 import type { JsonValue } from '@bufbuild/protobuf';
 import { fetchPages } from '../core/pages.ts';
+import { listAddressForms } from '../core/rules/envoy-addresses.ts';
 import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Counter } from '../gen/weir/admin/v1/admin_pb.ts';
 import { type Connection, connectAdmin, connectService, getReceivedJson } from './admin-client.ts';
@@ -28,10 +30,12 @@ export async function findClientCounters(
     for (const pattern of patterns) {
       const specs = parseDescriptor(pattern)?.entries ?? [];
       if (specs.filter((spec) => spec.value === '').length !== 1) continue;
-      const entries = specs.map((spec) => ({ key: spec.key, value: spec.value || value }));
-      const response = await client.getCounters({ target: { domain, entries } });
-      const json = (getReceivedJson(response)['counters'] ?? []) as JsonValue[];
-      found.push(...response.counters.map((counter, n) => ({ counter, json: json[n] ?? null })));
+      for (const form of listAddressForms(value)) {
+        const entries = specs.map((spec) => ({ key: spec.key, value: spec.value || form }));
+        const response = await client.getCounters({ target: { domain, entries } });
+        const json = (getReceivedJson(response)['counters'] ?? []) as JsonValue[];
+        found.push(...response.counters.map((counter, n) => ({ counter, json: json[n] ?? null })));
+      }
     }
   }
   return found.filter(({ counter }) => counter.used !== 0);

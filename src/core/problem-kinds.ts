@@ -60,7 +60,7 @@ export const PROBLEM_KINDS = {
   replica_missing: critical('gone', 'A replica has crashed or cannot reach Redis'),
   voter_missing: warning('quota-voter', 'A quota voter is missing'),
   rules_differ: warning('rules-differ', 'Replicas have different limits'),
-  old_replicas: warning('rules-differ', 'Replicas of an old release (not reported since 0.7.0)'),
+  old_replicas: warning('rules-differ', 'Replicas of an old release ignore an override'),
   idle_limits: note('quiet-rule', 'Limits have had no request since they were loaded'),
 } as const;
 

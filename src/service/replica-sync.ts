@@ -12,6 +12,7 @@ import { ReplicaRegistry } from '../admin/live/replica-registry.ts';
 import { ReplicaReporter } from '../admin/live/replica-report.ts';
 import type { Replica } from '../admin/replica/replica.ts';
 import type { Audit } from '../core/events/event.ts';
+import { digestDomains } from '../core/rules/domain-scope.ts';
 import type { WallMs } from '../core/time.ts';
 import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
 import type { OverrideController } from '../customers/overrides/override-controller.ts';
@@ -112,7 +113,11 @@ export async function startReplicaSync(
       ...sharedRedis,
       id,
       fleet,
-      state: () => ({ name, overridesError: overrideSync?.pollError ?? null }),
+      state: () => ({
+        name,
+        overridesError: overrideSync?.pollError ?? null,
+        domains: digestDomains(context.rules.current),
+      }),
       wallNow,
       onError: (error) =>
         logger.warn('heartbeat failed: weir status may report this replica as missing', { error }),

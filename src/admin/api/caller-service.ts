@@ -20,6 +20,7 @@ export function createCallerService({
         name,
         role,
         isRestricted: domains !== undefined,
+        acceptsAllDomains: domains === undefined,
         domains: names,
         customerKeys: Object.fromEntries(customerKeys.filter(([, key]) => key !== '')),
         fleet,

@@ -11,6 +11,7 @@ import {
   rethrowAsUnavailable,
 } from '../../core/operation-error.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
+import { isAddressKey } from '../../core/rules/envoy-addresses.ts';
 import {
   describeInvalidDescriptor,
   formatDescriptor,
@@ -41,7 +42,6 @@ import {
 } from './customers/customer-meters.ts';
 import { requireDomain } from './customers/customer-target.ts';
 import { getCallerDomains } from './domain-access.ts';
-import { isAddressKey } from './envoy-addresses.ts';
 import { type Change, recordChanges } from './history.ts';
 import { announceReset, checkCountersShared } from './lockout-notes.ts';
 import { checkMatch, warnAboutValues } from './match-warnings.ts';

@@ -1,6 +1,13 @@
 /** Finds the descriptors under which an ID or an IP address is counted, in the form that Envoy sends. */
 import { OperationError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import {
+  formatAddress,
+  formatMasked,
+  isAddressKey,
+  isMaskOf,
+  MASKED_KEY,
+} from '../../core/rules/envoy-addresses.ts';
 import { type Network, parseNetwork } from '../../core/rules/networks.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
@@ -8,13 +15,6 @@ import { isWildcard } from '../../core/rules/wildcard.ts';
 import { findCoveredRules } from '../../customers/records/covered-rules.ts';
 import type { Entries } from '../../customers/store/customer-limits.ts';
 import { pace } from '../../runtime/pacer.ts';
-import {
-  formatAddress,
-  formatMasked,
-  isAddressKey,
-  isMaskOf,
-  MASKED_KEY,
-} from './envoy-addresses.ts';
 import { applyMasks, type FoundDescriptor, type TrafficContext } from './traffic-evidence.ts';
 
 /** Reading the counters of each descriptor takes a call to Redis. */

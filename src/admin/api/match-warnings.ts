@@ -1,22 +1,27 @@
 /** Keeps a block, an override or a customer record that no request matches from looking like a success. */
+
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
-import { parseNetwork } from '../../core/rules/networks.ts';
-import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
-import type { RuleNode } from '../../core/rules/rule-node.ts';
-import type { Entries } from '../../customers/store/customer-limits.ts';
-import { awaitWithin } from '../../runtime/waits.ts';
-import type { AdminContext } from './context.ts';
 import {
   ADDRESS_KEY,
   formatAddress,
   formatMasked,
   isAddressKey,
   MASKED_KEY,
-} from './envoy-addresses.ts';
+} from '../../core/rules/envoy-addresses.ts';
+import { listLevels } from '../../core/rules/limit-name.ts';
+import { parseNetwork } from '../../core/rules/networks.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
+import type { Entries } from '../../customers/store/customer-limits.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+import type { AdminContext } from './context.ts';
 import { applyMasks, hasTraffic, LOOKUP_MS_MAX, type TrafficContext } from './traffic-evidence.ts';
 
 /** The form of a hashed value (value-hasher.ts). */
 const HASH_PATTERN = /^[\w-]{22}$/;
+
+const TIMEOUT_NOTE =
+  'cannot compare the descriptor with traffic, because Redis did not respond in time';
 
 export type MatchContext = TrafficContext & Pick<AdminContext, 'hashValue'>;
 
@@ -50,8 +55,24 @@ export async function checkMatch(
     !isShared && (await hasTraffic(context, rules, entries))
       ? NO_PROBLEM
       : await checkMask(context, rules, entries, warnings);
-  const note = 'cannot compare the descriptor with traffic, because Redis did not respond in time';
-  return (await awaitWithin(compareWithTraffic(), LOOKUP_MS_MAX)) ?? { warnings, notes: [note] };
+  return (
+    (await awaitWithin(compareWithTraffic(), LOOKUP_MS_MAX)) ?? { warnings, notes: [TIMEOUT_NOTE] }
+  );
+}
+
+/** A blocked address matches its /32 or /128. Reports if Envoy sends a wider network, or if no traffic tells. */
+export async function checkBlockedAddress(
+  context: MatchContext,
+  rules: DomainRules,
+  value: string,
+): Promise<MatchReport> {
+  const network = parseNetwork(value);
+  const masked = rules.rules.find(({ position }) => position?.spec.key === MASKED_KEY)?.position;
+  if (network?.bits !== 128 || masked === undefined) return NO_PROBLEM;
+  const parents = listLevels(masked).map(({ spec }) => ({ key: spec.key, value: spec.value }));
+  const entries = parents.with(-1, { key: MASKED_KEY, value: formatMasked(network) });
+  const report = await awaitWithin(checkMask(context, rules, entries, []), LOOKUP_MS_MAX);
+  return report ?? { warnings: [], notes: [TIMEOUT_NOTE] };
 }
 
 /** Compares the prefix length with that of other requests. `warnings` are those that the values' forms caused. */
@@ -85,7 +106,7 @@ async function checkMask(
   return { warnings: [warning, ...warnAboutValues(entries.toSpliced(index, 1))], notes: [] };
 }
 
-function sharesCounter({ root }: DomainRules, entries: Entries): boolean {
+export function sharesCounter({ root }: DomainRules, entries: Entries): boolean {
   let node: RuleNode | null = root;
   return entries.some((entry) => {
     node = node?.step(entry) ?? null;

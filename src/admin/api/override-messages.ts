@@ -11,7 +11,9 @@ import {
   type TargetedLimit,
 } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { Override, OverrideAuthor } from '../../customers/overrides/override-set.ts';
+import { findAffectedRules } from '../../customers/overrides/override-set.ts';
 import {
   type Override as OverrideMessage,
   OverrideSchema,
@@ -19,7 +21,7 @@ import {
 import { type Change, ENTRIES_PER_REQUEST_MAX } from './history.ts';
 
 export function toOverrideMessage(
-  { domain, what: effect, untilMs, by, reason }: Override,
+  { domain, except = [], what: effect, untilMs, by, reason }: Override,
   rules: DomainRules | undefined,
 ): OverrideMessage {
   const limitTarget = effect.kind === 'force' ? {} : effect;
@@ -27,6 +29,7 @@ export function toOverrideMessage(
   const target = { domain, rule, entries: [...descriptor] };
   return create(OverrideSchema, {
     target,
+    exceptDomains: [...except],
     displayName: formatTargetedNames(effect, rules),
     effect: toEffectMessage(effect, rules),
     until: timestampFromMs(untilMs),
@@ -77,22 +80,23 @@ export function describeSetOverride(
   };
 }
 
-/** All overrides in `cleared` must belong to the same domain. */
+/** Many overrides share one entry, which belongs to `domain`. */
 export function describeClearedOverrides(
   cleared: readonly Override[],
-  author: OverrideAuthor,
-  rules: DomainRules | undefined,
+  { domain, ...author }: OverrideAuthor & Pick<Override, 'domain'>,
+  set: RuleSet | null,
 ): Change[] {
   const common = { ...author, action: 'override-cleared' } as const;
   if (cleared.length > ENTRIES_PER_REQUEST_MAX)
-    return [
-      { ...common, domain: (cleared[0] as Override).domain, before: `${cleared.length} overrides` },
-    ];
-  return cleared.map((override) => ({
-    ...common,
-    ...toHistoryTarget(override, rules),
-    before: formatOverride(override, rules),
-  }));
+    return [{ ...common, domain, before: `${cleared.length} overrides` }];
+  return cleared.map((override) => {
+    const rules = findAffectedRules(override, set);
+    return {
+      ...common,
+      ...toHistoryTarget(override, rules),
+      before: formatOverride(override, rules),
+    };
+  });
 }
 
 function toHistoryTarget(

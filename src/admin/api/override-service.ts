@@ -2,62 +2,60 @@
 
 import { create } from '@bufbuild/protobuf';
 import { durationMs, timestampFromMs } from '@bufbuild/protobuf/wkt';
+import type { HandlerContext } from '@connectrpc/connect';
 import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { getErrorMessage } from '../../core/error-text.ts';
-import { createInvalidError, createNotFoundError } from '../../core/operation-error.ts';
+import {
+  createInvalidError,
+  createNotFoundError,
+  OperationError,
+} from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { ALL_DOMAINS, formatScope, isOwnScope, isScope } from '../../core/rules/domain-scope.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import {
   applyLimitChange,
   findBlockedValue,
   findTargetedLimits,
-  formatLimitPath,
-  type LimitChange,
   type LimitTarget,
-  type TargetedLimit,
-  toStoredLimitName,
 } from '../../core/rules/overridden-limits.ts';
-import {
-  findAnyKeyValue,
-  formatDescriptor,
-  parseDescriptor,
-} from '../../core/rules/parse-descriptor.ts';
-import { createDescriptor, type Entry } from '../../core/rules/request.ts';
-import type { Rule } from '../../core/rules/rule.ts';
-import { formatUnit } from '../../core/rules/unit.ts';
-import { isConcurrencyWindow } from '../../core/rules/window.ts';
-import { shortenNames } from '../../core/short-names.ts';
+import { findAnyKeyValue, formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
+import { checkOverride, findReplaced } from '../../customers/overrides/apply-change.ts';
+import { listCleared } from '../../customers/overrides/override-controller.ts';
 import {
   type ForcedMode,
-  formatOverrideTarget,
+  findAffectedRules,
   type Override,
   type OverrideChange,
 } from '../../customers/overrides/override-set.ts';
-import type { CustomerLimits } from '../../customers/store/customer-limits.ts';
 import {
   type ClearOverridesRequest,
   ClearOverridesResponseSchema,
+  type ListOverridesRequest,
   ListOverridesResponseSchema,
   type Override as OverrideMessage,
+  type SetOverrideRequest,
+  type SetOverrideResponse,
   SetOverrideResponseSchema,
-  type Target,
   TargetSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
-import { nextTurn } from '../../runtime/pacer.ts';
+import { nextTurn, pace } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
-import { expandEntries, expandRulePath } from '../inspect/expand-names.ts';
+import type { RegistryListing } from '../live/replica-registry.ts';
 import { describeReplicaCoverage, formatNames } from '../problems/replicas.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
-import { describeMeterScope, resolveNamedLimit } from './customers/customer-meters.ts';
+import { describeMeterScope } from './customers/customer-meters.ts';
 import { describeMissingLimit } from './customers/customer-target.ts';
 import { addSuggestions } from './descriptor-search.ts';
-import { getCallerDomains, selectDomains } from './domain-access.ts';
-import { recordChanges } from './history.ts';
+import { getCallerDomains } from './domain-access.ts';
+import { ENTRIES_PER_REQUEST_MAX, recordChanges } from './history.ts';
 import { describeLockouts } from './lockout-notes.ts';
 import {
+  checkBlockedAddress,
   checkMatch,
   type MatchContext,
   type MatchReport,
@@ -71,6 +69,15 @@ import {
   toOverrideMessage,
 } from './override-messages.ts';
 import { pageOverrides, resolvePageSize } from './override-pages.ts';
+import {
+  expandScopes,
+  formatDomain,
+  mergeDomains,
+  resolveAllDomains,
+  selectForDomain,
+  spellOutAddress,
+} from './override-scope.ts';
+import { findNamedLimit, parseEffect, resolveClearedTarget } from './override-targets.ts';
 
 const MESSAGES_PER_TURN = 200;
 const MODE_DESCRIPTIONS: Readonly<Record<ForcedMode, string>> = {
@@ -80,6 +87,10 @@ const MODE_DESCRIPTIONS: Readonly<Record<ForcedMode, string>> = {
 };
 /** A response describes at most this many changed limits. One limit name can match many rules. */
 const EFFECTS_MAX = 10;
+/** Comparing a descriptor with traffic costs Redis calls, so it is done in at most this many domains. */
+const TRAFFIC_DOMAINS_MAX = 10;
+/** The domains of one response share this many cleared overrides, but each lists at least one. */
+const CLEARED_LISTED_MAX = 1000;
 /** The timeout of `describeRequestLimits`. Its result is only informational, so it must not hold up the override. */
 const REQUEST_LIMIT_LOOKUP_MS_MAX = 500;
 
@@ -100,100 +111,205 @@ type OverrideContext = Pick<
 export function createOverrideService(
   context: OverrideContext,
 ): Methods<'listOverrides' | 'setOverride' | 'clearOverrides'> {
-  const { overrides, ruleSource, wallNow } = context;
   return {
-    listOverrides: async ({ domain, pageToken, pageSize }, call) => {
-      const isSelected = selectDomains(call, domain);
-      const domainOverrides = overrides.set.overrides.filter((override) =>
-        isSelected(override.domain),
-      );
-      const page = pageOverrides(domainOverrides, pageToken, resolvePageSize(pageSize));
+    listOverrides: async (request, call) => {
+      const selected = await selectOverrides(context, request, getCallerDomains(call));
+      const page = pageOverrides(selected, request.pageToken, resolvePageSize(request.pageSize));
       return create(ListOverridesResponseSchema, {
         overrides: await buildMessages(page.overrides, context),
         nextPageToken: page.nextPageToken,
-        overridesTotal: domainOverrides.length,
+        overridesTotal: selected.length,
         ...(await countCustomerLimits(context, getCallerDomains(call))),
       });
     },
-
-    setOverride: async ({ override, lasts, validateOnly }, call) => {
-      if (override?.target === undefined) throw createInvalidError('override.target: is required');
-      if (override.until !== undefined) {
-        throw createInvalidError(
-          'override.until: cannot be set; remove it and set the lasts field to a duration',
-        );
-      }
-      if (lasts === undefined)
-        throw createInvalidError('lasts: is required; give a duration of at most 24 hours');
-      const { domain } = override.target;
-      const rules = findDomain(ruleSource, domain);
-      const effect = parseEffect(override, rules);
-      const by = resolveAuthor(call, override.by);
-      await requireLimit(context, rules, effect);
-      // Look up request-supplied limits before setting the override, because a `--limit` override hides them.
-      const descriptorTexts = await describeDescriptor(domain, effect, context);
-      const untilMs = wallNow() + Math.round(durationMs(lasts));
-      const added: Override = { domain, what: effect, untilMs, by, reason: override.reason };
-      const target = formatOverrideTarget(added);
-      const replaced = overrides.set.overrides.find(
-        (other) => formatOverrideTarget(other) === target,
-      );
-      // The check is only advice, so the override does not wait for it.
-      const [match] = await Promise.all([
-        checkEffect(context, rules, effect),
-        applyOrPreview(context, { kind: 'set', override: added }, validateOnly),
-      ]);
-      const historyWarnings = await recordChanges(
-        context,
-        validateOnly ? [] : [describeSetOverride(added, replaced, rules)],
-      );
-      const impactTexts =
-        rules === undefined
-          ? []
-          : describeImpact(effect, rules, overrides.active.customerLimits.get(domain));
-      const summary = [
-        ...impactTexts,
-        ...descriptorTexts,
-        ...match.notes,
-        ...historyWarnings,
-        validateOnly ? NOTHING_CHANGED : await describePropagation(context),
-      ];
-      return create(SetOverrideResponseSchema, {
-        effects: summary,
-        warnings: match.warnings,
-        until: timestampFromMs(untilMs),
-      });
-    },
-
-    clearOverrides: (request, call) =>
-      clearOverrides(context, request, resolveAuthor(call, request.by)),
+    setOverride: (request, call) => setOverride(context, request, call),
+    clearOverrides: (request, call) => clearOverrides(context, request, call),
   };
+}
+
+async function selectOverrides(
+  {
+    overrides: {
+      set: { overrides },
+    },
+    ruleSource: { current },
+  }: OverrideContext,
+  { domain, mergeDomains: isMerged }: ListOverridesRequest,
+  callerDomains: readonly string[] | null,
+): Promise<readonly Override[]> {
+  const domains = domain === '' ? callerDomains : [domain];
+  if (domains === null) return isMerged ? overrides : await expandScopes(overrides, current);
+  if (callerDomains === null && domain === ALL_DOMAINS && !current?.domains.has(domain))
+    return overrides.filter((override) => isOwnScope(override.domain, current));
+  return domains.flatMap((name) => selectForDomain(overrides, name, current));
+}
+
+async function setOverride(
+  context: OverrideContext,
+  { override, lasts, validateOnly }: SetOverrideRequest,
+  call: HandlerContext,
+): Promise<SetOverrideResponse> {
+  if (override?.target === undefined) throw createInvalidError('override.target: is required');
+  if (override.until !== undefined) {
+    throw createInvalidError(
+      'override.until: cannot be set; remove it and set the lasts field to a duration',
+    );
+  }
+  if (lasts === undefined)
+    throw createInvalidError('lasts: is required; give a duration of at most 24 hours');
+  const { domain } = override.target;
+  const [set, now] = [context.ruleSource.current, context.wallNow()];
+  const lengthMs = Math.round(durationMs(lasts));
+  const by = resolveAuthor(call, override.by);
+  const terms = { untilMs: now + lengthMs, lengthMs, by, reason: override.reason };
+  const domains = resolveAllDomains(call, domain, set);
+  const each = await buildInEach(domains ?? [domain], domains !== null, async (name) => {
+    const rules = set?.domains.get(name);
+    const added = { domain: name, what: parseEffect(override, rules), ...terms };
+    await requireLimit(domains === null ? context : null, rules, added.what);
+    checkOverride(added, { ruleSet: rules === undefined ? null : set, now });
+    return added;
+  });
+  // Look up request-supplied limits before setting the override, because a `--limit` override hides them.
+  const [listing, ...descriptorTexts] = await Promise.all([
+    context.registry?.list(),
+    ...each.slice(0, TRAFFIC_DOMAINS_MAX).map((added) => describeDescriptor(added, context)),
+  ]);
+  const { overrides, notes } =
+    domains === null ? { overrides: each, notes: [] } : mergeDomains(each, set as RuleSet, listing);
+  const stored = overrides.flatMap((added) => spellOutAddress(added, listing));
+  // The check is only advice, so the override does not wait for it.
+  const [historyWarnings, ...matches] = await Promise.all([
+    storeOverrides(context, stored, domains !== null, validateOnly),
+    ...each.slice(0, TRAFFIC_DOMAINS_MAX).map((added) => checkEffect(context, added, listing)),
+  ]);
+  const outcome = validateOnly ? NOTHING_CHANGED : describePropagation(listing);
+  const until = timestampFromMs(terms.untilMs);
+  const responses = each.map((added, index) => {
+    const { notes: matchNotes, warnings } = matches[index] ?? NO_PROBLEM;
+    const impact = [...describeImpact(added, context), ...(descriptorTexts[index] ?? [])];
+    return create(SetOverrideResponseSchema, {
+      effects: [...impact, ...matchNotes, ...notes, ...historyWarnings, outcome],
+      warnings: [...warnings, ...warnAboutBlock(context, added)],
+      until,
+    });
+  });
+  if (domains === null) return responses[0] as SetOverrideResponse;
+  return create(SetOverrideResponseSchema, {
+    effects: [...new Set(responses.flatMap(({ effects }) => effects))],
+    warnings: [...new Set(responses.flatMap(({ warnings }) => warnings))],
+    until,
+    domains: Object.fromEntries(
+      each.map((added, n) => [added.domain, responses[n] as SetOverrideResponse]),
+    ),
+  });
+}
+
+/** For the domain `*`, skips the domains that lack the target, and throws if all of them do. */
+async function buildInEach(
+  domains: readonly string[],
+  isAllDomains: boolean,
+  build: (domain: string) => Promise<Override>,
+): Promise<[Override, ...Override[]]> {
+  const built: Override[] = [];
+  let notFound = 'the replica has no limits';
+  for (const domain of domains) {
+    try {
+      built.push(await build(domain));
+    } catch (error) {
+      if (!isAllDomains || !(error instanceof OperationError)) throw error;
+      const progress = `stopped at ${domain}, after changing 0 of ${domains.length} domains`;
+      if (error.code !== 'not-found')
+        throw new OperationError(error.code, `${error.message}; ${progress}`);
+      notFound = error.message;
+    }
+    await pace();
+  }
+  const [first, ...others] = built;
+  if (first === undefined) throw createNotFoundError(`no domain was changed: ${notFound}`);
+  return [first, ...others];
+}
+
+/** Stores the overrides in one write, and returns the warnings about the history. */
+async function storeOverrides(
+  context: OverrideContext,
+  added: readonly Override[],
+  isAllDomains: boolean,
+  isDryRun: boolean,
+): Promise<string[]> {
+  const [override, ...further] = added as [Override, ...Override[]];
+  const [before, set] = [context.overrides.set, context.ruleSource.current];
+  await applyOrPreview(context, { kind: 'set', override, further, isAllDomains }, isDryRun);
+  if (isDryRun) return [];
+  const describe = (item: Override) =>
+    describeSetOverride(
+      item,
+      findReplaced(
+        before,
+        { kind: 'set', override: item, isAllDomains: isScope(item.domain) },
+        set,
+      ).at(-1),
+      findAffectedRules(item, set),
+    );
+  return await recordChanges(
+    context,
+    added.length > ENTRIES_PER_REQUEST_MAX
+      ? [{ ...describe(override), domain: formatScope(set as RuleSet) }]
+      : added.map(describe),
+  );
 }
 
 async function clearOverrides(
   context: OverrideContext,
-  { target = create(TargetSchema), reason, validateOnly, all, maxListed }: ClearOverridesRequest,
-  by: string,
+  request: ClearOverridesRequest,
+  call: HandlerContext,
 ) {
-  const { domain } = target;
-  const rules = findDomain(context.ruleSource, domain);
-  const limitTarget = resolveClearedTarget(context, target, rules);
-  const change = { kind: 'clear', domain, target: limitTarget, all, by, reason } as const;
-  const cleared = await applyOrPreview(context, change, validateOnly);
+  const { target = create(TargetSchema), reason, validateOnly, all, maxListed } = request;
+  const [{ domain }, set] = [target, context.ruleSource.current];
+  const author = { by: resolveAuthor(call, request.by), reason };
+  const domains = resolveAllDomains(call, domain, set);
+  const targets = new Map<string, LimitTarget | null>();
+  for (const name of domains ?? [domain]) {
+    targets.set(name, resolveClearedTarget(context, { ...target, domain: name }));
+    await pace();
+  }
+  const [first = null] = targets.values();
+  const change = { kind: 'clear', domain, target: first, all, ...author } as const;
+  const cleared = await applyOrPreview(
+    context,
+    domains === null ? change : { ...change, targets },
+    validateOnly,
+  ).catch((error: unknown) => {
+    const isMissing = domains && error instanceof OperationError && error.code === 'not-found';
+    throw isMissing ? createNotFoundError(`no domain was changed: ${error.message}`) : error;
+  });
+  const owner = domains === null ? domain : formatScope(set as RuleSet);
   const warnings = await recordChanges(
     context,
-    validateOnly ? [] : describeClearedOverrides(cleared, { by, reason }, rules),
+    validateOnly ? [] : describeClearedOverrides(cleared, { domain: owner, ...author }, set),
   );
-  return create(ClearOverridesResponseSchema, {
-    cleared: await buildMessages(cleared.slice(0, resolvePageSize(maxListed)), context),
-    clearedTotal: cleared.length,
-    warnings,
-  });
+  const buildResponse = async (overrides: readonly Override[], listedMax = Infinity) =>
+    create(ClearOverridesResponseSchema, {
+      cleared: await buildMessages(
+        overrides.slice(0, Math.min(listedMax, resolvePageSize(maxListed))),
+        context,
+      ),
+      clearedTotal: overrides.length,
+      warnings,
+    });
+  const response = await buildResponse(cleared);
+  for (const name of domains ?? []) {
+    const own = selectForDomain(cleared, name, set);
+    const share = Math.ceil(CLEARED_LISTED_MAX / targets.size);
+    if (own.length > 0) response.domains[name] = await buildResponse(own, share);
+    await pace();
+  }
+  return response;
 }
 
-/** Throws if the override's descriptor matches no rule. */
+/** Throws if the override's descriptor matches no rule. With a context, the error suggests descriptors from traffic. */
 async function requireLimit(
-  context: OverrideContext,
+  context: OverrideContext | null,
   rules: DomainRules | undefined,
   effect: Override['what'],
 ): Promise<void> {
@@ -205,39 +321,43 @@ async function requireLimit(
     throw createInvalidError("descriptor: the key '*' can only block a client: use --limit 0");
   const text = describeMissingLimit(formatDescriptor(descriptor), rules.domain);
   const error = createNotFoundError(`descriptor: ${text}`);
-  throw await addSuggestions(context, rules, descriptor, error);
+  throw context === null ? error : await addSuggestions(context, rules, descriptor, error);
 }
 
 async function checkEffect(
   context: OverrideContext,
-  rules: DomainRules | undefined,
-  effect: Override['what'],
+  { domain, what: effect }: Override,
+  listing: RegistryListing | undefined,
 ): Promise<MatchReport> {
+  const rules = findDomain(context.ruleSource, domain);
   if (rules === undefined || effect.kind === 'force') return NO_PROBLEM;
-  if (findBlockedValue(effect) !== null) return checkValueBlock(context, rules.domain);
+  const blockedValue = findBlockedValue(effect);
+  if (blockedValue !== null) {
+    const { warnings, notes } = await checkBlockedAddress(context, rules, blockedValue);
+    const replicas = listing?.kind === 'listed' ? listing.replicas : [];
+    const older = replicas.filter(({ signature }) => signature === undefined);
+    const warning = `releases before 0.7.0 ignore the key '*': upgrade ${formatNames(older)}`;
+    return { warnings: older.length > 0 ? [...warnings, warning] : warnings, notes };
+  }
   const { descriptor = [] } = effect;
   const match = await checkMatch(context, rules, descriptor, 'override');
   const named = match.warnings.length === 0 ? null : findNamedLimit(rules, descriptor);
   const advice =
     named && `to change the limit for all clients, use the target ${quoteForShell(named.rule)}`;
-  const report = advice === null ? match : { ...match, warnings: [...match.warnings, advice] };
-  if (effect.kind !== 'limit' || effect.requests > 0) return report;
-  const warnings = [...report.warnings, ...warnAboutModes(context, rules.domain)];
+  return advice === null ? match : { ...match, warnings: [...match.warnings, advice] };
+}
+
+/** Says why a limit of 0 would reject nothing. */
+function warnAboutBlock(context: OverrideContext, { domain, what: effect }: Override): string[] {
+  const rules = findDomain(context.ruleSource, domain);
+  if (rules === undefined || effect.kind !== 'limit' || effect.requests > 0) return [];
+  const warnings = warnAboutModes(context, domain);
+  if (findBlockedValue(effect) !== null) return warnings;
   if (findFiniteLimits(rules, effect).every(({ rule }) => rule.shadowMode))
     warnings.push(
       'no request is rejected, because the limit is in shadow mode: use weir customer block, or remove shadow_mode',
     );
-  return { ...report, warnings };
-}
-
-async function checkValueBlock(context: OverrideContext, domain: string): Promise<MatchReport> {
-  const listing = await context.registry?.list();
-  const replicas = listing?.kind === 'listed' ? listing.replicas : [];
-  const older = replicas.filter(({ signature }) => signature === undefined);
-  const warnings = warnAboutModes(context, domain);
-  if (older.length > 0)
-    warnings.push(`releases before 0.7.0 ignore the key '*': upgrade ${formatNames(older)}`);
-  return { warnings, notes: [] };
+  return warnings;
 }
 
 /** Returns the overrides that the change clears. A dry run changes nothing. */
@@ -247,26 +367,26 @@ async function applyOrPreview(
   isDryRun: boolean,
 ): Promise<readonly Override[]> {
   if (!isDryRun) return await overrideWriter.change(change);
-  const remaining = new Set(overrides.preview(change).overrides);
-  return overrides.set.overrides.filter((override) => !remaining.has(override));
+  return listCleared(overrides.set.overrides, overrides.preview(change), change);
 }
 
 async function buildMessages(
   overrides: readonly Override[],
-  { ruleSource }: OverrideContext,
+  { ruleSource: { current } }: OverrideContext,
 ): Promise<OverrideMessage[]> {
   const messages: OverrideMessage[] = [];
   for (const override of overrides) {
-    messages.push(toOverrideMessage(override, findDomain(ruleSource, override.domain)));
+    const domain = formatDomain(override.domain, current);
+    messages.push(toOverrideMessage({ ...override, domain }, findAffectedRules(override, current)));
     if (messages.length % MESSAGES_PER_TURN === 0) await nextTurn();
   }
   return messages;
 }
 
-async function describePropagation({ registry }: OverrideContext): Promise<string> {
-  if (registry === null)
-    return 'the override applies only to this replica, because Redis is not configured';
-  return describeReplicaCoverage(await registry.list());
+function describePropagation(listing: RegistryListing | undefined): string {
+  return listing === undefined
+    ? 'the override applies only to this replica, because Redis is not configured'
+    : describeReplicaCoverage(listing);
 }
 
 /** Never throws, so that overrides can be listed during a Redis outage. */
@@ -286,135 +406,14 @@ async function countCustomerLimits(
   };
 }
 
-/**
- * Drops the descriptor entry that carries the customer's billing day (`starts_on`), so that the target is the same with
- * or without that entry. A customer's named limit resolves to its meter.
- */
-function resolveTarget(target: Target, rules: DomainRules | undefined): LimitTarget | null {
-  if (target.entries.length === 0)
-    return target.rule === '' ? null : resolveRuleTarget(target.rule, rules);
-  const rule = resolveLimitName(target.rule, rules);
-  const entries = expandEntries(rules, target.entries);
-  if (
-    rule === '' &&
-    rules &&
-    findTargetedLimits(rules, { rule, descriptor: entries }).length === 0
-  ) {
-    const named = findNamedLimit(rules, entries);
-    if (named !== null) return named;
-  }
-  const countedEntries = rules?.extractStartDays(createDescriptor(entries), null).entries ?? [];
-  const effectiveEntries = resolveNamedLimit(
-    rules,
-    countedEntries.length === 0 ? entries : countedEntries,
-    rule,
-  );
-  return { rule, descriptor: effectiveEntries.map(({ key, value }) => ({ key, value })) };
-}
-
-/**
- * Returns the limit whose name reads like this descriptor. `route=checkout,api_key` and `path=/api/*` are such names, but
- * also the descriptors of one client each. The descriptor takes precedence, so that blocking it never blocks everyone.
- */
-function findNamedLimit(rules: DomainRules, entries: readonly Entry[]): LimitTarget | null {
-  const name = shortenNames(formatDescriptor(entries));
-  const rule = toStoredLimitName(rules, name);
-  return rule === name ? null : { rule };
-}
-
-/** A short descriptor may contain no `=`, and then arrives as a rule path. */
-function resolveRuleTarget(text: string, rules: DomainRules | undefined): LimitTarget {
-  const descriptor = expandEntries(rules, parseDescriptor(text)?.entries ?? []);
-  const isShort = descriptor.length > 1 && descriptor.every(({ key, value }) => key === value);
-  return isShort ? { rule: '', descriptor } : { rule: resolveLimitName(text, rules) };
-}
-
-/** `weir override list` shows a whole limit by its name, so that name clears it unless the descriptor has an override. */
-function resolveClearedTarget(
-  { overrides }: OverrideContext,
-  target: Target,
-  rules: DomainRules | undefined,
-): LimitTarget | null {
-  const resolved = resolveTarget(target, rules);
-  if (rules === undefined || resolved?.descriptor === undefined || resolved.rule !== '')
-    return resolved;
-  const text = formatDescriptor(resolved.descriptor);
-  const hasOwn = overrides.set.overrides.some(
-    ({ domain, what }) =>
-      domain === target.domain &&
-      what.kind !== 'force' &&
-      formatDescriptor(what.descriptor ?? []) === text,
-  );
-  return hasOwn ? resolved : (findNamedLimit(rules, resolved.descriptor) ?? resolved);
-}
-
-function resolveLimitName(name: string, rules: DomainRules | undefined): string {
-  return rules === undefined || name === ''
-    ? name
-    : toStoredLimitName(rules, expandRulePath(rules, name));
-}
-
-function parseEffect(
-  { target, effect }: OverrideMessage,
-  rules: DomainRules | undefined,
-): Override['what'] {
-  const limitTarget = target === undefined ? null : resolveTarget(target, rules);
-  if (effect.case === 'mode') {
-    if (limitTarget !== null)
-      throw createInvalidError(
-        'mode: applies only to a whole domain; for a rule or descriptor, set a limit',
-      );
-    return { kind: 'force', mode: effect.value as ForcedMode };
-  }
-  if (effect.case === undefined)
-    throw createInvalidError('effect is missing: set limit, scale or mode');
-  if (limitTarget === null)
-    throw createInvalidError(`${effect.case}: requires a rule or descriptor as its target`);
-  if (effect.case === 'scale') return { kind: 'scale', factor: effect.value, ...limitTarget };
-  return parseLimit(effect.value, limitTarget, rules);
-}
-
-/** Parses `2000` or `2000/hour`. The unit must match the one in the limits file. */
-function parseLimit(
-  text: string,
-  limitTarget: LimitTarget,
-  rules: DomainRules | undefined,
-): LimitChange {
-  const [, digits, unit] = /^(\d{1,16})(?:\/(.*))?$/s.exec(text) ?? [];
-  if (digits === undefined)
-    throw createInvalidError(`limit: invalid value '${text}'; expected 5000 or 5000/hour`);
-  const finiteLimits = rules === undefined ? [] : findFiniteLimits(rules, limitTarget);
-  const matching = finiteLimits.filter(
-    ({ rule }) => unit === undefined || formatRuleUnit(rule) === unit,
-  );
-  const [firstMatch, ...otherMatches] = matching;
-  const requests = Number(digits);
-  if (firstMatch === undefined && finiteLimits.length > 0) {
-    const choices = finiteLimits.map(({ rule }) => formatRuleLimit(rule)).join(', ');
-    const advice = 'to change the unit, edit the limits file';
-    throw createInvalidError(
-      finiteLimits.length === 1
-        ? `limit: the unit does not match the rule, use ${digits}/${formatRuleUnit((finiteLimits[0] as TargetedLimit).rule)}; ${advice}`
-        : `limit: the unit matches none of ${choices}; ${advice}`,
-    );
-  }
-  // If the target has several limits, the unit selects one.
-  const isSelectedByUnit =
-    firstMatch !== undefined && otherMatches.length === 0 && finiteLimits.length > 1;
-  return {
-    kind: 'limit',
-    requests,
-    ...limitTarget,
-    ...(isSelectedByUnit && { rule: formatLimitPath(firstMatch.rule) }),
-  };
-}
-
 function describeImpact(
-  effect: Override['what'],
-  rules: DomainRules,
-  customerLimits: CustomerLimits | undefined,
+  { domain, what: effect }: Override,
+  { ruleSource, overrides }: OverrideContext,
 ): string[] {
+  const rules = findDomain(ruleSource, domain);
+  if (rules === undefined) return [];
   if (effect.kind === 'force') return [MODE_DESCRIPTIONS[effect.mode]];
+  const customerLimits = overrides.active.customerLimits.get(domain);
   const blockedValue = findBlockedValue(effect);
   if (blockedValue !== null)
     return [`every request that sends '${blockedValue}' to a limit, under any key, is rejected`];
@@ -436,8 +435,7 @@ function describeImpact(
 
 /** Describes what else decides the requests of the override's descriptor. Never throws. */
 async function describeDescriptor(
-  domain: string,
-  effect: Override['what'],
+  { domain, what: effect }: Override,
   context: OverrideContext,
 ): Promise<string[]> {
   if (effect.kind === 'force' || effect.descriptor === undefined) return [];
@@ -465,8 +463,4 @@ async function describeRequestLimits(
   return readings
     .filter(({ isFromRequest, allows }) => isFromRequest && allows !== '')
     .map(({ allows }) => `requests supply their own limit of ${allows}: ${outcome}`);
-}
-
-function formatRuleUnit({ limit: { window } }: Rule): string {
-  return isConcurrencyWindow(window) ? 'at once' : formatUnit(window.unit, window.multiplier);
 }

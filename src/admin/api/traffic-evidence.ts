@@ -1,12 +1,12 @@
 /** Infers from stored counters which descriptors Envoy sends, including the prefix length of a masked address. */
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { formatMasked, isIPv4, MASKED_KEY } from '../../core/rules/envoy-addresses.ts';
 import { type Network, parseNetwork } from '../../core/rules/networks.ts';
 import { type RuleNode } from '../../core/rules/rule-node.ts';
 import type { Entries } from '../../customers/store/customer-limits.ts';
 import { parseEntries } from '../../customers/usage/usage-keys.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import type { AdminContext } from './context.ts';
-import { formatMasked, isIPv4, MASKED_KEY } from './envoy-addresses.ts';
 
 /** Evidence from traffic is optional, so it must not hold up a change during a Redis outage. */
 export const LOOKUP_MS_MAX = 2000;

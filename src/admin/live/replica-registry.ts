@@ -40,6 +40,8 @@ interface ReplicaState {
   readonly overridesError: string | null;
   /** See fleet.ts. Absent before 0.7.0. */
   readonly signature?: string;
+  /** See `digestDomains`. Absent before 0.8.0, whose replicas ignore an override of every domain. */
+  readonly domains?: string;
 }
 
 export interface RegisteredReplica extends ReplicaState {

@@ -2,12 +2,15 @@
 
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
+import { isOwnScope } from '../../core/rules/domain-scope.ts';
 import type { LimitTarget } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor } from '../../core/rules/request.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { OverrideController } from '../../customers/overrides/override-controller.ts';
 import type { Override } from '../../customers/overrides/override-set.ts';
+import { affectsDomain, findAffectedRules } from '../../customers/overrides/override-set.ts';
 import { findDomain, type RuleSource } from '../../limiter/rule-source.ts';
 import { type CustomerSummary, POLLED_LAG, summarizeCustomers } from '../live/customer-summary.ts';
 import type { FleetReports } from '../live/live-monitor.ts';
@@ -16,7 +19,7 @@ import type { ReplicaReport } from '../replica/live.ts';
 import type { Replica } from '../replica/replica.ts';
 import { buildOutageNotices, buildVoterNotices } from './enforcement.ts';
 import { findIdleLimits } from './limit-notes.ts';
-import { buildReplicaNotices, mergeReportedProblems } from './replicas.ts';
+import { buildOldReplicaNotices, buildReplicaNotices, mergeReportedProblems } from './replicas.ts';
 import { buildUnmatchedNotices } from './unmatched.ts';
 
 export interface NoticeDependencies {
@@ -57,6 +60,9 @@ export async function buildNotices(
     text: `other replicas are unreachable: ${channelError}`,
     kind: 'redis_unavailable',
   };
+  const hasScopes = deps.overrides.set.overrides.some(({ domain }) =>
+    isOwnScope(domain, deps.ruleSource.current),
+  );
   const listing = channelError === null ? await deps.registry?.list() : undefined;
   return [
     ...(channelError === null
@@ -64,6 +70,7 @@ export async function buildNotices(
       : [unreachable, ...buildOutageNotices(deps.ruleSource.current, canSeeDomain)]),
     ...(isComplete ? buildVoterNotices(reports) : []),
     ...(listing ? buildReplicaNotices(listing, reports) : []),
+    ...(listing && hasScopes ? buildOldReplicaNotices(listing) : []),
     ...mergeReportedProblems(reports)
       .filter(({ domain }) => domain === undefined || canSeeDomain(domain))
       .filter(({ kind }) => kind !== 'redis_unavailable' || channelError === null),
@@ -93,7 +100,9 @@ async function findStateProblems(
 ): Promise<ServiceProblem[]> {
   const isAnyModeForced = deps.overrides.set.overrides.some(
     ({ domain, what }) =>
-      what.kind === 'force' && findDomain(deps.ruleSource, domain) !== undefined,
+      what.kind === 'force' &&
+      (findDomain(deps.ruleSource, domain) !== undefined ||
+        isOwnScope(domain, deps.ruleSource.current)),
   );
   return [
     ...reportForcedModes(deps, canSeeDomain),
@@ -107,13 +116,22 @@ function reportForcedModes(
   { overrides, ruleSource, wallNow }: NoticeDependencies,
   canSeeDomain: DomainFilter,
 ): ServiceProblem[] {
-  return overrides.set.overrides.flatMap(({ domain, what: effect, untilMs, by, reason }) => {
-    if (effect.kind !== 'force' || !canSeeDomain(domain)) return [];
-    // Overrides are stored per Redis, so the domain may be another deployment's.
-    if (findDomain(ruleSource, domain) === undefined) return [];
+  // Overrides are stored per Redis, so some may be another deployment's.
+  const domains = [...(ruleSource.current?.domains.keys() ?? [])].filter(canSeeDomain);
+  return overrides.set.overrides.flatMap((override): ServiceProblem[] => {
+    const { what: effect, untilMs, by, reason } = override;
+    if (effect.kind !== 'force') return [];
+    const affected = domains.filter(
+      (name) =>
+        affectsDomain(override, name, ruleSource.current) &&
+        overrides.active.find(name)?.forced === effect.mode,
+    );
     const remaining = formatRoughDuration(Math.ceil((untilMs - wallNow()) / 1000));
-    const text = `${domain} is ${effect.mode} for ${remaining}: ${reason} (${by})`;
-    return [{ kind: 'mode_override', domain, text }];
+    return affected.map((name) => ({
+      kind: 'mode_override',
+      domain: name,
+      text: `${name} is ${effect.mode} for ${remaining}: ${reason} (${by})`,
+    }));
   });
 }
 
@@ -194,8 +212,9 @@ async function reportExpiringOverrides(
 ): Promise<ServiceProblem[]> {
   const now = wallNow();
   const expiring = overrides.set.overrides
-    .flatMap((override) => toDescriptorOverride(override) ?? [])
-    .filter(({ domain, untilMs }) => canSeeDomain(domain) && untilMs - now < EXPIRY_WARNING_MS)
+    .filter(({ untilMs }) => untilMs - now < EXPIRY_WARNING_MS)
+    .flatMap((override) => toDescriptorOverride(override, ruleSource.current) ?? [])
+    .filter(({ domain }) => canSeeDomain(domain))
     .slice(0, EXPIRING_OVERRIDES_CHECKED_MAX);
   const notices = expiring.map(async ({ domain, target, untilMs }): Promise<ServiceProblem[]> => {
     const { descriptor: entries = [], rule } = target;
@@ -226,12 +245,11 @@ async function reportExpiringOverrides(
   return (await Promise.all(notices)).flat();
 }
 
-function toDescriptorOverride({
-  domain,
-  what: effect,
-  untilMs,
-}: Override): DescriptorOverride | null {
+/** An override of every domain is checked in the first domain that it affects. */
+function toDescriptorOverride(override: Override, set: RuleSet | null): DescriptorOverride | null {
+  const { what: effect, untilMs } = override;
   if (effect.kind === 'force' || effect.descriptor === undefined) return null;
+  const domain = findAffectedRules(override, set)?.domain ?? override.domain;
   return { domain, target: effect, untilMs };
 }
 

@@ -10,7 +10,7 @@ import type {
 } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { type AdminClient, connectAdmin, getReceivedJson } from '../admin-client.ts';
-import { changeEachDomain, DOMAIN_OR_ALL, expandDomain } from '../all-domains.ts';
+import { changeDomains, DOMAIN_OR_ALL } from '../all-domains.ts';
 import { defineCommand } from '../command.ts';
 import {
   importCustomerLimits,
@@ -107,11 +107,9 @@ const setCommand = defineCommand({
         ...request,
         override: { ...override, target: { ...override.target, domain: selected } },
       });
-    const domains = await expandDomain(client, domain);
-    const result = await (domains === null ? set(domain) : changeEachDomain(domains, set));
-    const { responses, json } = unpackResult(result);
+    const { domains, responses, json } = unpackResult(await changeDomains(client, domain, set));
     const lines = new Set(responses.flatMap(({ effects }) => effects));
-    const scope = result instanceof Map ? [`in ${[...result.keys()].join(', ')}`] : [];
+    const scope = domains.length > 0 ? [`in ${domains.join(', ')}`] : [];
     if (options.json) printJson(json, context.output);
     else
       printLines([...scope, ...lines, `until ${formatTime(responses[0]?.until)}`], context.output);
@@ -154,10 +152,7 @@ const clearCommand = defineCommand({
     const client = await connectAdmin(options, context);
     const clear = (name: string) =>
       client.clearOverrides({ ...request, target: { ...target, domain: name } });
-    const domains = await expandDomain(client, domain);
-    const { responses, json } = unpackResult(
-      await (domains === null ? clear(domain) : changeEachDomain(domains, clear)),
-    );
+    const { responses, json } = unpackResult(await changeDomains(client, domain, clear));
     const lines = responses.flatMap(formatCleared);
     const prefix = validateOnly ? 'would be cleared' : 'cleared';
     if (options.json) printJson(json, context.output);
@@ -190,12 +185,19 @@ const importCommand = defineCommand({
 export const overrideCommands = [listCommand, setCommand, clearCommand, importCommand];
 
 /** For several domains, the JSON has one response under each domain's name. */
-function unpackResult<Response extends Message>(
+function unpackResult<Response extends Message & { domains: Record<string, Response> }>(
   result: Response | Map<string, Response>,
-): { responses: Response[]; json: JsonValue } {
-  if (!(result instanceof Map)) return { responses: [result], json: getReceivedJson(result) };
-  const entries = [...result].map(([domain, response]) => [domain, getReceivedJson(response)]);
-  return { responses: [...result.values()], json: Object.fromEntries(entries) as JsonValue };
+): { domains: string[]; responses: Response[]; json: JsonValue } {
+  if (result instanceof Map) {
+    const entries = [...result].map(([domain, response]) => [domain, getReceivedJson(response)]);
+    const json = Object.fromEntries(entries) as JsonValue;
+    return { domains: [...result.keys()], responses: [...result.values()], json };
+  }
+  const { domains: byDomain, ...json } = getReceivedJson(result);
+  const domains = Object.keys(result.domains);
+  return domains.length === 0
+    ? { domains, responses: [result], json }
+    : { domains, responses: Object.values(result.domains), json: byDomain ?? {} };
 }
 
 function formatCleared({ cleared, clearedTotal }: ClearOverridesResponse): string[] {
@@ -210,8 +212,10 @@ async function listOverrides(
   output: Output,
 ): Promise<ExitCode> {
   const pages = [];
-  for await (const page of fetchPages(client.listOverrides, { domain, pageSize: PAGE_SIZE }))
-    pages.push(page);
+  // A replica before 0.8.0 would reject the field. If the replica cannot be reached, the listing says so.
+  const caller = json || domain !== '' ? null : await client.getCaller({}).catch(() => null);
+  const request = { domain, pageSize: PAGE_SIZE, mergeDomains: caller?.acceptsAllDomains === true };
+  for await (const page of fetchPages(client.listOverrides, request)) pages.push(page);
   const last = pages.at(-1) as ListOverridesResponse;
   const { standing = 0, standingUnknown } = last;
   if (json) {
@@ -299,12 +303,13 @@ function parseEffect(
 }
 
 export function formatOverride(override: Override): string {
-  const { target, effect, until, by, reason } = override;
+  const { target, effect, until, by, reason, exceptDomains } = override;
+  const except = exceptDomains.length > 0 ? `, except in ${exceptDomains.join(', ')}` : '';
   const value =
     effect.case === 'scale'
       ? `${effect.value} times the limit`
       : (effect.value ?? 'unknown effect');
-  return `${formatTarget({ ...target, rule: getLimitName(override) })}: ${value}, until ${formatTime(until)} (${by}: ${reason})`;
+  return `${formatTarget({ ...target, rule: getLimitName(override) })}: ${value}${except}, until ${formatTime(until)} (${by}: ${reason})`;
 }
 
 function formatTime(time: Timestamp | undefined): string {

@@ -122,9 +122,11 @@ async function fetchOverrides(
 ): Promise<LiveOverride[]> {
   const client = await connectAdmin(connection, context);
   const all: LiveOverride[] = [];
-  const request = { pageSize: OVERRIDES_PAGE_SIZE };
-  for await (const { overrides } of fetchPages(client.listOverrides, request))
-    all.push(...overrides.map(toLiveOverride).filter(({ domain }) => domains.includes(domain)));
+  for (const domain of domains) {
+    const request = { domain, pageSize: OVERRIDES_PAGE_SIZE };
+    for await (const { overrides } of fetchPages(client.listOverrides, request))
+      all.push(...overrides.map(toLiveOverride));
+  }
   return all;
 }
 

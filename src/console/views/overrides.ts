@@ -32,7 +32,7 @@ export function OverridesView({ params: { domain = '' } }: ViewProps): JSX.Eleme
   const pages = usePages(
     async (pageToken, signal) => {
       const { overrides, ...page } = await adminApi.listOverrides(
-        { domain, pageToken, pageSize: OVERRIDES_PER_PAGE },
+        { domain, pageToken, pageSize: OVERRIDES_PER_PAGE, mergeDomains: caller.acceptsAllDomains },
         { signal },
       );
       return { ...page, items: overrides };
@@ -94,12 +94,14 @@ export function renderOverrides(overrides: readonly Override[], canChange: boole
   });
 }
 
-function renderTarget({ target, displayName: rule, by, reason }: Override): Content {
-  const { domain = '', entries = [] } = target ?? {};
+function renderTarget({ target, displayName: rule, by, reason, exceptDomains }: Override): Content {
+  const { domain: name = '', entries = [] } = target ?? {};
+  const except = exceptDomains.length > 0 ? ` except ${exceptDomains.join(', ')}` : '';
+  const domain = name === '*' ? `Every domain${except}` : name;
   const authorship = el('small.phone', `${by}: ${reason}`);
   if (entries.length > 0)
     return [
-      findAnyKeyValue(entries) === null
+      findAnyKeyValue(entries) === null && name !== '*'
         ? renderClientLink(domain, formatDescriptor(entries))
         : el('span.name', formatDescriptor(entries)),
       el('small', `${domain} · ${shortenNames(rule) || 'all limits'}`),

@@ -6,6 +6,8 @@
  */
 
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { isScope } from '../../core/rules/domain-scope.ts';
+import { listAddressForms } from '../../core/rules/envoy-addresses.ts';
 import {
   applyLimitChange,
   findBlockedValue,
@@ -21,14 +23,18 @@ import type { Check } from '../../core/verdict/check.ts';
 import type { ForcedOutcome } from '../../core/verdict/failure-mode.ts';
 import { writeForcedReading } from '../../core/verdict/reading.ts';
 import type { DomainOverride, OverrideSource } from '../../limiter/override-source.ts';
+import type { RuleSource } from '../../limiter/rule-source.ts';
 import { amountAppliesTo, findPlanRequests, sumTopUps } from '../records/customer-record.ts';
 import { toBlockedRule } from '../store/blocked-rule.ts';
 import { CustomerLimits, type KeyCounts } from '../store/customer-limits.ts';
 import type { Bucket } from '../store/record-bucket.ts';
 import { DescriptorOverrides } from './descriptor-overrides.ts';
 import { type ForcedMode, NO_OVERRIDES, type Override, type OverrideSet } from './override-set.ts';
+import { ScopedOverrides } from './scoped-overrides.ts';
 
 export interface ActiveOverridesOptions {
+  /** Needed only for overrides of every domain. */
+  readonly rules?: Pick<RuleSource, 'current'>;
   /** NEAR_LIMIT_RATIO. */
   readonly nearLimitRatio: number;
   readonly wallNow: () => WallMs;
@@ -42,8 +48,10 @@ export class ActiveOverrides implements OverrideSource {
   readonly #options: ActiveOverridesOptions;
   /** When each active override expires. Overrides are compared by identity. */
   readonly #expiries = new Map<Override, MonotonicMs>();
-  /** Only domains that have overrides or customer limits. */
+  /** Only domains that have overrides or customer limits. An override of every domain adds each on its first use. */
   readonly #domains = new Map<string, ActiveDomain>();
+  readonly #scoped: ScopedOverrides;
+  readonly #adjusters = new WeakMap<LimitChange, LimitAdjuster>();
   /** By domain. Empty sets are removed. */
   readonly #customerLimits = new Map<string, CustomerLimits>();
   #nextExpiry: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -53,6 +61,7 @@ export class ActiveOverrides implements OverrideSource {
 
   constructor(options: ActiveOverridesOptions) {
     this.#options = options;
+    this.#scoped = new ScopedOverrides(options.rules ?? { current: null });
   }
 
   get nextExpiry(): MonotonicMs {
@@ -83,26 +92,33 @@ export class ActiveOverrides implements OverrideSource {
       const expiresAt = now + (override.untilMs - wallTime);
       this.#expiries.set(override, expiresAt);
       this.#nextExpiry = Math.min(this.#nextExpiry, expiresAt);
-      this.#ensureDomain(override.domain).add(override, this.#options.nearLimitRatio);
+      if (isScope(override.domain)) this.#scoped.add(override);
+      else this.#ensureDomain(override.domain).add(override);
     }
   }
 
   find(domain: string): DomainOverride | null {
-    if (this.#domains.size === 0) return null;
+    if (this.#domains.size + this.#expiries.size === 0) return null;
     if (this.#expiries.size > 0 && this.#options.monotonicNow() >= this.#nextExpiry) this.expire();
-    return this.#domains.get(domain) ?? null;
+    return this.#findDomain(domain);
   }
 
   /** Whether the counter key may belong to a domain whose mode is forced to `local`. */
   mayBeForcedLocal(key: string): boolean {
-    return [...this.#domains].some(
-      ([name, { forced }]) => forced === 'local' && key.includes(name),
+    const known = this.#scoped.isEmpty ? undefined : this.#options.rules?.current?.domains.keys();
+    return [...this.#domains.keys(), ...(known ?? [])].some(
+      (name) => this.#findDomain(name)?.forced === 'local' && key.includes(name),
     );
   }
 
   /** Returns the rule as it applies to a client that has no override or record of its own. */
   applyRuleOverride(domain: string, rule: Rule): Rule {
-    return this.#domains.get(domain)?.findRuleOverride(rule)?.apply(rule) ?? rule;
+    return this.#findDomain(domain)?.findRuleOverride(rule)?.apply(rule) ?? rule;
+  }
+
+  /** Returns the `what` of the override that `applyRuleOverride` applies. */
+  findRuleChange(domain: string, rule: Rule): LimitChange | undefined {
+    return this.#findDomain(domain)?.findRuleOverride(rule)?.change;
   }
 
   /** Sets customer limits without a store, such as `5000/hour` for `customer=acme`. An empty limit removes one. */
@@ -159,7 +175,8 @@ export class ActiveOverrides implements OverrideSource {
       if (!remainingDomains.has(name)) this.#domains.delete(name);
     for (const override of removed) {
       this.#expiries.delete(override);
-      this.#domains.get(override.domain)?.remove(override);
+      if (isScope(override.domain)) this.#scoped.remove(override);
+      else this.#domains.get(override.domain)?.remove(override);
     }
     this.#linkCustomerLimits();
     return removed;
@@ -183,14 +200,34 @@ export class ActiveOverrides implements OverrideSource {
     for (const [name, domain] of this.#domains) if (domain.isEmpty) this.#domains.delete(name);
   }
 
+  #findDomain(name: string): ActiveDomain | null {
+    const domain = this.#domains.get(name);
+    if (domain !== undefined || this.#scoped.isEmpty) return domain ?? null;
+    return this.#options.rules?.current?.domains.has(name) ? this.#ensureDomain(name) : null;
+  }
+
   #ensureDomain(name: string): ActiveDomain {
     let domain = this.#domains.get(name);
     if (domain === undefined) {
-      const { wallNow } = this.#options;
-      domain = new ActiveDomain({ wallNow, onForced: (mode) => this.#countForced(mode) });
+      domain = new ActiveDomain({
+        name,
+        scoped: this.#scoped,
+        getAdjuster: (change) => this.#getAdjuster(change),
+        wallNow: this.#options.wallNow,
+        onForced: (mode) => this.#countForced(mode),
+      });
       this.#domains.set(name, domain);
     }
     return domain;
+  }
+
+  #getAdjuster(change: LimitChange): LimitAdjuster {
+    let adjuster = this.#adjusters.get(change);
+    if (adjuster === undefined) {
+      adjuster = new LimitAdjuster(change, this.#options.nearLimitRatio);
+      this.#adjusters.set(change, adjuster);
+    }
+    return adjuster;
   }
 
   #countForced(mode: ForcedOutcome): void {
@@ -237,6 +274,10 @@ function findDefaultBillingDayKey(
 }
 
 interface ActiveDomainOptions {
+  readonly name: string;
+  /** The overrides of every domain. The domain's own override of a target takes precedence. */
+  readonly scoped: ScopedOverrides;
+  readonly getAdjuster: (change: LimitChange) => LimitAdjuster;
   readonly wallNow: () => WallMs;
   /** Called for each charge that a forced mode decides. */
   readonly onForced: (mode: ForcedOutcome) => void;
@@ -245,37 +286,39 @@ interface ActiveDomainOptions {
 class ActiveDomain implements DomainOverride {
   readonly #options: ActiveDomainOptions;
   customerLimits: CustomerLimits | null = null;
-  forced: ForcedMode | null = null;
-  forcedUntilMs: WallMs = 0;
   /** By rule path or limit name. */
   readonly ruleOverrides = new Map<string, LimitAdjuster>();
   /** Descriptor overrides, which take precedence over rule overrides. */
   readonly #byDescriptor = new DescriptorOverrides<LimitAdjuster>();
-  /** The overrides that block a value under every key. They act like the block of a customer. */
-  readonly #blockedValues = new Map<string, LimitChange>();
-  /** The override that `forced` comes from. */
+  /** How many overrides block each value under every key. They act like the block of a customer. */
+  readonly #blockedValues = new Map<string, number>();
+  /** The domain's own override of its mode. */
   #forcedBy: Override | null = null;
 
   constructor(options: ActiveDomainOptions) {
     this.#options = options;
   }
 
+  /** Whether the domain has nothing of its own. */
   get isEmpty(): boolean {
-    const hasOverrides = this.#hasLimitOverrides || this.#blockedValues.size > 0;
-    return this.customerLimits === null && this.forced === null && !hasOverrides;
+    const count = this.ruleOverrides.size + this.#byDescriptor.size + this.#blockedValues.size;
+    return this.customerLimits === null && this.#forcedBy === null && count === 0;
   }
 
-  add(override: Override, nearLimitRatio: number): void {
+  get forced(): ForcedMode | null {
+    const effect = this.#findMode()?.what;
+    return effect?.kind === 'force' ? effect.mode : null;
+  }
+
+  add(override: Override): void {
     const { what: effect } = override;
     if (effect.kind === 'force') {
       this.#forcedBy = override;
-      this.forced = effect.mode;
-      this.forcedUntilMs = override.untilMs;
       return;
     }
-    const adjuster = new LimitAdjuster(effect, nearLimitRatio);
+    const adjuster = this.#options.getAdjuster(effect);
     const blockedValue = findBlockedValue(effect);
-    if (blockedValue !== null) this.#blockedValues.set(blockedValue, effect);
+    if (blockedValue !== null) this.#countBlock(blockedValue, 1);
     else if (effect.descriptor === undefined) this.ruleOverrides.set(effect.rule, adjuster);
     else this.#byDescriptor.add(effect, adjuster);
   }
@@ -284,11 +327,11 @@ class ActiveDomain implements DomainOverride {
   remove(override: Override): void {
     const { what: effect } = override;
     if (effect.kind === 'force') {
-      if (this.#forcedBy === override) this.forced = null;
+      if (this.#forcedBy === override) this.#forcedBy = null;
       return;
     }
-    const blockedValue = findBlockedValue(effect) ?? '';
-    if (this.#blockedValues.get(blockedValue) === effect) this.#blockedValues.delete(blockedValue);
+    const blockedValue = findBlockedValue(effect);
+    if (blockedValue !== null) this.#countBlock(blockedValue, -1);
     else if (effect.descriptor !== undefined) this.#byDescriptor.remove(effect);
     else if (this.ruleOverrides.get(effect.rule)?.change === effect)
       this.ruleOverrides.delete(effect.rule);
@@ -368,14 +411,27 @@ class ActiveDomain implements DomainOverride {
     check.limit = check.rule.limit;
   }
 
+  #countBlock(value: string, step: 1 | -1): void {
+    for (const form of listAddressForms(value)) {
+      const count = (this.#blockedValues.get(form) ?? 0) + step;
+      if (count > 0) this.#blockedValues.set(form, count);
+      else this.#blockedValues.delete(form);
+    }
+  }
+
   #hasBlockedValue(entries: readonly Entry[]): boolean {
-    if (this.#blockedValues.size === 0) return false;
-    for (const { value } of entries) if (this.#blockedValues.has(value)) return true;
-    return false;
+    if (this.#blockedValues.size > 0)
+      for (const { value } of entries) if (this.#blockedValues.has(value)) return true;
+    return this.#options.scoped.blocksAny(this.#options.name, entries);
   }
 
   get #hasLimitOverrides(): boolean {
-    return this.ruleOverrides.size + this.#byDescriptor.size > 0;
+    const ownCount = this.ruleOverrides.size + this.#byDescriptor.size;
+    return ownCount > 0 || this.#options.scoped.hasLimitOverrides;
+  }
+
+  #findMode(): Override | undefined {
+    return this.#forcedBy ?? this.#options.scoped.findMode(this.#options.name);
   }
 
   #findOverride(
@@ -383,20 +439,26 @@ class ActiveDomain implements DomainOverride {
     rules: DomainRules,
     entries: readonly Entry[],
   ): LimitAdjuster | undefined {
-    const descriptorOverride = this.#findDescriptorOverride(check, rules, entries);
-    if (descriptorOverride !== undefined || this.ruleOverrides.size === 0)
-      return descriptorOverride;
-    return this.findRuleOverride(check.rule as Rule);
+    return (
+      this.#findDescriptorOverride(check, rules, entries) ??
+      this.findRuleOverride(check.rule as Rule)
+    );
   }
 
   findRuleOverride(rule: Rule): LimitAdjuster | undefined {
+    if (this.ruleOverrides.size === 0 && !this.#options.scoped.hasRuleOverrides) return undefined;
     // An override by path takes precedence over one by name.
     return (
-      this.ruleOverrides.get(formatLimitPath(rule)) ??
-      this.ruleOverrides.get(rule.path) ??
-      this.ruleOverrides.get(rule.name) ??
-      this.ruleOverrides.get(rule.descriptorPath)
+      this.#findByName(formatLimitPath(rule)) ??
+      this.#findByName(rule.path) ??
+      this.#findByName(rule.name) ??
+      this.#findByName(rule.descriptorPath)
     );
+  }
+
+  #findByName(ruleName: string): LimitAdjuster | undefined {
+    const { scoped, name } = this.#options;
+    return this.ruleOverrides.get(ruleName) ?? this.#toAdjuster(scoped.findByRule(name, ruleName));
   }
 
   #findDescriptorOverride(
@@ -404,8 +466,16 @@ class ActiveDomain implements DomainOverride {
     rules: DomainRules,
     entries: readonly Entry[],
   ): LimitAdjuster | undefined {
-    if (this.#byDescriptor.size === 0) return undefined;
-    return this.#byDescriptor.find(findDefaultBillingDayKey(check, rules, entries), rules, entries);
+    const { scoped, name } = this.#options;
+    const own =
+      this.#byDescriptor.size === 0
+        ? undefined
+        : this.#byDescriptor.find(findDefaultBillingDayKey(check, rules, entries), rules, entries);
+    return own ?? this.#toAdjuster(scoped.findByDescriptor(name, entries, check.rule as Rule));
+  }
+
+  #toAdjuster(override: Override | undefined): LimitAdjuster | undefined {
+    return override && this.#options.getAdjuster(override.what as LimitChange);
   }
 
   applyForcedMode(check: Check): boolean {
@@ -413,7 +483,8 @@ class ActiveDomain implements DomainOverride {
     if (forced === null || forced === 'local') return false;
     const now = this.#options.wallNow();
     writeForcedReading(check, forced, now);
-    if (forced === 'closed') check.resetMs = Math.max(1, this.forcedUntilMs - now);
+    if (forced === 'closed')
+      check.resetMs = Math.max(1, (this.#findMode() as Override).untilMs - now);
     check.degraded = 'override';
     this.#options.onForced(forced);
     return true;

@@ -96,7 +96,7 @@ export class DescriptorOverrides<T> {
 /**
  * Builds the key for `#byDescriptor`. A collision is harmless: it only refreshes another descriptor's overrides early.
  */
-function joinValues(entries: Entries = []): string {
+export function joinValues(entries: Entries = []): string {
   let text = '';
   for (const { value } of entries) text += value;
   return text;

@@ -4,14 +4,15 @@
  */
 
 import type { Audit } from '../../core/events/event.ts';
+import { ALL_DOMAINS, isScope } from '../../core/rules/domain-scope.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
-import { findDomain, type RuleSource } from '../../limiter/rule-source.ts';
+import { type RuleSource } from '../../limiter/rule-source.ts';
 import { monotonicNow, scheduleOnce, wallNow } from '../../runtime/clocks.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { ActiveOverrides, type ActiveOverridesOptions } from './active-overrides.ts';
+import { applyChange } from './apply-change.ts';
 import {
-  applyChange,
   NO_OVERRIDES,
   type Override,
   type OverrideAuthor,
@@ -80,30 +81,32 @@ export class OverrideController implements OverrideWriter {
 
   /** Returns the set that a change would produce. Throws an OperationError if the change is not allowed. */
   preview(change: OverrideChange): OverrideSet {
-    const { rules } = this.#options;
-    const findRules = (domain: string) => findDomain(rules, domain);
-    return applyChange(this.set, change, { findRules, now: this.#options.wallNow() });
+    const { rules, wallNow: now } = this.#options;
+    return applyChange(this.set, change, { ruleSet: rules.current, now: now() });
   }
 
   /** Activates `next`, the result of `preview(change)`. Returns the overrides that the change cleared. */
   commit(change: OverrideChange, next: OverrideSet): readonly Override[] {
     const before = this.#set.overrides;
     // Overrides that expired while the change was being written to Redis must not become active again.
-    const added = change.kind === 'set' ? change.override : null;
+    const added = change.kind === 'set' ? [change.override, ...(change.further ?? [])] : [];
+    const isNarrowed = ({ except, untilMs }: Override): boolean =>
+      change.kind === 'clear' &&
+      except?.at(-1) === change.domain &&
+      untilMs > this.#options.wallNow();
     const overrides = next.overrides.filter(
-      (override) => override === added || this.active.isActive(override),
+      (item) => this.active.isActive(item) || added.includes(item) || isNarrowed(item),
     );
     this.#activate({ ...next, overrides });
     if (change.kind === 'set') {
-      const { override } = change;
-      this.#overridesSetByThisReplica.add(override);
-      this.#audit([{ change: 'set', override, by: override.by, reason: override.reason }]);
+      const { by, reason } = change.override;
+      for (const override of added) this.#overridesSetByThisReplica.add(override);
+      this.#audit(added.map((override) => ({ change: 'set', override, by, reason })));
       return [];
     }
     if (change.kind === 'credit') return [];
     const { by, reason } = change;
-    const remaining = new Set(next.overrides);
-    const cleared = before.filter((override) => !remaining.has(override));
+    const cleared = listCleared(before, next, change);
     this.#audit(cleared.map((override) => ({ change: 'cleared', override, by, reason })));
     return cleared;
   }
@@ -172,6 +175,18 @@ export class OverrideController implements OverrideWriter {
   }
 }
 
+/** An override of every domain that was cleared in one domain is returned as an override of that domain. */
+export function listCleared(
+  before: readonly Override[],
+  next: OverrideSet,
+  change: OverrideChange,
+): Override[] {
+  const remaining = new Set(next.overrides);
+  const cleared = before.filter((override) => !remaining.has(override));
+  if (change.kind !== 'clear' || change.targets !== undefined) return cleared;
+  return cleared.map((override) => ({ ...override, domain: change.domain }));
+}
+
 /** Creates a controller that uses the real clocks, and audits to the log and the event stream. */
 export function createOverrideController(
   options: Pick<OverrideControllerOptions, 'rules' | 'nearLimitRatio' | 'onCredits' | 'onChange'>,
@@ -189,7 +204,9 @@ export function createOverrideController(
 
 function toAuditFields({ override, by, reason }: OverrideEvent): Record<string, string | number> {
   const { domain, what: effect, untilMs } = override;
-  return { domain, ...toEffectFields(effect), until: new Date(untilMs).toISOString(), by, reason };
+  const until = new Date(untilMs).toISOString();
+  const name = isScope(domain) ? ALL_DOMAINS : domain;
+  return { domain: name, ...toEffectFields(effect), until, by, reason };
 }
 
 function toEffectFields(effect: Override['what']): Record<string, string | number> {

@@ -233,7 +233,8 @@ function isCreditedCounter(value: unknown): value is CreditedCounter {
 
 function isOverride(value: unknown): value is Override {
   const shape = { domain: isString, untilMs: Number.isSafeInteger, by: isString, reason: isString };
-  return hasShape(value, shape) && isEffect((value as Partial<Override>).what);
+  const except = (names: unknown) => names === undefined || Array.isArray(names);
+  return hasShape(value, { ...shape, except }) && isEffect((value as Partial<Override>).what);
 }
 
 function isEffect(effect: unknown): boolean {

@@ -176,9 +176,14 @@ export class OverrideSync implements OverrideWriter {
       });
       await yieldToEventLoop();
       const writeId = this.#writer.createId(this.#vector, (wallNow() - this.#clock.aheadMs) * 1000);
+      const stamp = (override: Override): Override => ({ ...override, writeId });
       const change =
         requested.kind === 'set'
-          ? { ...requested, override: { ...requested.override, writeId } }
+          ? {
+              ...requested,
+              override: stamp(requested.override),
+              further: requested.further?.map(stamp) ?? [],
+            }
           : requested;
       const next = local.preview(change);
       const vector = addWrite(this.#vector, writeId);

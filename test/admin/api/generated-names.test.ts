@@ -40,7 +40,9 @@ test('one command blocks a client on every route, listener and replica, and one 
     expect.stringMatching(/^until /),
   ]);
   expect(await first.sendEverywhere('eve')).toEqual(REJECTED);
-  await expect.poll(async () => (await second.weir('override', 'list')).length).toBe(3);
+  await expect
+    .poll(() => second.weir('override', 'list'))
+    .toEqual([0, expect.stringMatching(/^\* \*=eve: 0, until /)]);
   expect(await second.sendEverywhere('eve')).toEqual(REJECTED);
   expect(await second.sendEverywhere('ann')).toEqual(ALLOWED);
 

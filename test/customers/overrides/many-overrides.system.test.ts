@@ -1,11 +1,12 @@
 /** Thousands of overrides: the caps, the sync between replicas and releases, and the admin API. */
+
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createDescriptor } from '../../../src/core/rules/request.ts';
 import type { Check } from '../../../src/core/verdict/check.ts';
 import { ActiveOverrides } from '../../../src/customers/overrides/active-overrides.ts';
+import { applyChange } from '../../../src/customers/overrides/apply-change.ts';
 import {
-  applyChange,
   NO_OVERRIDES,
   OVERRIDE_DESCRIPTORS_MAX,
   OVERRIDE_RULES_MAX,
@@ -52,7 +53,9 @@ async function startRedisWith(overrides: readonly Override[]) {
 test('each cap is named, and a full block list leaves room for emergency changes', () => {
   const rules = compileDomain('shop', [{ key: 'user', limit: '5/day' }]);
   const add = (existing: readonly Override[], added: Override) => {
-    const context = { findRules: () => rules, now: Date.now() };
+    const domains = new Map([[rules.domain, rules]]);
+    const ruleSet = { version: 1, domains, brokenDomains: new Set<string>() };
+    const context = { ruleSet, now: Date.now() };
     return applyChange(createSet(existing), { kind: 'set', override: added }, context).overrides
       .length;
   };

@@ -1,12 +1,13 @@
 /** How a process updates the counts that it remembers when the override set announces a reset. */
+
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { Check } from '../../../src/core/verdict/check.ts';
 import { changeCount } from '../../../src/counters/groups.ts';
 import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { viewLastReadings } from '../../../src/counters/guarded/last-readings.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import { applyChange } from '../../../src/customers/overrides/apply-change.ts';
 import {
-  applyChange,
   LOCKOUTS_LIFTED_KEY,
   NO_OVERRIDES,
 } from '../../../src/customers/overrides/override-set.ts';
@@ -72,11 +73,7 @@ function createFollower(hasCache: boolean, pause = async (_ms: number) => true) 
   let set = NO_OVERRIDES;
   const announce = (key: string, lengthMs = DAY_MS): void => {
     const counters = [{ key, untilMs: Date.now() + lengthMs, lengthMs }];
-    set = applyChange(
-      set,
-      { kind: 'credit', counters },
-      { findRules: () => undefined, now: Date.now() },
-    );
+    set = applyChange(set, { kind: 'credit', counters }, { ruleSet: null, now: Date.now() });
   };
   return {
     shared,

@@ -1,8 +1,11 @@
 /** The admin API method that lists the history of changes. */
+
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../../core/operation-error.ts';
+import { isOwnScope } from '../../../core/rules/domain-scope.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import type { RuleSet } from '../../../core/rules/rule-set.ts';
 import { compareBlocks, findCustomerEntry } from '../../../customers/records/customer-record.ts';
 import type {
   HistoryEntry,
@@ -17,6 +20,7 @@ import { findDomain } from '../../../limiter/rule-source.ts';
 import type { AdminContext, CustomerMethods } from '../context.ts';
 import { mayUseDomain, selectDomains } from '../domain-access.ts';
 import { type ChangeDetails, type History, parseHistoryText } from '../history.ts';
+import { formatDomain } from '../override-scope.ts';
 import { resolveCustomer } from './customer-target.ts';
 import { summarizeChange } from './describe-change.ts';
 
@@ -49,18 +53,27 @@ export function createHistoryService({
         const { descriptor } = resolveCustomer(rules, text);
         return readCustomerHistory(
           history,
-          { domain, descriptor, customerKey: rules?.customerKey },
+          { domain, descriptor, customerKey: rules?.customerKey, ruleSet: ruleSource.current },
           query,
         );
       }
       const isSelected = selectDomains(call, domain);
       // A recovery belongs to no domain, but explains why a domain's earlier history is missing.
       const showsRecoveries = mayUseDomain(call, '');
+      const { current } = ruleSource;
+      const showsScopes = [...(current?.domains.keys() ?? [])].some(isSelected);
       const { entries, next } = await history.readHistory({
         ...query,
-        matches: (entry) => (entry.domain === '' ? showsRecoveries : isSelected(entry.domain)),
+        matches: ({ domain: name }) =>
+          name === ''
+            ? showsRecoveries
+            : isSelected(name) || (showsScopes && isOwnScope(name, current)),
       });
-      return { entries: entries.map(toHistoryMessage), nextPageToken: next };
+      const named = entries.map((entry) => ({
+        ...entry,
+        domain: formatDomain(entry.domain, current),
+      }));
+      return { entries: named.map(toHistoryMessage), nextPageToken: next };
     },
   };
 }
@@ -71,13 +84,13 @@ export function createHistoryService({
  */
 export async function readCustomerHistory(
   history: History,
-  subject: Subject,
+  { ruleSet, ...subject }: Subject & { readonly ruleSet: RuleSet | null },
   { countMax, pageToken }: Omit<HistoryQuery, 'matches'>,
 ): Promise<{ entries: HistoryMessage[]; nextPageToken: string }> {
   const { domain } = subject;
   const describe = (entry: HistoryEntry, undone?: Changes): HistoryMessage | null => {
-    if (entry.domain !== domain) return null;
-    if (concerns(entry.descriptor, subject)) return toHistoryMessage(entry);
+    if (entry.domain !== domain && !isOwnScope(entry.domain, ruleSet)) return null;
+    if (concerns(entry.descriptor, subject)) return toHistoryMessage({ ...entry, domain });
     const details = entry.descriptor === '' ? parseHistoryText(entry.text) : null;
     if (details?.action !== 'customers-imported') return null;
     const { action, by, reason, changes = undone } = details;

@@ -34,6 +34,7 @@ import { addSuggestions } from '../descriptor-search.ts';
 import { describeCustomerLockouts } from '../lockout-notes.ts';
 import { checkMatch, warnAboutModes, warnAboutWildcards } from '../match-warnings.ts';
 import { toOverrideMessage } from '../override-messages.ts';
+import { selectForDomain } from '../override-scope.ts';
 import { applyChanges } from './apply-changes.ts';
 import {
   type CustomerTarget,
@@ -201,7 +202,7 @@ async function readCustomer(
     readCounters(context, domain, target.requestedEntries),
     readCustomerHistory(
       history,
-      { domain, descriptor, customerKey: rules?.customerKey },
+      { domain, descriptor, customerKey: rules?.customerKey, ruleSet: context.ruleSource.current },
       {
         countMax: LATEST_CHANGES_MAX,
         pageToken: '',
@@ -216,11 +217,8 @@ async function readCustomer(
     coveredCounters: covered.counters,
     matchWarnings: match.warnings,
     notes: [...match.notes, ...inherited.notes, ...covered.notes],
-    overrides: overrides.set.overrides
-      .filter(
-        (override) =>
-          override.domain === domain && affectsCustomer(override, target, rules?.customerKey),
-      )
+    overrides: selectForDomain(overrides.set.overrides, domain, context.ruleSource.current)
+      .filter((override) => affectsCustomer(override, target, rules?.customerKey))
       .map((override) => toOverrideMessage(override, rules)),
     history: changes.entries,
     plans: listPlans(target.rules),

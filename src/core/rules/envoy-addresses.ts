@@ -1,5 +1,5 @@
 /** The forms in which Envoy's `remote_address` and `masked_remote_address` actions send a client's address. */
-import { formatNetwork, type Network, parseNetwork } from '../../core/rules/networks.ts';
+import { formatNetwork, type Network, parseNetwork } from './networks.ts';
 
 export const ADDRESS_KEY = 'remote_address';
 export const MASKED_KEY = 'masked_remote_address';
@@ -35,4 +35,11 @@ export function formatAddress({ address }: Network): string {
 export function isMaskOf(value: string, address: Network): boolean {
   const network = parseNetwork(value);
   return network !== null && formatMasked({ ...address, bits: network.bits }) === value;
+}
+
+/** Returns the value, and for a single address also the forms in which Envoy sends it: bare, and as a /32 or /128. */
+export function listAddressForms(value: string): string[] {
+  const network = parseNetwork(value);
+  if (network?.bits !== 128) return [value];
+  return [...new Set([value, formatAddress(network), formatMasked(network)])];
 }

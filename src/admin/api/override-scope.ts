@@ -1,0 +1,143 @@
+/** Translates between the API's domain `*` and the stored overrides of every domain (see domain-scope.ts). */
+import type { HandlerContext } from '@connectrpc/connect';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import {
+  ALL_DOMAINS,
+  digestDomains,
+  formatScope,
+  isOwnScope,
+} from '../../core/rules/domain-scope.ts';
+import { listAddressForms } from '../../core/rules/envoy-addresses.ts';
+import { findBlockedValue } from '../../core/rules/overridden-limits.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import {
+  affectsDomain,
+  hasTarget,
+  OVERRIDE_DESCRIPTORS_MAX,
+  OVERRIDE_DOMAINS_MAX,
+  OVERRIDE_RULES_MAX,
+  type Override,
+} from '../../customers/overrides/override-set.ts';
+import { pace } from '../../runtime/pacer.ts';
+import { type RegistryListing, RUNNING_MS } from '../live/replica-registry.ts';
+import { formatNames } from '../problems/replicas.ts';
+import { getCallerDomains } from './domain-access.ts';
+import { sharesCounter } from './match-warnings.ts';
+
+/** Release 0.7.0 stored one override for each domain, and had room for this many. */
+const EXPANDED_MAX = OVERRIDE_DOMAINS_MAX + OVERRIDE_RULES_MAX + OVERRIDE_DESCRIPTORS_MAX;
+
+/** Returns the sorted domains if the request's domain stands for all of them, and otherwise null. */
+export function resolveAllDomains(
+  call: Pick<HandlerContext, 'values'>,
+  domain: string,
+  set: RuleSet | null,
+): string[] | null {
+  const isAll = domain === ALL_DOMAINS && getCallerDomains(call) === null;
+  return isAll && !set?.domains.has(domain) ? [...(set?.domains.keys() ?? [])].sort() : null;
+}
+
+/**
+ * Returns the one override that replaces `each`, which has one for every domain with the target. If some replica or
+ * domain would treat that override differently, returns `each` and a note that says why.
+ */
+export function mergeDomains(
+  each: readonly [Override, ...Override[]],
+  set: RuleSet,
+  listing: RegistryListing | undefined,
+): { overrides: readonly Override[]; notes: string[] } {
+  const obstacle = findReplicaObstacle(listing, set) ?? findTargetObstacle(each, set);
+  if (obstacle === null)
+    return { overrides: [{ ...each[0], domain: formatScope(set) }], notes: [] };
+  const note = `each domain has its own override, and a domain that is added later gets none, because ${obstacle}`;
+  return { overrides: each, notes: [note] };
+}
+
+function findReplicaObstacle(listing: RegistryListing | undefined, set: RuleSet): string | null {
+  if (listing === undefined) return null;
+  if (listing.kind === 'unavailable') return 'the other replicas could not be checked';
+  // A silent replica counts too, because it may only be cut off from Redis.
+  const older = listing.replicas.filter(({ domains }) => domains === undefined);
+  if (older.length > 0) return `a release before 0.8.0 runs on ${formatNames(older)}`;
+  const others = listing.replicas.filter(
+    ({ domains, silentMs }) =>
+      silentMs < RUNNING_MS && domains !== '' && domains !== digestDomains(set),
+  );
+  return others.length > 0 ? `the domains differ on ${formatNames(others)}` : null;
+}
+
+function findTargetObstacle(each: readonly [Override, ...Override[]], set: RuleSet): string | null {
+  const [{ what: effect }] = each;
+  const effects = new Map(each.map(({ domain, what }) => [domain, JSON.stringify(what)]));
+  const expected = JSON.stringify(effect);
+  const differs = (rules: DomainRules): boolean =>
+    effects.has(rules.domain) ? effects.get(rules.domain) !== expected : hasTarget(rules, each[0]);
+  const descriptor = effect.kind === 'force' ? [] : (effect.descriptor ?? []);
+  for (const rules of set.domains.values()) {
+    if (differs(rules)) return `the target selects another limit in ${rules.domain}`;
+    if (sharesCounter(rules, descriptor))
+      return `the target has share_threshold in ${rules.domain}`;
+  }
+  return null;
+}
+
+/** Release 0.7.0 blocks only the exact value, so while it runs, each form of an address gets an override. */
+export function spellOutAddress(
+  override: Override,
+  listing: RegistryListing | undefined,
+): Override[] {
+  const { what: effect } = override;
+  const isCurrent =
+    listing === undefined ||
+    (listing.kind === 'listed' && listing.replicas.every(({ domains }) => domains !== undefined));
+  const blocked = effect.kind === 'force' || isCurrent ? null : findBlockedValue(effect);
+  if (blocked === null) return [override];
+  return listAddressForms(blocked).map((value) => ({
+    ...override,
+    what: { ...effect, descriptor: [{ key: '*', value }] },
+  }));
+}
+
+/** Returns the overrides that affect the domain, each as an override of that domain. */
+export function selectForDomain(
+  overrides: readonly Override[],
+  domain: string,
+  set: RuleSet | null,
+): Override[] {
+  return overrides
+    .filter((override) => affectsDomain(override, domain, set))
+    .map((override) => (override.domain === domain ? override : toDomain(override, domain)));
+}
+
+function toDomain({ except: _, ...override }: Override, domain: string): Override {
+  return { ...override, domain };
+}
+
+/**
+ * Repeats each override of every domain for the domains that it affects, which is how programs have always seen it.
+ * Returns `overrides` unchanged if the list would be longer than any that release 0.7.0 could return.
+ */
+export async function expandScopes(
+  overrides: readonly Override[],
+  set: RuleSet | null,
+): Promise<readonly Override[]> {
+  const expanded: Override[] = [];
+  for (const override of overrides) {
+    if (!isOwnScope(override.domain, set)) {
+      expanded.push(override);
+      continue;
+    }
+    const copies = [...(set?.domains.keys() ?? [])]
+      .sort()
+      .flatMap((domain) => selectForDomain([override], domain, set));
+    expanded.push(...(copies.length > 0 ? copies : [override]));
+    if (expanded.length > EXPANDED_MAX) return overrides;
+    await pace();
+  }
+  return expanded;
+}
+
+/** Another deployment's scope keeps its stored name, by which an operator can clear it. */
+export function formatDomain(domain: string, set: RuleSet | null): string {
+  return isOwnScope(domain, set) ? ALL_DOMAINS : domain;
+}

@@ -1,0 +1,102 @@
+/**
+ * Indexes the overrides of every domain (see domain-scope.ts) once for all domains, so that their memory does not grow
+ * with the number of domains. Counter keys differ between domains, so descriptors are indexed by their values.
+ */
+import { listAddressForms } from '../../core/rules/envoy-addresses.ts';
+import { findBlockedValue, listLimitNames } from '../../core/rules/overridden-limits.ts';
+import type { Entry } from '../../core/rules/request.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import { joinValues } from './descriptor-overrides.ts';
+import { appliesToDomain, isSameDescriptor, type Override } from './override-set.ts';
+
+/** Oldest first under each key. */
+type Index = Map<string, Override[]>;
+
+export class ScopedOverrides {
+  /** Under the key ''. */
+  readonly #modes: Index = new Map();
+  readonly #byRule: Index = new Map();
+  readonly #byValues: Index = new Map();
+  readonly #byBlockedValue: Index = new Map();
+  readonly #rules: { readonly current: RuleSet | null };
+
+  constructor(rules: { readonly current: RuleSet | null }) {
+    this.#rules = rules;
+  }
+
+  get isEmpty(): boolean {
+    return this.#modes.size + this.#byBlockedValue.size === 0 && !this.hasLimitOverrides;
+  }
+
+  get hasRuleOverrides(): boolean {
+    return this.#byRule.size > 0;
+  }
+
+  get hasLimitOverrides(): boolean {
+    return this.#byRule.size + this.#byValues.size > 0;
+  }
+
+  add(override: Override): void {
+    const [index, keys] = this.#locate(override);
+    for (const key of keys) index.set(key, [...(index.get(key) ?? []), override]);
+  }
+
+  remove(override: Override): void {
+    const [index, keys] = this.#locate(override);
+    for (const key of keys) {
+      const others = index.get(key)?.filter((other) => other !== override) ?? [];
+      if (others.length === 0) index.delete(key);
+      else index.set(key, others);
+    }
+  }
+
+  findMode(domain: string): Override | undefined {
+    return this.#find(this.#modes, '', domain);
+  }
+
+  findByRule(domain: string, name: string): Override | undefined {
+    return this.#find(this.#byRule, name, domain);
+  }
+
+  /** An override that names the limit wins over one for all limits. Otherwise the newer one wins. */
+  findByDescriptor(domain: string, entries: readonly Entry[], rule: Rule): Override | undefined {
+    const candidates = this.#byValues.size > 0 && this.#byValues.get(joinValues(entries));
+    if (!candidates) return undefined;
+    const findNamed = (names: readonly string[]) =>
+      candidates.findLast(
+        (override) =>
+          override.what.kind !== 'force' &&
+          names.includes(override.what.rule) &&
+          isSameDescriptor(override.what.descriptor ?? [], entries) &&
+          appliesToDomain(override, domain, this.#rules.current),
+      );
+    return findNamed(listLimitNames(rule)) ?? findNamed(['']);
+  }
+
+  blocksAny(domain: string, entries: readonly Entry[]): boolean {
+    if (this.#byBlockedValue.size === 0) return false;
+    for (const { value } of entries)
+      if (this.#find(this.#byBlockedValue, value, domain) !== undefined) return true;
+    return false;
+  }
+
+  #find(index: Index, key: string, domain: string): Override | undefined {
+    const candidates = index.size > 0 && index.get(key);
+    if (!candidates) return undefined;
+    for (let position = candidates.length - 1; position >= 0; position -= 1) {
+      const override = candidates[position] as Override;
+      if (appliesToDomain(override, domain, this.#rules.current)) return override;
+    }
+    return undefined;
+  }
+
+  #locate({ what: effect }: Override): [Index, string[]] {
+    if (effect.kind === 'force') return [this.#modes, ['']];
+    const blockedValue = findBlockedValue(effect);
+    if (blockedValue !== null) return [this.#byBlockedValue, listAddressForms(blockedValue)];
+    return effect.descriptor === undefined
+      ? [this.#byRule, [effect.rule]]
+      : [this.#byValues, [joinValues(effect.descriptor)]];
+  }
+}

@@ -1,0 +1,74 @@
+/** Overrides of every domain in a fleet that also has a replica or the CLI of the previous release. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { expect, test } from 'vitest';
+import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
+import { formatRequest } from '../../support/replica-pair.ts';
+import { startService } from '../../support/service.ts';
+
+const DOMAINS = ['a', 'b'];
+const files = Object.fromEntries(
+  DOMAINS.map((domain) => [
+    `${domain}.yaml`,
+    `domain: ${domain}\ndescriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 1000 } }]`,
+  ]),
+);
+const REASON = ['--reason', 'test'];
+const block = (value: string) => ['override', 'set', '*', `*=${value}`, '--limit', '0', ...REASON];
+
+function sendEverywhere(port: number | string, user: string): Promise<number[]> {
+  return Promise.all(
+    DOMAINS.map(async (domain) => {
+      const request = { method: 'POST', body: formatRequest(domain, `user=${user}`) };
+      return (await fetch(`http://127.0.0.1:${port}/json`, request)).status;
+    }),
+  );
+}
+
+describeWithReleased(PREVIOUS_RELEASE, 'overrides of every domain', (main) => {
+  test('reach an old replica, or are reported, and survive its writes', async () => {
+    const { port: redisPort } = await startOwnRedis();
+    const current = await startAdminReplica({ files, redisPort });
+    for (const user of ['eve', 'mallory']) await current.weir(...block(user));
+    await current.weir('override', 'clear', 'b', '*=mallory', ...REASON);
+
+    // A rollback begins.
+    const env = { ADMIN_PORT: String(await freePort()) };
+    await using old = await startService({ files, redisPort, main, env });
+    const readStatus = async () => (await current.weir('status')).join('\n');
+    await expect.poll(readStatus).toMatch(/^1.*the overrides of the domain '\*' do not apply on/s);
+    expect((await runAdminCli(env, block('bob')))[0]).toBe(0);
+    await expect.poll(() => sendEverywhere(current.httpPort, 'bob')).toEqual([429, 429]);
+    expect(await sendEverywhere(current.httpPort, 'mallory')).toEqual([429, 200]);
+
+    const [, listed = ''] = (await runAdminCli(env, ['override', 'list'])).map(String);
+    const scope = listed.split(' ')[0] ?? '';
+    expect((await runAdminCli(env, ['override', 'clear', scope, '*=mallory', ...REASON]))[0]).toBe(
+      0,
+    );
+    await expect.poll(() => sendEverywhere(current.httpPort, 'mallory')).toEqual([200, 200]);
+
+    for (const user of ['eve', '192.0.2.7'])
+      expect((await current.weir(...block(user)))[0]).toBe(0);
+    await expect.poll(() => sendEverywhere(old.ports.http, '192.0.2.7/32')).toEqual([429, 429]);
+    expect(await sendEverywhere(old.ports.http, 'eve')).toEqual([429, 429]);
+    expect(await readStatus()).not.toContain('do not apply on');
+    await current.weir('override', 'clear', '*', '*=192.0.2.7', ...REASON);
+    await expect.poll(() => sendEverywhere(old.ports.http, '192.0.2.7/32')).toEqual([200, 200]);
+  });
+
+  test('are cleared by the old CLI', async () => {
+    const current = await startAdminReplica({ files });
+    await current.weir(...block('eve'));
+    const args = ['override', 'clear', '*', '*=eve', '--server', new URL(current.url).host];
+    const cli = main.replace(/main\.ts$/, 'cli/weir.ts');
+    const { stdout } = await promisify(execFile)(process.execPath, [cli, ...args, ...REASON]);
+    expect(stdout).toMatch(/^cleared: a \*=eve.*\ncleared: b \*=eve/);
+    expect(await current.weir('override', 'list')).toEqual([
+      0,
+      'no overrides: the limits files apply',
+    ]);
+  });
+});
