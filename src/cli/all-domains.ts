@@ -1,5 +1,5 @@
 /** The domain `*`, which stands for every domain. Under Envoy Gateway, each listener is a domain. */
-import { ALL_DOMAINS } from '../core/rules/domain-scope.ts';
+import { ALL_DOMAINS } from '../core/domain-scope.ts';
 import type { AdminClient } from './admin-client.ts';
 import { ApiError, CommandError } from './errors.ts';
 

@@ -1,8 +1,8 @@
 /** `weir counter get DOMAIN '*=VALUE'`: finds a client's counters without knowing the keys of their rules. */
 
 import type { JsonValue } from '@bufbuild/protobuf';
+import { listAddressForms } from '../core/envoy-addresses.ts';
 import { fetchPages } from '../core/pages.ts';
-import { listAddressForms } from '../core/rules/envoy-addresses.ts';
 import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Counter } from '../gen/weir/admin/v1/admin_pb.ts';
 import { type Connection, connectAdmin, connectService, getReceivedJson } from './admin-client.ts';

@@ -56,11 +56,12 @@ export const PROBLEM_KINDS = {
   shadow_mode: info('shadow-mode', 'SHADOW_MODE is on, so no limit is enforced'),
   second_call_awaited: note('second-call', 'A limit has had no release or no cost yet'),
 
-  // Finding these takes a comparison of all replicas, so no single replica exports or logs them.
+  // Only `weir status` and the console show these. Finding most of them takes a comparison of all replicas.
   replica_missing: critical('gone', 'A replica has crashed or cannot reach Redis'),
   voter_missing: warning('quota-voter', 'A quota voter is missing'),
   rules_differ: warning('rules-differ', 'Replicas have different limits'),
   old_replicas: warning('rules-differ', 'Replicas of an old release ignore an override'),
+  limit_override: info('leftover-override', 'An override changes a limit for all clients'),
   idle_limits: note('quiet-rule', 'Limits have had no request since they were loaded'),
 } as const;
 

@@ -3,6 +3,7 @@
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { NOTHING_CHANGED } from '../../core/dry-run.ts';
+import { isAddressKey } from '../../core/envoy-addresses.ts';
 import {
   createInvalidError,
   createNotFoundError,
@@ -11,7 +12,6 @@ import {
   rethrowAsUnavailable,
 } from '../../core/operation-error.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
-import { isAddressKey } from '../../core/rules/envoy-addresses.ts';
 import {
   describeInvalidDescriptor,
   formatDescriptor,

@@ -1,13 +1,14 @@
 /** Finds the descriptors under which an ID or an IP address is counted, in the form that Envoy sends. */
-import { OperationError } from '../../core/operation-error.ts';
-import type { DomainRules } from '../../core/rules/domain-rules.ts';
+
 import {
   formatAddress,
   formatMasked,
   isAddressKey,
   isMaskOf,
   MASKED_KEY,
-} from '../../core/rules/envoy-addresses.ts';
+} from '../../core/envoy-addresses.ts';
+import { OperationError } from '../../core/operation-error.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { type Network, parseNetwork } from '../../core/rules/networks.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';

@@ -1,13 +1,13 @@
 /** Keeps a block, an override or a customer record that no request matches from looking like a success. */
 
-import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import {
   ADDRESS_KEY,
   formatAddress,
   formatMasked,
   isAddressKey,
   MASKED_KEY,
-} from '../../core/rules/envoy-addresses.ts';
+} from '../../core/envoy-addresses.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { listLevels } from '../../core/rules/limit-name.ts';
 import { parseNetwork } from '../../core/rules/networks.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';

@@ -1,13 +1,8 @@
 /** Translates between the API's domain `*` and the stored overrides of every domain (see domain-scope.ts). */
 import type { HandlerContext } from '@connectrpc/connect';
+import { ALL_DOMAINS, digestDomains, formatScope, isOwnScope } from '../../core/domain-scope.ts';
+import { listAddressForms } from '../../core/envoy-addresses.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
-import {
-  ALL_DOMAINS,
-  digestDomains,
-  formatScope,
-  isOwnScope,
-} from '../../core/rules/domain-scope.ts';
-import { listAddressForms } from '../../core/rules/envoy-addresses.ts';
 import { findBlockedValue } from '../../core/rules/overridden-limits.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import {

@@ -3,6 +3,7 @@
 import { create } from '@bufbuild/protobuf';
 import { durationMs, timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { HandlerContext } from '@connectrpc/connect';
+import { ALL_DOMAINS, formatScope, isOwnScope, isScope } from '../../core/domain-scope.ts';
 import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { getErrorMessage } from '../../core/error-text.ts';
 import {
@@ -11,7 +12,6 @@ import {
   OperationError,
 } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
-import { ALL_DOMAINS, formatScope, isOwnScope, isScope } from '../../core/rules/domain-scope.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import {
@@ -119,6 +119,11 @@ export function createOverrideService(
         overrides: await buildMessages(page.overrides, context),
         nextPageToken: page.nextPageToken,
         overridesTotal: selected.length,
+        // Only the copies that `expandScopes` makes are not active.
+        canMergeDomains:
+          request.domain === '' &&
+          getCallerDomains(call) === null &&
+          selected.some((override) => !context.overrides.active.isActive(override)),
         ...(await countCustomerLimits(context, getCallerDomains(call))),
       });
     },

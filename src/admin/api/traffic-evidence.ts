@@ -1,6 +1,7 @@
 /** Infers from stored counters which descriptors Envoy sends, including the prefix length of a masked address. */
+
+import { formatMasked, isIPv4, MASKED_KEY } from '../../core/envoy-addresses.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
-import { formatMasked, isIPv4, MASKED_KEY } from '../../core/rules/envoy-addresses.ts';
 import { type Network, parseNetwork } from '../../core/rules/networks.ts';
 import { type RuleNode } from '../../core/rules/rule-node.ts';
 import type { Entries } from '../../customers/store/customer-limits.ts';

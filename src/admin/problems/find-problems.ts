@@ -1,8 +1,8 @@
 /** Finds the problems of all replicas for `weir status`, and those of one replica for its gauge and log. */
 
+import { isOwnScope } from '../../core/domain-scope.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
-import { isOwnScope } from '../../core/rules/domain-scope.ts';
 import type { LimitTarget } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor } from '../../core/rules/request.ts';
@@ -20,6 +20,7 @@ import type { Replica } from '../replica/replica.ts';
 import { buildOutageNotices, buildVoterNotices } from './enforcement.ts';
 import { findIdleLimits } from './limit-notes.ts';
 import { buildOldReplicaNotices, buildReplicaNotices, mergeReportedProblems } from './replicas.ts';
+import { listRuleOverrides } from './rule-overrides.ts';
 import { buildUnmatchedNotices } from './unmatched.ts';
 
 export interface NoticeDependencies {
@@ -76,6 +77,7 @@ export async function buildNotices(
       .filter(({ kind }) => kind !== 'redis_unavailable' || channelError === null),
     ...reportRuleSetDrift(reports),
     ...findIdleLimits(reports, canSeeDomain),
+    ...listRuleOverrides(deps.overrides.set, deps.ruleSource.current, deps.wallNow(), canSeeDomain),
     ...(await findStateProblems(reports.map(hideProblem), deps, canSeeDomain)),
     ...(await buildUnmatchedNotices(reports, deps.ruleSource.current, canSeeDomain)),
   ];

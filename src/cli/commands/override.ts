@@ -211,11 +211,16 @@ async function listOverrides(
   json: boolean,
   output: Output,
 ): Promise<ExitCode> {
-  const pages = [];
-  // A replica before 0.8.0 would reject the field. If the replica cannot be reached, the listing says so.
-  const caller = json || domain !== '' ? null : await client.getCaller({}).catch(() => null);
-  const request = { domain, pageSize: PAGE_SIZE, mergeDomains: caller?.acceptsAllDomains === true };
-  for await (const page of fetchPages(client.listOverrides, request)) pages.push(page);
+  const fetchAll = async (mergeDomains: boolean): Promise<ListOverridesResponse[]> => {
+    const request = { domain, pageSize: PAGE_SIZE, mergeDomains };
+    const fetched = [];
+    for await (const page of fetchPages(client.listOverrides, request)) {
+      if (page.canMergeDomains && !json && !mergeDomains) return fetchAll(true);
+      fetched.push(page);
+    }
+    return fetched;
+  };
+  const pages = await fetchAll(false);
   const last = pages.at(-1) as ListOverridesResponse;
   const { standing = 0, standingUnknown } = last;
   if (json) {

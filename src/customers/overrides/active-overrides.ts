@@ -5,9 +5,9 @@
  * nor extends it.
  */
 
+import { isScope } from '../../core/domain-scope.ts';
+import { listAddressForms } from '../../core/envoy-addresses.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
-import { isScope } from '../../core/rules/domain-scope.ts';
-import { listAddressForms } from '../../core/rules/envoy-addresses.ts';
 import {
   applyLimitChange,
   findBlockedValue,

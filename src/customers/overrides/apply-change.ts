@@ -1,13 +1,13 @@
 /** Validates an operator's change, and computes the next version of the override set. */
 
+import { isOwnScope } from '../../core/domain-scope.ts';
+import { listAddressForms } from '../../core/envoy-addresses.ts';
 import {
   createInvalidError,
   createNotFoundError,
   OperationError,
 } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
-import { isOwnScope } from '../../core/rules/domain-scope.ts';
-import { listAddressForms } from '../../core/rules/envoy-addresses.ts';
 import { findCapacityProblem, REQUESTS_MAX } from '../../core/rules/limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import {

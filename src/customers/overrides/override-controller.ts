@@ -3,8 +3,8 @@
  * and reason.
  */
 
+import { ALL_DOMAINS, isScope } from '../../core/domain-scope.ts';
 import type { Audit } from '../../core/events/event.ts';
-import { ALL_DOMAINS, isScope } from '../../core/rules/domain-scope.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import { type RuleSource } from '../../limiter/rule-source.ts';

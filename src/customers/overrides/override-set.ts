@@ -4,9 +4,9 @@
  * versioned data, so it can be sent to any process.
  */
 
+import { isOwnScope } from '../../core/domain-scope.ts';
 import { createInvalidError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
-import { isOwnScope } from '../../core/rules/domain-scope.ts';
 import {
   findBlockedValue,
   findTargetedLimits,

@@ -2,7 +2,7 @@
  * Indexes the overrides of every domain (see domain-scope.ts) once for all domains, so that their memory does not grow
  * with the number of domains. Counter keys differ between domains, so descriptors are indexed by their values.
  */
-import { listAddressForms } from '../../core/rules/envoy-addresses.ts';
+import { listAddressForms } from '../../core/envoy-addresses.ts';
 import { findBlockedValue, listLimitNames } from '../../core/rules/overridden-limits.ts';
 import type { Entry } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';

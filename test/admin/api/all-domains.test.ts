@@ -1,5 +1,5 @@
 /** Overrides of the domain `*`. */
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
@@ -172,9 +172,24 @@ test('100 overrides that have ended leave no more in Redis than 10, apart from t
     await expect.poll(() => list()).toEqual(['no overrides: the limits files apply']);
     // The next write drops the overrides that have expired. Without one, the key expires.
     await override('set', '*', '--mode', 'open');
+    await override('clear', '*');
     expect(await redis.ttl('weir:overrides')).toBeGreaterThan(0);
     return [(await redis.keys('weir:overrides*')).sort(), await redis.strlen('weir:overrides')];
   };
   const afterTen = await endOverrides(10);
   expect(await endOverrides(90)).toEqual(afterTen);
+});
+
+test('the overrides that 0.7.0 stored open whole, and one command still clears a block everywhere', async () => {
+  const { port } = await startOwnRedis();
+  const stored = readFileSync(new URL('overrides-0.7.0.txt', import.meta.url), 'utf8').trim();
+  const renewed = stored.replaceAll(/"untilMs":\d+/g, `"untilMs":${Date.now() + 3_600_000}`);
+  await connect(port).set('weir:overrides', renewed);
+  const { list, override, readLimit } = await start({ a: USER, b: USER, c: USER }, port);
+  const others = ['a user: 3 times the limit', 'b user: 5/year', 'b user=ann: 7/year', 'c: closed'];
+  expect(await list()).toEqual(['a *=eve: 0', 'b *=eve: 0', 'c *=eve: 0', ...others]);
+  const limits = [readLimit('a', 'user=eve'), readLimit('a', 'user=x'), readLimit('b', 'user=ann')];
+  expect(await Promise.all(limits)).toEqual(['blocked', '6/year', '7/year']);
+  expect(await override('clear', '*', '*=eve')).toHaveLength(1 + 3);
+  expect(await list()).toEqual(others);
 });

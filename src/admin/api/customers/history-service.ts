@@ -2,8 +2,8 @@
 
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { isOwnScope } from '../../../core/domain-scope.ts';
 import { createInvalidError } from '../../../core/operation-error.ts';
-import { isOwnScope } from '../../../core/rules/domain-scope.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { RuleSet } from '../../../core/rules/rule-set.ts';
 import { compareBlocks, findCustomerEntry } from '../../../customers/records/customer-record.ts';

@@ -1,5 +1,5 @@
 /** The forms in which Envoy's `remote_address` and `masked_remote_address` actions send a client's address. */
-import { formatNetwork, type Network, parseNetwork } from './networks.ts';
+import { formatNetwork, type Network, parseNetwork } from './rules/networks.ts';
 
 export const ADDRESS_KEY = 'remote_address';
 export const MASKED_KEY = 'masked_remote_address';

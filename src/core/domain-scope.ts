@@ -7,7 +7,7 @@
  * such an override, but does not apply it.
  */
 import { crc32 } from 'node:zlib';
-import type { RuleSet } from './rule-set.ts';
+import type { RuleSet } from './rules/rule-set.ts';
 
 /** The name by which commands address the scope of the replica that they call. */
 export const ALL_DOMAINS = '*';

@@ -1,0 +1,66 @@
+/** Describes the overrides that change a limit for all clients, so that a green status never hides one. */
+import type { ServiceProblem } from '../../core/problem-kinds.ts';
+import { formatRoughDuration } from '../../core/rough-duration.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
+import {
+  applyLimitChange,
+  findTargetedLimits,
+  type LimitChange,
+} from '../../core/rules/overridden-limits.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import type { WallMs } from '../../core/time.ts';
+import { escapeInvisible } from '../../core/visible-text.ts';
+import {
+  affectsDomain,
+  appliesToDomain,
+  type Override,
+  type OverrideSet,
+} from '../../customers/overrides/override-set.ts';
+
+const OVERRIDES_SHOWN_MAX = 10;
+
+export interface RuleOverride extends Override {
+  readonly what: LimitChange;
+}
+
+export function isRuleOverride(override: Override): override is RuleOverride {
+  return override.what.kind !== 'force' && override.what.descriptor === undefined;
+}
+
+export function listRuleOverrides(
+  { overrides }: OverrideSet,
+  set: RuleSet | null,
+  now: WallMs,
+  canSeeDomain: (domain: string) => boolean,
+): ServiceProblem[] {
+  const domains = [...(set?.domains.values() ?? [])].filter(({ domain }) => canSeeDomain(domain));
+  const visible = overrides
+    .filter(isRuleOverride)
+    .filter((override) => domains.some(({ domain }) => appliesToDomain(override, domain, set)));
+  const texts = visible.slice(0, OVERRIDES_SHOWN_MAX).map((override) => {
+    const { untilMs, reason, by } = override;
+    const rules = domains.find(({ domain }) => affectsDomain(override, domain, set));
+    const remaining = formatRoughDuration(Math.ceil((untilMs - now) / 1000));
+    return `${describeRuleOverride(override, rules)}, and ends in ${remaining}: ${reason} (${by})`;
+  });
+  const others = visible.length - texts.length;
+  if (others > 0) texts.push(`further overrides (${others}) change limits: see weir override list`);
+  return texts.map((text) => ({ kind: 'limit_override', text: escapeInvisible(text) }));
+}
+
+/** For an override of every domain, `rules` are those of one domain that it affects. */
+export function describeRuleOverride(
+  { domain, what: change }: RuleOverride,
+  rules: DomainRules | undefined,
+): string {
+  const place = rules?.domain === domain ? domain : 'every domain';
+  const limits = rules === undefined ? [] : findTargetedLimits(rules, change);
+  const [first, ...others] = limits.filter(({ rule }) => !rule.unlimited);
+  if (first === undefined) return `an override of '${change.rule}' in ${place} matches no limit`;
+  const { rule } = first;
+  const applied = formatRuleLimit(applyLimitChange(rule, change, 0));
+  const more = others.length > 0 ? ` (and changes ${others.length} more)` : '';
+  return `an override holds the limit '${formatLimitName(rule)}' in ${place} at ${applied} instead of ${formatRuleLimit(rule)}${more}`;
+}
