@@ -1,23 +1,30 @@
 -- An Envoy Lua filter that reads the token usage of streamed and plain LLM responses, in the formats of OpenAI (Chat
--- Completions, Responses, Embeddings), Anthropic and Gemini. See docs/guides/llm-tokens.md. It sets this dynamic metadata:
+-- Completions, Responses, Embeddings), Anthropic, Gemini and Bedrock's Converse. See docs/guides/llm-tokens.md. It sets
+-- this dynamic metadata:
 --
---   token.usage:total    the tokens of the prompt and the output
---   token.usage:output   the tokens of the output
---   token.usage:cost     the value for the weir_cost entry: "reported" if the model reported all tokens, else "estimated"
+--   token.usage:total        the sum of the next four
+--   token.usage:uncached     the tokens of the prompt that were neither read from nor written to the model's cache
+--   token.usage:cache_read   the tokens of the prompt that were read from the cache
+--   token.usage:cache_write  the tokens of the prompt that were written to the cache
+--   token.usage:output       the tokens of the output
+--   token.usage:model        the model that the response names, or ""
+--   token.usage:cost         the value for the weir_cost entry: "reported", or "estimated" if the tokens may be wrong
 --
--- A POST costs the usage that its response reports, so that a new endpoint is not free. Other requests cost 0 tokens.
+-- A POST costs the usage that its response reports, so that a new endpoint is not free. On a path that neither list
+-- below has, that usage may repeat an earlier one, so it counts as an estimate. Other requests cost 0 tokens.
 
--- A client can disconnect at any time. If the path ends with one of these, the metadata therefore holds an estimate until
--- the model reports the usage.
+-- The endings of the paths that generate tokens. A client can disconnect at any time, so the metadata holds an estimate
+-- until the model reports the usage.
 local METERED_PATHS = {
   "/completions", "/responses", "/responses/compact", "/embeddings", -- OpenAI
-  "/v1/messages", -- Anthropic
+  "/v1/messages", ":rawPredict", ":streamRawPredict", -- Anthropic, also on Vertex AI
   ":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents", "/interactions", -- Gemini
+  "/converse", "/converse-stream", "/invoke", "/invoke-with-response-stream", -- Bedrock
 }
 -- Lua patterns for the lowercase paths that cost nothing. Their responses may count tokens or repeat an earlier usage.
 local FREE_PATHS = {
   "/count_tokens$", ":counttokens$", "/input_tokens$", "/tokenize$",
-  "/cancel$", "/chat/completions/chatcmpl%-[^/]+$",
+  "/cancel$", "/archive$", "/chat/completions/chatcmpl%-[^/]+$", "/v1/sessions/[^/:]+$", "/threads/[^/]+/runs/[^/]+$",
 }
 -- A completion stream reports usage only on request. Set this to false if your server rejects stream_options.
 local ADD_STREAM_OPTIONS = true
@@ -44,12 +51,21 @@ end
 -- Only these objects hold usage. Any other may be the model's output, or the client's input sent back. In a path, an array
 -- element has an empty name.
 local USAGE_PATHS = set_of("usage message.usage response.usage interaction.usage usageMetadata .usageMetadata")
+local DETAIL_PATHS = set_of("usage.prompt_tokens_details usage.input_tokens_details response.usage.input_tokens_details")
+local MODEL_PATHS = { [""] = true, message = true, response = true, interaction = true }
+-- Converse counts as Anthropic does, under other names.
+local CONVERSE_KEYS = {
+  inputTokens = "input_tokens", outputTokens = "output_tokens", totalTokens = "total_tokens",
+  cacheReadInputTokens = "cache_read_input_tokens", cacheWriteInputTokens = "cache_creation_input_tokens",
+}
 local ITERATION_PATH = "usage.iterations."
 local ERROR_TYPES = set_of("error response.failed")
 local OUTPUT_KEYS = set_of("content text delta arguments partial_json refusal thinking reasoning reasoning_content")
 local MEDIA_KEYS = set_of("url image_url data file_data")
 -- A response with such a content type reports no usage.
 local MEDIA_TYPES = set_of("audio image video")
+-- Bedrock streams in binary frames, which the scanner would misread.
+local EVENT_STREAM_TYPE = "application/vnd.amazon.eventstream"
 
 local function decode_byte(hex) return string.char(tonumber(hex, 16)) end
 
@@ -156,17 +172,26 @@ local function create_scanner(on_value)
   end
 end
 
-local function publish(handle, total, output, is_estimate)
+-- `usage` has the keys of the metadata, and `is_estimate`. A missing count is 0. No part of the total is ever negative,
+-- because Envoy would drop a negative price.
+local function publish(handle, usage)
   local metadata = handle:streamInfo():dynamicMetadata()
-  metadata:set(NAMESPACE, "total", total)
-  metadata:set(NAMESPACE, "output", output)
-  metadata:set(NAMESPACE, "cost", is_estimate and "estimated" or "reported")
+  local rest = usage.total or 0
+  metadata:set(NAMESPACE, "total", rest)
+  for _, key in ipairs({ "output", "cache_read", "cache_write" }) do
+    local count = math.max(math.min(usage[key] or 0, rest), 0)
+    metadata:set(NAMESPACE, key, count)
+    rest = rest - count
+  end
+  metadata:set(NAMESPACE, "uncached", rest)
+  metadata:set(NAMESPACE, "model", usage.model or "")
+  metadata:set(NAMESPACE, "cost", usage.is_estimate and "estimated" or "reported")
 end
 
 function envoy_on_request(request)
   local headers = request:headers()
   local metered_path, is_free = classify_url(headers:get(":path") or "")
-  publish(request, 0, 0, false)
+  publish(request, {})
   if metered_path and headers:get("upgrade") then
     return request:respond(
       { [":status"] = "400", ["content-type"] = "application/json" },
@@ -192,8 +217,7 @@ function envoy_on_request(request)
   -- Of duplicate keys, JSON parsers keep the last.
   local unclosed = needs_option and json:match("^(.*)}")
   if unclosed then body:setBytes(unclosed .. ',"stream_options":{"include_usage":true}}') end
-  local prompt = math.ceil(prompt_bytes / BYTES_PER_TOKEN)
-  publish(request, prompt, 0, true)
+  publish(request, { total = math.ceil(prompt_bytes / BYTES_PER_TOKEN), is_estimate = true })
 end
 
 local function add_piece(size, bytes) size.pieces, size.bytes = size.pieces + 1, size.bytes + bytes end
@@ -208,8 +232,13 @@ local function observe(seen, path, key, text, bytes)
     if path == ITERATION_PATH then
       seen.iterations[key] = (seen.iterations[key] or 0) + count
     else
-      seen.usage[key] = count
+      seen.usage[CONVERSE_KEYS[key] or key] = count
     end
+  elseif DETAIL_PATHS[path] and (key == "cached_tokens" or key == "cache_write_tokens") then
+    seen.usage[key] = tonumber(text:match("^%d+$") or 0)
+  elseif MODEL_PATHS[path] and (key == "model" or key == "modelVersion") then
+    -- Azure's first event has an empty name.
+    seen.model = text ~= "null" and text:match("^[ -~]+$") or seen.model
   elseif path == "" and (key == "error" and text ~= "null" or key == "type" and ERROR_TYPES[text]) then
     seen.has_failed = true
   elseif path == "" and key == "type" and text:find("^response%.") then
@@ -221,10 +250,14 @@ local function observe(seen, path, key, text, bytes)
   end
 end
 
+-- Returns the highest count that any of the keys has. Anthropic's top-level counts omit some iterations, such as a compaction.
+local function read_count(seen, key, ...)
+  return key and math.max(seen.usage[key] or 0, seen.iterations[key] or 0, read_count(seen, ...)) or 0
+end
+
 -- Returns the reported input and output tokens. 0 means that the model has not reported them.
 local function read_reported(seen)
-  -- Anthropic's top-level counts omit some iterations, such as a compaction.
-  local function get(key) return math.max(seen.usage[key] or 0, seen.iterations[key] or 0) end
+  local function get(key) return read_count(seen, key) end
   if seen.usage.totalTokenCount then
     local output = get("candidatesTokenCount") + get("thoughtsTokenCount")
     return get("totalTokenCount") - output, output
@@ -237,7 +270,7 @@ local function read_reported(seen)
   return (seen.usage.prompt_tokens or get("input_tokens")) + cached, seen.usage.completion_tokens or get("output_tokens")
 end
 
--- Returns the total tokens, the output tokens, and whether they include an estimate. Without `estimated_prompt`, they never do.
+-- Returns the total tokens, the output tokens, and whether they include an estimate. An estimate needs `estimated_prompt`.
 local function count_tokens(seen, estimated_prompt, unfinished_bytes)
   local input, output = read_reported(seen)
   local reported = seen.usage.total_tokens
@@ -258,8 +291,10 @@ function envoy_on_response(response)
   local estimated_prompt = usage and usage.cost == "estimated" and usage.total
   -- An earlier filter rejected the request, or the request is free.
   if not estimated_prompt and not metadata:get(UNLISTED_NAMESPACE) then return end
-  if tonumber(headers:get(":status")) >= 300 then return publish(response, 0, 0, false) end
-  if not estimated_prompt and MEDIA_TYPES[(headers:get("content-type") or ""):match("^%a*")] then return end
+  if tonumber(headers:get(":status")) >= 300 then return publish(response, {}) end
+  local content_type = headers:get("content-type") or ""
+  if content_type:find(EVENT_STREAM_TYPE, 1, true) then return end
+  if not estimated_prompt and MEDIA_TYPES[content_type:match("^%a*")] then return end
 
   -- `iterations` holds sums over the array. `output` is whichever of `texts` and `deltas` measures the output.
   local seen = { usage = {}, iterations = {}, texts = { pieces = 0, bytes = 0 }, deltas = { pieces = 0, bytes = 0 } }
@@ -273,6 +308,14 @@ function envoy_on_response(response)
   for chunk in response:bodyChunks() do
     local open_key, open_bytes = scan(chunk:getBytes(0, chunk:length()))
     local is_output = open_key == "delta" or OUTPUT_KEYS[open_key] and seen.output == seen.texts
-    publish(response, count_tokens(seen, estimated_prompt, is_output and open_bytes or 0))
+    local total, output, is_estimate = count_tokens(seen, estimated_prompt, is_output and open_bytes or 0)
+    publish(response, {
+      total = total,
+      output = output,
+      cache_read = read_count(seen, "cache_read_input_tokens", "cached_tokens", "cachedContentTokenCount", "total_cached_tokens"),
+      cache_write = read_count(seen, "cache_creation_input_tokens", "cache_write_tokens"),
+      model = seen.model,
+      is_estimate = is_estimate or not estimated_prompt and total > 0,
+    })
   end
 end

@@ -33,7 +33,7 @@ static_resources:
                   virtual_hosts:
                     - name: all
                       domains: ["*"]
-                      # The Lua filter buffers each request, and Envoy responds to a larger one with 413.
+                      # The Lua filter buffers requests to generation paths. Envoy responds to a larger one with 413.
                       request_body_buffer_limit: 8388608
                       routes:
                         - match: { prefix: / }
@@ -45,12 +45,14 @@ static_resources:
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
                               rate_limits:
                                 - actions:
-                                    - request_headers:
-                                        { header_name: x-user-id, descriptor_key: user }
+                                    - metadata:
+                                        descriptor_key: user
+                                        metadata_key: { key: identity, path: [{ key: user }] }
                                   hits_addend: { number: 0 }
                                 - actions:
-                                    - request_headers:
-                                        { header_name: x-user-id, descriptor_key: user }
+                                    - metadata:
+                                        descriptor_key: user
+                                        metadata_key: { key: identity, path: [{ key: user }] }
                                     # The Lua filter sets `estimated` if the model did not report the usage.
                                     - metadata:
                                         descriptor_key: weir_cost
@@ -59,6 +61,14 @@ static_resources:
                                   hits_addend: { format: "%DYNAMIC_METADATA(token.usage:total)%" }
                                   apply_on_stream_done: true
                 http_filters:
+                  # Put authentication before this filter. The second call sees the request as it went upstream, so both
+                  # calls read the user from this copy, which a route cannot change.
+                  - name: envoy.filters.http.header_to_metadata
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.header_to_metadata.v3.Config
+                      request_rules:
+                        - header: x-user-id
+                          on_header_present: { metadata_namespace: identity, key: user }
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit

@@ -33,6 +33,7 @@ const ACCESS_LOG = {
 const PROMPT = '{"messages":[{"content":"How are you"}]}';
 const USAGE = { prompt_tokens: 123, completion_tokens: 4567, total_tokens: 4690 };
 const REPORTED = { total: 4690, output: 4567, cost: 'reported' };
+const UNSURE = { ...REPORTED, cost: 'estimated' };
 const FREE = { total: 0, output: 0, cost: 'reported' };
 const LONG_PROMPT = 'word '.repeat(40_000);
 const IMITATION = { usage: { total_tokens: 1, input_tokens: 1, output_tokens: 99_999 } };
@@ -100,7 +101,19 @@ const RESPONSES_START = toEvents(
   { type: 'response.output_item.done', item: { content: [{ text: TEXT.repeat(200) }] } },
 );
 
+const CONVERSE_USAGE = {
+  inputTokens: 100,
+  cacheReadInputTokens: 3,
+  cacheWriteInputTokens: 20,
+  outputTokens: 4567,
+  totalTokens: 4690,
+};
+const CACHE_DETAILS = { cached_tokens: 3, cache_write_tokens: 20 };
+const PARTS = { ...REPORTED, uncached: 100, cache_read: 3, cache_write: 20, model: 'a-1' };
+const READS_ONLY = { uncached: 120, cache_write: 0 };
+
 const COMPLETE_RESPONSES = {
+  'a Converse response': JSON.stringify({ usage: CONVERSE_USAGE }),
   'a Gemini interaction': JSON.stringify({ usage: INTERACTION_USAGE }),
   'a Gemini interaction stream': toEvents(
     { event_type: 'content.delta', delta: { text: TEXT } },
@@ -216,10 +229,69 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
       for (const chunks of [[body], body]) {
         const call = await start();
         await call.send(chunks);
-        expect(await call.finish()).toEqual(REPORTED);
+        expect(await call.finish()).toMatchObject(REPORTED);
       }
     },
   );
+
+  test.each<[string, string, object?]>([
+    [
+      'a completion stream',
+      toEvents(
+        { model: 'a-1', choices: [{ delta: { model: 'b' } }] },
+        { model: '', usage: { ...USAGE, prompt_tokens_details: CACHE_DETAILS } },
+      ),
+    ],
+    [
+      'a Responses stream',
+      toEvents({
+        response: {
+          model: 'a-1',
+          metadata: { model: 'b', usage: { input_tokens_details: { cached_tokens: 99 } } },
+          usage: { ...RESPONSES_USAGE, input_tokens_details: CACHE_DETAILS },
+        },
+      }),
+    ],
+    [
+      'an Anthropic stream',
+      toEvents(
+        { message: { model: 'a-1', usage: ANTHROPIC_USAGE } },
+        { usage: { output_tokens: 4567 } },
+      ),
+    ],
+    [
+      'a gateway that reports both formats',
+      JSON.stringify({
+        model: 'a-1',
+        usage: { ...ANTHROPIC_USAGE, ...USAGE, prompt_tokens_details: CACHE_DETAILS },
+      }),
+    ],
+    ['a Converse response', JSON.stringify({ usage: CONVERSE_USAGE }), { model: '' }],
+    [
+      'a Gemini array',
+      JSON.stringify([
+        {
+          modelVersion: 'a-1',
+          usageMetadata: { ...GEMINI_END.usageMetadata, cachedContentTokenCount: 3 },
+        },
+      ]),
+      READS_ONLY,
+    ],
+    [
+      'a Gemini interaction',
+      JSON.stringify({ model: 'a-1', usage: { ...INTERACTION_USAGE, total_cached_tokens: 3 } }),
+      READS_ONLY,
+    ],
+    [
+      'more cached tokens than the prompt has',
+      JSON.stringify({ usage: { ...USAGE, prompt_tokens_details: { cached_tokens: 9999 } } }),
+      { uncached: 0, cache_read: 123, cache_write: 0, model: '' },
+    ],
+  ])('reads the cached tokens and the model of %s', async (_, body, differences = {}) => {
+    const call = await start();
+    await call.send([body]);
+    expect(await call.finish()).toEqual({ ...PARTS, ...differences });
+  });
 
   test.each([
     { name: 'short pieces', sent: toEvents(toDelta('a'), toDelta('b'), toDelta('c')), output: 3 },
@@ -243,7 +315,11 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
   ])('estimates a disconnect after $name', async ({ sent, output }) => {
     const call = await start();
     await call.send([sent]);
-    expect(await call.disconnect()).toEqual({ total: 10 + output, output, cost: 'estimated' });
+    expect(await call.disconnect()).toMatchObject({
+      total: 10 + output,
+      output,
+      cost: 'estimated',
+    });
   });
 
   test.each([
@@ -252,12 +328,12 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
   ])("estimates only the output after %s's first event", async (_, sent) => {
     const call = await start();
     await call.send([sent]);
-    expect(await call.disconnect()).toEqual({ total: 128, output: 5, cost: 'estimated' });
+    expect(await call.disconnect()).toMatchObject({ total: 128, output: 5, cost: 'estimated' });
   });
 
   test('estimates the prompt before the response, with a cap for an image of 2 MB', async () => {
     const call = await start(`{"image_url":{"url":"${'A'.repeat(2_000_000)}"}}`);
-    expect(await call.disconnect()).toEqual({ total: 1006, output: 0, cost: 'estimated' });
+    expect(await call.disconnect()).toMatchObject({ total: 1006, output: 0, cost: 'estimated' });
   });
 
   test.each([
@@ -269,13 +345,13 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     const call = await start();
     call.response.statusCode = status;
     await call.send([body]);
-    expect(await call.finish()).toEqual(FREE);
+    expect(await call.finish()).toMatchObject(FREE);
   });
 
   test('charges an error after some output', async () => {
     const call = await start();
     await call.send([ANTHROPIC_START, toEvents({ type: 'error' })]);
-    expect(await call.finish()).toEqual({ total: 128, output: 5, cost: 'estimated' });
+    expect(await call.finish()).toMatchObject({ total: 128, output: 5, cost: 'estimated' });
   });
 
   test.each<[string, (sdk: OpenAI) => Promise<unknown>, object | string, number]>([
@@ -371,16 +447,25 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     ['/v1beta/models/Gemini;a:generateContent', REPORTED],
     ['/v1beta/models/gemini:countTokens', FREE],
     ['/v1beta/interactions', REPORTED],
-    ['/v1/chat/completions/batch', REPORTED],
-    ['/v2/a-new-endpoint', REPORTED],
-    ['/v2/a-new-endpoint%3F/count_tokens', REPORTED],
+    ['/v1/chat/completions/batch', UNSURE],
+    ['/v2/a-new-endpoint', UNSURE],
+    ['/v2/a-new-endpoint%3F/count_tokens', UNSURE],
+    ['/model/m/converse', REPORTED],
+    ['/model/m/invoke', REPORTED],
+    ['/v1/models/claude:streamRawPredict', REPORTED],
+    ['/v1/sessions/sesn_1', FREE],
+    ['/v1/sessions/sesn_1/archive', FREE],
+    ['/v1/sessions/sesn_1/completions', REPORTED],
+    ['/v1/threads/T/runs/R', FREE],
+    ['/v1/threads/T/runs', UNSURE],
+    ['/v1/threads/T/runs/R/submit_tool_outputs', UNSURE],
     ['/v1/responses/resp_1/cancel', FREE],
     ['/v1/chat/completions/chatcmpl-1', FREE],
     ['/v1/responses/input_tokens?/responses', FREE],
   ])('a POST to %s costs %j', async (path, expected) => {
     const call = await start(PROMPT, path);
     await call.send([JSON.stringify({ usage: USAGE })]);
-    expect(await call.finish()).toEqual(expected);
+    expect(await call.finish()).toMatchObject(expected);
   });
 
   test.each([
@@ -389,17 +474,27 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
   ])('a POST to $path that reports no usage costs $usage', async ({ path, usage }) => {
     const call = await start(PROMPT, path);
     await call.send([toEvents({ delta: { text: TEXT } })]);
-    expect([call.receivedHeaders['accept-encoding'], await call.disconnect()]).toEqual([
+    expect([call.receivedHeaders['accept-encoding'], await call.disconnect()]).toMatchObject([
       'identity',
       usage,
     ]);
   });
 
   test('charges input and output without a total on an unlisted path', async () => {
-    const call = await start(PROMPT, '/v1/models/claude:streamRawPredict');
+    const call = await start(PROMPT, '/invocations');
     await call.send([ANTHROPIC_START, toEvents({ usage: { output_tokens: 4567 } })]);
-    expect(await call.finish()).toEqual(REPORTED);
+    expect(await call.finish()).toMatchObject(UNSURE);
   });
+
+  test.each(['converse-stream', 'invoke-with-response-stream'])(
+    "charges Bedrock's %s an estimate of the prompt",
+    async (operation) => {
+      const call = await start(PROMPT, `/model/m/${operation}`);
+      call.response.setHeader('content-type', 'application/vnd.amazon.eventstream');
+      await call.send([`\0\0\0\x7f\0\0\0R${JSON.stringify({ usage: CONVERSE_USAGE })}`]);
+      expect(await call.finish()).toMatchObject({ total: 10, output: 0, cost: 'estimated' });
+    },
+  );
 
   test('refuses a WebSocket on a metered path, and passes one on another path', async () => {
     const upgrade = (path: string) =>
@@ -427,7 +522,7 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
   test('leaves the request unchanged if ADD_STREAM_OPTIONS is false', async () => {
     const call = await start('{"stream":true}', undefined, envoy.urls.get('strict'));
     await call.send([toEvents({ usage: USAGE })]);
-    expect([call.receivedBody, await call.finish()]).toEqual(['{"stream":true}', REPORTED]);
+    expect([call.receivedBody, await call.finish()]).toMatchObject(['{"stream":true}', REPORTED]);
   });
 
   test('requests no compression, and charges a compressed response by its size', async () => {

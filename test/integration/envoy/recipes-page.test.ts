@@ -68,7 +68,7 @@ function authenticate(headers: Record<string, string>, { envoy }: Recipe): void 
 }
 
 /**
- * Sends a request written as on the page: `/login from 192.0.2.7, x-answer: 401`. `sub` goes into a token, and `model` and
+ * Sends a request written as on the page: `/login from 192.0.2.7, x-answer: 401`. `sub` goes into a token, and
  * `tool` into the body. With `content-length`, the body is announced but never sent.
  */
 class Client {
@@ -87,7 +87,7 @@ class Client {
       return value === undefined ? [] : [[name, value]];
     });
     if (address !== undefined) fields.push(['x-forwarded-for', address]);
-    const { sub, model, tool, ...others } = Object.fromEntries(fields);
+    const { sub, tool, ...others } = Object.fromEntries(fields);
     this.#headers = others;
     this.#target = recipe.envoy.includes('token.usage')
       ? { method: 'POST', path: GENERATION_PATH }
@@ -98,10 +98,9 @@ class Client {
         sub: sub.replace("''", ''),
       });
     if (recipe.isSurrounded) authenticate(others, recipe);
-    if (model) others['content-type'] = 'application/json';
     this.#body = tool
       ? JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: tool } })
-      : model && JSON.stringify({ model: model.replace("''", '') });
+      : undefined;
   }
 
   /** Returns the response with its body unread. */
