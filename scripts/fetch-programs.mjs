@@ -21,6 +21,7 @@ import {
   fromGo,
   fromGoFolder,
   fromHistory,
+  fromNodeProject,
   fromPath,
   fromWheel,
   hashFolder,
@@ -65,6 +66,8 @@ const GO_CLIENT_SOURCES = join(ROOT, 'test/interop/go-client');
 const GO_CLIENT = `go-client-${hashFolder(GO_CLIENT_SOURCES)}`;
 const CONTROL_PLANE_SOURCES = join(ROOT, 'test/interop/control-plane');
 const CONTROL_PLANE = `control-plane-${hashFolder(CONTROL_PLANE_SOURCES)}`;
+const OLD_GRPC_JS_SOURCES = join(ROOT, 'test/interop/old-grpc-js');
+const OLD_GRPC_JS = `old-grpc-js-${hashFolder(OLD_GRPC_JS_SOURCES)}`;
 const FLOOD_SOURCES = join(ROOT, 'test/support/flood');
 const FLOOD = `flood-${hashFolder(FLOOD_SOURCES)}`;
 /** The releases that must interoperate with this version. */
@@ -175,6 +178,12 @@ const PROGRAMS = {
     pin: GO_CLIENT,
     sources: [() => fromGoFolder(GO_CLIENT_SOURCES, join(CACHE, 'bin', GO_CLIENT))],
     advice: 'Install Go 1.26 or newer to build it from source.',
+  },
+  oldGrpcJs: {
+    name: 'grpc-js 1.9 on Node 20',
+    pin: OLD_GRPC_JS,
+    sources: [() => fromNodeProject(OLD_GRPC_JS_SOURCES, join(CACHE, OLD_GRPC_JS))],
+    advice: 'It is installed with npm, and only on Linux.',
   },
   controlPlane: {
     name: 'the go-control-plane xDS server',

@@ -1,5 +1,5 @@
 /**
- * The sources of the programs that tests need: the PATH, Debian, conda-forge, PyPI, Go or C source, and this
+ * The sources of the programs that tests need: the PATH, Debian, conda-forge, PyPI, npm, Go or C source, and this
  * repository's history. Each function returns the path of a program or throws with the reason. Files and folders are
  * created atomically.
  */
@@ -9,6 +9,7 @@ import {
   accessSync,
   chmodSync,
   constants,
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -237,6 +238,30 @@ export function fromGoFolder(folder, path) {
   run('go', ['build', '-C', folder, '-o', `${path}.new`, '.']);
   renameSync(`${path}.new`, path);
   return path;
+}
+
+/**
+ * Installs a copy of an npm project that pins its own Node, unless `folder` has one. Returns the path of that Node.
+ *
+ * @param {string} project
+ * @param {string} folder whose name must include the hash of the project
+ */
+export function fromNodeProject(project, folder) {
+  const node = `node_modules/node-${process.platform}-${process.arch}/bin/node`;
+  if (isProgram(join(folder, node))) return join(folder, node);
+  announce(`installing ${basename(project)} with npm`);
+  mkdirSync(dirname(folder), { recursive: true });
+  const partial = mkdtempSync(`${folder}.partial-`);
+  try {
+    cpSync(project, partial, { recursive: true });
+    const flags = ['--include=optional', '--ignore-scripts', '--no-audit', '--no-fund'];
+    run(...buildNpmCommand(['ci', ...flags, '--loglevel=error', '--prefix', partial]));
+    if (!isProgram(join(partial, node))) throw new Error(`npm did not install ${node}`);
+    renameSync(partial, folder);
+  } finally {
+    rmSync(partial, { recursive: true, force: true });
+  }
+  return join(folder, node);
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Runs third-party clients against the native listener, with and without TLS. Every call must get a correct response
- * and be counted exactly once.
+ * and be counted and billed exactly once.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -70,6 +70,15 @@ describe.each(TRANSPORTS)('over $name', (transport) => {
     const report: NodeReport = await sendCalls(service.ports.grpc, transport, CALLS);
     expect(report).toEqual({ ...ALL_OK, failed: [] });
     await expectCharged(service, client, CALLS);
+  });
+
+  describeWithClient('oldGrpcJs', 'grpc-js 1.9 on Node 20', (node) => {
+    test('bills each of 100 calls, although the client resets their streams', async () => {
+      const request = encodeClientRequest('old-grpc-js').toString('hex');
+      const args = [address(), SHOULD_RATE_LIMIT, request, '100', ...(isTls ? [CA_PATH] : [])];
+      await runClient(node, [join(node, '../../../../client.cjs'), ...args]);
+      await expectCharged(service, 'old-grpc-js', 100);
+    });
   });
 
   describeWithClient('goClient', 'grpc-go', (program) => {

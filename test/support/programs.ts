@@ -31,6 +31,8 @@ const NAMES = {
   /** Used to locate libfaketime. */
   faketime: 'faketime',
   goClient: 'the grpc-go client',
+  /** The Node in `node_modules` of a copy of test/interop/old-grpc-js. */
+  oldGrpcJs: 'grpc-js 1.9 on Node 20',
   flood: 'the flood generator',
   controlPlane: 'go-control-plane',
   ghz: 'ghz',
@@ -161,7 +163,7 @@ export const describeWithControlPlane = createDescribe('controlPlane');
 export const describeWithFlood = createDescribe('flood');
 
 /** Third-party clients. */
-export type ClientProgram = 'h2load' | 'goClient' | 'ghz' | 'grpcurl';
+export type ClientProgram = 'h2load' | 'goClient' | 'oldGrpcJs' | 'ghz' | 'grpcurl';
 /** These clients take minutes to build, so their tests are declared only if they are installed, or with INTEROP=all. */
 const OPTIONAL_CLIENTS: readonly ClientProgram[] = ['ghz', 'grpcurl'];
 

@@ -3,8 +3,8 @@
  * work if the peer did not read the response.
  *
  * The peer learns only after a delay that a stream has closed, so late frames are not always errors. A late RST_STREAM
- * means that the peer canceled the call before it received the response. The history has one slot for each stream that
- * the peer may have open.
+ * can mean that the peer canceled the call before it received the response. The history has one slot for each stream
+ * that the peer may have open.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 

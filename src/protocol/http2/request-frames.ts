@@ -47,6 +47,7 @@ export class RequestFrames {
   #receiveWindow: number = INITIAL_WINDOW_BYTES;
   /** Whether the HEADERS frame that began the incomplete header block had END_STREAM. */
   #endsStream = false;
+  #isPeerEnvoy = false;
 
   constructor(state: ConnectionState, listener: RequestListener) {
     this.#state = state;
@@ -85,6 +86,7 @@ export class RequestFrames {
     if (!isNewStream || bodyEnd - bodyStart > this.#receiveWindow) return offset;
     const head = this.blocks.readHead(bytes, headStart, headEnd);
     if (head === undefined) return headEnd;
+    if (head?.isFromEnvoy === true) this.#isPeerEnvoy = true;
     const response =
       head === null || head.contentLength >= 0
         ? null
@@ -113,7 +115,7 @@ export class RequestFrames {
     if (!isComplete || bytes[offset + 1] !== 0 || bytes[offset] !== 0) return offset;
     const id = readUint31(bytes, offset + 5);
     if (id === 0 || id > streams.lastId || streams.get(id) !== undefined) return offset;
-    this.#handleReset(undefined, id);
+    this.#handleReset(undefined, id, readUint31(bytes, offset + FRAME_HEADER_BYTES));
     return offset + RESET_BYTES;
   }
 
@@ -175,7 +177,7 @@ export class RequestFrames {
     } else if (id === 0 || (id > state.streams.lastId && id <= state.lastIdAccepted)) {
       state.fail(ErrorCode.PROTOCOL_ERROR, 'RST_STREAM on an idle stream (RFC 9113, 6.4)');
     } else {
-      this.#handleReset(state.streams.get(id), id);
+      this.#handleReset(state.streams.get(id), id, readUint31(frame.bytes, frame.start));
     }
   }
 
@@ -183,11 +185,14 @@ export class RequestFrames {
    * Resets of open streams with a complete request do not count as a flood. Clients with short timeouts send thousands
    * of such resets after this process or the counter store stalls.
    */
-  #handleReset(stream: Http2Stream | undefined, id: number): void {
+  #handleReset(stream: Http2Stream | undefined, id: number, code: number): void {
     const state = this.#state;
-    state.counters.streamsAbandoned++;
+    // A gRPC library may reset each stream with NO_ERROR after it has read the response. Envoy never does, but before
+    // 1.37 it cancels calls with that code.
+    const isDone = stream === undefined && code === ErrorCode.NO_ERROR && !this.#isPeerEnvoy;
+    if (!isDone) state.counters.streamsAbandoned++;
     if (stream === undefined) {
-      state.streams.recent.markUnread(id, state.sender);
+      if (!isDone) state.streams.recent.markUnread(id, state.sender);
       state.countFlood(Flood.LATE_RESET);
       return;
     }
@@ -222,6 +227,7 @@ export class RequestFrames {
     stream.remainingBodyBytes = head.contentLength;
     stream.isRequestComplete = endsStream;
     streams.add(stream);
+    if (head.isFromEnvoy) this.#isPeerEnvoy = true;
     counters.streamsOpened++;
     guard.countRequest();
     const owner = this.#listener.onRequest(stream, head);

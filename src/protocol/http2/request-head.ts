@@ -15,6 +15,8 @@ export class RequestHead {
   authority = '';
   /** -1 if the header is absent. */
   contentLength = -1;
+  /** Decides what a late RST_STREAM means. */
+  isFromEnvoy = false;
   /** The retained fields, in order. */
   readonly fields: HeaderField[] = [];
   /** Lets the gRPC layer cache what it derived from the fields. Requests with the same fields share one RequestHead. */
@@ -25,7 +27,7 @@ export class RequestHead {
 const CONTENT_LENGTH = /^[0-9]{1,15}$/;
 /**
  * The maximum number of fields that make up a head: four pseudo-headers, and 16 others where a normal call has at most
- * five. HPACK can repeat a field with one byte, so a block could otherwise hold millions.
+ * six. HPACK can repeat a field with one byte, so a block could otherwise hold millions.
  */
 const FIELDS_MAX = 20;
 /** A larger head is not kept for the next request, so that an idle connection holds little memory. */
@@ -122,6 +124,7 @@ function buildHead(fields: readonly HeaderField[]): RequestHead | null {
     else if (kind === HeaderFieldKind.SCHEME) head.scheme = value;
     else if (kind === HeaderFieldKind.PATH) head.path = value;
     else head.authority = value;
+    if (kind === HeaderFieldKind.GRPC && field.name.startsWith('x-envoy-')) head.isFromEnvoy = true;
     seenKinds |= 1 << kind;
   }
   return head.method !== '' && head.scheme !== '' && head.path !== '' ? head : null;

@@ -35,6 +35,28 @@ test('reports a response once if the call is canceled while it is in flight', ()
   expect(unread).toEqual([3]);
 });
 
+test.each([
+  { caller: 'a gRPC library', code: 0, fields: [], isUnread: false },
+  { caller: 'a gRPC library', code: 8, fields: [], isUnread: true },
+  { caller: 'Envoy before 1.37', code: 0, fields: [['x-envoy-internal', 'true']], isUnread: true },
+  { caller: 'Envoy', code: 2, fields: [['x-envoy-internal', 'true']], isUnread: true },
+] as const)('a late reset with code $code from $caller cancels the call: $isUnread', (row) => {
+  const { peer, unread, respond } = setUp();
+  peer.send(call(1, 'x', callFields('/test.Service/Hold', row.fields)));
+  respond(1, peer.held[0] as UnaryCall);
+  peer.send(frame('RST_STREAM', 1, 0, uint32(row.code)));
+  // Overload control reads this counter.
+  expect([unread, peer.counters.streamsAbandoned]).toEqual(row.isUnread ? [[1], 1] : [[], 0]);
+});
+
+test('a reset with NO_ERROR before the response cancels the call', () => {
+  const { peer, unread, open, respond } = setUp();
+  const first = open(1);
+  peer.send(frame('RST_STREAM', 1, 0, uint32(0)));
+  respond(1, first);
+  expect(unread).toEqual([1]);
+});
+
 test('reports a response that is sent after the call was canceled', () => {
   const { unread, open, respond, cancel } = setUp();
   const first = open(1);

@@ -6,6 +6,8 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect } from 'vitest';
+import { runAdminCli } from '../admin-replica.ts';
+import { freePort } from '../free-ports.ts';
 import { type Service, startService } from '../service.ts';
 
 /** The number of calls per client, which is also the limit. Together they exceed the initial HTTP/2 window. */
@@ -27,7 +29,7 @@ domain: ${DOMAIN}
 descriptors:
   - key: ${KEY}
     detailed_metric: true
-    rate_limit: { unit: year, requests_per_unit: ${CALLS} }
+    rate_limit: { unit: year, requests_per_unit: ${CALLS}, name: calls, keep_periods: 1 }
 `;
 
 export interface Transport {
@@ -40,15 +42,20 @@ export const TRANSPORTS: readonly Transport[] = [
   { name: 'TLS', isTls: true },
 ];
 
+const ADMIN_ENVS = new WeakMap<Service, { ADMIN_PORT: string }>();
+
 /** The default limits match `buildClientRequest`. */
-export function startInterop({ isTls }: Transport, limits = LIMITS): Promise<Service> {
+export async function startInterop({ isTls }: Transport, limits = LIMITS): Promise<Service> {
   const tls = {
     GRPC_SERVER_USE_TLS: 'true',
     GRPC_SERVER_TLS_CERT: `${PEMS}server.pem`,
     GRPC_SERVER_TLS_KEY: `${PEMS}server.key.pem`,
   };
-  const env = { GRPC_REFLECTION: 'true', ...(isTls && tls) };
-  return startService({ files: { 'interop.yaml': limits }, env });
+  const admin = { ADMIN_PORT: String(await freePort()) };
+  const env = { GRPC_REFLECTION: 'true', ...admin, ...(isTls && tls) };
+  const service = await startService({ files: { 'interop.yaml': limits }, env });
+  ADMIN_ENVS.set(service, admin);
+  return service;
 }
 
 /** Builds a client's request as proto3 JSON. */
@@ -56,7 +63,7 @@ export function buildClientRequest(client: string): object {
   return { domain: DOMAIN, descriptors: [{ entries: [{ key: KEY, value: client }] }] };
 }
 
-/** Asserts that exactly `calls` calls were charged, all within the limit, and that the remaining quota matches. */
+/** Asserts that exactly `calls` calls were charged and billed, all within the limit, and that the remaining quota matches. */
 export async function expectCharged(
   service: Service,
   client: string,
@@ -67,6 +74,12 @@ export async function expectCharged(
     service.metric(`ratelimit_service_rate_limit_${name}${labels}`);
   expect(await count('total_hits')).toBe(calls);
   expect(await count('within_limit')).toBe(calls);
+  const command = ['usage', DOMAIN, '--limit', 'calls', '--format', 'csv'];
+  const lines = await runAdminCli({ ...ADMIN_ENVS.get(service) }, command);
+  // Without Redis, every row has this note.
+  expect(lines.find((line) => String(line).startsWith(`${KEY}=${client},`))).toMatch(
+    new RegExp(`Z,${calls},${calls},0,${CALLS},,0,(?:not_durable)?,${client}$`),
+  );
   const response = await fetch(`http://127.0.0.1:${service.ports.http}/json`, {
     method: 'POST',
     body: JSON.stringify(buildClientRequest(client)),

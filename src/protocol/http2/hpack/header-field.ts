@@ -33,6 +33,8 @@ const SPECIAL_NAMES: ReadonlyMap<string, HeaderFieldKind> = new Map([
   ['grpc-timeout', HeaderFieldKind.GRPC],
   // Only this field shows a per-try timeout, after which Envoy no longer waits for the response.
   ['x-envoy-expected-rq-timeout-ms', HeaderFieldKind.GRPC],
+  // Identifies Envoy even if its calls have no timeout.
+  ['x-envoy-internal', HeaderFieldKind.GRPC],
   [REQUEST_ID_HEADER, HeaderFieldKind.GRPC],
   // RFC 9113, 8.2.2 forbids connection-specific fields.
   ['connection', HeaderFieldKind.MALFORMED],
