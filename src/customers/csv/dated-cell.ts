@@ -53,6 +53,11 @@ function readEntry(
 }
 
 function readTime(cell: string, dates: BillingDateReader): string {
+  // ENTRY takes everything up to the next semicolon for the time.
+  if (/\s(?:from|until)\s/i.test(cell))
+    throw new TableError(
+      `invalid time '${cell.replace(/\s+/g, ' ')}' in dated_values: separate values with semicolons, and put from before until`,
+    );
   const text = dates.read(cell.replace(/\s+/g, ' '), 'the date').replace(MIDNIGHT, '');
   const time = parseTime(text) ?? parseInstant(text);
   if (time !== null) return formatInstant(time);

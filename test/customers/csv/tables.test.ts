@@ -407,6 +407,15 @@ test.each<[string, Partial<TableOptions>, string]>([
   ['plan pro until 3/1/2027', {}, "2: the date '3/1/2027' is ambiguous"],
   ['plan pro until 2027-02-01 09:30', {}, "2: invalid time '2027-02-01 09:30' in dated_values"],
   ['plan pro until 15', {}, "2: invalid time '15' in dated_values"],
+  ...[
+    'plan pro until 2027-02-01, monthly=5 until 2027-02-01',
+    'plan pro until 2027-02-01\nmonthly=5 until 2027-02-01',
+    'plan pro until 2027-03-01 from 2027-02-01',
+  ].map((cell): [string, object, string] => [
+    cell,
+    {},
+    `2: invalid time '${cell.slice(15).replace('\n', ' ')}' in dated_values: separate values with semicolons, and put from before until`,
+  ]),
   ['monthly=1.000 until 2027-02-01', {}, "2: '1.000' is ambiguous"],
   ['monthly=5/day until 2027-02-01', {}, "2: invalid amount '5/day' in dated_values"],
 ])('the dated values %j with %j give %s', async (cell, options, expected) => {
