@@ -29,7 +29,7 @@ function setUp(options: Partial<LimiterOptions> = {}, hostMs = WORLD_START_MS) {
       .filter(({ key }) => key.startsWith('usage,terms,'));
     if (terms.length > 0) store.termsCalls += 1;
     if (store.isDown) {
-      for (const check of terms) check.degraded = 'unavailable';
+      for (const check of groups.flatMap(({ charges }) => charges)) check.degraded = 'unavailable';
       return listener.onComplete(groups);
     }
     memory.charge(groups, listener);
@@ -139,4 +139,22 @@ test.each([
       ? ['allowed 7200', `refunded ${start}`]
       : [`refunded ${start}`, 'late 7200', 'late 3600'],
   );
+});
+
+test('a refund that finds no hits keeps waiting for its charge while the store is down again', () => {
+  const { world, counts, store, clock, usageRecorder } = setUp();
+  store.isRecovering = true;
+  world.ask('kept=a', { descriptors: [testDescriptor('kept=a', { isNegativeHits: true })] });
+  store.isDown = true;
+  clock.hostMs += 60_000;
+  usageRecorder.poll();
+  store.isDown = false;
+  // The wait starts again, because the other replica could not replay the charge either.
+  usageRecorder.poll();
+  world.ask('kept=a');
+  usageRecorder.poll();
+  expect(counts).toEqual({
+    'usage,allowed,7200,h1:d,4:kept=a': 1,
+    'usage,refunded,7200,h1:d,4:kept=a': 1,
+  });
 });
