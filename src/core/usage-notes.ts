@@ -10,7 +10,9 @@ export const USAGE_NOTES = {
   unverified:
     'Weir cannot tell whether usage is complete, because Redis denies access to the usage journal, or the journal is full',
   unread_responses:
-    'allowed includes requests for which Envoy had stopped waiting. An Envoy that fails open served them. With failure_mode_deny it did not, so give --strict a bound, as in --accept unread_responses=0',
+    'allowed includes requests for which Envoy had stopped waiting. An Envoy that fails open served them, unless it retried the call after a per-try timeout. With such retries or failure_mode_deny, give --strict a bound, as in --accept unread_responses=0',
+  canceled_hits:
+    'allowed omits requests whose clients seem to have hung up. If Envoy itself stalled, it may have served some of them. To limit that loss, give --strict a bound, as in --accept canceled_hits=100',
   not_durable:
     'usage may be too low, because it is kept in the per-second Redis, or in the memory of a replica that started after the period began',
   unrecorded_hits:

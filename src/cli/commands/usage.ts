@@ -26,11 +26,13 @@ export const usageCommand = defineCommand({
       choices: ['table', 'csv', 'json'],
       help: 'output format (default: table)',
     },
-    strict: { help: 'exit with 1 if there is any note other than unread_responses' },
+    strict: {
+      help: 'exit with 1 if there is any note other than unread_responses and canceled_hits',
+    },
     accept: {
       value: 'notes',
       repeatable: true,
-      help: 'comma-separated notes that do not fail --strict, each with an optional bound in hits, such as estimated_costs,data_loss=100. With failure_mode_deny, give unread_responses a bound',
+      help: 'comma-separated notes that do not fail --strict, each with an optional bound in hits, such as estimated_costs,data_loss=100. With failure_mode_deny or retries after a per-try timeout, give unread_responses a bound',
     },
     ...ADMIN_OPTIONS,
   },

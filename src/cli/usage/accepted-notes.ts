@@ -7,6 +7,9 @@ import { pluralize } from '../output/output.ts';
 /** The most hits that each note may concern. Infinity also accepts an unknown number. */
 export type AcceptedNotes = ReadonlyMap<string, number>;
 
+/** An ordinary month has timeouts and hang-ups, which Envoy's defaults bill correctly, so these notes fail only above a bound. */
+const ROUTINE_NOTES: readonly UsageNote[] = ['unread_responses', 'canceled_hits'];
+
 /** Parses lists such as `estimated_costs,data_loss=100`. Throws a UsageError if one is invalid. */
 export function parseAcceptedNotes(lists: readonly string[]): AcceptedNotes {
   const accepted = new Map<string, number>();
@@ -27,8 +30,7 @@ export function parseAcceptedNotes(lists: readonly string[]): AcceptedNotes {
       );
     accepted.set(note, maxHits);
   }
-  // An Envoy that fails open, as by default, serves the requests whose responses it did not read.
-  return new Map([['unread_responses' satisfies UsageNote, Infinity], ...accepted]);
+  return new Map([...ROUTINE_NOTES.map((note) => [note, Infinity] as const), ...accepted]);
 }
 
 /** Returns why the notes fail `--strict` and how to accept them, or null if they pass. */

@@ -9,6 +9,7 @@ import {
   compareUsage,
   createUsageCsv,
   listUsageCells,
+  omitRepeatedGaps,
   USAGE_COLUMNS,
   UsageSummary,
 } from '../../customers/csv/usage-table.ts';
@@ -67,7 +68,7 @@ export async function printUsage(
   await withProgress(context.terminal, async (report) => {
     for await (const page of fetchPages(client.listUsage, query)) {
       const { usages, gaps = [] } = getReceivedJson(page);
-      allGaps.push(...(gaps as JsonValue[]));
+      allGaps.push(...omitRepeatedGaps(gaps as JsonValue[], allGaps));
       const added = summary.addPage(page);
       if (added === null) continue;
       const rows = added.indexes.map((index) => ({

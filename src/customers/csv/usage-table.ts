@@ -20,12 +20,10 @@ export const USAGE_COLUMNS = [
 ];
 
 type Time = { readonly seconds: bigint } | undefined;
+type Count = 'used' | 'allowed' | 'rejected' | 'refunded' | 'unread' | 'canceled';
 
 /** usage.proto documents the fields of these types. */
-interface Usage
-  extends Readonly<
-    Partial<Record<'used' | 'allowed' | 'rejected' | 'refunded' | 'unread', number | undefined>>
-  > {
+interface Usage extends Readonly<Partial<Record<Count, number | undefined>>> {
   readonly descriptor: string;
   readonly entries: Readonly<Record<string, string>>;
   readonly counter: string;
@@ -59,12 +57,16 @@ interface TextSet {
   add(text: string): boolean;
 }
 
+/** The server sends only the row's count, because `--strict` of release 0.7.0 would fail on a note that it does not know. */
+const CANCELED_NOTE = 'canceled_hits' satisfies UsageNote;
+
 /** What the pages have shown so far. */
 export class UsageSummary {
   readonly #seenRows: TextSet;
   readonly #seenPeriods: TextSet;
   readonly #gaps: Gap[] = [];
-  #unread = 0;
+  /** The hits of each note whose size is in the rows. */
+  readonly #rowHits = new Map<string, number>();
   /** The number of rows that have each note. */
   readonly #rowNotes = new Map<string, number>();
   readonly notes = new Set<string>();
@@ -84,7 +86,7 @@ export class UsageSummary {
     const isFirst = this.total === 0;
     const indexes = page.usages.flatMap((usage, index) => (this.#addRow(usage) ? index : []));
     for (const note of page.notes) this.notes.add(note);
-    this.#gaps.push(...page.gaps);
+    this.#gaps.push(...omitRepeatedGaps(page.gaps, this.#gaps));
     this.skipped += page.skipped;
     if (this.total === 0 && page.nextPageToken !== '') return null;
     if (!isFirst) return { indexes, keys: null };
@@ -99,7 +101,8 @@ export class UsageSummary {
 
   /** Returns how many hits a note concerns, or Infinity if that is unknown. */
   countHits(note: string): number {
-    if (note === 'unread_responses') return this.#unread;
+    const rowHits = this.#rowHits.get(note);
+    if (rowHits !== undefined) return rowHits;
     const gaps = this.#gaps.filter((gap) => gap.note === note);
     if (gaps.length === 0 || gaps.length >= GAPS_PER_NOTE_MAX) return Infinity;
     return gaps.reduce((sum, { hits }) => sum + (hits || Infinity), 0);
@@ -110,20 +113,36 @@ export class UsageSummary {
     const gaps = this.#gaps.filter((gap) => gap.note === note).map(formatGap);
     if (this.notes.has(note)) return [...new Set(gaps)].join('; ') || 'this period';
     const rows = formatCount(this.#rowNotes.get(note) ?? 0, 'row');
-    return note === 'unread_responses' ? `${formatCount(this.#unread, 'hit')} in ${rows}` : rows;
+    const hits = this.#rowHits.get(note);
+    return hits === undefined ? rows : `${formatCount(hits, 'hit')} in ${rows}`;
   }
 
   #addRow(usage: Usage): boolean {
-    const { periodStart, periodEnd, descriptor, counter, limitName, notes } = usage;
+    const { periodStart, periodEnd, descriptor, counter, limitName, notes, unread, canceled } =
+      usage;
     const period = `${periodStart?.seconds} ${periodEnd?.seconds} ${descriptor} ${limitName}`;
     if (!this.#seenRows.add(JSON.stringify([counter, period]))) return false;
     // A billing system may keep only one of two rows for the same customer and period.
     if (!this.#seenPeriods.add(period)) this.notes.add('limit_changed' satisfies UsageNote);
-    for (const note of notes) this.#rowNotes.set(note, (this.#rowNotes.get(note) ?? 0) + 1);
-    this.#unread += usage.unread ?? 0;
+    for (const note of canceled ? [...notes, CANCELED_NOTE] : notes)
+      addCount(this.#rowNotes, note, 1);
+    if (unread) addCount(this.#rowHits, 'unread_responses' satisfies UsageNote, unread);
+    if (canceled) addCount(this.#rowHits, CANCELED_NOTE, canceled);
     this.total += 1;
     return true;
   }
+}
+
+function addCount(counts: Map<string, number>, note: string, count: number): void {
+  counts.set(note, (counts.get(note) ?? 0) + count);
+}
+
+/** Every page that has one customer's row repeats that row's gaps. Equal gaps on one page are separate losses. */
+export function omitRepeatedGaps<Item>(gaps: readonly Item[], earlier: readonly Item[]): Item[] {
+  const identify = (gap: Item): string =>
+    JSON.stringify(gap, (_, value) => (typeof value === 'bigint' ? String(value) : value));
+  const seen = new Set(earlier.map(identify));
+  return gaps.filter((gap) => !seen.has(identify(gap)));
 }
 
 function formatGap({ note, startTime, endTime, hits }: Gap): string {
@@ -135,9 +154,10 @@ function formatGap({ note, startTime, endTime, hits }: Gap): string {
   return parts.filter(Boolean).join(' ');
 }
 
-/** Returns what the `notes` column shows. */
-export function listRowMarks({ notes, planChanged }: Usage): readonly string[] {
-  return planChanged ? [...notes, 'plan_changed'] : notes;
+/** Returns what the `notes` column shows. A new column for `canceled` would break programs that load the CSV. */
+export function listRowMarks({ notes, canceled, planChanged }: Usage): readonly string[] {
+  const marks = canceled ? [...notes, `${CANCELED_NOTE}=${canceled}`] : notes;
+  return planChanged ? [...marks, 'plan_changed'] : marks;
 }
 
 /** Parses `current`, `previous`, a number of periods ago, or a month such as `2026-11`. Returns null if it is invalid. */

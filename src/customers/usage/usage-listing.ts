@@ -35,6 +35,7 @@ export interface UsageRow {
   readonly rejected?: number;
   readonly refunded?: number;
   readonly unread?: number;
+  readonly canceled?: number;
   readonly planChanged?: boolean;
   readonly limit: number;
   readonly plan: string;
@@ -249,8 +250,8 @@ export class UsageListing {
     if (hasTotals) notes.push(...this.#completeness.listNotes(period));
     if (query.month !== '' && period.isOpen) notes.push('period_open');
     const { limit, plan } = this.#selectTerms(usage, source);
-    const { rejected, unread, replanned } = totals;
-    const refunded = Math.max(0, totals.refunded - totals.canceled);
+    const { rejected, unread, canceled, replanned } = totals;
+    const refunded = Math.max(0, totals.refunded - canceled);
     const allowed = Math.max(0, computeAllowed(totals));
     return {
       entries,
@@ -261,6 +262,7 @@ export class UsageListing {
       ...(period.isOpen && { used }),
       ...(hasTotals && { allowed, rejected, refunded }),
       ...(unread > 0 && { unread }),
+      ...(canceled > 0 && { canceled }),
       ...(replanned > 0 && { planChanged: true }),
       limit,
       plan,

@@ -11,24 +11,31 @@ import { ensureTimeInWindow } from '../../support/window.ts';
 import { startDeployment } from './deployment.ts';
 import { hangUp } from './hang-up.ts';
 
-const formatLimits = (keys: string): string =>
-  `domain: shop\ndescriptors:\n  - { key: customer, rate_limit: { name: billed, requests_per_unit: 1000000, ${keys} } }\n`;
+const formatLimits = (keys: string, limit = 1_000_000): string =>
+  `domain: shop\ndescriptors:\n  - { key: customer, rate_limit: { name: billed, requests_per_unit: ${limit}, ${keys} } }\n`;
 const ACME = { 'x-customer': 'acme' };
 
+interface Extras {
+  readonly limit?: number;
+  readonly runtime?: object;
+}
+
 describeWithEnvoy('usage through Envoy', (envoyPath) => {
-  async function deploy(filter: object, env = {}, cluster = {}) {
+  async function deploy(filter: object, env = {}, cluster = {}, more: Extras = {}) {
     await ensureTimeInWindow(86_400, 120);
     const redis = await startOwnRedis();
     const admin = { ADMIN_PORT: String(await freePort()) };
     const deployment = await startDeployment({
       envoyPath,
-      limits: formatLimits('unit: month, starts_on: 1, keep_periods: 3'),
+      limits: formatLimits('unit: month, starts_on: 1, keep_periods: 3', more.limit),
       redisUrl: `127.0.0.1:${redis.port}`,
       replicas: 2,
       cluster,
       env: (index) => ({ ...env, ...(index === 0 && admin) }),
-      adapt: ({ static_resources }) => {
-        const [rateLimit] = static_resources.listeners
+      adapt: (bootstrap) => {
+        const layers = [{ name: 'test', static_layer: more.runtime }];
+        if (more.runtime) Object.assign(bootstrap, { layered_runtime: { layers } });
+        const [rateLimit] = bootstrap.static_resources.listeners
           .flatMap(listHttpFilters)
           .filter(({ name }) => name.endsWith('.ratelimit'));
         Object.assign(rateLimit?.typed_config ?? {}, filter);
@@ -46,8 +53,32 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
       const [row] = JSON.parse(lines.filter((line) => !line.startsWith('weir:')).join('')).usages;
       return { code, row, text: lines.join('\n') };
     };
-    return { ...deployment, list, redis, redisPort: redis.port };
+    return { ...deployment, list, redis, redisPort: redis.port, admin };
   }
+
+  /** Weir answers in time even without Redis, so only the network can make Envoy time out. */
+  async function deployBehindNetwork(filter: object, more: Extras = {}) {
+    const network = await startForwarder(0);
+    onTestFinished(async () => await network[Symbol.asyncDispose]());
+    const address = { socket_address: { address: '127.0.0.1', port_value: network.port } };
+    const endpoints = [{ lb_endpoints: [{ endpoint: { address } }] }];
+    const cluster = { load_assignment: { cluster_name: 'weir', endpoints } };
+    const deployment = await deploy(filter, {}, cluster, more);
+    network.target = deployment.replicas[0]?.ports.grpc ?? 0;
+    /** Must be Envoy's first calls, because the network holds only new connections. */
+    const sendDelayed = async (count: number): Promise<void> => {
+      network.holdsResponses = true;
+      await Promise.all(Array.from({ length: count }, () => deployment.envoy.get('/', ACME)));
+      network.releaseResponses();
+    };
+    return { ...deployment, sendDelayed };
+  }
+
+  const setPerTryTimeout = (value: string, more = {}) => {
+    const initial_metadata = [{ key: 'x-envoy-upstream-rq-per-try-timeout-ms', value }];
+    const grpc_service = { envoy_grpc: { cluster_name: 'weir' }, initial_metadata, ...more };
+    return { rate_limit_service: { transport_api_version: 'V3', grpc_service } };
+  };
 
   test('requests that failed while a replica was paused are shown as unread', async () => {
     const { envoy, replicas, application, list } = await deploy({
@@ -66,35 +97,67 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
   });
 
   test('a client that hangs up is not billed, but counts toward the limit', async () => {
-    const { envoy, application, redis, list } = await deploy({}, { REDIS_TIMEOUT: '1m' });
+    const { envoy, application, redis, list, admin } = await deploy({}, { REDIS_TIMEOUT: '1m' });
     await envoy.statuses(1, '/', ACME);
     redis.freeze();
     for (let client = 0; client < 5; client++) await hangUp(envoy, 'acme');
     redis.thaw();
     const { code, row } = await list();
     expect([code, application.served, row.unread]).toEqual([0, 1, undefined]);
-    expect(row).toMatchObject({ used: 6, allowed: 1, refunded: 0, notes: ['partial_period'] });
+    expect(row).toMatchObject({ used: 6, allowed: 1, refunded: 0, canceled: 5 });
+    // The previous release's CLI would fail on a new code in `notes`.
+    expect(row.notes).toEqual(['partial_period']);
+    const exportCsv = (bound: number) =>
+      runAdminCli(
+        admin,
+        `usage shop --limit billed --format csv --strict --accept partial_period,canceled_hits=${bound}`.split(
+          ' ',
+        ),
+      );
+    const [passed, failed] = [await exportCsv(5), await exportCsv(4)];
+    expect([passed[0], passed[2]]).toEqual([
+      0,
+      expect.stringContaining(',partial_period canceled_hits=5,'),
+    ]);
+    expect([failed[0], failed.at(-1)]).toEqual([
+      1,
+      expect.stringContaining('add --accept canceled_hits=5'),
+    ]);
   });
 
-  test('a per-try timeout long before the deadline is billed, because Envoy fails open', async () => {
-    const initial_metadata = [{ key: 'x-envoy-upstream-rq-per-try-timeout-ms', value: '2000' }];
-    const grpc_service = { envoy_grpc: { cluster_name: 'weir' }, initial_metadata };
-    // Weir answers before the per-try timeout even without Redis, so the network must delay the responses.
-    await using network = await startForwarder(0);
-    const address = { socket_address: { address: '127.0.0.1', port_value: network.port } };
-    const endpoints = [{ lb_endpoints: [{ endpoint: { address } }] }];
-    const { envoy, application, replicas, list } = await deploy(
-      { rate_limit_service: { transport_api_version: 'V3', grpc_service } },
-      {},
-      { load_assignment: { cluster_name: 'weir', endpoints } },
-    );
-    network.target = replicas[0]?.ports.grpc ?? 0;
-    network.holdsResponses = true;
-    await Promise.all(Array.from({ length: 4 }, () => envoy.get('/', ACME)));
-    network.releaseResponses();
+  test.each([
+    { version: 'this Envoy', runtime: {} },
+    // Before 1.37, Envoy cancels a call with NO_ERROR.
+    { version: 'an older Envoy', runtime: { 'envoy.reloadable_features.reset_with_error': false } },
+  ])('a per-try timeout of $version is billed, because Envoy fails open', async ({ runtime }) => {
+    const { application, sendDelayed, list } = await deployBehindNetwork(setPerTryTimeout('2000'), {
+      runtime,
+    });
+    await sendDelayed(4);
     const { code, row } = await list('');
     expect([code, application.served, row]).toMatchObject([0, 4, { allowed: 4, unread: 4 }]);
     expect(row.notes).toContain('unread_responses');
+  });
+
+  test('a retry after a per-try timeout is billed again, and the note says to set a bound', async () => {
+    const retry_policy = { retry_on: 'reset', num_retries: 1 };
+    const { application, sendDelayed, list } = await deployBehindNetwork(
+      setPerTryTimeout('1000', { retry_policy }),
+    );
+    await sendDelayed(4);
+    const { code, row, text } = await list();
+    expect([code, application.served, row]).toMatchObject([1, 4, { allowed: 8, unread: 8 }]);
+    expect(text).toMatch(/per-try timeout.*give --strict a bound/);
+  });
+
+  test('a rejection that arrives too late is served, and `rejected` bounds the loss', async () => {
+    const { application, sendDelayed, list } = await deployBehindNetwork(
+      { timeout: '2s' },
+      { limit: 3 },
+    );
+    await sendDelayed(8);
+    const { row } = await list();
+    expect([application.served, row]).toMatchObject([8, { allowed: 3, rejected: 5 }]);
   });
 
   test('a retry with an idempotency key is billed once, and adds to the total once', async () => {

@@ -77,7 +77,7 @@ function createTraffic(envoy: Envoy) {
 }
 
 describeWithEnvoy('an ordinary month', (envoyPath) => {
-  test('has exact bills, and no note but that of the first period', async () => {
+  test('has exact bills, and no notes but those of the first period and the hang-ups', async () => {
     await ensureTimeInWindow(86_400, 180);
     const directory = mkdtempSync(join(tmpdir(), 'weir-redis-'));
     const redisOptions = {
@@ -158,6 +158,10 @@ describeWithEnvoy('an ordinary month', (envoyPath) => {
       .map((customer) => `${customer}: billed ${bills.get(customer)}, served ${tally[customer]}`);
     expect(await deployment.countFailedOpen(), 'requests that failed open').toBe(0);
     expect(wrongBills).toEqual([]);
-    expect([code, ...messages]).toEqual([0, expect.stringContaining('note partial_period')]);
+    expect([code, ...messages]).toEqual([
+      0,
+      expect.stringContaining('note partial_period'),
+      expect.stringContaining('note canceled_hits (5 hits in 1 row)'),
+    ]);
   }, 180_000);
 });

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/usage.proto.
  */
 export const file_weir_admin_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("Chl3ZWlyL2FkbWluL3YxL3VzYWdlLnByb3RvEg13ZWlyLmFkbWluLnYxInsKEExpc3RVc2FnZVJlcXVlc3QSDgoGZG9tYWluGAEgASgJEg0KBWxpbWl0GAIgASgJEhMKC3BlcmlvZHNfYWdvGAMgASgNEhIKCnBhZ2VfdG9rZW4YBCABKAkSDQoFbW9udGgYBSABKAkSEAoIY3VzdG9tZXIYBiABKAkisgEKEUxpc3RVc2FnZVJlc3BvbnNlEiQKBnVzYWdlcxgBIAMoCzIULndlaXIuYWRtaW4udjEuVXNhZ2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEg8KB3NraXBwZWQYAyABKA0SDQoFbm90ZXMYBCADKAkSFwoPZGVzY3JpcHRvcl9rZXlzGAUgAygJEiUKBGdhcHMYBiADKAsyFy53ZWlyLmFkbWluLnYxLlVzYWdlR2FwIpIBCghVc2FnZUdhcBIMCgRub3RlGAEgASgJEi4KCnN0YXJ0X3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgRoaXRzGAQgASgBSACIAQFCBwoFX2hpdHMimAQKBVVzYWdlEhIKCmRlc2NyaXB0b3IYASABKAkSMAoMcGVyaW9kX3N0YXJ0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpwZXJpb2RfZW5kGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgR1c2VkGAQgASgBSACIAQESFAoHYWxsb3dlZBgFIAEoAUgBiAEBEhUKCHJlamVjdGVkGAYgASgBSAKIAQESDQoFbGltaXQYByABKAESDAoEcGxhbhgIIAEoCRIVCghyZWZ1bmRlZBgJIAEoAUgDiAEBEg0KBW5vdGVzGAogAygJEjIKB2VudHJpZXMYCyADKAsyIS53ZWlyLmFkbWluLnYxLlVzYWdlLkVudHJpZXNFbnRyeRIPCgdjb3VudGVyGAwgASgJEhcKCmxpbWl0X25hbWUYDSABKAlIBIgBARITCgZ1bnJlYWQYDiABKAFIBYgBARIZCgxwbGFuX2NoYW5nZWQYDyABKAhIBogBARouCgxFbnRyaWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIHCgVfdXNlZEIKCghfYWxsb3dlZEILCglfcmVqZWN0ZWRCCwoJX3JlZnVuZGVkQg0KC19saW1pdF9uYW1lQgkKB191bnJlYWRCDwoNX3BsYW5fY2hhbmdlZDJeCgxVc2FnZVNlcnZpY2USTgoJTGlzdFVzYWdlEh8ud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXF1ZXN0GiAud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp]);
+  fileDesc("Chl3ZWlyL2FkbWluL3YxL3VzYWdlLnByb3RvEg13ZWlyLmFkbWluLnYxInsKEExpc3RVc2FnZVJlcXVlc3QSDgoGZG9tYWluGAEgASgJEg0KBWxpbWl0GAIgASgJEhMKC3BlcmlvZHNfYWdvGAMgASgNEhIKCnBhZ2VfdG9rZW4YBCABKAkSDQoFbW9udGgYBSABKAkSEAoIY3VzdG9tZXIYBiABKAkisgEKEUxpc3RVc2FnZVJlc3BvbnNlEiQKBnVzYWdlcxgBIAMoCzIULndlaXIuYWRtaW4udjEuVXNhZ2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEg8KB3NraXBwZWQYAyABKA0SDQoFbm90ZXMYBCADKAkSFwoPZGVzY3JpcHRvcl9rZXlzGAUgAygJEiUKBGdhcHMYBiADKAsyFy53ZWlyLmFkbWluLnYxLlVzYWdlR2FwIpIBCghVc2FnZUdhcBIMCgRub3RlGAEgASgJEi4KCnN0YXJ0X3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgRoaXRzGAQgASgBSACIAQFCBwoFX2hpdHMivAQKBVVzYWdlEhIKCmRlc2NyaXB0b3IYASABKAkSMAoMcGVyaW9kX3N0YXJ0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpwZXJpb2RfZW5kGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgR1c2VkGAQgASgBSACIAQESFAoHYWxsb3dlZBgFIAEoAUgBiAEBEhUKCHJlamVjdGVkGAYgASgBSAKIAQESDQoFbGltaXQYByABKAESDAoEcGxhbhgIIAEoCRIVCghyZWZ1bmRlZBgJIAEoAUgDiAEBEg0KBW5vdGVzGAogAygJEjIKB2VudHJpZXMYCyADKAsyIS53ZWlyLmFkbWluLnYxLlVzYWdlLkVudHJpZXNFbnRyeRIPCgdjb3VudGVyGAwgASgJEhcKCmxpbWl0X25hbWUYDSABKAlIBIgBARITCgZ1bnJlYWQYDiABKAFIBYgBARIZCgxwbGFuX2NoYW5nZWQYDyABKAhIBogBARIVCghjYW5jZWxlZBgQIAEoAUgHiAEBGi4KDEVudHJpZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgcKBV91c2VkQgoKCF9hbGxvd2VkQgsKCV9yZWplY3RlZEILCglfcmVmdW5kZWRCDQoLX2xpbWl0X25hbWVCCQoHX3VucmVhZEIPCg1fcGxhbl9jaGFuZ2VkQgsKCV9jYW5jZWxlZDJeCgxVc2FnZVNlcnZpY2USTgoJTGlzdFVzYWdlEh8ud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXF1ZXN0GiAud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp]);
 
 /**
  * @generated from message weir.admin.v1.ListUsageRequest
@@ -107,7 +107,8 @@ export type ListUsageResponse = Message<"weir.admin.v1.ListUsageResponse"> & {
   descriptorKeys: string[];
 
   /**
-   * The time and size of the gaps behind `notes`, for the latest 20 of each note. Collect them from all pages.
+   * The time and size of the gaps behind `notes`, for the latest 20 of each note. Collect them from all pages. A gap can
+   * appear on several pages: count it once.
    *
    * @generated from field: repeated weir.admin.v1.UsageGap gaps = 6;
    */
@@ -273,6 +274,14 @@ export type Usage = Message<"weir.admin.v1.Usage"> & {
    * @generated from field: optional bool plan_changed = 15;
    */
   planChanged?: boolean | undefined;
+
+  /**
+   * The hits that `allowed` omits because Weir inferred that their clients had hung up. Some may have been served after a
+   * timeout. Absent if there are none. The CLI and the console show them as the note `canceled_hits`.
+   *
+   * @generated from field: optional double canceled = 16;
+   */
+  canceled?: number | undefined;
 };
 
 /**
