@@ -1,6 +1,24 @@
 /** Checks that the previous release and this version record usage side by side, and that each lists the other's. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { create, toBinary } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
+import { RateLimitRequestSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
+import { SHOULD_RATE_LIMIT } from '../../../src/protocol/handlers/should-rate-limit.ts';
 import { runAdminCli } from '../../support/admin-replica.ts';
+import {
+  bodyFrame,
+  callFields,
+  describeFrames,
+  frame,
+  headers,
+  message,
+  PREFACE,
+  settings,
+  uint32,
+} from '../../support/clients/http2-frames.ts';
+import { runClient } from '../../support/clients/interop.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
@@ -14,6 +32,23 @@ descriptors:
   - { key: customer, rate_limit: { name: kept, unit: year, requests_per_unit: 10, keep_periods: 1 } }
 `,
 };
+
+/** Sends a call for `ann`, and cancels it long before its deadline. */
+async function cancelCall(port: number): Promise<void> {
+  const descriptors = [{ entries: [{ key: 'customer', value: 'ann' }] }];
+  const request = create(RateLimitRequestSchema, { domain: 'shop', descriptors });
+  const socket = connect(port, '127.0.0.1');
+  const head = headers(1, callFields(SHOULD_RATE_LIMIT, [['grpc-timeout', '1H']]));
+  const body = bodyFrame(1, message(toBinary(RateLimitRequestSchema, request)));
+  socket.write(Buffer.concat([PREFACE, settings(), head, body]));
+  const chunks: Buffer[] = [];
+  socket.on('data', (chunk: Buffer) => chunks.push(chunk));
+  await until(
+    () => describeFrames(Buffer.concat(chunks)),
+    (frames) => frames.some((line) => line.startsWith('DATA')),
+  );
+  await once(socket.end(frame('RST_STREAM', 1, 0, uint32(8))), 'close');
+}
 
 describeWithReleased(PREVIOUS_RELEASE, 'usage', (main) => {
   test('both versions show the same bill, with workers in this one', async () => {
@@ -52,5 +87,26 @@ describeWithReleased(PREVIOUS_RELEASE, 'usage', (main) => {
       expect.stringMatching(',10,7,3,10,,2,partial_period,ann$'),
     ]);
     expect(await runAdminCli(oldEnv, strict)).toEqual(bill);
+  });
+
+  test("this version shows the previous release's hang-ups, and both CLIs pass --strict", async () => {
+    await ensureTimeInWindow(86_400, 120);
+    await using redis = await startRedis();
+    await using old = await startService({ files, redisPort: redis.port, main });
+    const ADMIN_PORT = String(await freePort());
+    await using _current = await startService({
+      files,
+      redisPort: redis.port,
+      env: { ADMIN_PORT },
+    });
+    await cancelCall(old.ports.grpc);
+    const args = 'usage shop --limit kept --format csv --strict --accept partial_period'.split(' ');
+    await until(
+      () => runAdminCli({ ADMIN_PORT }, args),
+      ([code, , row = '']) =>
+        code === 0 && row.endsWith(',1,0,0,10,,0,partial_period canceled_hits=1,ann'),
+    );
+    const oldCli = [join(main, '../cli/weir.ts'), ...args, '--server', `127.0.0.1:${ADMIN_PORT}`];
+    expect(await runClient(process.execPath, oldCli)).toContain(',1,0,0,10,,0,partial_period');
   });
 });
