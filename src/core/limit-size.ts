@@ -22,3 +22,30 @@ export function computeShortfall(previous: LimitSize | null, current: LimitSize)
   const rateFactor = convertRequests(previous, current.windowMs) / current.requests;
   return Math.max(1, rateFactor, previous.capacity / current.capacity);
 }
+
+/** What a limit allowed before a change. */
+export interface SizeBefore {
+  /** Null stands for no limit. */
+  readonly previous: LimitSize | null;
+  /** How many times higher the limits of customers' plans were. */
+  readonly planFactor: number;
+}
+
+/** Whether the limit would have allowed the count of a request that `rule` has rejected. */
+export function isAllowedBefore(
+  { previous, planFactor }: SizeBefore,
+  rule: Rule,
+  count: number,
+): boolean {
+  if (rule.isFromRequest) return false;
+  if (previous === null) return true;
+  const size = measureLimit(rule);
+  const { customerCapacity } = rule;
+  if (customerCapacity !== undefined) {
+    const perWindow = convertRequests({ ...previous, requests: 1 }, size.windowMs);
+    return count <= customerCapacity * planFactor * Math.max(1, perWindow);
+  }
+  // A metered limit does not count what it rejects, so the judge has to compare each client's rejections instead.
+  if (rule.limit.window.isMetered) return computeShortfall(previous, size) > 1;
+  return count <= Math.max(previous.capacity, convertRequests(previous, size.windowMs));
+}

@@ -14,6 +14,7 @@ import { isInQuotaMode } from '../core/verdict/quota-groups.ts';
 import { Code } from '../core/verdict/response.ts';
 import type { Decision } from './decision.ts';
 import { isSlotRelease } from './in-flight.ts';
+import { isDeliberate, type TrafficRecorder } from './traffic-recorder.ts';
 import type { UsageRecorder } from './usage/usage-recorder.ts';
 
 /** Receives each counter that made a response OVER_LIMIT. `counter.requests` is 0 for a payment. */
@@ -48,6 +49,7 @@ export interface RejectedClientLog {
 
 export interface RejectionOptions extends GlobalModes {
   readonly rejectedClients?: RejectedClientLog;
+  readonly traffic?: Pick<TrafficRecorder, 'record'>;
   readonly rejectionLog?: RejectionLog;
   /** Null when neither events nor per-key metrics are enabled. */
   readonly overLimitMonitor: OverLimitMonitor | null;
@@ -112,11 +114,6 @@ function addRejections(tally: RuleTally, check: Check, isShadow: boolean, times:
   if (isShadow) tally.shadowRejections += times;
   else tally.rejections += times;
   if (!isShadow && isDeliberate(check)) tally.deliberateRejections += times;
-}
-
-/** Whether an operator has singled out the client, or a failure mode or a forced mode has decided instead of the limit. */
-function isDeliberate({ degraded, rule }: Check): boolean {
-  return degraded !== null || rule?.isKeyOverride === true || rule?.whenUnblocked !== undefined;
 }
 
 /** Counts one key per descriptor: the key of the limit that the response reports. */

@@ -4,8 +4,10 @@
  * normally start once Redis shows that some replica has an admin port. Until then, this replica only polls a few keys,
  * so a deployment without an admin port needs no extra Redis permissions.
  */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { TrafficHistory } from '../admin/problems/traffic-history.ts';
 import { formatHashTag } from '../core/hash-tag.ts';
 import type { DurationMs } from '../core/time.ts';
 import {
@@ -13,6 +15,7 @@ import {
   ReplicationHealth,
   SNAPSHOT_NAMES,
 } from '../customers/replication/replication-health.ts';
+import { wallNow } from '../runtime/clocks.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import type { RedisSettings, Settings } from '../settings/settings.ts';
 import type { ReplicaContext, Replication } from './replica-sync.ts';
@@ -44,9 +47,13 @@ export function createReplication(
       value: Number(health.has(problem)),
     })),
   );
+  const traffic = new TrafficHistory({ wallNow });
   const { redis, snapshotDirectory: directory } = settings;
   if (redis === null)
-    return { replication: { health, openCustomerStore: async () => null }, customerFollower: [] };
+    return {
+      replication: { health, traffic, openCustomerStore: async () => null },
+      customerFollower: [],
+    };
   const proxy = getRedisProxy(redis);
   const startFeed = async () => {
     const { openSharedRedis } = await import('./stores/shared-redis.ts');
@@ -82,7 +89,10 @@ export function createReplication(
     });
   });
   const openCustomerStore = async () => (proxy.splitsKeys ? null : (await startOnce()).feed.store);
-  return { replication: { health, openCustomerStore }, customerFollower: [{ listen, close }] };
+  return {
+    replication: { health, traffic, openCustomerStore },
+    customerFollower: [{ listen, close }],
+  };
 }
 
 /**

@@ -16,6 +16,7 @@ import { createResetFollower } from '../customers/overrides/reset-follower.ts';
 import { BrokenDomains } from '../limiter/broken-domains.ts';
 import { LockoutLoader } from '../limiter/lockouts/lockout-loader.ts';
 import { hasRules, type RuleSource } from '../limiter/rule-source.ts';
+import { TrafficRecorder } from '../limiter/traffic-recorder.ts';
 import { HealthState, type InitialHealth } from '../protocol/handlers/health-state.ts';
 import type { RateLimitHandlerOptions } from '../protocol/handlers/should-rate-limit.ts';
 import { NativeServer } from '../protocol/native/native-server.ts';
@@ -181,6 +182,7 @@ async function composeLimiter(
   addDurabilitySources(telemetry, stores, rules, usage);
   const overLimitCache = createOverLimitCache(settings);
   const rejectedClients = new RejectedClients(telemetry, monotonicNow);
+  const traffic = new TrafficRecorder();
   const { nearLimitRatio } = settings.counters;
   const overrideController = createOverrideController(
     { rules, nearLimitRatio, onCredits: (credits) => void followResets(credits) },
@@ -203,6 +205,7 @@ async function composeLimiter(
     // Only an admin port reads the rejections, either this replica's or, through Redis, another's.
     ...((settings.server.admin ?? settings.redis) !== null && { rejectionLog: sampler.rejections }),
     rejectedClients,
+    traffic,
     pressure: overload,
     usageRecorder: usage.recorder,
     lockoutCode,
@@ -235,6 +238,7 @@ async function composeLimiter(
     overload,
     sampler,
     rejectedClients,
+    traffic,
     usage,
   };
 }

@@ -59,6 +59,7 @@ type LimiterDependencies = Pick<
   | 'unmatched'
   | 'rejectionLog'
   | 'rejectedClients'
+  | 'traffic'
   | 'pressure'
   | 'usageRecorder'
   | 'lockoutCode'

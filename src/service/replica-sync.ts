@@ -10,6 +10,7 @@ import { LiveMonitor } from '../admin/live/live-monitor.ts';
 import { SAMPLE_INTERVAL_MS } from '../admin/live/minute-rates.ts';
 import { ReplicaRegistry } from '../admin/live/replica-registry.ts';
 import { ReplicaReporter } from '../admin/live/replica-report.ts';
+import type { TrafficHistory } from '../admin/problems/traffic-history.ts';
 import type { Replica } from '../admin/replica/replica.ts';
 import { digestDomains } from '../core/domain-scope.ts';
 import type { Audit } from '../core/events/event.ts';
@@ -37,6 +38,7 @@ import type { SharedRedis } from './stores/shared-redis.ts';
 /** Background tasks sync overrides and customer limits from Redis. The admin API reads their state here. */
 export interface Replication {
   readonly health: ReplicationHealth;
+  readonly traffic: TrafficHistory;
   /** Set when the sync starts. Absent without Redis. */
   registry?: Pick<ReplicaRegistry, 'isServedElsewhere'>;
   /** Starts the sync of customer limits, unless it has started. Resolves with null without Redis or behind a proxy. */

@@ -9,6 +9,7 @@ import { mergeClusterCalls } from '../core/cluster-calls.ts';
 import type { ActiveOverrides } from '../customers/overrides/active-overrides.ts';
 import type { Limiter } from '../limiter/limiter.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
+import { TrafficRecorder } from '../limiter/traffic-recorder.ts';
 import type { HealthState } from '../protocol/handlers/health-state.ts';
 import { createJsonEndpoint } from '../protocol/handlers/json-endpoint.ts';
 import type { RequestTracer } from '../protocol/handlers/request-trace.ts';
@@ -32,6 +33,7 @@ export interface ReplicaDependencies {
   readonly tracer: RequestTracer | null;
   readonly sampler: DecisionSampler;
   readonly rejectedClients: RejectedClients;
+  readonly traffic: TrafficRecorder;
   readonly usage: Pick<UsageRecording, 'billing'>;
   readonly health: HealthState;
   readonly telemetry: Telemetry;

@@ -102,7 +102,7 @@ test('stores only per-second limits in the per-second Redis', async () => {
   expect([await charged('main'), await charged('per_second')]).toEqual([4, 4]);
   const redis = new Redis(main.port);
   const keys = (await redis.keys('*')).filter(
-    (key) => !/weir:(?:sequence|serving|limits)/.test(key),
+    (key) => !/weir:(?:sequence|serving|limits|traffic)/.test(key),
   );
   redis.disconnect();
   expect(keys).toHaveLength(1);

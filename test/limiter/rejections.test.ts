@@ -239,6 +239,7 @@ test.each([false, true])(
             unmatched: [],
             isDraining: false,
             rejecting: [],
+            traffic: [],
             watched: [],
             missingKeys: [],
             replicas: 1,

@@ -2,7 +2,7 @@
  * Tells harm from a coincidence: users who leave while an attack is being rejected. Both have fewer allowed requests and
  * more rejected ones. But a wrong limit turns the former into the latter, so its two changes happen at the same time.
  */
-import { STEP_MS, type Traffic } from './traffic-history.ts';
+import { STEP_MS, type Traffic } from './old-history.ts';
 
 /** The rejections began after the last minute that had less than this fraction of their rise. */
 const ONSET_RATIO = 0.1;

@@ -6,7 +6,7 @@
 import type { LimitSize } from '../../core/limits-edit.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { isCoincidence } from './coincidence.ts';
-import type { Period, Traffic, TrafficHistory } from './traffic-history.ts';
+import type { Period, Traffic, TrafficHistory } from './old-history.ts';
 
 /** The fraction of the usual allowed traffic whose loss is harm. */
 const LOSS_RATIO_MIN = 0.2;

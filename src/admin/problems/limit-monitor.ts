@@ -2,6 +2,7 @@
  * Judges each limit by its effect: whether it rejects traffic that it used to allow, or does nothing. It runs in the
  * process that loads the limits, where the tallies of all workers are summed.
  */
+
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
 import { computeShortfall, measureLimit } from '../../core/limit-size.ts';
 import {
@@ -20,7 +21,7 @@ import { escapeInvisible } from '../../core/visible-text.ts';
 import type { ActiveOverrides } from '../../customers/overrides/active-overrides.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import { pace } from '../../runtime/pacer.ts';
-import type { Diagnosis, RejectingLimit, WatchedDescriptor } from '../replica/replica.ts';
+import type { Diagnosis, RejectingLimit, Watch } from '../replica/replica.ts';
 import {
   findHarm,
   findToleratedLoss,
@@ -32,6 +33,7 @@ import {
 import { identifyLimit, indexLastChanges, type LastChange } from './last-changes.ts';
 import { type ActiveLimit, LimitTraffic } from './limit-traffic.ts';
 import { LostLimits, listWatchedDescriptors } from './lost-limits.ts';
+import { STEP_MS } from './old-history.ts';
 import {
   buildLiftCommand,
   buildMaximumCommand,
@@ -41,7 +43,7 @@ import {
   computeTightening,
 } from './remedy.ts';
 import { SecondCallWatch } from './second-call.ts';
-import { STEP_MS } from './traffic-history.ts';
+import type { TrafficHistory } from './traffic-history.ts';
 
 const PROBLEMS_PER_KIND_MAX = 10;
 /** Envoy's actions with these keys send constants, which name no client. */
@@ -51,6 +53,7 @@ const NO_SIZE = { requests: 0, windowMs: 1000, capacity: 0 };
 export interface LimitMonitorDependencies {
   readonly rules: Pick<RuleSource, 'current'>;
   readonly overrides: Pick<ActiveOverrides, 'applyRuleOverride'>;
+  readonly traffic: TrafficHistory;
   readonly listEdits: () => readonly LimitsEdit[];
   readonly monotonicNow: () => MonotonicMs;
   readonly wallNow: () => WallMs;
@@ -107,12 +110,15 @@ export class LimitMonitor {
   }
 
   /** `diagnose` asks the serving processes, and tells them which descriptors to count from now on. */
-  async update(
-    diagnose: (watched: readonly WatchedDescriptor[]) => Promise<Diagnosis>,
-  ): Promise<Diagnosis> {
+  async update(diagnose: (watch: Watch) => Promise<Diagnosis>): Promise<Diagnosis> {
     const { rules, listEdits, monotonicNow } = this.#deps;
     const changes = indexLastChanges(listEdits());
-    const diagnosis = await diagnose(listWatchedDescriptors(changes));
+    const diagnosis = await diagnose({
+      descriptors: listWatchedDescriptors(changes),
+      baselines: [],
+    });
+    this.#deps.traffic.add(diagnosis.traffic, this.#deps.wallNow());
+    await this.#deps.traffic.sync();
     const { replicas } = diagnosis;
     const totals = sumByKey(diagnosis.missingKeys);
     const missingKeys = new Map(

@@ -7,7 +7,7 @@ import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { pace } from '../../runtime/pacer.ts';
 import { identifyLimit } from './last-changes.ts';
-import { TrafficHistory } from './traffic-history.ts';
+import { TrafficHistory } from './old-history.ts';
 
 /** Each history takes about 5 KB. As many again are reserved for limits that reject requests or were edited. */
 const ORDINARY_LIMITS_MAX = 1000;

@@ -25,6 +25,7 @@ export interface ProblemMonitorDependencies extends NoticeDependencies {
   readonly replication: { readonly health: Pick<ReplicationHealth, 'messages'> };
   readonly telemetry: Pick<Telemetry, 'totals' | 'addProblemSource'>;
   readonly logger: Pick<Logger, 'warn' | 'error'>;
+  readonly traffic: LimitMonitorDependencies['traffic'];
   readonly listEdits: LimitMonitorDependencies['listEdits'];
   readonly monotonicNow: () => MonotonicMs;
 }
@@ -63,8 +64,8 @@ export class ProblemMonitor {
 
   async #update(): Promise<void> {
     const { replica, ruleSource, replication, telemetry, monotonicNow } = this.#deps;
-    const { problems, unmatched, isDraining } = await this.limits.update((watched) =>
-      replica.diagnose(watched),
+    const { problems, unmatched, isDraining } = await this.limits.update((watch) =>
+      replica.diagnose(watch),
     );
     // A draining replica is not ready, which is no problem.
     if (isDraining) return;

@@ -1,112 +1,242 @@
-/** A limit's allowed and rejected requests over the last half hour. */
-import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+/**
+ * The fleet's history of each limit that this replica has had requests for: what it last read from Redis, plus its own
+ * counts since then. Without Redis, or while Redis cannot take them, those counts stay in memory.
+ */
+import {
+  DAY_MS,
+  type Episode,
+  findStart,
+  HISTORY_MS,
+  HOUR_MS,
+  JUDGED_MINUTES,
+  type LimitHistory,
+  MINUTE_MS,
+  mergeHistories,
+} from '../../core/counting/limit-history.ts';
+import type { RecordedTraffic } from '../../core/counting/recorded-traffic.ts';
+import { getErrorMessage } from '../../core/error-text.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+import { pace } from '../../runtime/pacer.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+import type { HistoryStore } from './history-store.ts';
+import { identifyLimit } from './last-changes.ts';
 
-export const STEP_MS: DurationMs = 10_000;
-const STEPS_MAX = 210;
-/** A shorter period could show only the start of a per-minute window, when even an attacker is allowed. */
-const USUAL_SPAN_MS_MIN: DurationMs = 60_000;
+/** As many again are reserved for limits that reject requests. */
+const CALM_LIMITS_MAX = 1000;
+/** Bounds the load on Redis, whatever the traffic. The limits that have waited longest go first. */
+const EXCHANGES_PER_SYNC_MAX = 100;
+/** How long the judge and a shutdown wait for Redis, and how long a reading does for each call. */
+const REDIS_WAIT_MS: DurationMs = 1000;
 
-/** Requests per second. */
-export interface Traffic {
-  readonly allowed: number;
-  readonly rejected: number;
+export interface LimitName {
+  readonly domain: string;
+  /** The limit's path. */
+  readonly rule: string;
 }
 
-export interface Period extends Traffic {
-  readonly startMs: MonotonicMs;
-  readonly seconds: number;
-  /** The chance that a request at a random time was rejected. Unlike the ratio of requests, a short burst hardly moves it. */
-  readonly rejectionChance: number;
+export interface TrafficReading {
+  /** `isShared` is false if the history has only this replica's requests. */
+  readonly limits: readonly (LimitName & { history: LimitHistory; isShared: boolean })[];
+  /** Since when the fleet, or else this replica, has been recording. */
+  readonly sinceMs: WallMs;
+  /** Why Redis could not be read. `limits` is then what this replica remembers. */
+  readonly error: string | null;
+  /** The maximum of limits is reached, so a limit without a history may have had requests. */
+  readonly isFull: boolean;
+}
+
+export interface TrackedLimit extends LimitName {
+  /** When this replica last had a request. */
+  readonly activeMs: WallMs;
+  /** When the fleet last rejected a request, as far as this replica knows. */
+  readonly rejectedMs: WallMs;
+}
+
+interface Entry extends LimitName {
+  activeMs: WallMs;
+  rejectedMs: WallMs;
+  /** What Redis had at `syncedMs`. That time is in the future while Redis has no place for the limit. */
+  stored: LimitHistory | null;
+  syncedMs: WallMs;
+  /** The counts that are on their way to Redis, and those that wait. */
+  sending: LimitHistory | null;
+  pending: LimitHistory | null;
 }
 
 export class TrafficHistory {
-  /** The time and the running totals at the start of each step, oldest first, and then the latest ones. */
-  readonly #times: MonotonicMs[];
-  readonly #allowed = [0, 0];
-  readonly #rejected = [0, 0];
-  /** The time, weighted by the fraction of requests that were rejected in it. */
-  readonly #rejectingMs = [0, 0];
+  readonly #entries = new Map<string, Entry>();
+  readonly #now: () => WallMs;
+  readonly #sinceMs: WallMs;
+  #store: HistoryStore | null = null;
+  #syncing: Promise<void> | null = null;
+  #fullMs: WallMs = -Infinity;
+  /** Why the last exchange with Redis failed, or null. */
+  error: string | null = null;
 
-  constructor(startMs: MonotonicMs) {
-    this.#times = [startMs, startMs];
+  constructor({ wallNow }: { readonly wallNow: () => WallMs }) {
+    this.#now = wallNow;
+    this.#sinceMs = wallNow();
   }
 
-  add(allowed: number, rejected: number, now: MonotonicMs): void {
-    const columns = [this.#times, this.#allowed, this.#rejected, this.#rejectingMs];
-    if ((this.#times.at(-1) as number) - (this.#times.at(-2) as number) >= STEP_MS) {
-      for (const column of columns) column.push(column.at(-1) as number);
-      if (this.#times.length > STEPS_MAX) for (const column of columns) column.shift();
+  /** By `identifyLimit`. */
+  get limits(): ReadonlyMap<string, TrackedLimit> {
+    return this.#entries;
+  }
+
+  share(store: HistoryStore): void {
+    this.#store = store;
+  }
+
+  /** Adds the counts of a few seconds from `atMs`. `size` identifies the limit in effect. */
+  add(recorded: readonly (RecordedTraffic & { readonly size?: string })[], atMs: WallMs): void {
+    for (const { domain, rule, window, counts, histogram, size = '', ...rest } of recorded) {
+      const { capped = 0, cappedAt = 0 } = rest;
+      const entry = this.#open({ domain, rule }, counts.rejected > 0);
+      if (entry === null) continue;
+      const requests = counts.allowed + counts.rejected;
+      const rejectedPercents = Math.round((100 * (counts.rejected - counts.deliberate)) / requests);
+      const minute = { ...counts, readings: 1, rejectedPercents, size };
+      entry.activeMs = atMs;
+      if (counts.rejected > 0) entry.rejectedMs = atMs;
+      this.#addPending(entry, {
+        sinceMs: atMs,
+        minutes: [{ ...minute, startMs: findStart(atMs, MINUTE_MS) }],
+        hours: [
+          {
+            startMs: findStart(atMs, HOUR_MS),
+            window,
+            requests,
+            counts: histogram,
+            capped,
+            cappedAt,
+          },
+        ],
+      });
     }
-    const last = this.#times.length - 1;
-    const elapsedMs = now - (this.#times[last] as number);
-    (this.#rejectingMs[last] as number) += (elapsedMs * rejected) / (allowed + rejected || 1);
-    this.#times[last] = now;
-    (this.#allowed[last] as number) += allowed;
-    (this.#rejected[last] as number) += rejected;
   }
 
-  get spanMs(): DurationMs {
-    return (this.#times.at(-1) as number) - (this.#times[0] as number);
+  saveEpisode({ domain, rule }: LimitName, episode: Episode): void {
+    const entry = this.#entries.get(identifyLimit(domain, rule));
+    if (entry) this.#addPending(entry, { sinceMs: this.#now(), minutes: [], hours: [], episode });
   }
 
-  /** Returns about the last `lengthMs`, but no step that ended before `sinceMs`. */
-  measureRecent(lengthMs: DurationMs, sinceMs: MonotonicMs = -Infinity): Period {
-    const last = this.#times.length - 1;
-    const startMs = Math.max((this.#times[last] as number) - lengthMs, sinceMs);
-    return this.#measure(Math.min(this.#findStep(startMs), last - 1), last);
+  find(domain: string, rule: string): LimitHistory | undefined {
+    const entry = this.#entries.get(identifyLimit(domain, rule));
+    return entry && (this.#addOwn(entry.stored, entry) ?? undefined);
   }
 
-  /** Returns the periods of about `lengthMs` that end at each step, newest first. */
-  listOverlapping(lengthMs: DurationMs): Period[] {
-    const steps = lengthMs / STEP_MS;
-    const periods: Period[] = [];
-    for (let end = this.#times.length - 2; end >= steps; end--)
-      periods.push(this.#measure(end - steps, end));
-    return periods;
+  /** Reads the fleet's history, also of limits that this replica has had no request for. Never rejects. */
+  async read(names: Iterable<LimitName>): Promise<TrafficReading> {
+    let error: string | null = null;
+    const attempt = async <T>(read: (store: HistoryStore) => Promise<T>) => {
+      if (this.#store === null || error !== null) return null;
+      try {
+        const result = await awaitWithin(read(this.#store), REDIS_WAIT_MS);
+        if (result !== undefined) return result;
+        error = 'Redis timed out';
+      } catch (cause) {
+        error = getErrorMessage(cause);
+      }
+      return null;
+    };
+    const index = await attempt((store) => store.readIndex());
+    const limits: TrafficReading['limits'][number][] = [];
+    for (const { domain, rule } of names) {
+      await pace();
+      const id = identifyLimit(domain, rule);
+      const [entry, digest] = [this.#entries.get(id), index && this.#store?.digest(id)];
+      const isListed = digest && index && digest in index.limits;
+      // Counts that are being written could otherwise be read twice.
+      const isRead = isListed && !entry?.sending;
+      const read = isRead ? await attempt((store) => store.read(digest)) : null;
+      const stored = (entry?.sending ? null : read) ?? entry?.stored ?? null;
+      const history = this.#addOwn(stored, entry);
+      if (history !== null) limits.push({ domain, rule, history, isShared: stored !== null });
+    }
+    const isFull = this.#now() - Math.max(this.#fullMs, index?.fullMs ?? 0) < DAY_MS;
+    return { limits, sinceMs: index?.sinceMs ?? this.#sinceMs, error, isFull };
   }
 
   /**
-   * Splits the `spanMs` before `endMs` into periods of `lengthMs`. Returns their lower quartile of allowed requests and
-   * their upper quartile of rejected ones, so that neither a burst nor a lull counts as usual. Returns null if the
-   * history is too short.
+   * Exchanges counts with Redis: for a limit that rejects requests on every call, and for any other once a minute or if
+   * `isFinal` is set. A replica without requests makes no call. Never rejects, and does not wait long for Redis.
    */
-  measureUsual(endMs: MonotonicMs, lengthMs: DurationMs, spanMs: DurationMs): Traffic | null {
-    const periods: Period[] = [];
-    for (let end = this.#findStep(endMs); end > 0; ) {
-      const start = this.#findStep((this.#times[end] as number) - lengthMs);
-      const period = this.#measure(start, end);
-      const isWhole = period.seconds * 1000 >= lengthMs;
-      if (isWhole || (periods.length === 0 && period.seconds * 1000 >= USUAL_SPAN_MS_MIN))
-        periods.push(period);
-      end = endMs - period.startMs < spanMs ? start : 0;
+  async sync(isFinal = false): Promise<void> {
+    this.#syncing ??= this.#syncDue(isFinal).finally(() => {
+      this.#syncing = null;
+    });
+    await awaitWithin(this.#syncing, REDIS_WAIT_MS);
+  }
+
+  async #syncDue(isFinal: boolean): Promise<void> {
+    const [store, now] = [this.#store, this.#now()];
+    // A full table makes room sooner, and Redis still has what it drops.
+    const idleMs = this.#entries.size < CALM_LIMITS_MAX ? HISTORY_MS : HOUR_MS;
+    for (const [id, { activeMs }] of this.#entries)
+      if (now - activeMs > idleMs) this.#entries.delete(id);
+    if (store === null) return;
+    const isDue = (entry: Entry): boolean =>
+      (entry.syncedMs <= now && isRejecting(entry, now)) ||
+      (entry.pending !== null && (isFinal || entry.syncedMs < findStart(now, MINUTE_MS)));
+    const due = [...this.#entries].filter(([, entry]) => isDue(entry));
+    due.sort(([, a], [, b]) => a.syncedMs - b.syncedMs);
+    try {
+      for (const [id, entry] of due.slice(0, EXCHANGES_PER_SYNC_MAX)) {
+        await this.#exchange(store, store.digest(id), entry);
+        this.error = null;
+      }
+    } catch (error) {
+      this.error = getErrorMessage(error);
     }
-    if (periods.length === 0) return null;
-    const sort = (field: keyof Traffic) => Float64Array.from(periods, (p) => p[field]).sort();
-    const quartile = (periods.length - 1) >> 2;
-    return {
-      allowed: sort('allowed')[quartile] as number,
-      rejected: sort('rejected').at(-1 - quartile) as number,
-    };
   }
 
-  /** Returns the last step that started at or before `atMs`, or else the first. */
-  #findStep(atMs: MonotonicMs): number {
-    return Math.max(
-      0,
-      this.#times.findLastIndex((time) => time <= atMs),
-    );
+  /** A write whose reply is lost is repeated, which counts its requests twice but hardly changes a ratio. */
+  async #exchange(store: HistoryStore, digest: string, entry: Entry): Promise<void> {
+    const [{ pending: added, stored: known }, now] = [entry, this.#now()];
+    Object.assign(entry, { sending: added, pending: null, syncedMs: now });
+    try {
+      const stored = await (added ? store.add(digest, { known, added }, now) : store.read(digest));
+      if (stored === null && added !== null) entry.syncedMs = now + HOUR_MS;
+      if (stored === null) return;
+      const rejectedMs = stored.minutes.findLast(({ rejected }) => rejected > 0)?.startMs ?? 0;
+      entry.rejectedMs = Math.max(entry.rejectedMs, rejectedMs);
+      Object.assign(entry, { stored, sending: null });
+    } finally {
+      if (entry.sending !== null) this.#addPending(entry, entry.sending);
+      entry.sending = null;
+    }
   }
 
-  #measure(from: number, to: number): Period {
-    const subtract = (column: readonly number[]): number =>
-      (column[to] as number) - (column[from] as number);
-    const seconds = subtract(this.#times) / 1000 || 1;
-    return {
-      startMs: this.#times[from] as number,
-      seconds,
-      allowed: subtract(this.#allowed) / seconds,
-      rejected: subtract(this.#rejected) / seconds,
-      rejectionChance: subtract(this.#rejectingMs) / 1000 / seconds,
-    };
+  #open({ domain, rule }: LimitName, isUrgent: boolean): Entry | null {
+    const id = identifyLimit(domain, rule);
+    const known = this.#entries.get(id);
+    if (known !== undefined) return known;
+    if (this.#entries.size >= (isUrgent ? 2 : 1) * CALM_LIMITS_MAX) {
+      this.#fullMs = this.#now();
+      return null;
+    }
+    const times = { activeMs: 0, rejectedMs: 0, syncedMs: 0 };
+    const entry = { domain, rule, ...times, stored: null, sending: null, pending: null };
+    this.#entries.set(id, entry);
+    return entry;
   }
+
+  #addPending(entry: Entry, added: LimitHistory): void {
+    entry.pending = mergeHistories(entry.pending, added, this.#now());
+  }
+
+  #addOwn(stored: LimitHistory | null, entry: Entry | undefined): LimitHistory | null {
+    let sum: LimitHistory | null = null;
+    for (const part of [stored, entry?.sending, entry?.pending])
+      if (part) sum = mergeHistories(sum, part, this.#now());
+    return sum;
+  }
+}
+
+/** Whether the limit has rejected a request in the minutes that the judge looks at. */
+export function isRejecting(
+  { rejectedMs }: Pick<TrackedLimit, 'rejectedMs'>,
+  now: WallMs,
+): boolean {
+  return now - rejectedMs <= (JUDGED_MINUTES + 1) * MINUTE_MS;
 }

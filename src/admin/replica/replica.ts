@@ -3,6 +3,7 @@
  * implement it in `src/service/replica.ts` and add a route. The supervisor forwards queries to workers by method name.
  */
 
+import type { Baseline, RecordedTraffic } from '../../core/counting/recorded-traffic.ts';
 import type { EntryPattern, LimitSize } from '../../core/limits-edit.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import type { DurationMs } from '../../core/time.ts';
@@ -98,12 +99,20 @@ export interface WatchedDescriptor {
   readonly entries: readonly EntryPattern[];
 }
 
+/** What the serving processes must compare their requests with. */
+export interface Watch {
+  readonly descriptors: readonly WatchedDescriptor[];
+  readonly baselines: readonly Baseline[];
+}
+
 /** With workers, the lists hold the entries of each worker. */
 export interface Diagnosis {
   readonly problems: readonly ServiceProblem[];
   readonly unmatched: readonly UnmatchedKeys[];
   readonly isDraining: boolean;
   readonly rejecting: readonly RejectingLimit[];
+  /** The requests since the last call with a `Watch`. Empty for a call without one. */
+  readonly traffic: readonly RecordedTraffic[];
   /** The unmatched requests of each watched descriptor. */
   readonly watched: readonly (readonly [id: string, total: number])[];
   /** The requests that lacked a required key. */
@@ -126,8 +135,8 @@ export interface ReplicaQueries {
   live(query: LiveQuery): Promise<LiveSample>;
   /** Returns this replica's recent rejections of a client. Never rejects. */
   rejections(query: RejectionQuery): Promise<RejectionReport>;
-  /** Asks the problem sources of every process. `watched` replaces the watched descriptors. Never rejects. */
-  diagnose(watched?: readonly WatchedDescriptor[]): Promise<Diagnosis>;
+  /** Asks the problem sources of every process. `watch` replaces the earlier one. Never rejects. */
+  diagnose(watch?: Watch): Promise<Diagnosis>;
   /** Returns JSON for DevTools. `signal` ends the recording early, but is not forwarded to workers. */
   profile(kind: ProfileKind, seconds: number, signal?: AbortSignal): Promise<string>;
 }

@@ -39,7 +39,7 @@ export class RuleTally {
    */
   rejections = 0;
   shadowRejections = 0;
-  /** The part of `rejections` that says nothing about the limit: see `isDeliberate` in limiter/rejections.ts. */
+  /** The part of `rejections` that says nothing about the limit: see `isDeliberate` in limiter/traffic-recorder.ts. */
   deliberateRejections = 0;
   /** Lockouts that `block_for` started, including those in shadow mode. */
   lockouts = 0;

@@ -95,7 +95,7 @@ export async function createHttpListeners(
   return [
     await createCertificateMonitor(settings, context),
     createEditTask(settings, context.edits),
-    createProblemTask(context),
+    createProblemTask(settings, context),
     ...listeners,
   ];
 }

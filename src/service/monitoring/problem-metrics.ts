@@ -1,4 +1,5 @@
 /** Runs the problem monitor, and exports what it finds for the alerts and dashboards. */
+
 import { ProblemMonitor } from '../../admin/problems/problem-monitor.ts';
 import { describeEdit } from '../../core/limits-edit.ts';
 import { PROBLEM_KINDS } from '../../core/problem-kinds.ts';
@@ -6,9 +7,12 @@ import type { DurationMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import { Poller } from '../../runtime/poller.ts';
+import type { Settings } from '../../settings/settings.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import type { ReplicaContext } from '../replica-sync.ts';
 import type { SideListener } from '../service.ts';
+import type { SharedRedis } from '../stores/shared-redis.ts';
+import { getValueHasher } from '../value-hasher.ts';
 import { buildPathLabels, toRuleLabel } from './rule-page.ts';
 
 const POLL_INTERVAL_MS: DurationMs = 5000;
@@ -19,8 +23,10 @@ const COMMAND_LENGTH_MAX = 500;
 /** Stands for any loss, as a number that every consumer of the metric accepts. */
 const LOSS_MAX = 1e9;
 
-export function createProblemTask(context: ReplicaContext): SideListener {
+export function createProblemTask(settings: Settings, context: ReplicaContext): SideListener {
   const { rules: ruleSource, edits, telemetry } = context;
+  const { traffic } = context.replication;
+  let shared: SharedRedis | null = null;
   const listEdits = () => edits.list();
   const isServedElsewhere = async (domain: string): Promise<boolean> =>
     (await context.replication.registry?.isServedElsewhere(domain)) === true;
@@ -28,6 +34,7 @@ export function createProblemTask(context: ReplicaContext): SideListener {
     ...context,
     ruleSource,
     listEdits,
+    traffic,
     isServedElsewhere,
     monotonicNow,
     wallNow,
@@ -36,10 +43,23 @@ export function createProblemTask(context: ReplicaContext): SideListener {
   const poller = new Poller(() => void monitor.poll());
   return {
     listen: async () => {
+      if (settings.redis !== null) {
+        const { openSharedRedis } = await import('../stores/shared-redis.ts');
+        const { HistoryStore } = await import('../../admin/problems/history-store.ts');
+        shared = openSharedRedis(settings.redis, settings);
+        const { keyPrefix } = settings.counters;
+        traffic.share(
+          new HistoryStore({ ...shared, keyPrefix, hashValue: getValueHasher(settings) }),
+        );
+      }
       poller.start(POLL_INTERVAL_MS);
       return 0;
     },
-    close: async () => poller.stop(),
+    close: async () => {
+      poller.stop();
+      await traffic.sync(true);
+      shared?.redis.close();
+    },
   };
 }
 

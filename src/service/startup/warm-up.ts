@@ -14,6 +14,7 @@ import { Unit } from '../../core/rules/unit.ts';
 import type { DurationMs } from '../../core/time.ts';
 import { BrokenDomains } from '../../limiter/broken-domains.ts';
 import { Limiter, type LimiterOptions } from '../../limiter/limiter.ts';
+import { TrafficRecorder } from '../../limiter/traffic-recorder.ts';
 import { OverloadController } from '../../protocol/grpc/overload.ts';
 import {
   createRateLimitHandler,
@@ -139,6 +140,7 @@ async function withTemporaryService(
       brokenDomains: new BrokenDomains('error'),
       overLimitMonitor: null,
       overLimitCache: null,
+      traffic: new TrafficRecorder(),
       monotonicNow,
       ...buildLimiterOptions(settings, { ...storeDeps, events: { abuse: null } }),
       // With a shared key prefix, a zero-hit check can write a marker to Redis (see payment-markers.ts). The warm-up

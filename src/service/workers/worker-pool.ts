@@ -7,12 +7,7 @@ import {
   type RejectionQuery,
   type RejectionReport,
 } from '../../admin/replica/rejections.ts';
-import type {
-  Diagnosis,
-  HttpResult,
-  Replica,
-  WatchedDescriptor,
-} from '../../admin/replica/replica.ts';
+import type { Diagnosis, HttpResult, Replica, Watch } from '../../admin/replica/replica.ts';
 import { OperationError } from '../../core/operation-error.ts';
 import { indexProblems } from '../../core/problem-kinds.ts';
 import { diffOverrides } from '../../customers/overrides/override-delta.ts';
@@ -152,7 +147,7 @@ export class WorkerPool {
         }),
       live: (query) => this.#collectLiveSamples(query),
       rejections: (query) => this.#collectRejections(query),
-      diagnose: (watched) => this.#diagnose(watched),
+      diagnose: (watch) => this.#diagnose(watch),
       profile: async (kind, seconds) => await this.#findBusiest().query('profile', kind, seconds),
       role: () => null,
       isStoreUnresponsive: () => this.#listServing().some((worker) => worker.isStoreUnresponsive),
@@ -223,8 +218,8 @@ export class WorkerPool {
     );
   }
 
-  async #diagnose(watched?: readonly WatchedDescriptor[]): Promise<Diagnosis> {
-    const answers = await this.#queryEachInTime((worker) => worker.query('diagnose', watched));
+  async #diagnose(watch?: Watch): Promise<Diagnosis> {
+    const answers = await this.#queryEachInTime((worker) => worker.query('diagnose', watch));
     const results = answers.filter((result) => result !== null);
     const problems = indexProblems(results.flatMap((result) => result.problems));
     return {
@@ -232,6 +227,7 @@ export class WorkerPool {
       unmatched: results.flatMap((result) => result.unmatched),
       isDraining: this.count('draining') > 0,
       rejecting: results.flatMap((result) => result.rejecting),
+      traffic: results.flatMap((result) => result.traffic),
       watched: results.flatMap((result) => result.watched),
       missingKeys: results.flatMap((result) => result.missingKeys),
       replicas: Math.max(1, ...results.map(({ replicas }) => replicas)),

@@ -3,7 +3,9 @@
  * record of edits and problem monitor. They share one counter store in memory, and their edits through a real Redis.
  */
 import { UnmatchedLog } from '../../../src/admin/live/unmatched-log.ts';
+import { HistoryStore } from '../../../src/admin/problems/history-store.ts';
 import { ProblemMonitor } from '../../../src/admin/problems/problem-monitor.ts';
+import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
 import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
 import { isError } from '../../../src/config/problem.ts';
@@ -21,6 +23,7 @@ import { NO_OVERRIDES, type Override } from '../../../src/customers/overrides/ov
 import { BrokenDomains } from '../../../src/limiter/broken-domains.ts';
 import { Limiter } from '../../../src/limiter/limiter.ts';
 import { Lockouts } from '../../../src/limiter/lockouts/lockouts.ts';
+import { TrafficRecorder } from '../../../src/limiter/traffic-recorder.ts';
 import { EditRecorder } from '../../../src/service/edits/edit-recorder.ts';
 import { SharedEdits } from '../../../src/service/edits/shared-edits.ts';
 import { buildCompileOptions } from '../../../src/service/limits-source.ts';
@@ -29,7 +32,7 @@ import { registerProblemMetrics } from '../../../src/service/monitoring/problem-
 import { RejectedClients } from '../../../src/service/monitoring/rejected-clients.ts';
 import { rotatePeaks } from '../../../src/service/monitoring/rule-metrics.ts';
 import { renderRuleMetrics } from '../../../src/service/monitoring/rule-page.ts';
-import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
+import { openSharedRedis, type SharedRedis } from '../../../src/service/stores/shared-redis.ts';
 import type { RedisSettings, Settings } from '../../../src/settings/settings.ts';
 import { Logger } from '../../../src/telemetry/logger.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
@@ -43,6 +46,8 @@ class SimulatedReplica {
   readonly edits: EditRecorder;
   readonly monitor: ProblemMonitor;
   readonly limiter: Limiter;
+  readonly traffic: TrafficHistory;
+  readonly #redis: SharedRedis;
   readonly #shared: SharedEdits;
 
   readonly name: string;
@@ -58,6 +63,11 @@ class SimulatedReplica {
     const overrides = new ActiveOverrides({ nearLimitRatio: 0.8, ...clocks });
     const unmatched = new UnmatchedLog(now);
     const rejectedClients = new RejectedClients(telemetry, now);
+    const recorder = new TrafficRecorder();
+    this.traffic = new TrafficHistory(clocks);
+    this.#redis = openSharedRedis(settings.redis as RedisSettings, settings);
+    const { keyPrefix } = settings.counters;
+    this.traffic.share(new HistoryStore({ ...this.#redis, keyPrefix, hashValue: null }));
     this.overrides = overrides;
     this.edits = new EditRecorder({ logger, replicaName: name, wallNow: now });
     this.#shared = new SharedEdits(
@@ -71,6 +81,7 @@ class SimulatedReplica {
       overrides,
       unmatched,
       rejectedClients,
+      traffic: recorder,
       ...clocks,
       ...MODES,
       brokenDomains: new BrokenDomains('error'),
@@ -89,6 +100,7 @@ class SimulatedReplica {
       telemetry,
       unmatched,
       rejectedClients,
+      traffic: recorder,
       health,
       countReplicas,
     });
@@ -101,6 +113,7 @@ class SimulatedReplica {
       replica: { diagnose, counters: async () => [], whyNotReady: () => null },
       replication: { health: { messages: [] } },
       isServedElsewhere: async () => false,
+      traffic: this.traffic,
       listEdits: () => this.edits.list(),
     });
     registerProblemMetrics(telemetry, this.monitor);
@@ -132,6 +145,7 @@ class SimulatedReplica {
 
   stop(): void {
     this.edits.stop();
+    this.#redis.redis.close();
     this.#shared.close();
   }
 }

@@ -85,6 +85,7 @@ function startWorker(deps: Partial<WorkerDependencies> = {}) {
         unmatched: [],
         isDraining: false,
         rejecting: [],
+        traffic: [],
         watched: [],
         missingKeys: [],
         replicas: 1,

@@ -1,0 +1,193 @@
+/**
+ * A limit's recent traffic. Histories add up in any order, so each replica merges its new counts into the fleet's.
+ * Later releases read these objects from Redis, so never rename or remove a field.
+ */
+import type { Rule } from '../rules/rule.ts';
+import type { DurationMs, WallMs } from '../time.ts';
+import { addHistograms, type CountHistogram } from './count-histogram.ts';
+import { mergeSamples, type SampledClient } from './lowest-hashes.ts';
+
+export const MINUTE_MS: DurationMs = 60_000;
+export const HOUR_MS: DurationMs = 3_600_000;
+export const DAY_MS: DurationMs = 24 * HOUR_MS;
+/** The busiest hour of a day is kept for this long. */
+export const HISTORY_MS: DurationMs = 8 * DAY_MS;
+/** Harm is judged over this many minutes, and only they keep their samples of clients. */
+export const JUDGED_MINUTES = 15;
+/** Each change of a limit within a minute or an hour adds a row. */
+const MINUTE_ROWS_MAX = 90;
+const HOUR_ROWS_MAX = 48;
+
+export interface TrafficCounts {
+  /** Includes the requests that only shadow mode allowed. */
+  allowed: number;
+  rejected: number;
+  /** The part of `allowed` that only an override allowed. */
+  spared: number;
+  /** The part of `rejected` that a block, an override of one descriptor, a forced mode or a failure mode decided. */
+  deliberate: number;
+  /** The part of `deliberate` that blocks decided. */
+  blocked: number;
+  /** The part of `rejected` whose count the limit would have allowed before its last change. */
+  newlyRejected: number;
+  /** How many readings of a few seconds had requests, and the sum of their rejected percentages. */
+  readings: number;
+  rejectedPercents: number;
+  /** The largest limit of a rejected client, in hits. */
+  quota: number;
+  clients: SampledClient[];
+  /** Each with its rejected, newly rejected and blocked requests. The first two exclude `deliberate`. */
+  rejectedClients: SampledClient[];
+}
+
+export interface MinuteTraffic extends TrafficCounts {
+  readonly startMs: WallMs;
+  /** Identifies the limit in effect, with overrides. Rejections by another size say nothing about a repair. */
+  readonly size: string;
+}
+
+export interface HourTraffic {
+  readonly startMs: WallMs;
+  /** See `describeCounting`. */
+  readonly window: string;
+  readonly requests: number;
+  /** Only the requests that the file's number, or an override of the whole rule, decided by the shared counters. */
+  readonly counts: CountHistogram;
+  /** Such requests that were rejected without being counted, so that their count is only known to be above `cappedAt`. */
+  readonly capped: number;
+  readonly cappedAt: number;
+}
+
+/** What the judge must remember about ongoing rejections, because the minutes before them leave the history. */
+export interface Episode {
+  readonly startMs: WallMs;
+  /** When the rejections were last seen. */
+  readonly seenMs: WallMs;
+  /** Requests per minute before the rejections. Absent if they follow from a change. */
+  readonly usual?: { readonly allowed: number; readonly rejected: number };
+  /** Why the rejections may be harmless. */
+  readonly doubt?: string;
+}
+
+export interface LimitHistory {
+  /** When the first request was recorded. */
+  readonly sinceMs: WallMs;
+  /** The last hour, oldest first. A minute without requests has no row. */
+  readonly minutes: readonly MinuteTraffic[];
+  /** The last 24 hours, and the hour with the most requests of each of the 7 days (UTC) before them, oldest first. */
+  readonly hours: readonly HourTraffic[];
+  readonly episode?: Episode | undefined;
+}
+
+/** Counts are comparable only between limits for which this is equal. */
+export function describeCounting({ limit: { window } }: Pick<Rule, 'limit'>): string {
+  return window.meter === null ? window.id : `${window.id} ${window.meter.algorithm}`;
+}
+
+export function createCounts(): TrafficCounts {
+  return {
+    allowed: 0,
+    rejected: 0,
+    spared: 0,
+    deliberate: 0,
+    blocked: 0,
+    newlyRejected: 0,
+    readings: 0,
+    rejectedPercents: 0,
+    quota: 0,
+    clients: [],
+    rejectedClients: [],
+  };
+}
+
+export function sumCounts(rows: readonly TrafficCounts[]): TrafficCounts {
+  const sum = createCounts();
+  for (const row of rows) {
+    sum.allowed += row.allowed;
+    sum.rejected += row.rejected;
+    sum.spared += row.spared;
+    sum.deliberate += row.deliberate;
+    sum.blocked += row.blocked;
+    sum.newlyRejected += row.newlyRejected;
+    sum.readings += row.readings;
+    sum.rejectedPercents += row.rejectedPercents;
+    sum.quota = Math.max(sum.quota, row.quota);
+  }
+  sum.clients = mergeSamples(rows.map(({ clients }) => clients));
+  sum.rejectedClients = mergeSamples(rows.map(({ rejectedClients }) => rejectedClients));
+  return sum;
+}
+
+/** Adds up the minutes that start from `fromMs` and before `toMs`. */
+export function sumMinutes(
+  { minutes }: Pick<LimitHistory, 'minutes'>,
+  fromMs: WallMs,
+  toMs: WallMs = Infinity,
+): TrafficCounts {
+  return sumCounts(minutes.filter(({ startMs }) => startMs >= fromMs && startMs < toMs));
+}
+
+export function findStart(atMs: WallMs, lengthMs: DurationMs): WallMs {
+  return Math.floor(atMs / lengthMs) * lengthMs;
+}
+
+/** Adds two histories, and drops what is too old at `now`. */
+export function mergeHistories(a: LimitHistory | null, b: LimitHistory, now: WallMs): LimitHistory {
+  const minutes = mergeRows([...(a?.minutes ?? []), ...b.minutes], 'size', (x, y) => ({
+    ...x,
+    ...sumCounts([x, y]),
+  }));
+  const hours = mergeRows([...(a?.hours ?? []), ...b.hours], 'window', (x, y) => ({
+    ...x,
+    requests: x.requests + y.requests,
+    counts: addHistograms(x.counts, y.counts),
+    capped: x.capped + y.capped,
+    cappedAt: Math.min((x.capped > 0 ? x : y).cappedAt, (y.capped > 0 ? y : x).cappedAt),
+  }));
+  return {
+    sinceMs: Math.min(a?.sinceMs ?? Infinity, b.sinceMs),
+    minutes: pruneMinutes(minutes, findStart(now, MINUTE_MS)),
+    hours: pruneHours(hours, findStart(now, HOUR_MS)),
+    episode: (a?.episode?.seenMs ?? 0) > (b.episode?.seenMs ?? 0) ? a?.episode : b.episode,
+  };
+}
+
+function mergeRows<Row extends { readonly startMs: WallMs }>(
+  rows: Row[],
+  kind: keyof Row,
+  add: (a: Row, b: Row) => Row,
+): Row[] {
+  const merged: Row[] = [];
+  let firstOfPeriod = 0;
+  for (const row of rows.sort((a, b) => a.startMs - b.startMs)) {
+    if (merged[firstOfPeriod]?.startMs !== row.startMs) firstOfPeriod = merged.length;
+    let index = firstOfPeriod;
+    while (index < merged.length && merged[index]?.[kind] !== row[kind]) index++;
+    merged[index] = index < merged.length ? add(merged[index] as Row, row) : row;
+  }
+  return merged;
+}
+
+/** Rows from a clock that was far ahead would push out all others, so they are dropped too. */
+function pruneMinutes(minutes: readonly MinuteTraffic[], nowMs: WallMs): MinuteTraffic[] {
+  const sampledMs = nowMs - JUDGED_MINUTES * MINUTE_MS;
+  return minutes
+    .filter(({ startMs }) => Math.abs(nowMs - startMs) <= HOUR_MS)
+    .slice(-MINUTE_ROWS_MAX)
+    .map((row) =>
+      row.startMs < sampledMs && row.clients.length > 0
+        ? { ...row, clients: [], rejectedClients: [] }
+        : row,
+    );
+}
+
+function pruneHours(hours: readonly HourTraffic[], nowMs: WallMs): HourTraffic[] {
+  const busiest = new Map<WallMs, HourTraffic>();
+  for (const hour of hours) {
+    const day = findStart(hour.startMs, DAY_MS);
+    const isEarlier = hour.startMs < nowMs - DAY_MS && hour.startMs > nowMs - HISTORY_MS;
+    if (isEarlier && hour.requests > (busiest.get(day)?.requests ?? 0)) busiest.set(day, hour);
+  }
+  const recent = hours.filter(({ startMs }) => Math.abs(nowMs - startMs) <= DAY_MS);
+  return [...busiest.values(), ...recent.slice(busiest.size - HOUR_ROWS_MAX)];
+}

@@ -1,0 +1,11 @@
+import type { Rule } from '../rules/rule.ts';
+import type { RuleNode } from '../rules/rule-node.ts';
+
+/**
+ * Whether the limit has one counter, which all of its requests share. Otherwise requests supply a part of the counter
+ * key, and each counter is one client. Key names and sibling rules play no part.
+ */
+export function hasSharedCounter({ position }: Pick<Rule, 'position'>): boolean {
+  const node = position as RuleNode | undefined;
+  return node !== undefined && !node.hasDynamicKey && node.dynamicEntryIndexes.length === 0;
+}

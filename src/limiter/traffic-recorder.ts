@@ -1,0 +1,194 @@
+/**
+ * Counts each limit's requests for the fleet's history, which collects them every few seconds. A request costs a few
+ * additions and a hash of its client.
+ */
+import { addCount } from '../core/counting/count-histogram.ts';
+import {
+  createCounts,
+  describeCounting,
+  type TrafficCounts,
+} from '../core/counting/limit-history.ts';
+import {
+  addClient,
+  findOrAddClient,
+  hashSampledClient,
+  isSampled,
+} from '../core/counting/lowest-hashes.ts';
+import type { Baseline, RecordedTraffic } from '../core/counting/recorded-traffic.ts';
+import type { RuleTally } from '../core/counting/rule-stats.ts';
+import { isAllowedBefore } from '../core/limit-size.ts';
+import { compilePatterns } from '../core/rules/entry-patterns.ts';
+import type { Descriptor, Entry } from '../core/rules/request.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import type { RuleNode } from '../core/rules/rule-node.ts';
+import { type Check, isWorkDone } from '../core/verdict/check.ts';
+import { Code } from '../core/verdict/response.ts';
+import type { Decision } from './decision.ts';
+
+/** As many again are reserved for limits that reject requests. */
+const CALM_LIMITS_MAX = 1000;
+/** A limit gives up its place after this many collections without a request. */
+const IDLE_COLLECTIONS_MAX = 60;
+/** An edit takes effect before its baseline arrives, so this many rejections wait for the next collection. */
+const DEFERRED_MAX = 256;
+
+interface Recording extends RecordedTraffic {
+  counts: TrafficCounts;
+  histogram: number[];
+  capped: number;
+  cappedAt: number;
+  idleCollections: number;
+  baseline: Baseline | undefined;
+  inherited: (Recording & { matches(entries: readonly Entry[]): boolean })[];
+}
+
+export class TrafficRecorder {
+  readonly #recordings = new Map<RuleTally, Recording>();
+  #deferred: [Recording, Check, times: number][] = [];
+  /** By domain and rule. */
+  #baselines = new Map<string, Baseline[]>();
+
+  /** `times` is the number of identical requests that received this response. */
+  record(decision: Decision, times: number): void {
+    const { checks } = decision;
+    for (let index = 0; index < checks.length; index++) {
+      const check = checks[index] as Check;
+      const tally = check.rule === null ? null : check.rule.tally;
+      if (tally === null || check.isRefund || check.hasNoReading || isWorkDone(check)) continue;
+      const isRejected = check.code === Code.OVER_LIMIT && decision.overallCode === Code.OVER_LIMIT;
+      const recording =
+        this.#recordings.get(tally) ?? this.#open(decision.request.domain, check, isRejected);
+      if (recording === null) continue;
+      this.#count(recording, check, isRejected, times);
+      for (const inherited of recording.inherited)
+        if (inherited.matches((decision.descriptors[index] as Descriptor).entries))
+          this.#count(inherited, check, isRejected, times);
+    }
+  }
+
+  /** Returns the counts since the last call. `baselines` replaces the earlier ones. */
+  drain(baselines: readonly Baseline[] = []): RecordedTraffic[] {
+    this.#baselines = new Map();
+    for (const baseline of baselines) {
+      const id = formatId(baseline);
+      this.#baselines.set(id, [...(this.#baselines.get(id) ?? []), baseline]);
+    }
+    const all = [...this.#recordings.values()].flatMap((own) => [own, ...own.inherited]);
+    for (const recording of this.#recordings.values()) this.#applyBaselines(recording);
+    for (const rejection of this.#deferred) countRejection(...rejection);
+    this.#deferred = [];
+    const drained = all.flatMap((recording) => {
+      const { domain, rule, window, counts, histogram, capped, cappedAt } = recording;
+      recording.idleCollections += 1;
+      if (counts.allowed + counts.rejected === 0) return [];
+      Object.assign(recording, createEmptyCounts());
+      return [{ domain, rule, window, counts, histogram, capped, cappedAt }];
+    });
+    for (const [tally, { idleCollections }] of this.#recordings)
+      if (idleCollections > IDLE_COLLECTIONS_MAX) this.#recordings.delete(tally);
+    return drained;
+  }
+
+  #open(domain: string, check: Check, isRejected: boolean): Recording | null {
+    if (this.#recordings.size >= (isRejected ? 2 : 1) * CALM_LIMITS_MAX) return null;
+    const rule = findFileRule(check.rule as Rule);
+    const recording = createRecording(domain, rule.path, describeCounting(rule));
+    this.#applyBaselines(recording);
+    this.#recordings.set((check.rule as Rule).tally as RuleTally, recording);
+    return recording;
+  }
+
+  #applyBaselines(recording: Recording): void {
+    const baselines = this.#baselines.get(formatId(recording)) ?? [];
+    recording.baseline = baselines.find(({ predecessor }) => predecessor === undefined);
+    recording.inherited = baselines.flatMap((baseline) => {
+      if (baseline.predecessor === undefined) return [];
+      const { rule, entries } = baseline.predecessor;
+      const created = createRecording(recording.domain, rule, recording.window);
+      return [{ ...created, baseline, matches: compilePatterns(entries) }];
+    });
+  }
+
+  #count(recording: Recording, check: Check, isRejected: boolean, times: number): void {
+    const { counts } = recording;
+    const rule = check.rule as Rule;
+    const hash = hashSampledClient(check.suffix);
+    if (isSampled(counts.clients, hash)) findOrAddClient(counts.clients, hash);
+    if (check.degraded === null && hasCommonLimit(rule)) addToHistogram(recording, check, times);
+    if (!isRejected) {
+      counts.allowed += times;
+      if (rule.changedBy === 'override' && isSpared(check, rule)) counts.spared += times;
+      return;
+    }
+    counts.rejected += times;
+    if (this.#deferred.length < DEFERRED_MAX) this.#deferred.push([recording, check, times]);
+    else countRejection(recording, check, times);
+  }
+}
+
+function addToHistogram(recording: Recording, check: Check, times: number): void {
+  const { before, after, appliedHits, limit } = check;
+  const isUncounted = after > limit.capacity && before + appliedHits < after;
+  if (!isUncounted && !check.isKnownOver && !check.isLockedOut) {
+    addCount(recording.histogram, after, times);
+    return;
+  }
+  const isLowest = recording.capped === 0 || limit.capacity < recording.cappedAt;
+  if (isLowest) recording.cappedAt = limit.capacity;
+  recording.capped += times;
+}
+
+function countRejection({ counts, baseline }: Recording, check: Check, times: number): void {
+  const rule = check.rule as Rule;
+  const blocked = rule.whenUnblocked !== undefined && check.degraded === null ? times : 0;
+  const deliberate = isDeliberate(check) ? times : 0;
+  counts.blocked += blocked;
+  counts.deliberate += deliberate;
+  if (deliberate > blocked) return;
+  const isNew =
+    blocked === 0 && baseline !== undefined && isAllowedBefore(baseline, rule, findCount(check));
+  const newly = isNew ? times : 0;
+  counts.newlyRejected += newly;
+  counts.quota = Math.max(counts.quota, rule.requestsPerUnit, rule.limit.capacity);
+  const hash = hashSampledClient(check.suffix);
+  if (isSampled(counts.rejectedClients, hash))
+    addClient(counts.rejectedClients, [hash, times - blocked, newly, blocked]);
+}
+
+/** Whether an operator has singled out the client, or a failure mode or a forced mode has decided instead of the limit. */
+export function isDeliberate({ degraded, rule }: Check): boolean {
+  return degraded !== null || rule?.isKeyOverride === true || rule?.whenUnblocked !== undefined;
+}
+
+/** The cache and a lockout reject without counting, so the count is only known to be above the limit. */
+function findCount({ after, isKnownOver, isLockedOut, limit }: Check): number {
+  return isKnownOver || isLockedOut ? Math.max(after, limit.capacity + 1) : after;
+}
+
+/** Whether the file's number, or an override of the whole rule, applies. A leased limit has no count to read. */
+function hasCommonLimit(rule: Rule): boolean {
+  if (rule.isFromRequest || rule.limit.isLeased) return false;
+  if (rule.changedBy === undefined) return true;
+  return rule.customerCapacity === undefined && !rule.isKeyOverride && !rule.whenUnblocked;
+}
+
+function isSpared({ after }: Check, rule: Rule): boolean {
+  return !rule.shadowMode && after > (rule.customerCapacity ?? findFileRule(rule).limit.capacity);
+}
+
+/** Returns the rule without a customer's record, an override or a limit from the request. */
+function findFileRule(rule: Rule): Rule {
+  return (rule.position as RuleNode | undefined)?.rule ?? rule;
+}
+
+function createEmptyCounts() {
+  return { counts: createCounts(), histogram: [], capped: 0, cappedAt: 0, idleCollections: 0 };
+}
+
+function createRecording(domain: string, rule: string, window: string): Recording {
+  return { domain, rule, window, ...createEmptyCounts(), baseline: undefined, inherited: [] };
+}
+
+function formatId({ domain, rule }: Pick<Baseline, 'domain' | 'rule'>): string {
+  return `${domain.length}:${domain}${rule}`;
+}

@@ -1,0 +1,153 @@
+/** Replicas on a simulated clock, which share their histories through a real Redis. */
+import { expect, onTestFinished, test } from 'vitest';
+import { HistoryStore } from '../../../src/admin/problems/history-store.ts';
+import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
+import { addCount, countAbove } from '../../../src/core/counting/count-histogram.ts';
+import {
+  createCounts,
+  DAY_MS,
+  HOUR_MS,
+  type LimitHistory,
+  MINUTE_MS,
+  sumMinutes,
+} from '../../../src/core/counting/limit-history.ts';
+import { TrafficRecorder } from '../../../src/limiter/traffic-recorder.ts';
+import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
+import { readSettings } from '../../../src/settings/read-settings.ts';
+import type { RedisSettings, Settings } from '../../../src/settings/settings.ts';
+import { createWorld } from '../../limiter/world.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
+
+const USER = { domain: 'd', rule: 'user' };
+
+async function startFleet() {
+  const env = { REDIS_URL: `127.0.0.1:${(await startOwnRedis()).port}` };
+  const { settings } = readSettings(env) as { settings: Settings };
+  const { key, redis } = openSharedRedis(settings.redis as RedisSettings, settings);
+  onTestFinished(() => redis.close());
+  const fleet = { now: Date.UTC(2026, 2, 10), calls: 0 };
+  const call: typeof redis.call = (command, args) => {
+    fleet.calls += 1;
+    return redis.call(command, args);
+  };
+  const start = () => {
+    const traffic = new TrafficHistory({ wallNow: () => fleet.now });
+    traffic.share(new HistoryStore({ key, redis: { call }, keyPrefix: '', hashValue: null }));
+    const add = (allowed: number, rejected = 0, rule = 'user') => {
+      const counts = { ...createCounts(), allowed, rejected };
+      const recorded = { domain: 'd', rule, window: 'm', counts, histogram: [0, allowed] };
+      traffic.add([recorded], fleet.now);
+    };
+    const read = async () => (await traffic.read([USER])).limits[0]?.history as LimitHistory;
+    const countAllowed = async () => sumMinutes(await read(), 0).allowed;
+    return { traffic, add, read, countAllowed };
+  };
+  return { fleet, redis, start };
+}
+
+test.each([0, 1, 7, 8, 9, 10, 16, 100, 4096, 2 ** 31, 2 ** 33, 1e15])(
+  'a histogram predicts a limit of %i',
+  (limit) => {
+    const histogram: number[] = [];
+    const step = Math.max(1, Math.floor(limit / 1000));
+    for (let n = 1; n <= 3000; n++) addCount(histogram, n * step, 1);
+    const expected = Math.max(0, 3000 - limit / step);
+    expect(Math.abs(countAbove(histogram, limit) - expected)).toBeLessThan(1.5);
+    expect(countAbove(histogram, -1)).toBeCloseTo(3000);
+  },
+);
+
+test('the recorder counts requests at the count they reached, but no refund or reported cost', () => {
+  const traffic = new TrafficRecorder();
+  const { ask } = createWorld([{ key: 'user', limit: '3/minute' }], { traffic });
+  for (let n = 0; n < 6; n++) ask('user=ann');
+  ask('user=bob');
+  ask('user=bob,weir_cost=reported', { hitsAddend: 50 });
+  const previous = { requests: 5, capacity: 5, windowMs: MINUTE_MS };
+  expect(traffic.drain([{ ...USER, previous, planFactor: 1 }])).toMatchObject([
+    {
+      ...USER,
+      counts: { allowed: 4, rejected: 3, newlyRejected: 2 },
+      histogram: [0, 2, 1, 1, 1, 1, 1],
+    },
+  ]);
+  expect(traffic.drain()).toEqual([]);
+});
+
+test('rejections that the store does not count stay out of the histogram', () => {
+  const traffic = new TrafficRecorder();
+  const { ask } = createWorld([{ key: 'user', limit: '2/minute', isAllOrNothing: true }], {
+    traffic,
+  });
+  for (let n = 0; n < 6; n++) ask('user=ann');
+  expect(traffic.drain()).toMatchObject([{ histogram: [0, 1, 1], capped: 4, cappedAt: 2 }]);
+});
+
+test('concurrent replicas lose no count, and a new replica reads their sum', async () => {
+  const { start } = await startFleet();
+  const replicas = Array.from({ length: 8 }, start);
+  for (const { add } of replicas) add(10, 1);
+  for (let round = 0; round < 3; round++)
+    await Promise.all(replicas.map(({ traffic }) => traffic.sync()));
+  expect(await start().countAllowed()).toBe(80);
+  expect(await replicas[0]?.countAllowed()).toBe(80);
+});
+
+test('a calm limit is written once a minute whatever its traffic, and an idle one never', async () => {
+  const { fleet, start } = await startFleet();
+  const { traffic, add } = start();
+  const countCalls = async (requests: number): Promise<number> => {
+    fleet.calls = 0;
+    for (let poll = 0; poll < 12; poll++, fleet.now += 5000) {
+      if (requests > 0) add(requests);
+      await traffic.sync();
+    }
+    return fleet.calls;
+  };
+  await countCalls(1);
+  const calls = [await countCalls(1), await countCalls(1e6), await countCalls(0)];
+  expect([...calls, await countCalls(0)]).toEqual([2, 2, 2, 0]);
+});
+
+test('the history keeps 24 hours and the busiest hour of 7 earlier days', async () => {
+  const { fleet, start } = await startFleet();
+  const { traffic, add, read } = start();
+  for (let hour = 0; hour < 240; hour++, fleet.now += HOUR_MS) {
+    add(hour % 24 === 14 ? 900 : 5);
+    await traffic.sync();
+  }
+  const { hours, minutes } = await read();
+  const earlier = hours.filter(({ startMs }) => startMs < fleet.now - DAY_MS);
+  expect(earlier.map(({ requests }) => requests)).toEqual(Array.from({ length: 7 }, () => 900));
+  expect([hours.length, minutes.length]).toEqual([31, 1]);
+});
+
+test('counts wait while Redis rejects writes, and a replica restores what Redis has lost', async () => {
+  const { redis, start } = await startFleet();
+  const { traffic, add } = start();
+  add(5, 1);
+  await traffic.sync();
+  await redis.call('CONFIG', ['SET', 'min-replicas-to-write', '1']);
+  add(7, 1);
+  await traffic.sync();
+  expect(traffic.error).toContain('NOREPLICAS');
+  await redis.call('CONFIG', ['SET', 'min-replicas-to-write', '0']);
+  await redis.call('FLUSHALL', []);
+  await traffic.sync();
+  expect([traffic.error, await start().countAllowed()]).toEqual([null, 12]);
+});
+
+test('a small Redis holds few histories, and the others stay in memory', async () => {
+  const { redis, start } = await startFleet();
+  await redis.call('CONFIG', ['SET', 'maxmemory', '8000000']);
+  const { traffic, add } = start();
+  for (let n = 0; n < 45; n++) add(1, 0, `calm${n}`);
+  await traffic.sync();
+  for (let n = 0; n < 45; n++) add(1, 1, `rejecting${n}`);
+  for (let round = 0; round < 3; round++) await traffic.sync();
+  const { limits, isFull } = await traffic.read(traffic.limits.values());
+  const shared = limits.filter(({ isShared }) => isShared);
+  expect([limits.length, shared.length, isFull]).toEqual([90, 40, true]);
+  expect(shared.filter(({ rule }) => rule.startsWith('rejecting'))).toHaveLength(8);
+  expect(await redis.call('DBSIZE', [])).toBe(41);
+});
