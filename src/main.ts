@@ -49,7 +49,7 @@ async function run(): Promise<void> {
 }
 
 async function importService(): Promise<typeof Composition> {
-  tuneV8();
+  tuneV8(process.env['NODE_OPTIONS']);
   // The source consists of ES modules, whose bytecode cannot be saved after they have run.
   if (!import.meta.url.endsWith('.ts')) useBytecode(fileURLToPath(new URL('.', import.meta.url)));
   return await import('./service/compose.ts');

@@ -24,6 +24,12 @@ export function runMinorGc(): void {
   collect({ type: 'minor' });
 }
 
+/** Blocks the event loop for about 1 ms per MiB of live objects. */
+export function runMajorGc(): void {
+  collect ??= exposeGc();
+  collect();
+}
+
 /**
  * Keeps the heap small for CLI commands, which may share the service's container and its memory limit. Streaming a
  * million rows would otherwise accumulate more than 50 MiB of garbage. The service must not call this function, because

@@ -1,6 +1,6 @@
 /** The V8 flags that the service sets at run time. cli/commands/serve.ts has those that Node accepts only at startup. */
 import { createRequire } from 'node:module';
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 /** V8 prints an error for a flag that it does not have, so each flag names the first Node that Weir sets it on. */
 type Flags = readonly (readonly [flag: string, nodeMajorMin: number])[];
@@ -48,8 +48,12 @@ const NODE_MODULES = [
   'zlib',
 ];
 
+/** NODE_OPTIONS, which `process.execArgv` omits. */
+let environmentOptions = '';
+
 /** Keeps the flags that the user has set. Call this before the service loads, because code that has run is not affected. */
-export function tuneV8(): void {
+export function tuneV8(nodeOptions = ''): void {
+  environmentOptions = nodeOptions;
   const load = createRequire(import.meta.url);
   for (const name of NODE_MODULES) load(`node:${name}`);
   setFlags(FLAGS);
@@ -68,6 +72,18 @@ function detachBuffer(): void {
 /** Keeps the flags that the user has set. Call this after `saveBytecode`, so that the image's bytecode stays valid. */
 export function tuneV8ForCpuLimit(): void {
   setFlags(CPU_LIMIT_FLAGS);
+}
+
+/** V8 reports only the limit of the whole heap, which includes three semi-spaces that hold no long-lived objects. */
+export function findOldSpaceBytesMax(): number {
+  const options = [environmentOptions, ...process.execArgv].join(' ');
+  const readBytes = (space: string): number => {
+    const matches = [...options.matchAll(new RegExp(`max.${space}.space.size=(\\d+)`, 'g'))];
+    return Number(matches.at(-1)?.[1]) * 2 ** 20;
+  };
+  const heapMax = getHeapStatistics().heap_size_limit;
+  // By default, the semi-spaces take at most a sixth.
+  return readBytes('old') || heapMax - (3 * readBytes('semi') || heapMax / 6);
 }
 
 function setFlags(flags: Flags): void {

@@ -127,10 +127,10 @@ export async function startReplicaSync(
   if (registry !== null) context.replication.registry = registry;
   await Promise.all([overrideSync?.start(), registry?.start()]);
   if (multiKeyRedis !== null) {
-    const stream = new HistoryStream(formatKeys(multiKeyRedis.key).history, multiKeyRedis.redis);
+    const stream = new HistoryStream(formatKeys(multiKeyRedis.key), multiKeyRedis.redis);
     context.edits.recordIn({
       isShared: true,
-      append: (edit) => stream.append(toHistoryNote(edit)),
+      append: (edit) => stream.appendEdit(toHistoryNote(edit)),
     });
   }
   const channel = multiKeyRedis && createLiveChannel({ ...multiKeyRedis, id, fleet, monotonicNow });
@@ -162,7 +162,7 @@ function reportRestoredOverrides(
   replication.health.reportRecovery('overrides', { text, atMs: wallNow(), hasConflicts: false });
   logger.warn('restored overrides that Redis had lost');
   if (shared === null) return;
-  new HistoryStream(formatKeys(shared.key).history, shared.redis)
+  new HistoryStream(formatKeys(shared.key), shared.redis)
     .append(buildRecoveryNote(text))
     .catch((error: Error) => logger.warn('cannot add to the history', { error: error.message }));
 }

@@ -103,8 +103,9 @@ export async function recordChanges(
 
 export class MemoryHistory implements History {
   readonly #wallNow: () => WallMs;
-  /** Newest first. IDs count up from 1. */
-  readonly #entries: HistoryEntry[] = [];
+  /** Both lists are newest first, and share the IDs, which count up from 1. Edits never push out other changes. */
+  readonly #changes: HistoryEntry[] = [];
+  readonly #edits: HistoryEntry[] = [];
   #count = 0;
 
   constructor(wallNow: () => WallMs) {
@@ -112,16 +113,26 @@ export class MemoryHistory implements History {
   }
 
   appendHistory(note: HistoryNote): Promise<void> {
-    this.#count += 1;
-    this.#entries.unshift({ ...note, id: String(this.#count), atMs: this.#wallNow() });
-    if (this.#entries.length > MEMORY_ENTRIES_MAX) this.#entries.pop();
-    return Promise.resolve();
+    return this.#add(this.#changes, note);
   }
 
-  readHistory({ matches, countMax, pageToken }: HistoryQuery): Promise<HistoryPage> {
+  appendEdit(note: HistoryNote): Promise<void> {
+    return this.#add(this.#edits, note);
+  }
+
+  readHistory({ matches, countMax, pageToken, includesEdits }: HistoryQuery): Promise<HistoryPage> {
     if (!/^\d{0,15}$/.test(pageToken)) return Promise.reject(createPageTokenError());
     const newest = pageToken === '' ? this.#count : Number(pageToken);
-    const found = this.#entries.filter((entry) => Number(entry.id) <= newest && matches(entry));
+    const found = [...this.#changes, ...(includesEdits ? this.#edits : [])]
+      .filter((entry) => Number(entry.id) <= newest && matches(entry))
+      .sort((a, b) => Number(b.id) - Number(a.id));
     return Promise.resolve({ entries: found.slice(0, countMax), next: found[countMax]?.id ?? '' });
+  }
+
+  #add(entries: HistoryEntry[], note: HistoryNote): Promise<void> {
+    this.#count += 1;
+    entries.unshift({ ...note, id: String(this.#count), atMs: this.#wallNow() });
+    if (entries.length > MEMORY_ENTRIES_MAX) entries.pop();
+    return Promise.resolve();
   }
 }

@@ -3,6 +3,7 @@
  * rules between requests. Those are the changed descriptors, their ancestors, and their siblings that match many
  * values, which gain or lose the requests of a changed one.
  */
+import { hash } from 'node:crypto';
 import {
   DEFAULT_DOMAIN_SETTINGS,
   type DescriptorConfig,
@@ -37,8 +38,8 @@ interface Visit {
   readonly settings: DomainSettings;
   /** The paths of the root and of each level down to the descriptor. The array is reused. */
   readonly paths: readonly string[];
-  /** Equal in both versions if the descriptor is unchanged. A list has one for each value. */
-  readonly signatures: readonly string[];
+  /** Returns a number that is equal in both versions if the descriptor, or this value of its list, is unchanged. */
+  readonly sign: (value: string) => number;
 }
 
 type Walk = (visit: (visited: Visit) => void) => Promise<void>;
@@ -48,14 +49,13 @@ export async function selectChangedDescriptors(
   old: LimitsVersion,
   next: LimitsVersion,
 ): Promise<ChangedDescriptors | null> {
-  const ids = new Map<string, number>();
-  const [walkOld, walkNext] = [createWalk(old, ids), createWalk(next, ids)];
-  const [oldSignatures, nextSignatures] = [await sign(walkOld), await sign(walkNext)];
+  const [walkOld, walkNext] = [createWalk(old), createWalk(next)];
+  const [oldSignatures, nextSignatures] = [await signAll(walkOld), await signAll(walkNext)];
   const changed = { paths: new Set<string>(), parents: new Set<string>(), isPartial: false };
-  const findChanges = (walk: Walk, other: ReadonlySet<string>): Promise<void> => {
+  const findChanges = (walk: Walk, other: ReadonlySet<number>): Promise<void> => {
     let count = 0;
-    return walk(({ paths, signatures }) => {
-      if (signatures.every((signature) => other.has(signature))) return;
+    return walk(({ descriptor, paths, sign }) => {
+      if (listValues(descriptor).every((value) => other.has(sign(value)))) return;
       count += 1;
       changed.isPartial ||= count > CHANGED_MAX;
       if (count > CHANGED_MAX) return;
@@ -70,24 +70,18 @@ export async function selectChangedDescriptors(
   return before && after && { old: before, next: after, isPartial: changed.isPartial };
 }
 
-/** `ids` numbers the distinct settings of both versions, which keeps the signatures short. */
-function createWalk(version: LimitsVersion, ids: Map<string, number>): Walk {
-  const identify = (value: unknown): number => {
-    const json = JSON.stringify(value);
-    if (!ids.has(json)) ids.set(json, ids.size);
-    return ids.get(json) as number;
-  };
+function createWalk(version: LimitsVersion): Walk {
   return async (visit) => {
     const paths = [''];
     /** The order of wildcards matters, so each one's signature names the previous one. */
     const previousWildcards: string[] = [];
     for (const slice of readSlices(version)) {
       const settingsIds = slice.settings.map(({ values: _values, cidr: _cidr, ...rest }) =>
-        identify([rest, slice.domain]),
+        digest(JSON.stringify([rest, slice.domain])),
       );
       let index = 0;
       for (const descriptor of decodeSlice(slice)) {
-        const { depth, key, value, cidr, values = cidr } = descriptor;
+        const { depth, key, cidr, values = cidr } = descriptor;
         const name = formatMatcherName(descriptor);
         const path = `${paths[depth]}\0${key.length} ${name}`;
         paths.splice(depth + 1, Infinity, path);
@@ -96,18 +90,31 @@ function createWalk(version: LimitsVersion, ids: Map<string, number>): Walk {
         const place = isOrdered ? (previousWildcards[depth] ?? '') : '';
         if (isOrdered) previousWildcards[depth] = name;
         const prefix = `${path}\0${settingsIds[slice.settingsIndexes[index++] as number]} ${place}\0`;
-        const signatures = (values ?? [value]).map((listed) => prefix + listed);
-        visit({ descriptor, settings: slice.domain, paths, signatures });
+        visit({
+          descriptor,
+          settings: slice.domain,
+          paths,
+          sign: (value) => digest(prefix + value),
+        });
       }
       await pace();
     }
   };
 }
 
-async function sign(walk: Walk): Promise<Set<string>> {
-  const all = new Set<string>();
-  await walk(({ signatures }) => {
-    for (const signature of signatures) all.add(signature);
+/** A number takes a tenth of the memory of its text. With 52 bits, a change among 100,000 rules is missed once in 10^10. */
+function digest(text: string): number {
+  return Number.parseInt(hash('sha256', text).slice(0, 13), 16);
+}
+
+function listValues({ value, values, cidr }: DescriptorConfig): readonly string[] {
+  return values ?? cidr ?? [value];
+}
+
+async function signAll(walk: Walk): Promise<Set<number>> {
+  const all = new Set<number>();
+  await walk(({ descriptor, sign }) => {
+    for (const value of listValues(descriptor)) all.add(sign(value));
   });
   return all;
 }
@@ -115,7 +122,7 @@ async function sign(walk: Walk): Promise<Set<string>> {
 async function select(
   walk: Walk,
   changed: { readonly paths: ReadonlySet<string>; readonly parents: ReadonlySet<string> },
-  other: ReadonlySet<string>,
+  other: ReadonlySet<number>,
 ): Promise<Selection | null> {
   const descriptors: DescriptorConfig[] = [];
   let settings = DEFAULT_DOMAIN_SETTINGS;
@@ -123,7 +130,7 @@ async function select(
   /** The depth of the descriptor whose whole subtree is being selected. */
   let subtreeDepth = Infinity;
   await walk((visited) => {
-    const { descriptor, paths, signatures } = visited;
+    const { descriptor, paths, sign } = visited;
     const { depth, values, cidr } = descriptor;
     settings = visited.settings;
     if (depth <= subtreeDepth) {
@@ -132,7 +139,7 @@ async function select(
     }
     if (subtreeDepth === Infinity && !changed.paths.has(paths.at(-1) as string)) return;
     const listed = (values ?? cidr)?.filter(
-      (_, index) => index < LISTED_VALUES_MAX || !other.has(signatures[index] as string),
+      (value, index) => index < LISTED_VALUES_MAX || !other.has(sign(value)),
     );
     size += listed?.length ?? 1;
     if (size > SELECTED_MAX) return;

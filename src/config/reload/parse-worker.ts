@@ -6,6 +6,7 @@
  */
 
 import { Worker } from 'node:worker_threads';
+import { clamp } from '../../core/clamp.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import type { DescriptorSlice } from './descriptor-slice.ts';
 import type { ParseJob, ParseReply, ParseRequest } from './parse-protocol.ts';
@@ -17,14 +18,16 @@ const LOAD_MS_MAX = 180_000;
 const TERMINATE_MS_MAX = 1000;
 
 /** Parsing the largest allowed file temporarily takes 1.3 GB. */
-const RESOURCE_LIMITS = {
-  maxOldGenerationSizeMb: 2048,
-  maxYoungGenerationSizeMb: 64,
-  stackSizeMb: 4,
-};
+const HEAP_MIB_MAX = 2048;
+/** A small file is parsed however little memory is left. */
+const HEAP_MIB_MIN = 64;
+/** The thread's memory outside its old generation. */
+const OVERHEAD_MIB = 40;
 
 /** The thread is reused only if the last load had at most this many characters. It then uses about 20 MB. */
 const REUSE_TEXT_LENGTH_MAX = 256 * 1024;
+
+const OUT_OF_MEMORY = 'the parser ran out of memory: restart the replica with more memory';
 
 type CheckedReply = Extract<ParseReply, { kind: 'checked' }>;
 type SliceReply = Extract<ParseReply, { kind: 'slice' }>;
@@ -53,7 +56,9 @@ export class ParserClient {
   constructor(thread: ParseThread = startThread()) {
     this.#thread = thread;
     this.#thread.on('message', (reply: ParseReply) => this.#onReply(reply));
-    this.#thread.on('error', (error: Error) => this.#fail(error.message));
+    this.#thread.on('error', (error: NodeJS.ErrnoException) =>
+      this.#fail(error.code === 'ERR_WORKER_OUT_OF_MEMORY' ? OUT_OF_MEMORY : error.message),
+    );
     this.#thread.on('exit', () => this.#fail('the parser thread exited unexpectedly'));
   }
 
@@ -130,9 +135,22 @@ export class ParserClient {
   }
 }
 
-/** Tests pass their own `script`, which must implement parse-protocol.ts. */
-export function startThread(script = resolveThreadScript()): ParseThread {
-  return new Worker(script, { resourceLimits: RESOURCE_LIMITS, name: 'limits' });
+export interface ThreadOptions {
+  /** Tests pass their own, which must implement parse-protocol.ts. */
+  readonly script?: URL;
+  /** A thread that needs more fails its load, instead of getting the container killed. */
+  readonly memoryBytesMax?: number;
+}
+
+export function startThread(options: ThreadOptions = {}): ParseThread {
+  const { script = resolveThreadScript(), memoryBytesMax = Number.POSITIVE_INFINITY } = options;
+  const heapMib = Math.floor(memoryBytesMax / 2 ** 20) - OVERHEAD_MIB;
+  const resourceLimits = {
+    maxOldGenerationSizeMb: clamp(heapMib, HEAP_MIB_MIN, HEAP_MIB_MAX),
+    maxYoungGenerationSizeMb: 64,
+    stackSizeMb: 4,
+  };
+  return new Worker(script, { resourceLimits, name: 'limits' });
 }
 
 function resolveThreadScript(): URL {

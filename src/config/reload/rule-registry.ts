@@ -20,8 +20,9 @@ import {
 import { type CompileDomainOptions, compileDomain } from './compile-domain.ts';
 import type { DescriptorSlice } from './descriptor-slice.ts';
 import type { LimitsFeed } from './limits-feed.ts';
+import { MemoryGuard, measureContainerRoom } from './memory-guard.ts';
 import type { LimitsJob } from './parse-protocol.ts';
-import { ParserClient } from './parse-worker.ts';
+import { ParserClient, startThread } from './parse-worker.ts';
 import { planReload, type ReloadPlan, type SourceFile } from './reload-plan.ts';
 
 export interface LoadStats {
@@ -181,6 +182,8 @@ export class RuleRegistry implements RuleSource {
   }
 
   async #createParser(source: LimitsJob): Promise<ParserClient> {
+    if (this.#active.size > 0)
+      return new ParserClient(startThread({ memoryBytesMax: measureContainerRoom() }));
     if (this.attempts > 1 || source.kind !== 'directory') return new ParserClient();
     const { isSmallDirectory, InlineParser } = await import('./inline-parser.ts');
     return isSmallDirectory(source.directory)
@@ -237,8 +240,10 @@ export class RuleRegistry implements RuleSource {
     for (const domain of [...plan.unchanged, ...plan.kept]) {
       next.set(domain, this.#active.get(domain) as ActiveDomain);
     }
+    const guard = this.#active.size > 0 ? new MemoryGuard() : null;
     for (const [domain, sources] of plan.build) {
-      const slices = parser.streamDescriptors(sources.map(({ file }) => file));
+      const parsed = parser.streamDescriptors(sources.map(({ file }) => file));
+      const slices = guard?.watch(parsed) ?? parsed;
       const { tap, compile } = this.#options;
       next.set(domain, {
         rules: await compileDomain(domain, tap?.(domain, slices) ?? slices, compile),

@@ -258,8 +258,9 @@ function compileKey(
   pieces.push(piece);
   const keys = levels.map(({ spec }) => spec.key);
   node.keyScope = format.formatScope(domain, rule.limit.window, keys, rule.keyTag ?? '');
-  node.keyPieces = pieces;
-  if (dynamicEntryIndexes.length > 0) node.dynamicEntryIndexes = dynamicEntryIndexes;
+  // A copy has no spare capacity, which would take 128 bytes for each rule.
+  node.keyPieces = pieces.slice();
+  if (dynamicEntryIndexes.length > 0) node.dynamicEntryIndexes = dynamicEntryIndexes.slice();
 }
 
 /**

@@ -64,6 +64,8 @@ export interface HistoryQuery {
   readonly countMax: number;
   /** '' for the newest entries. */
   readonly pageToken: string;
+  /** Whether to read the edits of the limits too. Those that release 0.7.0 recorded are always read. */
+  readonly includesEdits?: true;
 }
 
 export interface HistoryPage {

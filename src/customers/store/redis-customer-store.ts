@@ -79,7 +79,7 @@ export class RedisCustomerStore implements CustomerStore {
     this.#table = new RecordTable(key, redis, options.wallNow);
     this.replicator = new Replicator({ ...options, table: this.#table });
     this.#imports = new StagedImports({ ...options, keys: this.#table.keys, redis, pause });
-    this.#history = new HistoryStream(this.#table.keys.history, redis);
+    this.#history = new HistoryStream(this.#table.keys, redis);
     this.#undoLog = new UndoLog(this.#table.keys.undo, redis);
     this.#pause = pause;
   }

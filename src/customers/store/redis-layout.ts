@@ -33,6 +33,7 @@ export function formatKeys(key: string) {
     /** The two streams of intent-log.ts. */
     intents: [format('-intents'), format('-replacements')],
     history: format('-history'),
+    editHistory: format('-edit-history'),
     undo: format('-undo'),
     /** Holds `OWNER EXPIRY` while a replica prepares a change that is too large for one script. */
     lock: format('-lock'),

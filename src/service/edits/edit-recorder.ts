@@ -2,6 +2,7 @@
  * Records each edit of the active limits in the log and the history, and remembers recent edits to explain problems.
  * It runs in the process that loads the limits, so workers add no entries. The log needs no Redis.
  */
+import { randomUUID } from 'node:crypto';
 import type { Change } from '../../admin/api/history.ts';
 import {
   captureVersion,
@@ -12,19 +13,21 @@ import type { EditSummary } from '../../config/edits/summarize-edit.ts';
 import type { DescriptorTap } from '../../config/reload/rule-registry.ts';
 import { getErrorMessage } from '../../core/error-text.ts';
 import { EDIT_RETENTION_MS, type LimitsEdit } from '../../core/limits-edit.ts';
-import { ANY_DOMAIN, type RuleSet } from '../../core/rules/rule-set.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { EDITS_KEPT_MAX, EditPublisher, type Transition, toEdit } from './edit-publisher.ts';
+import { type RecordedEdit, type Transition, toEdit, trimEdits } from './domain-record.ts';
+import { EditPublisher, type LocalDomain } from './edit-publisher.ts';
 import type { SharedEdits } from './shared-edits.ts';
 
-/** This restores the shared state after Redis has lost it. An edit is published at once. */
+/** An edit is published at once. At this interval, one domain in turn renews its keys, and notices a data loss. */
 const SYNC_INTERVAL_MS: DurationMs = 60_000;
 const RETRY_MS: DurationMs = 2000;
-/** Each conflict means that another replica has succeeded. */
-const CONFLICTS_MAX = 5;
-/** During a Redis outage, older transitions are dropped beyond this number. They remain in the log. */
-const PENDING_MAX = 1000;
+/** During a Redis outage, a domain's older transitions reach only the log and this replica's list of edits. */
+const PENDING_MAX = 20;
+/** The most entries that wait for the history. */
+const UNRECORDED_MAX = 2000;
 
 const NOT_COMPARED: EditSummary = {
   totals: 'the previous limits are not available to compare',
@@ -45,23 +48,19 @@ export interface EditHistory {
   readonly isShared: boolean;
 }
 
-interface ActiveLimits {
-  readonly set: RuleSet;
-  readonly versions: ReadonlyMap<string, LimitsVersion>;
-}
-
 export class EditRecorder {
   readonly #options: EditRecorderOptions;
   /** The versions that loads have compiled since the last activation. */
   readonly #compiled = new Map<string, LimitsVersion>();
-  #activated: ActiveLimits | null = null;
-  /** The limits up to which `#pending` is complete. */
-  #compared: ActiveLimits | null = null;
-  /** The transitions that Redis lacks. Without Redis, they stay here. */
-  #pending: readonly Transition[] = [];
-  #published: readonly LimitsEdit[] = [];
-  /** What the history lacks. `isFirst` is unset until Redis has confirmed that no other replica records it. */
-  #unrecorded: { readonly transition: Transition; isFirst?: true }[] = [];
+  /** A load that fails leaves versions in `#compiled`, so a version counts only if its domain has new rules. */
+  readonly #activated = new WeakSet<DomainRules>();
+  /** The active domains, and the removed ones while they have recent edits. The least recently published is first. */
+  readonly #domains = new Map<string, LocalDomain>();
+  /** The domains to publish. */
+  readonly #due = new Set<string>();
+  /** By ID, what the history lacks. `isFirst` is unset until Redis has confirmed that no other replica records it. */
+  readonly #unrecorded = new Map<string, { readonly transition: Transition; isFirst?: true }>();
+  #isStarted = false;
   #history: EditHistory | null = null;
   #publisher: EditPublisher | null = null;
   #comparing: Promise<void> = Promise.resolve();
@@ -78,41 +77,31 @@ export class EditRecorder {
   readonly tap: DescriptorTap = (domain, slices) =>
     captureVersion(slices, (version) => this.#compiled.set(domain, version));
 
-  /** Resolves when the edit is logged. Never rejects. */
+  /** Resolves when the edit is logged. Never rejects. It keeps no reference to the rules, which can fill half the heap. */
   activate(set: RuleSet): Promise<void> {
-    const previous = this.#activated;
-    const findVersion = (domain: string): LimitsVersion | undefined =>
-      previous?.set.domains.get(domain) === set.domains.get(domain)
-        ? previous?.versions.get(domain)
-        : this.#compiled.get(domain);
-    const versions = new Map(
-      Array.from(set.domains.keys(), (domain) => [domain, findVersion(domain) ?? NO_VERSION]),
-    );
+    const compiled = new Map<string, LimitsVersion | undefined>();
+    for (const [domain, rules] of set.domains) {
+      compiled.set(domain, this.#activated.has(rules) ? undefined : this.#compiled.get(domain));
+      this.#activated.add(rules);
+    }
     this.#compiled.clear();
-    this.#activated = { set, versions };
     const atMs = this.#options.wallNow();
-    this.#comparing = this.#comparing.then(async () => {
-      const before = this.#compared?.versions;
-      const transitions = before === undefined ? [] : await this.#compare(before, versions, atMs);
-      this.#compared = { set, versions };
-      this.#pending = [...this.#pending, ...transitions].slice(-PENDING_MAX);
-      for (const transition of transitions) this.#report(transition);
-      void this.sync();
-    });
+    this.#comparing = this.#comparing.then(() => this.#apply(compiled, atMs));
     return this.#comparing;
   }
 
-  /** The recent edits that led to this replica's limits, oldest first. */
+  /** The recent edits that led to this replica's limits. Those of one domain are in order, oldest first. */
   list(): LimitsEdit[] {
     const since = this.#options.wallNow() - EDIT_RETENTION_MS;
-    const own = this.#pending.filter(({ summary }) => summary !== null).map(toEdit);
-    return [...this.#published, ...own].filter(({ atMs }) => atMs > since).slice(-EDITS_KEPT_MAX);
+    return [...this.#domains.values()]
+      .flatMap(({ base, pending }) => [...base.edits, ...listEdits(pending)])
+      .filter(({ atMs }) => atMs > since);
   }
 
   share(shared: SharedEdits, storesVersions: boolean): void {
     const { wallNow } = this.#options;
-    const summarize = this.#summarize.bind(this);
-    this.#publisher = new EditPublisher({ shared, storesVersions, summarize, wallNow });
+    const compare = this.#compare.bind(this);
+    this.#publisher = new EditPublisher({ shared, storesVersions, compare, wallNow });
     void this.sync();
   }
 
@@ -130,6 +119,9 @@ export class EditRecorder {
 
   /** Resolves when Redis and the history are up to date, or have failed. Never rejects. */
   sync(): Promise<void> {
+    this.#forgetRemovedDomains();
+    const [next] = this.#domains.keys();
+    if (this.#due.size === 0 && next !== undefined) this.#due.add(next);
     this.#isSyncDue = true;
     this.#syncing ??= this.#syncWhileDue();
     return this.#syncing;
@@ -140,7 +132,7 @@ export class EditRecorder {
       this.#isSyncDue = false;
       const failure = await this.#syncOnce();
       // The counter store already logs outages, so this speaks only if an edit is waiting.
-      const isWaiting = failure !== null && this.#pending.length + this.#unrecorded.length > 0;
+      const isWaiting = failure !== null && this.#unrecorded.size > 0;
       if (isWaiting && !this.#isFailing && this.#publisher !== null)
         this.#options.logger.warn('cannot record the edit in Redis yet', { error: failure });
       this.#isFailing = isWaiting;
@@ -158,50 +150,96 @@ export class EditRecorder {
     return (await attempt(this.#appendToHistory())) ?? failure;
   }
 
-  async #publish(): Promise<void> {
-    for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
-      if (this.#publisher === null || this.#compared === null) return;
-      const [{ set, versions }, pending] = [this.#compared, this.#pending];
-      const mayBeBroken = (domain: string): boolean =>
-        set.brokenDomains.has(domain) || set.brokenDomains.has(ANY_DOMAIN);
-      const publication = await this.#publisher.publish({ versions, mayBeBroken, pending });
-      if (publication === null) continue;
-      const done = new Set(pending);
-      this.#pending = this.#pending.filter((transition) => !done.has(transition));
-      this.#published = publication.edits;
-      for (const transition of publication.recorded)
-        if (transition.isStart) this.#report(transition);
-      for (const entry of this.#unrecorded)
-        if (publication.recorded.includes(entry.transition)) entry.isFirst = true;
-      return;
+  /** `compiled` has the active domains, each with its version if the load has compiled it. */
+  async #apply(
+    compiled: ReadonlyMap<string, LimitsVersion | undefined>,
+    atMs: WallMs,
+  ): Promise<void> {
+    for (const domain of new Set([...compiled.keys(), ...this.#domains.keys()])) {
+      const old = this.#domains.get(domain)?.version ?? NO_VERSION;
+      const version = compiled.has(domain) ? (compiled.get(domain) ?? old) : NO_VERSION;
+      if (old.fingerprint === version.fingerprint) continue;
+      if (this.#isStarted)
+        this.#addTransition({ ...(await this.#compare(domain, old, version)), atMs }, version);
+      else this.#domains.set(domain, createLocalDomain(version));
+      this.#due.add(domain);
     }
-    throw new Error('other replicas keep writing');
+    this.#isStarted = true;
+    void this.sync();
+  }
+
+  #forgetRemovedDomains(): void {
+    const since = this.#options.wallNow() - EDIT_RETENTION_MS;
+    for (const [domain, { version, base, pending }] of this.#domains) {
+      const last = pending.at(-1) ?? base.edits.at(-1);
+      if (version === NO_VERSION && (last?.atMs ?? 0) <= since) this.#domains.delete(domain);
+    }
+  }
+
+  #addTransition(transition: Transition, version: LimitsVersion): void {
+    const local = this.#domains.get(transition.domain) ?? createLocalDomain(NO_VERSION);
+    const pending = [...local.pending, transition];
+    const dropped = pending.splice(0, pending.length - PENDING_MAX);
+    const base = {
+      fingerprint: (dropped.at(-1) ?? local.base).fingerprint,
+      edits: trimEdits([...local.base.edits, ...listEdits(dropped)], transition.atMs),
+    };
+    this.#domains.set(transition.domain, { ...local, version, base, pending });
+    this.#report(transition);
+  }
+
+  async #publish(): Promise<void> {
+    let isRestoring = false;
+    for (const domain of this.#due) {
+      const [publisher, local] = [this.#publisher, this.#domains.get(domain)];
+      if (publisher === null) return;
+      const wasLost = local !== undefined && (await this.#publishDomain(publisher, domain, local));
+      if (wasLost && !isRestoring) for (const other of this.#domains.keys()) this.#due.add(other);
+      isRestoring ||= wasLost;
+      // A domain that was edited meanwhile moves to the end of this loop.
+      this.#due.delete(domain);
+      if (this.#domains.get(domain)?.pending.length) this.#due.add(domain);
+    }
+  }
+
+  /** Resolves with true if Redis had lost the domain's record. */
+  async #publishDomain(
+    publisher: EditPublisher,
+    domain: string,
+    local: LocalDomain,
+  ): Promise<boolean> {
+    const { base, seen, recorded, wasMissing, isLatest } = await publisher.publish(domain, local);
+    const current = this.#domains.get(domain) ?? local;
+    const pending = current.pending.filter((transition) => !local.pending.includes(transition));
+    this.#domains.delete(domain);
+    this.#domains.set(domain, { ...current, base, seen, pending });
+    for (const transition of recorded) {
+      if (transition.isStart) this.#report(transition);
+      const entry = this.#unrecorded.get(transition.id);
+      if (entry !== undefined) entry.isFirst = true;
+    }
+    if (isLatest) await publisher.keepCopy(domain, local.version);
+    return wasMissing && local.seen !== null;
   }
 
   async #appendToHistory(): Promise<void> {
     const history = this.#history;
     if (history === null) return;
-    for (const entry of this.#unrecorded) {
-      const { transition, isFirst } = entry;
+    for (const [id, { transition, isFirst }] of this.#unrecorded) {
       if (isFirst || !history.isShared) await history.append(this.#toChange(transition));
-      else if (this.#pending.includes(transition)) continue;
-      this.#unrecorded = this.#unrecorded.filter((other) => other !== entry);
+      else if (this.#domains.get(transition.domain)?.pending.includes(transition)) continue;
+      this.#unrecorded.delete(id);
     }
   }
 
   async #compare(
-    before: ReadonlyMap<string, LimitsVersion>,
-    after: ReadonlyMap<string, LimitsVersion>,
-    atMs: WallMs,
-  ): Promise<Transition[]> {
-    const transitions: Transition[] = [];
-    for (const domain of new Set([...after.keys(), ...before.keys()])) {
-      const [old = NO_VERSION, version = NO_VERSION] = [before.get(domain), after.get(domain)];
-      if (old.fingerprint === version.fingerprint) continue;
-      const summary = await this.#summarize(domain, old, version);
-      transitions.push({ domain, version, atMs, summary });
-    }
-    return transitions;
+    domain: string,
+    before: LimitsVersion | null,
+    after: LimitsVersion,
+  ): Promise<Transition> {
+    const [atMs, { fingerprint }] = [this.#options.wallNow(), after];
+    const summary = await this.#summarize(domain, before, after);
+    return { id: randomUUID(), domain, fingerprint, atMs, summary };
   }
 
   async #summarize(
@@ -227,7 +265,9 @@ export class EditRecorder {
     // An edit is the first suspect in an incident, so it is logged at the default level too.
     if (this.#options.logger.isEnabled('WARN'))
       this.#options.logger.announce('limits changed', fields);
-    this.#unrecorded = [...this.#unrecorded, { transition }].slice(-PENDING_MAX);
+    this.#unrecorded.set(transition.id, { transition });
+    const [oldest = ''] = this.#unrecorded.keys();
+    if (this.#unrecorded.size > UNRECORDED_MAX) this.#unrecorded.delete(oldest);
   }
 
   #toChange({ domain, atMs, summary, isStart }: Transition): Change {
@@ -241,6 +281,19 @@ export class EditRecorder {
       changedAtMs: atMs,
     };
   }
+}
+
+function createLocalDomain(version: LimitsVersion): LocalDomain {
+  return {
+    version,
+    base: { fingerprint: version.fingerprint, edits: [] },
+    pending: [],
+    seen: null,
+  };
+}
+
+function listEdits(transitions: readonly Transition[]): RecordedEdit[] {
+  return transitions.filter(({ summary }) => summary !== null).map(toEdit);
 }
 
 /** Resolves with the step's error message, or with null. */

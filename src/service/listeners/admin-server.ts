@@ -77,7 +77,7 @@ export class AdminServer implements SideListener {
   /** Without Redis, and behind a proxy, each replica has its own history. */
   #createOwnHistory(): MemoryHistory {
     const history = new MemoryHistory(wallNow);
-    const append = (edit: Change) => history.appendHistory(toHistoryNote(edit));
+    const append = (edit: Change) => history.appendEdit(toHistoryNote(edit));
     this.#context.edits.recordIn({ isShared: false, append });
     return history;
   }

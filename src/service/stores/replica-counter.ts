@@ -26,6 +26,8 @@ const INTERVAL_MS_PER_PROCESS: DurationMs = 20;
 const INTERVALS_KEPT = 5;
 const KEY_SECONDS = 600;
 const ID_DIGITS = 12;
+/** A shorter list is written whole, which takes one command instead of two. */
+const REWRITE_LENGTH_MAX = 500;
 /** How long startup and shutdown wait for Redis. */
 const REDIS_WAIT_MS: DurationMs = 500;
 /** The error classes (redis-error-rows.ts) that no recovery of Redis ends. */
@@ -35,22 +37,52 @@ const FORBIDDEN_CLASSES: readonly string[] = ['noperm', 'unknown_command'];
  * An entry is `name:workers:time`, and counts as 1/workers of a replica. The name is the process's ID followed by its
  * fleet signature, because release 0.6.0 would drop a fourth field when it rewrites the list.
  *
- * ARGV: this replica's time (used if Redis forbids TIME), the name, and the number of workers, or 0 to remove the entry.
- * Returns the entries, the interval, and 1 if TIME failed.
+ * The list is long if replicas have many domains. So while its members stay the same, the script overwrites only this
+ * entry's time, and returns no members.
+ *
+ * ARGV: this replica's time (used if Redis forbids TIME), the name, the number of workers or 0 to remove the entry, and
+ * the digest of the members that the caller has. Returns the interval, 1 if TIME failed, and, if they have changed, the
+ * digest and the members (`name:workers`).
  */
 const HEARTBEAT_SCRIPT = `local time = redis.pcall('TIME')
-local now = time.err and ARGV[1] + 0 or time[1] * 1000 + math.floor(time[2] / 1000)
+local now = string.format('%.0f', time.err and ARGV[1] + 0 or time[1] * 1000 + math.floor(time[2] / 1000))
 local text = redis.call('GET', KEYS[1]) or ''
-local interval = math.max(${INTERVAL_MS_MIN}, select(2, string.gsub(text, ' ', '')) * ${INTERVAL_MS_PER_PROCESS})
-local entries = {}
-if ARGV[3] ~= '0' then entries = { ARGV[2] .. string.format(':%s:%.0f', ARGV[3], now) } end
-for entry, name, seenAt in string.gmatch(text, '((%x+):%d+:(%d+))') do
-  if name:sub(1, ${ID_DIGITS}) ~= ARGV[2]:sub(1, ${ID_DIGITS}) and math.abs(now - seenAt) < ${INTERVALS_KEPT} * interval then
-    entries[#entries + 1] = entry
+local listed, from = {}, 1
+while true do
+  local colon = text:find(':', from, true)
+  local offset, seenAt, after = text:match('^:%d+:()(%d+) ?()', colon or #text + 1)
+  if not offset then break end
+  listed[#listed + 1] = { member = text:sub(from, offset - 2), seenAt = seenAt, offset = offset - 1 }
+  from = after
+end
+local interval = math.max(${INTERVAL_MS_MIN}, (#listed - 1) * ${INTERVAL_MS_PER_PROCESS})
+local own, id = ARGV[2] .. ':' .. ARGV[3], ARGV[2]:sub(1, ${ID_DIGITS})
+local members, times, ownOffset = {}, {}, nil
+for _, entry in ipairs(listed) do
+  local isOwn = entry.member == own and #entry.seenAt == #now
+  if isOwn then ownOffset = entry.offset end
+  if isOwn or (entry.member:sub(1, ${ID_DIGITS}) ~= id and math.abs(now - entry.seenAt) < ${INTERVALS_KEPT} * interval) then
+    members[#members + 1], times[#times + 1] = entry.member, isOwn and now or entry.seenAt
   end
 end
-redis.call('SET', KEYS[1], table.concat(entries, ' '), 'EX', ${KEY_SECONDS})
-return { entries, interval, time.err and 1 or 0 }`;
+if ARGV[3] ~= '0' and not ownOffset then members[#members + 1], times[#times + 1] = own, now end
+local isPatched = ownOffset and #members == #listed and #text > ${REWRITE_LENGTH_MAX}
+  and type(redis.pcall('SETRANGE', KEYS[1], ownOffset, now)) == 'number' and redis.pcall('EXPIRE', KEYS[1], ${KEY_SECONDS}) == 1
+if not isPatched then
+  local entries = {}
+  for index, member in ipairs(members) do entries[index] = member .. ':' .. times[index] end
+  redis.call('SET', KEYS[1], table.concat(entries, ' '), 'EX', ${KEY_SECONDS})
+end
+local digest = redis.sha1hex(table.concat(members, ' '))
+if digest == ARGV[4] then return { interval, time.err and 1 or 0 } end
+return { interval, time.err and 1 or 0, digest, members }`;
+
+type HeartbeatReply = [
+  intervalMs: DurationMs,
+  lacksTime: 0 | 1,
+  digest?: string,
+  members?: string[],
+];
 
 export class ReplicaCounter {
   readonly #settings: Settings;
@@ -60,6 +92,8 @@ export class ReplicaCounter {
   fleet = new Fleet({ current: null });
   /** The latest counts, oldest first. */
   #readings: readonly number[] = [];
+  /** The list that Redis last returned. */
+  #list = { digest: '', members: [] as readonly string[] };
   #intervalMs = INTERVAL_MS_MIN;
   #timer: NodeJS.Timeout | undefined;
   /** Opened by the first heartbeat. */
@@ -137,21 +171,23 @@ export class ReplicaCounter {
     const listKey = `${this.#settings.counters.keyPrefix}weir:serving${formatHashTag(key)}`;
     const name = `${this.#id}${this.fleet.signature}`;
     const args = [HEARTBEAT_SCRIPT, 1, listKey, wallNow(), name, isServing ? this.#workers : 0];
-    const reply = (await redis.call('EVAL', args)) as [string[], DurationMs, 0 | 1];
-    const [entries, intervalMs, lacksTime] = reply;
+    const known = this.#list;
+    const reply = (await redis.call('EVAL', [...args, known.digest])) as HeartbeatReply;
+    const [intervalMs, lacksTime, digest = known.digest, members = known.members] = reply;
+    this.#list = { digest, members };
     if (lacksTime === 1 && !this.#lacksTime)
       this.#logger.warn(
         "Redis forbids TIME, so windows follow the replicas' clocks: keep them synchronized",
       );
     this.#lacksTime = lacksTime === 1;
     this.#intervalMs = intervalMs;
-    return this.#countReplicas(entries);
+    return this.#countReplicas(members);
   }
 
-  #countReplicas(entries: readonly string[]): number {
+  #countReplicas(members: readonly string[]): number {
     let replicas = 0;
-    for (const entry of entries) {
-      const [name = '', workers] = entry.split(':');
+    for (const member of members) {
+      const [name = '', workers] = member.split(':');
       if (this.fleet.includes(name.slice(ID_DIGITS))) replicas += 1 / Number(workers);
     }
     // The margin absorbs the rounding errors of the fractions.

@@ -70,7 +70,7 @@ describe('the parser thread', () => {
         openSync(${JSON.stringify(pipe)});
       });`;
     const worker = new ParserClient(
-      startThread(new URL(`data:text/javascript,${encodeURIComponent(script)}`)),
+      startThread({ script: new URL(`data:text/javascript,${encodeURIComponent(script)}`) }),
     );
     await worker.check(createJob('/'));
     await worker.close();

@@ -15,7 +15,7 @@ const { limits, keys } = JSON.parse(
 async function startOnStoredKeys(text: string) {
   const { port } = await startOwnRedis();
   const { redis } = connect(port);
-  // Edits expire after a day.
+  // Edits expire after a week.
   for (const [key, value] of Object.entries(keys))
     await redis.set(key, value.replaceAll(/(?<="(?:atMs|renewedMs)":)\d+/g, String(Date.now())));
   const replica = await startReplica(text, { redisPort: port });

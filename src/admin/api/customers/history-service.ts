@@ -64,6 +64,7 @@ export function createHistoryService({
       const showsScopes = [...(current?.domains.keys() ?? [])].some(isSelected);
       const { entries, next } = await history.readHistory({
         ...query,
+        includesEdits: true,
         matches: ({ domain: name }) =>
           name === ''
             ? showsRecoveries

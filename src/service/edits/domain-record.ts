@@ -1,0 +1,93 @@
+/** What the fleet remembers about one domain, and how a replica adds its edits. These functions are pure. */
+import type { EditSummary } from '../../config/edits/summarize-edit.ts';
+import { EDIT_RETENTION_MS, type LimitsEdit } from '../../core/limits-edit.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+
+/** Of earlier edits, a record keeps only each limit's last change. */
+const WHOLE_EDITS_MAX = 10;
+/** The oldest edits are dropped beyond this length of JSON. The change of one limit takes about 300 characters. */
+const EDITS_LENGTH_MAX = 32_000;
+/** A replica that loads the same limits this much later than another has seen the same edit. */
+const PROPAGATION_MS_MAX: DurationMs = 900_000;
+
+/** Later releases read this JSON, so never rename or remove a field. */
+export interface DomainRecord {
+  /** Identifies the latest limits. It is '' if the domain was removed. */
+  readonly fingerprint: string;
+  /** Oldest first. */
+  readonly edits: readonly RecordedEdit[];
+}
+
+export interface RecordedEdit extends LimitsEdit {
+  readonly id: string;
+}
+
+/** A new version of a domain's limits at one replica. */
+export interface Transition {
+  /** Becomes the edit's ID if this replica is the first to record it. */
+  readonly id: string;
+  readonly domain: string;
+  readonly fingerprint: string;
+  readonly atMs: WallMs;
+  /** Null if the limits have the same effect as before. */
+  readonly summary: EditSummary | null;
+  /** The replica started with this version. */
+  readonly isStart?: true;
+}
+
+export function toEdit({ id, domain, atMs, fingerprint, summary }: Transition): RecordedEdit {
+  return { id, domain, atMs, fingerprint, limits: summary?.limits ?? [] };
+}
+
+/**
+ * Returns the transitions that the record lacks. `seen` has the edits that this replica has already gone through, which
+ * cannot stand for a later transition. Versions before the last one that the record has were skipped by the fleet.
+ */
+export function selectUnrecorded(
+  { fingerprint, edits }: DomainRecord,
+  transitions: readonly Transition[],
+  seen: ReadonlySet<string>,
+): { unrecorded: Transition[]; twins: string[] } {
+  const twins: string[] = [];
+  let unrecorded: Transition[] = [];
+  for (const transition of transitions) {
+    const twin = edits.find(
+      (edit) => !seen.has(edit.id) && !twins.includes(edit.id) && isSame(edit, transition),
+    );
+    const latest = unrecorded.at(-1)?.fingerprint ?? fingerprint;
+    if (twin !== undefined) {
+      twins.push(twin.id);
+      unrecorded = [];
+    } else if (latest !== transition.fingerprint) unrecorded.push(transition);
+  }
+  return { unrecorded, twins };
+}
+
+function isSame(edit: RecordedEdit, { fingerprint, atMs }: Transition): boolean {
+  return edit.fingerprint === fingerprint && Math.abs(edit.atMs - atMs) < PROPAGATION_MS_MAX;
+}
+
+/** Returns the edits that are worth keeping, oldest first. The newest one is kept whatever its size. */
+export function trimEdits(edits: readonly RecordedEdit[], now: WallMs): RecordedEdit[] {
+  const kept: RecordedEdit[] = [];
+  const changedLater = new Set<string>();
+  let length = 0;
+  for (const edit of edits.toReversed()) {
+    const isWhole = kept.length < WHOLE_EDITS_MAX;
+    const limits = edit.limits.filter(({ rule }) => isWhole || !changedLater.has(rule));
+    for (const { rule } of limits) changedLater.add(rule);
+    if (now - edit.atMs >= EDIT_RETENTION_MS || (!isWhole && limits.length === 0)) continue;
+    const trimmed = { ...edit, limits };
+    length += JSON.stringify(trimmed).length;
+    if (kept.length > 0 && length > EDITS_LENGTH_MAX) break;
+    kept.push(trimmed);
+  }
+  return kept.reverse();
+}
+
+/** Returns the edits that led to a version. An old pod in a rollout has gone through none of the later ones. */
+export function selectEditsUpTo(record: DomainRecord, fingerprint: string): RecordedEdit[] {
+  const { edits } = record;
+  if (record.fingerprint === fingerprint) return [...edits];
+  return edits.slice(0, edits.findLastIndex((edit) => edit.fingerprint === fingerprint) + 1);
+}
