@@ -109,27 +109,18 @@ test('needs only the permissions of counters, and warns once without them', asyn
 });
 
 test.each([
-  ['writes and returns little', ['+@all', '-time'], 1000],
-  ['is written whole without SETRANGE', ['+@all', '-time', '-setrange'], 7000],
-])('a list of replicas with many domains %s', async (_, permissions, bytesMax) => {
+  ['is neither rewritten nor returned', ['+@all', '-time'], 0],
+  ['is written whole without SETRANGE', ['+@all', '-time', '-setrange'], 200],
+])('a steady list of replicas with many domains %s', async (_, permissions, rewrites) => {
   const { create, redis } = await startFleet(permissions);
-  const listeners = Array.from({ length: 500 }, (_, index) => `listener-${index}`);
+  const listeners = Array.from({ length: 500 }, (__, index) => `listener-${index}`);
   const fleet = Array.from({ length: 20 }, () => serve(create(), ...listeners));
   await beat(fleet);
-  await redis.config('SET', 'appendonly', 'yes', 'appendfsync', 'always');
-  await expect
-    .poll(() => redis.info('persistence'))
-    .toMatch(/aof_rewrite_in_progress:0\s+aof_rewrite_scheduled:0/);
-  const read = async () => {
-    const info = await redis.info();
-    return ['aof_current_size', 'total_net_output_bytes'].map((name) =>
-      Number(new RegExp(`${name}:(\\d+)`).exec(info)?.[1]),
-    ) as [number, number];
-  };
-  const before = await read();
-  expect(await beat(fleet, 10)).toEqual(Array(20).fill(20));
-  const after = await read();
-  expect((after[0] - before[0]) / 200).toBeLessThan(bytesMax);
-  expect((after[1] - before[1]) / 200).toBeLessThan(200);
-  expect(await beat(fleet.slice(1), 10)).toEqual(Array(19).fill(19));
+  await redis.config('RESETSTAT');
+  expect(await beat(fleet, 10)).toEqual(fleet.map(() => 20));
+  const info = await redis.info('all');
+  expect(Number(/cmdstat_set:calls=(\d+)/.exec(info)?.[1] ?? 0)).toBe(rewrites);
+  expect(Number(/total_net_output_bytes:(\d+)/.exec(info)?.[1]) / 200).toBeLessThan(100);
+  const staying = fleet.slice(1);
+  expect(await beat(staying, 10)).toEqual(staying.map(() => 19));
 });
