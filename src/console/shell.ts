@@ -161,7 +161,7 @@ function renderBanner({ level, title, notices }: Health): JSX.Element | null {
         ' ',
         el('a', { href: formatLink('runbooks', { section: runbook }) }, 'Open runbook'),
       ],
-      kind === 'mode_override' && [
+      ['mode_override', 'limit_override', 'leftover_override'].includes(kind ?? '') && [
         ' ',
         el('a', { href: formatLink('overrides') }, 'Show override'),
       ],

@@ -41,7 +41,7 @@ export const PROBLEM_KINDS = {
   unknown_domain: warning('unknown-domain', 'Requests for an unknown domain are not limited'),
   unknown_keys: warning('unknown-domain', 'Descriptors with unknown keys are not limited'),
   mode_override: warning('leftover-override', 'An override forces the mode of a whole domain'),
-  leftover_override: warning('leftover-override', 'An override still raises a corrected limit'),
+  leftover_override: warning('leftover-override', 'An override has outlived its cause'),
   override_expiring: warning('leftover-override', 'An expiring override will cause rejections'),
   orphaned_records: warning('orphaned-records', 'Customer records no longer match the limits'),
   replication: warning('replication', 'Customer limits or overrides are at risk'),

@@ -77,7 +77,12 @@ export async function buildNotices(
       .filter(({ kind }) => kind !== 'redis_unavailable' || channelError === null),
     ...reportRuleSetDrift(reports),
     ...findIdleLimits(reports, canSeeDomain),
-    ...listRuleOverrides(deps.overrides.set, deps.ruleSource.current, deps.wallNow(), canSeeDomain),
+    ...(await listRuleOverrides(
+      deps.overrides.set,
+      deps.ruleSource.current,
+      deps.wallNow(),
+      canSeeDomain,
+    )),
     ...(await findStateProblems(reports.map(hideProblem), deps, canSeeDomain)),
     ...(await buildUnmatchedNotices(reports, deps.ruleSource.current, canSeeDomain)),
   ];

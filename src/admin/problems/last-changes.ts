@@ -1,7 +1,7 @@
 /** Indexes the last change of each limit, from the recent edits. */
 
 import { computeShortfall } from '../../core/limit-size.ts';
-import type { EditedLimit, LimitSize, LimitsEdit } from '../../core/limits-edit.ts';
+import type { EditedLimit, LimitsEdit } from '../../core/limits-edit.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 
 /** Changes of one limit within this time are attempts at one goal, so the way back leads to the largest earlier size. */
@@ -14,8 +14,6 @@ export interface LastChange extends EditedLimit {
   readonly predecessors: readonly string[];
   /** The limits that the same edit added. */
   readonly additions: readonly EditedLimit[];
-  /** The size that an earlier edit had reduced the limit to. */
-  readonly reducedTo?: LimitSize;
 }
 
 export function identifyLimit(domain: string, rule: string): string {
@@ -35,10 +33,6 @@ export function indexLastChanges(edits: readonly LimitsEdit[]): Map<string, Last
         limit.previous &&
         atMs - earlier.atMs < ATTEMPTS_MS &&
         computeShortfall(limit.previous, earlier.previous) === 1;
-      const reducedTo =
-        earlier && limit.previous && computeShortfall(earlier.previous, limit.previous) > 1
-          ? limit.previous
-          : undefined;
       const predecessors = [
         ...(earlier?.atMs === atMs ? earlier.predecessors : []),
         ...(limit.predecessor === undefined ? [] : [identifyLimit(domain, limit.predecessor)]),
@@ -49,7 +43,6 @@ export function indexLastChanges(edits: readonly LimitsEdit[]): Map<string, Last
         atMs,
         predecessors,
         additions,
-        ...(reducedTo && { reducedTo }),
         ...(keepsEarlier && { previous: earlier.previous }),
       });
     }

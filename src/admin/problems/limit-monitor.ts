@@ -4,7 +4,6 @@
  */
 
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
-import { computeShortfall, measureLimit } from '../../core/limit-size.ts';
 import {
   describeEdit,
   EDIT_RETENTION_MS,
@@ -138,8 +137,7 @@ export class LimitMonitor {
       const verdict = this.#judge(subject, rejecting.get(id), replicas);
       if (verdict !== null) verdicts.push(verdict);
       if (verdict?.harmRatio) problems.push(this.#describeHarm(subject, verdict.undo));
-      if (limit.isLoaded)
-        problems.push(...this.#checkSecondCall(limit), ...this.#checkLeftoverOverride(subject));
+      if (limit.isLoaded) problems.push(...this.#checkSecondCall(limit));
       await pace();
     }
     const isUsed = (id: string): boolean => this.#traffic.limits.has(id);
@@ -256,16 +254,6 @@ export class LimitMonitor {
   #findLoweringOverride({ domain, rule }: ActiveLimit): Rule | null {
     const applied = rule && this.#deps.overrides.applyRuleOverride(domain, rule);
     return applied && applied.limit.capacity < rule.limit.capacity ? applied : null;
-  }
-
-  /** The override that restored service keeps its number or factor, so it inflates the corrected limit. */
-  #checkLeftoverOverride({ limit: { domain, rule }, change }: Subject): ServiceProblem[] {
-    if (rule === null || change?.reducedTo === undefined) return [];
-    const applied = this.#deps.overrides.applyRuleOverride(domain, rule);
-    const isCorrected = computeShortfall(measureLimit(rule), change.reducedTo) > 1;
-    if (!isCorrected || applied.limit.capacity <= rule.limit.capacity) return [];
-    const text = `${nameSubject(domain, rule)} is now ${formatRuleLimit(rule)}, but an override still raises it to ${formatRuleLimit(applied)}. Find the override with weir override list, and clear it`;
-    return [{ kind: 'leftover_override', domain, text: escapeInvisible(text) }];
   }
 
   #checkSecondCall({ domain, rule }: ActiveLimit): ServiceProblem[] {

@@ -2,6 +2,7 @@
  * Polls this replica's problems for `weir_problem`, and logs when each starts and ends. It runs in the process that
  * serves the HTTP ports, with or without ADMIN_PORT.
  */
+
 import { getErrorMessage } from '../../core/error-text.ts';
 import { indexProblems, PROBLEM_KINDS, type ServiceProblem } from '../../core/problem-kinds.ts';
 import { RecentIncrease } from '../../core/recent-increase.ts';
@@ -12,6 +13,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import type { Replica } from '../replica/replica.ts';
 import { findLocalProblems, type NoticeDependencies } from './find-problems.ts';
+import { LeftoverMonitor } from './leftover-monitor.ts';
 import { LimitMonitor, type LimitMonitorDependencies } from './limit-monitor.ts';
 
 /** Over a shorter time, single timeouts would start and end the problem `fallback` again and again. */
@@ -33,6 +35,7 @@ export interface ProblemMonitorDependencies extends NoticeDependencies {
 export class ProblemMonitor {
   readonly limits: LimitMonitor;
   readonly #deps: ProblemMonitorDependencies;
+  readonly #leftovers: LeftoverMonitor;
   readonly #requests = new RecentIncrease(FALLBACK_WINDOW_MS);
   readonly #degraded = new RecentIncrease(FALLBACK_WINDOW_MS);
   #current: ReadonlyMap<string, ServiceProblem> = new Map();
@@ -43,6 +46,8 @@ export class ProblemMonitor {
     const { ruleSource: rules, overrides } = deps;
     this.limits = new LimitMonitor({ ...deps, rules, overrides: overrides.active });
     deps.telemetry.addProblemSource(() => this.limits.problems);
+    this.#leftovers = new LeftoverMonitor(deps);
+    deps.telemetry.addProblemSource(() => this.#leftovers.problems);
   }
 
   /** One problem of each kind and domain, without notes. */
@@ -69,6 +74,7 @@ export class ProblemMonitor {
     );
     // A draining replica is not ready, which is no problem.
     if (isDraining) return;
+    await this.#leftovers.update();
     const [{ requests, degraded }, now] = [telemetry.totals, monotonicNow()];
     const state = {
       name: 'this replica',

@@ -1,4 +1,5 @@
 /** Describes the overrides that change a limit for all clients, so that a green status never hides one. */
+
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
@@ -18,8 +19,9 @@ import {
   type Override,
   type OverrideSet,
 } from '../../customers/overrides/override-set.ts';
+import { pace } from '../../runtime/pacer.ts';
 
-const OVERRIDES_SHOWN_MAX = 10;
+export const OVERRIDES_SHOWN_MAX = 10;
 
 export interface RuleOverride extends Override {
   readonly what: LimitChange;
@@ -29,22 +31,26 @@ export function isRuleOverride(override: Override): override is RuleOverride {
   return override.what.kind !== 'force' && override.what.descriptor === undefined;
 }
 
-export function listRuleOverrides(
+export async function listRuleOverrides(
   { overrides }: OverrideSet,
   set: RuleSet | null,
   now: WallMs,
   canSeeDomain: (domain: string) => boolean,
-): ServiceProblem[] {
+): Promise<ServiceProblem[]> {
   const domains = [...(set?.domains.values() ?? [])].filter(({ domain }) => canSeeDomain(domain));
   const visible = overrides
     .filter(isRuleOverride)
     .filter((override) => domains.some(({ domain }) => appliesToDomain(override, domain, set)));
-  const texts = visible.slice(0, OVERRIDES_SHOWN_MAX).map((override) => {
+  const texts: string[] = [];
+  for (const override of visible.slice(0, OVERRIDES_SHOWN_MAX)) {
     const { untilMs, reason, by } = override;
     const rules = domains.find(({ domain }) => affectsDomain(override, domain, set));
     const remaining = formatRoughDuration(Math.ceil((untilMs - now) / 1000));
-    return `${describeRuleOverride(override, rules)}, and ends in ${remaining}: ${reason} (${by})`;
-  });
+    texts.push(
+      `${describeRuleOverride(override, rules)}, and ends in ${remaining}: ${reason} (${by})`,
+    );
+    await pace();
+  }
   const others = visible.length - texts.length;
   if (others > 0) texts.push(`further overrides (${others}) change limits: see weir override list`);
   return texts.map((text) => ({ kind: 'limit_override', text: escapeInvisible(text) }));

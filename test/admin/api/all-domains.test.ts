@@ -193,3 +193,20 @@ test('the overrides that 0.7.0 stored open whole, and one command still clears a
   expect(await override('clear', '*', '*=eve')).toHaveLength(1 + 3);
   expect(await list()).toEqual(others);
 });
+
+test('the status lists an override of a whole limit, and fails once that limit is edited', async () => {
+  const { override, weir, directory } = await start({ a: USER, b: USER });
+  await override('set', '*', 'user', '--scale', '1000');
+  await override('set', 'a', 'user=ann', '--limit', '7');
+  const [code, ...lines] = await weir('status');
+  expect([code, ...lines.filter((line) => line.includes('override'))]).toEqual([
+    0,
+    expect.stringMatching(
+      /^Note: an override holds the limit 'user' in every domain at 2000\/year instead of 2\/year, and ends in .*: abuse \(bob\)/,
+    ),
+  ]);
+  writeFileSync(join(directory, 'b.yaml'), formatLimits('b', USER.replace('2', '3')));
+  await expect
+    .poll(async () => (await weir('status')).join('\n'))
+    .toMatch(/^1.*went from 2\/year to 3\/year.*weir override clear '\*' user --reason fixed/s);
+});

@@ -109,7 +109,12 @@ class SimulatedReplica {
       logger,
       ...clocks,
       ruleSource: rules,
-      overrides: { active: overrides, set: NO_OVERRIDES },
+      overrides: {
+        active: overrides,
+        get set() {
+          return fleet.overrideSet;
+        },
+      },
       replica: { diagnose, counters: async () => [], whyNotReady: () => null },
       replication: { health: { messages: [] } },
       isServedElsewhere: async () => false,
@@ -160,8 +165,7 @@ export class SimulatedFleet {
   replicas: SimulatedReplica[] = [];
   #limits: string;
   #started = 0;
-  #overrides: Override[] = [];
-  #overridesVersion = 0;
+  overrideSet = NO_OVERRIDES;
 
   readonly settings: Settings;
 
@@ -193,8 +197,15 @@ export class SimulatedFleet {
   }
 
   override(what: Override['what']): void {
-    const untilMs = this.now() + 86_400_000;
-    this.#overrides.push({ domain: 'shop', what, untilMs, by: 'ann', reason: 'test' });
+    const { version, overrides } = this.overrideSet;
+    const terms = {
+      untilMs: this.now() + 86_400_000,
+      lengthMs: 86_400_000,
+      by: 'ann',
+      reason: 'test',
+    };
+    const added = { domain: 'shop', what, ...terms };
+    this.overrideSet = { ...NO_OVERRIDES, version: version + 1, overrides: [...overrides, added] };
     this.#syncOverrides();
   }
 
@@ -246,8 +257,6 @@ export class SimulatedFleet {
   }
 
   #syncOverrides(): void {
-    const version = ++this.#overridesVersion;
-    for (const { overrides } of this.replicas)
-      overrides.put({ ...NO_OVERRIDES, version, overrides: [...this.#overrides] });
+    for (const { overrides } of this.replicas) overrides.put(this.overrideSet);
   }
 }

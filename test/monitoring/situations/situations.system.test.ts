@@ -79,27 +79,48 @@ describeWithPrometheus('with promtool', () => {
     ).toBe('');
   });
 
-  test.each([
-    ['outlives the repair', 'unit: hour', 'unit: minute', true],
-    ['is still needed after another reduction', '60, unit', '50, unit', false],
-  ])('an override that %s', async (name, from, to, isLeftover) => {
+  test('an override opens a ticket once the file is corrected, and holds a later raise back', async () => {
     const { problems, evaluate } = await stage({
-      name,
-      limits: PER_KEY,
-      traffic: [{ ...KEYS, rate: 2 }],
+      name: 'remedy left behind',
+      limits: PER_KEY.replace('60', '100'),
+      traffic: [{ ...KEYS, clients: 3, rate: 2 }],
       events: {
-        ...reload('minute', 'hour'),
-        [ONSET + 1]: (fleet) => fleet.override({ kind: 'scale', rule: 'api_key', factor: 60 }),
-        [ONSET + 3]: (fleet) => fleet.reload(from, to),
+        ...reload('100', '20'),
+        [ONSET + 1]: (fleet) => fleet.override({ kind: 'limit', rule: 'api_key', requests: 100 }),
+        [ONSET + 3]: (fleet) => fleet.reload('20', '100'),
+        [ONSET + 5]: (fleet) => fleet.reload('100', '500'),
       },
     });
-    const first = problems.find(({ kind }) => kind === 'leftover_override');
-    const text = 'is now 60/minute, but an override still raises it to 3600/minute';
-    expect(first && [Math.floor(first.seconds / 60), first.text]).toEqual(
-      isLeftover ? [3, expect.stringContaining(text)] : undefined,
+    const leftovers = problems.filter(({ kind }) => kind === 'leftover_override');
+    expect(Math.floor((leftovers[0]?.seconds ?? 0) / 60)).toBe(3);
+    expect(leftovers.at(-1)?.text).toMatch(
+      /at 100\/minute instead of 500\/minute.*to 500\/minute at 13:25 UTC.*weir override clear shop api_key /,
     );
-    const tickets = isLeftover ? ['alertname="WeirProblem",kind="leftover_override"'] : [];
-    expect(await evaluate([[ONSET + 25, EVER_FIRED, ...tickets]])).toBe('');
+    const ticket = 'alertname="WeirProblem",kind="leftover_override"';
+    expect(await evaluate([[ONSET + 25, EVER_FIRED, ticket]])).toBe('');
+  });
+
+  test('an override opens a ticket an hour after the costs are corrected, through a rollout', async () => {
+    const costly = { ...KEYS, clients: 3, rate: 0.5 };
+    const { problems } = await stage({
+      name: 'corrected costs',
+      limits: PER_KEY,
+      replicas: 3,
+      minutes: [0, 75],
+      traffic: [
+        { ...costly, cost: 40, until: 10 },
+        { ...costly, from: 10 },
+      ],
+      events: {
+        1: (fleet) => fleet.override({ kind: 'scale', rule: 'api_key', factor: 1000 }),
+        30: (fleet) => fleet.rollOut(),
+      },
+    });
+    const leftovers = problems.filter(({ kind }) => kind === 'leftover_override');
+    expect(leftovers[0]?.text).toContain('at 60000/minute instead of 60/minute. For an hour');
+    expect(leftovers[0]?.seconds).toBeGreaterThanOrEqual(70 * 60);
+    expect(leftovers[0]?.seconds).toBeLessThanOrEqual(72 * 60);
+    expect(leftovers.filter(({ seconds }) => seconds === 75 * 60)).toHaveLength(3);
   });
 
   test("a removed limit's problem ends when another limit takes over its requests", async () => {

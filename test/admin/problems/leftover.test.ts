@@ -1,0 +1,68 @@
+import { expect, test } from 'vitest';
+import { findLeftoverCause } from '../../../src/admin/problems/leftover.ts';
+import { createCounts, type TrafficCounts } from '../../../src/core/counting/limit-history.ts';
+import type { EditedLimit } from '../../../src/core/limits-edit.ts';
+import type { LimitConfig } from '../../../src/core/rules/limits-file.ts';
+import { compileDomain, testLimit } from '../../support/rules.ts';
+
+const NOW = Date.UTC(2026, 2, 10, 13);
+const ago = (minutes: number): number => NOW - minutes * 60_000;
+const [EDITED, IDLE] = ['after the override was set', 'For an hour'];
+
+/** Times are in minutes before NOW. The limit is 100/minute. */
+interface Case {
+  readonly set?: number;
+  readonly factor?: number;
+  readonly limit?: Partial<LimitConfig>;
+  readonly traffic?: readonly [minute: number, counts: Partial<TrafficCounts>] | null;
+  readonly edit?: readonly [minute: number, limit?: Partial<EditedLimit>];
+  readonly isRemoved?: true;
+}
+
+const BUCKET: Partial<LimitConfig> = { algorithm: 'token_bucket' };
+
+test.each<[string, Case, string | null]>([
+  ['is new', { set: 59.99 }, null],
+  ['has had no request for an hour', { set: 60 }, IDLE],
+  ['sees only requests within the limit', { traffic: [5, { allowed: 9000 }] }, IDLE],
+  ['spared a request an hour ago', { traffic: [60, { allowed: 1, spared: 1 }] }, null],
+  ['spared a request over an hour ago', { traffic: [61, { allowed: 1, spared: 1 }] }, IDLE],
+  ['raises a limit that rejects others', { traffic: [5, { rejected: 9 }] }, IDLE],
+  ['has unrecorded traffic', { traffic: null }, null],
+  ['lowers a limit that rejects', { factor: 0.5, traffic: [5, { rejected: 1 }] }, null],
+  [
+    'lowers a limit, beside a block',
+    { factor: 0.5, traffic: [5, { rejected: 1, deliberate: 1 }] },
+    IDLE,
+  ],
+  ['raises a bucket that could run dry', { limit: BUCKET, traffic: [5, { allowed: 101 }] }, null],
+  ['raises a bucket that could not', { limit: BUCKET, traffic: [5, { allowed: 100 }] }, IDLE],
+  ['follows an edit', { set: 5, edit: [6] }, null],
+  ['precedes an edit', { set: 5, edit: [4] }, EDITED],
+  ['precedes an edit, with unrecorded traffic', { edit: [4], traffic: null }, EDITED],
+  ["precedes another limit's edit", { set: 5, edit: [4, { rule: 'other' }] }, null],
+  ['also covers an added limit', { set: 5, edit: [4, { isAdded: true }] }, null],
+  ['has lost its limit', { set: 5, edit: [4], isRemoved: true }, EDITED],
+])('an override that %s', (_, given, expected) => {
+  const { set = 120, factor = 10, limit, traffic, edit, isRemoved } = given;
+  const { rules } = compileDomain('shop', [
+    { key: 'user', limit: { ...testLimit('100/minute'), ...limit } },
+  ]);
+  const minutes = traffic
+    ? [{ ...createCounts(), ...traffic[1], startMs: ago(traffic[0]), size: '' }]
+    : [];
+  const history = traffic === null ? null : { minutes };
+  const edited = { rule: 'user', name: 'user', change: 'changed', previous: null, ...edit?.[1] };
+  const cause = findLeftoverCause(
+    {
+      change: { kind: 'scale', rule: 'user', factor },
+      setMs: ago(set),
+      limits: isRemoved ? [] : rules.map((rule) => ({ domain: 'shop', rule, history })),
+      edits: edit
+        ? [{ domain: 'shop', atMs: ago(edit[0]), fingerprint: '', limits: [edited] }]
+        : [],
+    },
+    NOW,
+  );
+  expect(cause).toEqual(expected && expect.stringContaining(expected));
+});
