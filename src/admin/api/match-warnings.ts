@@ -70,7 +70,7 @@ export async function checkBlockedAddress(
   const masked = rules.rules.find(({ position }) => position?.spec.key === MASKED_KEY)?.position;
   if (network?.bits !== 128 || masked === undefined) return NO_PROBLEM;
   const parents = listLevels(masked).map(({ spec }) => ({ key: spec.key, value: spec.value }));
-  const entries = parents.with(-1, { key: MASKED_KEY, value: formatMasked(network) });
+  const entries = [...parents.slice(0, -1), { key: MASKED_KEY, value: formatMasked(network) }];
   const report = await awaitWithin(checkMask(context, rules, entries, []), LOOKUP_MS_MAX);
   return report ?? { warnings: [], notes: [TIMEOUT_NOTE] };
 }

@@ -101,11 +101,9 @@ export function selectForDomain(
 ): Override[] {
   return overrides
     .filter((override) => affectsDomain(override, domain, set))
-    .map((override) => (override.domain === domain ? override : toDomain(override, domain)));
-}
-
-function toDomain({ except: _, ...override }: Override, domain: string): Override {
-  return { ...override, domain };
+    .map((override) =>
+      override.domain === domain ? override : { ...override, domain, except: [] },
+    );
 }
 
 /**

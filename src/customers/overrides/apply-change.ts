@@ -201,10 +201,12 @@ function withoutOverrides(
   );
 }
 
+function measureExceptions(overrides: readonly Override[]): number {
+  return overrides.reduce((sum, { except }) => sum + (except?.join().length ?? 0), 0);
+}
+
 function checkExceptions(next: readonly Override[], before: readonly Override[]): void {
-  const measure = (overrides: readonly Override[]): number =>
-    overrides.reduce((sum, { except }) => sum + (except?.join().length ?? 0), 0);
-  if (measure(next) <= Math.max(OVERRIDE_TEXT_MAX, measure(before))) return;
+  if (measureExceptions(next) <= Math.max(OVERRIDE_TEXT_MAX, measureExceptions(before))) return;
   throw new OperationError(
     'full',
     "too many domains are exempt from overrides of every domain. Clear some overrides with the domain '*'",

@@ -231,10 +231,16 @@ function isCreditedCounter(value: unknown): value is CreditedCounter {
   });
 }
 
+const OVERRIDE_SHAPE: Shape = {
+  domain: isString,
+  except: (names) => names === undefined || Array.isArray(names),
+  untilMs: Number.isSafeInteger,
+  by: isString,
+  reason: isString,
+};
+
 function isOverride(value: unknown): value is Override {
-  const shape = { domain: isString, untilMs: Number.isSafeInteger, by: isString, reason: isString };
-  const except = (names: unknown) => names === undefined || Array.isArray(names);
-  return hasShape(value, { ...shape, except }) && isEffect((value as Partial<Override>).what);
+  return hasShape(value, OVERRIDE_SHAPE) && isEffect((value as Partial<Override>).what);
 }
 
 function isEffect(effect: unknown): boolean {
