@@ -6,6 +6,7 @@ import { CustomerService } from '../gen/weir/admin/v1/customer_pb.ts';
 import { LockoutService } from '../gen/weir/admin/v1/lockout_pb.ts';
 import { RejectionService } from '../gen/weir/admin/v1/rejection_pb.ts';
 import { RuleService } from '../gen/weir/admin/v1/rule_pb.ts';
+import { TrafficService } from '../gen/weir/admin/v1/traffic_pb.ts';
 import { UsageService } from '../gen/weir/admin/v1/usage_pb.ts';
 
 /** Relative to the page, so that the console also works behind a proxy that adds a path prefix. */
@@ -58,6 +59,7 @@ export const customerApi = createClient(CustomerService, transport);
 export const lockoutApi = createClient(LockoutService, transport);
 export const rejectionApi = createClient(RejectionService, transport);
 export const ruleApi = createClient(RuleService, transport);
+export const trafficApi = createClient(TrafficService, transport);
 export const usageApi = createClient(UsageService, transport);
 
 /** True if no response came from Weir, so a change may or may not have been applied. */

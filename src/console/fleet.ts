@@ -1,5 +1,6 @@
 /** Polls the state of all replicas, whichever view is open, and derives their health. */
 
+import { timestampMs } from '@bufbuild/protobuf/wkt';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { formatCount } from '../core/format-count.ts';
 import type {
@@ -8,16 +9,19 @@ import type {
   Notice,
   Replica,
 } from '../gen/weir/admin/v1/admin_pb.ts';
-import { adminApi, describeError } from './api.ts';
+import { adminApi, describeError, trafficApi } from './api.ts';
 import { formatClock } from './format.ts';
 import { REFRESH_MS, usePoll } from './polling.ts';
 import { useSession } from './session.ts';
 
 /** Data is stale after this long without a response, even if no call has failed yet. */
 const STALE_AFTER_MS = 8000;
-const CHART_SPAN_MS = 15 * 60_000;
+const CHART_SPAN_MS = 3_600_000;
+/** The history ends over a minute ago. Over a longer time without samples, the line is interrupted. */
+const CHART_GAP_MS = 150_000;
+const MINUTE_SECONDS = 60;
 
-/** Requests per second. Null marks a gap in the data. */
+/** Requests per second, in the minute up to `atMs`. Null marks a gap in the data. */
 export interface Sample {
   readonly atMs: number;
   readonly allowed: number | null;
@@ -49,12 +53,15 @@ export function useFleet(): Fleet {
   const samples = useRef<readonly Sample[]>([]);
   const [isResponseOverdue, setResponseOverdue] = useState(false);
   const { data: snapshot, error } = usePoll(async (signal): Promise<Snapshot> => {
-    const [status, top] = await Promise.all([
+    // The history fills the charts at first, and again after the tab was hidden or paused.
+    const hasGap = Date.now() - (samples.current.at(-1)?.atMs ?? 0) > 1000 * MINUTE_SECONDS;
+    const [status, top, past] = await Promise.all([
       adminApi.getStatus({}, { signal }),
       adminApi.getTop({}, { signal }),
+      hasGap ? fetchPastSamples(signal) : [],
     ]);
     const atMs = Date.now();
-    samples.current = addSample(samples.current, atMs, status.replicas);
+    samples.current = addSample(past.length > 0 ? past : samples.current, atMs, status.replicas);
     return { atMs, status, top, samples: samples.current };
   }, []);
   useEffect(() => {
@@ -113,6 +120,20 @@ export function sumRates(replicas: readonly Replica[]): { requests: number; reje
   };
 }
 
+/** Returns none if the call fails, because the console must work without the history. */
+async function fetchPastSamples(signal: AbortSignal): Promise<Sample[]> {
+  const { minutes, now } = await trafficApi
+    .getRequestHistory({}, { signal })
+    .catch(() => ({ minutes: [], now: undefined }));
+  // The browser's clock dates the later samples, and may differ from the replica's.
+  const offsetMs = now === undefined ? 0 : Date.now() - timestampMs(now);
+  return minutes.map(({ start, allowed, rejected }) => ({
+    atMs: (start === undefined ? 0 : timestampMs(start)) + 1000 * MINUTE_SECONDS + offsetMs,
+    allowed: allowed / MINUTE_SECONDS,
+    rejected: rejected / MINUTE_SECONDS,
+  }));
+}
+
 function addSample(
   samples: readonly Sample[],
   atMs: number,
@@ -121,7 +142,7 @@ function addSample(
   const { requests, rejected } = sumRates(replicas);
   const recent = samples.filter((sample) => sample.atMs > atMs - CHART_SPAN_MS);
   const lastMs = recent.at(-1)?.atMs ?? atMs;
-  if (atMs - lastMs > STALE_AFTER_MS)
+  if (atMs - lastMs > CHART_GAP_MS)
     recent.push({ atMs: lastMs + 1, allowed: null, rejected: null });
   return [...recent, { atMs, allowed: Math.max(0, requests - rejected), rejected }];
 }

@@ -128,7 +128,7 @@ export class TrafficRecorder {
 
 function addToHistogram(recording: Recording, check: Check, times: number): void {
   const { before, after, appliedHits, limit } = check;
-  const isUncounted = after > limit.capacity && before + appliedHits < after;
+  const isUncounted = after > limit.capacity && (appliedHits === 0 || before + appliedHits < after);
   if (!isUncounted && !check.isKnownOver && !check.isLockedOut) {
     addCount(recording.histogram, after, times);
     return;

@@ -10,6 +10,7 @@ import { LiveMonitor } from '../admin/live/live-monitor.ts';
 import { SAMPLE_INTERVAL_MS } from '../admin/live/minute-rates.ts';
 import { ReplicaRegistry } from '../admin/live/replica-registry.ts';
 import { ReplicaReporter } from '../admin/live/replica-report.ts';
+import { countRequests } from '../admin/live/request-totals.ts';
 import type { TrafficHistory } from '../admin/problems/traffic-history.ts';
 import type { Replica } from '../admin/replica/replica.ts';
 import { digestDomains } from '../core/domain-scope.ts';
@@ -135,7 +136,7 @@ export async function startReplicaSync(
   }
   const channel = multiKeyRedis && createLiveChannel({ ...multiKeyRedis, id, fleet, monotonicNow });
   const live = new LiveMonitor({ replica, reporter, channel, monotonicNow });
-  const rateTimer = setInterval(() => reporter.sampleRates(), SAMPLE_INTERVAL_MS).unref();
+  const rateTimer = startCountingRequests(reporter, context);
   const stop = async (): Promise<void> => {
     clearInterval(rateTimer);
     live.close();
@@ -145,6 +146,19 @@ export async function startReplicaSync(
     sharedRedis?.redis.close();
   };
   return { live, overrideSync, registry, multiKeyRedis, stop };
+}
+
+function startCountingRequests(
+  reporter: ReplicaReporter,
+  { telemetry, rules, replication }: ReplicaContext,
+): NodeJS.Timeout {
+  let before = telemetry.totals;
+  return setInterval(() => {
+    const { totals } = telemetry;
+    reporter.sampleRates();
+    replication.traffic.add(countRequests(before, totals, rules.current), wallNow());
+    before = totals;
+  }, SAMPLE_INTERVAL_MS).unref();
 }
 
 /** A proxy forwards TIME only inside a script that has a key. */

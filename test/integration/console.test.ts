@@ -10,7 +10,12 @@ import { fileURLToPath } from 'node:url';
 import { fromBinary } from '@bufbuild/protobuf';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { HistoryStore } from '../../src/admin/problems/history-store.ts';
+import { TrafficHistory } from '../../src/admin/problems/traffic-history.ts';
+import { createCounts } from '../../src/core/counting/limit-history.ts';
 import { ClearOverridesRequestSchema } from '../../src/gen/weir/admin/v1/admin_pb.ts';
+import { openSharedRedis } from '../../src/service/stores/shared-redis.ts';
+import type { RedisSettings } from '../../src/settings/settings.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { Child, EVENT_MS_MAX, until } from '../support/child.ts';
 import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
@@ -18,6 +23,7 @@ import { freePort } from '../support/free-ports.ts';
 import { describeWithChromium } from '../support/programs.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { type Service, startService } from '../support/service.ts';
+import { parseTestSettings } from '../support/settings.ts';
 
 /** Would change the title as HTML, reverse the following text, or end a shell's quotes. */
 const EVIL = `<img src=x onerror=document.title='evil'>\u202egnp`;
@@ -37,6 +43,22 @@ descriptors:
 `,
 };
 
+/** Stores what earlier replicas would have: 1,000 allowed and 200 rejected requests/s, 50 minutes ago. */
+async function storePastRequests(redisPort: number): Promise<void> {
+  const settings = parseTestSettings({ REDIS_URL: `127.0.0.1:${redisPort}` });
+  const shared = openSharedRedis(settings.redis as RedisSettings, settings);
+  const traffic = new TrafficHistory({ wallNow: Date.now });
+  traffic.share(new HistoryStore({ ...shared, keyPrefix: '', hashValue: null }));
+  const counts = { ...createCounts(), allowed: 60_000, rejected: 12_000 };
+  const recorded = { domain: '', rule: 'api', window: '', counts, histogram: [] };
+  traffic.add([recorded], Date.now() - 50 * 60_000);
+  await until(
+    () => traffic.sync(true).then(() => traffic.read([recorded])),
+    ({ limits }) => limits[0]?.isShared === true,
+  );
+  shared.redis.close();
+}
+
 describeWithChromium('the console', (executablePath) => {
   const folder = mkdtempSync(join(tmpdir(), 'weir-console-'));
   let browser: Browser;
@@ -51,6 +73,7 @@ describeWithChromium('the console', (executablePath) => {
     writeFileSync(join(folder, 'tokens'), `ann change ${CHANGE_TOKEN}\nrex read ${READ_TOKEN}\n`);
     writeFileSync(join(folder, 'token'), CHANGE_TOKEN);
     redis = await startRedis();
+    await storePastRequests(redis.port);
     const adminPort = String(await freePort());
     server = `127.0.0.1:${adminPort}`;
     const start = (env = {}) => startService({ files: FILES, redisPort: redis.port, env });
@@ -180,6 +203,8 @@ describeWithChromium('the console', (executablePath) => {
     await visit('Overview');
     await see('Everything is healthy.');
     await see('2 of 2');
+    await see('Peak 1,000');
+    await see('Peak 200');
     const link = page.getByRole('link').filter({ hasText: `customer=${EVIL_SHOWN}` });
     await page.mouse.move(0, 0);
     await sendUntilShown(EVIL, link);

@@ -17,6 +17,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import type { LiveMonitor } from '../live/live-monitor.ts';
 import type { RedisInspector } from '../live/redis-inspector.ts';
 import type { ReplicaRegistry } from '../live/replica-registry.ts';
+import type { TrafficHistory } from '../problems/traffic-history.ts';
 import type { Replica } from '../replica/replica.ts';
 import { CALLER } from './domain-access.ts';
 import type { History } from './history.ts';
@@ -37,6 +38,7 @@ export interface AdminContext {
   /** Null if Redis is not configured or is behind a proxy. */
   readonly redisInspector: Pick<RedisInspector, 'inspect'> | null;
   readonly live: Pick<LiveMonitor, 'collectReports' | 'tail' | 'askForRejections'>;
+  readonly traffic: Pick<TrafficHistory, 'read'>;
   /** Null if descriptor values are not hashed. */
   readonly hashValue: ValueHasher | null;
   readonly listUsage: UsageLister['list'];

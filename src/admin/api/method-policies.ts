@@ -75,4 +75,7 @@ export const METHOD_POLICIES: Readonly<Record<MethodName, MethodPolicy>> = {
   findDescriptors: READ,
   listRejections: READ,
   tailRequests: READ_OWN_DOMAINS,
+  getTrafficHistory: READ,
+  // Like `getStatus`, it shows the total request rates to every caller.
+  getRequestHistory: READ_OWN_DOMAINS,
 };

@@ -1,4 +1,4 @@
-/** The admin API method that samples the requests of all replicas for `weir diff`. */
+/** Samples the requests of all replicas for `weir diff`. */
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { ServiceImpl } from '@connectrpc/connect';
@@ -11,6 +11,7 @@ import { RUNNING_MS } from '../live/replica-registry.ts';
 import type { AdminContext } from './context.ts';
 import { checkDomainAccess } from './domain-access.ts';
 import { pollTail } from './live-service.ts';
+import { createHistoryMethods } from './past-traffic.ts';
 
 /** Every replica reads the filter from Redis twice a second, so its lists must be short. */
 const LIST_LENGTH_MAX = 100;
@@ -19,6 +20,7 @@ const NO_RELAY =
 
 export function createTrafficService(context: AdminContext): ServiceImpl<typeof TrafficService> {
   return {
+    ...createHistoryMethods(context),
     tailRequests: async ({ listener, domains, families, oneIn, hashes }, call) => {
       if (domains.length === 0 || domains.length > LIST_LENGTH_MAX)
         throw createInvalidError(`domains: must list 1 to ${LIST_LENGTH_MAX} domains`);

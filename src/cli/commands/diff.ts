@@ -17,7 +17,8 @@ import { type CustomerComparison, compareCustomers } from '../customers/compare-
 import { CommandError, ExitCode, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, FILE_OPTIONS, rejectOptions } from '../options.ts';
 import { type Output, pluralize, printJson, printLines } from '../output/output.ts';
-import { checkMaxRejected, formatPrediction } from '../prediction/report.ts';
+import type { Edit, EditPrediction } from '../prediction/predict-edit.ts';
+import { checkMaxRejected, formatHistory, formatPrediction } from '../prediction/report.ts';
 import { readLimits } from './check.ts';
 
 /** Adding or removing a domain can change very many rules. */
@@ -33,7 +34,7 @@ const OPTIONS = {
   },
   for: {
     value: 'duration',
-    help: 'time to observe traffic, or 0 to skip the prediction (default: 1m, or 10s if no changed limit has a longer window)',
+    help: 'time to observe traffic, or 0 to use only the history (default: 0 if the history is conclusive and --json is not set; otherwise 1m, or 10s if no changed limit has a longer window)',
   },
   ...FILE_OPTIONS,
   ...ADMIN_OPTIONS,
@@ -54,9 +55,9 @@ export const diffCommand = defineCommand({
   summary: 'Show the effect of a change to limits files',
   details:
     'Given one path, the command compares it with the active limits of a running replica. Given two paths, it calls ' +
-    'a replica only if you pass --server. With a replica, it observes the traffic and predicts the share of requests ' +
-    'that each changed limit would reject. It also shows how many customers each changed plan has, and which customer ' +
-    'limits would stop applying.',
+    'a replica only if you pass --server. With a replica, it shows the share of requests that a lower limit would have ' +
+    'rejected in the last day and in its worst hour. For other changes, it observes the traffic and predicts that share. ' +
+    'It also shows how many customers each changed plan has, and which customer limits would stop applying.',
   usage: '[options] [old] <new>',
   arguments: {
     paths: {
@@ -118,30 +119,57 @@ async function diffWithServer(
   // The changes are shown while the traffic is observed.
   if (!options.json)
     printLines([...formatComparison(comparison), ...formatCustomers(customers)], output);
-  const { predictEdit } = await import('../prediction/predict-edit.ts');
-  const { durationMs, maxShare } = options;
   const isCurrent = async () => isDeepStrictEqual(await fetchActiveFiles(client), files);
-  const prediction = await predictEdit({ changed, isCurrent, durationMs }, options, context);
-  const { clients = NO_CLIENTS, isServerTooOld, ...predicted } = prediction ?? {};
-  if (options.json)
-    printJson(
-      { ...comparison, ...clients, ...customers.report, prediction: prediction && predicted },
-      output,
-    );
-  else if (prediction !== null) printLines(['', ...formatPrediction(prediction)], output);
-  const check =
-    prediction === null || maxShare === null ? null : checkMaxRejected(prediction, maxShare);
-  for (const reason of check?.reasons ?? []) output.printError(`weir: ${reason}`);
-  if (check !== null && check.code !== ExitCode.OK) return check.code;
-  // A program that reads only `wouldBeRefused` would take an empty list for a pass.
-  const [gap] = prediction?.isOnlyLoosened === false ? prediction.gaps : [];
-  if (gap !== undefined && options.json)
-    output.printError(`weir: wouldBeRefused is incomplete: ${gap}`);
-  if (gap !== undefined && isServerTooOld) return ExitCode.USAGE;
-  if (clients.countUnknown.length > 0 || customersUnknown !== '') return ExitCode.USAGE;
+  const { code, reasons, json } = await predictEffects({ changed, isCurrent }, options, context);
+  if (options.json) printJson({ ...comparison, ...json, ...customers.report }, output);
+  for (const reason of reasons) output.printError(`weir: ${reason}`);
+  if (code !== ExitCode.OK) return code;
+  if (customersUnknown !== '') return ExitCode.USAGE;
   return options.exitCode && changes.length + voidedCustomerLimits.length > 0
     ? ExitCode.FAILED
     : ExitCode.OK;
+}
+
+/** Reads the history, and observes the traffic if that is needed. Without `--json`, it prints each result at once. */
+async function predictEffects(edit: Omit<Edit, 'durationMs'>, options: Options, context: Context) {
+  const { fetchHistory, predictEdit } = await import('../prediction/predict-edit.ts');
+  const { maxShare, json } = options;
+  const history = await fetchHistory(edit.changed, options, context);
+  if (!json) printSection(formatHistory(history), context.output);
+  const isDecided =
+    (history.isConclusive && history.settled.length === edit.changed.all.length) ||
+    (maxShare !== null && checkMaxRejected(history, null, maxShare).code === ExitCode.FAILED);
+  // The JSON output lists clients, which only an observation shows.
+  const durationMs = options.durationMs ?? (isDecided && !json ? 0 : null);
+  const prediction = await predictEdit({ ...edit, durationMs }, options, context);
+  if (!json && prediction !== null) printSection(formatPrediction(prediction), context.output);
+  const {
+    clients = NO_CLIENTS,
+    isServerTooOld: _,
+    isOutdated: __,
+    ...predicted
+  } = prediction ?? {};
+  const { limits, gaps } = history;
+  const gate = maxShare === null ? null : checkMaxRejected(history, prediction, maxShare);
+  return {
+    ...(gate !== null && gate.code !== ExitCode.OK ? gate : checkClientLists(prediction, json)),
+    json: { ...clients, history: { limits, gaps }, prediction: prediction && predicted },
+  };
+}
+
+/** A program that reads only `wouldBeRefused` would take an empty list for a pass. */
+function checkClientLists(prediction: EditPrediction | null, isJson: boolean) {
+  const [gap] = prediction?.isOnlyLoosened === false ? prediction.gaps : [];
+  const isUnknown =
+    (gap !== undefined && prediction?.isServerTooOld) || prediction?.clients.countUnknown.length;
+  return {
+    code: isUnknown ? ExitCode.USAGE : ExitCode.OK,
+    reasons: gap !== undefined && isJson ? [`wouldBeRefused is incomplete: ${gap}`] : [],
+  };
+}
+
+function printSection(lines: readonly string[], output: Output): void {
+  if (lines.length > 0) printLines(['', ...lines], output);
 }
 
 /** Throws if the token cannot read one of `domains`, because the diff would wrongly show that domain as new. */
@@ -173,7 +201,6 @@ function parsePredictionOptions({
     throw new UsageError(
       `invalid --max-rejected '${maxRejected}': expected a percentage, such as 10%`,
     );
-  if (durationMs === 0) rejectOptions({ maxRejected }, 'with --for 0, which skips the prediction');
   return { durationMs, maxShare: percent / 100 };
 }
 

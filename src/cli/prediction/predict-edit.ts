@@ -21,10 +21,13 @@ import { CUSTOMER_PAGE_SIZE, connectCustomers } from '../customers/connect.ts';
 import { ApiError, UnsupportedMethodError } from '../errors.ts';
 import { withProgress } from '../output/progress.ts';
 import { type Observation, observeTraffic } from './observe-traffic.ts';
+import { type EditHistory, readHistory } from './read-history.ts';
 
-/** Part of the JSON output of `weir diff`, except for `clients` and `isServerTooOld`. */
+/** Part of the JSON output of `weir diff`, except for `clients` and the optional fields. */
 export interface EditPrediction extends Prediction {
   readonly isServerTooOld?: boolean;
+  /** The server's limits changed during the observation. */
+  readonly isOutdated?: boolean;
   readonly observedSeconds: number;
   /** Of the busiest rules, one client in this many was sampled. */
   readonly sampledOneIn: number;
@@ -46,6 +49,14 @@ export interface Edit {
 const LONG_OBSERVATION_MS: DurationMs = 60_000;
 const SHORT_OBSERVATION_MS: DurationMs = 10_000;
 const OVERRIDES_PAGE_SIZE = 200;
+
+export async function fetchHistory(
+  changed: ChangedRules,
+  connection: Connection,
+  context: Context,
+): Promise<EditHistory> {
+  return await readHistory(await connectService(TrafficService, connection, context), changed);
+}
 
 /** Returns null if no limit changes, or if the duration is 0. */
 export async function predictEdit(
@@ -81,7 +92,12 @@ export async function predictEdit(
     const prediction = buildPrediction(changed, observation, overrides);
     if (await edit.isCurrent()) return prediction;
     const gap = "the server's limits changed during the observation. Run the command again";
-    return { ...prediction, gaps: [gap, ...prediction.gaps], isOnlyLoosened: false };
+    return {
+      ...prediction,
+      gaps: [gap, ...prediction.gaps],
+      isOnlyLoosened: false,
+      isOutdated: true,
+    };
   } catch (error) {
     if (!(error instanceof UnsupportedMethodError || error instanceof ApiError)) throw error;
     const clients = { wouldPass: [], wouldBeRefused: [], countUnknown: [] };

@@ -1,15 +1,25 @@
-/** Words a prediction, and checks it against `--max-rejected`. */
+/** Words the history of an edit and its prediction, and checks them against `--max-rejected`. */
 
+import {
+  findWorstPeriod,
+  type PastEffect,
+  type PastPeriod,
+} from '../../check/limits/prediction/past-effect.ts';
 import type {
   LimitPrediction,
   Range,
   UnpredictedLimit,
 } from '../../check/limits/prediction/predict.ts';
-import { formatInteger } from '../../core/format-count.ts';
+import { DAY_MS, MINUTE_MS } from '../../core/counting/limit-history.ts';
+import { formatCount, formatInteger } from '../../core/format-count.ts';
+import { formatRoughDuration } from '../../core/rough-duration.ts';
 import { ExitCode } from '../errors.ts';
 import { formatRate } from '../output/output.ts';
 import { formatTable } from '../output/table.ts';
 import type { EditPrediction } from './predict-edit.ts';
+import type { EditHistory } from './read-history.ts';
+
+type NamedLimit = Pick<LimitPrediction, 'domain' | 'rule' | 'name'>;
 
 const LIMITS_SHOWN_MAX = 50;
 const NAMES_SHOWN_MAX = 5;
@@ -17,6 +27,60 @@ const CAUSES: Readonly<Record<UnpredictedLimit['cause'], string>> = {
   no_requests: 'no requests were seen',
   unknown_duration: 'only an active concurrency limit shows how long requests last',
 };
+
+export function formatHistory({ limits, gaps }: EditHistory): string[] {
+  const shown = limits.toSorted((a, b) => getWorst(b) - getWorst(a)).slice(0, LIMITS_SHOWN_MAX);
+  return [
+    ...shown.flatMap((limit) => [
+      `History of ${formatLabel(limit, limits)} since ${limit.since.slice(0, 16).replace('T', ' ')} UTC:`,
+      ...describePast(limit).map((line) => `    ${line}`),
+    ]),
+    ...(limits.length > shown.length ? [`and ${limits.length - shown.length} more`] : []),
+    ...gaps.map((gap) => `The traffic history is not available: ${gap}`),
+  ];
+}
+
+function getWorst(limit: PastEffect): number {
+  return findWorstPeriod(limit, 'low').newlyRejected.low;
+}
+
+function describePast(limit: PastEffect): string[] {
+  const { day, isConclusive } = limit;
+  const worst = findWorstPeriod(limit, 'low');
+  const lengthMs = Date.parse(day.end) - Date.parse(day.start);
+  const periods = new Set([day, worst, findWorstPeriod(limit, isConclusive ? 'high' : 'low')]);
+  const rate = (1000 * worst.requests) / (Date.parse(worst.end) - Date.parse(worst.start));
+  return [
+    ...(isConclusive || worst.newlyRejected.low > 0
+      ? [...periods].map(
+          (period) => `${describeLoss(limit, period)} (${formatCount(period.requests, 'request')})`,
+        )
+      : [
+          `cannot predict this edit. Compare the observed traffic with its peak: ${formatRate(rate)} requests/s ${formatPeriod(limit, worst)}`,
+        ]),
+    ...(lengthMs < DAY_MS
+      ? ['the history covers less than a day, so it may lack the daily peak']
+      : []),
+  ];
+}
+
+/** For example, `would have rejected 64% on Monday from 14:00 to 15:00 UTC`. */
+function describeLoss(limit: PastEffect, period: PastPeriod): string {
+  const { newlyRejected: range } = period;
+  const share = limit.isConclusive ? formatRange(range) : `at least ${formatShare(range.low)}`;
+  return `would have rejected ${share} ${formatPeriod(limit, period)}`;
+}
+
+function formatPeriod({ day }: PastEffect, period: PastPeriod): string {
+  const start = new Date(period.start);
+  const lengthMs = Date.parse(period.end) - start.getTime();
+  if (period === day)
+    return `in the last ${lengthMs < DAY_MS ? formatRoughDuration(Math.round(lengthMs / 1000)) : 'day'}`;
+  const weekday = start.toLocaleDateString('en-US', { weekday: 'long', timeZone: 'UTC' });
+  const end = new Date(Date.parse(period.end) + MINUTE_MS - 1).toISOString();
+  const isToday = period.start.slice(0, 10) === day.end.slice(0, 10);
+  return `${isToday ? 'today' : `on ${weekday}`} from ${period.start.slice(11, 16)} to ${end.slice(11, 16)} UTC`;
+}
 
 export function formatPrediction(prediction: EditPrediction): string[] {
   const { observedSeconds, sampledOneIn, limits, unpredicted, gaps, clients } = prediction;
@@ -90,26 +154,37 @@ function listNotes(limit: LimitPrediction, observedSeconds: number): string[] {
 
 /** Returns the exit code for `--max-rejected`, and the reasons for any other code than 0. `max` is from 0 to 1. */
 export function checkMaxRejected(
-  prediction: EditPrediction,
+  history: EditHistory,
+  prediction: EditPrediction | null,
   max: number,
 ): { code: ExitCode; reasons: string[] } {
-  const { limits, unpredicted, gaps, isOnlyLoosened } = prediction;
   const flag = `--max-rejected ${Number((100 * max).toPrecision(10))}%`;
-  const describe = (limit: LimitPrediction): string =>
-    `${formatLabel(limit, limits)} would newly reject ${formatRange(limit.newlyRejected)} of its requests`;
-  const over = limits.filter(({ newlyRejected }) => newlyRejected.low > max);
-  if (over.length > 0) {
-    const reasons = over
-      .slice(0, NAMES_SHOWN_MAX)
-      .map((limit) => `${describe(limit)}, more than ${flag}`);
-    return { code: ExitCode.FAILED, reasons };
-  }
-  const unseen = unpredicted.filter((limit) => !limit.isOnlyLoosened);
+  // A minute of traffic must not overrule a conclusive history.
+  const settled = new Set(history.settled.map(({ change }) => `${change.domain} ${change.rule}`));
+  const isOpen = ({ domain, rule }: NamedLimit): boolean => !settled.has(`${domain} ${rule}`);
+  const limits = prediction?.limits.filter(isOpen) ?? [];
+  const listAbove = (end: keyof Range): string[] =>
+    [
+      ...history.limits.flatMap((limit) => {
+        const worst = findWorstPeriod(limit, end);
+        if (worst.newlyRejected[end] <= max || (end === 'high' && !limit.isConclusive)) return [];
+        return [`${formatLabel(limit, history.limits)} ${describeLoss(limit, worst)}`];
+      }),
+      ...limits
+        .filter(({ newlyRejected }) => newlyRejected[end] > max)
+        .map(
+          (limit) =>
+            `${formatLabel(limit, limits)} would newly reject ${formatRange(limit.newlyRejected)} of its requests`,
+        ),
+    ].slice(0, NAMES_SHOWN_MAX);
+  const over = listAbove('low').map((reason) => `${reason}, more than ${flag}`);
+  if (over.length > 0) return { code: ExitCode.FAILED, reasons: over };
+  const unseen =
+    prediction?.unpredicted.filter((rule) => isOpen(rule) && !rule.isOnlyLoosened) ?? [];
+  const { gaps = ['the history does not cover every change, and --for 0 skips the observation'] } =
+    prediction ?? {};
   const doubts = [
-    ...limits
-      .filter(({ newlyRejected }) => newlyRejected.high > max)
-      .slice(0, NAMES_SHOWN_MAX)
-      .map(describe),
+    ...listAbove('high'),
     ...limits
       .filter(
         (limit) => limit.lacksHistory && !limit.isOnlyLoosened && limit.newlyRejected.high <= max,
@@ -120,17 +195,14 @@ export function checkMaxRejected(
           `${formatLabel(limit, limits)} has no stored counts yet. Deploy it in shadow mode first`,
       ),
     ...(unseen.length > 0 ? [`no prediction for ${formatNames(unseen)}`] : []),
-    ...(isOnlyLoosened ? [] : gaps.slice(0, 1)),
+    ...(history.isConclusive && prediction?.isOutdated !== true ? [] : gaps.slice(0, 1)),
   ];
   const reasons = doubts.map((doubt) => `cannot check ${flag}: ${doubt}`);
   return { code: doubts.length > 0 ? ExitCode.USAGE : ExitCode.OK, reasons };
 }
 
 /** Adds the rule if several have the same name. */
-function formatLabel(
-  limit: LimitPrediction | UnpredictedLimit,
-  all: readonly (typeof limit)[],
-): string {
+function formatLabel(limit: NamedLimit, all: readonly NamedLimit[]): string {
   const { domain, name, rule } = limit;
   const isAmbiguous = all.some(
     (other) => other !== limit && other.domain === domain && other.name === name,

@@ -73,7 +73,7 @@ export function RateChart({ title, series, samples }: ChartProps): JSX.Element {
       ref: container,
       ...(samples.length < SAMPLES_TO_HIDE_HINT && { 'data-hint': 'Collecting data…' }),
       role: 'img',
-      'aria-label': `${title} per second since the console was opened`,
+      'aria-label': `${title} per second in the last hour`,
     }),
   );
 }

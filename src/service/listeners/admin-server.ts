@@ -117,6 +117,7 @@ export class AdminServer implements SideListener {
         }),
       registry,
       live,
+      traffic: this.#context.replication.traffic,
       hashValue: getValueHasher(this.#settings),
       listUsage: async (query) => {
         const { createUsageLister } = await import('../usage-listing.ts');

@@ -55,7 +55,7 @@ test("predicts from another replica's traffic, with its stored counts, plans and
     diff('--json'),
   ]);
   expect([code, jsonCode]).toEqual([1, 0]);
-  expect(lines.slice(lines.indexOf('') + 1)).toEqual([
+  expect(lines.slice(lines.lastIndexOf('') + 1)).toEqual([
     'Prediction from 2 s of traffic:',
     expect.stringMatching(/^LIMIT +REQUESTS\/S +REJECTED NOW +AFTERWARD$/),
     expect.stringMatching(/^shop user +[\d.]+ +0% +\d\d%$/),
@@ -103,6 +103,51 @@ test('hashed values are never sampled, and the command says so', async () => {
   expect([output[0], output.join().includes('secret')]).toEqual([2, false]);
 });
 
+const perSecond = (requests: number) => ({
+  'shop.yaml': `domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: second, requests_per_unit: ${requests} } }]`,
+});
+
+test("a cut is checked against a stopped replica's history, without an observation and with hashed values", async () => {
+  const env = { VALUE_HASH_KEY_FILE: join(createLimitsDirectory({ key: 'k'.repeat(32) }), 'key') };
+  const redis = await startOwnRedis();
+  const start = () => startAdminReplica({ files: perSecond(1000), redisPort: redis.port, env });
+  const [idle, busy] = await Promise.all([start(), start()]);
+  await Promise.all(
+    Array.from({ length: 120 }, (_, n) => busy.check('user', `${n}`, n < 30 ? 500 : 1)),
+  );
+  const diff = (replica: typeof idle, requests: number, ...flags: string[]) =>
+    replica.weir(
+      'diff',
+      createLimitsDirectory(perSecond(requests)),
+      '--max-rejected',
+      '10%',
+      ...flags,
+    );
+  await until(
+    () => diff(busy, 100, '--for', '0'),
+    (lines) => lines.join().includes('(120 requests)'),
+  );
+  await busy.stop();
+  const [code, ...lines] = await diff(idle, 100);
+  expect([code, lines.at(-1)]).toEqual([
+    1,
+    expect.stringMatching(
+      /^weir: shop user would have rejected 25% .*, more than --max-rejected 10%$/,
+    ),
+  ]);
+  const passed = await diff(idle, 600);
+  expect([passed[0], passed.at(-1)]).toEqual([0, expect.stringContaining('less than a day')]);
+  const [, ...json] = await diff(idle, 600, '--json', '--for', '0');
+  expect(JSON.parse(json.join('\n'))).toMatchObject({
+    history: { limits: [{ rule: 'user', isConclusive: true, day: { requests: 120 } }], gaps: [] },
+    prediction: null,
+  });
+  await redis.kill();
+  expect((await diff(idle, 600)).join('\n')).toMatch(
+    /^2\n.*The traffic history is not available: /s,
+  );
+});
+
 test('rejects invalid options and requests', async () => {
   const { weir, url } = await startAdminReplica({ files: OLD });
   const next = createLimitsDirectory(NEXT);
@@ -111,17 +156,20 @@ test('rejects invalid options and requests', async () => {
     ['--max-rejected 101%', 'expected a percentage'],
     ['--for 10', 'expected whole seconds'],
     ['--for 2h', 'expected whole seconds'],
-    ['--for 0 --max-rejected 1%', 'skips the prediction'],
     [`${next} --max-rejected 1%`, 'without --server'],
   ] as const) {
     const [code, message] = await weir('diff', next, ...flags.split(' '));
     expect([code, message], flags).toEqual([2, expect.stringContaining(error)]);
   }
-  for (const request of [{ domains: [] }, { domains: ['shop'], hashes: ['ann'] }]) {
-    const { status } = await fetch(`${url.replace('Admin', 'Traffic')}TailRequests`, {
+  for (const [method, request] of [
+    ['TailRequests', { listener: 'a', domains: [] }],
+    ['TailRequests', { listener: 'a', domains: ['shop'], hashes: ['ann'] }],
+    ['GetTrafficHistory', { domain: 'shop', rules: Array.from({ length: 11 }, String) }],
+  ] as const) {
+    const { status } = await fetch(`${url.replace('Admin', 'Traffic')}${method}`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
-      body: JSON.stringify({ listener: 'a', ...request }),
+      body: JSON.stringify(request),
     });
     expect(status).toBe(400);
   }

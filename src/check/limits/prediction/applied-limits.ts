@@ -1,11 +1,9 @@
 /** One version of the limits, applied to the observed clients. */
 
 import type { Domains } from '../../../config/edits/samples.ts';
-import { listLevels } from '../../../core/rules/limit-name.ts';
+import { hasSharedCounter } from '../../../core/counting/shared-counter.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
-import { NodeKind, type RuleNode } from '../../../core/rules/rule-node.ts';
 import type { RuleSet } from '../../../core/rules/rule-set.ts';
-import { isWildcard } from '../../../core/rules/wildcard.ts';
 import { isConcurrencyWindow } from '../../../core/rules/window.ts';
 import type { Check } from '../../../core/verdict/check.ts';
 import type { ActiveOverrides } from '../../../customers/overrides/active-overrides.ts';
@@ -20,7 +18,6 @@ import {
   computeSustainedRate,
   countRegulars,
   projectRate,
-  STEADY_MS,
 } from './projection.ts';
 import { Replay } from './replay.ts';
 import {
@@ -32,12 +29,6 @@ import {
 } from './traffic.ts';
 
 type MatchedLimit = Check & { readonly rule: Rule };
-
-/**
- * For windows of up to STEADY_MS, a rule's only counter is taken to be shared if it gets this many requests, as with a
- * `generic_key` without a value.
- */
-const SHARED_REQUESTS_MIN = 100;
 
 export class AppliedLimits {
   /** The stored counts by counter key. Only the active version has them. */
@@ -82,7 +73,7 @@ export class AppliedLimits {
       ({ key, rule, limit }) =>
         !counts.has(key) &&
         !isConcurrencyWindow(limit.window) &&
-        !isSharedLimit(rule) &&
+        !hasSharedCounter(rule) &&
         computeMemoryMs(limit) > durationMs &&
         computeSustainedRate(limit) * durationMs < sumHits(client),
     );
@@ -105,11 +96,7 @@ export class AppliedLimits {
         const activity = {
           limit,
           stored: counts.get(key),
-          isShared:
-            isShared ||
-            (byKey.size === 1 &&
-              requests >= SHARED_REQUESTS_MIN &&
-              computeMemoryMs(limit) <= STEADY_MS),
+          isShared,
           firstMs: clients[0]?.firstMs ?? 0,
           lastMs: clients.reduce((last, { lastMs }) => Math.max(last, lastMs), 0),
           requests,
@@ -147,7 +134,7 @@ export class AppliedLimits {
     for (const client of this.#traffic.clients) {
       for (const { key, rule, limit } of this.listLimits(client)) {
         const id = `${client.domain} ${rule.path}`;
-        const isShared = isSharedLimit(rule);
+        const isShared = hasSharedCounter(rule);
         const group = limits.get(id) ?? { isShared, clients: new Map() };
         const counter = group.clients.get(key) ?? { limit, clients: [] };
         counter.clients.push(client);
@@ -162,15 +149,4 @@ export class AppliedLimits {
 /** Returns the hits that the client would use if all its requests were allowed. */
 function sumHits(client: Client): number {
   return client.hits + client.requests * computeLaterHits(client);
-}
-
-/** Whether the rule has counters only for the values that the file lists. */
-export function isSharedLimit({ position }: Rule): boolean {
-  if (position === undefined) return false;
-  return (listLevels(position) as RuleNode[]).every(
-    ({ spec: { kind, values = [], shareThreshold } }) =>
-      shareThreshold ||
-      kind === NodeKind.LITERAL ||
-      (kind === NodeKind.LIST && !values.some(isWildcard)),
-  );
 }

@@ -9,11 +9,12 @@ import {
 import type { Domains } from '../../../config/edits/samples.ts';
 import { computeShortfall, measureLimit } from '../../../core/limit-size.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
-import { listLevels } from '../../../core/rules/limit-name.ts';
+import { formatLimitName, listLevels } from '../../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../../core/rules/request.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import type { RuleNode } from '../../../core/rules/rule-node.ts';
+import { isConcurrencyWindow } from '../../../core/rules/window.ts';
 
 export interface RuleSets {
   readonly old: Domains;
@@ -22,11 +23,25 @@ export interface RuleSets {
 
 export interface ChangedRule {
   readonly change: LimitsChange;
+  /** If only one of the rule's limits may reject more, this is its name, as in `weir status`. */
+  readonly name: string;
   /** The limits of the rule in each version, without `unlimited` ones. */
   readonly old: readonly Rule[];
   readonly next: readonly Rule[];
   /** The new limits are known to reject nothing that the old ones allow, whatever the traffic. */
   readonly isOnlyLoosened: boolean;
+  /** The new limits that may reject more. */
+  readonly stricter: readonly Rule[];
+  /** Those of them that can have a traffic history. */
+  readonly tightened: readonly TightenedLimit[];
+}
+
+export interface TightenedLimit {
+  readonly domain: string;
+  readonly before: Rule;
+  readonly after: Rule;
+  /** The counters and settings are the same, apart from the size, the lockout and shadow mode. */
+  readonly isOnlyResized: boolean;
 }
 
 export class ChangedRules {
@@ -37,6 +52,8 @@ export class ChangedRules {
   readonly stricterDomains: readonly string[];
   /** By domain and name. A change that is named by a sample request is also listed under the rules that it matches. */
   readonly #index = new Map<string, ChangedRule>();
+  /** By domain and path or name, the limits that the edit gives other requests, for example by adding an exception. */
+  readonly #rerouted = new Set<string>();
 
   constructor(ruleSets: RuleSets) {
     this.ruleSets = ruleSets;
@@ -50,13 +67,18 @@ export class ChangedRules {
       const [replaced = [], stillReplaced = []] = matches.map((checks) =>
         checks.flatMap((check) => check.rule?.replaces ?? []),
       );
-      const isOnlyLoosened =
+      const [from, to] = [
+        [...old.map(({ path }) => path), ...replaced],
+        [...next.map(({ path }) => path), ...stillReplaced],
+      ];
+      for (const id of [...from, ...to])
+        if (from.includes(id) !== to.includes(id)) this.#rerouted.add(`${domain} ${id}`);
+      const keepsSettings =
         // If the rates are the same, another setting has changed.
         allows !== before &&
         !hasStricterSettings(...versions) &&
-        replaced.every((name) => stillReplaced.includes(name)) &&
-        next.every((limit) => limit.shadowMode || old.some((other) => isLooser(limit, other)));
-      const changed = { change, old, next, isOnlyLoosened };
+        replaced.every((name) => stillReplaced.includes(name));
+      const changed = classify(change, sample, keepsSettings);
       this.all.push(changed);
       this.#index.set(`${domain} ${rule}`, changed);
       const paths = matches.map(([check]) => check?.rule?.descriptorPath ?? '');
@@ -79,6 +101,15 @@ export class ChangedRules {
     return this.stricterDomains.length === 0 && this.all.every((rule) => rule.isOnlyLoosened);
   }
 
+  /** The tightened limits that keep getting the same requests, so that their history still applies. */
+  get tightened(): TightenedLimit[] {
+    return this.all
+      .flatMap((rule) => rule.tightened)
+      .filter(({ domain, after }) =>
+        [after.path, after.name].every((id) => !this.#rerouted.has(`${domain} ${id}`)),
+      );
+  }
+
   /** Returns the changes that apply to a client, the most specific first. An edit can both add and remove its rule. */
   find(
     domain: string,
@@ -94,6 +125,31 @@ export class ChangedRules {
       before?.change.change === 'gone' && before,
     ].filter((changed) => changed !== undefined && changed !== false);
   }
+}
+
+function classify(
+  change: LimitsChange,
+  { old, next }: Pick<ChangedRule, 'old' | 'next'>,
+  keepsSettings: boolean,
+): ChangedRule {
+  const stricter = next.filter(
+    (limit) => !limit.shadowMode && !old.some((other) => isLooser(limit, other)),
+  );
+  const tightened = stricter.flatMap((after) => {
+    const before = old.find(({ path }) => path === after.path);
+    // In quota mode, a request above the limit may still be allowed.
+    if (before === undefined || after.quotaMode || isConcurrencyWindow(after.limit.window))
+      return [];
+    const isOnlyResized =
+      keepsSettings &&
+      change.countersGoOn === true &&
+      describeCounting(before) === describeCounting(after);
+    return [{ domain: change.domain, before, after, isOnlyResized }];
+  });
+  const isOnlyLoosened = keepsSettings && stricter.length === 0;
+  const [only, other] = stricter;
+  const name = only && !other && next.length > 1 ? formatLimitName(only) : change.name;
+  return { change, name, old, next, isOnlyLoosened, stricter, tightened };
 }
 
 function hasStricterSettings(old: DomainRules | undefined, next: DomainRules | undefined): boolean {

@@ -1,11 +1,12 @@
 /** Predicts what an edit of the limits does to observed traffic, by replaying the traffic against both versions. */
 
 import { requiresMoreKeys } from '../../../config/edits/compare-limits.ts';
+import { hasSharedCounter } from '../../../core/counting/shared-counter.ts';
 import { formatLimitName } from '../../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { ActiveOverrides } from '../../../customers/overrides/active-overrides.ts';
 import { isConcurrencyCheck } from '../../../limiter/in-flight.ts';
-import { AppliedLimits, isSharedLimit } from './applied-limits.ts';
+import { AppliedLimits } from './applied-limits.ts';
 import type { ChangedRule, ChangedRules } from './changed-rules.ts';
 import { computeMemoryMs } from './projection.ts';
 import type { Shares } from './replay.ts';
@@ -20,7 +21,7 @@ export interface Range {
 /** The effect on the requests of one rule. Part of the JSON output of `weir diff`. */
 export interface LimitPrediction {
   readonly domain: string;
-  /** `rule` and `name` are as in the list of changes. */
+  /** As in the list of changes. */
   readonly rule: string;
   readonly name: string;
   readonly requestsPerSecond: number;
@@ -194,8 +195,8 @@ function describeUnpredicted(
   changed: ChangedRule,
   cause: UnpredictedLimit['cause'],
 ): UnpredictedLimit {
-  const { domain, rule, name } = changed.change;
-  return { domain, rule, name, isOnlyLoosened: changed.isOnlyLoosened, cause };
+  const { change, name, isOnlyLoosened } = changed;
+  return { domain: change.domain, rule: change.rule, name, isOnlyLoosened, cause };
 }
 
 function summarize(
@@ -210,7 +211,7 @@ function summarize(
   const perSecond = (some: readonly Outcome[]): number => (1000 * countRequests(some)) / durationMs;
   const limits = outcomes.flatMap(({ client }) => next.listLimits(client));
   // The only counter of a shared limit is not a client.
-  const isShared = outcomes.length === 1 && limits.every((check) => isSharedLimit(check.rule));
+  const isShared = outcomes.length === 1 && limits.every((check) => hasSharedCounter(check.rule));
   const affected = (isShared ? [] : outcomes)
     .filter(
       (outcome) =>
@@ -221,7 +222,7 @@ function summarize(
   return {
     domain,
     rule,
-    name: change?.change.name ?? (limit === undefined ? rule : formatLimitName(limit.rule)),
+    name: change?.name ?? (limit === undefined ? rule : formatLimitName(limit.rule)),
     requestsPerSecond: perSecond(outcomes),
     unlimitedPerSecond: perSecond(
       outcomes.filter(
@@ -270,13 +271,17 @@ function average(
   outcomes: readonly Outcome[],
   getShare: (outcome: Outcome, bound: number) => number,
 ): Range {
-  const ends = [0, 1].map(
+  const [first = 0, second = 0] = [0, 1].map(
     (bound) =>
       outcomes.reduce(
         (sum, outcome) => sum + countRequests([outcome]) * getShare(outcome, bound),
         0,
       ) / countRequests(outcomes),
   );
+  return toRange(first, second);
+}
+
+export function toRange(...ends: [number, number]): Range {
   const [low = 0, high = 0] = ends
     .map((share) => Math.round(1e4 * share) / 1e4)
     .sort((a, b) => a - b);

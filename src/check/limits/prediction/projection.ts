@@ -26,7 +26,7 @@ export interface Activity {
 }
 
 /** Traffic changes with the time of day, so the observed rate stands for at most this long. */
-export const STEADY_MS = 3_600_000;
+const STEADY_MS = 3_600_000;
 /** A client is known to last once it has been active for this share of the time in question. */
 const EVIDENCE_SHARE = 1 / 6;
 /** Calls span the observation if they cover this share of it, as a burst that comes twice does. */

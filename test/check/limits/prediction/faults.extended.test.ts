@@ -122,6 +122,21 @@ test("in a Redis Cluster, a cut affects another replica's requests, except those
     .toMatch(/^1\n.*would newly reject [45]\d% of its requests/s);
 });
 
+describeWithReleased('0.7.0', 'a server without a history', (main) => {
+  test('is observed, and cannot pass a cut without traffic', async () => {
+    const port = await freePort();
+    const service = await startService({
+      main,
+      files: { 'limits.yaml': OLD },
+      env: { ADMIN_PORT: String(port) },
+    });
+    onTestFinished(() => service[Symbol.asyncDispose]());
+    expect(await diff(`http://127.0.0.1:${port}`, HARMLESS)).toMatch(
+      /^2\n.*history is not available.*Prediction from 2 s.*no requests were seen/s,
+    );
+  });
+});
+
 describeWithReleased('0.6.0', 'an old server', (main) => {
   test('is compared, but cannot pass a cut', async () => {
     const port = await freePort();

@@ -5,7 +5,7 @@ import {
   buildOverrides,
   type LiveOverride,
 } from '../../../../src/check/limits/prediction/live-overrides.ts';
-import { checkMaxRejected, formatPrediction } from '../../../../src/cli/prediction/report.ts';
+import { checkMaxRejected } from '../../../../src/cli/prediction/report.ts';
 import { compareLimits } from '../../../../src/config/edits/compare-limits.ts';
 import { formatChange, formatTotals } from '../../../../src/config/edits/format-comparison.ts';
 import { readCommands } from '../../../support/docs/commands.ts';
@@ -38,21 +38,15 @@ async function diff(
     buildOverrides(overrides, []),
     Date.UTC(2026, 5, 1, 12),
   );
-  const prediction = await fleet.predict(file(next), 60_000);
-  const { code, reasons } = checkMaxRejected(prediction, 0.1);
-  return {
-    code,
-    prediction,
-    lines: [...formatPrediction(prediction), ...reasons.map((reason) => `weir: ${reason}`)],
-  };
+  return await fleet.check(file(next), 60_000);
 }
 
-test.each(['README.md', 'docs/guides/testing-limits.md'])('prints what %s shows', async (page) => {
+test('prints what the guide shows', async () => {
   const old = [
     `key: api_key, ${rate(600, 'minute', 'name: api-keys')}`,
     `key: path, value: /export, ${rate(300)}`,
   ];
-  const next = [`key: api_key, ${rate(60, 'minute', 'name: api-keys')}`];
+  const next = [`key: api_key, ${rate(1, 'second', 'name: api-keys')}`];
   const traffic = {
     'api_key=acme': 5,
     'api_key=globex': 2,
@@ -62,7 +56,9 @@ test.each(['README.md', 'docs/guides/testing-limits.md'])('prints what %s shows'
   };
   const comparison = compareLimits(file(old), file(next));
   const { code, lines } = await diff(old, next, traffic);
-  const command = readCommands(page).find(({ line }) => line.endsWith('--max-rejected 10%'));
+  const command = readCommands('docs/guides/testing-limits.md').findLast(({ line }) =>
+    line.endsWith('--max-rejected 10%'),
+  );
   expect([
     ...comparison.changes.flatMap(formatChange),
     formatTotals(comparison),
@@ -141,6 +137,18 @@ test.each<[string, Rules, Rules, Record<string, number>, number, ...string[]]>([
     ' 75% without shadow mode',
   ],
   [
+    'one of several limits',
+    [
+      'key: user, rate_limits: [{ name: fast, unit: minute, requests_per_unit: 60 }, { name: slow, unit: day, requests_per_unit: 99999 }]',
+    ],
+    [
+      'key: user, rate_limits: [{ name: fast, unit: minute, requests_per_unit: 30 }, { name: slow, unit: day, requests_per_unit: 99999 }]',
+    ],
+    ANN,
+    1,
+    'shop fast 1 0% 50%',
+  ],
+  [
     'a new daily limit',
     [],
     [USER(8640, 'day')],
@@ -170,7 +178,7 @@ test('visitors may return, so a new daily limit passes --max-rejected only in sh
   const check = async (rule: string) => {
     const visit = (atMs: number) => [{ atMs, descriptors: [`user=${atMs}`] }];
     const fleet = new SimulatedFleet(file([]), visit, buildOverrides([], []), 0);
-    return checkMaxRejected(await fleet.predict(file([rule]), 60_000), 0.1);
+    return await fleet.check(file([rule]), 60_000);
   };
   expect((await check(USER(20, 'day'))).reasons).toEqual([
     expect.stringContaining('in shadow mode first'),
@@ -200,8 +208,7 @@ const wrap = (top: string, ...rules: Rules): string =>
 
 async function checkEdit(old: string, next: string, source: TrafficSource, durationMs = 10_000) {
   const fleet = new SimulatedFleet(compile(old), source, buildOverrides([], []), 0);
-  const prediction = await fleet.predict(compile(next), durationMs);
-  return { ...checkMaxRejected(prediction, 0.1), prediction };
+  return await fleet.check(compile(next), durationMs);
 }
 
 test.each([
@@ -239,8 +246,8 @@ test.each([
 test('a required key is predicted in a domain without rules', async () => {
   const source: TrafficSource = (atMs) => [{ atMs, descriptors: ['user=ann'] }];
   expect((await checkEdit(wrap(''), wrap('required_keys: [org]'), source)).code).toBe(1);
-  const { code, prediction } = await checkEdit(wrap(''), wrap('required_keys: [user]'), source);
-  expect([code, formatPrediction(prediction)[1]]).toEqual([0, 'No limit would reject more']);
+  const { code, lines } = await checkEdit(wrap(''), wrap('required_keys: [user]'), source);
+  expect([code, lines[1]]).toEqual([0, 'No limit would reject more']);
 });
 
 test('a request whose required key is left out of the sample is not taken to lack it', async () => {
@@ -254,8 +261,8 @@ test('a request whose required key is left out of the sample is not taken to lac
   const predict = (old: string, next: string) => checkEdit(old, next, source, 1000);
   const required = 'required_keys: [user]';
   const { prediction } = await predict(limits(required, 9000), limits(required, 1000));
-  expect(prediction.sampledOneIn).toBeGreaterThan(1);
-  expect(prediction.limits).toMatchObject([
+  expect(prediction?.sampledOneIn).toBeGreaterThan(1);
+  expect(prediction?.limits).toMatchObject([
     { rejectedNow: { high: 0 }, rejectedAfter: { low: 0.5 } },
   ]);
   expect((await predict(limits('', 9000), limits(required, 9000))).reasons).toEqual([
@@ -266,8 +273,9 @@ test('a request whose required key is left out of the sample is not taken to lac
 
 test('an incomplete sample passes --max-rejected only if no limit is tightened', async () => {
   const check = async (requests: number) => {
-    const { prediction } = await diff([USER(100)], [USER(requests)], ANN);
-    return checkMaxRejected({ ...prediction, gaps: ['weir-2 sent no sample'] }, 0.1).code;
+    const { history, prediction } = await diff([USER(100)], [USER(requests)], ANN);
+    const gaps = ['weir-2 sent no sample'];
+    return checkMaxRejected(history, prediction && { ...prediction, gaps }, 0.1).code;
   };
   expect([await check(200), await check(90), await check(6)]).toEqual([0, 2, 1]);
 });
@@ -279,6 +287,5 @@ test.each([
   const source: TrafficSource = (atMs) => [{ atMs, descriptors: ['user=ann'] }];
   const fleet = new SimulatedFleet(file([USER(9, 'second')]), source, buildOverrides([], []), 0);
   fleet.otherReplicas.push({ id: '3', name: 'weir-3', silentMs });
-  const prediction = await fleet.predict(file([USER(5, 'second')]), 10_000);
-  expect(checkMaxRejected(prediction, 0.1)).toEqual({ code, reasons });
+  expect(await fleet.check(file([USER(5, 'second')]), 10_000)).toMatchObject({ code, reasons });
 });

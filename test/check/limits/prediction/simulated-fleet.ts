@@ -7,6 +7,7 @@ import { type Client, createContextValues, type HandlerContext } from '@connectr
 import type { AdminContext } from '../../../../src/admin/api/context.ts';
 import { createTrafficService } from '../../../../src/admin/api/traffic-service.ts';
 import { RequestCapture } from '../../../../src/admin/live/request-capture.ts';
+import { TrafficHistory } from '../../../../src/admin/problems/traffic-history.ts';
 import type { CaptureFilter, TailFilter } from '../../../../src/admin/replica/live.ts';
 import { ChangedRules } from '../../../../src/check/limits/prediction/changed-rules.ts';
 import { createLimiterOptions, NOOP_LISTENER } from '../../../../src/check/limits/test-runner.ts';
@@ -15,19 +16,33 @@ import {
   buildPrediction,
   type EditPrediction,
 } from '../../../../src/cli/prediction/predict-edit.ts';
-import { compileDomains } from '../../../../src/config/edits/compile-descriptors.ts';
+import { type EditHistory, readHistory } from '../../../../src/cli/prediction/read-history.ts';
+import {
+  checkMaxRejected,
+  formatHistory,
+  formatPrediction,
+} from '../../../../src/cli/prediction/report.ts';
+import { NEAR_LIMIT_RATIO } from '../../../../src/config/edits/compile-descriptors.ts';
 import type { Domains } from '../../../../src/config/edits/samples.ts';
 import { parseLimits } from '../../../../src/config/parse-limits.ts';
+import { mergeDomainSettings } from '../../../../src/config/parsed-limits.ts';
+import { RuleStats, RuleTally } from '../../../../src/core/counting/rule-stats.ts';
+import { DomainCompiler } from '../../../../src/core/rules/domain-rules.ts';
+import { createExactKeyFormat } from '../../../../src/core/rules/key-format.ts';
 import { parseDescriptor } from '../../../../src/core/rules/parse-descriptor.ts';
 import type { Descriptor } from '../../../../src/core/rules/request.ts';
+import { EPOCH_CALENDAR } from '../../../../src/core/rules/window.ts';
 import { Code } from '../../../../src/core/verdict/response.ts';
 import type { ActiveOverrides } from '../../../../src/customers/overrides/active-overrides.ts';
 import {
+  GetTrafficHistoryRequestSchema,
+  GetTrafficHistoryResponseSchema,
   TailRequestsRequestSchema,
   type TrafficService,
 } from '../../../../src/gen/weir/admin/v1/traffic_pb.ts';
 import type { Decision } from '../../../../src/limiter/decision.ts';
 import { Limiter } from '../../../../src/limiter/limiter.ts';
+import { TrafficRecorder } from '../../../../src/limiter/traffic-recorder.ts';
 
 export interface Call {
   readonly atMs: number;
@@ -43,11 +58,26 @@ export interface Call {
 export type TrafficSource = (secondMs: number) => readonly Call[];
 
 const POLL_MS = 500;
+const COLLECTION_MS = 5000;
 
 export function compile(body: string): Domains {
   const parsed = parseLimits('shop.yaml', `domain: shop\n${body}`);
   if (parsed.config === null) throw new Error(JSON.stringify(parsed.problems));
-  return compileDomains([parsed]);
+  const { descriptors } = parsed.config;
+  const compiler = new DomainCompiler('shop', {
+    keyFormat: createExactKeyFormat(''),
+    calendar: EPOCH_CALENDAR,
+    nearLimitRatio: NEAR_LIMIT_RATIO,
+    failureMode: 'error',
+    bindStats: () => new RuleStats(),
+    bindCallerSuppliedStats: () => new RuleStats(),
+    // Only a limit with a tally gets a history.
+    bindTally: (_domain, _path, limit) => new RuleTally(limit),
+  });
+  for (const descriptor of descriptors) compiler.add(descriptor);
+  return new Map([
+    ['shop', { rules: compiler.finish(mergeDomainSettings([parsed])), descriptors }],
+  ]);
 }
 
 export class SimulatedFleet {
@@ -61,6 +91,9 @@ export class SimulatedFleet {
   /** The latest comes first. */
   readonly #due: { atMs: number; run: () => void }[] = [];
   readonly #captures = new Map<string, RequestCapture[]>();
+  readonly #recorder = new TrafficRecorder();
+  readonly #history: TrafficHistory;
+  readonly #ruleSet = { version: 1, domains: new Map(), brokenDomains: new Set<string>() };
   readonly #source: TrafficSource;
   readonly #overrides: ActiveOverrides;
   readonly #limiters: readonly Limiter[];
@@ -77,7 +110,8 @@ export class SimulatedFleet {
     this.#domains = domains;
     this.#source = source;
     this.#overrides = overrides;
-    const ruleSet = { version: 1, domains: new Map(), brokenDomains: new Set<string>() };
+    this.#history = new TrafficHistory({ wallNow: () => this.#now });
+    const ruleSet = this.#ruleSet;
     this.#activate = (next) => ruleSet.domains.set('shop', next.get('shop')?.rules);
     this.#activate(domains);
     const options = createLimiterOptions(ruleSet, overrides, () => this.#now);
@@ -85,7 +119,11 @@ export class SimulatedFleet {
       const onDecision = (decision: Decision): void => {
         for (const captures of this.#captures.values()) captures[replica]?.record(decision);
       };
-      return new Limiter({ ...options, decisionObserver: { onDecision, onRejected: null } });
+      return new Limiter({
+        ...options,
+        traffic: this.#recorder,
+        decisionObserver: { onDecision, onRejected: null },
+      });
     });
   }
 
@@ -109,6 +147,8 @@ export class SimulatedFleet {
         this.#due.pop()?.run();
       }
       this.#now = until;
+      const recorded = until % COLLECTION_MS === 0 ? this.#recorder.drain() : [];
+      this.#history.add(recorded, until - 1);
     }
     return this.#rejected / this.#requests;
   }
@@ -116,6 +156,20 @@ export class SimulatedFleet {
   reload(domains: Domains): void {
     this.#domains = domains;
     this.#activate(domains);
+  }
+
+  /** Checks `--max-rejected 10%` as `weir diff` does if it observes for `durationMs`. */
+  async check(next: Domains, durationMs: number) {
+    const history = await this.readHistory(next);
+    const prediction = durationMs === 0 ? null : await this.predict(next, durationMs);
+    const { code, reasons } = checkMaxRejected(history, prediction, 0.1);
+    const sections = [formatHistory(history), prediction ? formatPrediction(prediction) : []];
+    const lines = [...sections.flat(), ...reasons.map((reason) => `weir: ${reason}`)];
+    return { code, reasons, lines, history, prediction };
+  }
+
+  readHistory(next: Domains): Promise<EditHistory> {
+    return readHistory(this.#createClient(), new ChangedRules({ old: this.#domains, next }));
   }
 
   async predict(next: Domains, durationMs: number): Promise<EditPrediction> {
@@ -151,6 +205,8 @@ export class SimulatedFleet {
     };
     const context = {
       live: { tail },
+      traffic: this.#history,
+      ruleSource: { current: this.#ruleSet },
       hashValue: null,
       registry: { list: async () => ({ kind: 'listed', replicas: this.otherReplicas }) },
       isShadowMode: false,
@@ -159,6 +215,11 @@ export class SimulatedFleet {
     const service = createTrafficService(context as unknown as AdminContext);
     const call = { values: createContextValues() } as HandlerContext;
     return {
+      getTrafficHistory: async (request) =>
+        create(
+          GetTrafficHistoryResponseSchema,
+          await service.getTrafficHistory(create(GetTrafficHistoryRequestSchema, request), call),
+        ),
       tailRequests: (request) =>
         service.tailRequests(create(TailRequestsRequestSchema, request), call),
     } as Client<typeof TrafficService>;

@@ -1,0 +1,69 @@
+/** Asks a running Weir for the traffic history of the limits that an edit tightens. */
+import { timestampMs } from '@bufbuild/protobuf/wkt';
+import type { Client } from '@connectrpc/connect';
+import type { ChangedRule, ChangedRules } from '../../check/limits/prediction/changed-rules.ts';
+import { computePastEffect, type PastEffect } from '../../check/limits/prediction/past-effect.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
+import { ApiError, UnsupportedMethodError } from '../errors.ts';
+
+export interface EditHistory {
+  readonly limits: readonly PastEffect[];
+  /** Why the history is missing or incomplete. */
+  readonly gaps: readonly string[];
+  /** The changes for which the history is conclusive, so that they need no observation. */
+  readonly settled: readonly ChangedRule[];
+  /** All other changes only loosen limits. */
+  readonly isConclusive: boolean;
+}
+
+/** The maximum of GetTrafficHistory. */
+const LIMITS_PER_CALL_MAX = 10;
+/** Further limits of a domain are left to the observation. */
+const LIMITS_PER_DOMAIN_MAX = 1000;
+
+export async function readHistory(
+  client: Client<typeof TrafficService>,
+  changed: ChangedRules,
+): Promise<EditHistory> {
+  const effects = new Map<Rule, PastEffect>();
+  const gaps = new Set<string>();
+  try {
+    for (const [domain, wanted] of splitIntoCalls(changed)) {
+      const rules = wanted.map(({ before }) => before.path);
+      const response = await client.getTrafficHistory({ domain, rules });
+      if (response.error !== '') gaps.add(response.error);
+      for (const [index, limit] of wanted.entries()) {
+        const { since, hours = [] } = response.limits[index] ?? {};
+        if (since === undefined || response.now === undefined) continue;
+        const recording = {
+          sinceMs: timestampMs(since),
+          nowMs: timestampMs(response.now),
+          hours: hours.map((hour) => ({ ...hour, startMs: timestampMs(hour.start ?? since) })),
+        };
+        const effect = computePastEffect(limit, recording);
+        effects.set(limit.after, response.error ? { ...effect, isConclusive: false } : effect);
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof UnsupportedMethodError || error instanceof ApiError)) throw error;
+    gaps.add(error instanceof ApiError ? error.message : 'it requires a server with Weir 0.8.0');
+  }
+  const settled = changed.all.filter(
+    ({ stricter }) =>
+      stricter.length > 0 && stricter.every((limit) => effects.get(limit)?.isConclusive),
+  );
+  const isConclusive =
+    changed.stricterDomains.length === 0 &&
+    changed.all.every((rule) => rule.isOnlyLoosened || settled.includes(rule));
+  return { limits: [...effects.values()], gaps: [...gaps], settled, isConclusive };
+}
+
+function* splitIntoCalls({ domains, tightened }: ChangedRules) {
+  for (const domain of domains) {
+    const limits = tightened
+      .filter((limit) => limit.domain === domain)
+      .slice(0, LIMITS_PER_DOMAIN_MAX);
+    while (limits.length > 0) yield [domain, limits.splice(0, LIMITS_PER_CALL_MAX)] as const;
+  }
+}
