@@ -11,7 +11,8 @@ const LIMITS = `domain: shop
 descriptors:
   - { key: customer, rate_limit: { name: billed, unit: year, requests_per_unit: 1000000, keep_periods: 1 } }
 `;
-const PAUSES = 80;
+const PAUSES = 150;
+const BURST = 8;
 const REQUEST_INTERVAL_MS = 12;
 
 describeWithEnvoy('usage through a paused Envoy', (envoyPath) => {
@@ -35,6 +36,9 @@ describeWithEnvoy('usage through a paused Envoy', (envoyPath) => {
     const timer = setInterval(send, REQUEST_INTERVAL_MS);
     for (let index = 0; index < PAUSES; index++) {
       await pause(300);
+      // The pause must catch Envoy after it has started a call's timer, and before it has sent the call.
+      for (let request = 0; request < BURST; request++) send();
+      await pause(index % 4);
       envoy.child.signal('SIGSTOP');
       await pause(50 + ((index * 37) % 250));
       envoy.child.signal('SIGCONT');
