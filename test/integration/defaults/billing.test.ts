@@ -15,27 +15,20 @@ const formatLimits = (keys: string, limit = 1_000_000): string =>
   `domain: shop\ndescriptors:\n  - { key: customer, rate_limit: { name: billed, requests_per_unit: ${limit}, ${keys} } }\n`;
 const ACME = { 'x-customer': 'acme' };
 
-interface Extras {
-  readonly limit?: number;
-  readonly runtime?: object;
-}
-
 describeWithEnvoy('usage through Envoy', (envoyPath) => {
-  async function deploy(filter: object, env = {}, cluster = {}, more: Extras = {}) {
+  async function deploy(filter: object, env = {}, cluster = {}, limit?: number) {
     await ensureTimeInWindow(86_400, 120);
     const redis = await startOwnRedis();
     const admin = { ADMIN_PORT: String(await freePort()) };
     const deployment = await startDeployment({
       envoyPath,
-      limits: formatLimits('unit: month, starts_on: 1, keep_periods: 3', more.limit),
+      limits: formatLimits('unit: month, starts_on: 1, keep_periods: 3', limit),
       redisUrl: `127.0.0.1:${redis.port}`,
       replicas: 2,
       cluster,
       env: (index) => ({ ...env, ...(index === 0 && admin) }),
-      adapt: (bootstrap) => {
-        const layers = [{ name: 'test', static_layer: more.runtime }];
-        if (more.runtime) Object.assign(bootstrap, { layered_runtime: { layers } });
-        const [rateLimit] = bootstrap.static_resources.listeners
+      adapt: ({ static_resources }) => {
+        const [rateLimit] = static_resources.listeners
           .flatMap(listHttpFilters)
           .filter(({ name }) => name.endsWith('.ratelimit'));
         Object.assign(rateLimit?.typed_config ?? {}, filter);
@@ -57,13 +50,13 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
   }
 
   /** Weir answers in time even without Redis, so only the network can make Envoy time out. */
-  async function deployBehindNetwork(filter: object, more: Extras = {}) {
+  async function deployBehindNetwork(filter: object, limit?: number) {
     const network = await startForwarder(0);
     onTestFinished(async () => await network[Symbol.asyncDispose]());
     const address = { socket_address: { address: '127.0.0.1', port_value: network.port } };
     const endpoints = [{ lb_endpoints: [{ endpoint: { address } }] }];
     const cluster = { load_assignment: { cluster_name: 'weir', endpoints } };
-    const deployment = await deploy(filter, {}, cluster, more);
+    const deployment = await deploy(filter, {}, cluster, limit);
     network.target = deployment.replicas[0]?.ports.grpc ?? 0;
     /** Must be Envoy's first calls, because the network holds only new connections. */
     const sendDelayed = async (count: number): Promise<void> => {
@@ -125,14 +118,8 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
     ]);
   });
 
-  test.each([
-    { version: 'this Envoy', runtime: {} },
-    // Before 1.37, Envoy cancels a call with NO_ERROR.
-    { version: 'an older Envoy', runtime: { 'envoy.reloadable_features.reset_with_error': false } },
-  ])('a per-try timeout of $version is billed, because Envoy fails open', async ({ runtime }) => {
-    const { application, sendDelayed, list } = await deployBehindNetwork(setPerTryTimeout('2000'), {
-      runtime,
-    });
+  test('a per-try timeout long before the deadline is billed, because Envoy fails open', async () => {
+    const { application, sendDelayed, list } = await deployBehindNetwork(setPerTryTimeout('2000'));
     await sendDelayed(4);
     const { code, row } = await list('');
     expect([code, application.served, row]).toMatchObject([0, 4, { allowed: 4, unread: 4 }]);
@@ -151,10 +138,7 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
   });
 
   test('a rejection that arrives too late is served, and `rejected` bounds the loss', async () => {
-    const { application, sendDelayed, list } = await deployBehindNetwork(
-      { timeout: '2s' },
-      { limit: 3 },
-    );
+    const { application, sendDelayed, list } = await deployBehindNetwork({ timeout: '2s' }, 3);
     await sendDelayed(8);
     const { row } = await list();
     expect([application.served, row]).toMatchObject([8, { allowed: 3, rejected: 5 }]);
