@@ -94,7 +94,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'usage', (main) => {
     await using redis = await startRedis();
     await using old = await startService({ files, redisPort: redis.port, main });
     const ADMIN_PORT = String(await freePort());
-    await using _current = await startService({
+    await using _ = await startService({
       files,
       redisPort: redis.port,
       env: { ADMIN_PORT },
