@@ -104,7 +104,7 @@ items:
           operation: &add-filter
             op: add
             # Insert the filter just before the router, so that it sees the headers that authentication sets instead of
-            # the client's own values.
+            # the client's own values. To count wrong keys too, see "Limit addresses before authentication" in the guide.
             jsonPath: "..http_filters[?(@.name=='envoy.filters.http.router')]"
             value:
               # Without the `/weir` suffix, a BackendTrafficPolicy's descriptors would replace those below.

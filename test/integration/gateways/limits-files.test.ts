@@ -1,4 +1,7 @@
-/** Replays the gateways' output for the guides that use limits files, with three recipes on routes of their own. */
+/**
+ * Replays the gateways' output for the guides that use limits files, with three recipes on routes of their own.
+ * The gateways authenticate tokens, and /upload replaces x-tenant-id.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
@@ -50,10 +53,11 @@ describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
 
       for (const [index, origin] of ORIGINS.slice(0, 2).entries()) {
         const client = { 'x-forwarded-for': `192.0.2.${index + 1}` };
-        expect(await gateway.send(6, `${origin}/login`, client)).toEqual([...repeat(5, 200), 429]);
+        const failing = { ...client, authorization: 'Bearer wrong' };
+        expect(await gateway.send(2, `${origin}/login`, client)).toEqual([200, 200]);
+        expect(await gateway.send(4, `${origin}/login`, failing)).toEqual([401, 401, 401, 429]);
         expect(await gateway.send(1, `${origin}//login`, client)).toEqual([429]);
 
-        const failing = { ...client, 'x-answer': '401' };
         const attempts = await gateway.sendReported(6, `${origin}/signin`, failing);
         expect(attempts).toEqual([...repeat(5, 401), 429]);
         expect(await gateway.send(1, `${origin}/cart`, client)).toEqual([200]);
@@ -76,7 +80,9 @@ describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
   test('Istio counts LLM tokens on every listener', async () => {
     await ensureTimeInWindow(86_400, 120);
     const recording = JSON.parse(JSON.stringify(readRecording('istio-tokens')), (key, value) =>
-      key === 'inline_string' ? readProjectFile('envoy/llm-usage.lua') : value,
+      key === 'inline_string' && value.includes('llm-usage.lua')
+        ? readProjectFile('envoy/llm-usage.lua')
+        : value,
     );
     const limits = parse(readProjectFile('envoy/limits/token-quota.yaml'));
     const { gateway } = await start(recording, { ...limits, domain: 'istio' });

@@ -3,7 +3,9 @@ import { expect, test } from 'vitest';
 import {
   computeDigest,
   type Resource,
+  ROUTE_RECIPES,
   readObjects,
+  readRecipe,
   readRecording,
   SCENARIOS,
   type ScenarioName,
@@ -14,6 +16,16 @@ test.each(Object.keys(SCENARIOS) as ScenarioName[])(
   (name) => {
     const advice = 'a manifest, guide or recipe has changed: run npm run record:gateways';
     expect(readRecording(name).inputDigest, advice).toBe(computeDigest(SCENARIOS[name]()));
+  },
+);
+
+test.each(['istio', 'envoy-gateway-patch'] as const)(
+  "%s has its recipes' filters and items",
+  (name) => {
+    const patches = JSON.stringify(SCENARIOS[name]().files);
+    for (const { filters, rateLimits } of Object.values(ROUTE_RECIPES).map(readRecipe))
+      for (const part of [...filters, ...rateLimits])
+        expect(patches).toContain(JSON.stringify(part));
   },
 );
 
@@ -42,8 +54,9 @@ test.each(['istio', 'istio-tokens'] as const)('%s: Istio drops no field of a pat
   const patched = filter.spec.configPatches.flatMap(({ patch }: Resource) =>
     listFields(patch.value),
   );
+  const dropped = new Set(patched.filter((field: string) => !recorded.has(field)));
   // This field has its default value, which is not serialized.
-  expect(patched.filter((field: string) => !recorded.has(field))).toEqual(['"failure_mode_deny":']);
+  expect([...dropped]).toEqual(['"failure_mode_deny":']);
 });
 
 test("the PodMonitor selects the metrics port of Envoy Gateway's Weir pods", () => {

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { parse, parseAllDocuments } from 'yaml';
+import { LOCAL_JWKS } from '../../support/clients/jwt.ts';
 import { listRecipes } from '../../support/docs/limits-page.ts';
 
 /** An object with a third-party schema. */
@@ -42,40 +43,27 @@ export function findGuideBlock(gateway: Gateway, text: string): string {
 const parseGuideBlock = (gateway: Gateway, text: string): Resource =>
   parse(findGuideBlock(gateway, text));
 
-/** The recipe of each patched path. The guides show the patch for /login. */
-const ROUTE_RECIPES = {
+/** The recipe of each patched path. The guides show the patches for /login and /upload. */
+export const ROUTE_RECIPES = {
   login: 'Limit per IP address',
   signin: 'Limit failed logins',
   upload: 'Concurrency limit',
 };
 
-function readRecipe(title: string): { rateLimits: Resource[]; descriptors: Resource[] } {
+export function readRecipe(title: string) {
   const recipe = listRecipes().find((candidate) => candidate.title === title);
   if (recipe === undefined) throw new Error(`no recipe has the title ${title}`);
-  // The recordings have the failed-login recipe without its constant entry. The /login route covers such an entry.
-  const envoy = recipe.envoy
-    .replaceAll(/^.*descriptor_value: failed-logins.*\n/gm, '')
-    // The guides patch in one filter, and no copy of the identity.
-    .replaceAll('ratelimit/address', 'ratelimit')
-    .replaceAll(
-      /metadata: .*key: identity.*/g,
-      'request_headers: { header_name: x-tenant-id, descriptor_key: tenant }',
-    );
-  const [{ route, typed_per_filter_config: perFilter }] = parse(envoy).routes;
-  const { rate_limits: rateLimits } = perFilter?.['envoy.filters.http.ratelimit'] ?? route;
-  const descriptors = parse(recipe.limits).descriptors.flatMap((rule: Resource) =>
-    rule.value === 'failed-logins' ? rule.descriptors : rule,
-  );
-  return { rateLimits, descriptors };
+  const { routes, http_filters: filters = [] } = parse(recipe.envoy);
+  const [{ rate_limits: rateLimits }] = Object.values<Resource>(routes[0].typed_per_filter_config);
+  return { filters, rateLimits, descriptors: parse(recipe.limits).descriptors };
 }
 
-/** Copies a guide's patch for /login to another route, and replaces its first descriptor with a recipe's. */
-function adaptPatch(patch: Resource, route: string, title: string): Resource {
-  const text = JSON.stringify(patch, (key, value) =>
-    key === 'rate_limits' ? ['RECIPE', ...value.slice(1)] : value,
+/** Copies a guide's patch for /login to another route, with the items of the failed-login recipe. */
+function adaptLoginPatch(patch: Resource, route: string): Resource {
+  const { rateLimits } = readRecipe(ROUTE_RECIPES.signin);
+  return JSON.parse(JSON.stringify(patch).replaceAll('login', route), (key, value) =>
+    key === 'rate_limits' ? rateLimits : value,
   );
-  const rateLimits = JSON.stringify(readRecipe(title).rateLimits).slice(1, -1);
-  return JSON.parse(text.replaceAll('login', route).replaceAll('"RECIPE"', () => rateLimits));
 }
 
 const MANIFESTS = {
@@ -93,14 +81,39 @@ export function buildLimits(gateway: Gateway): Resource {
 }
 
 function addRoutePatches(shipped: Resource[]): Resource[] {
-  const [patch] = parseGuideBlock('istio', 'HTTP_ROUTE');
-  return [
-    ...shipped,
-    patch,
-    adaptPatch(patch, 'signin.page', ROUTE_RECIPES.signin),
-    adaptPatch(patch, 'upload', ROUTE_RECIPES.upload),
-  ];
+  const [filter, login] = parseGuideBlock('istio', 'ratelimit/address');
+  const upload = parseGuideBlock('istio', 'weir_place');
+  return [...shipped, ...upload, filter, login, adaptLoginPatch(login, 'signin.page')];
 }
+
+/** Both gateways respond with 401 to a wrong token, and let requests without a token pass. */
+const ISSUER = 'https://login.shop.example';
+const AUTHENTICATION = {
+  istio: {
+    apiVersion: 'security.istio.io/v1',
+    kind: 'RequestAuthentication',
+    metadata: { name: 'login', namespace: 'istio-system' },
+    spec: { jwtRules: [{ issuer: ISSUER, jwks: LOCAL_JWKS.inline_string }] },
+  },
+  'envoy-gateway': {
+    apiVersion: 'gateway.envoyproxy.io/v1alpha1',
+    kind: 'SecurityPolicy',
+    metadata: { name: 'login', namespace: 'default' },
+    spec: {
+      targetRefs: [{ group: 'gateway.networking.k8s.io', kind: 'Gateway', name: 'eg' }],
+      jwt: {
+        optional: true,
+        providers: [
+          {
+            name: 'login',
+            issuer: ISSUER,
+            localJWKS: { type: 'Inline', inline: LOCAL_JWKS.inline_string },
+          },
+        ],
+      },
+    },
+  },
+};
 
 /** The Lua source stays a placeholder until the replay, so that editing it needs no new recording. */
 function addTokenPatches(shipped: Resource[]): Resource[] {
@@ -115,7 +128,11 @@ function buildIstioScenario(editPatches: (shipped: Resource[]) => Resource[]): S
   const mesh = { enableAutoMtls: false, ...parseGuideBlock('istio', 'gatewayTopology') };
   return {
     gateway: 'istio',
-    files: [[mesh], readInput('weir-service'), [...readInput('istio-site'), ...objects]],
+    files: [
+      [mesh],
+      readInput('weir-service'),
+      [...readInput('istio-site'), AUTHENTICATION.istio, ...objects],
+    ],
   };
 }
 
@@ -162,17 +179,27 @@ function mergeValues(base: Resource, added: Resource): Resource {
 
 function buildPatchScenario(nameScheme: 1 | 2): Scenario {
   const config: Resource = { ...CHART_CONFIG, extensionApis: { enableEnvoyPatchPolicy: true } };
-  const patch = parseGuideBlock('envoy-gateway', 'kind: EnvoyPatchPolicy');
+  const upload = parseGuideBlock('envoy-gateway', 'name: weir-upload');
+  const login = parseGuideBlock('envoy-gateway', 'name: weir-login');
   if (nameScheme === 2) {
     config.runtimeFlags = { enabled: ['XDSNameSchemeV2'] };
-    patch.spec.jsonPatches[0].name = 'http-80';
+    for (const { spec } of [upload, login])
+      for (const [index, name] of ['tcp-80', 'tcp-443', 'http-80'].entries())
+        spec.jsonPatches[index].name = name;
   }
+  const signin = adaptLoginPatch(login, 'signin');
+  // The listeners already have the filter.
+  signin.spec.jsonPatches.splice(0, 2);
+  const uploadRoute = buildRoute('upload');
+  const requestHeaderModifier = { set: [{ name: 'x-tenant-id', value: 'upstream-key' }] };
+  uploadRoute.spec.rules[0].filters = [{ type: 'RequestHeaderModifier', requestHeaderModifier }];
   const resources = [
-    ...buildSite(Object.keys(ROUTE_RECIPES).map((name) => buildRoute(name))),
+    ...buildSite([buildRoute('login'), buildRoute('signin'), uploadRoute]),
+    AUTHENTICATION['envoy-gateway'],
     ...readObjects(MANIFESTS['envoy-gateway']).filter(({ kind }) => kind === 'EnvoyPatchPolicy'),
-    patch,
-    adaptPatch(patch, 'signin', ROUTE_RECIPES.signin),
-    adaptPatch(patch, 'upload', ROUTE_RECIPES.upload),
+    upload,
+    login,
+    signin,
   ];
   return { gateway: 'envoy-gateway', files: [[config], resources] };
 }

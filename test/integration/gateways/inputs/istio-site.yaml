@@ -29,6 +29,7 @@ spec:
       route: *application
     - name: upload
       match: [{ uri: { prefix: /upload } }]
+      headers: { request: { set: { x-tenant-id: upstream-key } } }
       route: *application
     - route: *application
 ---
