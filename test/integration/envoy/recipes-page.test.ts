@@ -172,13 +172,11 @@ describeWithEnvoy('recipes of the page', (envoyPath) => {
     'each recipe produces its documented results $setup',
     { timeout: 600_000 },
     async ({ isSurrounded }) => {
-      const recipes = listRecipes()
-        .map((recipe, index) => ({ ...recipe, domain: `recipe-${index}`, isSurrounded }))
-        // The LLM recipes still read their identity from headers.
-        .filter(
-          ({ envoy }) =>
-            !isSurrounded || !envoy.includes('token.usage') || envoy.includes('key: identity'),
-        );
+      const recipes = listRecipes().map((recipe, index) => ({
+        ...recipe,
+        domain: `recipe-${index}`,
+        isSurrounded,
+      }));
       expect(recipes.length).toBeGreaterThan(12);
       const application = await startApplication();
       await using fixture = await startEnvoyFixture({
