@@ -14,6 +14,8 @@ export interface PredictedEntry {
   readonly header: string;
   /** Absent if the action can produce any value. */
   readonly range?: ValueRange | undefined;
+  /** The only values of an expression that chooses between constants. */
+  readonly choices?: readonly string[] | undefined;
 }
 
 /** What a route determines about its requests. */
@@ -119,7 +121,16 @@ function predictEntry(
     action: isJwtClaim(settings) ? 'jwt_claim' : action,
     header,
     range,
+    choices: listChoices(settings.getText('text')),
   };
+}
+
+/** Reads CEL of the form `a ? 'x' : b ? 'y' : 'z'`. */
+function listChoices(expression: string): string[] | undefined {
+  const [, ...branches] = expression.split('?');
+  const values = branches.map((branch) => /^\s*(["'])([\w .-]+)\1\s*:/.exec(branch)?.[2]);
+  values.push(/^[^:]*:\s*(["'])([\w .-]+)\1\s*$/.exec(branches.at(-1) ?? '')?.[2]);
+  return values.every((value) => value !== undefined) ? values : undefined;
 }
 
 const isJwtClaim = ({ type }: Message): boolean => type.endsWith('.jwt_claim.v3.Descriptor');

@@ -7,7 +7,7 @@ import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import { SLOT_KEY } from '../../core/verdict/slots.ts';
 import { formatEntries } from './actions.ts';
 import type { Findings } from './findings.ts';
-import { isRefund, type SentDescriptor } from './sent-descriptors.ts';
+import { isAfterResponse, isRefund, type SentDescriptor } from './sent-descriptors.ts';
 
 export interface MatchedDescriptor extends SentDescriptor {
   readonly rules: readonly Rule[];
@@ -15,7 +15,6 @@ export interface MatchedDescriptor extends SentDescriptor {
 
 const DEFAULT_NAMESPACE = 'envoy.filters.http.ratelimit';
 
-const isAfterResponse = ({ item }: SentDescriptor): boolean => item.isTrue('apply_on_stream_done');
 const isZeroHit = ({ item, isPlain }: SentDescriptor): boolean =>
   !isPlain && item.getChild('hits_addend')?.getText('number') === '0';
 const hasSlots = ({ limit }: Rule): boolean => isConcurrencyWindow(limit.window);

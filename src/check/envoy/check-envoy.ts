@@ -5,15 +5,23 @@ import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { formatEntries, predictEntries, readStaticEntries } from './actions.ts';
 import { CallPairs } from './call-pairs.ts';
-import { findContradiction, readItemConditions, readRouteConditions } from './conditions.ts';
+import {
+  type Condition,
+  findContradiction,
+  matchesAll,
+  readItemConditions,
+  toRoutingConditions,
+} from './conditions.ts';
 import { DomainReach, type Reach } from './domain-reach.ts';
+import { reportEvasions } from './evasions.ts';
 import { type Chain, checkFilter, type RateLimitFilter, readFilter } from './filters.ts';
 import { DUMP_ADVICE, type Finding, Findings, type IsAllowed } from './findings.ts';
 import { type EnvoyFile, Inventory } from './inventory.ts';
 import { InputError, type Location, type Message } from './message.ts';
-import { findMissingInput } from './missing-inputs.ts';
+import { MissingInputs } from './missing-inputs.ts';
+import { listSteps } from './request-steps.ts';
 import { getStage, listRoutes, type Route, type Selection, selectItems } from './routes.ts';
-import { type SentDescriptor, SentDescriptors } from './sent-descriptors.ts';
+import { isAfterResponse, type SentDescriptor, SentDescriptors } from './sent-descriptors.ts';
 import { reportUnreachedLimits } from './unreached-limits.ts';
 import { UnsentItems } from './unsent-items.ts';
 
@@ -32,13 +40,18 @@ export interface DescriptorReport {
     readonly shadowMode: boolean;
   }[];
   readonly limitCount: number;
-  /** The limits cover only the values that their rules list, so other requests have no limit. */
+  /** Some of the route's requests match none of the limits, because of their values or an optional entry. */
   readonly partial: boolean;
+  /** Examples of what such requests send, as in `plan=free,user=*`. */
+  readonly escapes: readonly string[];
+  /** The earlier routes that may take some of the route's requests, and do not send the descriptor. */
+  readonly earlierRoutes: readonly string[];
   /** False if no limits file defines the domain. */
   readonly knownDomain: boolean;
 }
 
 export interface RouteReport extends Location {
+  readonly listenerKind: Chain['kind'];
   /** For a patch, the name of its Kubernetes object. */
   readonly listener: string;
   readonly virtualHost: string;
@@ -76,7 +89,7 @@ export function checkEnvoy(
     const inventory = new Inventory(findings);
     inventory.addFiles(files);
     const sent = new SentDescriptors(domains, findings);
-    const walk = new RouteWalk(sent, findings);
+    const walk = new RouteWalk(sent, domains, findings);
     for (const chain of inventory.listChains()) walk.addChain(chain);
     const hasFilter = walk.finish(inventory);
     if (!hasFilter && !inventory.hasGlobalPolicy)
@@ -112,13 +125,14 @@ interface Prediction {
 
 function describe(
   sent: SentDescriptor,
-  reach: Pick<Reach, 'rules' | 'isPartial'> | null,
+  reach: Pick<Reach, 'rules' | 'escapes'> | null,
+  earlierRoutes: readonly string[] = [],
 ): DescriptorReport {
-  const { rules = [], isPartial = false } = reach ?? {};
+  const { rules = [], escapes = [] } = reach ?? {};
   return {
     domain: sent.domain,
     descriptor: formatEntries(sent.entries),
-    afterResponse: sent.item.isTrue('apply_on_stream_done'),
+    afterResponse: isAfterResponse(sent),
     suppliesLimit: sent.item.has('limit'),
     limits: rules.slice(0, LIMITS_SHOWN_MAX).map((rule) => ({
       rule: rule.path,
@@ -127,23 +141,52 @@ function describe(
       shadowMode: rule.shadowMode,
     })),
     limitCount: rules.length,
-    partial: isPartial,
+    partial: escapes.length > 0,
+    escapes,
+    earlierRoutes: rules.length > 0 ? earlierRoutes : [],
     knownDomain: reach !== null,
   };
+}
+
+const identify = (sent: SentDescriptor): string =>
+  `${sent.domain} ${isAfterResponse(sent)} ${formatEntries(sent.entries)}`;
+
+/** Returns what is known about the requests for which a route sends an item, when Envoy chooses their route. */
+const listRoutingConditions = (route: Route, item: Message): Condition[] => [
+  ...route.conditions,
+  ...(item.isTrue('apply_on_stream_done') ? [] : toRoutingConditions(readItemConditions(item))),
+];
+
+function findInterception(route: Route, item: Message): string | null {
+  const conditions = listRoutingConditions(route, item);
+  if (conditions.length === route.conditions.length) return null;
+  const earlier = route.earlier.find((other) => matchesAll(other.conditions, conditions));
+  return earlier === undefined
+    ? null
+    : `the route on line ${earlier.route.location.line} matches first, for every request that meets the item's conditions. Add the item to that route`;
 }
 
 class RouteWalk {
   readonly routes: RouteReport[] = [];
   readonly #findings: Findings;
   readonly #sent: SentDescriptors;
+  readonly #domains: ReadonlyMap<string, DomainReach>;
   readonly #unsent: UnsentItems;
   readonly #pairs: CallPairs;
   readonly #filterConfigs = new Set<Message>();
   /** One patch often applies to several listeners, which would repeat its rows. */
   readonly #patchRows = new Set<string>();
+  readonly #sentByRoute = new WeakMap<Route, readonly string[]>();
+  /** The chains whose route configuration is a separate resource, and whether they send anything. */
+  readonly #namedRoutes = new Map<Chain, boolean>();
   #size = 0;
 
-  constructor(sent: SentDescriptors, findings: Findings) {
+  constructor(
+    sent: SentDescriptors,
+    domains: ReadonlyMap<string, DomainReach>,
+    findings: Findings,
+  ) {
+    this.#domains = domains;
     this.#findings = findings;
     this.#sent = sent;
     this.#unsent = new UnsentItems(findings);
@@ -165,6 +208,8 @@ class RouteWalk {
         manager,
         'this listener has no rate limit filter, so its requests are not limited. If it serves clients, add the filter',
       );
+    const inputs = new MissingInputs(chain, this.#findings);
+    const rowCount = this.routes.length;
     for (const host of routeConfig.getList('virtual_hosts')) {
       if (host.has('matcher'))
         this.#findings.add(
@@ -173,8 +218,15 @@ class RouteWalk {
           'cannot verify the routes of a matcher tree. Test their limits with requests',
         );
       if (host.getList('routes').length === 0) this.#unsent.addEmptyHost(host);
-      for (const route of listRoutes(routeConfig, host)) this.#addRoute(route, filters, chain);
+      for (const route of listRoutes(routeConfig, host))
+        this.#addRoute(route, filters, chain, inputs);
     }
+    inputs.report();
+    if (chain.routesName !== undefined && filters.length > 0)
+      this.#namedRoutes.set(
+        chain,
+        this.routes.slice(rowCount).some((row) => row.descriptors.length + row.unverified > 0),
+      );
   }
 
   #addNetworkFilter(filter: RateLimitFilter, chain: Chain): void {
@@ -188,9 +240,10 @@ class RouteWalk {
     const descriptors = config
       .getList('descriptors')
       .map((item) => ({ ...common, item, entries: readStaticEntries(item) }))
-      .map((sent) => describe(sent, this.#sent.match(sent, undefined)));
+      .map((sent) => describe(sent, this.#sent.match(sent)));
     this.routes.push({
       ...config.location,
+      listenerKind: chain.kind,
       listener: chain.name,
       virtualHost: '',
       route: '(connections)',
@@ -199,7 +252,12 @@ class RouteWalk {
     });
   }
 
-  #addRoute(route: Route, filters: readonly RateLimitFilter[], chain: Chain): void {
+  #addRoute(
+    route: Route,
+    filters: readonly RateLimitFilter[],
+    chain: Chain,
+    inputs: MissingInputs,
+  ): void {
     const { location } = route.route;
     this.#findings.addRoute(route.route, route.name);
     const { items, sent, impossible } = this.#predict(route, filters);
@@ -210,8 +268,15 @@ class RouteWalk {
         location,
         `the listeners have more than ${ROUTES_AND_ITEMS_MAX} routes and descriptors: check fewer listeners at a time`,
       );
-    this.#sent.checkRequest(route.route, this.#checkInputs(sent, route, chain));
-    const reaches = sent.map((descriptor) => this.#sent.match(descriptor, chain.manager));
+    const steps = sent.length > 0 ? listSteps(route, chain) : [];
+    this.#sent.checkRequest(route.route, inputs.addRoute(route.name, sent, steps));
+    const reaches = sent.map((descriptor) => this.#sent.match(descriptor));
+    const limited = sent.flatMap((own, index) => {
+      const domain = this.#domains.get(own.domain)?.rules;
+      return domain && reaches[index]?.rules.length ? { sent: own, domain } : [];
+    });
+    reportEvasions(limited, steps, chain.manager, this.#findings);
+    this.#sentByRoute.set(route, sent.map(identify));
     this.#pairs.addRoute(
       route.name,
       sent.map((descriptor, index) => ({
@@ -220,10 +285,13 @@ class RouteWalk {
       })),
     );
     const row = {
+      listenerKind: chain.kind,
       listener: chain.name,
       virtualHost: route.host.getText('name'),
       route: route.name,
-      descriptors: sent.map((descriptor, index) => describe(descriptor, reaches[index] ?? null)),
+      descriptors: sent.map((descriptor, index) =>
+        describe(descriptor, reaches[index] ?? null, this.#listEarlierRoutes(route, descriptor)),
+      ),
       unverified: items.length - sent.length + (chain.hasHiddenFilter ? 1 : 0),
     };
     if (chain.manager === undefined) {
@@ -233,17 +301,25 @@ class RouteWalk {
     this.routes.push({ ...location, ...row });
   }
 
+  #listEarlierRoutes(route: Route, sent: SentDescriptor): string[] {
+    const id = identify(sent);
+    const conditions = listRoutingConditions(route, sent.item);
+    return route.earlier
+      .filter((other) => this.#sentByRoute.get(other)?.includes(id) === false)
+      .filter((other) => findContradiction([...other.conditions, ...conditions]) === null)
+      .map(({ name }) => name);
+  }
+
   /** `items` are those that the route sends, including the ones that the check cannot interpret. */
   #predict(route: Route, filters: readonly RateLimitFilter[]): Prediction {
     const prediction: Prediction = { items: [], sent: [], impossible: new Map() };
-    const routeConditions = readRouteConditions(route.route);
     for (const filter of filters) {
       const selection = selectItems(filter, route);
       const { domainSource, isPlain } = selection;
       const common = { filter, domain: domainSource.getText('domain'), domainSource, isPlain };
       for (const item of selection.items) {
         // The router may rewrite the request before an item runs after the response.
-        const inherited = item.isTrue('apply_on_stream_done') ? [] : routeConditions;
+        const inherited = item.isTrue('apply_on_stream_done') ? [] : route.conditions;
         const conditions = [...inherited, ...readItemConditions(item)];
         const entries = predictEntries(
           item,
@@ -251,7 +327,7 @@ class RouteWalk {
           this.#findings,
         );
         this.#checkItem(item, selection);
-        const contradiction = findContradiction(conditions);
+        const contradiction = findContradiction(conditions) ?? findInterception(route, item);
         if (contradiction !== null) prediction.impossible.set(item, contradiction);
         else {
           prediction.items.push(item);
@@ -260,26 +336,6 @@ class RouteWalk {
       }
     }
     return prediction;
-  }
-
-  /** Filters before and after authentication may share a list, and only one needs an item's input. Omits the other. */
-  #checkInputs(sent: readonly SentDescriptor[], route: Route, chain: Chain): SentDescriptor[] {
-    const missing = sent.map((descriptor) => findMissingInput(descriptor, route, chain));
-    const supplied = new Set(sent.filter((_, index) => !missing[index]).map(({ item }) => item));
-    return sent.filter(({ item }, index) => {
-      const input = missing[index];
-      if (!input) return true;
-      if (supplied.has(item)) return false;
-      const source = { location: item.location, subjects: [route.name] };
-      if (input.isCertain) this.#findings.add('missing-input', source, input.message);
-      else
-        this.#findings.add(
-          'assumed',
-          item,
-          `unless an earlier filter supplies it, ${input.message}`,
-        );
-      return true;
-    });
   }
 
   #checkItem(item: Message, { isPlain }: Selection): void {
@@ -308,6 +364,18 @@ class RouteWalk {
         );
     }
     if (this.#filterConfigs.size === 0) return false;
+    // Another proxy reaches the limits, so they are not reported as unreached.
+    const used = [...this.#namedRoutes].flatMap(([chain, sends]) => (sends ? chain : []));
+    const names = new Set(used.map(({ routesName }) => routesName));
+    const configs = new Set(used.map(({ routeConfig }) => routeConfig));
+    for (const { routesName, routeConfig } of this.#namedRoutes.keys())
+      if (names.has(routesName) && !configs.has(routeConfig))
+        this.#findings.addAbsence(
+          'unreached',
+          routeConfig as Message,
+          `no route of this '${routesName}' sends a descriptor, unlike another route configuration with that name, so this proxy limits nothing. Add rate_limits`,
+          `no route of this '${routesName}' sends a descriptor`,
+        );
     this.#pairs.report();
     this.#unsent.report(inventory, this.#sent.texts);
     return true;

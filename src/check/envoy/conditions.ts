@@ -1,12 +1,14 @@
 /** Decides whether the conditions of a route and of its actions can hold together. In doubt, they can. */
+import { RE2JS, RE2JSException } from 're2js';
 import { parseNetwork } from '../../core/rules/networks.ts';
 import { NodeKind, type NodeSpec } from '../../core/rules/rule-node.ts';
-import type { Message } from './message.ts';
+import { type Message, toSnakeCase } from './message.ts';
 
 /** A test of one request header. */
 export interface Condition {
   readonly header: string;
-  readonly kind: 'exact' | 'prefix' | 'suffix' | 'contains' | 'present' | 'other';
+  /** Only routes have the kinds `segments` (`path_separated_prefix`) and `regex`. */
+  readonly kind: (typeof TEXT_KINDS)[number] | 'segments' | 'regex' | 'present' | 'other';
   /** For the kind `other`, the whole matcher as JSON. */
   readonly text: string;
   readonly ignoresCase: boolean;
@@ -21,6 +23,17 @@ export type ValueRange =
 const TEXT_KINDS = ['exact', 'prefix', 'suffix', 'contains'] as const;
 /** Conditions are compared in pairs, so further ones are ignored. */
 const CONDITIONS_MAX = 100;
+/** Stands for `:path` without the query string, which is what routes match. */
+const URL_PATH = 'the path';
+const PATH_KINDS = [
+  ['prefix', 'prefix'],
+  ['path', 'exact'],
+  ['path_separated_prefix', 'segments'],
+] as const;
+const INTERPRETED_FIELD =
+  /^(?:prefix|path|path_separated_prefix|safe_regex|case_sensitive|headers)$/;
+/** The literal text at the start of a regular expression that has no alternatives. */
+const REGEX_START = /^(?!.*\|)\^?(\/[\w/-]*)(?![?*{])/;
 
 function readCondition(matcher: Message): Condition {
   const strings = matcher.getChild('string_match');
@@ -42,17 +55,64 @@ function readCondition(matcher: Message): Condition {
     : { ...common, kind: 'other', text: JSON.stringify(matcher) };
 }
 
-/** A route's path is a prefix of `:path`, which also has the query string. */
+/** A condition that only an equal one implies. */
+const toOpaque = (header: string, value: unknown): Condition => ({
+  header,
+  kind: 'other',
+  text: JSON.stringify(value),
+  ignoresCase: false,
+  isNegated: false,
+});
+
+/** The first condition gives the start of `:path`. The conditions that are not negated describe the whole match. */
 export function readRouteConditions(route: Message): Condition[] {
   const match = route.getChild('match');
   if (match === undefined) return [];
-  const text =
-    match.getText('prefix') || match.getText('path') || match.getText('path_separated_prefix');
-  const ignoresCase = match.isFalse('case_sensitive');
-  const conditions = match.getList('headers').map(readCondition);
-  return text === ''
-    ? conditions
-    : [{ header: ':path', kind: 'prefix', text, ignoresCase, isNegated: false }, ...conditions];
+  const [field, kind] = PATH_KINDS.find(([name]) => match.has(name)) ?? PATH_KINDS[0];
+  const regex = match.getChild('safe_regex')?.getText('regex');
+  const path = {
+    text: match.getText(field) || REGEX_START.exec(regex ?? '')?.[1] || '/',
+    ignoresCase: regex === undefined && match.isFalse('case_sensitive'),
+    isNegated: false,
+  };
+  const conditions: Condition[] = match.has('connect_matcher')
+    ? []
+    : [
+        { ...path, header: ':path', kind: 'prefix' },
+        { ...path, header: URL_PATH, kind },
+      ];
+  if (regex !== undefined)
+    conditions.push({ ...path, header: URL_PATH, kind: 'regex', text: regex });
+  for (const matcher of match.getList('headers')) {
+    const condition = readCondition(matcher);
+    conditions.push(condition, ...(condition.isNegated ? [toOpaque('', matcher)] : []));
+  }
+  for (const [name, value] of Object.entries(match.fields))
+    if (!INTERPRETED_FIELD.test(toSnakeCase(name)))
+      for (const part of [value].flat()) conditions.push(toOpaque(toSnakeCase(name), part));
+  return conditions.length > CONDITIONS_MAX
+    ? [...conditions.slice(0, 2), toOpaque('', match)]
+    : conditions;
+}
+
+/** Whether a route with the conditions `route` matches every request that meets `conditions`. */
+export function matchesAll(route: readonly Condition[], conditions: readonly Condition[]): boolean {
+  return route.every(
+    (b) =>
+      b.isNegated || conditions.some((a) => !a.isNegated && a.header === b.header && implies(a, b)),
+  );
+}
+
+/** Returns what an item's conditions say about the choice of a route. A filter may add the other headers later. */
+export function toRoutingConditions(conditions: readonly Condition[]): Condition[] {
+  return conditions
+    .filter(({ header, isNegated }) => header.startsWith(':') && !isNegated)
+    .slice(0, CONDITIONS_MAX)
+    .flatMap((own) =>
+      own.header === ':path' && /^(?:exact|prefix)$/.test(own.kind) && !/[?#;]/.test(own.text)
+        ? [own, { ...own, header: URL_PATH }]
+        : own,
+    );
 }
 
 /** With `expect_match: false`, any one of several matchers may fail, so the matchers count as a single condition. */
@@ -62,8 +122,7 @@ export function readItemConditions(item: Message): Condition[] {
     if (test === undefined) return [];
     const conditions = test.getList('headers').map(readCondition);
     const isNegated = test.isFalse('expect_match');
-    const text = JSON.stringify(conditions);
-    const whole: Condition = { header: '', kind: 'other', text, ignoresCase: false, isNegated };
+    const whole = { ...toOpaque('', conditions), isNegated };
     if (!isNegated) return [...conditions, whole];
     // An inverted matcher also fails if the header is absent, so two negations do not cancel out.
     const [only] = conditions;
@@ -73,16 +132,41 @@ export function readItemConditions(item: Message): Condition[] {
   });
 }
 
+/** Each expression is compared with many routes. Null stands for one that Envoy would reject. */
+const expressions = new WeakMap<Condition, RE2JS | null>();
+
+function matchesRegex(regex: Condition, path: string): boolean {
+  try {
+    if (!expressions.has(regex)) expressions.set(regex, RE2JS.compile(regex.text));
+  } catch (error) {
+    if (!(error instanceof RE2JSException)) throw error;
+    expressions.set(regex, null);
+  }
+  return expressions.get(regex)?.matches(path) === true;
+}
+
+/** An expression covers a prefix if it ends with `.*`, and matches both the prefix and an unlikely path below it. */
+function impliesRegex({ kind, text }: Condition, regex: Condition): boolean {
+  if (kind === 'regex') return text === regex.text;
+  if (!matchesRegex(regex, text)) return false;
+  const longer = `${text}${kind === 'segments' ? '/' : ''}\0.%/\0`;
+  return kind === 'exact' || (/\.\*[)?$]*$/.test(regex.text) && matchesRegex(regex, longer));
+}
+
 /** Whether every value that passes `a` also passes `b`. Negation is ignored. */
 function implies(a: Condition, b: Condition): boolean {
   if (b.kind === 'present') return true;
-  if (a.ignoresCase && !b.ignoresCase) return false;
+  if (a.ignoresCase && !b.ignoresCase && /[a-z]/i.test(b.text)) return false;
+  if (b.kind === 'regex') return impliesRegex(a, b);
+  if (a.kind === 'regex') return false;
   if (a.kind === 'other' || b.kind === 'other') return a.kind === b.kind && a.text === b.text;
   const [own, other] = [a, b].map(({ text }) => (b.ignoresCase ? text.toLowerCase() : text)) as [
     string,
     string,
   ];
   if (b.kind === 'contains') return own.includes(other);
+  if (b.kind === 'segments') return (a.kind === 'prefix' ? own : `${own}/`).startsWith(`${other}/`);
+  if (a.kind === 'segments') return b.kind === 'prefix' && own.startsWith(other);
   if (a.kind !== 'exact' && a.kind !== b.kind) return false;
   if (b.kind === 'exact') return own === other;
   return b.kind === 'prefix' ? own.startsWith(other) : own.endsWith(other);
@@ -92,10 +176,12 @@ function implies(a: Condition, b: Condition): boolean {
 function excludes(a: Condition, b: Condition): boolean {
   if (a.header !== b.header) return false;
   if (b.isNegated) return implies(a, b);
+  if (b.kind === 'regex') return a.kind === 'exact' && !a.ignoresCase && !matchesRegex(b, a.text);
   const isComparable =
     a.kind === 'exact'
       ? b.kind !== 'other'
-      : a.kind === b.kind && (a.kind === 'prefix' || a.kind === 'suffix');
+      : [a, b].every(({ kind }) => kind === 'suffix') ||
+        [a, b].every(({ kind }) => kind === 'prefix' || kind === 'segments');
   const ignoresCase = a.ignoresCase || b.ignoresCase;
   const [first, second] = [a, b].map((own) => ({ ...own, ignoresCase })) as [Condition, Condition];
   return isComparable && !implies(first, second) && !implies(second, first);

@@ -7,21 +7,24 @@ import type { Rule } from '../../core/rules/rule.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
 import { compileWildcard } from '../../core/rules/wildcard.ts';
 import { stripSlotToken } from '../../limiter/in-flight.ts';
-import type { PredictedEntry } from './actions.ts';
+import { formatEntries, type PredictedEntry } from './actions.ts';
 import { findMismatch } from './conditions.ts';
 
 export interface Reach {
   readonly rules: readonly Rule[];
   /** True if the descriptor can match a limit, or a leaf without a limit, which exempts it on purpose. */
   readonly isExpected: boolean;
-  /** True if `rules` cover only the values that they list. */
-  readonly isPartial: boolean;
+  /** Forms of the descriptor that match none of `rules`, at most ESCAPES_MAX. `*` is a value that no rule lists. */
+  readonly escapes: readonly string[];
 }
 
 /** Each hint searches all rules. */
 const HINTS_MAX = 50;
 /** Each route has its own range of paths. Beyond this much work, ranges are ignored and matches are shared. */
 const RANGE_STEPS_MAX = 2_000_000;
+/** A value from the request can match every sibling rule, so the work can grow with routes × rules. */
+export const STEPS_MAX = 20_000_000;
+const ESCAPES_MAX = 16;
 const ANY_KEY = '*';
 /** Stands for a value from the request that no rule lists. */
 const UNLISTED_VALUE = '\0';
@@ -56,20 +59,49 @@ export class DomainReach {
     if (known !== undefined) return known;
     const stripped = this.#strip(entries, isRefund);
     const nodes = this.#findNodes(stripped);
-    const unlisted = stripped.map((entry) => ({ ...entry, value: entry.value ?? UNLISTED_VALUE }));
     const rules = nodes
       .filter((node) => this.#canMatch(node, stripped))
       .flatMap((node) => [node, ...node.additionalNodes])
       .flatMap(({ rule }) => rule ?? []);
     for (const rule of rules) this.reached.add(rule);
+    const escapes = new Set<string>();
+    for (const form of rules.length > 0 ? this.#findEscapes(this.rules.root, [], stripped) : []) {
+      const text = formatEntries(form);
+      escapes.add(text === formatEntries(stripped) ? formatEntries(entries) : text);
+      if (escapes.size === ESCAPES_MAX) break;
+    }
     const result = {
       rules,
       // Gateways copy one list to every route, including routes whose paths have no rule.
       isExpected: nodes.some((node) => node.rule !== null || node.children().next().done),
-      isPartial: rules.length > 0 && this.#findNodes(unlisted).every(({ rule }) => rule === null),
+      escapes: [...escapes],
     };
     this.#results.set(id, result);
     return result;
+  }
+
+  /** Follows each branch of the rules and each optional entry, and yields the descriptors that end without a limit. */
+  *#findEscapes(
+    node: RuleNode | null,
+    sent: readonly PredictedEntry[],
+    [entry, ...rest]: readonly PredictedEntry[],
+  ): Generator<readonly PredictedEntry[]> {
+    if (node === null || entry === undefined) {
+      if (!node?.rule) yield [...sent, ...(entry ? [entry] : []), ...rest];
+      return;
+    }
+    if (entry.isOptional && ++this.steps <= STEPS_MAX) yield* this.#findEscapes(node, sent, rest);
+    const { key, range } = entry;
+    const follow = (child: RuleNode | null, value: string | null) =>
+      this.#findEscapes(child, [...sent, { ...entry, value, isOptional: false }], rest);
+    const known = entry.value === null ? entry.choices : [entry.value];
+    for (const value of known ?? []) yield* follow(node.step({ key, value }), value);
+    if (known !== undefined) return;
+    const fallback = node.step({ key, value: UNLISTED_VALUE });
+    yield* follow(fallback, null);
+    for (const child of this.#step(node, entry))
+      if (child !== fallback && !(range && findMismatch(range, child.spec)))
+        yield* follow(child, child.spec.value || null);
   }
 
   #canMatch(leaf: RuleNode, entries: readonly PredictedEntry[]): boolean {

@@ -1,7 +1,11 @@
 /** Names the ways in which a client can avoid a limit that is otherwise configured correctly. */
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import type { PredictedEntry } from './actions.ts';
+import { toHeader } from './filter-effects.ts';
+import type { Findings } from './findings.ts';
 import type { Message } from './message.ts';
+import { listEarlierSteps, type Step } from './request-steps.ts';
+import { isAfterResponse, type SentDescriptor } from './sent-descriptors.ts';
 
 const HEADER_EVASIONS: ReadonlyMap<string, string> = new Map([
   [
@@ -21,8 +25,43 @@ const HEADER_EVASIONS: ReadonlyMap<string, string> = new Map([
 /** A regular expression allows a query string if it mentions `?`, or ends with a repetition that can match one. */
 const QUERY_PATTERN = /\\\?|\[[^\]^]*\?|(?:\.|\\S|\[\^[^\]?]*\])[*+][)?$]*$/;
 
+const BYTE_COST = /^%(?:REQ|RESP)\(content-length\)%$|^%\w*BYTES_(?:RECEIVED|SENT)%$/i;
+
+/** `limited` has the descriptors of one route that reach a limit, in the order of their filters. */
+export function reportEvasions(
+  limited: readonly { readonly sent: SentDescriptor; readonly domain: DomainRules }[],
+  steps: readonly Step[],
+  manager: Message | undefined,
+  findings: Findings,
+): void {
+  for (const { sent, domain } of limited) {
+    const { item, entries } = sent;
+    const earlier = isAfterResponse(sent) ? steps : listEarlierSteps(steps, sent);
+    const evasions = entries.map((entry) => findEvasion(entry, manager, domain, earlier));
+    if (BYTE_COST.test(item.getChild('hits_addend')?.getText('format') ?? ''))
+      evasions.push(
+        'Envoy drops a descriptor whose cost exceeds 1,000,000,000, so a larger body is free. Count KiB instead of bytes',
+      );
+    for (const evasion of [...evasions, findMatcherEvasion(item)])
+      if (evasion !== undefined) findings.add('evasion', item, evasion);
+  }
+  const first = limited.find(({ sent }) => isAddressLimit(sent))?.sent;
+  const authentication = first && listEarlierSteps(steps, first).find(({ verified }) => verified);
+  if (authentication)
+    findings.add(
+      'evasion',
+      first.item,
+      `this address limit does not count the requests that '${authentication.name}' rejects, so a client can guess credentials freely. Send the item from an earlier filter: docs/guides/ip-addresses.md#add-a-filter-before-authentication`,
+    );
+}
+
+function isAddressLimit({ entries }: SentDescriptor): boolean {
+  const variable = entries.filter(({ value }) => value === null);
+  return variable.length > 0 && variable.every(({ action }) => action.includes('remote_address'));
+}
+
 /** Finds a matcher for `:path` that a query string defeats. */
-export function findMatcherEvasion(item: Message): string | undefined {
+function findMatcherEvasion(item: Message): string | undefined {
   const isDefeated = item
     .getList('actions')
     .flatMap((action) => action.getChild('header_value_match') ?? [])
@@ -40,10 +79,11 @@ export function findMatcherEvasion(item: Message): string | undefined {
     : undefined;
 }
 
-export function findEvasion(
+function findEvasion(
   { key, action, header }: PredictedEntry,
   manager: Message | undefined,
   { requiredKeys }: DomainRules,
+  earlier: readonly Step[],
 ): string | undefined {
   if (action === 'jwt_claim')
     return 'the jwt_claim action does not verify the token, so a client can choose its claims. Put jwt_authn first, with forward: true';
@@ -59,5 +99,7 @@ export function findEvasion(
   if (header === '' || header.startsWith(':') || HEADER_EVASIONS.has(header))
     return HEADER_EVASIONS.get(header);
   if (requiredKeys?.some((required) => required.key === key && !required.isOpen)) return undefined;
-  return `a client that can omit or change ${header} evades the limit. Set the header during authentication`;
+  if (earlier.some(({ verified }) => verified?.includes(toHeader(header)))) return undefined;
+  const hidden = earlier.findLast(({ verified, isOpaque }) => verified && isOpaque);
+  return `a client that can omit or change ${header} evades the limit. ${hidden ? `Check that '${hidden.name}' always sets the header` : 'Set the header during authentication'}`;
 }

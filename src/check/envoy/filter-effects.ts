@@ -1,4 +1,10 @@
 /** What an action reads from a request, and what Envoy's other filters add to the request or remove from it. */
+import {
+  type Condition,
+  findContradiction,
+  matchesAll,
+  readRouteConditions,
+} from './conditions.ts';
 import { Message, type Value } from './message.ts';
 
 /** A request header or a namespace of dynamic metadata, as messages name it. */
@@ -7,10 +13,18 @@ export type Input = `the header ${string}` | `the metadata ${string}`;
 export interface Effects {
   readonly adds: readonly Input[];
   readonly removes: readonly Input[];
+  /** The headers that may have another value afterward, or none. Only a call after the response is compared with them. */
+  readonly changes: readonly Input[];
+  /** A script decides whether `changes` applies. */
+  readonly isConditional?: boolean;
   /** The filter runs code or calls a service, so it may add anything. */
   readonly isOpaque: boolean;
-  /** Whether `removes` applies to every request whose path starts with `path`. Absent if it always does. */
-  readonly removesAt?: (path: string) => boolean;
+  /** The route turns the filter off. It stays opaque, because other routes may rely on it for a header. */
+  readonly isOff?: boolean;
+  /** Present if the filter rejects requests without valid credentials. Lists the headers that it validates or sets. */
+  readonly verified?: readonly Input[] | undefined;
+  /** Returns the effects that differ on a route with these conditions. */
+  readonly narrow?: (conditions: readonly Condition[]) => Partial<Effects>;
 }
 
 export const JWT_FILTER = 'envoy.filters.http.jwt_authn';
@@ -18,6 +32,8 @@ export const AUTHZ_FILTER = 'envoy.filters.http.ext_authz';
 /** These filters add nothing that an action is likely to read. */
 const INERT_FILTER =
   /\b(?:router|cors|(?:local_)?rate_?limit|rbac|health_check|fault|buffer|compressor|csrf|grpc_(?:web|stats))\b/;
+/** A value that only copies something from the request may equal the value that it replaces. */
+const COPIED_VALUE = /^%(?!ENVIRONMENT|SECRET)[^%]+%$/;
 
 export const toHeader = (name: string): Input => `the header ${name.toLowerCase()}`;
 /** jwt_authn shows which keys of its namespace it writes. For other filters, only the namespace is compared. */
@@ -45,9 +61,12 @@ export function listInputs(item: Message): Input[] {
   }
   return [
     ...inputs,
-    ...listMatches(code, /(?:%REQ\(|request\.headers\[["'])([\w-]+)[)"']/g).map(toHeader),
-    ...listMatches(code, /(?:%DYNAMIC_METADATA\(|filter_metadata\[["'])([\w.-]+)/g).map((name) =>
-      toMetadata(name),
+    ...listMatches(code, /(?:%REQ\(|request\.headers\[["'])(:?[\w-]+)[)"']/g).map(toHeader),
+    ...listMatches(code, /\brequest\.(?:url_)?(path|host)\b/g).map((name) =>
+      toHeader(name === 'path' ? ':path' : ':authority'),
+    ),
+    ...listMatches(code, /(?:%DYNAMIC_METADATA\(|\bmetadata\.filter_metadata\[["'])([\w.-]+)/g).map(
+      (name) => toMetadata(name),
     ),
   ];
 }
@@ -63,7 +82,7 @@ export function select(value: Value, ...path: readonly string[]): string[] {
 type Reader = (config: Message) => Partial<Effects>;
 
 /** Omits the options that only rewrite a header or give it a default, because those expect the client to send it. */
-export function listNewHeaders(options: readonly Message[]): Input[] {
+function listNewHeaders(options: readonly Message[]): Input[] {
   return options.flatMap((option) => {
     const [name = '', value = ''] = ['key', 'value'].map((field) =>
       option.getChild('header')?.getText(field).toLowerCase(),
@@ -74,24 +93,70 @@ export function listNewHeaders(options: readonly Message[]): Input[] {
   });
 }
 
+/** An action reads the first value of a repeated header, but Envoy joins the values of `authorization`. */
+function listReplacedHeaders(options: readonly Message[], removed: readonly Input[]): Input[] {
+  return options.flatMap((option) => {
+    const header = toHeader(option.getChild('header')?.getText('key') ?? '');
+    const action = option.getText('append_action');
+    const isReplaced =
+      action.startsWith('OVERWRITE') ||
+      option.isFalse('append') ||
+      removed.includes(header) ||
+      (header === toHeader('authorization') && action !== 'ADD_IF_ABSENT');
+    const value = option.getChild('header')?.getText('value') ?? '';
+    return isReplaced && !COPIED_VALUE.test(value) ? header : [];
+  });
+}
+
 function readMutations(mutations: Message[]): Partial<Effects> {
   const options = mutations.flatMap((mutation) => mutation.getList('append'));
   const adds = listNewHeaders(options);
   const removes = select(mutations, 'remove').map(toHeader);
-  return { adds, removes, isOpaque: adds.length < options.length };
+  const changes = listReplacedHeaders(options, removes);
+  return { adds, removes, changes, isOpaque: adds.length < options.length };
 }
 
-/** The first rule that can match a request decides, and a rule without a requirement leaves the token alone. */
-function requiresToken(config: Message, path: string): boolean {
-  const rule = config.getList('rules').find((own) => {
-    const prefix = own.getChild('match')?.getText('prefix') ?? '';
-    return path.startsWith(prefix) || prefix.startsWith(path);
+/** `levels` are the route and the messages around it, each of which can change the request. */
+export function readRouterEffects(route: Message, levels: readonly Message[]): Effects {
+  const options = levels.flatMap((level) => level.getList('request_headers_to_add'));
+  const added = select(options, 'header', 'key').map(toHeader);
+  const removed = select([...levels], 'request_headers_to_remove').map(toHeader);
+  const changes = listReplacedHeaders(options, removed);
+  const prefix = route.getChild('match')?.getText('prefix');
+  for (const owner of [...levels, ...route.getList('route')])
+    for (const [field, value] of Object.entries(owner.fields)) {
+      if (!/rewrite/i.test(field) || value === prefix || owner.isFalse(field)) continue;
+      changes.push(...(/host/i.test(field) ? [':authority', 'host'] : [':path']).map(toHeader));
+    }
+  const removes = removed.filter((header) => !added.includes(header));
+  return { adds: listNewHeaders(options), removes, changes, isOpaque: false };
+}
+
+/**
+ * The first rule that matches a request decides. A token that no rule verifies stays in place and adds no metadata. The
+ * `headers` still count as added, because a public route often shares its list with routes that have them.
+ */
+function narrowJwt(config: Message, headers: readonly Input[]): NonNullable<Effects['narrow']> {
+  const rules = config.getList('rules').map((rule) => {
+    const named = config.getChild('requirement_map')?.fields[rule.getText('requirement_name')];
+    const requirement = JSON.stringify(rule.get('requires') ?? named ?? null);
+    const verifies = rule.has('requires') || rule.has('requirement_name');
+    const isRequired =
+      requirement.includes('["provider_') && !requirement.includes('["allow_missing');
+    return { conditions: readRouteConditions(rule), verifies, isRequired };
   });
-  return (
-    rule !== undefined &&
-    (rule.has('requires') || rule.has('requirement_name')) &&
-    select(rule, 'match', 'prefix').some((prefix) => path.startsWith(prefix))
-  );
+  return (route) => {
+    const last = rules.findIndex(({ conditions }) => matchesAll(conditions, route));
+    const possible = rules
+      .slice(0, last < 0 ? undefined : last + 1)
+      .filter(({ conditions }) => findContradiction([...conditions, ...route]) === null);
+    return {
+      ...(!possible.some(({ verifies }) => verifies) &&
+        !config.has('filter_state_rules') && { adds: headers }),
+      ...(!possible.some(({ isRequired }) => isRequired) && { verified: undefined }),
+      ...((last < 0 || !possible.every(({ isRequired }) => isRequired)) && { removes: [] }),
+    };
+  };
 }
 
 const readJwt: Reader = (config) => {
@@ -105,14 +170,18 @@ const readJwt: Reader = (config) => {
   const keys = ['payload', 'header', 'failed_status'].flatMap((part) =>
     select(providers, `${part}_in_metadata`),
   );
+  const headers = [
+    ...select(providers, 'claim_to_headers', 'header_name'),
+    ...select(providers, 'forward_payload_header'),
+  ].map(toHeader);
   return {
     adds: [
-      ...select(providers, 'claim_to_headers', 'header_name').map(toHeader),
-      ...select(providers, 'forward_payload_header').map(toHeader),
+      ...headers,
       ...keys.flatMap((key) => [toMetadata(JWT_FILTER), toMetadata(JWT_FILTER, key)]),
     ],
     removes: removesToken ? [toHeader('authorization')] : [],
-    removesAt: (path) => requiresToken(config, path),
+    verified: headers,
+    narrow: narrowJwt(config, headers),
   };
 };
 
@@ -132,6 +201,10 @@ const readLua: Reader = (config) => {
         toMetadata(name),
       ),
     ],
+    changes: listMatches(code, /headers(?:\(\))?:(?:remove|replace)\(\s*["'](:?[\w-]+)["']/g).map(
+      toHeader,
+    ),
+    isConditional: /\bif\b/.test(code),
     isOpaque: true,
   };
 };
@@ -142,8 +215,13 @@ const READERS: Readonly<Record<string, Reader>> = {
   lua: readLua,
   ext_authz: (config) => {
     const response = config.getChild('http_service', 'authorization_response') ?? null;
-    const headers = select(response, 'allowed_upstream_headers', 'patterns', 'exact');
-    return { adds: [toMetadata(AUTHZ_FILTER), ...headers.map(toHeader)], isOpaque: true };
+    const headers = select(response, 'allowed_upstream_headers', 'patterns', 'exact').map(toHeader);
+    return { adds: [toMetadata(AUTHZ_FILTER), ...headers], verified: headers, isOpaque: true };
+  },
+  oauth2: () => ({ verified: [], isOpaque: true }),
+  credential_injector: (config) => {
+    const [header = 'authorization'] = select(config, 'credential', 'typed_config', 'header');
+    return { changes: config.isTrue('overwrite') ? [toHeader(header)] : [], isOpaque: true };
   },
   header_mutation: (config) =>
     readMutations([
@@ -153,7 +231,7 @@ const READERS: Readonly<Record<string, Reader>> = {
     ]),
   header_to_metadata: (config) => {
     const rules = config.getList('request_rules');
-    const namespaces = rules
+    const namespaces = [...rules, ...config.getList('response_rules')]
       .flatMap((rule) => [
         ...rule.getList('on_header_present'),
         ...rule.getList('on_header_missing'),
@@ -170,25 +248,34 @@ const READERS: Readonly<Record<string, Reader>> = {
       toMetadata(name),
     ),
   }),
-  api_key_auth: (config) => ({
-    adds: select(config, 'forwarding', 'header').map(toHeader),
-    removes: config.getChild('forwarding')?.isTrue('hide_credentials')
-      ? select(config, 'key_sources', 'header').map(toHeader)
-      : [],
-  }),
-  basic_auth: (config) => ({ adds: select(config, 'forward_username_header').map(toHeader) }),
+  api_key_auth: (config) => {
+    const adds = select(config, 'forwarding', 'header').map(toHeader);
+    const sources = select(config, 'key_sources', 'header').map(toHeader);
+    const isHidden = config.getChild('forwarding')?.isTrue('hide_credentials');
+    // With a second source, a client can put anything in the first one.
+    const verified = config.getList('key_sources').length === 1 ? [...adds, ...sources] : adds;
+    return { adds, removes: isHidden ? sources : [], verified };
+  },
+  basic_auth: (config) => {
+    const adds = select(config, 'forward_username_header').map(toHeader);
+    return { adds, verified: adds };
+  },
 };
 
 /** Many routes share a filter. */
 const knownEffects = new WeakMap<Message, Effects>();
 
-/** `isOverridden` means that the route has its own configuration of the filter, which the check does not read. */
-export function readEffects(filter: Message, isOverridden: boolean): Effects {
+/** `override` is the route's own configuration of the filter, which the check does not interpret. */
+export function readEffects(
+  filter: Message,
+  override: Message | undefined,
+  conditions: readonly Condition[],
+): Effects {
   const config = filter.getChild('typed_config');
   const type = config?.type || filter.getText('name');
   const name = /\.(\w+)\.v3\./.exec(type)?.[1] ?? '';
-  const none = { adds: [], removes: [], isOpaque: false };
-  if (INERT_FILTER.test(type) || (filter.isTrue('disabled') && !isOverridden)) return none;
+  const none = { adds: [], removes: [], changes: [], isOpaque: false };
+  if (INERT_FILTER.test(type) || (filter.isTrue('disabled') && !override)) return none;
   const read = config && Object.hasOwn(READERS, name) ? READERS[name] : undefined;
   const effects = knownEffects.get(filter) ?? {
     ...none,
@@ -196,5 +283,7 @@ export function readEffects(filter: Message, isOverridden: boolean): Effects {
     ...read?.(config as Message),
   };
   knownEffects.set(filter, effects);
-  return isOverridden ? { ...effects, removes: [], isOpaque: true } : effects;
+  if (override === undefined) return { ...effects, ...effects.narrow?.(conditions) };
+  if (override.isTrue('disabled')) return { ...none, isOpaque: true, isOff: true };
+  return { ...none, adds: effects.adds, verified: effects.verified, isOpaque: true };
 }

@@ -3,15 +3,18 @@ import { DUMP_ADVICE, type Findings } from './findings.ts';
 import { Message } from './message.ts';
 
 export interface Clusters {
-  readonly byName: Map<string, Message>;
+  /** Returns every cluster that `reference` may mean by this name. */
+  readonly find: (name: string, reference: Message) => readonly Message[];
   /** False if the proxy has other clusters that the input doesn't show. */
-  isComplete: boolean;
+  readonly isComplete: boolean;
   /** Returns how a cluster contradicts a Service in the input, or null. Only patches have this check. */
-  readonly findMismatch?: (name: string) => string | null;
+  readonly findMismatch?: (name: string, cluster: Message | undefined) => string | null;
 }
 
 /** The filters that a request passes, and its possible routes. Every kind of input is reduced to chains. */
 export interface Chain {
+  /** What `name` names. */
+  readonly kind: 'Listener' | 'EnvoyFilter' | 'EnvoyPatchPolicy';
   readonly name: string;
   /** The HTTP connection manager. Absent for patches and network filters. */
   readonly manager?: Message;
@@ -21,7 +24,8 @@ export interface Chain {
   readonly clusters: Clusters;
   /** For patches: `filters` run before all of the gateway's own filters. */
   readonly runsFirst?: boolean;
-  readonly isEnvoyGateway?: boolean;
+  /** Set if `routeConfig` is a separate resource, whose name other proxies in the input may use too. */
+  readonly routesName?: string | undefined;
   /** The chain may have a rate limit filter that the check cannot interpret. */
   readonly hasHiddenFilter?: boolean;
 }
@@ -73,7 +77,7 @@ export function checkFilter(filter: RateLimitFilter, chain: Chain, findings: Fin
       config,
       'Envoy rejects this filter, so it limits nothing. Set both domain and rate_limit_service.grpc_service',
     );
-  else checkCluster(filter, chain, findings);
+  else checkClusters(filter, chain, findings);
   const last = chain.manager && chain.filters.at(-1);
   if (last !== undefined && readFilter(last)?.config === config)
     findings.add(
@@ -109,17 +113,23 @@ export function checkFilter(filter: RateLimitFilter, chain: Chain, findings: Fin
   }
 }
 
+function checkClusters(filter: RateLimitFilter, chain: Chain, findings: Findings): void {
+  const reference = filter.config.getChild('rate_limit_service', 'grpc_service', 'envoy_grpc');
+  if (reference === undefined) return;
+  const clusters = chain.clusters.find(filter.service, reference);
+  for (const cluster of clusters.length > 0 ? clusters : [undefined])
+    checkCluster(filter, { reference, cluster }, chain, findings);
+}
+
 function checkCluster(
   { config, service }: RateLimitFilter,
-  { clusters, manager, isEnvoyGateway }: Chain,
+  { reference, cluster }: { readonly reference: Message; readonly cluster: Message | undefined },
+  { clusters, manager, kind }: Chain,
   findings: Findings,
 ): void {
-  const reference = config.getChild('rate_limit_service', 'grpc_service', 'envoy_grpc');
-  if (reference === undefined) return;
-  const cluster = clusters.byName.get(service);
   const effect = `so every call fails and ${config.isTrue('failure_mode_deny') ? 'clients get an error' : 'nothing is limited'}`;
   const isFromIstio = service.startsWith('outbound|');
-  const mismatch = clusters.findMismatch?.(service);
+  const mismatch = clusters.findMismatch?.(service, cluster);
   if (mismatch)
     findings.add(
       'cluster-address',
@@ -142,7 +152,7 @@ function checkCluster(
       reference,
       `the cluster '${service}' does not exist, ${effect}. Add the cluster, or correct cluster_name`,
     );
-  else if (service === GATEWAY_CLUSTER && isEnvoyGateway)
+  else if (service === GATEWAY_CLUSTER && kind === 'EnvoyPatchPolicy')
     findings.add(
       'assumed',
       reference,

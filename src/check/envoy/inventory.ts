@@ -4,10 +4,11 @@
  */
 import { readConfigMaps } from '../../config/files/config-maps.ts';
 import { indexLines, normalizeLineBreaks } from '../../config/yaml/yaml-text.ts';
-import { type Chain, FILTER_TYPE, readFilter } from './filters.ts';
+import { type Chain, type Clusters, FILTER_TYPE, readFilter } from './filters.ts';
 import { DUMP_ADVICE, DUMP_COMMANDS, type Findings } from './findings.ts';
 import { checkIstioPatches } from './istio-selectors.ts';
 import { InputError, type Locate, type Location, Message, type Value } from './message.ts';
+import { NamedResources, type Place, toPlace } from './named-resources.ts';
 import { parseDocuments } from './parse-documents.ts';
 import { buildPatchChains, type Patch } from './patch-chains.ts';
 import { readEnvoyFilter, readPatchPolicy } from './read-patches.ts';
@@ -15,13 +16,20 @@ import { changesRateLimiting, mentionsRateLimiting } from './relevance.ts';
 
 /** The resources that can refer to each other by name. */
 class Scope {
-  readonly listeners: Message[] = [];
-  readonly routeConfigs = new Map<string, Message>();
-  readonly discoveredFilters = new Map<string, Message>();
-  readonly clusters = new Map<string, Message>();
+  readonly listeners = new Map<Message, Place>();
+  readonly places = new Set<Place>();
+  readonly routeConfigs: NamedResources;
+  readonly discoveredFilters: NamedResources;
+  readonly clusters: NamedResources;
   /** A cluster is certainly missing only if the input shows both kinds of clusters. */
   knowsStaticClusters = false;
   knowsDynamicClusters = false;
+
+  constructor(findings: Findings) {
+    this.routeConfigs = new NamedResources(this.places, findings);
+    this.discoveredFilters = new NamedResources(this.places, findings);
+    this.clusters = new NamedResources(this.places, findings);
+  }
 }
 
 /** These parts of a dump repeat other parts, or serve no traffic. */
@@ -58,10 +66,12 @@ export class Inventory {
   readonly localKeys = new Set<string>();
   readonly #findings: Findings;
   /** Holds the resources that are not part of a whole proxy's configuration. They may span files. */
-  readonly #shared = new Scope();
-  readonly #scopes = [this.#shared];
+  readonly #shared: Scope;
+  readonly #scopes: Scope[];
   readonly #patches: Patch[] = [];
   readonly #objects = new Map<string, Message[]>();
+  /** The place of the text that is being read. */
+  #place: Place = [];
   #resourceCount = 0;
   #objectCount = 0;
   /** Envoy Gateway adds a rate limit filter for a policy in the input. */
@@ -69,6 +79,8 @@ export class Inventory {
 
   constructor(findings: Findings) {
     this.#findings = findings;
+    this.#shared = new Scope(findings);
+    this.#scopes = [this.#shared];
   }
 
   /** Throws an InputError if there is nothing to check, or if a file that the user named cannot be interpreted. */
@@ -100,6 +112,7 @@ export class Inventory {
 
   #addFile(file: string, text: string, isOptional: boolean): void {
     const countBefore = this.#resourceCount + this.#objectCount;
+    this.#place = toPlace(file);
     this.#addText(normalizeLineBreaks(text), (position) => ({ file, ...position }));
     const hasConfigMap =
       (!isOptional || ENVOY_TEXT.test(text)) && /\bkind"?: *["']?ConfigMap\b/.test(text);
@@ -114,6 +127,7 @@ export class Inventory {
       );
     for (const entry of entries) {
       if (!ENVOY_TEXT.test(entry.text) || entry.key.endsWith('.md')) continue;
+      this.#place = [...toPlace(file), String(entry.configMap.range?.[0]), entry.key];
       if (/\.(?:sh|tm?pl)$/.test(entry.key))
         this.#findings.add(
           'unverified',
@@ -150,7 +164,7 @@ export class Inventory {
     }
     const isProxy =
       value.has('configs') || (value.has('static_resources') && !value.has('dynamic_resources'));
-    const scope = isProxy ? new Scope() : outer;
+    const scope = isProxy ? new Scope(this.#findings) : outer;
     if (isProxy) this.#scopes.push(scope);
     const { knowsDynamicClusters } = scope;
     scope.knowsStaticClusters ||= isProxy;
@@ -172,14 +186,15 @@ export class Inventory {
 
   #addResource(resource: Message, scope: Scope): boolean {
     const name = resource.getText('name');
-    if (resource.has('filter_chains') || resource.has('default_filter_chain'))
-      scope.listeners.push(resource);
-    else if (resource.has('virtual_hosts') || resource.type.endsWith('.RouteConfiguration'))
-      scope.routeConfigs.set(name, resource);
+    if (resource.has('filter_chains') || resource.has('default_filter_chain')) {
+      scope.listeners.set(resource, this.#place);
+      scope.places.add(this.#place);
+    } else if (resource.has('virtual_hosts') || resource.type.endsWith('.RouteConfiguration'))
+      scope.routeConfigs.add(resource, this.#place);
     else if (resource.type.endsWith('.TypedExtensionConfig'))
-      scope.discoveredFilters.set(name, resource);
+      scope.discoveredFilters.add(resource, this.#place);
     else if (name !== '' && CLUSTER_FIELDS.some((field) => resource.has(field))) {
-      scope.clusters.set(name, resource);
+      scope.clusters.add(resource, this.#place);
       scope.knowsDynamicClusters = true;
     } else return false;
     return true;
@@ -250,8 +265,9 @@ export class Inventory {
 
   *listChains(): Generator<Chain> {
     for (const scope of this.#scopes)
-      for (const listener of scope.listeners) yield* this.#readListener(listener, scope);
-    yield* buildPatchChains(this.#patches, this.#objects);
+      for (const [listener, place] of scope.listeners)
+        yield* this.#readListener(listener, place, scope);
+    yield* buildPatchChains(this.#patches, this.#objects, this.#findings);
   }
 
   /** A filter inside another one is reported later, from `filterConfigs`. */
@@ -268,49 +284,56 @@ export class Inventory {
     return hidden.length > 0;
   }
 
-  *#readListener(listener: Message, scope: Scope): Generator<Chain> {
-    const isComplete = scope.knowsStaticClusters && scope.knowsDynamicClusters;
-    const clusters = { byName: scope.clusters, isComplete };
+  *#readListener(listener: Message, place: Place, scope: Scope): Generator<Chain> {
+    const clusters: Clusters = {
+      find: (cluster, reference) => scope.clusters.find(cluster, place, reference),
+      isComplete: scope.knowsStaticClusters && scope.knowsDynamicClusters,
+    };
     const port = listener.getChild('address', 'socket_address')?.getText('port_value');
     const name = listener.getText('name') || `port ${port ?? 'unknown'}`;
+    const common = { kind: 'Listener', name, clusters } as const;
     const chains = [
       ...listener.getList('filter_chains'),
       ...listener.getList('default_filter_chain'),
     ];
     for (const filter of chains.flatMap((chain) => chain.getList('filters'))) {
-      if (readFilter(filter) !== null) yield { name, filters: [filter], clusters };
+      if (readFilter(filter) !== null) yield { ...common, filters: [filter] };
       const manager = filter.getChild('typed_config') ?? filter.getChild('config');
       if (manager?.has('http_filters') !== true) continue;
       const filters = manager.getList('http_filters').map((own) => {
         const discovered =
-          own.has('config_discovery') && scope.discoveredFilters.get(own.getText('name'));
+          own.has('config_discovery') &&
+          scope.discoveredFilters.find(own.getText('name'), place, own)[0];
         return discovered ? own.derive({ ...own.fields, ...discovered.fields }) : own;
       });
-      const routesName = manager.getChild('rds')?.getText('route_config_name') ?? '';
-      const routeConfig =
-        manager.getChild('route_config') ??
-        scope.routeConfigs.get(routesName) ??
-        this.#shared.routeConfigs.get(routesName);
-      if (manager.has('scoped_routes') || routeConfig?.has('vhds'))
+      const rds = manager.getChild('rds');
+      const routesName = rds?.getText('route_config_name') ?? '';
+      const find = ({ routeConfigs }: Scope): Message[] =>
+        rds === undefined ? [] : routeConfigs.find(routesName, place, rds);
+      const own = [...manager.getList('route_config'), ...find(scope)];
+      const configs = own.length > 0 ? own : find(this.#shared);
+      if (manager.has('scoped_routes') || configs.some((config) => config.has('vhds')))
         this.#findings.add(
           'unverified',
           manager,
           'cannot verify scoped or on-demand routes. Test their limits with requests',
         );
-      else if (routeConfig === undefined && filters.some(readFilter))
+      else if (configs.length === 0 && filters.some(readFilter))
         this.#findings.add(
           'unverified',
           manager,
           `cannot verify the routes of the listener '${name}', which are not in the input. ${DUMP_ADVICE}`,
         );
-      yield {
-        name,
-        manager,
-        filters,
-        routeConfig: routeConfig ?? manager.derive({}),
-        clusters,
-        hasHiddenFilter: this.#hasHiddenFilter(filters),
-      };
+      const hasHiddenFilter = this.#hasHiddenFilter(filters);
+      for (const routeConfig of configs.length > 0 ? configs : [manager.derive({})])
+        yield {
+          ...common,
+          manager,
+          filters,
+          routeConfig,
+          routesName: scope === this.#shared && rds && configs.length > 0 ? routesName : undefined,
+          hasHiddenFilter,
+        };
     }
   }
 }

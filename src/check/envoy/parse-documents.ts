@@ -101,6 +101,11 @@ class YamlConverter {
     for (const { key, value } of node.items) {
       if (!isScalar(key))
         this.#fail(node, 'a key is not text. If the file is a template, render it first');
+      // Envoy skips such a key, which exists to define anchors.
+      if (key.tag === '!ignore') {
+        this.convert(value, depth + 1);
+        continue;
+      }
       const name = String(key.value);
       // Rendered charts often repeat a label, which is harmless.
       if (own.has(name) && !isScalar(value))

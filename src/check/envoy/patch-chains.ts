@@ -3,13 +3,16 @@
  * which gets every patch that certainly selects it, and is paired with every filter that may run on the same proxy.
  */
 import { type Chain, type Clusters, readFilter } from './filters.ts';
+import type { Findings } from './findings.ts';
 import { findClusterMismatch, findEndpointMismatch, type Objects } from './istio-selectors.ts';
 import { InputError, Message, toSnakeCase, type Value } from './message.ts';
+import { NamedResources, type Place, toPlace } from './named-resources.ts';
 
 /** Conditions by name, such as `context` or `host`. An absent condition selects everything. */
 export type Selector = ReadonlyMap<string, string>;
 
 export interface Patch {
+  readonly kind: Exclude<Chain['kind'], 'Listener'>;
   /** The name of the Kubernetes object. */
   readonly owner: string;
   readonly target:
@@ -66,7 +69,11 @@ function separateCopies(patches: readonly Patch[]): Patch[] {
   });
 }
 
-export function* buildPatchChains(all: readonly Patch[], objects: Objects): Generator<Chain> {
+export function* buildPatchChains(
+  all: readonly Patch[],
+  objects: Objects,
+  findings: Findings,
+): Generator<Chain> {
   const patches = separateCopies(all);
   const excess = patches[PATCHES_MAX];
   if (excess !== undefined)
@@ -76,18 +83,20 @@ export function* buildPatchChains(all: readonly Patch[], objects: Objects): Gene
     );
   const select = (...targets: Patch['target'][]): Patch[] =>
     patches.filter(({ target }) => targets.includes(target));
-  const byName = new Map(select('cluster').map(({ value }) => [value.getText('name'), value]));
+  const locate = ({ location }: Message): Place => toPlace(location.file);
+  const users = new Set(select('filters', 'http_filters').map(({ value }) => locate(value)));
+  const named = new NamedResources(users, findings);
+  for (const { value } of select('cluster')) named.add(value, locate(value));
   const clusters: Clusters = {
-    byName,
+    find: (name, reference) => named.find(name, locate(reference), reference),
     isComplete: false,
-    findMismatch: (name) => {
-      const added = byName.get(name);
+    findMismatch: (name, added) => {
       if (added !== undefined) return findEndpointMismatch(added, objects);
       return name.startsWith('outbound|') ? findClusterMismatch(name, objects) : null;
     },
   };
-  for (const { owner, value } of select('filters'))
-    yield { name: owner, filters: [value], clusters };
+  for (const { kind, owner, value } of select('filters'))
+    yield { kind, name: owner, filters: [value], clusters };
 
   const routes = groupBySelector(select('route_config', 'virtual_hosts', 'routes')).map(
     ([own, applied]) => ({ ...own, routeConfig: buildRouteConfig(own, applied) }),
@@ -97,6 +106,7 @@ export function* buildPatchChains(all: readonly Patch[], objects: Objects): Gene
     select('http_filters').filter(({ value }) => readFilter(value)),
   )) {
     const chain = {
+      kind: own.kind,
       name: own.owner,
       filters: applied.map(({ value }) => value),
       clusters,
@@ -104,7 +114,6 @@ export function* buildPatchChains(all: readonly Patch[], objects: Objects): Gene
       runsFirst:
         applied.every(({ isFirst }) => isFirst) &&
         select('http_filters').every(({ value }) => readFilter(value)),
-      isEnvoyGateway: own.selector.has('gateway'),
     };
     const paired = routes.filter(({ selector }) => overlaps(selector, own.selector));
     for (const route of paired) {
@@ -117,8 +126,8 @@ export function* buildPatchChains(all: readonly Patch[], objects: Objects): Gene
         routeConfig: buildRouteConfig(own, [], paired.length > 0 ? '(other)' : '(any)'),
       };
   }
-  for (const { owner, routeConfig } of unpaired)
-    yield { name: owner, filters: [], routeConfig, clusters };
+  for (const { kind, owner, routeConfig } of unpaired)
+    yield { kind, name: owner, filters: [], routeConfig, clusters };
 }
 
 function buildRouteConfig(

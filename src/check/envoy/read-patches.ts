@@ -60,12 +60,18 @@ export function* readEnvoyFilter(object: Message, findings: Findings): Generator
     }
     if (target === 'http_filters' && readFilter(value)) checkPosition(patch, operation, findings);
     const host = patch.getChild('match', 'route_configuration', 'vhost');
-    if (host !== undefined && changesRateLimiting(value)) checkHostName(host, findings);
+    if (host !== undefined && changesRateLimiting(value)) checkHostName(host, patch, findings);
     const conditions = {
       ...readIstioConditions(object, patch),
       ...readTargetCondition(target, value, host, isMerge),
     };
-    const common = { owner, target, value, ...readOperation(operation, patch) };
+    const common = {
+      kind: 'EnvoyFilter' as const,
+      owner,
+      target,
+      value,
+      ...readOperation(operation, patch),
+    };
     for (const reference of listTargets(object))
       yield { ...common, selector: createSelector({ ...conditions, ...reference }) };
   }
@@ -141,13 +147,19 @@ function checkPosition(patch: Message, operation: string, findings: Findings): v
     );
 }
 
-function checkHostName(host: Message, findings: Findings): void {
+function checkHostName(host: Message, patch: Message, findings: Findings): void {
   const name = host.getText('name');
   if (!/^$|:\d+$|\||^allow_any$/.test(name))
     findings.add(
       'never-sent',
       host,
       `Istio names virtual hosts HOST:PORT, so '${name}' selects nothing and the patch limits nothing. Add the port, or remove the name`,
+    );
+  else if (name.startsWith('inbound|') && patch.getChild('match')?.getText('context') === 'GATEWAY')
+    findings.add(
+      'never-sent',
+      host,
+      `'${name}' is a sidecar's virtual host, so it selects nothing on a gateway and the patch limits nothing. Use HOST:PORT, or context: SIDECAR_INBOUND`,
     );
   else if (name.startsWith('*:'))
     findings.add(
@@ -165,7 +177,8 @@ export function* readPatchPolicy(object: Message, findings: Findings): Generator
     const read = readJsonPatch(patch);
     if (read !== null) {
       const { conditions, ...rest } = read;
-      yield { ...rest, owner, selector: createSelector({ gateway, namespace, ...conditions }) };
+      const selector = createSelector({ gateway, namespace, ...conditions });
+      yield { ...rest, kind: 'EnvoyPatchPolicy', owner, selector };
     } else if (changesRateLimiting(patch))
       findings.add('unverified', patch, describeUnsupported(DUMP_COMMANDS.envoyGateway));
   }
@@ -183,7 +196,7 @@ function listSteps(operation: Message): string[] {
   ];
 }
 
-type JsonPatch = Omit<Patch, 'owner' | 'selector'> & {
+type JsonPatch = Omit<Patch, 'kind' | 'owner' | 'selector'> & {
   readonly conditions: Record<string, string>;
 };
 

@@ -1,4 +1,10 @@
 /** Envoy's rules for which `rate_limits` a route sends. test/check/envoy/prediction.system.test.ts compares them with Envoy. */
+import {
+  type Condition,
+  findContradiction,
+  matchesAll,
+  readRouteConditions,
+} from './conditions.ts';
 import type { RateLimitFilter } from './filters.ts';
 import { Message } from './message.ts';
 
@@ -9,70 +15,89 @@ export interface Route {
   readonly host: Message;
   /** '' if the configuration doesn't determine the cluster. */
   readonly cluster: string;
+  /** The weighted cluster if there is one, the route, the virtual host and the route configuration. */
+  readonly levels: readonly Message[];
   /** The `typed_per_filter_config` maps that apply, most specific first. */
   readonly overrides: readonly Message[];
+  readonly conditions: readonly Condition[];
+  /** The earlier routes that may take some of this route's requests. */
+  readonly earlier: readonly Route[];
   /** An earlier route that matches all of this route's requests. */
-  readonly shadowedBy: Message | undefined;
+  readonly shadowedBy: Route | undefined;
 }
 
 export function* listRoutes(config: Message, host: Message): Generator<Route> {
-  const prefixes = new EarlierPrefixes();
-  for (const route of host.getList('routes')) {
-    const match = route.getChild('match') ?? route.derive({});
-    const path =
-      match.getText('prefix') || match.getText('path') || match.getText('path_separated_prefix');
+  const routes = host
+    .getList('routes')
+    .map((route) => ({ route, conditions: readRouteConditions(route) }));
+  const index = new PathIndex(routes.map(({ conditions }) => getPathStart(conditions)));
+  for (const { route, conditions } of routes) {
+    const match = route.getChild('match');
     // Header and query matchers can hold secrets, so they are not part of the name.
     const name =
       route.getText('name') ||
-      path ||
-      match.getChild('safe_regex')?.getText('regex') ||
+      match?.getText('prefix') ||
+      match?.getText('path') ||
+      match?.getText('path_separated_prefix') ||
+      match?.getChild('safe_regex')?.getText('regex') ||
       `line ${route.location.line}`;
-    const shadowedBy = prefixes.findAndAdd(match, path || '/');
+    const earlier = index
+      .findRelated(getPathStart(conditions))
+      .filter((other) => findContradiction([...other.conditions, ...conditions]) === null);
+    const shadowedBy = earlier.find((other) => matchesAll(other.conditions, conditions));
     const action = route.getChild('route');
     for (const weighted of action?.getChild('weighted_clusters')?.getList('clusters') ?? [
       undefined,
     ]) {
       const cluster = weighted?.getText('name') ?? action?.getText('cluster') ?? '';
-      const overrides = [weighted, route, host, config].flatMap(
-        (level) => level?.getChild('typed_per_filter_config') ?? [],
-      );
-      yield {
+      const levels = [weighted ?? [], route, host, config].flat();
+      const own = {
         name: weighted ? `${name} to ${cluster}` : name,
         route,
         host,
         cluster,
-        overrides,
+        levels,
+        overrides: levels.flatMap((level) => level.getChild('typed_per_filter_config') ?? []),
+        conditions,
+        earlier,
         shadowedBy,
       };
+      if (match !== undefined && shadowedBy === undefined) index.add(getPathStart(conditions), own);
+      yield own;
     }
   }
 }
 
-/** The matchers of a virtual host that have a prefix and no other condition. */
-class EarlierPrefixes {
-  readonly #exactCase = new Map<string, Message>();
-  readonly #anyCase = new Map<string, Message>();
-  readonly #lengths = new Set<number>();
+const getPathStart = ([first]: readonly Condition[]): string =>
+  first?.header === ':path' ? first.text.toLowerCase() : '';
 
-  findAndAdd(match: Message, path: string): Message | undefined {
-    if (match.has('connect_matcher')) return undefined;
-    const ignoresCase = match.isFalse('case_sensitive');
-    for (const length of this.#lengths) {
-      const start = path.slice(0, length);
-      const earlier =
-        this.#anyCase.get(start.toLowerCase()) ??
-        (ignoresCase ? undefined : this.#exactCase.get(start));
-      if (earlier !== undefined) return earlier;
+/** A host can have 100,000 routes, so a route is compared with only this many for each path above it, and for those below it. */
+const RELATED_ROUTES_MAX = 50;
+
+/** Finds the routes whose path starts with a given path, or is the start of it. */
+class PathIndex {
+  readonly #paths: ReadonlyMap<string, { readonly at: Route[]; readonly below: Route[] }>;
+  readonly #lengths: readonly number[];
+
+  constructor(paths: readonly string[]) {
+    this.#paths = new Map(paths.map((path) => [path, { at: [], below: [] }]));
+    this.#lengths = [...new Set(paths.map(({ length }) => length))];
+  }
+
+  add(path: string, route: Route): void {
+    for (const start of this.#listStarts(path)) {
+      const list = this.#paths.get(start)?.[start === path ? 'at' : 'below'];
+      if (list !== undefined && list.length < RELATED_ROUTES_MAX) list.push(route);
     }
-    if (
-      match.has('prefix') &&
-      Object.keys(match.fields).length === (match.has('case_sensitive') ? 2 : 1)
-    ) {
-      this.#lengths.add(path.length);
-      if (ignoresCase || path === '/') this.#anyCase.set(path.toLowerCase(), match);
-      else this.#exactCase.set(path, match);
-    }
-    return undefined;
+  }
+
+  findRelated(path: string): Route[] {
+    const above = this.#listStarts(path).flatMap((start) => this.#paths.get(start)?.at ?? []);
+    return [...above, ...(this.#paths.get(path)?.below ?? [])];
+  }
+
+  #listStarts(path: string): string[] {
+    return this.#lengths.flatMap((length) => (length > path.length ? [] : path.slice(0, length)));
   }
 }
 

@@ -1,8 +1,7 @@
 /** Compares the descriptors that routes send with the limits. */
 import { findNearestKeys } from '../../core/nearest-keys.ts';
 import { formatEntries, type PredictedEntry } from './actions.ts';
-import type { DomainReach, Reach } from './domain-reach.ts';
-import { findEvasion, findMatcherEvasion } from './evasions.ts';
+import { type DomainReach, type Reach, STEPS_MAX } from './domain-reach.ts';
 import { GATEWAY_CLUSTER, type RateLimitFilter } from './filters.ts';
 import type { Findings } from './findings.ts';
 import { InputError, type Message } from './message.ts';
@@ -18,9 +17,8 @@ export interface SentDescriptor {
   readonly isPlain: boolean;
 }
 
-/** A value from the request can match every sibling rule, so the work can grow with routes × rules. */
-const STEPS_MAX = 20_000_000;
-
+export const isAfterResponse = ({ item }: SentDescriptor): boolean =>
+  item.isTrue('apply_on_stream_done');
 export const isRefund = (item: Message): boolean =>
   item.getChild('hits_addend')?.isTrue('is_negative_hits') === true;
 
@@ -40,10 +38,7 @@ export class SentDescriptors {
   }
 
   /** Returns the rules that the descriptor can match, or null if no limits file has its domain. */
-  match(
-    sent: SentDescriptor,
-    manager: Message | undefined,
-  ): Pick<Reach, 'rules' | 'isPartial'> | null {
+  match(sent: SentDescriptor): Pick<Reach, 'rules' | 'escapes'> | null {
     const { item, filter, domain, entries } = sent;
     this.texts.add(formatEntries(entries));
     const reach = this.#domains.get(domain);
@@ -53,7 +48,7 @@ export class SentDescriptors {
       return null;
     }
     this.#servicesWithLimits.add(filter.service);
-    const { rules, isExpected, isPartial } = reach.match(entries, isRefund(item));
+    const { rules, isExpected, escapes } = reach.match(entries, isRefund(item));
     if (reach.steps > STEPS_MAX)
       throw new InputError(
         item.location,
@@ -64,13 +59,13 @@ export class SentDescriptors {
     );
     if (isExpected || onlySuppliesKeys || item.has('limit')) this.#matched.add(item);
     else this.#unmatched.set(item, sent);
-    for (const entry of rules.length > 0 ? entries : []) {
-      const evasion = findEvasion(entry, manager, reach.rules);
-      if (evasion !== undefined) this.#findings.add('evasion', item, evasion);
-    }
-    const evasion = rules.length > 0 ? findMatcherEvasion(item) : undefined;
-    if (evasion !== undefined) this.#findings.add('evasion', item, evasion);
-    return { rules, isPartial };
+    if (escapes.length > 0 && entries.some(({ action }) => action === 'source_cluster'))
+      this.#findings.add(
+        'assumed',
+        item,
+        "source_cluster is Envoy's node.cluster or --service-cluster, and the limit applies only if a rule has that value. Compare them",
+      );
+    return { rules, escapes };
   }
 
   /** Checks the descriptors of one request together. */
@@ -78,7 +73,7 @@ export class SentDescriptors {
     if (descriptors.length > 1) this.#checkDuplicates(descriptors);
     for (const [filter, domain] of new Map(descriptors.map((sent) => [sent.filter, sent.domain]))) {
       const upfront = descriptors.filter(
-        (sent) => sent.filter === filter && !sent.item.isTrue('apply_on_stream_done'),
+        (sent) => sent.filter === filter && !isAfterResponse(sent),
       );
       for (const { key, isOpen } of this.#domains.get(domain)?.rules.requiredKeys ?? []) {
         if (

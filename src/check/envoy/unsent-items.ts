@@ -21,6 +21,7 @@ export class UnsentItems {
   readonly #reasons = new Map<Message, string>();
   /** For each item, the routes that replace it. */
   readonly #replacingRoutes = new Map<Message, Set<Message>>();
+  readonly #sentByRoute = new WeakMap<Route, ReadonlySet<Message>>();
 
   constructor(findings: Findings) {
     this.#findings = findings;
@@ -41,9 +42,12 @@ export class UnsentItems {
     impossible: ReadonlyMap<Message, string>,
   ): number {
     const candidates = listCandidates(route, filters);
+    this.#sentByRoute.set(route, sent);
+    // Nothing is lost if the route that takes this route's requests sends the same item.
+    const effective = this.#sentByRoute.get(route.shadowedBy ?? route) ?? sent;
     let copies: ReadonlySet<string> | undefined;
     const isRepeated = (item: Message): boolean => {
-      copies ??= new Set([...sent].map((other) => JSON.stringify(other)));
+      copies ??= new Set([...effective].map((other) => JSON.stringify(other)));
       return copies.has(JSON.stringify(item));
     };
     for (const candidate of candidates) {
@@ -90,7 +94,7 @@ function explain(
   filters: readonly RateLimitFilter[],
 ): string {
   if (route.shadowedBy !== undefined)
-    return `the route on line ${route.shadowedBy.location.line} matches first. Merge or reorder the routes`;
+    return `the route on line ${route.shadowedBy.route.location.line} matches first. Merge or reorder the routes`;
   if (!route.route.has('route')) return NOT_FORWARDED;
   const [first] = filters;
   if (first === undefined)

@@ -8,6 +8,7 @@ const WIDTH = 120;
 const DESCRIPTOR_WIDTH_MAX = 64;
 /** `--json` lists the other routes of a group. */
 const ROUTES_SHOWN_MAX = 20;
+const ESCAPES_SHOWN_MAX = 3;
 
 /** Breaks text at spaces. `first` precedes the first line, and `indent` the others. */
 export function wrap(text: string, first: string, indent: string): string[] {
@@ -37,17 +38,27 @@ export function formatRoutes(routes: readonly RouteReport[]): string[] {
   const groups = groupBy(routes, ({ descriptors, unverified }) =>
     JSON.stringify([descriptors, unverified > 0]),
   );
+  const namesakes = new Set(
+    [...groupBy(routes, formatHost)].flatMap(([host, own]) =>
+      own.some(({ file }) => file !== own[0]?.file) ? host : [],
+    ),
+  );
   return [...groups.values()].flatMap((group) => [
-    ...formatNames(group),
+    ...formatNames(group, namesakes),
     ...formatDescriptors(group[0] as RouteReport),
     '',
   ]);
 }
 
-function formatNames(routes: readonly RouteReport[]): string[] {
-  const hosts = groupBy(routes.slice(0, ROUTES_SHOWN_MAX), ({ listener, virtualHost }) =>
-    virtualHost === '' ? `Listener ${listener}` : `Listener ${listener}, host ${virtualHost}`,
-  );
+const formatHost = ({ listenerKind, listener, virtualHost }: RouteReport): string =>
+  `${listenerKind} ${listener}${virtualHost === '' ? '' : `, host ${virtualHost}`}`;
+
+/** `namesakes` are the hosts that several files define. */
+function formatNames(routes: readonly RouteReport[], namesakes: ReadonlySet<string>): string[] {
+  const hosts = groupBy(routes.slice(0, ROUTES_SHOWN_MAX), (route) => {
+    const host = formatHost(route);
+    return namesakes.has(host) ? `${host} in ${route.file}` : host;
+  });
   const lines = [...hosts].flatMap(([host, own]) =>
     wrap(`${host}: ${own.map(({ route }) => route).join(', ')}`, '', '    '),
   );
@@ -77,14 +88,28 @@ function formatDescriptors({ descriptors, unverified }: RouteReport): string[] {
   return lines.length > 0 ? lines : ['  no limit'];
 }
 
+function formatExamples(texts: readonly string[]): string {
+  const shown = [...new Set(texts)];
+  const more = shown.splice(ESCAPES_SHOWN_MAX).length > 0 ? ['others'] : [];
+  return [...shown, ...more].join(' or ');
+}
+
 function listLimits(descriptor: DescriptorReport): string[] {
-  const { suppliesLimit, limits, limitCount, partial, knownDomain } = descriptor;
+  const { suppliesLimit, limits, limitCount, partial, earlierRoutes, knownDomain } = descriptor;
   const texts = limits.map(
     ({ displayName, limit, shadowMode }) =>
       `${limit}${shadowMode ? ' in shadow mode' : ''}${limitCount > 1 || partial ? ` (${displayName})` : ''}`,
   );
   if (limitCount > limits.length) texts.push(`and ${limitCount - limits.length} more`);
-  if (partial) texts.push('otherwise no limit');
+  const escapes = descriptor.escapes
+    .filter((text) => text !== descriptor.descriptor)
+    .map((text) => text || 'a request without any entry');
+  if (partial)
+    texts.push(
+      `otherwise no limit${escapes.length > 0 ? `, such as for ${formatExamples(escapes)}` : ''}`,
+    );
+  if (earlierRoutes.length > 0)
+    texts.push(`not if the earlier route ${formatExamples(earlierRoutes)} matches`);
   if (suppliesLimit) texts.unshift('supplied by Envoy');
   return texts.length === 0 && knownDomain ? ['no limit'] : texts;
 }

@@ -313,6 +313,24 @@ describe('input', () => {
     expect(JSON.stringify(report)).not.toContain('SECRET');
   });
 
+  test.each([
+    ['Markdown fence', `\`\`\`yaml\n${stringify(bootstrap)}\`\`\`\n`],
+    ['Unicode space', stringify(bootstrap).replace('name: http', 'name:\u00a0http')],
+    [
+      'Unicode space',
+      stringify(bootstrap).replace('      address:', `${'\u00a0'.repeat(6)}address:`),
+    ],
+  ])('names a pasted %s', async (name, text) => {
+    expect((await check(LIMITS, text)).problems).toEqual([mentioning(name)]);
+  });
+
+  test('reads only the anchors under a key with !ignore', async () => {
+    const manager = { route_config: 'ALIAS' };
+    const config = stringify(buildBootstrap({ manager })).replace('ALIAS', '*routes');
+    const anchor = `!ignore shared: &routes ${JSON.stringify(buildRoutes(USER))}\n`;
+    expect(await check(LIMITS, anchor + config)).toMatchObject(CLEAN);
+  });
+
   test.each(['yes', 'On', 'True'])('reads %s as true, as Envoy does', async (disabled) => {
     const filters = [{ ...buildFilter(), disabled }];
     const report = await check(LIMITS, buildBootstrap({ routes, filters }));

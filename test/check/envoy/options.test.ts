@@ -1,6 +1,6 @@
 /** `--allow`, `--quiet`, directories, and the check without limits. */
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { weirAsync } from '../../cli/run-weir.ts';
@@ -9,6 +9,7 @@ import { readRecording } from '../../integration/gateways/scenarios.ts';
 import {
   buildBootstrap,
   buildFilter,
+  buildListener,
   CLEAN,
   callCluster,
   check,
@@ -27,12 +28,13 @@ const CORRECT = buildBootstrap({ routes: [plainList(USER)] });
 /** `DIR` stands for a directory with the files. */
 async function run(files: Record<string, unknown>, line: string) {
   const directory = createLimitsDirectory({});
-  mkdirSync(join(directory, 'k8s/app'), { recursive: true });
-  for (const [name, value] of Object.entries(files))
+  for (const [name, value] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true });
     writeFileSync(
       join(directory, name),
       typeof value === 'string' ? value : stringify(value, { aliasDuplicateObjects: false }),
     );
+  }
   const { code, printed, errors } = await weirAsync([
     'check',
     ...line.replaceAll('DIR', directory).split(' ').filter(Boolean),
@@ -155,9 +157,89 @@ describe('a directory', () => {
       code: 1,
       text: expect.stringContaining('[unreadable]'),
     });
-    expect(await run({}, '--envoy DIR')).toEqual({
+    expect(await run({ 'k8s/README.md': '' }, '--envoy DIR')).toEqual({
       code: 1,
       text: expect.stringContaining('no YAML or JSON'),
+    });
+  });
+});
+
+describe('two proxies with the same resource names', () => {
+  const listener = buildListener({
+    manager: { route_config: undefined, rds: { route_config_name: 'main' } },
+  });
+  const bootstrap = {
+    dynamic_resources: { cds_config: {} },
+    static_resources: { listeners: [listener] },
+  };
+  const buildRoutes = (...items: object[]): object => ({
+    resources: [{ name: 'main', virtual_hosts: [{ name: 'all', routes: [plainList(...items)] }] }],
+  });
+  const CORRECT_FILES = {
+    'envoy.yaml': bootstrap,
+    'rds.yaml': buildRoutes(USER),
+    'cds.yaml': { resources: CORRECT.static_resources.clusters },
+  };
+  const NO_ITEMS = { 'rds.yaml': buildRoutes() };
+  const HTTP1 = {
+    'cds.yaml': { resources: buildBootstrap({ cluster: {} }).static_resources.clusters },
+  };
+  const mapFiles = (files: object, prefix: string, convert = (value: unknown) => value) =>
+    Object.fromEntries(
+      Object.entries(files).map(([name, value]) => [prefix + name, convert(value)]),
+    );
+  const checkDirectories = async (directories: Record<string, object>) => {
+    const files = Object.entries(directories).map(([name, own]) => mapFiles(own, `k8s/${name}/`));
+    const { code, text } = await run(
+      Object.assign({ limits: LIMITS }, ...files),
+      'DIR/limits --envoy DIR/k8s --strict',
+    );
+    return { code, text: text.replaceAll(/\s+/g, ' ') };
+  };
+
+  test.each(['prod', 'test'])('are judged alone if %s is broken', async (name) => {
+    const checkWith = (change: object) =>
+      checkDirectories({ [name]: { ...CORRECT_FILES, ...change }, staging: CORRECT_FILES });
+    expect(await checkWith({})).toEqual({
+      code: 0,
+      text: expect.not.stringContaining('[assumed]'),
+    });
+    expect(await checkWith(HTTP1)).toEqual({
+      code: 1,
+      text: expect.stringMatching(`${name}/cds.yaml:\\S+ the cluster`),
+    });
+    const { code, text } = await checkWith(NO_ITEMS);
+    expect(code).toBe(1);
+    expect(text).toContain(`host all in DIR/k8s/${name}/rds.yaml: line 6 no limit`);
+    expect(text).toContain('this proxy limits nothing');
+  });
+
+  test('are judged alone in the ConfigMaps of one file', async () => {
+    const items = [{ ...CORRECT_FILES, ...HTTP1 }, CORRECT_FILES].map((files) => ({
+      kind: 'ConfigMap',
+      data: mapFiles(files, '', (value) => stringify(value)),
+    }));
+    const report = await check(LIMITS, { kind: 'List', items });
+    expect(report.codes).toEqual(['cluster']);
+    expect(report.notes).not.toContainEqual(mentioning('differently'));
+  });
+
+  test("an overlay's resource is checked with the listener of its base", async () => {
+    expect(await checkDirectories({ base: CORRECT_FILES, prod: HTTP1 })).toEqual({
+      code: 1,
+      text: expect.stringMatching(/define 'weir' differently.*does not use HTTP\/2/),
+    });
+  });
+
+  test("a note says that only the other proxy's directory has a resource", async () => {
+    expect(
+      await checkDirectories({
+        prod: { ...CORRECT_FILES, 'cds.yaml': {} },
+        staging: CORRECT_FILES,
+      }),
+    ).toEqual({
+      code: 0,
+      text: expect.stringContaining("'weir' is defined only in DIR/k8s/staging/cds.yaml"),
     });
   });
 });

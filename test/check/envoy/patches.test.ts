@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { formatRoutes } from '../../../src/cli/check/route-table.ts';
 import {
   buildBootstrap,
   buildFilter,
@@ -15,6 +16,7 @@ import {
 } from './support.ts';
 
 const LIMITS = shop(rule('user'));
+const SIDECAR = { context: 'SIDECAR_INBOUND' };
 const NOT_SENT = ['never-sent', 'unreached'];
 
 function envoyFilter(patch: object, labels: object = {}): object {
@@ -81,6 +83,16 @@ test.each<[string, object[], string[]]>([
   ['conflicting labels', [insertFilter(), limitHost({}, { app: 'shop' })], NOT_SENT],
   ['another context', [insertFilter(), limitHost({ context: 'SIDECAR_INBOUND' })], NOT_SENT],
   ['a host without a port', [insertFilter(), limitHost(onHost('a'))], ['never-sent']],
+  [
+    "a sidecar's host on a gateway",
+    [insertFilter(), limitHost({ context: 'GATEWAY', ...onHost('inbound|http|80') })],
+    ['never-sent'],
+  ],
+  [
+    "a sidecar's host on a sidecar",
+    [insertFilter(SIDECAR), limitHost({ ...SIDECAR, ...onHost('inbound|http|80') })],
+    [],
+  ],
   ['a list beside route', [insertFilter(), merge('HTTP_ROUTE', { rate_limits: [USER] })], NOT_SENT],
   ['a repeated filter', [insertFilter(), insertFilter(), limitHost()], ['counted-twice']],
   ['appended lists', [insertFilter(), limitHost(), limitHost(onHost('a:80'))], ['counted-twice']],
@@ -99,6 +111,12 @@ test.each<[string, object[], string[]]>([
   const report = await check(LIMITS, { kind: 'List', items });
   expect(report.codes).toEqual(codes);
   expect(report.notes).toContainEqual(mentioning('istioctl proxy-config all'));
+});
+
+test('the table calls an EnvoyFilter by its kind', async () => {
+  const filter = { ...insertFilter(), metadata: { name: 'weir' } };
+  const { routes } = await check(LIMITS, filter, limitHost());
+  expect(formatRoutes(routes)[0]).toBe('EnvoyFilter weir, host (any): (any)');
 });
 
 test.each<[object, string[]]>([

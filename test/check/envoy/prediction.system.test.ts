@@ -1,4 +1,6 @@
 /** Compares the check's predictions with the calls that a real Envoy makes. `ENVOY_ROUTES` sets the number of routes. */
+import { once } from 'node:events';
+import { Agent, get, type IncomingMessage } from 'node:http';
 import { promisify } from 'node:util';
 import { fromBinary } from '@bufbuild/protobuf';
 import { Server, ServerCredentials, type sendUnaryData } from '@grpc/grpc-js';
@@ -11,8 +13,16 @@ import {
 import { createDice } from '../../support/dice.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { SEED } from '../../support/seeded.ts';
+import { startApplication } from '../../support/servers/application.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { MISTAKES } from './mistakes.ts';
+import {
+  findDisagreements,
+  generateProxy,
+  LAST_HOST,
+  type Observation,
+  REQUESTS,
+} from './overlapping-routes.ts';
 import {
   buildBootstrap,
   buildFilter,
@@ -206,6 +216,24 @@ function toPatterns({ descriptors }: RouteReport): unknown[] {
 const fetchDump = async ({ admin }: Envoy): Promise<string> =>
   (await fetch(`${admin}/config_dump`)).text();
 
+/** On one connection, Envoy makes a request's last call before it reads the next request, so a final request ends the wait. */
+async function sendRequests(url: string): Promise<Observation[]> {
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  const send = async (path: string, headers: Record<string, string>): Promise<string> => {
+    const [response] = (await once(get(url + path, { agent, headers }), 'response')) as [
+      IncomingMessage,
+    ];
+    await once(response.resume(), 'end');
+    return String(response.headers['x-route']);
+  };
+  const observations = [];
+  for (const request of REQUESTS)
+    observations.push({ request, route: await send(request.path, request.headers) });
+  await send('/', { host: LAST_HOST });
+  agent.destroy();
+  return observations;
+}
+
 describeWithEnvoy('weir check --envoy', (envoyPath) => {
   test('predicts the descriptors of generated routes, from the bootstrap and from the dump', async () => {
     const { port, received } = await startRecorder();
@@ -237,6 +265,30 @@ describeWithEnvoy('weir check --envoy', (envoyPath) => {
         JSON.stringify({ ...setup, routes: setup?.routes?.[path] }),
       ).toEqual(toPatterns(route));
     }
+  });
+
+  test('each request that a row calls limited is limited, on routes that overlap', async () => {
+    const { port, received } = await startRecorder();
+    const application = await startApplication();
+    const proxies = repeat(ROUTES / ROUTES_PER_LISTENER, () =>
+      generateProxy(pick, ROUTES_PER_LISTENER),
+    );
+    const bootstrap = buildBootstrap({}, port, application.port);
+    bootstrap.static_resources.listeners = proxies.map(({ setup }, index) =>
+      buildListener(setup, String(index)),
+    );
+    await using envoy = await Envoy.start(envoyPath, bootstrap);
+    const disagreements = [];
+    let confirmed = 0;
+    for (const [index, proxy] of proxies.entries()) {
+      const report = await check(proxy.limits, JSON.stringify(buildBootstrap(proxy.setup)));
+      const observations = await sendRequests(envoy.urls.get(String(index)) as string);
+      const result = findDisagreements(proxy, report, observations, new Set(received.splice(0)));
+      confirmed += result.confirmed;
+      disagreements.push(...result.disagreements.map((text) => `listener ${index}: ${text}`));
+    }
+    expect(disagreements).toEqual([]);
+    expect(confirmed).toBeGreaterThan(ROUTES);
   });
 
   test.each(MISTAKES)('reports $name in a live dump', async ({ limits, broken, codes }) => {

@@ -127,7 +127,7 @@ export const rule = (key: string, more: object = {}): object => ({
 });
 export const shop = (...descriptors: object[]): object => ({ domain: 'shop', descriptors });
 
-interface Report {
+export interface Report {
   readonly exitCode: number;
   /** The distinct codes of `problems`, sorted. */
   readonly codes: readonly string[];

@@ -23,6 +23,7 @@ export const HEADERS = {
   'x-user': 'ann',
   'x-tenant': 'acme',
   'x-plan': 'pro',
+  'x-api-key': 'key',
   authorization: buildBearer({ sub: 'ann' }),
 };
 
@@ -31,6 +32,8 @@ export interface Variant extends Setup {
   readonly limits?: object;
   /** By default, `/api/orders`. */
   readonly path?: string;
+  /** By default, HEADERS. */
+  readonly headers?: Record<string, string>;
 }
 
 export const getLimits = ({ limits }: Variant): object => limits ?? shop(rule('user'));
@@ -39,7 +42,12 @@ const http = (name: string, type: string, fields: object): object => ({
   name,
   typed_config: typed(`extensions.filters.http.${name}.v3.${type}`, fields),
 });
-const jwt = (provider: object = {}, rules: object[] = []): object =>
+export const LOGIN = { provider_name: 'login' };
+export const requireAt = (prefix: string, requires: object = LOGIN): object => ({
+  match: { prefix },
+  requires,
+});
+export const jwt = (provider: object = {}, rules = [requireAt('/')]): object =>
   http('jwt_authn', 'JwtAuthentication', {
     providers: {
       login: {
@@ -49,30 +57,30 @@ const jwt = (provider: object = {}, rules: object[] = []): object =>
         ...provider,
       },
     },
-    rules: [...rules, { match: { prefix: '/' }, requires: { provider_name: 'login' } }],
+    rules,
   });
-const mutate = (...request_mutations: object[]): object =>
+export const mutate = (...request_mutations: object[]): object =>
   http('header_mutation', 'HeaderMutation', { mutations: { request_mutations } });
-const lua = (statement: string): object =>
+export const lua = (statement: string): object =>
   http('lua', 'Lua', {
     default_source_code: { inline_string: `function envoy_on_request(h) h:${statement} end` },
   });
-const toMetadata = (remove: boolean): object =>
+const toMetadata = (remove: boolean, name = 'x-user'): object =>
   http('header_to_metadata', 'Config', {
-    request_rules: [{ header: 'x-user', remove, on_header_present: { key: 'user' } }],
+    request_rules: [{ header: name, remove, on_header_present: { key: 'user' } }],
   });
-const apiKeys = (hide_credentials: boolean): object =>
+export const apiKeys = (hide_credentials: boolean): object =>
   http('api_key_auth', 'ApiKeyAuth', {
     credentials: [{ key: 'ann', client: 'ann' }],
     key_sources: [{ header: 'x-user' }],
     forwarding: { header: 'x-subject', hide_credentials },
   });
 
-const LIMITER = buildFilter();
-const readMetadata = (descriptor_key: string, key: string, ...path: string[]): object => ({
+export const LIMITER = buildFilter();
+export const readMetadata = (descriptor_key: string, key: string, ...path: string[]): object => ({
   metadata: { descriptor_key, metadata_key: { key, path: path.map((own) => ({ key: own })) } },
 });
-const readHeader = (header_name: string): object => header('user', { header_name });
+export const readHeader = (header_name: string): object => header('user', { header_name });
 const cel = (text: string): object => ({
   extension: {
     name: 'cel',
@@ -83,9 +91,10 @@ const cel = (text: string): object => ({
   },
 });
 export const CLAIM = readMetadata('user', 'envoy.filters.http.jwt_authn', 'claims', 'sub');
-const SUBJECT = readHeader('x-subject');
+export const KEY = readHeader('x-api-key');
+export const SUBJECT = readHeader('x-subject');
 const SET_SUBJECT = { header: { key: 'x-subject', value: '%REQ(x-user)%' } };
-const TOKEN_CLAIM = {
+export const TOKEN_CLAIM = {
   extension: {
     name: 'claim',
     typed_config: typed('extensions.rate_limit_descriptors.jwt_claim.v3.Descriptor', {
@@ -96,7 +105,15 @@ const TOKEN_CLAIM = {
     }),
   },
 };
-const send = (action: object, ...filters: object[]): Variant => ({
+export const overwrite = (key: string, value: string): object => ({
+  header: { key, value },
+  append_action: 'OVERWRITE_IF_EXISTS_OR_ADD',
+});
+export const replace = (key: string, value: string): object => ({
+  request_headers_to_add: [overwrite(key, value)],
+});
+const COPY = readMetadata('user', 'envoy.filters.http.header_to_metadata', 'user');
+export const send = (action: object, ...filters: object[]): Variant => ({
   routes: [typedList(item(action))],
   filters: filters.length > 0 ? filters : [LIMITER],
 });
@@ -190,14 +207,33 @@ const INPUT_MISTAKES: readonly TrafficMistake[] = [
     codes: MISSING,
     text: 'payload_in_metadata',
   },
+  {
+    name: 'a JWT rule for another path',
+    broken: {
+      filters: [jwt({}, [requireAt('/admin')]), LIMITER],
+      routes: [{ match: { prefix: '/api' }, ...plainList(item(CLAIM)) }, {}],
+    },
+    corrected: {
+      filters: [jwt({}, [requireAt('/api')]), LIMITER],
+      routes: [{ match: { prefix: '/api' }, ...plainList(item(CLAIM)) }, {}],
+    },
+    codes: MISSING,
+    text: 'A rule of jwt_authn must match the route',
+  },
+  {
+    name: 'metadata in another namespace',
+    broken: send(readMetadata('user', 'envoy.lb', 'user'), toMetadata(false), LIMITER),
+    corrected: send(COPY, toMetadata(false), LIMITER),
+    codes: MISSING,
+    text: 'no filter adds the metadata envoy.lb',
+  },
 ];
 
 const AFTER = { apply_on_stream_done: true };
-const CHECK = { ...USER, hits_addend: { number: 0 } };
-const COST = {
-  ...item(header('user'), {
-    generic_key: { descriptor_key: 'weir_cost', descriptor_value: 'reported' },
-  }),
+export const CHECK = { ...USER, hits_addend: { number: 0 } };
+const REPORTED = { generic_key: { descriptor_key: 'weir_cost', descriptor_value: 'reported' } };
+export const COST = {
+  ...item(header('user'), REPORTED),
   ...AFTER,
   hits_addend: { number: 2 },
 };
@@ -208,12 +244,64 @@ const release = (namespace: string): object => ({
 });
 const SLOTS = { limits: shop({ key: 'tenant', concurrent: { requests: 3, expires: '5m' } }) };
 const RENAMED = { ...SLOTS, filters: [buildFilter({ metadata_namespace: 'limits' })] };
-const BUDGET = {
+export const BUDGET = {
   limits: shop(rule('user', { rate_limit: { unit: 'day', requests_per_unit: 5 } })),
 };
 const PAIRED = { corrected: { ...BUDGET, routes: [typedList(CHECK, COST)] }, codes: ['unpaired'] };
 
+/** A budget whose check and cost both identify the client with `action`. */
+export function charge(action: object, route: object, ...filters: object[]): Variant {
+  const cost = { ...COST, ...item(action, REPORTED) };
+  return {
+    ...BUDGET,
+    routes: [{ ...typedList({ ...CHECK, ...item(action) }, cost), ...route }],
+    filters: filters.length > 0 ? filters : [LIMITER],
+  };
+}
+export const rewrite = (fields: object): object => ({
+  route: { cluster: 'application', ...fields },
+});
+const changed = (
+  name: string,
+  action: object,
+  route: object,
+  ...later: object[]
+): TrafficMistake => ({
+  name: `a cost after ${name}`,
+  broken: charge(action, route, LIMITER, ...later),
+  corrected: charge(
+    COPY,
+    route,
+    toMetadata(false, action === KEY ? 'x-api-key' : 'x-user'),
+    LIMITER,
+    ...later,
+  ),
+  codes: MISSING,
+  text: "misses the client's counter",
+});
+
 const PAIR_MISTAKES: readonly TrafficMistake[] = [
+  changed('the route replaces the key', KEY, replace('x-api-key', 'upstream')),
+  changed('the route appends credentials', readHeader('authorization'), {
+    request_headers_to_add: [{ header: { key: 'authorization', value: 'a' } }],
+  }),
+  changed('prefix_rewrite', cel('request.url_path'), rewrite({ prefix_rewrite: '/v1/' })),
+  changed('host_rewrite_literal', readHeader(':authority'), rewrite({ host_rewrite_literal: 'a' })),
+  changed(
+    'header_mutation removes the key',
+    header('user'),
+    {},
+    mutate({ remove: 'x-user' }),
+    lua('logTrace("")'),
+  ),
+  changed(
+    'header_mutation replaces the key',
+    KEY,
+    {},
+    mutate({ append: overwrite('x-api-key', 'a') }),
+  ),
+  changed('Lua removes the key', header('user'), {}, lua('headers():remove("x-user")')),
+  changed('api_key_auth hides the key', header('user'), {}, apiKeys(true)),
   {
     name: 'a slot without its release',
     broken: { ...SLOTS, routes: [typedList(TENANT)] },
@@ -255,12 +343,12 @@ const PAIR_MISTAKES: readonly TrafficMistake[] = [
   },
 ];
 
-const is = (name: string, string_match: object, more: object = {}): object => ({
+export const is = (name: string, string_match: object, more: object = {}): object => ({
   name,
   string_match,
   ...more,
 });
-const when = (
+export const when = (
   headers: object[],
   match: object = { prefix: '/api' },
   expect_match = true,
@@ -273,7 +361,10 @@ const when = (
     },
   ],
 });
-const GET = is(':method', { exact: 'GET' });
+export const API_ONLY = item({
+  header_value_match: { descriptor_value: 'a', headers: [is(':path', { prefix: '/api' })] },
+});
+export const GET = is(':method', { exact: 'GET' });
 const impossible = (name: string, broken: Variant, text: string): TrafficMistake => ({
   name,
   broken,
@@ -300,7 +391,46 @@ const unproducible = (
 const MASKED = 'masked_remote_address';
 const mask = (v4_prefix_mask_len: number): object => ({ [MASKED]: { v4_prefix_mask_len } });
 
+export const ORDERS = { match: { prefix: '/api/orders' }, ...plainList(USER) };
+const shadowed = (match: object, later: object = ORDERS.match): TrafficMistake => ({
+  name: `the route ${JSON.stringify(later)} after ${JSON.stringify(match)}`,
+  broken: { routes: [{ match }, { ...ORDERS, match: later }] },
+  corrected: { routes: [{ ...ORDERS, match: later }, { match }] },
+  codes: ['never-sent', 'unreached'],
+  text: 'matches first',
+});
+const replaceHostList = (include_vh_rate_limits: boolean): Variant => ({
+  limits: shop(
+    rule('tenant', { rate_limit: { unit: 'day', requests_per_unit: 100 } }),
+    rule('header_match'),
+  ),
+  host: { rate_limits: [API_ONLY] },
+  routes: [
+    { match: { prefix: '/api' }, ...rewrite({ rate_limits: [TENANT], include_vh_rate_limits }) },
+    {},
+  ],
+});
+
 const CONDITION_MISTAKES: readonly TrafficMistake[] = [
+  shadowed({ path_separated_prefix: '/api' }),
+  shadowed({ safe_regex: { regex: '/api(/.*)?' } }),
+  shadowed({ path: '/api/orders' }, { path: '/api/orders' }),
+  shadowed({ safe_regex: { regex: '/api/[a-z]+' } }, { path: '/api/orders' }),
+  shadowed({ prefix: '/api' }, { safe_regex: { regex: '/api/[a-z]+' } }),
+  shadowed({ prefix: '/', headers: [GET] }, { prefix: '/api', headers: [GET] }),
+  {
+    name: "a host's item for the path of a route that replaces it",
+    broken: replaceHostList(false),
+    corrected: replaceHostList(true),
+    codes: ['never-sent', 'unreached'],
+    text: 'Add the item to that route',
+  },
+  unproducible(
+    mask(24),
+    MASKED,
+    [{ cidr: ['127.0.0.0/25'] }, { cidr: ['127.0.0.0/24'] }],
+    'the rule has /25',
+  ),
   impossible('two methods at once', when([GET, is(':method', { exact: 'POST' })]), 'of :method'),
   impossible('a lowercase method', when([is(':method', { exact: 'get' })]), 'uppercase'),
   impossible('a path outside the route', when([is(':path', { prefix: '/orders' })]), 'of :path'),
@@ -347,117 +477,6 @@ const CONDITION_MISTAKES: readonly TrafficMistake[] = [
 ];
 
 export const TRAFFIC_MISTAKES = [...INPUT_MISTAKES, ...PAIR_MISTAKES, ...CONDITION_MISTAKES];
-
-const WRAPPED = {
-  name: 'unless-health',
-  typed_config: typed('extensions.common.matching.v3.ExtensionWithMatcher', {
-    xds_matcher: {
-      matcher_tree: {
-        input: {
-          name: 'path',
-          typed_config: typed('type.matcher.v3.HttpRequestHeaderMatchInput', {
-            header_name: ':path',
-          }),
-        },
-        exact_match_map: {
-          map: {
-            '/health': {
-              action: {
-                name: 'skip',
-                typed_config: typed('extensions.filters.common.matcher.action.v3.SkipFilter'),
-              },
-            },
-          },
-        },
-      },
-    },
-    extension_config: LIMITER,
-  }),
-};
-const replace = (key: string, value: string): object => ({
-  request_headers_to_add: [{ header: { key, value }, append_action: 'OVERWRITE_IF_EXISTS_OR_ADD' }],
-});
-const API_ONLY = item({
-  header_value_match: { descriptor_value: 'a', headers: [is(':path', { prefix: '/api' })] },
-});
-
-/** These resemble the mistakes, but each allows 3 requests. */
-export const LOOKALIKES: Readonly<Record<string, Variant>> = {
-  ExtensionWithMatcher: { filters: [WRAPPED], routes: [plainList(USER)] },
-  "a list under ExtensionWithMatcher's name": {
-    filters: [WRAPPED],
-    routes: [JSON.parse(JSON.stringify(typedList(USER)).replace(`"${FILTER}"`, '"unless-health"'))],
-  },
-  'the jwt_claim action': send(TOKEN_CLAIM),
-  'a route that jwt_authn exempts': {
-    filters: [jwt({}, [{ match: { prefix: '/api' } }]), LIMITER],
-    routes: [{ match: { prefix: '/api' }, ...typedList(item(TOKEN_CLAIM)) }],
-  },
-  'filters before and after jwt_authn that share a list': {
-    filters: [LIMITER, jwt(), buildFilter({}, 'second')],
-    routes: [plainList(item(CLAIM))],
-  },
-  "a client's header that is removed and then set": send(
-    SUBJECT,
-    mutate({ remove: 'x-subject' }),
-    jwt(),
-    LIMITER,
-  ),
-  'a removed header that a script may set': send(
-    header('user'),
-    mutate({ remove: 'x-user' }),
-    lua('headers():add("x-" .. "user", "ann")'),
-    LIMITER,
-  ),
-  'a header that a later script rewrites': send(
-    header('user'),
-    LIMITER,
-    lua('headers():replace("x-user", h:headers():get("x-user"):upper())'),
-  ),
-  'a header that the router removes': {
-    routes: [{ ...plainList(USER), request_headers_to_remove: ['x-user'] }],
-  },
-  'a header that the router forwards': {
-    routes: [{ ...plainList(USER), ...replace('x-user', 'shop/%REQ(X-User)%') }],
-  },
-  'credentials that the router replaces': {
-    routes: [{ ...plainList(item(readHeader('authorization'))), ...replace('authorization', 'a') }],
-  },
-  'a disabled filter that would remove the header': send(
-    header('user'),
-    { ...mutate({ remove: 'x-user' }), disabled: true },
-    LIMITER,
-  ),
-  'a check on every route and a cost on one': {
-    ...BUDGET,
-    routes: [{ match: { prefix: '/api' }, ...typedList(CHECK, COST) }, typedList(CHECK)],
-  },
-  'one list for routes that cannot all meet it': {
-    limits: shop(rule('header_match')),
-    routes: ['/web', '/api'].map((prefix) => ({ match: { prefix }, ...typedList(API_ONLY) })),
-  },
-  'one list for routes whose paths do not all have a rule': {
-    limits: shop(rule('user', { value: '/api/orders' })),
-    routes: ['/web', '/api'].map((prefix) => ({
-      match: { prefix },
-      ...typedList(item(readHeader(':path'))),
-    })),
-  },
-  'a method in any case': when([is(':method', { exact: 'get', ignore_case: true })]),
-  'a route in any case': when([is(':path', { prefix: '/api' })], {
-    prefix: '/API',
-    case_sensitive: false,
-  }),
-  'a prefix, a suffix and an exception': when([
-    is(':path', { suffix: 'orders' }),
-    is(':path', { prefix: '/api/health' }, { invert_match: true }),
-  ]),
-  'the negation of two conditions': when(
-    [GET, is('x-plan', { exact: 'free' })],
-    { prefix: '/', headers: [GET] },
-    false,
-  ),
-};
 
 /** The limit applies to the plain path, but not if the request has a query string. */
 export const matchPath = (string_match: object): Variant => when([is(':path', string_match)]);

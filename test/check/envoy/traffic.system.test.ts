@@ -7,11 +7,11 @@ import { startApplication } from '../../support/servers/application.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { LOOKALIKES } from './lookalikes.ts';
 import { buildBootstrap, buildListener } from './support.ts';
 import {
   getLimits,
   HEADERS,
-  LOOKALIKES,
   matchPath,
   REQUESTS,
   TRAFFIC_MISTAKES,
@@ -34,13 +34,11 @@ const renameDomain = (value: object, index: number): string =>
   JSON.stringify(value).replaceAll('"domain":"shop"', `"domain":"run-${index}"`);
 
 /** On one connection, Envoy sends a request's last call to Weir before it reads the next request. */
-async function countAllowed(url: string): Promise<number> {
+async function countAllowed(url: string, headers: Record<string, string>): Promise<number> {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   let allowed = 0;
   for (let i = 0; i < REQUESTS; i++) {
-    const [response] = (await once(get(url, { agent, headers: HEADERS }), 'response')) as [
-      IncomingMessage,
-    ];
+    const [response] = (await once(get(url, { agent, headers }), 'response')) as [IncomingMessage];
     await once(response.resume(), 'end');
     expect([200, 429], url).toContain(response.statusCode);
     if (response.statusCode === 200) allowed++;
@@ -66,9 +64,9 @@ describeWithEnvoy('the findings of weir check --envoy', (envoyPath) => {
     );
     await using envoy = await Envoy.start(envoyPath, bootstrap);
     const results = [];
-    for (const [index, [name, { path = '/api/orders' }]] of RUNS.entries()) {
+    for (const [index, [name, { path = '/api/orders', headers = HEADERS }]] of RUNS.entries()) {
       await ensureTimeInWindow(86_400, 30);
-      results.push(`${name}: ${await countAllowed(envoy.urls.get(String(index)) + path)}`);
+      results.push(`${name}: ${await countAllowed(envoy.urls.get(String(index)) + path, headers)}`);
     }
     expect(results).toEqual(RUNS.map(([name, , allowed]) => `${name}: ${allowed}`));
   });
