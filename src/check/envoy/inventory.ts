@@ -284,6 +284,21 @@ export class Inventory {
     return hidden.length > 0;
   }
 
+  /** `routesName` is set if other proxies in the input may use the name too. */
+  #findRoutes(
+    manager: Message,
+    place: Place,
+    scope: Scope,
+  ): { configs: readonly Message[]; routesName?: string } {
+    const rds = manager.getChild('rds');
+    if (rds === undefined) return { configs: manager.getList('route_config') };
+    const routesName = rds.getText('route_config_name');
+    const own = scope === this.#shared ? [] : scope.routeConfigs.find(routesName, place, rds);
+    if (own.length > 0) return { configs: own };
+    const configs = this.#shared.routeConfigs.find(routesName, place, rds);
+    return configs.length > 0 ? { configs, routesName } : { configs };
+  }
+
   *#readListener(listener: Message, place: Place, scope: Scope): Generator<Chain> {
     const clusters: Clusters = {
       find: (cluster, reference) => scope.clusters.find(cluster, place, reference),
@@ -306,12 +321,7 @@ export class Inventory {
           scope.discoveredFilters.find(own.getText('name'), place, own)[0];
         return discovered ? own.derive({ ...own.fields, ...discovered.fields }) : own;
       });
-      const rds = manager.getChild('rds');
-      const routesName = rds?.getText('route_config_name') ?? '';
-      const find = ({ routeConfigs }: Scope): Message[] =>
-        rds === undefined ? [] : routeConfigs.find(routesName, place, rds);
-      const own = [...manager.getList('route_config'), ...find(scope)];
-      const configs = own.length > 0 ? own : find(this.#shared);
+      const { configs, routesName } = this.#findRoutes(manager, place, scope);
       if (manager.has('scoped_routes') || configs.some((config) => config.has('vhds')))
         this.#findings.add(
           'unverified',
@@ -331,7 +341,7 @@ export class Inventory {
           manager,
           filters,
           routeConfig,
-          routesName: scope === this.#shared && rds && configs.length > 0 ? routesName : undefined,
+          routesName,
           hasHiddenFilter,
         };
     }

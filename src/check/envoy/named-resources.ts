@@ -7,6 +7,8 @@ export type Place = readonly string[];
 
 export const toPlace = (file: string): Place => file.split(/[\\/]/).filter((name) => name !== '.');
 
+const locate = ({ location }: Message): string => `${location.file}:${location.line}`;
+
 function countShared(a: Place, b: Place): number {
   const index = a.findIndex((name, depth) => name !== b[depth]);
   return index < 0 ? a.length : index;
@@ -44,7 +46,6 @@ export class NamedResources {
     );
     const [first, ...others] = found;
     if (first === undefined) return [];
-    const locate = ({ location }: Message): string => `${location.file}:${location.line}`;
     const rival = others.find(
       ({ resource }) => JSON.stringify(resource) !== JSON.stringify(first.resource),
     );

@@ -34,6 +34,7 @@ export interface Patch {
 const PATCHES_MAX = 2000;
 const ROUTE_CONDITIONS = ['routeConfig', 'host', 'route'];
 
+const locate = ({ location }: Message): Place => toPlace(location.file);
 const covers = (a: Selector, b: Selector): boolean =>
   [...a].every(([name, value]) => b.get(name) === value);
 /** Selectors with different labels overlap, because one pod can have both. */
@@ -83,7 +84,6 @@ export function* buildPatchChains(
     );
   const select = (...targets: Patch['target'][]): Patch[] =>
     patches.filter(({ target }) => targets.includes(target));
-  const locate = ({ location }: Message): Place => toPlace(location.file);
   const users = new Set(select('filters', 'http_filters').map(({ value }) => locate(value)));
   const named = new NamedResources(users, findings);
   for (const { value } of select('cluster')) named.add(value, locate(value));

@@ -32,15 +32,7 @@ export function* listRoutes(config: Message, host: Message): Generator<Route> {
     .map((route) => ({ route, conditions: readRouteConditions(route) }));
   const index = new PathIndex(routes.map(({ conditions }) => getPathStart(conditions)));
   for (const { route, conditions } of routes) {
-    const match = route.getChild('match');
-    // Header and query matchers can hold secrets, so they are not part of the name.
-    const name =
-      route.getText('name') ||
-      match?.getText('prefix') ||
-      match?.getText('path') ||
-      match?.getText('path_separated_prefix') ||
-      match?.getChild('safe_regex')?.getText('regex') ||
-      `line ${route.location.line}`;
+    const name = formatRouteName(route);
     const earlier = index
       .findRelated(getPathStart(conditions))
       .filter((other) => findContradiction([...other.conditions, ...conditions]) === null);
@@ -62,10 +54,23 @@ export function* listRoutes(config: Message, host: Message): Generator<Route> {
         earlier,
         shadowedBy,
       };
-      if (match !== undefined && shadowedBy === undefined) index.add(getPathStart(conditions), own);
+      if (route.has('match') && shadowedBy === undefined) index.add(getPathStart(conditions), own);
       yield own;
     }
   }
+}
+
+/** Header and query matchers can hold secrets, so they are not part of the name. */
+function formatRouteName(route: Message): string {
+  const match = route.getChild('match');
+  return (
+    route.getText('name') ||
+    match?.getText('prefix') ||
+    match?.getText('path') ||
+    match?.getText('path_separated_prefix') ||
+    match?.getChild('safe_regex')?.getText('regex') ||
+    `line ${route.location.line}`
+  );
 }
 
 const getPathStart = ([first]: readonly Condition[]): string =>

@@ -178,30 +178,24 @@ export function findDisagreements(
     for (const text of received)
       if (ends.some((end) => text.endsWith(end)) && !listed.includes(text))
         result.disagreements.push(`unlisted: ${route} sent ${text}`);
-    for (const row of rows)
-      for (const descriptor of row.descriptors.filter(({ limitCount }) => limitCount > 0)) {
-        if (descriptor.descriptor.startsWith('under') && !request.path.startsWith('/a/b')) continue;
-        const entries = fillEntries(descriptor.descriptor, request);
-        const fault = (cause: string): number =>
-          result.disagreements.push(
-            `${cause}: ${row.route} promises ${format(entries)} for ${request.path}`,
-          );
-        if (received.has(`shop ${format(entries)}`)) {
-          if (
-            hasLimit(
-              rules,
-              entries.filter(([key]) => key !== 'weir_cost'),
-            )
-          )
-            result.confirmed++;
-          else if (!isNamed(descriptor, entries)) fault('no rule');
-        } else if (
-          descriptor.afterResponse &&
-          own.some((other) => other.descriptor === descriptor.descriptor)
-        ) {
-          if (!isWarned) fault('changed request');
-        } else if (!descriptor.earlierRoutes.includes(route)) fault('earlier route');
-      }
+    const promised = rows
+      .flatMap((row) => row.descriptors)
+      .filter(({ limitCount }) => limitCount > 0)
+      .filter(
+        ({ descriptor }) => !descriptor.startsWith('under') || request.path.startsWith('/a/b'),
+      );
+    for (const row of promised) {
+      const entries = fillEntries(row.descriptor, request);
+      const fault = (cause: string): number =>
+        result.disagreements.push(`${cause}: ${format(entries)} on ${route} for ${request.path}`);
+      const matched = entries.filter(([key]) => key !== 'weir_cost');
+      if (received.has(`shop ${format(entries)}`)) {
+        if (hasLimit(rules, matched)) result.confirmed++;
+        else if (!isNamed(row, entries)) fault('no rule');
+      } else if (row.afterResponse && own.some((other) => other.descriptor === row.descriptor)) {
+        if (!isWarned) fault('changed request');
+      } else if (!row.earlierRoutes.includes(route)) fault('earlier route');
+    }
   }
   return result;
 }
