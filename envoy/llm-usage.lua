@@ -7,7 +7,7 @@
 --   token.usage:cache_read   the tokens of the prompt that were read from the cache
 --   token.usage:cache_write  the tokens of the prompt that were written to the cache
 --   token.usage:output       the tokens of the output
---   token.usage:model        the model that the response names, or ""
+--   token.usage:model        the model that the response names, or "" if it names none or several
 --   token.usage:cost         the value for the weir_cost entry: "reported", or "estimated" if the tokens may be wrong
 --
 -- A POST costs the usage that its response reports, so that a new endpoint is not free. On a path that neither list
@@ -21,6 +21,8 @@ local METERED_PATHS = {
   ":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents", "/interactions", -- Gemini
   "/converse", "/converse-stream", "/invoke", "/invoke-with-response-stream", -- Bedrock
 }
+-- Vertex AI counts Anthropic's tokens on this path, which is not metered despite its ending.
+local VERTEX_COUNT_PATH = "/models/count%-tokens:rawpredict$"
 -- Lua patterns for the lowercase paths that cost nothing. Their responses may count tokens or repeat an earlier usage.
 local FREE_PATHS = {
   "/count_tokens$", ":counttokens$", "/input_tokens$", "/tokenize$",
@@ -101,7 +103,7 @@ local function classify_url(url)
     for _, segment_pattern in ipairs(SEGMENT_PATTERNS) do
       local path = normalize_path(url, segment_pattern)
       for _, ending in ipairs(METERED_PATHS) do
-        if path:sub(-#ending) == ending:lower() then return path end
+        if path:sub(-#ending) == ending:lower() and not path:find(VERTEX_COUNT_PATH) then return path end
       end
       is_free = is_free and is_free_path(path)
     end
@@ -224,7 +226,9 @@ local function add_piece(size, bytes) size.pieces, size.bytes = size.pieces + 1,
 
 -- Adds one JSON member of the response to `seen`.
 local function observe(seen, path, key, text, bytes)
-  if USAGE_PATHS[path] or path == ITERATION_PATH then
+  if path == ITERATION_PATH and key == "model" then
+    if text ~= "null" then seen.iteration_models[text] = true end
+  elseif USAGE_PATHS[path] or path == ITERATION_PATH then
     if key == "iterations" and text ~= "null" then seen.iterations = {} end
     local count = tonumber(text:match("^%d+$") or 0)
     -- Some servers send zeros until the last event, and Anthropic's first event has a provisional output count.
@@ -253,6 +257,14 @@ end
 -- Returns the highest count that any of the keys has. Anthropic's top-level counts omit some iterations, such as a compaction.
 local function read_count(seen, key, ...)
   return key and math.max(seen.usage[key] or 0, seen.iterations[key] or 0, read_count(seen, ...)) or 0
+end
+
+-- Returns nil if another model ran an iteration, as an advisor does, because its tokens may have a higher price.
+local function read_model(seen)
+  for model in pairs(seen.iteration_models) do
+    if model ~= seen.model then return nil end
+  end
+  return seen.model
 end
 
 -- Returns the reported input and output tokens. 0 means that the model has not reported them.
@@ -297,7 +309,9 @@ function envoy_on_response(response)
   if not estimated_prompt and MEDIA_TYPES[content_type:match("^%a*")] then return end
 
   -- `iterations` holds sums over the array. `output` is whichever of `texts` and `deltas` measures the output.
-  local seen = { usage = {}, iterations = {}, texts = { pieces = 0, bytes = 0 }, deltas = { pieces = 0, bytes = 0 } }
+  local seen = {
+    usage = {}, iterations = {}, iteration_models = {}, texts = { pieces = 0, bytes = 0 }, deltas = { pieces = 0, bytes = 0 },
+  }
   seen.output = seen.texts
   local scan = create_scanner(function(path, key, text, bytes) observe(seen, path, key, text, bytes) end)
   if (headers:get("content-encoding") or "identity") ~= "identity" then
@@ -314,7 +328,7 @@ function envoy_on_response(response)
       output = output,
       cache_read = read_count(seen, "cache_read_input_tokens", "cached_tokens", "cachedContentTokenCount", "total_cached_tokens"),
       cache_write = read_count(seen, "cache_creation_input_tokens", "cache_write_tokens"),
-      model = seen.model,
+      model = read_model(seen),
       is_estimate = is_estimate or not estimated_prompt and total > 0,
     })
   end

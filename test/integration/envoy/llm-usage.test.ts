@@ -375,6 +375,7 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
   test.each([
     { path: '/v1beta/interactions', usage: { total: 15, output: 5, cost: 'estimated' } },
     { path: '/v1/threads/1/messages', usage: FREE },
+    { path: '/v1/publishers/anthropic/models/count-tokens:rawPredict', usage: FREE },
   ])('a POST to $path that reports no usage costs $usage', async ({ path, usage }) => {
     const call = await start(PROMPT, path);
     await call.send([toEvents({ delta: { text: TEXT } })]);

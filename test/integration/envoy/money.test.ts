@@ -27,6 +27,9 @@ const cached = {
   cache_creation_input_tokens: 8000,
   output_tokens: 1000,
 };
+const iterate = (model: string) => ({
+  iterations: [{ input_tokens: 50 }, { model, output_tokens: 950 }],
+});
 
 const CALLS: [path: string, request: object, response: object, charge: string][] = [
   [CHAT, { model: 'large' }, { model: 'large', usage }, '38500'],
@@ -50,6 +53,8 @@ const CALLS: [path: string, request: object, response: object, charge: string][]
   [CHAT, { model: 'small' }, { model: 'new', usage }, '38500 estimated'],
   [CHAT, { model: 'small' }, { usage }, '38500 estimated'],
   ['/new-endpoint', {}, { model: 'small', usage }, '1925 estimated'],
+  ['/v1/messages', {}, { model: 'small', usage: iterate('small') }, '1925'],
+  ['/v1/messages', {}, { model: 'small', usage: iterate('large') }, '38500 estimated'],
 ];
 
 describeWithEnvoy('a budget in money', (envoyPath) => {
