@@ -15,9 +15,6 @@ import {
   getConnectionConfig,
   type Listener,
 } from '../../support/servers/envoy-listeners.ts';
-import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
-import { until } from '../../support/waiting.ts';
-import { readToEnd } from './llm-client.ts';
 import {
   ANTHROPIC_START,
   ANTHROPIC_USAGE,
@@ -33,7 +30,10 @@ import {
   toDelta,
   toEvents,
   USAGE,
-} from './llm-responses.ts';
+} from '../../support/servers/llm-responses.ts';
+import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
+import { until } from '../../support/waiting.ts';
+import { readToEnd } from './llm-client.ts';
 
 const ACCESS_LOG = {
   name: 'stdout',
