@@ -123,7 +123,6 @@ test('a damaged record is replaced', async () => {
   for (const key of await redis.keys('weir:limits*')) await redis.set(key, '{"edits":');
   await load([buildLimits('shop', 4)]);
   const pod = await startRecorder(port, [buildLimits('shop', 4)]);
-  expect([listChanges(), pod.listChanges()]).toEqual(
-    Array(2).fill(['shop went from 5/day to 4/day']),
-  );
+  for (const changes of [listChanges(), pod.listChanges()])
+    expect(changes).toEqual(['shop went from 5/day to 4/day']);
 });
