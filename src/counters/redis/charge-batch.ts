@@ -170,6 +170,8 @@ export class ChargeBatch {
     const isMetered = window.isMetered;
     const section =
       this.#sections.get(isMetered ? window.meterArgument : window.id) ?? this.#addSection(window);
+    if (section !== null && limit.capacity < section.capacityMin)
+      section.capacityMin = limit.capacity;
     const runs = section?.openRuns.get(scope);
     const openRun = runs?.get(suffix);
     if (openRun !== undefined && canJoin(openRun, operation, hits)) {
@@ -256,9 +258,10 @@ export class ChargeBatch {
   #encodeRuns(writer: ArgumentWriter): void {
     writer.text(this.#keyPlan.format === 'exact' ? '' : String(this.#keyPlan.jitterSeconds));
     writer.integer(this.#sections.size);
-    for (const { window, runs } of this.#sections.values()) {
+    for (const { window, runs, capacityMin } of this.#sections.values()) {
       writeWindow(writer, window, this.#keyPlan);
       writer.integer(runs.length);
+      writer.integer(capacityMin);
     }
     for (const { runs } of this.#sections.values()) {
       for (const run of runs) writeHits(writer, run);

@@ -1,6 +1,6 @@
 /** A run merges several charges of one counter into one script argument (see charge-batch.ts). */
 import type { LimitWindow, Meter } from '../../core/rules/window.ts';
-import type { Charge, StoreFailure } from '../../limiter/counter-store.ts';
+import { type Charge, COUNT_MAX, type StoreFailure } from '../../limiter/counter-store.ts';
 import { addHits } from '../count.ts';
 import type { ArgumentWriter } from './connection/command-writer.ts';
 import type { KeyParts } from './counter-key.ts';
@@ -46,6 +46,8 @@ export class Section {
    * then `suffix`), because long keys are slow to compare.
    */
   readonly openRuns = new Map<string, Map<string, Run>>();
+  /** The smallest limit among the charges. No counter can be rejected below this count. */
+  capacityMin = COUNT_MAX;
 
   constructor(window: LimitWindow) {
     this.window = window;

@@ -132,7 +132,7 @@ test.each(foreignCounters)(
     await using fixture = await startFixture();
     await ensureTimeInWindow(3600, 10);
     if (setCommand === 'SET') await fixture.redis.set('k', 7);
-    else await fixture.redis.setex('k', 10 * (UNIT_SECONDS[Unit.HOUR] as number), 7);
+    else await fixture.redis.setex('k', 2 * (UNIT_SECONDS[Unit.HOUR] as number), 7);
     const first = await sendGroups(fixture.store, [createGroup({ key: 'k', unit: Unit.HOUR })]);
     expect(readings(first)).toEqual([['7>8']]);
     let resetMs = 0;

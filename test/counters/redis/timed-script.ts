@@ -5,11 +5,19 @@ import { ChargeBatch } from '../../../src/counters/redis/charge-batch.ts';
 import { loadScript } from '../../../src/counters/redis/scripts/load.ts';
 import type { ChargeGroup, CounterStore } from '../../../src/limiter/counter-store.ts';
 
+/** The server's own clock runs the TTLs, so this converts one to the script's time. */
+const READ_TTL = `(function()
+  local ttl, real = pcall('PTTL', key), pcall('TIME')
+  return type(ttl) == 'number' and ttl > 0 and ttl + real[1] * 1000 + math.floor(real[2] / 1000) - now or ttl
+end)()`;
+
 /** The script, patched to read the time from an extra final argument. */
-const SCRIPT = loadScript('charge').text.replace(
-  "pcall('TIME')",
-  '{ string.sub(ARGV[#ARGV], 1, -4), string.sub(ARGV[#ARGV], -3) .. "000" }',
-);
+const SCRIPT = loadScript('charge')
+  .text.replace(
+    "pcall('TIME')",
+    '{ string.sub(ARGV[#ARGV], 1, -4), string.sub(ARGV[#ARGV], -3) .. "000" }',
+  )
+  .replace(/(?<=function repairTtl.*\n.*)pcall\('PTTL', key\)/, READ_TTL);
 
 /** Charges the groups as one batch. */
 export async function chargeAt(

@@ -34,7 +34,7 @@ export class PlainCall {
     const args = new ArgumentList();
     this.#call.encode(args);
     const [keys, key = ''] = args.list;
-    const [, , jitter, , window = '', runs, ...hits] = args.list.slice(1 + Number(keys));
+    const [, , jitter, , window = '', runs, , ...hits] = args.list.slice(1 + Number(keys));
     const runHits = hits.slice(0, Number(runs)).map(Number);
     const counts = runHits.map((amount) => chargeOne(redis, key, amount));
     if (runHits.some((amount) => amount !== 0)) {

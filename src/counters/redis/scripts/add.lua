@@ -8,8 +8,8 @@
 --        error texts.
 
 local ARGV, keys, pcall, type, sub = ARGV, KEYS, redis.pcall, type, string.sub
--- In the first LEFTOVER_MS of a window, the script deletes counters left over from the previous window. Each call also
--- repairs the TTL of at most one counter. charge.lua explains these constants.
+-- In the first LEFTOVER_MS of a window, the script deletes counters left over from the previous window. It also checks
+-- the TTL of one sampled counter and of those above a limit. charge.lua explains these constants.
 local COUNT_MAX, LEFTOVER_MS, REPAIR_SAMPLE_MIN, SEQUENCE_SECONDS = 9007199254740991, 3, 16, '600'
 -- The length of one call number, and of the 7 earlier numbers in the sequence key with spaces between them.
 local NUMBER_LENGTH, OLDER_LENGTH = 15, 111
@@ -43,9 +43,9 @@ if isNodeCall then
 end
 local repairIndex = keyIndex + 1 + micros % (runs < REPAIR_SAMPLE_MIN and REPAIR_SAMPLE_MIN or runs)
 local reply, replyIndex, errors = { now, sequenceError and 3 or 0, 0 }, 2, nil
-local argIndex = 4 + 2 * ARGV[4]
-for section = 5, argIndex, 2 do
-  local length, expiry = ARGV[section] * 1000, nil
+local argIndex = 4 + 3 * ARGV[4]
+for section = 5, argIndex, 3 do
+  local length, capacity, expiry = ARGV[section] * 1000, ARGV[section + 2] + 0, nil
   local elapsed = now % length
   for _ = 1, ARGV[section + 1] + 0 do
     keyIndex, argIndex, replyIndex = keyIndex + 1, argIndex + 1, replyIndex + 1
@@ -66,9 +66,10 @@ for section = 5, argIndex, 2 do
         before = math.max(0, math.min(redis.call('DECRBY', key, text), COUNT_MAX))
         redis.call('SET', key, string.format('%.0f', math.min(before + hits, COUNT_MAX)))
         needsExpiry = true
-      elseif keyIndex == repairIndex and not needsExpiry then
+      elseif not needsExpiry and (result > capacity or keyIndex == repairIndex) then
         local ttl = pcall('PTTL', key)
         needsExpiry = ttl == -1 or type(ttl) == 'number' and ttl > length
+        if needsExpiry and ttl > 2 * length and not pcall('SET', key, text).err then before = 0 end
       end
       if needsExpiry then
         expiry = expiry or string.format('%.0f', (time.err and 0 or now) - elapsed + length)

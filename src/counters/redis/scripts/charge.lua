@@ -11,7 +11,8 @@
 --        2     The call's number, which is greater than all earlier ones, or '' if the call is not recorded. It has
 --              15 digits. The last digit is 1 in a node call, and otherwise 0.
 --        3     '' for the exact key format. For the reference format, the seconds of jitter to add to each TTL.
---        4     The number of sections, then for each section: its window and its number of runs.
+--        4     The number of sections, then for each section: its window, its number of runs, and the smallest
+--              limit among its charges.
 --        next  The hits of each run: positive to add, negative to refund, 0 to read. A metered run can also have
 --              '5 3' (3 charges of 5 hits), '5+' (a payment of 5) or '0?' (a check for remaining quota).
 --        next  The number of vectors, then for each vector: its number of charges, its policy (0 all, 1 stop when
@@ -31,7 +32,8 @@
 --        metered (meters.lua). A vector has the count before and after each charge, then the detail value of each
 --        metered charge. A count of -n refers to the nth error text.
 -- Cost   Per call: TIME, a GET and a SET of the sequence, and one PTTL. Per run: INCRBY, plus PEXPIREAT for a new
---        counter or EXPIRE in the reference format. Per metered run: GET, plus SETRANGE or SET if it changed.
+--        counter, PTTL for one above a limit, or EXPIRE in the reference format.
+--        Per metered run: GET, plus SETRANGE or SET if it changed.
 --
 -- Sequence. A client that lost its connection learns from the next reply which of its calls were applied. The new call
 -- has a higher number, so the script rejects any older call that arrives after it. If the sequence key is missing, the
@@ -51,8 +53,10 @@
 -- later charge of the call would start from 0. The script therefore remembers the counts of the counters it creates.
 -- add.lua needs no such table, because it charges each counter once.
 --
--- A counter with no TTL or too long a TTL was written by something else, such as a manual SET or a restored dump. Each
--- call checks and repairs at most one counter, chosen by the clock's microseconds.
+-- A counter has no TTL or too long a TTL after a manual SET, a restored dump, or a step back of the Redis clock. It would
+-- add up the hits of many windows, so the script checks the TTL of every counter that can cause a rejection, and of one
+-- more that the clock's microseconds choose. An epoch-aligned counter that is more than a window ahead starts again, as
+-- in the memory store. Others keep their count and get the right TTL, because recorded usage must never be deleted.
 
 local COUNT_MAX = 9007199254740991
 local LEFTOVER_MS = 3
@@ -168,7 +172,7 @@ local function getWindow(text)
     else
       seconds, start, finish = readBounds(text)
     end
-    window = { start = start, length = finish - start }
+    window = { start = start, length = finish - start, isEpochAligned = tonumber(text) ~= nil }
     if isExact then
       window.command, window.expiry = 'PEXPIREAT', string.format('%.0f', finish)
       if time.err then window.command, window.expiry = 'PEXPIRE', string.format('%.0f', finish - now) end
@@ -258,9 +262,20 @@ local function refund(key, hits, window)
   return before
 end
 
+-- Returns true if the counter was deleted.
 local function repairTtl(key, window)
   local ttl = pcall('PTTL', key)
-  if ttl == -1 or type(ttl) == 'number' and ttl > window.length then setExpiry(key, window) end
+  if type(ttl) ~= 'number' then return false end
+  if window.isEpochAligned and ttl > 2 * window.length and pcall('DEL', key) == 1 then return true end
+  if ttl == -1 or ttl > window.length then setExpiry(key, window) end
+  return false
+end
+
+-- Returns the count before the run.
+local function chargeRun(key, hits, text, window)
+  if hits > 0 then return add(key, hits, text, window) end
+  if hits < 0 then return refund(key, -hits, window) end
+  return read(key)
 end
 
 -- Overwrites part or all of a counter's value, or deletes it if `bytes` is empty. Returns nil or the error.
@@ -306,13 +321,20 @@ local function chargeMeter(key, hits, times, window, kind)
 end
 
 local sections = tonumber(ARGV[4])
-local argIndex = 4 + 2 * sections
+local argIndex = 4 + 3 * sections
 local run, replyIndex = 0, headerLength
-local repairIndex = isExact and offset + 1 + micros % math.max(keyCount, REPAIR_SAMPLE_MIN) or 0
+local repairIndex = offset + 1 + micros % math.max(keyCount, REPAIR_SAMPLE_MIN)
+
+-- A read of a full counter can cause a rejection too, so it counts as one hit.
+local function needsTtlCheck(keyIndex, count, hits, limit)
+  return isExact and count >= 0 and (keyIndex == repairIndex or count > 0 and count + math.max(hits, 1) > limit)
+end
+
 for section = 1, sections do
-  local window = getWindow(ARGV[3 + 2 * section])
+  local window = getWindow(ARGV[2 + 3 * section])
+  local capacity = tonumber(ARGV[4 + 3 * section])
   local hasLeftovers, isMetered = window.hasLeftovers, window.meter ~= nil
-  for _ = 1, tonumber(ARGV[4 + 2 * section]) do
+  for _ = 1, tonumber(ARGV[3 + 3 * section]) do
     run, argIndex, replyIndex = run + 1, argIndex + 1, replyIndex + 1
     local key, text = keys[offset + run], ARGV[argIndex]
     local hits = tonumber(text)
@@ -326,14 +348,13 @@ for section = 1, sections do
       reply[replyIndex] = before
       replyIndex = replyIndex + 1
       reply[replyIndex] = detail
-    elseif hits > 0 then
-      reply[replyIndex] = add(key, hits, text, window)
-    elseif hits < 0 then
-      reply[replyIndex] = refund(key, -hits, window)
     else
-      reply[replyIndex] = read(key)
+      local before = chargeRun(key, hits, text, window)
+      if needsTtlCheck(offset + run, before, hits, capacity) and repairTtl(key, window) then
+        before = chargeRun(key, hits, text, window)
+      end
+      reply[replyIndex] = before
     end
-    if offset + run == repairIndex and not isMetered then repairTtl(key, window) end
   end
 end
 
@@ -352,12 +373,13 @@ local function readVector(base, charges, isCumulative)
     local key, values = keys[base + charge], argIndex + 3 * (charge - 1)
     local window = getWindow(ARGV[values + 1])
     local failure = window.hasLeftovers and dropLeftover(key)
-    if base + charge == repairIndex and not window.meter then repairTtl(key, window) end
     local hits, count = parseHits(ARGV[values + 2]), failure or isCumulative and counts[key] or readCount(key, window)
+    local limit = tonumber(ARGV[values + 3])
+    if not window.meter and needsTtlCheck(base + charge, count, hits, limit) and repairTtl(key, window) then count = 0 end
     local after = math.max(0, math.min(count + hits, COUNT_MAX))
     counts[key] = after
     projected[charge] = after
-    over[charge] = hits >= 0 and after > tonumber(ARGV[values + 3])
+    over[charge] = hits >= 0 and after > limit
     isAnyOver = isAnyOver or over[charge]
     if count < 0 then
       failures = failures or {}
