@@ -44,11 +44,15 @@ const CREDENTIALS_WAIT_MS: DurationMs = 5000;
 /** By default, the SDK waits forever for STS. */
 const STS_TIMEOUTS = { connectionTimeout: 2000, requestTimeout: 5000, throwOnRequestTimeout: true };
 
-/** A provider caches its credentials and refreshes a role's. It is replaced when the profile in the files changes. */
-const providers = new WeakMap<
-  IamLogin,
-  { readonly profileText: string; readonly provide: CredentialProvider }
->();
+/** A provider caches its credentials and refreshes a role's. */
+interface CachedProvider {
+  readonly profileText: string;
+  readonly provide: CredentialProvider;
+  /** When the credentials that it last returned expire. */
+  expiresAt: WallMs;
+}
+
+const providers = new WeakMap<IamLogin, CachedProvider>();
 
 /** Rereads the AWS files, so that a rotation applies at once. Rejects if credentials or the region cannot be found. */
 export async function createIamToken(login: IamLogin, now: () => WallMs): Promise<string> {
@@ -100,18 +104,24 @@ async function loadCredentials(
   const { keys, files, profile } = login;
   if (keys !== null) return { ...keys, secretAccessKey: keys.secretAccessKey.reveal() };
   let provider = providers.get(login);
-  if (provider?.profileText !== profileText) {
+  // After a failed refresh, a provider returns its expired credentials for minutes. A new provider asks AWS again.
+  if (provider?.profileText !== profileText || provider.expiresAt <= Date.now()) {
     const clientConfig = { region, requestHandler: STS_TIMEOUTS };
     provider = {
       profileText,
       provide: defaultProvider({ ...buildFileOptions(login), clientConfig }),
+      expiresAt: Infinity,
     };
     providers.set(login, provider);
   }
   let cause = `no response in ${CREDENTIALS_WAIT_MS / 1000} s`;
   try {
     const credentials = await awaitWithin(provider.provide(), CREDENTIALS_WAIT_MS);
-    if (credentials !== undefined) return credentials;
+    if (credentials !== undefined) {
+      provider.expiresAt = credentials.expiration?.getTime() ?? Infinity;
+      if (provider.expiresAt > Date.now()) return credentials;
+      cause = `they expired at ${new Date(provider.expiresAt).toISOString()}`;
+    }
   } catch (error) {
     cause = getErrorMessage(error);
   }

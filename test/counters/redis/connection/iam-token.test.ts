@@ -156,6 +156,32 @@ describe("a role's credentials", () => {
     expect(aws.identities).toEqual(['first', nextIdentity]);
   });
 
+  test.each([
+    ['IRSA', irsa],
+    ['Pod Identity', podIdentity],
+  ])(
+    'from %s are not used after they expire, and are renewed when AWS recovers',
+    async (_name, getEnv) => {
+      freezeDate();
+      stubEnv(getEnv());
+      const login = createLogin();
+      await createIamToken(login, Date.now);
+      vi.setSystemTime(Date.now() + HOUR_MS);
+      aws.behavior.state = 'failing';
+      await expect(createIamToken(login, Date.now)).rejects.toMatchObject({
+        code: 'AWS_CREDENTIALS',
+      });
+      aws.behavior.state = 'working';
+      expect(await createIamToken(login, Date.now)).toContain('Credential=KEY2%2F');
+    },
+  );
+
+  test('that arrive expired fail the login', async () => {
+    stubEnv(irsa());
+    aws.behavior.lifetimeMs = -1000;
+    await expect(createIamToken(createLogin(), Date.now)).rejects.toThrow('(they expired at 2');
+  });
+
   test('give way to a credentials file that appears later', async () => {
     stubEnv(podIdentity());
     const login = createLogin();
