@@ -123,6 +123,7 @@ export async function compose(
     events,
     rules,
     store: stores.store,
+    tryWrite: stores.redis?.tryWrite,
     pendingWrites: stores.redis?.guard,
     requestLimits: stores.requestLimits,
     usage: limiting.usage,

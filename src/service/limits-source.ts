@@ -79,7 +79,7 @@ function registerRuntimeStats(telemetry: Telemetry, registry: RuleRegistry): voi
   telemetry.registerComponentStat('runtime.num_values', 'gauge', () => registry.files);
 }
 
-function selectKeyFormat(settings: Settings): KeyFormat {
+export function selectKeyFormat(settings: Settings): KeyFormat {
   const { keyFormat, keyPrefix } = settings.counters;
   const hashValue = getValueHasher(settings);
   if (hashValue !== null) return createHashingKeyFormat(keyPrefix, hashValue);

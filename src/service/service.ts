@@ -69,6 +69,8 @@ export interface ServiceDependencies {
   readonly events: EventsLifecycle;
   readonly rules: RuleSource;
   readonly store: CounterStore;
+  /** Finds out whether Redis refuses this replica, before the health checks can pass. Absent without Redis. */
+  readonly tryWrite?: ((rules: RuleSource) => Promise<unknown>) | undefined;
   /** Writes the hits, refunds and usage that Redis still lacks. Absent without Redis. */
   readonly pendingWrites?: { flush(timeoutMs: DurationMs): Promise<void> } | undefined;
   /** The store of request-supplied limits. Closing it closes its Redis connection, if it has one. */
@@ -147,6 +149,7 @@ export class Service {
     await rules.start();
     if (this.#stopped !== null) return;
     await this.#startStore();
+    await this.#deps.tryWrite?.(rules);
     if (this.#stopped !== null) return;
     await this.#deps.traces?.start();
     collectStartupGarbage();

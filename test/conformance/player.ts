@@ -154,7 +154,7 @@ export class Player {
     const { windows } = this.#case;
     const { start } = findWindow(unit, now, windows);
     const keys = (await redis.keys('*')).filter(
-      (key) => key.startsWith(prefix) && /_\d+$/.test(key),
+      (key) => key.startsWith(prefix) && /_\d+$/.test(key) && !key.includes('weir:ready'),
     );
     const found = keys.toSorted().map(async (key) => ({
       key: key.slice(prefix.length).replace(new RegExp(`_${start}$`), `_<start of ${unit}>`),

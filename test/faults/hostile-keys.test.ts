@@ -111,7 +111,7 @@ test('treats caller-controlled values as data in Redis, the log and the metrics'
   client.close();
   const { counts, others, commands } = await withRedis(redis.port, async (connection) => {
     const keys = (await connection.keys('*')).filter(
-      (key) => !/^weir:(?:sequence:|serving|limits|traffic)/.test(key),
+      (key) => !/^weir:(?:sequence:|serving|limits|traffic)|weir:ready/.test(key),
     );
     const found = await Promise.all(
       keys.map(async (key) => [key, await connection.get(key)] as const),

@@ -99,10 +99,11 @@ test('stores only per-second limits in the per-second Redis', async () => {
   expect(await collectCodes(service, 'ann', 4)).toEqual(THREE_PASS);
   const charged = (name: string) =>
     service.metricSum('weir_redis_charges_total', `redis="${name}"`);
-  expect([await charged('main'), await charged('per_second')]).toEqual([4, 4]);
+  // Each Redis also got one write at startup.
+  expect([await charged('main'), await charged('per_second')]).toEqual([5, 5]);
   const redis = new Redis(main.port);
   const keys = (await redis.keys('*')).filter(
-    (key) => !/weir:(?:sequence|serving|limits|traffic)/.test(key),
+    (key) => !/weir:(?:sequence|serving|limits|traffic|ready)/.test(key),
   );
   redis.disconnect();
   expect(keys).toHaveLength(1);

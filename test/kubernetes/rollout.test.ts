@@ -1,6 +1,6 @@
 /**
  * Runs the Helm chart in a real Kubernetes cluster. No call may be lost during an upgrade, a rollback, an eviction or a
- * quota leader crash. Run `npm run test:kubernetes` as root on Linux.
+ * quota leader crash, and a rollout with a denied Redis user must stop. Run `npm run test:kubernetes` as root on Linux.
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +13,7 @@ import { loadCrd } from '../shipped/gateway-schemas.ts';
 import { HELM, installKubernetesTools, KUBECTL } from '../shipped/kubernetes-tools.ts';
 import { buildProgramImage } from '../shipped/program-image.ts';
 import { findRedisProgram } from '../support/programs.ts';
+import type { Manifest } from './cluster.ts';
 import { installKubernetesPrograms } from './programs.ts';
 import { runScenario } from './run-scenario.ts';
 import { CALLS_PER_SECOND } from './traffic.ts';
@@ -62,10 +63,26 @@ test(
       state: join(HOME, 'state'),
     };
     const argument = [options, HELM, saveMonitoringCrds()];
-    const { monitored, codes, steps } = await runScenario(SCENARIO, argument, SCENARIO_MS_MAX);
+    const { monitored, codes, steps, denied } = await runScenario(
+      SCENARIO,
+      argument,
+      SCENARIO_MS_MAX,
+    );
     expect(monitored).toEqual(['server', 'server', 'voter', 'voter', 'voter']);
     expect(codes).toEqual(['OK', 'OK', 'OK', 'OK', 'OK', 'OVER_LIMIT']);
-    expect(Object.keys(steps)).toEqual(['upgrade', 'rollback', 'eviction', 'killed leader']);
+    expect(Object.keys(steps)).toEqual([
+      'upgrade',
+      'rollback',
+      'eviction',
+      'killed leader',
+      'denied user',
+    ]);
+    expect(denied.upgrade).toContain('UPGRADE FAILED');
+    expect(denied.after.filter(({ isReady }: Manifest) => isReady)).toEqual(denied.before);
+    expect(denied.after).toContainEqual(
+      expect.objectContaining({ isReady: false, response: expect.stringContaining('Grant ~*') }),
+    );
+    expect(denied.codes).toEqual(codes);
     for (const [name, { sent, lost }] of Object.entries<{ sent: number; lost: object }>(steps)) {
       expect(lost, name).toEqual({});
       expect(sent, name).toBeGreaterThan(CALLS_PER_SECOND);

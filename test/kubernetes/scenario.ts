@@ -35,6 +35,8 @@ const VALUES = {
   settings: { REDIS_TIMEOUT: '1s', QUOTA_TIMEOUT: '1s' },
 };
 
+/** This user can log in, but cannot use Weir's keys. */
+const DENIED_USER = ['--user', 'denied', 'on', '>made-up', '~other:*', '+@all'];
 const labels = { app: 'redis' };
 const REDIS = [
   {
@@ -47,7 +49,7 @@ const REDIS = [
           name: 'redis',
           image: 'localhost/redis:7',
           imagePullPolicy: 'Never',
-          command: ['redis-server', '--save', '', '--protected-mode', 'no'],
+          command: ['redis-server', '--save', '', '--protected-mode', 'no', ...DENIED_USER],
         },
       ],
     },
@@ -162,11 +164,16 @@ const buildRequest = (...entries: [string, string][]) => ({
   domain: 'shop',
   descriptors: entries.map(([key, value]) => ({ entries: [{ key, value }] })),
 });
-const codes: unknown[] = [];
-for (let time = 0; time < 6; time++) {
-  using client = await H2Client.open(address);
-  codes.push((await client.call(buildRequest(['user', 'ann'])))['overallCode']);
+/** Each call has its own connection, so the calls reach both replicas. */
+async function exceedLimit(user: string): Promise<unknown[]> {
+  const codes: unknown[] = [];
+  for (let time = 0; time < 6; time++) {
+    using client = await H2Client.open(address);
+    codes.push((await client.call(buildRequest(['user', user])))['overallCode']);
+  }
+  return codes;
 }
+const codes = await exceedLimit('ann');
 
 const steps: Record<string, Count> = {};
 const traffic = new Traffic(address, buildRequest(['route', 'search'], ['tenant', 'big']));
@@ -185,7 +192,25 @@ await during('eviction', async () =>
   cluster.evict((await listPods('server'))[0]?.['metadata'].name),
 );
 await during('killed leader', async () => killPodProcess((await findLeader()) as string));
+
+async function listServers(): Promise<{ name: string; isReady: boolean; response: string }[]> {
+  const pods = (await listPods('server')).filter(({ metadata }) => !metadata.deletionTimestamp);
+  return Promise.all(
+    pods.map(async ({ metadata, status }) => ({
+      name: metadata.name,
+      isReady: isReady(status),
+      response: await (await fetch(`http://${status.podIP}:8080/ready`)).text(),
+    })),
+  );
+}
+const before = await listServers();
+const deniedFlags = ['--set=settings.REDIS_AUTH=denied:made-up', '--wait', '--timeout=60s'];
+const upgrade = await helm('upgrade', ...release, ...deniedFlags).then(() => 'succeeded', String);
+await until(async () => (await listServers()).every(({ response }) => response !== 'starting\n'));
+const denied = { upgrade, before, after: await listServers(), codes: await exceedLimit('bob') };
+steps['denied user'] = await traffic.take();
+log(`denied user: ${JSON.stringify({ ...denied, ...steps['denied user'] })}`);
 await traffic.stop();
 
-process.stdout.write(JSON.stringify({ monitored, codes, steps }));
+process.stdout.write(JSON.stringify({ monitored, codes, steps, denied }));
 process.exit(0);

@@ -100,7 +100,7 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
   }),
   defineReconnectingOutage('readonly', ['READONLY'], {
     advice:
-      'Weir wrote to a Redis replica, usually after a failover: Weir reconnects to find the primary.',
+      'Weir wrote to a Redis replica, and reconnects to find the primary: unless a failover is in progress, point REDIS_URL at the primary.',
   }),
   defineReconnectingOutage('moved', ['MOVED'], {
     advice: 'The server is a Redis Cluster node: set REDIS_TYPE=CLUSTER.',
@@ -139,10 +139,23 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
         'Redis has no password and accepts any client: configure a password in Redis, or unset REDIS_AUTH.',
     },
   ),
-  defineErrorRow('wrongpass', ['WRONGPASS'], {
-    advice: 'The user name or password is wrong: compare REDIS_AUTH with ACL LIST in Redis.',
-    sentinelAdvice: 'The Sentinel user name or password is wrong: check REDIS_SENTINEL_AUTH.',
+  defineErrorRow('protected_mode', ['DENIED'], {
+    advice:
+      'Redis is in protected mode and accepts only local clients: configure a password in Redis, and set REDIS_AUTH.',
   }),
+  // Servers and proxies without users reject a user name with the second or third prefix.
+  defineErrorRow(
+    'wrongpass',
+    [
+      'WRONGPASS',
+      "ERR wrong number of arguments for 'auth'",
+      'ERR Client sent AUTH, but no username',
+    ],
+    {
+      advice: 'The user name or password is wrong: compare REDIS_AUTH with ACL LIST in Redis.',
+      sentinelAdvice: 'The Sentinel user name or password is wrong: check REDIS_SENTINEL_AUTH.',
+    },
+  ),
   // Inside a script, Redis up to 7.0 returns the second prefix. Later versions and Valkey return the third.
   defineErrorRow(
     'noperm',
@@ -165,7 +178,8 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
         'The server is not a Sentinel: list Sentinels in REDIS_URL, or set REDIS_TYPE=SINGLE.',
     },
   ),
-  defineReconnectingOutage('max_clients', ['ERR max number of clients reached'], {
+  // A cluster node continues with `+ cluster connections reached`.
+  defineReconnectingOutage('max_clients', ['ERR max number of clients'], {
     advice: 'Redis has reached its connection limit: raise maxclients.',
   }),
   defineErrorRow('no_database', ['ERR DB index is out of range', 'ERR SELECT'], {

@@ -104,6 +104,11 @@ export function toStoreFailure(text: string): StoreFailure {
   return { code: classifyReplyError(text).code, text: `redis: ${text}` };
 }
 
+/** The reverse of `toStoreFailure`. A failure that is not an error reply matches no row. */
+export function classifyFailure({ text }: StoreFailure): RedisErrorRow {
+  return classifyReplyError(text.replace(/^redis: /, ''));
+}
+
 /** The failure of a whole call. */
 export interface CallFailure extends StoreFailure {
   /** True if the call may still have been applied. */

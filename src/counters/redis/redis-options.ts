@@ -52,7 +52,7 @@ export interface RedisEvent {
   readonly kind: 'ready' | 'lost' | 'moved' | 'proxy' | 'scriptless' | 'error';
   readonly address: string;
   readonly text: string;
-  /** The error's class, and the command that failed. For `ready`: the error that most calls will get, if any. */
+  /** The error's class, and the command that failed. */
   readonly row?: RedisErrorRow;
   readonly command?: string;
   /** How many similar errors went unlogged since the last event, and how long such errors have been occurring. */

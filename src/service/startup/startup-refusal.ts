@@ -1,44 +1,193 @@
 /**
  * Detects a Redis setting that has never worked. The health checks then fail, which stops a rollout before its replicas
- * replace working ones and count alone. After one success, every failure is an outage, which the failure modes handle.
+ * replace working ones and count alone. A setting has worked once Redis has accepted a write of a counter. After that,
+ * every failure is an outage, which the failure modes handle.
  */
+import type { KeyFormat } from '../../core/rules/key-format.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import { Unit } from '../../core/rules/unit.ts';
+import { createRetentionWindow, EPOCH_CALENDAR, NO_WINDOW } from '../../core/rules/window.ts';
+import type { DurationMs } from '../../core/time.ts';
+import {
+  createBackgroundGroup,
+  createInternalCharge,
+  HOURLY_LIMIT,
+} from '../../counters/groups.ts';
+import { ConnectionReporter } from '../../counters/redis/connection/connection-reporter.ts';
+import { loadCredentials } from '../../counters/redis/connection/redis-login.ts';
+import { OTHER_NODE } from '../../counters/redis/error-counts.ts';
 import type { RedisErrorRow } from '../../counters/redis/redis-error-rows.ts';
+import { classifyFailure } from '../../counters/redis/redis-errors.ts';
 import type { RedisEvent } from '../../counters/redis/redis-options.ts';
+import type { ChargeGroup } from '../../limiter/counter-store.ts';
+import type { RuleSource } from '../../limiter/rule-source.ts';
+import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
+import { pause } from '../../runtime/waits.ts';
+import { toRedisLogin } from '../../settings/redis-address.ts';
+import type { RedisSettings } from '../../settings/settings.ts';
 import { toPerSecondAdvice } from '../monitoring/event-logs.ts';
 import type { RedisBackend } from '../stores/redis-nodes.ts';
 
-/** These errors need an operator too, but they concern the state of Redis and not a setting of Weir. */
-const SERVER_FAULTS: readonly string[] = ['oom', 'misconf'];
+/** The error classes that mean a wrong setting. Any other error can be a passing state of Redis. */
+const WRONG_SETTINGS: ReadonlySet<string> = new Set([
+  'noauth',
+  'wrongpass',
+  'noperm',
+  'protected_mode',
+  'auth_file',
+  'aws_credentials',
+  'tls',
+  'no_database',
+  'unknown_command',
+  'unexpected',
+  'protocol',
+  'no_cluster',
+  'crossslot',
+  'is_sentinel',
+  'unknown_primary',
+]);
+/** These mean a wrong REDIS_URL only if it names the server. With Sentinel or a cluster, they mean a failover. */
+const WRONG_SERVERS: ReadonlySet<string> = new Set(['readonly', 'moved', 'ask']);
+
+const RETRY_INTERVAL_MS: DurationMs = 500;
+const WRITE_MS_MAX: DurationMs = 2000;
+/** With this many keys, a write is unlikely to reach only one server of a cluster or proxy. */
+const SHARDED_KEYS = 16;
+const DESCRIPTOR_KEY = 'weir:ready';
+const NO_CREDENTIALS =
+  'This replica has no AWS credentials for Redis (aws_credentials). The log names the failed lookup.';
+
+export interface RefusalOptions {
+  readonly redis: RedisSettings;
+  readonly keyFormat: KeyFormat;
+  readonly counters: { readonly keyPrefix: string };
+  readonly isPerSecond: boolean;
+  readonly log: (event: RedisEvent) => void;
+  readonly onRefusalChange: () => void;
+}
 
 export class StartupRefusal {
-  /** A refusal lasts until the first success, so that a brief outage cannot let the rollout continue. */
-  readonly #refusals = new Map<RedisBackend['name'], string>();
-  readonly #succeeded = new Set<RedisBackend['name']>();
-  readonly #onChange: (reason: string | null) => void;
+  readonly #options: RefusalOptions;
+  /** Aborted by the first accepted write, or by `stop`. */
+  readonly #done = new AbortController();
+  #reason: string | null = null;
 
-  /** `onChange` receives the reason while any Redis refuses this process, and then null. */
-  constructor(onChange: (reason: string | null) => void) {
-    this.#onChange = onChange;
+  constructor(options: RefusalOptions) {
+    this.#options = options;
   }
 
-  observe(backend: RedisBackend['name'], { kind, row }: RedisEvent): void {
-    if (this.#succeeded.has(backend)) return;
-    if (kind === 'ready' && row === undefined) {
-      this.#succeeded.add(backend);
-      this.#refusals.delete(backend);
-    } else if (row !== undefined && (kind === 'ready' || isRefusal(row))) {
-      this.#refusals.set(backend, describeRefusal(backend, row));
-    } else return;
-    this.#onChange([...this.#refusals.values()].join(' ') || null);
+  /** An outage does not end a refusal, so that it cannot let the rollout continue. */
+  get reason(): string | null {
+    return this.#reason;
+  }
+
+  /** Resolves after the first write, whatever its result. Further writes follow until Redis accepts one. */
+  async start(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<void> {
+    if (this.#options.redis.iam !== null) this.#setReason(this.#reason ?? NO_CREDENTIALS);
+    await this.#write(backend, rules);
+    void this.#retry(backend, rules);
+  }
+
+  stop(): void {
+    this.#done.abort();
+  }
+
+  observe({ row, text }: Pick<RedisEvent, 'row' | 'text'>): void {
+    if (row !== undefined && this.#isWrongSetting(row)) this.#setReason(this.#describe(row, text));
+  }
+
+  async #retry(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<void> {
+    const { signal } = this.#done;
+    while (!signal.aborted) {
+      const hasNewCredentials = this.#reason === NO_CREDENTIALS && (await this.#lookUp(backend));
+      // The pause also gives Redis time to refuse the new credentials.
+      await pause(RETRY_INTERVAL_MS, signal);
+      await this.#write(backend, rules);
+      if (hasNewCredentials && this.#reason === NO_CREDENTIALS) this.#setReason(null);
+    }
+  }
+
+  /** A connection looks up credentials only after it has reached Redis, so it cannot tell during an outage. */
+  async #lookUp({ errors }: RedisBackend): Promise<boolean> {
+    const { redis, log } = this.#options;
+    try {
+      await loadCredentials(toRedisLogin(redis));
+      return true;
+    } catch (error) {
+      const reporter = new ConnectionReporter({ errors, monotonic: monotonicNow, onEvent: log });
+      reporter.reportError(error as Error, { node: OTHER_NODE, command: 'connect' });
+      return false;
+    }
+  }
+
+  async #write(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<void> {
+    if (!backend.store.isHealthy || this.#done.signal.aborted) return;
+    const keys = backend.isSharded() ? SHARDED_KEYS : 1;
+    const groups = createWrites(keys, rules, this.#options.keyFormat);
+    await new Promise((onComplete) => backend.store.charge(groups, { onComplete }));
+    const failures = groups.flatMap(({ failure }) => failure ?? []);
+    const wrong = failures.find((failure) => this.#isWrongSetting(classifyFailure(failure)));
+    if (failures.length < groups.length) {
+      this.#setReason(null);
+      this.stop();
+    } else if (wrong !== undefined) this.observe({ row: classifyFailure(wrong), text: wrong.text });
+    // Another error reply, as from a full Redis, shows that an earlier refusal is over.
+    else if (failures.some(({ code }) => code === 'refused')) this.#setReason(null);
+  }
+
+  #isWrongSetting({ name }: RedisErrorRow): boolean {
+    const { kind } = this.#options.redis.target;
+    const isDiscovered = kind === 'sentinel' || kind === 'cluster';
+    return WRONG_SETTINGS.has(name) || (WRONG_SERVERS.has(name) && !isDiscovered);
+  }
+
+  /** Omits the error's text, which can quote the password, because the health checks need no authentication. */
+  #describe({ name, advice }: RedisErrorRow, text: string): string {
+    if (name === 'aws_credentials') return NO_CREDENTIALS;
+    const { isPerSecond, counters } = this.#options;
+    const fix = isPerSecond ? toPerSecondAdvice(advice) : advice;
+    const detail = name === 'noperm' ? ` ${describePermission(text, counters.keyPrefix)}` : '';
+    return `Redis has refused this replica since it started (${name}). ${fix}${detail}`;
+  }
+
+  #setReason(reason: string | null): void {
+    if (this.#done.signal.aborted) return;
+    this.#reason = reason;
+    this.#options.onRefusalChange();
   }
 }
 
-function isRefusal({ severity, name }: RedisErrorRow): boolean {
-  return severity === 'ERROR' && !SERVER_FAULTS.includes(name);
+/** Redis up to 7.0 does not always name a command that it denied inside a script. */
+function describePermission(text: string, keyPrefix: string): string {
+  const [, command] = /'([\w|]+)' command/.exec(text) ?? [];
+  if (command !== undefined) return `Grant +${command}.`;
+  return /\bkeys?\b/.test(text) ? `Grant ~${keyPrefix}*.` : 'ACL LOG in Redis names the command.';
 }
 
-/** Omits the error's text, which can quote the password, because the health checks need no authentication. */
-function describeRefusal(backend: RedisBackend['name'], { name, advice }: RedisErrorRow): string {
-  const fix = backend === 'per_second' ? toPerSecondAdvice(advice) : advice;
-  return `Redis has refused this replica since it started (${name}). ${fix}`;
+/**
+ * The keys begin like the counters of a real rule, because an ACL can cover Weir's internal keys without its counters,
+ * or only some domains.
+ */
+function createWrites(
+  count: number,
+  { current }: Pick<RuleSource, 'current'>,
+  format: KeyFormat,
+): ChargeGroup[] {
+  const isCounted = ({ limit }: Rule): boolean => limit.window !== NO_WINDOW;
+  const sample = [...(current?.domains.values() ?? [])].find(({ rules }) => rules.some(isCounted));
+  const domain = sample?.domain ?? DESCRIPTOR_KEY;
+  const { window } = sample?.rules.find(isCounted)?.limit ?? HOURLY_LIMIT;
+  const scope = format.formatScope(domain, window, [DESCRIPTOR_KEY], '');
+  const start = scope + format.formatHead(domain) + format.formatKeyPart(DESCRIPTOR_KEY);
+  // The keys expire within a second. They hold values, so that a Redis restart does not report them as lost hits.
+  const second = EPOCH_CALENDAR.getWindow(Unit.SECOND);
+  const lifetime = createRetentionWindow(second, second.findStart(wallNow()), 0, 'value');
+  const limit = { ...HOURLY_LIMIT, window: lifetime };
+  return Array.from({ length: count }, (_, index) => {
+    const key = start + format.formatValuePart(String(index), true);
+    return createBackgroundGroup(
+      [createInternalCharge({ key }, limit, 1)],
+      monotonicNow() + WRITE_MS_MAX,
+    );
+  });
 }

@@ -6,6 +6,7 @@
 import { computeProbeTimeout } from '../../core/breaker/options.ts';
 import { computeTimeoutMs } from '../../core/call-timeout.ts';
 import type { Audit } from '../../core/events/event.ts';
+import type { KeyFormat } from '../../core/rules/key-format.ts';
 import type { DurationMs } from '../../core/time.ts';
 import {
   CircuitBreakerStore,
@@ -28,6 +29,7 @@ import {
   selectPerSecondShard,
 } from '../../counters/split/split-counter-store.ts';
 import type { CounterStore } from '../../limiter/counter-store.ts';
+import type { RuleSource } from '../../limiter/rule-source.ts';
 import { monotonicNow, TurnClock, wallNow } from '../../runtime/clocks.ts';
 import { LoopStallMonitor } from '../../runtime/loop-stall.ts';
 import { toRedisAddress, toRedisLogin } from '../../settings/redis-address.ts';
@@ -35,6 +37,7 @@ import type { RedisSettings, Settings } from '../../settings/settings.ts';
 import { DurationHistogram } from '../../telemetry/duration-histogram.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
+import { selectKeyFormat } from '../limits-source.ts';
 import { createBreakerReporter, createRedisLog } from '../monitoring/event-logs.ts';
 import { EvictionMonitor } from '../monitoring/eviction-monitor.ts';
 import { computeMemoryKeysMax } from '../monitoring/memory-limit.ts';
@@ -80,6 +83,8 @@ export interface RedisStore {
   /** Null unless `/ready` depends on pings. */
   readonly pings: RedisPings | null;
   register(telemetry: Telemetry): void;
+  /** See `StartupRefusal.start`. */
+  readonly tryWrite: (rules: Pick<RuleSource, 'current'>) => Promise<unknown>;
   /** Closes `guard` and stops the monitors. */
   close(): Promise<void>;
 }
@@ -87,7 +92,7 @@ export interface RedisStore {
 export interface RedisStoreDependencies {
   readonly logger: Logger;
   readonly audit: Audit;
-  /** See `StartupRefusal`. */
+  /** Receives the reason while any Redis refuses this process (see `StartupRefusal`), and then null. */
   readonly onRefusal?: (reason: string | null) => void;
 }
 
@@ -99,9 +104,14 @@ export function createRedisStore(
   const { redis, redisPerSecond, counters, health } = settings;
   const configured = [redis, redisPerSecond].filter((target) => target !== null);
   const stalls = createStallMonitor(configured);
-  const refusal = new StartupRefusal((reason) => storeDeps.onRefusal?.(reason));
-  const deps = { counters, logger, audit, stalls, refusal, getReplay: (): Replay => guard.replay };
-  const backends = configured.map((target, index) =>
+  const onRefusalChange = (): void =>
+    storeDeps.onRefusal?.(
+      backends.flatMap(({ refusal }) => refusal.reason ?? []).join(' ') || null,
+    );
+  const keyFormat = selectKeyFormat(settings);
+  const getReplay = (): Replay => guard.replay;
+  const deps = { counters, keyFormat, logger, audit, stalls, onRefusalChange, getReplay };
+  const backends: Backend[] = configured.map((target, index) =>
     createBackend(index === 0 ? 'main' : 'per_second', target, deps),
   );
   const clockMonitor = new RedisClockMonitor(() => backends.flatMap(readClocks), logger, audit);
@@ -157,6 +167,7 @@ export function createRedisStore(
     clockMonitor.stop();
     evictions.stop();
     pings?.stop();
+    for (const { refusal } of backends) refusal.stop();
     return guard.close();
   };
   const register = (telemetry: Telemetry): void => registerRedisMetrics(telemetry, backends, split);
@@ -170,6 +181,7 @@ export function createRedisStore(
     evictions,
     pings,
     register,
+    tryWrite: (rules) => Promise.all(backends.map((each) => each.refusal.start(each, rules))),
     close,
   };
 }
@@ -196,12 +208,17 @@ function createLockoutsLastStore(
   });
 }
 
+interface Backend extends RedisBackend {
+  readonly refusal: StartupRefusal;
+}
+
 interface BackendDependencies {
   readonly counters: Settings['counters'];
   readonly logger: Logger;
   readonly audit: Audit;
   readonly stalls: LoopStallMonitor;
-  readonly refusal: StartupRefusal;
+  readonly keyFormat: KeyFormat;
+  readonly onRefusalChange: () => void;
   readonly getReplay: () => Replay;
 }
 
@@ -209,7 +226,7 @@ function createBackend(
   name: RedisBackend['name'],
   redis: RedisSettings,
   deps: BackendDependencies,
-): RedisBackend {
+): Backend {
   const errors = new ErrorCounts();
   const pool = new PoolCounts();
   const callTimes = new DurationHistogram(false, LATENCY_BUCKETS_MS);
@@ -223,12 +240,15 @@ function createBackend(
   // Read the TLS files now, so that an unreadable file fails startup with a clear error. Otherwise it would only show
   // up later, as connection errors.
   if (tls !== null) readRedisTls(tls);
-  const log = createRedisLog(deps.logger, name === 'per_second');
+  const isPerSecond = name === 'per_second';
+  const log = createRedisLog(deps.logger, isPerSecond);
+  const refusal = new StartupRefusal({ ...deps, redis, isPerSecond, log });
   const onEvent = (event: RedisEvent): void => {
-    deps.refusal.observe(name, event);
+    refusal.observe(event);
     log(event);
   };
   const options = { ...buildNodeOptions(redis, deps), errors, pool, onEvent, onCallEnded };
+  const common = { name, errors, pool, callTimes, refusal };
   if (target.kind === 'cluster') {
     const { cluster, store } = createClusterStore(
       {
@@ -243,11 +263,8 @@ function createBackend(
     const { lost, rollbacks } = cluster;
     const nodes = () => cluster.nodes();
     return {
-      name,
+      ...common,
       store,
-      errors,
-      pool,
-      callTimes,
       lost,
       cluster,
       rollbacks,
@@ -272,11 +289,8 @@ function createBackend(
   const { rollbacks } = store;
   const noCluster = { cluster: null, clusterBreaker: null };
   return {
-    name,
+    ...common,
     store: breakerStore,
-    errors,
-    pool,
-    callTimes,
     lost,
     rollbacks,
     ...noCluster,

@@ -1,4 +1,4 @@
-/** A Redis setting that has never worked fails the health checks. An outage does not. */
+/** A Redis setting that has never worked fails the health checks. An outage does not. readiness.extended.test.ts covers every topology. */
 import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
@@ -68,6 +68,64 @@ test.each([
 ] as const)('%s fails the health checks', async (_, env, cause) => {
   const { port } = await startServer('secret');
   expect(await (await startReplica(port, env)).probe()).toEqual(buildRefusal(cause));
+});
+
+test.each([
+  ['~other:* +@all', 'Grant ~\\*'],
+  ['~weir:* +@all', 'Grant ~\\*'],
+  ['~* +@all -@scripting', 'Grant \\+eval'],
+  ['~* +@read', 'Grant \\+eval'],
+])('a user with %s fails the health checks until Redis accepts a write', async (rules, cause) => {
+  const { port, admin } = await startServer('');
+  await admin.acl('SETUSER', 'weir', 'on', '>secret', ...rules.split(' '));
+  const replica = await startReplica(port, { REDIS_AUTH: 'weir:secret' });
+  expect(await replica.probe()).toEqual(buildRefusal(cause));
+  await admin.acl('SETUSER', 'weir', '~*', '+@all');
+  await expect.poll(replica.probe).toEqual(HEALTHY);
+});
+
+test('a read replica fails the health checks until it is promoted', async () => {
+  const primary = await startServer('');
+  const { port, admin } = await startServer('');
+  await admin.replicaof('127.0.0.1', primary.port);
+  const replica = await startReplica(port);
+  expect(await replica.probe()).toEqual(buildRefusal('point REDIS_URL at the primary'));
+  await admin.replicaof('NO', 'ONE');
+  await expect.poll(replica.probe).toEqual(HEALTHY);
+});
+
+test('a full Redis ends a refusal, although it accepts no write', async () => {
+  const { port, admin } = await startServer('', ['--maxmemory', '1']);
+  await admin.acl('SETUSER', 'weir', 'on', '>secret', '+@all');
+  const replica = await startReplica(port, { REDIS_AUTH: 'weir:secret' });
+  expect(await replica.probe()).toEqual(buildRefusal('noperm'));
+  await admin.acl('SETUSER', 'weir', '~*');
+  await expect.poll(replica.probe).toEqual(HEALTHY);
+});
+
+test('a cluster at its connection limit is an outage', async () => {
+  await using cluster = await startClusterFixture({ primaries: 2, hasReplicas: false });
+  for (const node of cluster.nodes())
+    await node.call('CONFIG', 'SET', 'requirepass', 'secret', 'maxclients', 1);
+  const env = { REDIS_TYPE: 'CLUSTER', REDIS_AUTH: 'secret' };
+  const replica = await startReplica(cluster.nodes()[0]?.port as number, env);
+  await expect.poll(replica.metrics).toContain('class="max_clients"');
+  expect(await replica.probe()).toEqual(HEALTHY);
+  await replica.stop();
+});
+
+test('two replicas share their limit once their user has the permission', async () => {
+  const { port, admin } = await startServer('');
+  await admin.acl('SETUSER', 'weir', 'on', '>secret', '~other:*', '+@all');
+  const env = { REDIS_AUTH: 'weir:secret' };
+  const replicas = [await startReplica(port, env), await startReplica(port, env)];
+  for (const { probe } of replicas) expect(await probe()).toEqual(buildRefusal('noperm'));
+  await admin.acl('SETUSER', 'weir', '~*');
+  for (const { probe } of replicas) await expect.poll(probe).toEqual(HEALTHY);
+  const statuses = [];
+  for (let round = 0; round < 20; round += 1)
+    for (const { check } of replicas) statuses.push(await check('user', 'ann'));
+  expect(statuses.filter((status) => status === 200)).toHaveLength(5);
 });
 
 test('an untrusted certificate fails the health checks', async () => {

@@ -20,12 +20,14 @@ async function observeStartup(env: Readonly<Record<string, string>>) {
 async function readRedisUsage(port: number): Promise<{ read: number; keys: string[] }> {
   const client = new Redis(port);
   const stats = await client.info('commandstats');
-  const keys = (await client.keys('*')).filter((key) => !/^weir:(?:serving|limits)/.test(key));
+  const keys = (await client.keys('*')).filter(
+    (key) => !/weir:(?:serving|limits|ready|sequence)/.test(key),
+  );
   client.disconnect();
   const count = (command: string): number =>
     Number(new RegExp(`^cmdstat_${command}:calls=(\\d+)`, 'm').exec(stats)?.[1] ?? 0);
-  // Only counters are read with EVALSHA. Each heartbeat has one GET and one SET.
-  return { read: count('evalsha') === 0 ? 0 : count('get') - count('set'), keys };
+  // Only counters are read with EVALSHA, apart from one write for readiness. Each heartbeat has one GET and one SET.
+  return { read: count('evalsha') <= 1 ? 0 : count('get') - count('set'), keys };
 }
 
 test('reads counters from Redis if there is enough time', async () => {
@@ -46,7 +48,8 @@ test.each(['10ms', '1ms'])(
     // A slow machine makes fewer calls.
     expectTiming(() => expect(read).toBeGreaterThan(0));
     expect(keys).toEqual([]);
-    expect(page).toMatch(/^weir_redis_calls_total\{.*\} 0$/m);
+    // The only call is the write for readiness.
+    expect(page).toMatch(/^weir_redis_calls_total\{.*\} 1$/m);
     expect(page).toContain('weir_breaker_closed{');
     expect(page).not.toMatch(/^weir_breaker_closed\{.*\} 0$/m);
     expect(page).not.toMatch(/^weir_(?:degraded_charges|grpc_calls|redis_errors)\w*\{.*\} [1-9]/m);
@@ -66,7 +69,7 @@ describe('under a CPU limit', () => {
     await using service = await startService({ redisPort: redis.port, env: cgroup.buildEnv() });
     const { read, keys } = await readRedisUsage(redis.port);
     expect(keys).toEqual([]);
-    expect(await service.metricSum('weir_redis_calls_total')).toBe(0);
+    expect(await service.metricSum('weir_redis_calls_total')).toBe(1);
     expect(service.child.output).toContain(LONGER);
     expectTiming(() => expect(read).toBeGreaterThan(500));
     const readProblem = () => service.metricSum('weir_problem', 'kind="cpu_throttled"');

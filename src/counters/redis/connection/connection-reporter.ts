@@ -36,8 +36,7 @@ export class ConnectionReporter {
     this.#changedAt = options.monotonic();
   }
 
-  /** `expected` is the error that most calls will get, although the server accepts the connection. */
-  reportReady(node: string, expected: Error | null): void {
+  reportReady(node: string): void {
     const now = this.#options.monotonic();
     const outageMs = this.#isOutageReported ? now - this.#changedAt : 0;
     const isRepeated = this.#hasBeenReady && !this.#isOutageReported;
@@ -45,8 +44,7 @@ export class ConnectionReporter {
     this.#hasBeenReady = true;
     this.#changedAt = now;
     this.#isOutageReported = false;
-    const row = expected && { row: classifyReplyError(expected.message) };
-    this.#emit({ kind: 'ready', address: node, text: 'connected', outageMs, isRepeated, ...row });
+    this.#emit({ kind: 'ready', address: node, text: 'connected', outageMs, isRepeated });
   }
 
   /** Returns true if the connection had been stable. */

@@ -308,7 +308,7 @@ export class RedisConnection {
       this.#reportError(failure, { node: this.#nodeAddress, command: 'auth' }),
     );
     this.#finishStart(null);
-    this.#reporter.reportReady(this.#nodeAddress, this.#options.endpoint?.redirection ?? null);
+    this.#reporter.reportReady(this.#nodeAddress);
     this.#onChange(true);
   }
 

@@ -76,7 +76,7 @@ function isNoPasswordError(error: Error): boolean {
   return isReplyError(error) && classifyReplyError(error.message).name === 'no_password';
 }
 
-async function loadCredentials(login: RedisLogin): Promise<Credentials> {
+export async function loadCredentials(login: RedisLogin): Promise<Credentials> {
   const { iam } = login;
   if (iam === undefined) return readPassword(login);
   const { createIamToken } = await import('./iam-token.ts');

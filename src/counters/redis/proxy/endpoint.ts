@@ -49,8 +49,6 @@ export class Endpoint {
   routes: PartRoutes | null = null;
   /** If false, calls use plain commands (plain-call.ts). */
   hasScripts = true;
-  /** The MOVED reply to the latest probe, if the address is one node of a Redis Cluster. */
-  redirection: Error | null = null;
   readonly #options: EndpointOptions;
   #state: DetectionState = 'direct';
   /** Whether `routes` adds hash tags to keys. */
@@ -96,7 +94,6 @@ export class Endpoint {
 
   /** Probes a new connection. Returns the reason why it is unusable, or null. Never rejects. */
   async probe(redis: Redis): Promise<Error | null> {
-    this.redirection = null;
     if (this.#state === 'direct') {
       await this.#probeDirect(redis);
       return null;
@@ -123,8 +120,6 @@ export class Endpoint {
       captureError(redis.eval(PROBE_SCRIPT, 0)),
       this.#probeTwoSlots(redis),
     ]);
-    // A hash tag in the key prefix puts both keys in one slot, which another node may have.
-    if (hasErrorCode(twoSlotsError, 'MOVED')) this.redirection = twoSlotsError;
     if (isProxyError(keylessError)) {
       this.#onProxyDetected(false, 'the proxy routes each call by its first key');
     } else if (hasErrorCode(twoSlotsError, 'CROSSSLOT') && (await this.#servesAllSlots(redis))) {
@@ -157,8 +152,7 @@ export class Endpoint {
     const errors = await Promise.all(
       keys.map((key) => captureError(redis.eval(PROBE_SCRIPT, 1, key))),
     );
-    this.redirection = errors.find((error) => hasErrorCode(error, 'MOVED')) ?? null;
-    return this.redirection === null;
+    return !errors.some((error) => hasErrorCode(error, 'MOVED'));
   }
 
   #onProxyDetected(isTagged: boolean, detail: string): void {

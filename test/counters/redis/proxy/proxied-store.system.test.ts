@@ -225,8 +225,8 @@ describe('a single endpoint for all hash slots', () => {
     );
     await store.start();
     expect(await sendCharge(store, { key: 'k' })).toBe('refused');
-    // The node's redirection of the probe takes the place of `ready`, and no proxy is detected.
-    expect(events.filter((event) => event !== 'lost')).toEqual(['moved', 'crossslot']);
+    // No proxy is detected.
+    expect(events.filter((event) => event !== 'lost')).toEqual(['ready', 'crossslot']);
     await store.close();
   });
 });
