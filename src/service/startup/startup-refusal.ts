@@ -164,6 +164,10 @@ function describePermission(text: string, keyPrefix: string): string {
   return /\bkeys?\b/.test(text) ? `Grant ~${keyPrefix}*.` : 'ACL LOG in Redis names the command.';
 }
 
+function isCounted({ limit }: Rule): boolean {
+  return limit.window !== NO_WINDOW;
+}
+
 /**
  * The keys begin like the counters of a real rule, because an ACL can cover Weir's internal keys without its counters,
  * or only some domains.
@@ -173,7 +177,6 @@ function createWrites(
   { current }: Pick<RuleSource, 'current'>,
   format: KeyFormat,
 ): ChargeGroup[] {
-  const isCounted = ({ limit }: Rule): boolean => limit.window !== NO_WINDOW;
   const sample = [...(current?.domains.values() ?? [])].find(({ rules }) => rules.some(isCounted));
   const domain = sample?.domain ?? DESCRIPTOR_KEY;
   const { window } = sample?.rules.find(isCounted)?.limit ?? HOURLY_LIMIT;

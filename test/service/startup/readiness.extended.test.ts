@@ -323,7 +323,7 @@ function testProxy(
     const ports = [await startServer(servers), await startServer(servers)];
     const connect = async (): Promise<Env> => {
       const proxy = await startProxy(ports);
-      onTestFinished(() => proxy[Symbol.asyncDispose]() as Promise<void>);
+      onTestFinished(() => proxy[Symbol.asyncDispose]());
       return { REDIS_URL: `127.0.0.1:${proxy.port}` };
     };
     return { ports, connect };
