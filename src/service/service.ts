@@ -149,7 +149,6 @@ export class Service {
     await rules.start();
     if (this.#stopped !== null) return;
     await this.#startStore();
-    await this.#deps.tryWrite?.(rules);
     if (this.#stopped !== null) return;
     await this.#deps.traces?.start();
     collectStartupGarbage();
@@ -200,6 +199,7 @@ export class Service {
       // A replica that starts during a Redis outage must pass its health check, as running replicas do.
       if (!needsStoreConnection) health.setStoreHealthy(true);
     }
+    await this.#deps.tryWrite?.(this.#deps.rules);
   }
 
   async #warmUp(run: () => Promise<void>): Promise<void> {

@@ -104,16 +104,8 @@ export function createRedisStore(
   const { redis, redisPerSecond, counters, health } = settings;
   const configured = [redis, redisPerSecond].filter((target) => target !== null);
   const stalls = createStallMonitor(configured);
-  const onRefusalChange = (): void =>
-    storeDeps.onRefusal?.(
-      backends.flatMap(({ refusal }) => refusal.reason ?? []).join(' ') || null,
-    );
-  const keyFormat = selectKeyFormat(settings);
-  const getReplay = (): Replay => guard.replay;
-  const deps = { counters, keyFormat, logger, audit, stalls, onRefusalChange, getReplay };
-  const backends: Backend[] = configured.map((target, index) =>
-    createBackend(index === 0 ? 'main' : 'per_second', target, deps),
-  );
+  const deps = { ...storeDeps, counters, stalls, getReplay: (): Replay => guard.replay };
+  const backends = createBackends(configured, { ...deps, keyFormat: selectKeyFormat(settings) });
   const clockMonitor = new RedisClockMonitor(() => backends.flatMap(readClocks), logger, audit);
   const pings =
     health.pings &&
@@ -163,10 +155,7 @@ export function createRedisStore(
   });
   for (const store of [split, ...backends]) if (store) store.rollbacks.retry = guard.retryRollback;
   const close = (): Promise<void> => {
-    stalls.stop();
-    clockMonitor.stop();
-    evictions.stop();
-    pings?.stop();
+    for (const monitor of [stalls, clockMonitor, evictions, pings]) monitor?.stop();
     for (const { refusal } of backends) refusal.stop();
     return guard.close();
   };
@@ -212,20 +201,26 @@ interface Backend extends RedisBackend {
   readonly refusal: StartupRefusal;
 }
 
-interface BackendDependencies {
+interface BackendDependencies extends RedisStoreDependencies {
   readonly counters: Settings['counters'];
-  readonly logger: Logger;
-  readonly audit: Audit;
   readonly stalls: LoopStallMonitor;
   readonly keyFormat: KeyFormat;
-  readonly onRefusalChange: () => void;
   readonly getReplay: () => Replay;
+}
+
+function createBackends(targets: readonly RedisSettings[], deps: BackendDependencies): Backend[] {
+  const onRefusalChange = (): void =>
+    deps.onRefusal?.(backends.flatMap(({ refusal }) => refusal.reason ?? []).join(' ') || null);
+  const backends = targets.map((target, index) =>
+    createBackend(index === 0 ? 'main' : 'per_second', target, { ...deps, onRefusalChange }),
+  );
+  return backends;
 }
 
 function createBackend(
   name: RedisBackend['name'],
   redis: RedisSettings,
-  deps: BackendDependencies,
+  deps: BackendDependencies & { readonly onRefusalChange: () => void },
 ): Backend {
   const errors = new ErrorCounts();
   const pool = new PoolCounts();
