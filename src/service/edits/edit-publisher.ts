@@ -28,8 +28,8 @@ export interface LocalDomain {
 export interface Publication extends Pick<LocalDomain, 'base' | 'seen'> {
   /** The transitions that this replica has published before any other. */
   readonly recorded: readonly Transition[];
-  /** Redis had no record of the domain. */
-  readonly wasMissing: boolean;
+  /** Redis had lost the record, or its latest edits. */
+  readonly wasLost: boolean;
   /** The fleet's latest limits are this replica's. */
   readonly isLatest: boolean;
 }
@@ -80,7 +80,8 @@ export class EditPublisher {
     const stored = reading.record ?? (local.seen === null ? await this.#readLegacy(domain) : null);
     const isStart = local.seen === null && pending.length === 0;
     // A pod that starts with a domain that the fleet lacks has nothing to compare it with.
-    const before = stored === null || (isStart && stored.fingerprint === '') ? local.base : stored;
+    const isUnknown = stored === null || (isStart && stored.fingerprint === '');
+    const before = isUnknown || isBehind(stored, local) ? local.base : stored;
     // If Redis was unavailable at the start, other replicas may since have recorded the edits that are pending here.
     const earlier = before.edits.filter(({ atMs }) => isStart || atMs <= this.#startMs);
     const seen = local.seen ?? new Set(earlier.map(({ id }) => id));
@@ -98,8 +99,9 @@ export class EditPublisher {
     return {
       base: { fingerprint, edits: selectEditsUpTo(record, fingerprint) },
       seen: new Set(record.edits.map(({ id }) => id).filter((id) => own.has(id))),
-      recorded,
-      wasMissing: reading.record === null,
+      // A transition is its own twin if Redis stored it, but the reply was lost.
+      recorded: [...pending.filter(({ id }) => twins.includes(id)), ...recorded],
+      wasLost: local.seen !== null && before === local.base,
       isLatest: record.fingerprint === fingerprint,
     };
   }
@@ -120,4 +122,12 @@ export class EditPublisher {
     const before = await shared.readVersion(domain, fingerprint);
     return [{ ...(await compare(domain, before, version)), isStart: true }];
   }
+}
+
+/** Whether Redis has lost an edit that it once had, as in a failover or a restart from a snapshot. */
+function isBehind({ edits }: DomainRecord, { base, seen }: LocalDomain): boolean {
+  const last = base.edits.at(-1);
+  // Another deployment may still have a domain that this replica has removed.
+  if (last === undefined || seen?.has(last.id) !== true || base.fingerprint === '') return false;
+  return edits.every(({ id, atMs }) => id !== last.id && atMs <= last.atMs);
 }

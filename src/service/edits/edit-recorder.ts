@@ -208,7 +208,7 @@ export class EditRecorder {
     domain: string,
     local: LocalDomain,
   ): Promise<boolean> {
-    const { base, seen, recorded, wasMissing, isLatest } = await publisher.publish(domain, local);
+    const { base, seen, recorded, wasLost, isLatest } = await publisher.publish(domain, local);
     const current = this.#domains.get(domain) ?? local;
     const pending = current.pending.filter((transition) => !local.pending.includes(transition));
     this.#domains.delete(domain);
@@ -219,7 +219,7 @@ export class EditRecorder {
       if (entry !== undefined) entry.isFirst = true;
     }
     if (isLatest) await publisher.keepCopy(domain, local.version);
-    return wasMissing && local.seen !== null;
+    return wasLost;
   }
 
   async #appendToHistory(): Promise<void> {

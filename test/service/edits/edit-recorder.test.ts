@@ -126,3 +126,35 @@ test('a damaged record is replaced', async () => {
   for (const changes of [listChanges(), pod.listChanges()])
     expect(changes).toEqual(['shop went from 5/day to 4/day']);
 });
+
+test('an edit that a failover has lost is restored, so the next pod invents none', async () => {
+  const { port, redis } = await startStore();
+  const { recorder, load, listChanges } = await startRecorder(port, [buildLimits('shop', 5)]);
+  const keys = await redis.keys('weir:limits*');
+  const earlier = await redis.mget(keys);
+  await load([buildLimits('shop', 4)]);
+  await redis.mset(keys.flatMap((key, n) => [key, earlier[n] as string]));
+  await recorder.sync();
+  const pod = await startRecorder(port, [buildLimits('shop', 4)]);
+  expect([listChanges(), pod.listChanges()]).toEqual(
+    Array(2).fill(['shop went from 5/day to 4/day']),
+  );
+  expect(pod.recorded).toEqual([]);
+});
+
+test('an edit reaches the history although the reply to its write was lost', async () => {
+  const { port } = await startStore();
+  const { recorder, load, recorded, connection } = await startRecorder(port, [
+    buildLimits('shop', 5),
+  ]);
+  const call = connection.call.bind(connection);
+  connection.call = async (command, args) => {
+    const reply = await call(command, args);
+    if (!String(args[0]).includes('sha1hex')) return reply;
+    connection.call = call;
+    throw new Error('the connection was closed');
+  };
+  await load([buildLimits('shop', 4)]);
+  await recorder.sync();
+  expect(recorded).toHaveLength(1);
+});

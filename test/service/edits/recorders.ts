@@ -54,7 +54,7 @@ export async function startRecorder(port: number, files: readonly string[], stor
     recorder
       .list()
       .flatMap(({ domain, limits }) => limits.map(({ change }) => `${domain} ${change}`));
-  return { recorder, stream, load, stop, recorded, lines, listChanges };
+  return { recorder, stream, load, stop, recorded, lines, listChanges, connection: shared.redis };
 }
 
 async function* toAsync<T>(item: T): AsyncGenerator<T> {
