@@ -471,7 +471,10 @@ class ActiveDomain implements DomainOverride {
       this.#byDescriptor.size === 0
         ? undefined
         : this.#byDescriptor.find(findDefaultBillingDayKey(check, rules, entries), rules, entries);
-    return own ?? this.#toAdjuster(scoped.findByDescriptor(name, entries, check.rule as Rule));
+    if (own !== undefined && own.change.rule !== '') return own;
+    const shared = this.#toAdjuster(scoped.findByDescriptor(name, entries, check.rule as Rule));
+    // An override that names the limit wins over one for all limits.
+    return shared !== undefined && shared.change.rule !== '' ? shared : (own ?? shared);
   }
 
   #toAdjuster(override: Override | undefined): LimitAdjuster | undefined {

@@ -22,11 +22,16 @@ export async function mergeOverrides(a: OverrideCopy, b: OverrideCopy): Promise<
   // Weir 0.3.0 writes overrides without a write ID. Only the newer set keeps such overrides, under a synthetic ID.
   const olderItems = await indexByTarget(older, null);
   const newerItems = await indexByTarget(newer, formatWriteId(newer.version * 1000, 'v3'));
-  const overrides = [...new Set([...olderItems.keys(), ...newerItems.keys()])].flatMap(
-    (target) =>
-      mergeItem([olderItems.get(target), older.vector], [newerItems.get(target), newer.vector])
-        ?.override ?? [],
-  );
+  const overrides = [...new Set([...olderItems.keys(), ...newerItems.keys()])].flatMap((target) => {
+    const items = [olderItems.get(target), newerItems.get(target)];
+    const kept = mergeItem([items[0], older.vector], [items[1], newer.vector]);
+    if (kept === undefined) return [];
+    // Clearing one domain changes an override of every domain, but not its write ID.
+    const except = items.flatMap((item) =>
+      item?.writeId === kept.writeId ? (item.override.except ?? []) : [],
+    );
+    return except.length === 0 ? kept.override : { ...kept.override, except: [...new Set(except)] };
+  });
   return { version: newer.version + 1, overrides, credits: newer.credits };
 }
 

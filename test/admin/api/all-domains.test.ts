@@ -127,6 +127,19 @@ test('the latest command decides in each domain, as if each had its own override
   expect(await list()).toEqual(['no overrides: the limits files apply']);
 });
 
+test("an override that names a limit wins over a domain's own for all limits", async () => {
+  const named = USER.replace('{ unit', '{ name: yearly, unit');
+  const { override, readLimit } = await start({ a: named, b: named });
+  await override('set', 'a', 'user=eve', '--scale', '3');
+  expect((await override('set', '*', 'user=eve', '--limit', 'yearly=1'))[0]).toBe(0);
+  expect(await readLimit('a', 'user=eve')).toBe('1/year');
+  await override('set', 'a', 'user=eve', '--limit', 'yearly=9');
+  expect([await readLimit('a', 'user=eve'), await readLimit('b', 'user=eve')]).toEqual([
+    '9/year',
+    '1/year',
+  ]);
+});
+
 test('a target that shares its counter keeps one override for each domain', async () => {
   const shared = USER.replace('user,', "user, value: 'team-*', share_threshold: true,");
   const { override, readLimit } = await start({ a: shared, b: USER });
