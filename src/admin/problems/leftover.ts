@@ -60,9 +60,14 @@ function mayBeNeeded(
   if (!rule.limit.isLeased && rule.limit.window.meter?.algorithm !== 'token_bucket') return false;
   // A raised bucket drains faster and a leased limit has no count, so `spared` can miss requests. The override is
   // surely idle only if all clients together stayed within the limit.
-  const perMinute = convertRequests(measureLimit(rule), MINUTE_MS);
+  const perMinute = mayHaveCosts(rule) ? 0 : convertRequests(measureLimit(rule), MINUTE_MS);
   return history.minutes.some(
     ({ startMs }) =>
       startMs >= fromMs && sumMinutes(history, startMs, startMs + 1).allowed > perMinute,
   );
+}
+
+/** The history counts requests, which say nothing about the rate of hits if a request can cost more than one. */
+function mayHaveCosts({ tally }: Rule): boolean {
+  return tally === null || tally.allowedCharges === 0 || tally.within > tally.allowedCharges;
 }

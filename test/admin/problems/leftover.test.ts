@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { findLeftoverCause } from '../../../src/admin/problems/leftover.ts';
 import { createCounts, type TrafficCounts } from '../../../src/core/counting/limit-history.ts';
+import { RuleTally } from '../../../src/core/counting/rule-stats.ts';
 import type { EditedLimit } from '../../../src/core/limits-edit.ts';
 import type { LimitConfig } from '../../../src/core/rules/limits-file.ts';
 import { compileDomain, testLimit } from '../../support/rules.ts';
@@ -17,6 +18,8 @@ interface Case {
   readonly traffic?: readonly [minute: number, counts: Partial<TrafficCounts>] | null;
   readonly edit?: readonly [minute: number, limit?: Partial<EditedLimit>];
   readonly isRemoved?: true;
+  /** What this replica has allowed. */
+  readonly charged?: readonly [charges: number, hits: number];
 }
 
 const BUCKET: Partial<LimitConfig> = { algorithm: 'token_bucket' };
@@ -37,6 +40,17 @@ test.each<[string, Case, string | null]>([
   ],
   ['raises a bucket that could run dry', { limit: BUCKET, traffic: [5, { allowed: 101 }] }, null],
   ['raises a bucket that could not', { limit: BUCKET, traffic: [5, { allowed: 100 }] }, IDLE],
+  [
+    'raises a bucket whose requests have costs',
+    { limit: BUCKET, traffic: [5, { allowed: 2 }], charged: [2, 180] },
+    null,
+  ],
+  [
+    'raises a bucket whose costs only other replicas know',
+    { limit: BUCKET, traffic: [5, { allowed: 2 }], charged: [0, 0] },
+    null,
+  ],
+  ['raises a bucket that had costs earlier', { limit: BUCKET, charged: [2, 180] }, IDLE],
   ['follows an edit', { set: 5, edit: [6] }, null],
   ['precedes an edit', { set: 5, edit: [4] }, EDITED],
   ['precedes an edit, with unrecorded traffic', { edit: [4], traffic: null }, EDITED],
@@ -44,7 +58,11 @@ test.each<[string, Case, string | null]>([
   ['also covers an added limit', { set: 5, edit: [4, { isAdded: true }] }, null],
   ['has lost its limit', { set: 5, edit: [4], isRemoved: true }, EDITED],
 ])('an override that %s', (_, given, expected) => {
-  const { set = 120, factor = 10, limit, traffic, edit, isRemoved } = given;
+  const { set = 120, factor = 10, limit, traffic, edit, isRemoved, charged = [1, 1] } = given;
+  const tally = Object.assign(new RuleTally(''), {
+    allowedCharges: charged[0],
+    within: charged[1],
+  });
   const { rules } = compileDomain('shop', [
     { key: 'user', limit: { ...testLimit('100/minute'), ...limit } },
   ]);
@@ -57,7 +75,9 @@ test.each<[string, Case, string | null]>([
     {
       change: { kind: 'scale', rule: 'user', factor },
       setMs: ago(set),
-      limits: isRemoved ? [] : rules.map((rule) => ({ domain: 'shop', rule, history })),
+      limits: isRemoved
+        ? []
+        : rules.map((rule) => ({ domain: 'shop', rule: { ...rule, tally }, history })),
       edits: edit
         ? [{ domain: 'shop', atMs: ago(edit[0]), fingerprint: '', limits: [edited] }]
         : [],
