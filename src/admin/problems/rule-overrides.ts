@@ -38,9 +38,11 @@ export async function listRuleOverrides(
   canSeeDomain: (domain: string) => boolean,
 ): Promise<ServiceProblem[]> {
   const domains = [...(set?.domains.values() ?? [])].filter(({ domain }) => canSeeDomain(domain));
+  // A restricted token must not learn the limits of other domains from an override of every domain.
+  const concerns = domains.length === set?.domains.size ? appliesToDomain : affectsDomain;
   const visible = overrides
     .filter(isRuleOverride)
-    .filter((override) => domains.some(({ domain }) => appliesToDomain(override, domain, set)));
+    .filter((override) => domains.some(({ domain }) => concerns(override, domain, set)));
   const texts: string[] = [];
   for (const override of visible.slice(0, OVERRIDES_SHOWN_MAX)) {
     const { untilMs, reason, by } = override;

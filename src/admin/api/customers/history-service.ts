@@ -4,8 +4,10 @@ import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { isOwnScope } from '../../../core/domain-scope.ts';
 import { createInvalidError } from '../../../core/operation-error.ts';
+import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { RuleSet } from '../../../core/rules/rule-set.ts';
+import { hasTarget } from '../../../customers/overrides/override-set.ts';
 import { compareBlocks, findCustomerEntry } from '../../../customers/records/customer-record.ts';
 import type {
   HistoryEntry,
@@ -18,7 +20,7 @@ import {
 } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';
 import type { AdminContext, CustomerMethods } from '../context.ts';
-import { mayUseDomain, selectDomains } from '../domain-access.ts';
+import { getCallerDomains, mayUseDomain, selectDomains } from '../domain-access.ts';
 import { type ChangeDetails, type History, parseHistoryText } from '../history.ts';
 import { formatDomain } from '../override-scope.ts';
 import { resolveCustomer } from './customer-target.ts';
@@ -61,14 +63,18 @@ export function createHistoryService({
       // A recovery belongs to no domain, but explains why a domain's earlier history is missing.
       const showsRecoveries = mayUseDomain(call, '');
       const { current } = ruleSource;
-      const showsScopes = [...(current?.domains.keys() ?? [])].some(isSelected);
+      const selected = [...(current?.domains.values() ?? [])].filter((rules) =>
+        isSelected(rules.domain),
+      );
+      const isRestricted = getCallerDomains(call) !== null;
+      const showsScoped = (entry: HistoryEntry): boolean =>
+        isOwnScope(entry.domain, current) &&
+        selected.some((rules) => !isRestricted || hasEntryTarget(rules, entry));
       const { entries, next } = await history.readHistory({
         ...query,
         includesEdits: true,
-        matches: ({ domain: name }) =>
-          name === ''
-            ? showsRecoveries
-            : isSelected(name) || (showsScopes && isOwnScope(name, current)),
+        matches: (entry) =>
+          entry.domain === '' ? showsRecoveries : isSelected(entry.domain) || showsScoped(entry),
       });
       const named = entries.map((entry) => ({
         ...entry,
@@ -184,4 +190,14 @@ function toHistoryMessage({ atMs, domain, descriptor, text }: HistoryEntry): His
     domain,
     descriptor,
   });
+}
+
+/** Whether the domain has the target of an entry about an override of every domain. */
+function hasEntryTarget(rules: DomainRules, entry: HistoryEntry): boolean {
+  const rule = parseHistoryText(entry.text)?.rule ?? '';
+  if (entry.descriptor === '' && rule === '') return true;
+  const descriptor =
+    entry.descriptor === '' ? undefined : parseDescriptor(entry.descriptor)?.entries;
+  const target = { rule, ...(descriptor && { descriptor }) };
+  return hasTarget(rules, { what: { kind: 'limit', requests: 0, ...target } });
 }

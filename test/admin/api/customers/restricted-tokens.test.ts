@@ -135,3 +135,28 @@ test.each([
     errors: [expect.stringMatching(/^line 1: invalid/)],
   });
 });
+
+test('a restricted token sees an override of every domain only if its domains have the target', async () => {
+  const tokens = `root change ${ROOT}\nann change ${SHOP_ONLY} domains=shop\n`;
+  const secret = `domain: secret\ndescriptors: [{ key: secret, rate_limit: { unit: day, requests_per_unit: 1 } }]`;
+  const { call } = await startShop({
+    files: { 'shop.yaml': SHOP, 'secret.yaml': secret },
+    redisPort: (await startOwnRedis()).port,
+    env: { ADMIN_TOKEN_FILE: join(createLimitsDirectory({ tokens }), 'tokens') },
+  });
+  for (const target of [
+    { rule: 'secret' },
+    { entries: [{ key: 'secret', value: 'bob' }] },
+    { entries: [{ key: '*', value: 'mallory' }] },
+  ]) {
+    const override = { target: { domain: '*', ...target }, limit: '0', ...AUTHOR };
+    await call('SetOverride', { override, lasts: '3600s' }, ROOT);
+  }
+  const read = async (method: string, token: string) =>
+    JSON.stringify(await call(method, {}, token));
+  for (const method of ['GetStatus', 'ListHistory', 'ListOverrides']) {
+    expect(await read(method, ROOT), method).toMatch(/['"]secret/);
+    expect.soft(await read(method, SHOP_ONLY), method).not.toContain('secret');
+  }
+  expect(await read('ListHistory', SHOP_ONLY)).toContain('mallory');
+});
