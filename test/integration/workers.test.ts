@@ -168,6 +168,20 @@ describe('several workers', () => {
     await weir('override', 'clear', '--standing', ...target);
   });
 
+  test('apply an override of every domain', async () => {
+    const clients = await openSixCallers(getService());
+    const override = (...args: string[]) =>
+      runAdminCli({ ADMIN_PORT: adminPort }, ['override', ...args, '--reason', 'test']);
+    const expectLimit = async (limit: number) => {
+      for (const client of clients)
+        await expect.poll(() => client.call(REQUEST)).toHaveProperty(LIMIT, limit);
+    };
+    await override('set', '*', 'user', '--limit', '9');
+    await expectLimit(9);
+    await override('clear', '*', 'user');
+    await expectLimit(1_000_000);
+  });
+
   test('reload rules together and give a replacement the last valid rules', async () => {
     const clients = await openSixCallers(getService());
     const [version, loads, errors] = await Promise.all(

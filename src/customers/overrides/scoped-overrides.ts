@@ -71,7 +71,8 @@ export class ScopedOverrides {
           isSameDescriptor(override.what.descriptor ?? [], entries) &&
           appliesToDomain(override, domain, this.#rules.current),
       );
-    return findNamed(listLimitNames(rule)) ?? findNamed(['']);
+    // A limit without a name has '' among its names.
+    return findNamed(listLimitNames(rule).filter(Boolean)) ?? findNamed(['']);
   }
 
   blocksAny(domain: string, entries: readonly Entry[]): boolean {

@@ -167,7 +167,7 @@ function generateRecords(
 }
 
 /** A rule gets at most one override for its first client and one for all clients. */
-function generateOverrides(random: Random, { rule, path, clients }: Route): LimitOverride[] {
+export function generateOverrides(random: Random, { rule, path, clients }: Route): LimitOverride[] {
   const names = listLimitNames(rule, path).map((name) => formatOverrideName(name, path));
   return [clients[0], undefined]
     .filter(() => random.chance(0.22))
