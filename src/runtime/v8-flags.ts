@@ -82,8 +82,10 @@ export function findOldSpaceBytesMax(): number {
     return Number(matches.at(-1)?.[1]) * 2 ** 20;
   };
   const heapMax = getHeapStatistics().heap_size_limit;
+  // Other options can overrule this one.
+  if (readBytes('old') < heapMax) return readBytes('old');
   // By default, the semi-spaces take at most a sixth.
-  return readBytes('old') || heapMax - (3 * readBytes('semi') || heapMax / 6);
+  return heapMax - (3 * readBytes('semi') || heapMax / 6);
 }
 
 function setFlags(flags: Flags): void {
