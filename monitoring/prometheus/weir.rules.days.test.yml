@@ -27,6 +27,30 @@ tests:
         expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
         exp_samples: [{ labels: '{alertname="WeirRefusesMuchMore", severity="ticket"}', value: 1 }]
 
+  - name: one client over its own quota opens no ticket
+    interval: 5m
+    input_series:
+      - { series: 'up{job="weir",instance="a"}', values: "1x390" }
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+300x390" }
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="over_limit",degraded="false"}', values: "0x290 0+100x100" }
+      - { series: 'weir_rule_rejections_total{job="weir",instance="a",rule="user",outcome="rejected"}', values: "0x290 0+100x100" }
+      - { series: 'weir_rule_rejected_clients{job="weir",instance="a",rule="user",outcome="rejected"}', values: "_x290 1x100" }
+      - { series: 'weir_rule_verdict{job="weir",instance="a",rule="user",counter="per_client"}', values: "_x290 1x100" }
+    promql_expr_test:
+      - { eval_time: 32h, expr: 'group by (alertname) (ALERTS{alertstate="firing"})', exp_samples: [] }
+
+  - name: a shared limit that rejects much more opens a ticket
+    interval: 5m
+    input_series:
+      - { series: 'up{job="weir",instance="a"}', values: "1x390" }
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+300x390" }
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="over_limit",degraded="false"}', values: "0x290 0+100x100" }
+      - { series: 'weir_rule_rejections_total{job="weir",instance="a",rule="user",outcome="rejected"}', values: "0x290 0+100x100" }
+      - { series: 'weir_rule_rejected_clients{job="weir",instance="a",rule="user",outcome="rejected"}', values: "_x290 1x100" }
+      - { series: 'weir_rule_verdict{job="weir",instance="a",rule="user",counter="shared"}', values: "_x290 1x100" }
+    promql_expr_test:
+      - { eval_time: 32h, expr: 'group by (alertname) (ALERTS{alertstate="firing"})', exp_samples: [{ labels: '{alertname="WeirRefusesMuchMore"}', value: 1 }] }
+
   - name: payments over the limit are not rejected requests
     interval: 5m
     input_series:

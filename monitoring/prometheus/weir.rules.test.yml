@@ -348,8 +348,7 @@ tests:
       - { series: 'weir_problem{job="weir",namespace="n",kind="wrong_port",runbook="callers-refused"}', values: "_x11 1x6" }
       - { series: 'weir_problem{job="weir",namespace="n",kind="evictions",runbook="evictions"}', values: "_x19 1x1" }
       - { series: 'weir_rule_edit_harm_ratio{job="weir",namespace="n",domain="shop",rule="site_all",undo="weir override set shop"}', values: "0.8182x20" }
-      - { series: 'weir_rule_info{job="weir",namespace="n",domain="shop",rule="site_all",name="site=all"}', values: "1x20" }
-      - { series: 'weir_rule_change_timestamp_seconds{job="weir",namespace="n",domain="shop",rule="site_all",change="went from 100/second to 100/hour at 14:02 UTC"}', values: "1x20" }
+      - { series: 'weir_rule_verdict{job="weir",namespace="n",domain="shop",rule="site_all",verdict="harm",text="the limit site=all in shop rejects traffic. It went from 100/second to 100/hour"}', values: "1x20" }
       - { series: 'weir_problem{job="weir",namespace="n",kind="limit_lost",domain="old",runbook="lost-limit",summary="Lost"}', values: "1x4 stale" }
       - { series: 'weir_rule_change_timestamp_seconds{job="weir",namespace="n",domain="old",name="user",effect="unlimited",change="went from 5/day to no limit at 14:02 UTC"}', values: "1x20" }
       # The clusters api.a.com and api.b.com have equal labels.
@@ -368,7 +367,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, service: weir, job: weir, namespace: "n", domain: shop, rule: site_all }
             exp_annotations:
-              summary: "The limit site=all in shop rejects 82% of the traffic that it used to allow. It went from 100/second to 100/hour at 14:02 UTC"
+              summary: "The limit site=all in shop rejects traffic. It went from 100/second to 100/hour. This affects 82% of its requests"
               action: "To restore service, revert the change, or run this in a replica's container (elsewhere, first export WEIR_SERVER=HOST:ADMIN_PORT): weir override set shop"
               runbook_url: https://weir.example/docs/runbooks.md#wrong-limit
       - eval_time: 3m
@@ -385,6 +384,54 @@ tests:
           - { labels: '{alertname="WeirGone", namespace="n"}', value: 1 }
           - { labels: '{alertname="WeirBypassed", namespace="n"}', value: 1 }
           - { labels: '{alertname="WeirCountsLost", namespace="n"}', value: 1 }
+
+  - name: a dropped filter opens a ticket until the calls return
+    interval: 1m
+    input_series:
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+360x10 3600x80 3960+360x10" }
+      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x102" }
+    promql_expr_test:
+      - { eval_time: 25m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [{ labels: "{}", value: 1 }] }
+      - { eval_time: 90m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [{ labels: "{}", value: 1 }] }
+      - { eval_time: 100m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [] }
+
+  - name: a doubled filter opens a ticket, although rejected requests make only one call
+    interval: 1m
+    input_series:
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+360x10 4185+585x20" }
+      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x31" }
+    promql_expr_test:
+      - { eval_time: 26m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [{ labels: "{}", value: 1 }] }
+
+  - name: a flood on a route without limits does not change the calls
+    interval: 1m
+    input_series:
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+360x40" }
+      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x10 7200+3600x29" }
+    promql_expr_test:
+      - { eval_time: 40m, expr: 'group(last_over_time(ALERTS{alertname="WeirCallsChanged",alertstate="firing"}[1h]))', exp_samples: [] }
+
+  - name: a flood on a limited route adds as many requests as calls
+    interval: 1m
+    input_series:
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+120x10 4920+3720x29" }
+      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x10 7560+3960x29" }
+    promql_expr_test:
+      - { eval_time: 40m, expr: 'group(last_over_time(ALERTS{alertname="WeirCallsChanged",alertstate="firing"}[1h]))', exp_samples: [] }
+
+  - name: the page for a limit that fails closed says that requests are rejected
+    interval: 1m
+    input_series:
+      - { series: 'weir_answers_total{job="weir",answer="over_limit",degraded="true"}', values: "0+600x10" }
+      - { series: 'weir_degraded_charges_total{job="weir",mode="closed",reason="timeout"}', values: "0+600x10" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: WeirAnswersDegraded
+        exp_alerts:
+          - exp_labels: { severity: page, service: weir, job: weir, slo: exact }
+            exp_annotations:
+              summary: "In the last 5 minutes, 100% of decisions used a failure mode instead of the shared counters. Requests are being rejected, because limits fail closed"
+              runbook_url: https://weir.example/docs/runbooks.md#answers-degraded
 
   - name: a rule whose traffic stops alerts until it returns; fading traffic and a burst do not; Envoy is not scraped
     interval: 30s

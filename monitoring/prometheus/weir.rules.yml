@@ -153,7 +153,11 @@ groups:
         expr: weir_slo:errors:ratio_rate5m{job="weir",slo="exact"} and on (job, namespace, slo) weir_slo:burn:page
         labels: { severity: page, service: weir }
         annotations:
-          summary: "In the last 5 minutes, {{ $value | humanizePercentage }} of decisions used a failure mode instead of the shared counters. Limits are approximate"
+          summary: >-
+            {{ $closed := printf "{job=%q,namespace=%q,mode='closed'}" $labels.job $labels.namespace -}}
+            In the last 5 minutes, {{ $value | humanizePercentage }} of decisions used a failure mode instead of the shared counters.
+            {{ if query (print "sum(rate(weir_degraded_charges_total" $closed "[5m])) > 0") }}Requests are being rejected, because
+            limits fail closed{{ else }}Limits are approximate{{ end }}
           runbook_url: https://weir.example/docs/runbooks.md#answers-degraded
       - alert: WeirAnswersDegraded
         expr: weir_slo:errors:ratio_rate1d{job="weir",slo="exact"} and on (job, namespace, slo) weir_slo:burn:ticket
@@ -259,6 +263,36 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of Envoy's rate limit calls fail or time out. Envoy allows those requests unless failure_mode_deny is set"
           runbook_url: https://weir.example/docs/runbooks.md#bypassed
+      - record: weir:envoy_requests:rate5m
+        expr: sum(rate(envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix!~"admin|agent|stats|eg-(ready|stats)-.*"}[5m]))
+        labels: { job: weir }
+      - record: weir:calls:rate5m
+        expr: sum by (job, namespace) (rate(weir_answers_total{job="weir"}[5m]))
+      - record: weir:calls_per_request:ratio
+        expr: weir:calls:rate5m{job="weir"} / on (job) group_left () (weir:envoy_requests:rate5m{job="weir"} > 0)
+      # While the alert is active, this keeps its value from before the change.
+      - record: weir:calls_per_request:usual
+        expr: |
+          weir:calls_per_request:usual{job="weir"} and on (job, namespace) ALERTS{job="weir",alertname="WeirCallsChanged"}
+          or quantile_over_time(0.5, weir:calls_per_request:ratio{job="weir"}[30m] offset 5m)
+      # A flood on one route moves the ratio too, so the calls must have changed much more than the requests. After 3 days,
+      # the change is taken to be deliberate.
+      - alert: WeirCallsChanged
+        expr: |
+          (
+            weir:calls_per_request:ratio{job="weir"} / (weir:calls_per_request:usual{job="weir"} > 0) > 1.4
+            or weir:calls_per_request:ratio{job="weir"} / weir:calls_per_request:usual{job="weir"} < 1 / 1.4
+          )
+          and on (job, namespace) (
+            abs(weir:calls:rate5m{job="weir"} - weir:calls:rate5m{job="weir"} offset 10m) > 0.5
+              > on (job) group_left () 2 * abs(weir:envoy_requests:rate5m{job="weir"} - weir:envoy_requests:rate5m{job="weir"} offset 10m)
+            or time() - ALERTS_FOR_STATE{job="weir",alertname="WeirCallsChanged"} < 3 * 86400
+          )
+        for: 10m
+        labels: { severity: ticket, service: weir }
+        annotations:
+          summary: "Envoy makes {{ $value | printf \"%.1f\" }} times as many rate limit calls per request as before. {{ if lt $value 1.0 }}Requests may not be rate limited{{ else }}Requests may be counted twice{{ end }}"
+          runbook_url: https://weir.example/docs/runbooks.md#calls-changed
       - alert: WeirEnvoyStatsAbsent
         expr: |
           sum by (job, namespace) (rate(weir_answers_total{job="weir"}[15m])) > 0
@@ -320,6 +354,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to reload its TLS files and is still using the previous certificate"
           runbook_url: https://weir.example/docs/runbooks.md#certificate
+      # Rejections of a few clients that are over their own quota: at most 3 of them, or a few heavy ones among many.
+      - record: weir:own_quota_rejections:rate15m
+        expr: |
+          sum by (job, namespace) (
+            rate(weir_rule_rejections_total{job="weir",outcome="rejected"}[15m])
+            and on (job, namespace, domain, rule) last_over_time(weir_rule_verdict{job="weir",counter="per_client"}[15m])
+            and on (job, namespace, domain, rule) (
+              max by (job, namespace, domain, rule) (max_over_time(weir_rule_rejected_clients{job="weir",outcome="rejected"}[15m])) <= 3
+              or max by (job, namespace, domain, rule) (avg_over_time(weir_rule_rejected_ratio{job="weir",outcome="rejected"}[15m])) <= 0.02
+            )
+          ) or 0 * sum by (job, namespace) (rate(weir_answers_total{job="weir"}[15m]))
       # A payment that exceeds its limit receives OVER_LIMIT but rejects no request. Last week's figure excuses a Monday.
       - alert: WeirRefusesMuchMore
         expr: |
@@ -334,14 +379,17 @@ groups:
             sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
               - sum by (job, namespace) (rate(weir_payments_over_limit_total{job="weir"}[15m]))
           ) / sum by (job, namespace) (rate(weir_answers_total{job="weir"}[15m])) <= 0.1
+          unless (
+            sum by (job, namespace) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
+              - weir:own_quota_rejections:rate15m{job="weir"}
+          ) / sum by (job, namespace) (rate(weir_answers_total{job="weir"}[15m])) <= 0.1
         for: 15m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests are rejected, over 4 times as many as a day ago. Check for abuse or a limit that is too low"
           runbook_url: https://weir.example/docs/runbooks.md#much-turned-away
 
-  # An attack adds rejections, but a wrong limit also removes allowed traffic. These rules compare each limit with its own
-  # last half hour, across all replicas. They must stay in one group, because each uses the ones before it.
+  # The replicas judge each limit from the fleet's history of traffic. These rules only relay their verdict.
   - name: weir-harm
     rules:
       - record: weir:rule_allowed:rate5m
@@ -353,58 +401,23 @@ groups:
               - ignoring (outcome) rate(weir_rule_deliberate_rejections_total{job="weir"}[5m])
             or ignoring (outcome) rate(weir_rule_rejections_total{job="weir",outcome="rejected"}[5m])
           )
-      # Quartiles keep a burst or a lull from counting as usual.
-      - record: weir:rule_usual_allowed:rate5m
-        expr: |
-          quantile_over_time(0.25, weir:rule_allowed:rate5m{job="weir"}[30m] offset 5m)
-          and weir:rule_rejected:rate5m{job="weir"} > 0
-      - record: weir:rule_usual_rejected:rate5m
-        expr: |
-          (quantile_over_time(0.75, weir:rule_rejected:rate5m{job="weir"}[30m] offset 5m) or 0 * weir:rule_rejected:rate5m{job="weir"})
-          and weir:rule_rejected:rate5m{job="weir"} > 0
-      # The smaller of two changes: the fall of allowed requests, and the rise of rejected ones.
-      - record: weir:rule_lost:rate5m
-        expr: |
-          weir:rule_usual_allowed:rate5m{job="weir"} - weir:rule_allowed:rate5m{job="weir"}
-            <= weir:rule_rejected:rate5m{job="weir"} - weir:rule_usual_rejected:rate5m{job="weir"}
-          or weir:rule_rejected:rate5m{job="weir"} - weir:rule_usual_rejected:rate5m{job="weir"}
-            and weir:rule_usual_allowed:rate5m{job="weir"}
-      # While the alert is active, this keeps its value from before the harm.
-      - record: weir:rule_usual_rejected:ratio
-        expr: |
-          weir:rule_usual_rejected:ratio{job="weir"}
-            and on (job, namespace, domain, rule) ALERTS{job="weir",alertname="WeirRejectsManyClients"}
-          or weir:rule_usual_rejected:rate5m{job="weir"}
-            / (weir:rule_usual_rejected:rate5m{job="weir"} + weir:rule_usual_allowed:rate5m{job="weir"} > 0)
-          or 0 * weir:rule_usual_rejected:rate5m{job="weir"}
-      # Present while a limit does harm. There are three ways to know:
-      # 1. The fleet has lost a fifth of the usual traffic, which is beyond chance, and more than the rejected clients' own quotas explain.
-      # 2. The replicas report it, as weir status does. They also know about edits, and about a limit that had no traffic before.
-      # 3. The alert is firing, and the rejections go on. After a day, they are taken to be deliberate.
+      # Present while a limit does harm. The second term bridges the moment in which new pods have no verdict yet.
       - record: weir:rule_lost:ratio
         expr: |
-          (
-            weir:rule_lost:rate5m{job="weir"} > 3 * sqrt(weir:rule_usual_allowed:rate5m{job="weir"} / 300)
-              > min by (job, namespace, domain, rule) (weir_rule_tolerated_loss{job="weir"})
-          ) / weir:rule_usual_allowed:rate5m{job="weir"} > 0.2
-          or min by (job, namespace, domain, rule) (weir_rule_edit_harm_ratio{job="weir"}) > 0
-          or max by (job, namespace, domain, rule) (weir_rule_edit_harm_ratio{job="weir"}) > 0
-            unless weir:rule_usual_allowed:rate5m{job="weir"} > 0
-          or weir:rule_rejected:rate5m{job="weir"} / (weir:rule_rejected:rate5m{job="weir"} + weir:rule_allowed:rate5m{job="weir"})
-              - weir:rule_usual_rejected:ratio{job="weir"} > 0.1
+          max by (job, namespace, domain, rule) (weir_rule_edit_harm_ratio{job="weir"}) > 0
+          or max by (job, namespace, domain, rule) (max_over_time(weir_rule_edit_harm_ratio{job="weir"}[1m])) > 0
             and on (job, namespace, domain, rule) ALERTS{job="weir",alertname="WeirRejectsManyClients",alertstate="firing"}
-            and on (job, namespace, domain, rule) time() - ALERTS_FOR_STATE{job="weir",alertname="WeirRejectsManyClients"} < 86400
-      # The annotations look up the name and the edit. As labels, they would start a new alert whenever they change.
+      # The annotations look up the words. As labels, they would start a new alert whenever they change. 0.7.0 exports none.
       - alert: WeirRejectsManyClients
         expr: weir:rule_lost:ratio{job="weir"}
         for: 2m
         labels: { severity: page, service: weir }
         annotations:
           summary: >-
-            {{ $limit := printf "{job=%q,namespace=%q,domain=%q,rule=%q}" $labels.job $labels.namespace $labels.domain $labels.rule -}}
-            The limit {{ with query (print "weir_rule_info" $limit) }}{{ . | first | label "name" }}{{ else }}{{ $labels.rule }}{{ end }}
-            in {{ $labels.domain }} rejects {{ $value | printf "%.2f" | humanizePercentage }} of the traffic that it used to allow
-            {{- with query (print "topk(1, weir_rule_change_timestamp_seconds" $limit ")") }}. It {{ . | first | label "change" }}{{ end }}
+            {{ $limit := printf "{job=%q,namespace=%q,domain=%q,rule=%q,verdict='harm'}" $labels.job $labels.namespace $labels.domain $labels.rule -}}
+            {{ with query (print "weir_rule_verdict" $limit) }}{{ . | first | label "text" | reReplaceAll "^the" "The" }}
+            {{- else }}The limit {{ $labels.rule }} in {{ $labels.domain }} rejects traffic that used to be allowed{{ end }}.
+            This affects {{ $value | printf "%.2f" | humanizePercentage }} of its requests
           action: >-
             {{ $limit := printf "{job=%q,namespace=%q,domain=%q,rule=%q,undo!=''}" $labels.job $labels.namespace $labels.domain $labels.rule -}}
             {{ with query (print "topk(1, weir_rule_edit_harm_ratio" $limit ")") }}To restore service, revert the change, or run
@@ -418,7 +431,7 @@ groups:
       - alert: WeirProblem
         expr: |
           max by (job, namespace, kind, domain, runbook, summary) (
-            weir_problem{job="weir",kind!~"redis_unavailable|fallback|overloaded|mass_rejections|invalid_limits|unknown_domain|replication|tls_failures|evictions|hits_lost|limit_lost|override_expiring"}
+            weir_problem{job="weir",kind!~"redis_unavailable|fallback|overloaded|mass_rejections|invalid_limits|unknown_domain|replication|tls_failures|evictions|hits_lost|limit_lost|override_expiring|doubtful_rejections"}
             unless (weir_problem{job="weir",kind="not_ready"} and on (job, namespace, instance) weir_rule_set_version{job="weir"} == 0)
           )
         for: 15m
@@ -426,16 +439,18 @@ groups:
         annotations:
           summary: "{{ $labels.summary }}{{ with $labels.domain }} ({{ . }}){{ end }}. Run weir status"
           runbook_url: https://weir.example/docs/runbooks.md#{{ $labels.runbook }}
-      # These kinds follow from an operator's change, so they do not pass by themselves. An override is reported only for its last 10 minutes.
+      # These kinds follow from an operator's change or from minutes of traffic, so they are not passing. An override is reported only for its last 10 minutes.
       - alert: WeirProblem
         expr: |
-          max by (job, namespace, kind, domain, runbook, summary) (weir_problem{job="weir",kind=~"limit_lost|override_expiring"})
+          max by (job, namespace, kind, domain, runbook, summary) (weir_problem{job="weir",kind=~"limit_lost|override_expiring|doubtful_rejections"})
         for: 2m
         labels: { severity: ticket, service: weir, delay: short }
         annotations:
           summary: >-
             {{ $removed := printf "{job=%q,namespace=%q,domain=%q,effect='unlimited'}" $labels.job $labels.namespace $labels.domain -}}
+            {{ $doubted := printf "{job=%q,namespace=%q,domain=%q,verdict='doubt'}" $labels.job $labels.namespace $labels.domain -}}
             {{ $labels.summary }}{{ with $labels.domain }} ({{ . }}){{ end }}
+            {{- if eq $labels.kind "doubtful_rejections" }}{{ with query (print "weir_rule_verdict" $doubted) }}: {{ . | first | label "text" }}{{ end }}{{ end }}
             {{- if eq $labels.kind "limit_lost" }}{{ with query (print "topk(1, weir_rule_change_timestamp_seconds" $removed ")") }}:
             {{ . | first | label "name" }} {{ . | first | label "change" }}{{ end }}{{ end }}. Run weir status
           runbook_url: https://weir.example/docs/runbooks.md#{{ $labels.runbook }}

@@ -41,9 +41,13 @@ export interface EditedLimit extends NamedLimit {
   readonly planFactor?: number;
   /** The edit added the rule for one value, as a ban or as an exception to the rule for all values. */
   readonly isException?: true;
+  /** With `isException`: the path of the limit that the value's requests matched before. */
+  readonly splitFrom?: string;
   readonly isAdded?: true;
-  /** The path of a limit that the edit removed, whose requests now match this limit. */
+  /** The path of a limit that the edit removed or took a value from, whose requests now match this limit. */
   readonly predecessor?: string;
+  /** With `predecessor`: the descriptors that the removed limit matched. Absent before 0.8.0. */
+  readonly inherited?: readonly EntryPattern[];
   /** Set if the limit was removed, and the file no longer mentions its descriptors. */
   readonly unlimited?: readonly EntryPattern[];
   /** With `unlimited`: the limits whose new values or networks match a part of this limit's requests. */

@@ -29,6 +29,8 @@ export const PROBLEM_KINDS = {
   fallback: critical('answers-degraded', 'Decisions are made without the shared counters'),
   overloaded: critical('overloaded', 'Calls are shed, so their requests are not limited'),
   mass_rejections: critical('wrong-limit', 'A limit rejects traffic that it used to allow'),
+  doubtful_rejections: info('wrong-limit', 'A limit rejects much more, which may be deliberate'),
+  history_unshared: note('redis', 'A replica cannot share its history of traffic'),
   limit_lost: warning('lost-limit', 'An edit took the limit from traffic that keeps arriving'),
   second_call_missing: warning('second-call', 'A limit gets no releases or no costs'),
   mass_lockouts: warning('lockouts', 'Many clients are locked out'),

@@ -1,6 +1,6 @@
 /**
  * Counts each limit's requests for the fleet's history, which collects them every few seconds. A request costs a few
- * additions and a hash of its client.
+ * additions, and at most a hash of its client.
  */
 import { addCount } from '../core/counting/count-histogram.ts';
 import {
@@ -29,6 +29,8 @@ import type { Decision } from './decision.ts';
 const CALM_LIMITS_MAX = 1000;
 /** A limit gives up its place after this many collections without a request. */
 const IDLE_COLLECTIONS_MAX = 60;
+/** Hashing is the largest cost, and this many allowed requests in one collection show enough of the clients. */
+const HASHED_REQUESTS_MAX = 2000;
 /** An edit takes effect before its baseline arrives, so this many rejections wait for the next collection. */
 const DEFERRED_MAX = 256;
 
@@ -60,6 +62,7 @@ export class TrafficRecorder {
         this.#recordings.get(tally) ?? this.#open(decision.request.domain, check, isRejected);
       if (recording === null) continue;
       this.#count(recording, check, isRejected, times);
+      if (recording.inherited.length === 0) continue;
       for (const inherited of recording.inherited)
         if (inherited.matches((decision.descriptors[index] as Descriptor).entries))
           this.#count(inherited, check, isRejected, times);
@@ -112,8 +115,10 @@ export class TrafficRecorder {
   #count(recording: Recording, check: Check, isRejected: boolean, times: number): void {
     const { counts } = recording;
     const rule = check.rule as Rule;
-    const hash = hashSampledClient(check.suffix);
-    if (isSampled(counts.clients, hash)) findOrAddClient(counts.clients, hash);
+    if (isRejected || counts.allowed < HASHED_REQUESTS_MAX) {
+      const hash = hashSampledClient(check.suffix);
+      if (isSampled(counts.clients, hash)) findOrAddClient(counts.clients, hash);
+    }
     if (check.degraded === null && hasCommonLimit(rule)) addToHistogram(recording, check, times);
     if (!isRejected) {
       counts.allowed += times;
@@ -145,8 +150,11 @@ function countRejection({ counts, baseline }: Recording, check: Check, times: nu
   counts.blocked += blocked;
   counts.deliberate += deliberate;
   if (deliberate > blocked) return;
+  const count = findCount(check);
   const isNew =
-    blocked === 0 && baseline !== undefined && isAllowedBefore(baseline, rule, findCount(check));
+    blocked === 0 &&
+    ((rule.changedBy === 'override' && count <= findCapacityWithoutOverride(rule)) ||
+      (baseline !== undefined && isAllowedBefore(baseline, rule, count)));
   const newly = isNew ? times : 0;
   counts.newlyRejected += newly;
   counts.quota = Math.max(counts.quota, rule.requestsPerUnit, rule.limit.capacity);
@@ -173,7 +181,11 @@ function hasCommonLimit(rule: Rule): boolean {
 }
 
 function isSpared({ after }: Check, rule: Rule): boolean {
-  return !rule.shadowMode && after > (rule.customerCapacity ?? findFileRule(rule).limit.capacity);
+  return !rule.shadowMode && after > findCapacityWithoutOverride(rule);
+}
+
+function findCapacityWithoutOverride(rule: Rule): number {
+  return rule.customerCapacity ?? findFileRule(rule).limit.capacity;
 }
 
 /** Returns the rule without a customer's record, an override or a limit from the request. */

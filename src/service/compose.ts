@@ -183,7 +183,6 @@ async function composeLimiter(
   addDurabilitySources(telemetry, stores, rules, usage);
   const overLimitCache = createOverLimitCache(settings);
   const rejectedClients = new RejectedClients(telemetry, monotonicNow);
-  const traffic = new TrafficRecorder();
   const { nearLimitRatio } = settings.counters;
   const overrideController = createOverrideController(
     { rules, nearLimitRatio, onCredits: (credits) => void followResets(credits) },
@@ -191,7 +190,7 @@ async function composeLimiter(
   );
   const brokenDomains = new BrokenDomains(settings.limits.failureMode);
   const overload = createOverloadControl(settings, rules);
-  const sampler = createDecisionSampler(settings, logger);
+  const [sampler, traffic] = [createDecisionSampler(settings, logger), new TrafficRecorder()];
   const limiter = await createLimiter(settings, {
     rules,
     store,
@@ -238,7 +237,6 @@ async function composeLimiter(
     brokenDomains,
     overload,
     sampler,
-    rejectedClients,
     traffic,
     usage,
   };

@@ -9,7 +9,7 @@ import { mergeClusterCalls } from '../core/cluster-calls.ts';
 import type { ActiveOverrides } from '../customers/overrides/active-overrides.ts';
 import type { Limiter } from '../limiter/limiter.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
-import { TrafficRecorder } from '../limiter/traffic-recorder.ts';
+import type { TrafficRecorder } from '../limiter/traffic-recorder.ts';
 import type { HealthState } from '../protocol/handlers/health-state.ts';
 import { createJsonEndpoint } from '../protocol/handlers/json-endpoint.ts';
 import type { RequestTracer } from '../protocol/handlers/request-trace.ts';
@@ -19,7 +19,6 @@ import type { Settings } from '../settings/settings.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
 import { getSharedKeyPrefix } from './limiter-options.ts';
 import { createDiagnose } from './monitoring/diagnose.ts';
-import type { RejectedClients } from './monitoring/rejected-clients.ts';
 import type { CounterStores } from './stores/counter-stores.ts';
 import type { UsageRecording } from './usage-recording.ts';
 
@@ -32,7 +31,6 @@ export interface ReplicaDependencies {
   /** Null if tracing is disabled. */
   readonly tracer: RequestTracer | null;
   readonly sampler: DecisionSampler;
-  readonly rejectedClients: RejectedClients;
   readonly traffic: TrafficRecorder;
   readonly usage: Pick<UsageRecording, 'billing'>;
   readonly health: HealthState;
@@ -93,11 +91,7 @@ export async function createReplica(
       });
     },
     rejections: (query) => sampler.rejections.find(query),
-    diagnose: createDiagnose({
-      ...deps,
-      unmatched: sampler.unmatched,
-      countReplicas: () => redis?.replicaCounter.counted ?? 1,
-    }),
+    diagnose: createDiagnose({ ...deps, unmatched: sampler.unmatched }),
     profile: recordProfile,
     isHealthy: () => health.isHealthy,
     whyUnhealthy: () => health.storeRefusal,

@@ -40,18 +40,22 @@ export const RULE_METRICS = [
   }),
   gauge('weir_rule_tolerated_loss', ['domain', 'rule'], {
     workerAggregation: 'max',
-    help: "Allowed requests per second that a limit may lose without harm, because the rejected clients' own quotas explain them. 1e9 stands for any number. Covers up to 200 limits with recent rejections.",
+    help: 'For the alert rules of 0.7.0: 0 if the limit does harm or its history is too short to tell, which lets those rules page, and otherwise 1e9. Covers the limits in `weir_rule_verdict`.',
+  }),
+  gauge('weir_rule_verdict', ['domain', 'rule', 'verdict', 'counter', 'text'], {
+    workerAggregation: 'max',
+    help: "Always 1, for up to 200 limits with rejections in the last 15 minutes, and for `required_keys` as a rule of that name. verdict: harm (a page), doubt (a ticket), none, or unknown (the history is too short). counter: shared or per_client. text: the problem's words in `weir status`.",
   }),
   gauge('weir_rule_edit_harm_ratio', ['domain', 'rule', 'undo'], {
     workerAggregation: 'max',
-    help: "Fraction of a limit's requests that it rejects although it used to allow them, as the replica judges it, or 0. undo: the command that would restore service. Covers the limits in `weir_rule_tolerated_loss`, and `required_keys` as a rule of that name.",
+    help: "Fraction of a limit's requests that it rejects although it used to allow them, judged from the fleet's history, or 0. undo: the command that would restore service. Covers the limits in `weir_rule_verdict`.",
   }),
   gauge(
     'weir_rule_change_timestamp_seconds',
     ['domain', 'rule', 'name', 'change', 'effect', 'undo'],
     {
       workerAggregation: 'max',
-      help: 'When a limit last changed, for up to 200 limits that changed in the last 24 hours. change: what happened, in words. effect: changed, or unlimited if its requests now have no limit. undo: the command that reverses a reduction, if the limit has traffic.',
+      help: 'When a limit last changed, for up to 200 limits that changed in the last week. change: what happened, in words. effect: changed, or unlimited if its requests now have no limit. undo: the command that reverses a reduction, if the limit has traffic.',
     },
   ),
   gauge('weir_rule_set_info', ['rule_set'], {

@@ -34,7 +34,7 @@ test.each([
     [rule('', 9)],
     [rule('', 9), rule('value: eve, ', 1)],
     'user=eve: 1/day (was 9/day under rule user)',
-    { isException: true },
+    { isException: true, splitFrom: 'user' },
   ],
   [
     'the order of wildcards',

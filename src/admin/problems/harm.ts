@@ -1,247 +1,193 @@
 /**
- * Decides whether a limit harms its users. An attack adds rejections, but a wrong limit also removes allowed traffic.
- * So a limit's loss is the smaller of two changes: the fall of its allowed requests, and the rise of its rejected ones.
- * The alert WeirRejectsManyClients applies the same test to the whole fleet, with the same thresholds.
+ * Decides from the fleet's history whether a limit harms its users. This is the only judge: `weir status` and the alert
+ * repeat its verdict. docs/internals/edits.md explains it with an example.
  */
+import {
+  DAY_MS,
+  type Episode,
+  findStart,
+  HOUR_MS,
+  JUDGED_MINUTES,
+  type LimitHistory,
+  MINUTE_MS,
+  type MinuteTraffic,
+  sumCounts,
+  type TrafficCounts,
+} from '../../core/counting/limit-history.ts';
+import { countClients, type SampledClient } from '../../core/counting/lowest-hashes.ts';
+import { convertRequests } from '../../core/limit-size.ts';
 import type { LimitSize } from '../../core/limits-edit.ts';
-import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import { isCoincidence } from './coincidence.ts';
-import type { Period, Traffic, TrafficHistory } from './old-history.ts';
+import type { WallMs } from '../../core/time.ts';
 
-/** The fraction of the usual allowed traffic whose loss is harm. */
-const LOSS_RATIO_MIN = 0.2;
-/** A loss must exceed this many standard deviations of random arrivals. */
-const DEVIATIONS_MIN = 3;
-/** One minute covers a whole window of a per-minute limit. Sparse traffic needs the longer period. */
-const PERIODS_MS = [60_000, 300_000] as const;
-const USUAL_SPAN_MS: DurationMs = 1_800_000;
-/** The usual traffic is a lower quartile, so it has lasted for at least this fraction of the history. */
-const USUAL_FRACTION = 0.5;
-/** Just after an edit, only the minutes before it count as usual. */
-const USUAL_SPAN_AT_EDIT_MS: DurationMs = 300_000;
-/** For this long, a loss is blamed on the edit, even if the clients are merely held to their new limit. */
-const EDIT_BLAME_MS: DurationMs = 3_600_000;
-/** More clients than this do not exhaust their quotas or get locked out at once by chance. */
-const EXHAUSTED_CLIENTS_MAX = 3;
-/** An edit that holds back a single client is deliberate, unless hardly any other traffic is left. */
-const SINGLE_CLIENT_RATIO = 0.9;
-/** Harm has ended when the rejected fraction is back within this of its usual value. */
-const RECOVERY_MARGIN = 0.1;
+/** Harm affects more than this fraction of a limit's requests. */
+export const HARM_RATIO = 0.2;
+/** Chance explains fewer requests than this. */
+export const REQUESTS_MIN = 30;
+/** So many clients can be one attacker, or can use up their quotas together by chance. */
+export const FEW_CLIENTS = 3;
+/** What "most" means, for clients and for requests. */
+export const MOST_RATIO = 0.5;
 
-/** An edit that reduced the limit. */
-export interface Tightening {
-  readonly atMs: MonotonicMs;
-  /** Above 1. Infinity for a limit that is new or 0. */
-  readonly factor: number;
+/** Why the rejections may be harmless, which lowers a page to a ticket. */
+export type Doubt = 'exception' | 'few' | 'attack' | 'coincidence' | 'used_up';
+
+export interface Verdict {
+  readonly cause: 'change' | 'blocks' | 'loss';
+  /** The fraction of the requests that the harm affects. */
+  readonly ratio: number;
+  readonly doubt: Doubt | undefined;
+  /** What the next verdict needs to know. */
+  readonly episode?: Episode;
+}
+
+/** An edit or an override that reduced the limit. */
+export interface Reduction {
+  readonly atMs: WallMs;
+  /** Null for a limit that is new. */
+  readonly previous: LimitSize | null;
+  /** The limit is a ban of one value, or was split from a limit that still serves other clients. */
   readonly isException: boolean;
-  /** The histories of the limits that the edit removed, whose requests now match this limit. */
-  readonly predecessors: readonly TrafficHistory[];
 }
 
 export interface LimitFacts {
-  /** Scaled to the whole fleet, so that adding replicas does not look like a loss. */
-  readonly history: TrafficHistory;
-  readonly replicas: number;
-  /** The counters with recent rejections, and the largest limit among them. */
-  readonly clients: number;
-  readonly size: LimitSize;
-  readonly hasLockouts: boolean;
-  /** The limit depends on the customer's record. */
+  readonly history: LimitHistory;
+  /** The limit in effect, and how the history's minutes identify it. */
+  readonly limit: LimitSize;
+  readonly size: string;
+  /** `none` is for `required_keys`. */
+  readonly counters: 'shared' | 'perClient' | 'none';
+  /** The limit can depend on the customer's record. */
   readonly hasPlans: boolean;
-  /** `shared`: one counter for everyone. `single`: one counter that may be one customer's own. `none`: `required_keys`. */
-  readonly counters: 'shared' | 'single' | 'perClient' | 'none';
   readonly hitsPerRequest: number;
-  readonly tightening: Tightening | null;
+  readonly reduction: Reduction | null;
 }
 
-/** Clients whom a limit may harm. */
-export interface Harm {
-  readonly usual: Traffic;
-  /** Returns these clients' part of the limit's traffic. */
-  readonly isolate: (recent: Period) => Traffic;
-  readonly isFromEdit: boolean;
+/** Returns null unless the limit rejects much that it would have allowed before its last change. */
+export function judgeChange(facts: LimitFacts, now: WallMs): Verdict | null {
+  const { history, reduction, size, counters } = facts;
+  if (reduction === null) return null;
+  const currentMs = findStart(now, MINUTE_MS);
+  // The seconds after a change can be filed under the minute before it.
+  const since = history.minutes.filter(
+    (row) => row.size === size && row.startMs + 2 * MINUTE_MS > reduction.atMs,
+  );
+  // Early in a minute, even an attacker is within the previous limit. So only a fresh change is judged at once.
+  const isFresh = now - (reduction.atMs || (since[0]?.startMs ?? 0)) < 2 * MINUTE_MS;
+  const rows = since.filter(
+    ({ startMs }) =>
+      startMs >= currentMs - JUDGED_MINUTES * MINUTE_MS && (isFresh || startMs < currentMs),
+  );
+  const recent = sumCounts(rows);
+  const { requests, victims } = countNewlyRejected(facts, recent, rows.length);
+  // An attack that both limits reject must not dilute the harm.
+  const ratio = requests / (recent.allowed + requests);
+  if (requests < REQUESTS_MIN || ratio <= HARM_RATIO) return null;
+  const verdict = { cause: 'change', ratio, doubt: undefined } as const;
+  if (reduction.isException) return { ...verdict, doubt: 'exception' };
+  const clients = countClients(recent.clients);
+  if (counters !== 'perClient' || victims > MOST_RATIO * clients) return verdict;
+  if (victims <= FEW_CLIENTS) return { ...verdict, doubt: 'few' };
+  if (victims > HARM_RATIO * clients) return verdict;
+  // A new limit has no history that could show whether its few heavy clients are new too.
+  if (reduction.previous === null) return { ...verdict, doubt: 'attack' };
+  const ongoing = findEpisode(history, now);
+  const startMs = (since[0] as MinuteTraffic).startMs;
+  const isAttack = ongoing?.doubt === 'attack' && ongoing.seenMs >= startMs;
+  if (!isAttack && !(since[0] === rows[0] && followsSurge(history, startMs))) return verdict;
+  return { ...verdict, doubt: 'attack', episode: { startMs, seenMs: now, doubt: 'attack' } };
 }
 
-/** Returns null if the limit does no harm. */
-export function findHarm(facts: LimitFacts, now: MonotonicMs): Harm | null {
-  for (const lengthMs of PERIODS_MS) {
-    const recent = facts.history.measureRecent(lengthMs, facts.tightening?.atMs);
-    const regulars = describeRegulars(facts, recent, lengthMs, now);
-    for (const harm of [regulars, ...describeInherited(facts, regulars.usual, now)]) {
-      const { usual, isolate, isFromEdit } = harm;
-      const lost = computeLoss(usual, isolate(recent));
-      const lostMin = Math.max(
-        LOSS_RATIO_MIN * usual.allowed,
-        computeNoise(usual.allowed, recent.seconds, facts),
-        computeToleratedLoss(facts, usual.allowed, isFromEdit),
-      );
-      if (lost > lostMin && !hasSeparateCauses(facts, harm)) return harm;
-    }
+/**
+ * The store does not count every rejected request, so some only seem to be within the previous limit. But no client can
+ * lose more than the difference between the two limits. `victims` are the clients that stayed within the previous one.
+ */
+function countNewlyRejected(
+  { reduction, limit, hasPlans }: LimitFacts,
+  { newlyRejected, rejectedClients }: TrafficCounts,
+  minutes: number,
+): { readonly requests: number; readonly victims: number } {
+  const previous = hasPlans || limit.windowMs === 0 ? null : reduction?.previous;
+  const spanMs = minutes * MINUTE_MS;
+  const stillAllowed = limit.windowMs > MINUTE_MS ? 0 : convertRequests(limit, spanMs);
+  const lostMax = previous
+    ? Math.max(convertRequests(previous, spanMs) - stillAllowed, previous.capacity - limit.capacity)
+    : Infinity;
+  let [seeming, real] = [0, 0];
+  for (const [, , newly = 0] of rejectedClients) {
+    seeming += newly;
+    real += Math.min(newly, lostMax);
   }
-  return null;
+  const isVictim = ([, rejected = 0, newly = 0]: SampledClient): boolean =>
+    newly > 0 && rejected <= Math.min(newly, lostMax);
+  const requests = seeming === 0 ? newlyRejected : (newlyRejected * real) / seeming;
+  return { requests, victims: countClients(rejectedClients, isVictim) };
 }
 
-/** Returns the fraction of requests that the harm still rejects, or 0 if it has ended. It ignores the time before `sinceMs`. */
-export function measureHarm(
-  { usual, isolate, isFromEdit }: Harm,
-  history: TrafficHistory,
-  sinceMs?: MonotonicMs,
-): number {
-  const periods = PERIODS_MS.map((lengthMs) => history.measureRecent(lengthMs, sinceMs));
-  const period = periods.find(({ allowed, rejected }) => allowed + rejected > 0);
-  if (period === undefined) return 0;
-  const recent = isolate(period);
-  // Without an edit to blame, the rejections that remain are an attack.
-  if (!isFromEdit && recent.allowed > (1 - RECOVERY_MARGIN) * usual.allowed) return 0;
-  const excess = computeRejectedRatio(recent) - computeRejectedRatio(usual);
-  return excess > RECOVERY_MARGIN ? excess : 0;
+/** Whether most requests in the minute before `startMs` exceeded those of the last hour, or of earlier days' peaks. */
+function followsSurge({ minutes, hours, sinceMs }: LimitHistory, startMs: WallMs): boolean {
+  const totals = listMinutes(minutes, Math.max(sinceMs, startMs - HOUR_MS), startMs).map(
+    ({ allowed, rejected }) => allowed + rejected,
+  );
+  const peaks = hours
+    .filter((hour) => hour.startMs <= startMs - DAY_MS)
+    .map(({ requests }) => (requests * MINUTE_MS) / HOUR_MS);
+  const usual = Math.min(findQuartile(totals, 'lower'), Math.max(0, ...peaks) || Infinity);
+  const surge = (totals.at(-1) ?? 0) - usual;
+  return surge >= REQUESTS_MIN && surge > MOST_RATIO * (usual + surge);
 }
 
-/** Returns the requests per second that the fleet may lose without harm, for the alert. */
-export function findToleratedLoss(facts: LimitFacts, now: MonotonicMs, isHarmful: boolean): number {
-  const [, lengthMs] = PERIODS_MS;
-  const recent = facts.history.measureRecent(lengthMs, facts.tightening?.atMs);
-  const regulars = describeRegulars(facts, recent, lengthMs, now);
-  if (!isHarmful && hasSeparateCauses(facts, regulars)) return Infinity;
-  // Prometheus has its own idea of the usual traffic, so what depends on that is left to the replicas.
-  return computeToleratedLoss(facts, Infinity, regulars.isFromEdit);
+/** Returns null unless more than a few clients are blocked, and they send much of the traffic. */
+export function judgeBlocks({ history, size }: LimitFacts, now: WallMs): Verdict | null {
+  const recent = sumLatest(history, size, now + MINUTE_MS);
+  const ratio = recent.blocked / (recent.allowed + recent.rejected);
+  const blocked = countClients(recent.rejectedClients, ([, , , requests = 0]) => requests > 0);
+  if (recent.blocked < REQUESTS_MIN || ratio <= HARM_RATIO || blocked <= FEW_CLIENTS) return null;
+  const isMost = blocked > MOST_RATIO * countClients(recent.clients);
+  return { cause: 'blocks', ratio, doubt: isMost ? undefined : 'few' };
 }
 
-/** Describes the clients who send the limit's usual traffic. */
-function describeRegulars(
-  facts: LimitFacts,
-  recent: Period,
-  lengthMs: DurationMs,
-  now: MonotonicMs,
-): Harm {
-  const { usual, isAssumed } = findUsual(facts, recent, lengthMs);
-  const isFromEdit = isAssumed || isBlamedOnEdit(facts, usual, now);
-  const isolate = (period: Period): Traffic => {
-    if (facts.counters !== 'shared') return period;
-    // A shared counter rejects everyone alike, so a newcomer who fills it crowds out the usual traffic.
-    const sent = usual.allowed + usual.rejected;
-    const rejected = sent * period.rejectionChance;
-    return sent - rejected < period.allowed ? { allowed: sent - rejected, rejected } : period;
-  };
-  return { usual, isolate, isFromEdit };
+/** Adds up the fewest minutes before `endMs` that have enough requests to be sure about `HARM_RATIO`. */
+export function sumLatest({ minutes }: LimitHistory, size: string, endMs: WallMs): TrafficCounts {
+  const rows: MinuteTraffic[] = [];
+  let requests = 0;
+  for (const row of minutes.toReversed()) {
+    if (requests * HARM_RATIO >= REQUESTS_MIN) break;
+    if (row.startMs < endMs - JUDGED_MINUTES * MINUTE_MS) break;
+    if (row.size !== size || row.startMs + MINUTE_MS > endMs) continue;
+    rows.push(row);
+    requests += row.allowed + row.rejected;
+  }
+  return sumCounts(rows);
 }
 
-/**
- * Describes the clients of a limit that has just been removed. Their allowed requests were in another history, so their
- * loss shows only as this limit's new rejections. Later, their requests are part of the usual traffic.
- */
-function describeInherited(facts: LimitFacts, own: Traffic, now: MonotonicMs): Harm[] {
-  const { atMs = -Infinity, predecessors = [] } = facts.tightening ?? {};
-  if (now - atMs > USUAL_SPAN_AT_EDIT_MS) return [];
-  const [lengthMs] = PERIODS_MS;
-  const allowed = predecessors
-    .map((history) => history.measureUsual(atMs, lengthMs, USUAL_SPAN_AT_EDIT_MS)?.allowed ?? 0)
-    .reduce((sum, rate) => sum + rate, 0);
-  if (allowed === 0) return [];
-  const isolate = (period: Period): Traffic => {
-    const rise = period.rejected - own.rejected - computeNoise(own.rejected, period.seconds, facts);
-    const rejected = Math.min(Math.max(rise, 0), allowed);
-    return { allowed: allowed - rejected, rejected };
-  };
-  return [{ usual: { allowed, rejected: 0 }, isolate, isFromEdit: true }];
+/** Returns the episode unless its rejections have ended. */
+export function findEpisode({ episode }: LimitHistory, now: WallMs): Episode | undefined {
+  return episode && now - episode.seenMs <= JUDGED_MINUTES * MINUTE_MS ? episode : undefined;
 }
 
-function computeLoss(usual: Traffic, recent: Traffic): number {
-  return Math.min(usual.allowed - recent.allowed, recent.rejected - usual.rejected);
+/** Requests per minute, without the deliberate rejections. */
+export interface Rates {
+  readonly allowed: number;
+  readonly rejected: number;
 }
 
-/** If the clients' own behavior can be the cause, the timing must rule out a coincidence. */
-function hasSeparateCauses(facts: LimitFacts, { usual, isFromEdit }: Harm): boolean {
-  if (isFromEdit || !hasOwnQuotas(facts.counters)) return false;
-  const [lengthMs] = PERIODS_MS;
-  const minutes = [
-    facts.history.measureRecent(lengthMs),
-    ...facts.history.listOverlapping(lengthMs),
-  ];
-  return isCoincidence(minutes, usual, (rate) => computeNoise(rate, lengthMs / 1000, facts));
+/** Returns one element for each minute from `fromMs` to `toMs`, even if it had no request. */
+export function listMinutes(rows: readonly MinuteTraffic[], fromMs: WallMs, toMs: WallMs): Rates[] {
+  const startMs = findStart(fromMs, MINUTE_MS);
+  const length = Math.max(0, (toMs - startMs) / MINUTE_MS);
+  const minutes = Array.from({ length }, () => ({ allowed: 0, rejected: 0 }));
+  for (const row of rows) {
+    const minute = minutes[(row.startMs - startMs) / MINUTE_MS];
+    if (minute === undefined) continue;
+    minute.allowed += row.allowed;
+    minute.rejected += row.rejected - row.deliberate;
+  }
+  return minutes;
 }
 
-/**
- * A new limit, a new pod and the first traffic of the morning have no history. If the limit was reduced, and its
- * previous size would allow the rejected requests, they count as usual.
- */
-function findUsual(
-  facts: LimitFacts,
-  recent: Period,
-  lengthMs: DurationMs,
-): { readonly usual: Traffic; readonly isAssumed: boolean } {
-  const { history, tightening } = facts;
-  const isAtEdit = tightening !== null && recent.startMs - tightening.atMs < lengthMs;
-  // An edit that holds back only a few clients may be the response to an attack, which must not count as usual.
-  const isSelective = rejectsFewClients(facts, recent);
-  const spanAtEditMs = isSelective ? USUAL_SPAN_MS : USUAL_SPAN_AT_EDIT_MS;
-  const usual = isAtEdit
-    ? history.measureUsual(tightening.atMs, lengthMs, spanAtEditMs)
-    : history.measureUsual(recent.startMs, lengthMs, USUAL_SPAN_MS);
-  if (usual !== null && usual.allowed > 0) return { usual, isAssumed: false };
-  const taken = recent.rejected - (usual?.rejected ?? 0);
-  // Clients that exceed the previous size too were not the usual traffic.
-  if (taken <= 0 || taken > computeTakenByEdit(facts) || isSelective)
-    return { usual: recent, isAssumed: false };
-  const assumed = { allowed: recent.allowed + taken, rejected: recent.rejected - taken };
-  return { usual: assumed, isAssumed: true };
-}
-
-/** Compares the rejected clients with the fewest clients that can have sent the allowed requests. */
-function rejectsFewClients(facts: LimitFacts, { allowed }: Traffic): boolean {
-  if (facts.counters !== 'perClient' || facts.hasPlans || facts.size.windowMs === 0) return false;
-  const allowance = computeAllowance(facts);
-  return allowance > 0 && facts.clients * allowance < LOSS_RATIO_MIN * allowed;
-}
-
-function isBlamedOnEdit(facts: LimitFacts, usual: Traffic, now: MonotonicMs): boolean {
-  const isRecent = now - (facts.tightening?.atMs ?? -Infinity) < EDIT_BLAME_MS;
-  return isRecent && computeTakenByEdit(facts) > LOSS_RATIO_MIN * usual.allowed;
-}
-
-/** Returns the most requests per second that the edit can have taken from the rejected clients. */
-function computeTakenByEdit(facts: LimitFacts): number {
-  const { tightening, hasLockouts, clients, size } = facts;
-  if (tightening === null) return 0;
-  if (hasLockouts || tightening.factor === Infinity || size.windowMs === 0) return Infinity;
-  return clients * computeAllowance(facts) * (tightening.factor - 1);
-}
-
-/**
- * Clients that use up their own quota lose traffic too, but no more than their limit let them have. A larger loss
- * means that other clients' requests are being counted as theirs, as behind a load balancer that hides addresses.
- */
-function computeToleratedLoss(
-  facts: LimitFacts,
-  usualAllowed: number,
-  isFromEdit: boolean,
-): number {
-  const { clients, size, counters, tightening } = facts;
-  if (tightening?.isException === true) return Infinity;
-  if (!hasOwnQuotas(counters) || (counters === 'single' && isFromEdit)) return 0;
-  if (isFromEdit) return clients === 1 ? SINGLE_CLIENT_RATIO * usualAllowed : 0;
-  // Slots have no rate, and a customer who was moved to a smaller plan had more than the limit now allows.
-  if ((size.windowMs === 0 || facts.hasPlans) && clients <= EXHAUSTED_CLIENTS_MAX) return Infinity;
-  if (size.windowMs === 0) return 0;
-  return Math.min(clients, EXHAUSTED_CLIENTS_MAX) * computeAllowance(facts);
-}
-
-/** Returns the highest rate of requests that one client can have kept up for as long as the usual traffic has lasted. */
-function computeAllowance({ size, history, hitsPerRequest }: LimitFacts): number {
-  const spanMs = USUAL_FRACTION * Math.min(history.spanMs, USUAL_SPAN_MS);
-  const burstMs = Math.max(spanMs, PERIODS_MS[0]);
-  return (1000 * Math.max(size.requests / size.windowMs, size.capacity / burstMs)) / hitsPerRequest;
-}
-
-function hasOwnQuotas(counters: LimitFacts['counters']): boolean {
-  return counters === 'single' || counters === 'perClient';
-}
-
-/** Returns the largest change of `rate` over `seconds` that chance explains. Each replica sees only its share. */
-function computeNoise(rate: number, seconds: number, { replicas }: LimitFacts): number {
-  return DEVIATIONS_MIN * Math.sqrt((rate * replicas) / seconds);
-}
-
-function computeRejectedRatio({ allowed, rejected }: Traffic): number {
-  return rejected / (allowed + rejected);
+/** Quartiles keep a burst or a lull from counting as usual. */
+export function findQuartile(values: readonly number[], which: 'lower' | 'upper'): number {
+  const index = (values.length - 1) >> 2;
+  const sorted = Float64Array.from(values).sort();
+  return sorted.at(which === 'lower' ? index : -1 - index) ?? 0;
 }

@@ -1,262 +1,300 @@
 /**
  * Judges each limit by its effect: whether it rejects traffic that it used to allow, or does nothing. It runs in the
- * process that loads the limits, where the tallies of all workers are summed.
+ * process that loads the limits, which collects the counts of all workers.
  */
-
-import type { RuleTally } from '../../core/counting/rule-stats.ts';
 import {
-  describeEdit,
-  EDIT_RETENTION_MS,
-  type LimitsEdit,
-  REQUIRED_KEYS_RULE,
-} from '../../core/limits-edit.ts';
+  createCounts,
+  JUDGED_MINUTES,
+  type LimitHistory,
+  MINUTE_MS,
+  sumMinutes,
+} from '../../core/counting/limit-history.ts';
+import type { RecordedTraffic } from '../../core/counting/recorded-traffic.ts';
+import type { RuleTally } from '../../core/counting/rule-stats.ts';
+import { hasSharedCounter } from '../../core/counting/shared-counter.ts';
+import { computeShortfall, measureLimit } from '../../core/limit-size.ts';
+import { type LimitsEdit, REQUIRED_KEYS_RULE } from '../../core/limits-edit.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
-import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
-import { formatLimitName, listLevels } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import type { RuleNode } from '../../core/rules/rule-node.ts';
-import type { MonotonicMs, WallMs } from '../../core/time.ts';
+import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import type { ActiveOverrides } from '../../customers/overrides/active-overrides.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import { pace } from '../../runtime/pacer.ts';
-import type { Diagnosis, RejectingLimit, Watch } from '../replica/replica.ts';
+import type { Diagnosis, Watch } from '../replica/replica.ts';
 import {
-  findHarm,
-  findToleratedLoss,
-  type Harm,
-  type LimitFacts,
-  measureHarm,
-  type Tightening,
-} from './harm.ts';
-import { identifyLimit, indexLastChanges, type LastChange } from './last-changes.ts';
-import { type ActiveLimit, LimitTraffic } from './limit-traffic.ts';
+  describeVerdict,
+  isReducedByEdit,
+  isReducedByOverride,
+  type LastImport,
+  listRemedies,
+  nameSubject,
+  type Subject,
+} from './describe-verdict.ts';
+import { judgeBlocks, judgeChange, type LimitFacts, type Reduction, type Verdict } from './harm.ts';
+import { identifyLimit, indexLastChanges, type LastChange, listBaselines } from './last-changes.ts';
 import { LostLimits, listWatchedDescriptors } from './lost-limits.ts';
-import { STEP_MS } from './old-history.ts';
-import {
-  buildLiftCommand,
-  buildMaximumCommand,
-  buildOpenCommand,
-  buildRaiseCommand,
-  buildScaleCommand,
-  computeTightening,
-} from './remedy.ts';
+import { judgeLoss } from './lost-traffic.ts';
 import { SecondCallWatch } from './second-call.ts';
-import type { TrafficHistory } from './traffic-history.ts';
+import { isRejecting, type LimitName, type TrafficHistory } from './traffic-history.ts';
 
 const PROBLEMS_PER_KIND_MAX = 10;
-/** Envoy's actions with these keys send constants, which name no client. */
-const CONSTANT_KEYS: readonly string[] = ['generic_key', 'header_match', 'query_match'];
-const NO_SIZE = { requests: 0, windowMs: 1000, capacity: 0 };
+const RULES_PER_STEP = 1000;
+/** A limit is in use for this long after a request. */
+const IDLE_MS: DurationMs = 1_800_000;
+const NO_SIZE = { requests: 0, windowMs: 0, capacity: 0 };
 
 export interface LimitMonitorDependencies {
   readonly rules: Pick<RuleSource, 'current'>;
-  readonly overrides: Pick<ActiveOverrides, 'applyRuleOverride'>;
+  readonly overrides: Pick<ActiveOverrides, 'applyRuleOverride' | 'find'>;
   readonly traffic: TrafficHistory;
   readonly listEdits: () => readonly LimitsEdit[];
+  /** Resolves with null unless an import is the domain's last change to its customers. Never rejects. */
+  readonly findLastImport: (domain: string) => Promise<LastImport | null>;
   readonly monotonicNow: () => MonotonicMs;
   readonly wallNow: () => WallMs;
 }
 
-/** What the alert needs to know about a limit that rejects requests. */
-export interface LimitVerdict {
-  readonly domain: string;
-  readonly rule: string;
-  /** The requests per second that the fleet may lose without harm. */
-  readonly toleratedLoss: number;
-  /** The fraction of requests that the limit wrongly rejects, or 0. */
+/** What the alerts need to know about a limit that rejects requests. */
+export interface LimitVerdict extends LimitName {
+  /** `harm` pages, and `doubt` opens a ticket. `unknown`: the history is too short to show usual traffic. */
+  readonly verdict: 'harm' | 'doubt' | 'none' | 'unknown';
+  readonly isShared: boolean;
+  /** The fraction of requests that the limit wrongly rejects. It is 0 unless the verdict is `harm`. */
   readonly harmRatio: number;
+  readonly text: string;
   /** The commands that would restore service. */
   readonly undo: readonly string[];
 }
 
-interface OngoingHarm extends Harm {
-  readonly sinceMs: MonotonicMs;
-  /** The limit in effect, and when it last changed during the harm. Earlier rejections say nothing about a repair. */
-  size: string;
-  resizedMs: MonotonicMs;
-}
-
-interface Subject {
-  readonly limit: ActiveLimit;
-  readonly change: LastChange | undefined;
-}
-
 export class LimitMonitor {
   readonly #deps: LimitMonitorDependencies;
-  readonly #traffic: LimitTraffic;
   readonly #lostLimits = new LostLimits();
-  /** A harm lasts although the history comes to see it as usual. After a day, it is taken to be deliberate. */
-  readonly #harms = new WeakMap<ActiveLimit, OngoingHarm>();
   readonly #secondCalls = new WeakMap<RuleTally, SecondCallWatch>();
   #missingKeys: ReadonlyMap<string, number> = new Map();
-  #changes: ReadonlyMap<string, LastChange> = new Map();
+  #collectedMs: WallMs;
   problems: readonly ServiceProblem[] = [];
   verdicts: readonly LimitVerdict[] = [];
+  /** `undo` has the commands that reverse a reduction of a limit with traffic. */
+  changes: readonly (LastChange & Pick<LimitVerdict, 'undo'>)[] = [];
 
   constructor(deps: LimitMonitorDependencies) {
     this.#deps = deps;
-    this.#traffic = new LimitTraffic(deps.monotonicNow);
+    this.#collectedMs = deps.wallNow();
   }
 
-  /** `undo` has the commands that reverse a reduction of a limit with traffic. */
-  listChanges(): (LastChange & Pick<LimitVerdict, 'undo'>)[] {
-    return Array.from(this.#changes, ([id, change]) => {
-      const limit = this.#traffic.limits.get(id);
-      const isReduced = limit !== undefined && measureTightening({ limit, change }) > 1;
-      return { ...change, undo: isReduced ? this.#listRemedies({ limit, change }) : [] };
-    });
-  }
-
-  /** `diagnose` asks the serving processes, and tells them which descriptors to count from now on. */
+  /** `diagnose` asks the serving processes, and tells them what to compare their requests with from now on. */
   async update(diagnose: (watch: Watch) => Promise<Diagnosis>): Promise<Diagnosis> {
-    const { rules, listEdits, monotonicNow } = this.#deps;
+    const { traffic, listEdits, monotonicNow, wallNow } = this.#deps;
     const changes = indexLastChanges(listEdits());
-    const diagnosis = await diagnose({
-      descriptors: listWatchedDescriptors(changes),
-      baselines: [],
-    });
-    this.#deps.traffic.add(diagnosis.traffic, this.#deps.wallNow());
-    await this.#deps.traffic.sync();
-    const { replicas } = diagnosis;
-    const totals = sumByKey(diagnosis.missingKeys);
-    const missingKeys = new Map(
-      Array.from(totals, ([name, total]) => [
-        name,
-        Math.max(0, total - (this.#missingKeys.get(name) ?? 0)),
-      ]),
+    const descriptors = listWatchedDescriptors(changes);
+    const diagnosis = await diagnose({ descriptors, baselines: listBaselines(changes) });
+    const recorded = [...diagnosis.traffic, ...this.#countMissingKeys(diagnosis, changes)];
+    const now = wallNow();
+    const used = [...traffic.limits.values()].filter(
+      (limit) => now - limit.activeMs < IDLE_MS || isRejecting(limit, now),
     );
-    this.#missingKeys = totals;
-    const edited = new Set([...changes].flatMap(([id, change]) => [id, ...change.predecessors]));
-    if (rules.current !== null)
-      await this.#traffic.update({ set: rules.current, missingKeys, replicas, edited });
-    const rejecting = indexRejecting(diagnosis.rejecting);
-    const [verdicts, problems]: [LimitVerdict[], ServiceProblem[]] = [[], []];
-    for (const [id, limit] of this.#traffic.limits) {
-      const subject = { limit, change: changes.get(id) };
-      const verdict = this.#judge(subject, rejecting.get(id), replicas);
-      if (verdict !== null) verdicts.push(verdict);
-      if (verdict?.harmRatio) problems.push(this.#describeHarm(subject, verdict.undo));
-      if (limit.isLoaded) problems.push(...this.#checkSecondCall(limit));
+    const subjects = await this.#findSubjects([...used, ...recorded], changes);
+    for (const counts of recorded) {
+      const subject = subjects.get(identifyLimit(counts.domain, counts.rule));
+      traffic.add(
+        [{ ...counts, size: subject ? this.#formatSize(subject) : '' }],
+        this.#collectedMs,
+      );
       await pace();
     }
-    const isUsed = (id: string): boolean => this.#traffic.limits.has(id);
+    this.#collectedMs = now;
+    await traffic.sync();
+    const [verdicts, problems]: [LimitVerdict[], ServiceProblem[]] = [[], []];
+    for (const [id, subject] of subjects) {
+      const limit = traffic.limits.get(id);
+      if (limit && isRejecting(limit, now))
+        verdicts.push(await this.#judge(limit, subject, problems));
+      if (subject.change?.inherited === undefined) problems.push(...this.#checkSecondCall(subject));
+      await pace();
+    }
+    const isUsed = (id: string): boolean => subjects.has(id);
     const watched = sumByKey(diagnosis.watched);
     problems.push(...this.#lostLimits.update(changes, watched, isUsed, monotonicNow()));
-    const counts = new Map<string, number>();
-    this.problems = problems.filter(({ kind }) => {
-      counts.set(kind, (counts.get(kind) ?? 0) + 1);
-      return (counts.get(kind) as number) <= PROBLEMS_PER_KIND_MAX;
-    });
-    this.verdicts = verdicts.toSorted((a, b) => b.harmRatio - a.harmRatio);
-    this.#changes = changes;
+    if (traffic.error !== null)
+      problems.push({
+        kind: 'history_unshared',
+        text: `cannot share the history of traffic, so limits are judged by this replica's requests: ${traffic.error}`,
+      });
+    this.#publish(verdicts, problems);
+    // A limit that took over from others has several changes, but only one series.
+    const latest = new Map<string, (typeof this.changes)[number]>();
+    for (const [id, change] of [...changes].sort(([, a], [, b]) => a.atMs - b.atMs)) {
+      const subject = subjects.get(id);
+      const undo = subject && isReducedByEdit(subject) ? listRemedies(subject) : [];
+      latest.set(identifyLimit(change.domain, change.rule), { ...change, undo });
+    }
+    this.changes = [...latest.values()];
     return diagnosis;
   }
 
-  /** Returns null if the limit has rejected nothing lately. */
-  #judge(
-    subject: Subject,
-    rejecting: RejectingLimit | undefined,
-    replicas: number,
-  ): LimitVerdict | null {
-    const { limit } = subject;
-    const now = this.#deps.monotonicNow();
-    const isRejecting = rejecting !== undefined || limit.rule === null;
-    let harm = this.#harms.get(limit);
-    if (!isRejecting && harm === undefined) return null;
-    const facts = this.#collectFacts(subject, rejecting, replicas);
-    const { domain, rule } = limit;
-    const size = rule ? formatRuleLimit(this.#deps.overrides.applyRuleOverride(domain, rule)) : '';
-    const isCurrent = harm !== undefined && now - harm.sinceMs < EDIT_RETENTION_MS;
-    if (!isCurrent || measureHarm(harm as Harm, limit.history) === 0) {
-      const found = isRejecting ? findHarm(facts, now) : null;
-      harm = found === null ? undefined : { ...found, sinceMs: now, size, resizedMs: -Infinity };
+  /** A limit has several verdicts if it took over from others, and the alerts get the worst. */
+  #publish(verdicts: LimitVerdict[], problems: readonly ServiceProblem[]): void {
+    const counts = new Map<string, number>();
+    const isWithin = (key: string, max: number): boolean =>
+      (counts.set(key, (counts.get(key) ?? 0) + 1).get(key) as number) <= max;
+    this.problems = problems.filter(({ kind }) => isWithin(kind, PROBLEMS_PER_KIND_MAX));
+    this.verdicts = verdicts
+      .sort((a, b) => b.harmRatio - a.harmRatio || b.text.length - a.text.length)
+      .filter(({ domain, rule }) => isWithin(identifyLimit(domain, rule), 1));
+  }
+
+  /** `required_keys` allows what the domain's limits allow. */
+  #countMissingKeys(
+    { traffic, missingKeys }: Diagnosis,
+    changes: ReadonlyMap<string, LastChange>,
+  ): RecordedTraffic[] {
+    const [before, totals] = [this.#missingKeys, sumByKey(missingKeys)];
+    this.#missingKeys = totals;
+    const allowedByDomain = sumByKey(traffic.map(({ domain, counts }) => [domain, counts.allowed]));
+    return [...new Set([...totals.keys(), ...allowedByDomain.keys()])].flatMap((domain) => {
+      const keys = this.#deps.rules.current?.domains.get(domain)?.requiredKeys;
+      const allowed = allowedByDomain.get(domain) ?? 0;
+      const rejected = Math.max(0, (totals.get(domain) ?? 0) - (before.get(domain) ?? 0));
+      if (!keys?.some(({ isOpen }) => !isOpen) || allowed + rejected === 0) return [];
+      const rule = REQUIRED_KEYS_RULE;
+      const newlyRejected = changes.has(identifyLimit(domain, rule)) ? rejected : 0;
+      const counts = { ...createCounts(), allowed, rejected, newlyRejected };
+      return [{ domain, rule, window: '', counts, histogram: [] }];
+    });
+  }
+
+  /** Finds the active rule that decides the requests of each history. No rule is kept, because it retains its whole domain. */
+  async #findSubjects(
+    names: readonly LimitName[],
+    changes: ReadonlyMap<string, LastChange>,
+  ): Promise<Map<string, Subject>> {
+    const byDomain = new Map<string, Map<string, Rule | null | undefined>>();
+    const wanted = names.map(({ domain, rule }) => {
+      const id = identifyLimit(domain, rule);
+      const [change, paths] = [changes.get(id), byDomain.get(domain) ?? new Map()];
+      byDomain.set(domain, paths.set(change?.rule ?? rule, undefined));
+      return { id, domain, change, path: change?.rule ?? rule };
+    });
+    for (const [domain, paths] of byDomain) {
+      const { rules = [], requiredKeys } = this.#deps.rules.current?.domains.get(domain) ?? {};
+      if (requiredKeys?.some(({ isOpen }) => !isOpen)) paths.set(REQUIRED_KEYS_RULE, null);
+      for (let index = 0; index < rules.length; index += 1) {
+        if (index % RULES_PER_STEP === 0) await pace();
+        const rule = rules[index] as Rule;
+        if (!rule.unlimited && paths.has(rule.path)) paths.set(rule.path, rule);
+      }
     }
-    if (harm === undefined) this.#harms.delete(limit);
-    else this.#harms.set(limit, harm);
-    const harmRatio = harm === undefined ? 0 : measureSinceResize(harm, limit, size, now);
-    return {
-      domain: limit.domain,
-      rule: limit.rule?.path ?? REQUIRED_KEYS_RULE,
-      toleratedLoss: findToleratedLoss(facts, now, harm !== undefined),
-      harmRatio,
-      undo: this.#listRemedies(subject),
-    };
+    const subjects = new Map<string, Subject>();
+    for (const { id, domain, change, path } of wanted) {
+      const rule = byDomain.get(domain)?.get(path);
+      const applied = rule ? this.#deps.overrides.applyRuleOverride(domain, rule) : null;
+      if (rule !== undefined) subjects.set(id, { domain, rule, applied, change });
+    }
+    return subjects;
   }
 
-  #collectFacts(
+  /** Changes whenever a repair could have happened. It has no name from the limits file, because Redis stores it. */
+  #formatSize({ domain, applied }: Subject): string {
+    const { rules, overrides } = this.#deps;
+    const size = applied
+      ? [...Object.values(measureLimit(applied)), applied.shadowMode ? 'shadow' : '']
+      : [rules.current?.domains.get(domain)?.requiredKeys?.length];
+    return [...size, overrides.find(domain)?.forced].join(' ').trim();
+  }
+
+  /** Adds the verdict's problem to `problems`. */
+  async #judge(
+    name: LimitName,
     subject: Subject,
-    rejecting: RejectingLimit | undefined,
-    replicas: number,
-  ): LimitFacts {
-    const { limit } = subject;
-    const { clients = 1, size = NO_SIZE, hasLockouts = false, hasPlans = false } = rejecting ?? {};
-    const { within = 0, allowedCharges = 0 } = limit.rule?.tally ?? {};
+    problems: ServiceProblem[],
+  ): Promise<LimitVerdict> {
+    const { traffic, wallNow } = this.#deps;
+    const { domain, rule } = subject;
+    const [history, now] = [traffic.find(domain, name.rule) as LimitHistory, wallNow()];
+    const facts = await this.#collectFacts(subject, history);
+    const [ofChange, ofBlocks] = [judgeChange(facts, now), judgeBlocks(facts, now)];
+    const found = [ofChange ?? judgeLoss(facts, now), ofBlocks].filter((one) => one !== null);
+    const verdict = found.find(({ doubt }) => doubt === undefined) ?? found[0];
+    const limit = { domain, rule: rule?.path ?? REQUIRED_KEYS_RULE };
+    const common = { ...limit, isShared: facts.counters !== 'perClient', harmRatio: 0 };
+    if (verdict === undefined) {
+      const isKnown = now - history.sinceMs > 2 * MINUTE_MS;
+      return {
+        ...common,
+        verdict: isKnown ? 'none' : 'unknown',
+        text: '',
+        undo: listRemedies(subject),
+      };
+    }
+    const [next, last] = [verdict.episode, history.episode];
+    if (next && (next.doubt !== last?.doubt || next.seenMs - (last?.seenMs ?? 0) >= MINUTE_MS))
+      traffic.saveEpisode(name, next);
+    const problem = describeVerdict(
+      subject,
+      verdict,
+      await this.#blameImport(subject, verdict),
+      now,
+    );
+    problems.push(problem);
+    const words = { ...common, text: problem.text, undo: problem.commands ?? [] };
+    if (verdict.doubt) return { ...words, verdict: 'doubt' };
+    return { ...words, verdict: 'harm', harmRatio: verdict.ratio };
+  }
+
+  async #collectFacts(subject: Subject, history: LimitHistory): Promise<LimitFacts> {
+    const { domain, rule, applied } = subject;
+    const { within = 0, allowedCharges = 0 } = rule?.tally ?? {};
+    const counters = rule && hasSharedCounter(rule) ? 'shared' : 'perClient';
     return {
-      history: limit.history,
-      replicas,
-      clients,
-      size,
-      hasLockouts,
-      hasPlans,
-      counters: classifyCounters(limit.rule),
+      history,
+      limit: applied ? measureLimit(applied) : NO_SIZE,
+      size: this.#formatSize(subject),
+      counters: rule ? counters : 'none',
+      hasPlans: !!rule?.plans || !!this.#deps.overrides.find(domain)?.customerLimits,
       hitsPerRequest: within / allowedCharges || 1,
-      tightening: this.#describeTightening(subject),
+      reduction: await this.#findReduction(subject),
     };
   }
 
-  #describeTightening(subject: Subject): Tightening | null {
-    const { monotonicNow, wallNow } = this.#deps;
-    const { change } = subject;
-    const factor = measureTightening(subject);
-    if (change === undefined || factor === 1) return null;
-    return {
-      atMs: monotonicNow() - (wallNow() - change.atMs),
-      factor,
-      isException: change.isException === true,
-      predecessors: change.predecessors.flatMap(
-        (id) => this.#traffic.limits.get(id)?.history ?? [],
-      ),
-    };
+  async #findReduction(subject: Subject): Promise<Reduction | null> {
+    const { domain, rule, applied, change } = subject;
+    if (change && isReducedByEdit(subject)) {
+      const { atMs, previous, splitFrom } = change;
+      // An override that restores the previous size is a repair, except for plans, which it may leave as they are.
+      const isRestored = applied && computeShortfall(previous, measureLimit(applied)) === 1;
+      if (isRestored && change.planFactor === undefined) return null;
+      const hasOthers =
+        splitFrom === undefined || (await this.#servesOthers(domain, splitFrom, atMs));
+      return { atMs, previous, isException: change.isException === true && hasOthers };
+    }
+    if (rule === null || !isReducedByOverride(subject)) return null;
+    return { atMs: 0, previous: measureLimit(rule), isException: false };
   }
 
-  /** The text has no measurements, so that `weir status` can merge those of all replicas. */
-  #describeHarm({ limit, change }: Subject, commands: readonly string[]): ServiceProblem {
-    const { domain, rule } = limit;
-    const lowered = this.#findLoweringOverride(limit);
-    const causes = [
-      ...(change === undefined ? [] : [`It ${describeEdit(change, change.atMs)}`]),
-      ...(lowered === null ? [] : [`An override has lowered it to ${formatRuleLimit(lowered)}`]),
-    ];
-    const advice =
-      classifyCounters(rule) === 'shared'
-        ? 'and all clients share it, so find out who sends more than usual. Raise it only if the backend can take that load'
-        : 'so check what Envoy sends';
-    const cause = causes.join('. ') || `It has no recent edit, ${advice}`;
-    const scope = commands.includes(buildOpenCommand(domain))
-      ? `. The command suspends all limits in ${domain} for an hour`
-      : '';
-    const text = `${nameSubject(domain, rule)} rejects traffic that used to be allowed. ${cause}${scope}`;
-    return { kind: 'mass_rejections', domain, text: escapeInvisible(text), commands };
+  /** Whether a limit has other clients than the one that a rule took from it at `atMs`. */
+  async #servesOthers(domain: string, rule: string, atMs: WallMs): Promise<boolean> {
+    const { traffic } = this.#deps;
+    const showsOthers = (history: LimitHistory | undefined): boolean =>
+      history !== undefined &&
+      ([...history.minutes, ...history.hours].some(({ startMs }) => startMs > atMs) ||
+        sumMinutes(history, 0).clients.length > 1);
+    if (showsOthers(traffic.find(domain, rule)) || traffic.error !== null) return true;
+    const { limits, error } = await traffic.read([{ domain, rule }]);
+    return error !== null || showsOthers(limits[0]?.history);
   }
 
-  #listRemedies(subject: Subject): string[] {
-    const { limit, change } = subject;
-    const { domain, rule } = limit;
-    if (rule === null) return [buildOpenCommand(domain)];
-    let raise: string;
-    if (change && measureTightening(subject) > 1) raise = buildRaiseCommand(domain, rule, change);
-    else if (this.#findLoweringOverride(limit)) raise = buildScaleCommand(domain, rule, 1);
-    else raise = buildMaximumCommand(domain, rule);
-    return rule.limit.lockoutMs > 0 ? [raise, buildLiftCommand(domain, rule)] : [raise];
+  /** An import explains blocks, and a loss that begins soon after it. */
+  async #blameImport({ domain, change }: Subject, verdict: Verdict): Promise<LastImport | null> {
+    if (verdict.cause === 'change') return null;
+    const found = await this.#deps.findLastImport(domain);
+    if (found === null || verdict.episode === undefined) return found;
+    const leadMs = verdict.episode.startMs + JUDGED_MINUTES * MINUTE_MS - found.atMs;
+    const isClose = leadMs > 0 && leadMs < 2 * JUDGED_MINUTES * MINUTE_MS;
+    return isClose && found.atMs > (change?.atMs ?? 0) ? found : null;
   }
 
-  #findLoweringOverride({ domain, rule }: ActiveLimit): Rule | null {
-    const applied = rule && this.#deps.overrides.applyRuleOverride(domain, rule);
-    return applied && applied.limit.capacity < rule.limit.capacity ? applied : null;
-  }
-
-  #checkSecondCall({ domain, rule }: ActiveLimit): ServiceProblem[] {
+  #checkSecondCall({ domain, rule }: Subject): ServiceProblem[] {
     if (!rule?.tally) return [];
     const watch = this.#secondCalls.get(rule.tally) ?? new SecondCallWatch();
     this.#secondCalls.set(rule.tally, watch);
@@ -266,49 +304,6 @@ export class LimitMonitor {
       { ...found, domain, text: escapeInvisible(`${nameSubject(domain, rule)} ${found.text}`) },
     ];
   }
-}
-
-function measureSinceResize(
-  harm: OngoingHarm,
-  { history }: ActiveLimit,
-  size: string,
-  now: MonotonicMs,
-): number {
-  if (harm.size !== size) Object.assign(harm, { size, resizedMs: now });
-  // The step in which the limit changed may begin before the change.
-  return measureHarm(harm, history, harm.resizedMs + STEP_MS);
-}
-
-function nameSubject(domain: string, rule: Rule | null): string {
-  return rule === null
-    ? `the setting ${REQUIRED_KEYS_RULE} in ${domain}`
-    : `the limit '${formatLimitName(rule)}' in ${domain}`;
-}
-
-function measureTightening({ limit: { rule }, change }: Subject): number {
-  if (change === undefined) return 1;
-  return rule === null ? Infinity : computeTightening(rule, change);
-}
-
-/** Among several rules for the values of one key, each may be one customer's own. */
-function classifyCounters(rule: Rule | null): LimitFacts['counters'] {
-  if (rule === null) return 'none';
-  const node = rule.position as RuleNode | undefined;
-  if (node === undefined || node.hasDynamicKey || node.dynamicEntryIndexes.length > 0)
-    return 'perClient';
-  const mayNameClient = (listLevels(node) as RuleNode[]).some(
-    ({ spec: { key }, parent }) => !CONSTANT_KEYS.includes(key) && parent?.hasSeveralChildren(key),
-  );
-  return mayNameClient ? 'single' : 'shared';
-}
-
-/** Workers see the same clients, so the one that sees the most speaks for the replica. */
-function indexRejecting(limits: readonly RejectingLimit[]): Map<string, RejectingLimit> {
-  return new Map(
-    limits
-      .toSorted((a, b) => a.clients - b.clients)
-      .map((limit) => [identifyLimit(limit.domain, limit.rule), limit]),
-  );
 }
 
 function sumByKey(totals: Diagnosis['watched']): Map<string, number> {

@@ -28,6 +28,7 @@ export interface ProblemMonitorDependencies extends NoticeDependencies {
   readonly telemetry: Pick<Telemetry, 'totals' | 'addProblemSource'>;
   readonly logger: Pick<Logger, 'warn' | 'error'>;
   readonly traffic: LimitMonitorDependencies['traffic'];
+  readonly findLastImport: LimitMonitorDependencies['findLastImport'];
   readonly listEdits: LimitMonitorDependencies['listEdits'];
   readonly monotonicNow: () => MonotonicMs;
 }

@@ -59,6 +59,10 @@ export function buildOpenCommand(domain: string): string {
   return formatCommand(['override', 'set', domain, '--mode', 'open', ...REASON_FLAGS]);
 }
 
+export function buildUndoCommand(domain: string, undoId: string): string {
+  return formatCommand(['customer', 'undo', domain, undoId, '--reason', 'wrong import']);
+}
+
 export function buildLiftCommand(domain: string, rule: Rule): string {
   const selection = ['--all', `--limit=${formatLimitPath(rule)}`, '--reset'];
   return formatCommand(['lockout', 'lift', domain, ...selection, ...REASON_FLAGS]);

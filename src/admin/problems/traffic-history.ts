@@ -23,6 +23,8 @@ import { identifyLimit } from './last-changes.ts';
 
 /** As many again are reserved for limits that reject requests. */
 const CALM_LIMITS_MAX = 1000;
+/** A history takes about 30 KB of heap. With more limits than this, only those that reject keep a copy of the fleet's. */
+const COPIES_MAX = 100;
 /** Bounds the load on Redis, whatever the traffic. The limits that have waited longest go first. */
 const EXCHANGES_PER_SYNC_MAX = 100;
 /** How long the judge and a shutdown wait for Redis, and how long a reading does for each call. */
@@ -200,7 +202,8 @@ export class TrafficHistory {
       if (stored === null) return;
       const rejectedMs = stored.minutes.findLast(({ rejected }) => rejected > 0)?.startMs ?? 0;
       entry.rejectedMs = Math.max(entry.rejectedMs, rejectedMs);
-      Object.assign(entry, { stored, sending: null });
+      const isKept = this.#entries.size <= COPIES_MAX || isRejecting(entry, now);
+      Object.assign(entry, { stored: isKept ? stored : null, sending: null });
     } finally {
       if (entry.sending !== null) this.#addPending(entry, entry.sending);
       entry.sending = null;

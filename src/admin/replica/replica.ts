@@ -4,7 +4,7 @@
  */
 
 import type { Baseline, RecordedTraffic } from '../../core/counting/recorded-traffic.ts';
-import type { EntryPattern, LimitSize } from '../../core/limits-edit.ts';
+import type { EntryPattern } from '../../core/limits-edit.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import type { DurationMs } from '../../core/time.ts';
 import type { CreditedCounter } from '../../customers/overrides/override-set.ts';
@@ -80,18 +80,6 @@ export interface CounterReading {
   readonly isOutcomeUnknown?: boolean;
 }
 
-/** A limit with rejections in the last one to two minutes. */
-export interface RejectingLimit {
-  readonly domain: string;
-  readonly rule: string;
-  readonly clients: number;
-  readonly hasLockouts: boolean;
-  /** The limit depends on the customer's record. */
-  readonly hasPlans: boolean;
-  /** The largest limit among the rejected clients, whose plans may differ. */
-  readonly size: LimitSize;
-}
-
 /** The descriptor of a limit that an edit has removed. */
 export interface WatchedDescriptor {
   readonly id: string;
@@ -110,15 +98,12 @@ export interface Diagnosis {
   readonly problems: readonly ServiceProblem[];
   readonly unmatched: readonly UnmatchedKeys[];
   readonly isDraining: boolean;
-  readonly rejecting: readonly RejectingLimit[];
   /** The requests since the last call with a `Watch`. Empty for a call without one. */
   readonly traffic: readonly RecordedTraffic[];
   /** The unmatched requests of each watched descriptor. */
   readonly watched: readonly (readonly [id: string, total: number])[];
   /** The requests that lacked a required key. */
   readonly missingKeys: readonly (readonly [domain: string, total: number])[];
-  /** The replicas that share the counters, and thus the traffic. */
-  readonly replicas: number;
 }
 
 /** The queries that a supervisor can forward to a worker. Arguments and results are plain data. */

@@ -1,5 +1,6 @@
 /** Compares two versions of a domain in the service, and yields to requests while it works. */
 
+import { hasSharedCounter } from '../../core/counting/shared-counter.ts';
 import { measureLimit } from '../../core/limit-size.ts';
 import {
   type EditedLimit,
@@ -32,8 +33,6 @@ import type { Entries } from './samples.ts';
 
 const LINES_MAX = 20;
 const TEXT_LENGTH_MAX = 300;
-/** Such keys name a route or a constant, and so many clients. */
-const ROUTE_KEY = /path|route|method|url|uri\b|endpoint|host|cluster|generic_key|_match/i;
 /** Replicas share this many of an edit's limits through Redis. */
 const LIMITS_MAX = 50;
 /** A limit with longer keys and values is listed in the diff, but not named in problems. */
@@ -120,9 +119,12 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
   return (resized.length > 0 ? resized : pairs).flatMap(([old, next]): EditedLimit[] => {
     if (next === undefined) return [describeRemoved(old as Rule, sample, rules)];
     const isAdded = old?.descriptorPath !== next.descriptorPath;
-    const removed = change.change === 'gone' && isAdded ? old : undefined;
+    const isGone = change.change === 'gone';
+    const removed = isAdded && (isGone || fallsToDefault(sample, next)) ? old : undefined;
     const isException = isAdded && !removed && singlesOut(sample, old, next);
-    const text = removed ? describeTakeover(removed, next) : describeChange(old, next, change);
+    const text = removed
+      ? describeTakeover(removed, next, isGone)
+      : describeChange(old, next, change);
     const planFactor = old && computePlanFactor(old, next);
     return [
       {
@@ -131,20 +133,28 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
         change: truncate(text, TEXT_LENGTH_MAX),
         previous: findEnforcedSize(old),
         ...(planFactor !== undefined && { planFactor }),
-        ...(isException && { isException }),
-        ...(removed && { predecessor: removed.path }),
+        ...(isException && { isException, ...(old && { splitFrom: old.path }) }),
+        ...(removed && {
+          predecessor: removed.path,
+          inherited: toPatterns(sample.entries, removed),
+        }),
         ...(change.change === 'new' && { isAdded: true }),
       },
     ];
   });
 }
 
-/** Whether a new rule bans one value, or gives one client a limit of its own. */
+/** Whether a value that the file used to list now matches the rule for all values. */
+function fallsToDefault({ entries, isNew }: SampleComparison, { position }: Rule): boolean {
+  const levels = position === undefined || isNew ? [] : listLevels(position);
+  return levels.some(({ spec }, depth) => spec.value === '' && entries[depth]?.isExact === true);
+}
+
+/** Whether a new rule bans one value, or gives one counter of a per-client limit a limit of its own. */
 function singlesOut({ entries }: SampleComparison, old: Rule | undefined, next: Rule): boolean {
   const exact = entries.filter(({ isExact }) => isExact === true);
   if (next.limit.capacity === 0) return exact.length > 0;
-  const namesClient = exact.some(({ key }) => !ROUTE_KEY.test(key));
-  return old !== undefined && exact.length === entries.length && namesClient;
+  return old !== undefined && !hasSharedCounter(old) && exact.length === entries.length;
 }
 
 function describeRemoved(
@@ -187,9 +197,10 @@ function describeChange(old: Rule | undefined, next: Rule, { plans = [] }: Limit
   return `had its plans changed (${plans.map(formatPlanChange).join(', ')})`;
 }
 
-function describeTakeover(removed: Rule, next: Rule): string {
+function describeTakeover(removed: Rule, next: Rule, isGone: boolean): string {
   const sizes = `${formatSize(removed)} to ${formatSize(next)}`;
-  return `took over from the removed limit '${formatLimitName(removed)}' (${sizes})`;
+  const source = isGone ? 'from the removed limit' : 'a value from the limit';
+  return `took over ${source} '${formatLimitName(removed)}' (${sizes})`;
 }
 
 function formatSize(rule: Rule | undefined): string {

@@ -44,8 +44,13 @@ export function mergeSamples(samples: readonly (readonly SampledClient[])[]): Sa
   return merged;
 }
 
-export function countClients(sample: readonly SampledClient[]): number {
+/** Estimates how many clients there are, or how many of them pass `test`. */
+export function countClients(
+  sample: readonly SampledClient[],
+  test: (client: SampledClient) => boolean = () => true,
+): number {
   const [highest] = sample[SAMPLED_CLIENTS_MAX - 1] ?? [];
-  if (highest === undefined) return sample.length;
-  return Math.max(sample.length, ((sample.length - 1) * HASH_RANGE) / highest);
+  const weight =
+    highest === undefined ? 1 : Math.max(1, (HASH_RANGE / highest) * (1 - 1 / sample.length));
+  return sample.filter(test).length * weight;
 }

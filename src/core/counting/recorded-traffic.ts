@@ -7,8 +7,10 @@ import type { TrafficCounts } from './limit-history.ts';
 export interface Baseline extends SizeBefore {
   readonly domain: string;
   readonly rule: string;
-  /** A removed limit. Only the requests that it matched are compared, and they are also counted under its path. */
-  readonly predecessor?: { readonly rule: string; readonly entries: readonly EntryPattern[] };
+  /** A removed limit. Only the requests that it matched are compared, and they are also counted as `rule`. */
+  readonly predecessor?:
+    | { readonly rule: string; readonly entries: readonly EntryPattern[] }
+    | undefined;
 }
 
 export interface RecordedTraffic {

@@ -144,11 +144,6 @@ export class RuleNode {
     }
   }
 
-  hasSeveralChildren(key: string): boolean {
-    const { literals = null, networks = null, fallback = null } = this.#byKey?.get(key) ?? {};
-    return (literals?.size ?? 0) + Number(networks !== null) + Number(fallback !== null) > 1;
-  }
-
   /** Returns the wildcard children that `step` tries for this key, in order. */
   listWildcards(key: string): readonly RuleNode[] {
     const wildcards = this.#hasKeyWildcards ? this.#wildcards : this.#byKey?.get(key)?.wildcards;

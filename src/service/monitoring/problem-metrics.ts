@@ -1,10 +1,13 @@
 /** Runs the problem monitor, and exports what it finds for the alerts and dashboards. */
 
+import { describeTime } from '../../admin/problems/describe-verdict.ts';
+import { createImportFinder } from '../../admin/problems/last-import.ts';
 import { ProblemMonitor } from '../../admin/problems/problem-monitor.ts';
-import { describeEdit } from '../../core/limits-edit.ts';
 import { PROBLEM_KINDS } from '../../core/problem-kinds.ts';
-import type { DurationMs } from '../../core/time.ts';
-import { escapeInvisible } from '../../core/visible-text.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+import { escapeInvisible, truncate } from '../../core/visible-text.ts';
+import { HistoryStream } from '../../customers/store/history-stream.ts';
+import { formatKeys } from '../../customers/store/redis-layout.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import { Poller } from '../../runtime/poller.ts';
 import type { Settings } from '../../settings/settings.ts';
@@ -20,6 +23,7 @@ const POLL_INTERVAL_MS: DurationMs = 5000;
 const SERIES_MAX = 200;
 /** A longer command is left out, because a truncated one would not run. */
 const COMMAND_LENGTH_MAX = 500;
+const TEXT_LENGTH_MAX = 1000;
 /** Stands for any loss, as a number that every consumer of the metric accepts. */
 const LOSS_MAX = 1e9;
 
@@ -27,6 +31,7 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
   const { rules: ruleSource, edits, telemetry } = context;
   const { traffic } = context.replication;
   let shared: SharedRedis | null = null;
+  let findLastImport: ReturnType<typeof createImportFinder> | undefined;
   const listEdits = () => edits.list();
   const isServedElsewhere = async (domain: string): Promise<boolean> =>
     (await context.replication.registry?.isServedElsewhere(domain)) === true;
@@ -35,6 +40,7 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
     ruleSource,
     listEdits,
     traffic,
+    findLastImport: async (domain) => (await findLastImport?.(domain)) ?? null,
     isServedElsewhere,
     monotonicNow,
     wallNow,
@@ -51,6 +57,8 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
         traffic.share(
           new HistoryStore({ ...shared, keyPrefix, hashValue: getValueHasher(settings) }),
         );
+        const history = new HistoryStream(formatKeys(shared.key), shared.redis);
+        findLastImport = createImportFinder(history, monotonicNow);
       }
       poller.start(POLL_INTERVAL_MS);
       return 0;
@@ -66,6 +74,7 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
 export function registerProblemMetrics(
   telemetry: Pick<Telemetry, 'register'>,
   problemMonitor: ProblemMonitor,
+  now: () => WallMs = wallNow,
 ): void {
   telemetry.register('weir_problem', () =>
     Array.from(problemMonitor.problems, ({ kind, domain = '' }) => ({
@@ -75,9 +84,20 @@ export function registerProblemMetrics(
   );
   const monitor = problemMonitor.limits;
   telemetry.register('weir_rule_tolerated_loss', () =>
-    monitor.verdicts.slice(0, SERIES_MAX).map(({ domain, rule, toleratedLoss }) => ({
+    monitor.verdicts.slice(0, SERIES_MAX).map(({ domain, rule, verdict }) => ({
       labels: buildPathLabels(domain, rule),
-      value: Math.min(toleratedLoss, LOSS_MAX),
+      value: verdict === 'harm' || verdict === 'unknown' ? 0 : LOSS_MAX,
+    })),
+  );
+  telemetry.register('weir_rule_verdict', () =>
+    monitor.verdicts.slice(0, SERIES_MAX).map(({ domain, rule, verdict, isShared, text }) => ({
+      labels: {
+        ...buildPathLabels(domain, rule),
+        verdict,
+        counter: isShared ? 'shared' : 'per_client',
+        text: truncate(text, TEXT_LENGTH_MAX),
+      },
+      value: 1,
     })),
   );
   telemetry.register('weir_rule_edit_harm_ratio', () =>
@@ -87,15 +107,14 @@ export function registerProblemMetrics(
     })),
   );
   telemetry.register('weir_rule_change_timestamp_seconds', () =>
-    monitor
-      .listChanges()
+    monitor.changes
       .toSorted((a, b) => b.atMs - a.atMs)
       .slice(0, SERIES_MAX)
       .map((change) => ({
         labels: {
           ...buildPathLabels(change.domain, change.rule),
           name: toRuleLabel(change.name),
-          change: escapeInvisible(describeEdit(change, change.atMs)),
+          change: escapeInvisible(describeTime(change, change.atMs, now())),
           effect: change.unlimited === undefined ? 'changed' : 'unlimited',
           undo: toCommandLabel(change.undo),
         },

@@ -3,10 +3,8 @@
  * abuser. A client is one counter of the limit.
  */
 
-import type { RejectingLimit } from '../../admin/replica/replica.ts';
 import { ClientSample, hashClient } from '../../core/counting/client-sample.ts';
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
-import { measureLimit } from '../../core/limit-size.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { getListedPath, type Rule } from '../../core/rules/rule.ts';
@@ -31,8 +29,8 @@ class Period {
   readonly rejected = new ClientSample();
   readonly lockedOut = new ClientSample();
   readonly allowedAtStart: number;
-  /** The largest limit that has rejected a client. Null if none has. */
-  largest: Rule | null = null;
+  /** The largest limit that has rejected a client, or -1 if none has. */
+  capacity = -1;
 
   constructor(tally: RuleTally) {
     this.allowedAtStart = tally.allowedCharges;
@@ -94,25 +92,9 @@ export class RejectedClients implements RejectedClientLog {
       this.#limits.set(tally, limit);
     }
     const hash = hashClient(check.key, this.#seed);
-    const { largest } = limit.current;
-    if (largest === null || rule.limit.capacity > largest.limit.capacity)
-      limit.current.largest = rule;
+    limit.current.capacity = Math.max(limit.current.capacity, rule.limit.capacity);
     limit.current.rejected.add(hash, requests);
     if (check.isLockedOut && !isShadow) limit.current.lockedOut.add(hash, requests);
-  }
-
-  /** Returns the enforced limits with recent rejections. */
-  list(): RejectingLimit[] {
-    return this.#measure()
-      .filter(({ limit }) => !limit.isShadow)
-      .map(({ limit, rejected, lockedOut }) => ({
-        domain: limit.domain,
-        rule: limit.path,
-        clients: rejected.clients,
-        hasLockouts: lockedOut.clients > 0,
-        hasPlans: findLargest(limit).plans !== null || findLargest(limit).changedBy === 'customer',
-        size: measureLimit(findLargest(limit)),
-      }));
   }
 
   /** Lets `weir status` confirm a lift at once. A client that is still locked out reappears with its next request. */
@@ -141,14 +123,14 @@ export class RejectedClients implements RejectedClientLog {
   #startPeriod(): void {
     this.#periodStartedAt = this.#now();
     for (const [tally, limit] of this.#limits) {
-      if (limit.current.largest === null) this.#limits.delete(tally);
+      if (limit.current.capacity < 0) this.#limits.delete(tally);
       else [limit.previous, limit.current] = [limit.current, new Period(tally)];
     }
   }
 
   #listSamples(field: keyof Impact) {
     return this.#measure()
-      .filter(({ limit }) => findLargest(limit).limit.capacity > 0)
+      .filter(({ limit }) => Math.max(limit.current.capacity, limit.previous.capacity) > 0)
       .slice(0, LIMITS_EXPORTED_MAX)
       .flatMap(({ limit: { domain, path, isShadow }, tally, rejected, lockedOut }) => {
         const labels = buildRuleLabels(domain, path, tally);
@@ -159,10 +141,6 @@ export class RejectedClients implements RejectedClientLog {
           .map(([outcome, impact]) => ({ labels: { ...labels, outcome }, value: impact[field] }));
       });
   }
-}
-
-function findLargest({ current, previous }: TrackedLimit): Rule {
-  return (current.largest ?? previous.largest) as Rule;
 }
 
 /** The text has no counts, so that `weir status` can merge those of all replicas. */

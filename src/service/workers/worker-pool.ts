@@ -226,11 +226,9 @@ export class WorkerPool {
       problems: [...this.#telemetry.findProblems(), ...problems.values()],
       unmatched: results.flatMap((result) => result.unmatched),
       isDraining: this.count('draining') > 0,
-      rejecting: results.flatMap((result) => result.rejecting),
       traffic: results.flatMap((result) => result.traffic),
       watched: results.flatMap((result) => result.watched),
       missingKeys: results.flatMap((result) => result.missingKeys),
-      replicas: Math.max(1, ...results.map(({ replicas }) => replicas)),
     };
   }
 

@@ -1,4 +1,5 @@
 /** Replicas on a simulated clock, which share their histories through a real Redis. */
+import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { HistoryStore } from '../../../src/admin/problems/history-store.ts';
 import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
@@ -150,4 +151,20 @@ test('a small Redis holds few histories, and the others stay in memory', async (
   expect([limits.length, shared.length, isFull]).toEqual([90, 40, true]);
   expect(shared.filter(({ rule }) => rule.startsWith('rejecting'))).toHaveLength(8);
   expect(await redis.call('DBSIZE', [])).toBe(41);
+});
+
+// stored-history.json has what 0.8.0 stores after the same five requests, and must never be regenerated.
+test('new counts add up with a stored history, and its client stays the same', async () => {
+  const { fleet, redis, start } = await startFleet();
+  const text = readFileSync(new URL('./stored-history.json', import.meta.url), 'utf8');
+  for (const pair of Object.entries<string>(JSON.parse(text))) await redis.call('SET', pair);
+  const recorder = new TrafficRecorder();
+  const { ask } = createWorld([{ key: 'user', limit: '3/minute' }], { traffic: recorder });
+  for (let n = 0; n < 5; n++) ask('user=ann');
+  const { traffic, read } = start();
+  traffic.add(recorder.drain(), fleet.now);
+  expect(await read()).toMatchObject({
+    minutes: [{ allowed: 6, rejected: 4, rejectedClients: [[expect.any(Number), 4, 0, 0]] }],
+    hours: [{ window: 'm', requests: 10, counts: [0, 2, 2, 2, 2, 2] }],
+  });
 });

@@ -28,7 +28,11 @@ const STAGED_ELSEWHERE = [
   // In situations.system.test.ts.
   'alertname="WeirRejectsManyClients"',
   'weir:rule_lost:',
-  'weir:rule_usual_allowed:rate5m',
+  'weir_rule_verdict',
+  'weir:own_quota_rejections:',
+  // In weir.rules.test.yml.
+  'weir:calls_per_request:',
+  'alertname="WeirCallsChanged"',
   'kind=~"limit_lost',
 ];
 

@@ -2,7 +2,9 @@
  * Replicas on a simulated clock, which run an hour of traffic in a second or two. Each has the real limiter, metrics,
  * record of edits and problem monitor. They share one counter store in memory, and their edits through a real Redis.
  */
+
 import { UnmatchedLog } from '../../../src/admin/live/unmatched-log.ts';
+import type { LastImport } from '../../../src/admin/problems/describe-verdict.ts';
 import { HistoryStore } from '../../../src/admin/problems/history-store.ts';
 import { ProblemMonitor } from '../../../src/admin/problems/problem-monitor.ts';
 import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
@@ -94,16 +96,8 @@ class SimulatedReplica {
       addsMetadata: false,
       headers: null,
     });
-    const countReplicas = () => fleet.replicas.length;
     const health = { isDraining: false };
-    const diagnose = createDiagnose({
-      telemetry,
-      unmatched,
-      rejectedClients,
-      traffic: recorder,
-      health,
-      countReplicas,
-    });
+    const diagnose = createDiagnose({ telemetry, unmatched, traffic: recorder, health });
     this.monitor = new ProblemMonitor({
       telemetry,
       logger,
@@ -119,9 +113,10 @@ class SimulatedReplica {
       replication: { health: { messages: [] } },
       isServedElsewhere: async () => false,
       traffic: this.traffic,
+      findLastImport: async () => fleet.lastImport,
       listEdits: () => this.edits.list(),
     });
-    registerProblemMetrics(telemetry, this.monitor);
+    registerProblemMetrics(telemetry, this.monitor, now);
     telemetry.addSection((tags) =>
       renderRuleMetrics(rules.current, { rulesMax: 500, overrides, ...MODES }, tags),
     );
@@ -157,12 +152,13 @@ class SimulatedReplica {
 
 export class SimulatedFleet {
   /** 13:00 UTC. */
-  readonly startMs = Date.UTC(2026, 2, 10, 13);
+  startMs = Date.UTC(2026, 2, 10, 13);
   elapsedMs = 0;
   readonly now = (): number => this.startMs + this.elapsedMs;
   readonly store = new MemoryCounterStore({ now: this.now });
   readonly log: string[] = [];
   replicas: SimulatedReplica[] = [];
+  lastImport: LastImport | null = null;
   #limits: string;
   #started = 0;
   overrideSet = NO_OVERRIDES;
@@ -214,6 +210,12 @@ export class SimulatedFleet {
     const { entries } = parseDescriptor(descriptor) as Descriptor;
     for (const { overrides } of this.replicas)
       overrides.setCustomerLimits('shop', [[entries, record]]);
+  }
+
+  /** Gives the first `count` customers the same record. */
+  importCustomers(count: number, record: string): void {
+    for (let n = 0; n < count; n++) this.setCustomer(`customer=c${n}`, record);
+    this.lastImport = { atMs: this.now(), undoId: '1a2b' };
   }
 
   /** Returns the response's `weir_place` value or '' if the request was allowed, and otherwise null. */

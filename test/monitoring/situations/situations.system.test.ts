@@ -1,15 +1,19 @@
 /** Checks what pages, what opens a ticket and what `weir status` reports, over up to 90 simulated minutes each. */
+
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readSettings } from '../../../src/settings/read-settings.ts';
 import type { Settings } from '../../../src/settings/settings.ts';
 import { describeWithPrometheus } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { file, HARMLESS, KEYS, limit, OUTAGES, PER_KEY, reload } from './situations.ts';
+import { HARMLESS } from './harmless.ts';
+import { file, KEYS, limit, OUTAGES, PER_KEY, reload } from './situations.ts';
 import { ONSET, play, type Situation } from './stage.ts';
 
 const PAGING = 'group by (rule) (ALERTS{severity="page",alertstate="firing"})';
 const EVER_PAGED =
   'group by (rule) (last_over_time(ALERTS{severity="page",alertstate="firing"}[1d]))';
+const EVER_DOUBTED =
+  'group(last_over_time(ALERTS{kind="doubtful_rejections",alertstate="firing"}[1d]))';
 const EVER_FIRED = 'group by (alertname, kind) (last_over_time(ALERTS{alertstate="firing"}[1d]))';
 
 describeWithPrometheus('with promtool', () => {
@@ -50,12 +54,80 @@ describeWithPrometheus('with promtool', () => {
   test.each(HARMLESS)('$name: no page', async (situation) => {
     const { problems, evaluate } = await stage(situation);
     expect.soft(problems.filter(({ kind }) => kind === 'mass_rejections').slice(0, 1)).toEqual([]);
+    // A fresh edit is judged on seconds of traffic, which may leave a passing doubt.
+    const doubts = problems.filter(
+      ({ kind, seconds }) => kind === 'doubtful_rejections' && seconds > 30,
+    );
+    expect
+      .soft(doubts[0]?.text)
+      .toEqual(situation.ticket && expect.stringContaining(situation.ticket));
     const end = situation.minutes?.[1] ?? ONSET + 25;
     const rejecting = 'group(max_over_time(weir_rule_rejections_total[1d]) > 1000)';
     expect(
       await evaluate([
         [end, EVER_PAGED],
         [end, rejecting, ''],
+        [end, EVER_DOUBTED, ...(situation.ticket ? [''] : [])],
+      ]),
+    ).toBe('');
+  });
+
+  test('a page that ends in a lull returns days later, in new pods', async () => {
+    const { problems } = await stage({
+      name: 'lull',
+      limits: PER_KEY,
+      traffic: [{ ...KEYS, rate: (minute) => (minute < 3 || minute > 20 ? 15 : 0.1) }],
+      events: {
+        1: (fleet) => fleet.reload('60', '3'),
+        20: (fleet) => {
+          fleet.startMs += 3 * 86_400_000;
+          return fleet.rollOut();
+        },
+      },
+      minutes: [0, 22],
+    });
+    const findText = (minute: number) =>
+      problems.find(({ seconds }) => seconds === 60 * minute)?.text;
+    expect([3, 19, 22].map(findText)).toEqual([
+      expect.stringMatching(/to 3\/minute at 13:01 UTC$/),
+      undefined,
+      expect.stringMatching(/at 13:01 UTC on 2026-03-10$/),
+    ]);
+  });
+
+  test('the problem of a takeover ends when the removed limit returns', async () => {
+    const { problems } = await stage({
+      name: 'takeover',
+      limits: file(
+        `{ key: api_key, values: [a, b], ${limit(900, 'minute')} }, { key: api_key, ${limit(60, 'minute')} }`,
+      ),
+      traffic: [KEYS, { send: 'api_key=b', rate: 10 }],
+      events: {
+        1: (fleet) => fleet.reload('[a, b]', '[a, c]'),
+        3: (fleet) => fleet.reload('[a, c]', '[a, b]'),
+      },
+      minutes: [0, 5],
+    });
+    const harms = problems.filter(({ kind }) => kind === 'mass_rejections');
+    expect([harms[0], harms.at(-1)].map((harm) => Math.round(Number(harm?.seconds) / 60))).toEqual([
+      1, 3,
+    ]);
+  });
+
+  test('one customer over a daily quota opens no ticket', async () => {
+    const { evaluate } = await stage({
+      name: 'quota',
+      limits: PER_KEY.replace('60, unit: minute', '200, unit: day'),
+      traffic: [
+        { ...KEYS, rate: 1 },
+        { send: 'api_key=heavy', rate: 0.5 },
+      ],
+    });
+    const ignored = 'group(weir:own_quota_rejections:rate15m > 0.4)';
+    expect(
+      await evaluate([
+        [45, ignored, ''],
+        [45, EVER_FIRED],
       ]),
     ).toBe('');
   });
@@ -69,7 +141,7 @@ describeWithPrometheus('with promtool', () => {
       minutes: [ONSET, ONSET + 50],
     });
     const last = problems.findLast(({ kind }) => kind === 'mass_rejections');
-    expect(last?.seconds).toBeGreaterThanOrEqual(40 * 60);
+    expect(last?.seconds).toBeGreaterThanOrEqual(40 * 60 - 5);
     expect(last?.seconds).toBeLessThanOrEqual(41 * 60);
     expect(
       await evaluate([

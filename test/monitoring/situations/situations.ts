@@ -19,15 +19,16 @@ export const reload = (from: string, to: string): NonNullable<Situation['events'
   [ONSET]: (fleet) => fleet.reload(from, to),
 });
 
-const SHARED = file(`{ key: site, value: all, ${limit(100, 'second')} }`);
-const SITE: Stream = { send: 'site=all', rate: 15 };
+export const SHARED = file(`{ key: site, value: all, ${limit(100, 'second')} }`);
+export const SITE: Stream = { send: 'site=all', rate: 15 };
 export const PER_KEY = file(`{ key: api_key, ${limit(60, 'minute')} }`);
 export const KEYS: Stream = { send: 'api_key=k#', clients: 150, rate: 15 };
 const PER_ADDRESS = file(`{ key: remote_address, ${limit(300, 'minute')} }`);
-const LOGIN = file(
+export const LOGIN = file(
   `{ key: address, ${limit(5, 'minute', ', name: failed-logins, block_for: 1h')} }`,
 );
-const PLANS = file(
+const LOGINS: Stream = { send: 'address=a#', clients: 250, rate: 1.5 };
+export const PLANS = file(
   `{ key: api_key, ${limit(20_000, 'day', ', plans: { free: 100, pro: 1000000 }')} }`,
 );
 const TWO_ROUTES = file(
@@ -37,24 +38,15 @@ const HIDDEN_ADDRESSES: Stream[] = [
   { send: 'remote_address=10.0.0.#', clients: 150, rate: 15, until: ONSET },
   { send: 'remote_address=192.0.2.1', rate: 15, from: ONSET },
 ];
-const ABUSE: Stream = { send: 'api_key=abuser#', clients: 25, rate: 45, from: ONSET };
-const PARTNER = `{ key: tier, value: partner, descriptors: [{ key: api_key, ${limit(600, 'minute', ', name: partner')} }] }, `;
-const TIERS = file(
+export const PARTNER = `{ key: tier, value: partner, descriptors: [{ key: api_key, ${limit(600, 'minute', ', name: partner')} }] }, `;
+export const TIERS = file(
   `${PARTNER}{ key: tier, descriptors: [{ key: api_key, ${limit(10, 'minute', ', name: free')} }] }`,
 );
-const FREE_TIER: Stream = { send: 'tier=free,api_key=f#', clients: 2000, rate: 20 };
-const PARTNER_TIER: Stream = { send: 'tier=partner,api_key=p#', clients: 6, rate: 4 };
-const BUCKET = file(
+export const FREE_TIER: Stream = { send: 'tier=free,api_key=f#', clients: 2000, rate: 20 };
+export const PARTNER_TIER: Stream = { send: 'tier=partner,api_key=p#', clients: 6, rate: 4 };
+export const BUCKET = file(
   `{ key: site, value: all, ${limit(10, 'second', ', algorithm: token_bucket')} }`,
 );
-const STREAMING = file(`{ key: remote_address, ${limit(10, 'minute', ', block_for: 1h')} }`);
-const VIEWERS: Stream = { send: 'remote_address=10.0.0.#', clients: 600, rate: 15 };
-const BOTS: Stream = { send: 'remote_address=192.0.2.#', clients: 16, rate: 12, from: ONSET };
-/** Four fifths of the viewers leave, from `minute` on, over `minutes` minutes. */
-const leave = (minute: number, minutes: number): Stream => ({
-  ...VIEWERS,
-  rate: (now) => 15 - 12 * Math.min(1, Math.max(0, (now - minute) / minutes)),
-});
 
 export const OUTAGES: readonly Outage[] = [
   {
@@ -267,8 +259,6 @@ export const OUTAGES: readonly Outage[] = [
     ),
     traffic: [KEYS, { send: 'api_key=acme', rate: 12 }],
     events: reload('acme', 'amce'),
-    // The customer loses 92% of its traffic, and the threshold is 90%, so random arrivals can delay the verdict.
-    within: [90, 7],
     rule: 'api_key',
     says: "took over from the removed limit 'api_key=acme'",
   },
@@ -313,144 +303,107 @@ export const OUTAGES: readonly Outage[] = [
     says: 'It has no recent edit',
     within: [90, 7],
   },
-];
-
-export const HARMLESS: readonly Situation[] = [
   {
-    name: 'one tenant abuses 25 keys',
-    limits: PER_KEY.replace('60', '20'),
-    traffic: [KEYS, ABUSE],
+    name: '20 replicas see one request a minute each',
+    limits: PER_KEY.replace('60, unit: minute', '100, unit: hour'),
+    replicas: 20,
+    traffic: [{ ...KEYS, clients: 10, rate: 1 / 3 }],
+    events: { 3: (fleet) => fleet.reload('100', '5') },
+    minutes: [3, 15],
+    rule: 'api_key',
+    says: 'went from 100/hour to 5/hour',
+    within: [240, 7],
   },
   {
-    name: 'password guessing from 30 addresses',
+    name: 'a limit is cut at night, and the traffic rises over three hours',
+    limits: SHARED.replace('100, unit: second', '600, unit: minute'),
+    replicas: 1,
+    traffic: [{ ...SITE, rate: (minute) => 0.5 + Math.max(0, minute - 35) / 72 }],
+    events: { 35: (fleet) => fleet.reload('600', '60') },
+    minutes: [35, 125],
+    rule: 'site_all',
+    says: 'went from 600/minute to 60/minute',
+    within: [75 * 60, 80],
+  },
+  {
+    name: 'every request gets the same key, and the replicas are replaced at once',
+    limits: PER_KEY.replace('60', '30'),
+    traffic: [
+      { ...KEYS, clients: 40, rate: 3, until: ONSET },
+      { send: 'api_key=anonymous', rate: 3, from: ONSET },
+      { send: 'api_key=bot#', clients: 2, rate: 2 },
+    ],
+    events: { [ONSET + 0.25]: (fleet) => fleet.rollOut() },
+    rule: 'api_key',
+    says: 'It has no recent edit',
+    within: [90, 7],
+  },
+  {
+    name: 'every request gets the same key, under a limit with plans',
+    limits: PLANS.replace('20000', '100'),
+    traffic: [
+      { ...KEYS, clients: 1000, until: ONSET },
+      { send: 'api_key=anonymous', rate: 15, from: ONSET },
+    ],
+    rule: 'api_key',
+    says: 'It has no recent edit',
+    within: [90, 7],
+  },
+  {
+    name: 'a new rule gives one service a wrong limit',
+    limits: file(`{ key: service, ${limit(100, 'second')} }`),
+    traffic: [{ send: 'service=checkout', rate: 5 }],
+    events: reload('[', `[{ key: service, value: checkout, ${limit(10, 'hour')} }, `),
+    rule: 'service_checkout',
+    says: 'went from 100/second to 10/hour',
+  },
+  {
+    name: 'a scraper crowds the users out of a shared limit with an idle sibling',
+    limits: TWO_ROUTES.replace(
+      limit(10, 'second'),
+      limit(5, 'second', ', burst: 10, algorithm: token_bucket'),
+    ),
+    traffic: [
+      { send: 'route=checkout', rate: 3 },
+      { send: 'route=checkout', rate: 14, from: 2 },
+    ],
+    minutes: [2, 10],
+    rule: 'route_checkout',
+    says: 'all clients share it',
+  },
+  {
+    name: 'an application fails every login for three minutes',
     limits: LOGIN,
     traffic: [
-      { send: 'address=a#', clients: 5000, rate: 1 },
-      { send: 'address=guesser#', clients: 30, rate: 15, from: ONSET },
+      { ...LOGINS, cost: 0, until: 10 },
+      { ...LOGINS, repeats: 5, from: 10, until: 13 },
+      { ...LOGINS, cost: 0, from: 13 },
     ],
-  },
-  {
-    name: 'an attack triples the replicas',
-    limits: PER_KEY.replace('60', '20'),
-    traffic: [KEYS, ABUSE],
-    events: { [ONSET + 2]: (fleet) => fleet.addReplicas(4) },
-  },
-  {
-    name: 'an attack at night',
-    limits: PER_KEY.replace('60', '2'),
-    traffic: [
-      { ...KEYS, clients: 1000, rate: 0.2 },
-      { ...ABUSE, clients: 1, rate: 10 },
-    ],
-    minutes: [ONSET, ONSET + 60],
-  },
-  {
-    name: 'an attack follows a harmless reduction',
-    limits: PER_KEY,
-    traffic: [KEYS, { ...ABUSE, from: ONSET + 5 }],
-    events: reload('60', '30'),
-  },
-  {
-    name: 'a new limit stops an attack',
-    limits: SHARED,
-    traffic: [KEYS, { ...ABUSE, clients: 5, from: ONSET - 10 }],
-    events: reload('[', `[{ key: api_key, ${limit(30, 'minute')} }, `),
-  },
-  {
-    name: 'a reduction stops an attack',
-    limits: PER_KEY.replace('60', '6000'),
-    traffic: [KEYS, { ...ABUSE, clients: 5, from: ONSET - 10 }],
-    events: reload('6000', '30'),
-  },
-  {
-    name: 'an idle route is attacked long after a harmless reduction',
-    limits: PER_KEY,
-    traffic: [{ ...ABUSE, clients: 5, rate: 15, from: 90 }],
-    events: reload('60', '30'),
-    minutes: [90, 105],
-  },
-  {
-    name: 'the largest customer exhausts a plan',
-    limits: PLANS.replace('20000', '12000'),
-    traffic: [
-      { ...KEYS, rate: 5 },
-      { send: 'api_key=acme', rate: 10 },
-    ],
-  },
-  {
-    name: "the only active customer exhausts a rule's quota",
-    limits: file(
-      `{ key: api_key, value: acme, ${limit(12_000, 'day')} }, { key: api_key, ${limit(100, 'day')} }`,
-    ),
-    traffic: [{ send: 'api_key=acme', rate: 10 }],
-  },
-  {
-    name: 'the largest customer is blocked',
-    limits: PER_KEY.replace('60', '6000'),
-    traffic: [
-      { ...KEYS, rate: 5 },
-      { send: 'api_key=acme', rate: 10 },
-    ],
-    events: { [ONSET]: (fleet) => fleet.setCustomer('api_key=acme', '{"blocked":true}') },
-  },
-  ...[
-    ['an edit bans a scraper', '[', `[{ key: api_key, value: bot, ${limit(0, 'second')} }, `],
-    ['an edit slows a scraper down', '6000', '60'],
-  ].map(([name = '', from = '', to = '']) => ({
-    name,
-    limits: PER_KEY.replace('60', '6000'),
-    traffic: [
-      { ...KEYS, rate: 5 },
-      { send: 'api_key=bot', rate: 10 },
-    ],
-    events: reload(from, to),
-  })),
-  {
-    name: 'new pods lower a limit slightly, and bots are rejected as always',
-    limits: PER_KEY,
-    traffic: [KEYS, { ...ABUSE, clients: 5, rate: 20, from: 0 }],
-    events: { [ONSET]: (fleet) => fleet.rollOut('60', '50') },
-  },
-  {
-    name: 'a batch job ends while a scraper is rejected',
-    limits: PER_KEY,
-    traffic: [
-      { ...KEYS, rate: 5 },
-      { ...KEYS, rate: 10, until: ONSET },
-      { send: 'api_key=bot', rate: 10 },
-    ],
+    minutes: [10, 50],
+    rule: 'address',
+    says: "'failed-logins' in shop",
+    command: 'weir lockout lift shop --all',
+    within: [300, 8],
   },
   ...(
     [
-      ['most viewers leave, and then bots are locked out', leave(ONSET - 1, 0.1)],
-      ['bots are locked out, and then most viewers leave', leave(ONSET + 1.5, 0.1)],
-      ['bots are locked out while the viewers drift away', leave(ONSET - 3, 10)],
+      ['blocks most customers', '{"plan":"pro","blocked":true}', 'customers are blocked'],
+      ['removes most plans', '', 'used to be allowed'],
     ] as const
-  ).map(([name, viewers]) => ({ name, limits: STREAMING, traffic: [viewers, BOTS] })),
-  {
-    name: 'an attack builds up, and the users leave later',
-    limits: PER_KEY,
-    traffic: [
-      { ...KEYS, rate: (minute) => (minute < ONSET + 5 ? 15 : 5) },
-      { ...ABUSE, clients: 5, rate: (minute) => 25 * Math.min(1, (minute - ONSET) / 2) },
-    ],
-  },
-  {
-    name: 'a deleted rule had only light traffic, and bots are rejected as always',
-    limits: TIERS,
-    traffic: [
-      FREE_TIER,
-      { ...PARTNER_TIER, clients: 200 },
-      { send: 'tier=free,api_key=bot', rate: 20 },
-    ],
-    events: reload(PARTNER, ''),
-  },
-  {
-    name: 'short bursts overflow a shared limit',
-    limits: BUCKET,
-    traffic: [
-      { ...SITE, rate: 3 },
-      { ...SITE, rate: (minute) => (minute % 5 < 0.08 ? 200 : 0), from: ONSET },
-    ],
-  },
+  ).map(
+    ([name, record, effect]): Outage => ({
+      name: `an import ${name}`,
+      limits: file(`{ key: customer, ${limit(5, 'minute', ', plans: { pro: 600 }')} }`),
+      traffic: [{ send: 'customer=c#', clients: 20, rate: 5 }],
+      events: {
+        0: (fleet) => fleet.importCustomers(20, 'pro'),
+        5: (fleet) => fleet.importCustomers(16, record),
+      },
+      minutes: [5, 15],
+      rule: 'customer',
+      says: `${effect}. The last change is an import at 13:05 UTC`,
+      command: 'weir customer undo shop 1a2b',
+      within: [90, 7],
+    }),
+  ),
 ];

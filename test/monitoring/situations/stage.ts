@@ -24,6 +24,8 @@ export interface Stream {
   readonly cost?: number;
   /** How often a client repeats a rejected request at once. */
   readonly retries?: number;
+  /** How often a client repeats an allowed request at once. */
+  readonly repeats?: number;
   /** The fraction of concurrency slots that are never released. The others are released at once. */
   readonly leaks?: number;
 }
@@ -92,6 +94,7 @@ function sendArrivals(
     domain = 'shop',
     cost,
     retries = 0,
+    repeats = 0,
     leaks = 0,
   }: Stream,
   minute: number,
@@ -108,7 +111,7 @@ function sendArrivals(
         ...(parseDescriptor(text) as Descriptor),
         ...(cost !== undefined && { hitsAddend: cost }),
       }));
-    for (let attempt = 0; attempt <= retries; attempt++) {
+    for (let attempt = 0; attempt <= Math.max(retries, repeats); attempt++) {
       const replica = fleet.replicas[random(fleet.replicas.length)];
       if (replica === undefined) break;
       const slotToken = fleet.send(replica, domain, descriptors);
@@ -119,7 +122,7 @@ function sendArrivals(
           domain,
           descriptors.map((held) => toRelease(held, slotToken)),
         );
-      break;
+      if (attempt >= repeats) break;
     }
   }
 }

@@ -1,0 +1,123 @@
+/** Puts a verdict into words and commands. The text has no measurements, so that `weir status` can merge those of all replicas. */
+import { DAY_MS } from '../../core/counting/limit-history.ts';
+import { hasSharedCounter } from '../../core/counting/shared-counter.ts';
+import { describeEdit, REQUIRED_KEYS_RULE } from '../../core/limits-edit.ts';
+import type { ServiceProblem } from '../../core/problem-kinds.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { WallMs } from '../../core/time.ts';
+import { escapeInvisible } from '../../core/visible-text.ts';
+import type { Doubt, Verdict } from './harm.ts';
+import type { LastChange } from './last-changes.ts';
+import {
+  buildLiftCommand,
+  buildMaximumCommand,
+  buildOpenCommand,
+  buildRaiseCommand,
+  buildScaleCommand,
+  buildUndoCommand,
+  computeTightening,
+} from './remedy.ts';
+
+const DOUBTS: Readonly<Record<Doubt, string>> = {
+  exception: 'This may be deliberate, because the rule singles out one value',
+  few: 'This may be deliberate, because it affects few clients',
+  attack: 'This may be deliberate, because the rejected clients look like an attack',
+  coincidence: 'This may be an attack while users leave, because the two began at different times',
+  used_up: "This may be one customer's quota, because the traffic has not grown",
+};
+
+export interface Subject {
+  readonly domain: string;
+  /** Null for the domain's `required_keys`, which reject requests as a limit does. */
+  readonly rule: Rule | null;
+  /** `rule` after any override of the whole rule. */
+  readonly applied: Rule | null;
+  readonly change: LastChange | undefined;
+}
+
+export interface LastImport {
+  readonly atMs: WallMs;
+  /** Absent if the import cannot be undone. */
+  readonly undoId?: string | undefined;
+}
+
+export function isReducedByEdit({ rule, change }: Subject): boolean {
+  return change !== undefined && (rule === null || computeTightening(rule, change) > 1);
+}
+
+export function isReducedByOverride({ rule, applied }: Subject): boolean {
+  return (applied?.limit.capacity ?? 0) < (rule?.limit.capacity ?? 0);
+}
+
+/** `blamed` is an import that is the last change before the harm. */
+export function describeVerdict(
+  subject: Subject,
+  { cause, doubt }: Verdict,
+  blamed: LastImport | null,
+  now: WallMs,
+): ServiceProblem {
+  const { domain, rule } = subject;
+  const isBlocks = cause === 'blocks';
+  const effect = isBlocks
+    ? 'rejects much of its traffic because customers are blocked'
+    : 'rejects traffic that used to be allowed';
+  let commands = isBlocks ? [] : listRemedies(subject);
+  let causes = isBlocks ? ['See weir history'] : listCauses(subject, now);
+  if (blamed !== null) {
+    causes = [`The last change is ${describeTime({ change: 'an import' }, blamed.atMs, now)}`];
+    if (blamed.undoId) commands = [buildUndoCommand(domain, blamed.undoId)];
+  }
+  const sentences = [
+    `${nameSubject(domain, rule)} ${effect}`,
+    ...causes,
+    ...(doubt ? [DOUBTS[doubt]] : []),
+    ...(commands.includes(buildOpenCommand(domain))
+      ? [`The command suspends all limits in ${domain} for an hour`]
+      : []),
+  ];
+  const kind = doubt ? 'doubtful_rejections' : 'mass_rejections';
+  return {
+    kind,
+    domain,
+    text: escapeInvisible(sentences.join('. ')),
+    ...(commands.length > 0 && { commands }),
+  };
+}
+
+function listCauses(subject: Subject, now: WallMs): string[] {
+  const { rule, applied, change } = subject;
+  const causes = change ? [`It ${describeTime(change, change.atMs, now)}`] : [];
+  if (applied && isReducedByOverride(subject))
+    causes.push(`An override has lowered it to ${formatRuleLimit(applied)}`);
+  if (causes.length > 0) return causes;
+  const advice =
+    rule !== null && hasSharedCounter(rule)
+      ? 'and all clients share it, so find out who sends more than usual. Raise it only if the backend can take that load'
+      : 'so check what Envoy sends';
+  return [`It has no recent edit, ${advice}`];
+}
+
+/** Adds the date to a change that is over a day old. */
+export function describeTime(change: { change: string }, atMs: WallMs, now: WallMs): string {
+  const date = now - atMs < DAY_MS ? '' : ` on ${new Date(atMs).toISOString().slice(0, 10)}`;
+  return describeEdit(change, atMs) + date;
+}
+
+/** Returns the commands that would restore service. */
+export function listRemedies(subject: Subject): string[] {
+  const { domain, rule, change } = subject;
+  if (rule === null) return [buildOpenCommand(domain)];
+  let raise: string;
+  if (change && isReducedByEdit(subject)) raise = buildRaiseCommand(domain, rule, change);
+  else if (isReducedByOverride(subject)) raise = buildScaleCommand(domain, rule, 1);
+  else raise = buildMaximumCommand(domain, rule);
+  return rule.limit.lockoutMs > 0 ? [raise, buildLiftCommand(domain, rule)] : [raise];
+}
+
+export function nameSubject(domain: string, rule: Rule | null): string {
+  return rule === null
+    ? `the setting ${REQUIRED_KEYS_RULE} in ${domain}`
+    : `the limit '${formatLimitName(rule)}' in ${domain}`;
+}

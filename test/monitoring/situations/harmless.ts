@@ -1,0 +1,208 @@
+/** Situations that must not page. The expectations are model-labelled. */
+import {
+  BUCKET,
+  FREE_TIER,
+  file,
+  KEYS,
+  LOGIN,
+  limit,
+  PARTNER,
+  PARTNER_TIER,
+  PER_KEY,
+  PLANS,
+  reload,
+  SHARED,
+  SITE,
+  TIERS,
+} from './situations.ts';
+import { ONSET, type Situation, type Stream } from './stage.ts';
+
+export interface Harmless extends Situation {
+  /** Why the effect leaves a doubt, in the words of the ticket. Absent if nothing must be reported. */
+  readonly ticket?: string;
+}
+
+const ABUSE: Stream = { send: 'api_key=abuser#', clients: 25, rate: 45, from: ONSET };
+const STREAMING = file(`{ key: remote_address, ${limit(10, 'minute', ', block_for: 1h')} }`);
+const VIEWERS: Stream = { send: 'remote_address=10.0.0.#', clients: 600, rate: 15 };
+const BOTS: Stream = { send: 'remote_address=192.0.2.#', clients: 16, rate: 12, from: ONSET };
+/** Four fifths of the viewers leave, from `minute` on, over `minutes` minutes. */
+const leave = (minute: number, minutes: number): Stream => ({
+  ...VIEWERS,
+  rate: (now) => 15 - 12 * Math.min(1, Math.max(0, (now - minute) / minutes)),
+});
+
+export const HARMLESS: readonly Harmless[] = [
+  {
+    name: 'one tenant abuses 25 keys',
+    limits: PER_KEY.replace('60', '20'),
+    traffic: [KEYS, ABUSE],
+  },
+  {
+    name: 'password guessing from 30 addresses',
+    limits: LOGIN,
+    traffic: [
+      { send: 'address=a#', clients: 5000, rate: 1 },
+      { send: 'address=guesser#', clients: 30, rate: 15, from: ONSET },
+    ],
+  },
+  {
+    name: 'an attack triples the replicas',
+    limits: PER_KEY.replace('60', '20'),
+    traffic: [KEYS, ABUSE],
+    events: { [ONSET + 2]: (fleet) => fleet.addReplicas(4) },
+  },
+  {
+    name: 'an attack at night',
+    limits: PER_KEY.replace('60', '2'),
+    traffic: [
+      { ...KEYS, clients: 1000, rate: 0.2 },
+      { ...ABUSE, clients: 1, rate: 10 },
+    ],
+    minutes: [ONSET, ONSET + 60],
+  },
+  {
+    name: 'an attack follows a harmless reduction',
+    ticket: 'few clients',
+    limits: PER_KEY,
+    traffic: [KEYS, { ...ABUSE, from: ONSET + 5 }],
+    events: reload('60', '30'),
+  },
+  {
+    name: 'a new limit stops an attack',
+    ticket: 'look like an attack',
+    limits: SHARED,
+    traffic: [KEYS, { ...ABUSE, clients: 5, from: ONSET - 10 }],
+    events: reload('[', `[{ key: api_key, ${limit(30, 'minute')} }, `),
+  },
+  {
+    name: 'a reduction stops an attack',
+    ticket: 'look like an attack',
+    limits: PER_KEY.replace('60', '6000'),
+    traffic: [KEYS, { ...ABUSE, clients: 5, from: ONSET - 10 }],
+    events: reload('6000', '30'),
+    minutes: [ONSET, ONSET + 70],
+  },
+  {
+    name: 'an idle route is attacked long after a harmless reduction',
+    ticket: 'few clients',
+    limits: PER_KEY,
+    traffic: [{ ...ABUSE, clients: 5, rate: 15, from: 90 }],
+    events: reload('60', '30'),
+    minutes: [90, 105],
+  },
+  {
+    name: 'the largest customer exhausts a plan',
+    limits: PLANS.replace('20000', '12000'),
+    traffic: [
+      { ...KEYS, rate: 5 },
+      { send: 'api_key=acme', rate: 10 },
+    ],
+  },
+  {
+    name: "the only active customer exhausts a rule's quota",
+    ticket: 'traffic has not grown',
+    limits: file(
+      `{ key: api_key, value: acme, ${limit(12_000, 'day')} }, { key: api_key, ${limit(100, 'day')} }`,
+    ),
+    traffic: [{ send: 'api_key=acme', rate: 10 }],
+  },
+  {
+    name: 'the largest customer is blocked',
+    limits: PER_KEY.replace('60', '6000'),
+    traffic: [
+      { ...KEYS, rate: 5 },
+      { send: 'api_key=acme', rate: 10 },
+    ],
+    events: { [ONSET]: (fleet) => fleet.setCustomer('api_key=acme', '{"blocked":true}') },
+  },
+  ...[
+    ['an edit bans a scraper', '[', `[{ key: api_key, value: bot, ${limit(0, 'second')} }, `],
+    [
+      'a new rule slows a scraper down',
+      '[',
+      `[{ key: api_key, value: bot, ${limit(60, 'minute')} }, `,
+    ],
+    ['an edit slows a scraper down', '6000', '60'],
+  ].map(([name = '', from = '', to = '']) => ({
+    name,
+    ticket: from === '[' ? 'singles out one value' : 'few clients',
+    limits: PER_KEY.replace('60', '6000'),
+    traffic: [
+      { ...KEYS, rate: 5 },
+      { send: 'api_key=bot', rate: 10 },
+    ],
+    events: reload(from, to),
+  })),
+  {
+    name: 'new pods lower a limit slightly, and bots are rejected as always',
+    limits: PER_KEY,
+    traffic: [KEYS, { ...ABUSE, clients: 5, rate: 20, from: 0 }],
+    events: { [ONSET]: (fleet) => fleet.rollOut('60', '50') },
+  },
+  {
+    name: 'a batch job ends while a scraper is rejected',
+    limits: PER_KEY,
+    traffic: [
+      { ...KEYS, rate: 5 },
+      { ...KEYS, rate: 10, until: ONSET },
+      { send: 'api_key=bot', rate: 10 },
+    ],
+  },
+  ...(
+    [
+      ['most viewers leave, and then bots are locked out', leave(ONSET - 1, 0.1)],
+      ['bots are locked out, and then most viewers leave', leave(ONSET + 1.5, 0.1)],
+      ['bots are locked out while the viewers drift away', leave(ONSET - 3, 10)],
+    ] as const
+  ).map(([name, viewers]) => ({
+    name,
+    ticket: 'different times',
+    limits: STREAMING,
+    traffic: [viewers, BOTS],
+  })),
+  {
+    name: 'an attack builds up, and the users leave later',
+    ticket: 'different times',
+    limits: PER_KEY,
+    traffic: [
+      { ...KEYS, rate: (minute) => (minute < ONSET + 5 ? 15 : 5) },
+      { ...ABUSE, clients: 5, rate: (minute) => 25 * Math.min(1, (minute - ONSET) / 2) },
+    ],
+  },
+  {
+    name: 'a deleted rule had only light traffic, and bots are rejected as always',
+    limits: TIERS,
+    traffic: [
+      FREE_TIER,
+      { ...PARTNER_TIER, clients: 200 },
+      { send: 'tier=free,api_key=bot', rate: 20 },
+    ],
+    events: reload(PARTNER, ''),
+  },
+  {
+    name: 'a reduction holds back a flood that the previous limit rejected too',
+    ticket: 'few clients',
+    limits: PER_KEY.replace('60', '300'),
+    traffic: [
+      { ...KEYS, rate: 5 },
+      { ...ABUSE, clients: 4, rate: 100, from: 0 },
+    ],
+    events: { 4: (fleet) => fleet.reload('300', '30') },
+    minutes: [4, 8],
+  },
+  {
+    name: 'a token bucket is lowered slightly, and bots are rejected as always',
+    limits: PER_KEY.replace('minute', 'minute, algorithm: token_bucket'),
+    traffic: [KEYS, { ...ABUSE, clients: 5, rate: 20, from: 0 }],
+    events: reload('60', '50'),
+  },
+  {
+    name: 'short bursts overflow a shared limit',
+    limits: BUCKET,
+    traffic: [
+      { ...SITE, rate: 3 },
+      { ...SITE, rate: (minute) => (minute % 5 < 0.08 ? 200 : 0), from: ONSET },
+    ],
+  },
+];
