@@ -48,6 +48,8 @@ const WRONG_SETTINGS: ReadonlySet<string> = new Set([
 ]);
 /** These mean a wrong REDIS_URL only if it names the server. With Sentinel or a cluster, they mean a failover. */
 const WRONG_SERVERS: ReadonlySet<string> = new Set(['readonly', 'moved', 'ask']);
+/** Only a primary rejects a write with these, so a later READONLY means a failover. */
+const PRIMARY_FAULTS: ReadonlySet<string> = new Set(['oom', 'misconf', 'noreplicas']);
 
 const RETRY_INTERVAL_MS: DurationMs = 500;
 const WRITE_MS_MAX: DurationMs = 2000;
@@ -71,6 +73,7 @@ export class StartupRefusal {
   /** Aborted by the first accepted write, or by `stop`. */
   readonly #done = new AbortController();
   #reason: string | null = null;
+  #hasReachedPrimary = false;
 
   constructor(options: RefusalOptions) {
     this.#options = options;
@@ -126,6 +129,8 @@ export class StartupRefusal {
     const groups = createWrites(keys, rules, this.#options.keyFormat);
     await new Promise((onComplete) => backend.store.charge(groups, { onComplete }));
     const failures = groups.flatMap(({ failure }) => failure ?? []);
+    if (failures.some((failure) => PRIMARY_FAULTS.has(classifyFailure(failure).name)))
+      this.#hasReachedPrimary = true;
     const wrong = failures.find((failure) => this.#isWrongSetting(classifyFailure(failure)));
     if (failures.length < groups.length) {
       this.#setReason(null);
@@ -136,6 +141,7 @@ export class StartupRefusal {
   }
 
   #isWrongSetting({ name }: RedisErrorRow): boolean {
+    if (name === 'readonly' && this.#hasReachedPrimary) return false;
     const { kind } = this.#options.redis.target;
     const isDiscovered = kind === 'sentinel' || kind === 'cluster';
     return WRONG_SETTINGS.has(name) || (WRONG_SERVERS.has(name) && !isDiscovered);

@@ -103,6 +103,14 @@ test('a full Redis ends a refusal, although it accepts no write', async () => {
   await expect.poll(replica.probe).toEqual(HEALTHY);
 });
 
+test('a failover that replaces a full Redis leaves the replica ready', async () => {
+  const { port, admin } = await startServer('', ['--maxmemory', '1']);
+  const replica = await startReplica(port);
+  await admin.replicaof('127.0.0.1', await freePort());
+  await expect.poll(replica.metrics).toMatch(/class="readonly".* [1-9]\d*$/m);
+  expect(await replica.probe()).toEqual(HEALTHY);
+});
+
 test('a cluster at its connection limit is an outage', async () => {
   await using cluster = await startClusterFixture({ primaries: 2, hasReplicas: false });
   for (const node of cluster.nodes())
