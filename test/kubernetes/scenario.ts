@@ -191,7 +191,15 @@ await during('rollback', () => helm('rollback', ...WAIT));
 await during('eviction', async () =>
   cluster.evict((await listPods('server'))[0]?.['metadata'].name),
 );
-await during('killed leader', async () => killPodProcess((await findLeader()) as string));
+await during('killed leader', async () => {
+  const leader = (await findLeader()) as string;
+  killPodProcess(leader);
+  // The pod counts as ready until the kubelet notices. The next step stops a second voter, so this one must be back.
+  await until(async () => {
+    const pod = (await listPods('voter')).find(({ metadata }) => metadata.name === leader);
+    return (await fetch(`http://${pod?.['status'].podIP}:8080/ready`)).ok;
+  });
+});
 
 async function listServers(): Promise<{ name: string; isReady: boolean; response: string }[]> {
   const pods = (await listPods('server')).filter(({ metadata }) => !metadata.deletionTimestamp);
