@@ -1,8 +1,13 @@
 /** Runs the commands that `weir status` prints for a wrong limit, and checks who is allowed afterward. */
 import { expect, test } from 'vitest';
-import { buildLiftCommand, buildRaiseCommand } from '../../src/admin/problems/remedy.ts';
+import {
+  buildLiftCommand,
+  buildRaiseCommand,
+  selectTarget,
+} from '../../src/admin/problems/remedy.ts';
 import { measureLimit } from '../../src/core/limit-size.ts';
 import type { EditedLimit } from '../../src/core/limits-edit.ts';
+import type { DomainRules } from '../../src/core/rules/domain-rules.ts';
 import type { Rule } from '../../src/core/rules/rule.ts';
 import { compile } from '../check/limits/prediction/simulated-fleet.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
@@ -18,13 +23,15 @@ async function start(descriptor: string, factor: number, more: Partial<EditedLim
   const replica = await startReplica(`domain: shop\n${text}`, {
     redisPort: (await startOwnRedis()).port,
   });
-  const rule = compile(text).get('shop')?.rules.rules[0] as Rule;
+  const rules = compile(text).get('shop')?.rules as DomainRules;
+  const rule = rules.rules[0] as Rule;
+  const target = selectTarget(rules, rule, false);
   const { requests, capacity, windowMs } = measureLimit(rule);
   const previous = { requests: requests * factor, capacity: capacity * factor, windowMs };
   const edit = { rule: rule.path, name: '', change: '', previous, ...more };
   const run = async (command: string): Promise<void> =>
     expect((await replica.weir(...parseCommand(command).args)).join('\n')).toMatch(/^0\n/);
-  return { replica, rule, run, raise: buildRaiseCommand('shop', rule, edit) };
+  return { replica, target, run, raise: buildRaiseCommand(target, edit) };
 }
 
 test.each([
@@ -32,10 +39,13 @@ test.each([
   ['key: path, value: "/a b*"', 'path=/a bc'],
   ['key: -tier, value: a', '-tier=a'],
 ])('the commands raise the limit of { %s } and lift its lockouts', async (matcher, client) => {
-  const { replica, rule, run, raise } = await start(`${matcher}, ${limit(1, 'block_for: 1h')}`, 5);
+  const { replica, target, run, raise } = await start(
+    `${matcher}, ${limit(1, 'block_for: 1h')}`,
+    5,
+  );
   expect(await replica.allowed(client, 3)).toBe(1);
   await run(raise);
-  await run(buildLiftCommand('shop', rule));
+  await run(buildLiftCommand(target));
   expect(await replica.allowed(client, 1)).toBe(1);
 });
 
@@ -56,4 +66,25 @@ test.each([
   const { replica, run, raise } = await start(`key: user, ${rateLimit}`, 86_400, edit);
   await run(raise);
   expect(await replica.allowed('user=ann', 1100)).toBe(1100);
+});
+
+test.each([
+  ['a fixed value', `key: site, value: all, ${limit(1)}`, false, 'site=all'],
+  ['a name', `key: user, ${limit(1, 'name: users')}`, false, 'users'],
+  ['an override', `key: user, ${limit(1, 'name: users')}`, true, 'user.rate_limit'],
+  [
+    'a shared name',
+    `key: a, ${limit(1, 'name: x')} }, { key: b, ${limit(1, 'name: x')}`,
+    false,
+    'a.rate_limit',
+  ],
+  [
+    'a concurrency limit beside it',
+    `key: a, ${limit(1)}, concurrent: { requests: 1, expires: 1m }`,
+    false,
+    'a.rate_limit',
+  ],
+])('the commands name a limit with %s', (_, descriptor, isOverridden, name) => {
+  const rules = compile(`descriptors: [{ ${descriptor} }]`).get('shop')?.rules as DomainRules;
+  expect(selectTarget(rules, rules.rules[0] as Rule, isOverridden).name).toBe(name);
 });

@@ -19,7 +19,7 @@ import { requireDomain } from './customers/customer-target.ts';
 
 /** A history has up to 2,000 numbers, and encoding them must not delay requests. */
 const LIMITS_MAX = 10;
-/** Requests enter the history, and are dated, up to this long after they arrive. */
+/** Requests enter the history up to this long after they arrive. */
 const COLLECTION_MS: DurationMs = 5000;
 
 export function createHistoryMethods({
@@ -68,7 +68,7 @@ function toLimitMessage(rule: Rule, history: LimitHistory) {
   const hours = history.hours.filter(({ window }) => window === describeCounting(rule));
   const [first] = hours;
   if (first === undefined) return {};
-  const sinceMs = first === history.hours[0] ? history.sinceMs - COLLECTION_MS : first.startMs;
+  const sinceMs = first === history.hours[0] ? history.sinceMs : first.startMs;
   return {
     since: timestampFromMs(sinceMs),
     hours: hours.map(({ startMs, requests, counts, capped, cappedAt }) => ({

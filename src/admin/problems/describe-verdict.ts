@@ -3,6 +3,7 @@ import { DAY_MS } from '../../core/counting/limit-history.ts';
 import { hasSharedCounter } from '../../core/counting/shared-counter.ts';
 import { describeEdit, REQUIRED_KEYS_RULE } from '../../core/limits-edit.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
@@ -18,6 +19,7 @@ import {
   buildScaleCommand,
   buildUndoCommand,
   computeTightening,
+  selectTarget,
 } from './remedy.ts';
 
 const DOUBTS: Readonly<Record<Doubt, string>> = {
@@ -30,6 +32,7 @@ const DOUBTS: Readonly<Record<Doubt, string>> = {
 
 export interface Subject {
   readonly domain: string;
+  readonly rules: DomainRules;
   /** Null for the domain's `required_keys`, which reject requests as a limit does. */
   readonly rule: Rule | null;
   /** `rule` after any override of the whole rule. */
@@ -107,13 +110,14 @@ export function describeTime(change: { change: string }, atMs: WallMs, now: Wall
 
 /** Returns the commands that would restore service. */
 export function listRemedies(subject: Subject): string[] {
-  const { domain, rule, change } = subject;
+  const { domain, rules, rule, applied, change } = subject;
   if (rule === null) return [buildOpenCommand(domain)];
+  const target = selectTarget(rules, rule, applied !== rule);
   let raise: string;
-  if (change && isReducedByEdit(subject)) raise = buildRaiseCommand(domain, rule, change);
-  else if (isReducedByOverride(subject)) raise = buildScaleCommand(domain, rule, 1);
-  else raise = buildMaximumCommand(domain, rule);
-  return rule.limit.lockoutMs > 0 ? [raise, buildLiftCommand(domain, rule)] : [raise];
+  if (change && isReducedByEdit(subject)) raise = buildRaiseCommand(target, change);
+  else if (isReducedByOverride(subject)) raise = buildScaleCommand(target, 1);
+  else raise = buildMaximumCommand(target);
+  return rule.limit.lockoutMs > 0 ? [raise, buildLiftCommand(target)] : [raise];
 }
 
 export function nameSubject(domain: string, rule: Rule | null): string {

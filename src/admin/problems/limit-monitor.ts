@@ -169,6 +169,7 @@ export class LimitMonitor {
     names: readonly LimitName[],
     changes: ReadonlyMap<string, LastChange>,
   ): Promise<Map<string, Subject>> {
+    const domains = this.#deps.rules.current?.domains;
     const byDomain = new Map<string, Map<string, Rule | null | undefined>>();
     const wanted = names.map(({ domain, rule }) => {
       const id = identifyLimit(domain, rule);
@@ -177,7 +178,7 @@ export class LimitMonitor {
       return { id, domain, change, path: change?.rule ?? rule };
     });
     for (const [domain, paths] of byDomain) {
-      const { rules = [], requiredKeys } = this.#deps.rules.current?.domains.get(domain) ?? {};
+      const { rules = [], requiredKeys } = domains?.get(domain) ?? {};
       if (requiredKeys?.some(({ isOpen }) => !isOpen)) paths.set(REQUIRED_KEYS_RULE, null);
       for (let index = 0; index < rules.length; index += 1) {
         if (index % RULES_PER_STEP === 0) await pace();
@@ -187,9 +188,9 @@ export class LimitMonitor {
     }
     const subjects = new Map<string, Subject>();
     for (const { id, domain, change, path } of wanted) {
-      const rule = byDomain.get(domain)?.get(path);
+      const [rules, rule] = [domains?.get(domain), byDomain.get(domain)?.get(path)];
       const applied = rule ? this.#deps.overrides.applyRuleOverride(domain, rule) : null;
-      if (rule !== undefined) subjects.set(id, { domain, rule, applied, change });
+      if (rules && rule !== undefined) subjects.set(id, { domain, rules, rule, applied, change });
     }
     return subjects;
   }

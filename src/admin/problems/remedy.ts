@@ -2,18 +2,48 @@
 
 import { computeShortfall, convertRequests, measureLimit } from '../../core/limit-size.ts';
 import type { EditedLimit } from '../../core/limits-edit.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { getCapacityMax } from '../../core/rules/limit.ts';
-import { formatLimitPath } from '../../core/rules/overridden-limits.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
+import {
+  findTargetedLimits,
+  formatLimitPath,
+  toStoredLimitName,
+} from '../../core/rules/overridden-limits.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
 import { SCALE_FACTOR_MAX } from '../../customers/overrides/override-set.ts';
+import { expandRulePath } from '../inspect/expand-names.ts';
 
 /** The longest override, which leaves time to correct the file after a night's sleep. */
 const OVERRIDE_FLAGS = ['--for', '24h'];
 const REASON_FLAGS = ['--reason', 'wrong limit'];
 /** Stands in for no limit, which no factor can restore. */
 const GENEROUS_REQUESTS = 1_000_000_000;
+/** Finding out whether a name is unique takes a few passes over the domain's rules. */
+const RULES_SEARCHED_MAX = 2000;
+
+/** `name` selects only `rule`. */
+export interface Target {
+  readonly domain: string;
+  readonly rule: Rule;
+  readonly name: string;
+}
+
+/**
+ * Uses the name that people see, unless it also selects another limit or an override may outrank it. The limit's full
+ * path takes precedence over any other override of the rule.
+ */
+export function selectTarget(rules: DomainRules, rule: Rule, isOverridden: boolean): Target {
+  const name = formatLimitName(rule);
+  const [first, second] =
+    isOverridden || rules.rules.length > RULES_SEARCHED_MAX
+      ? []
+      : findTargetedLimits(rules, { rule: toStoredLimitName(rules, expandRulePath(rules, name)) });
+  const isUnique = first?.rule === rule && second === undefined;
+  return { domain: rules.domain, rule, name: isUnique ? name : formatLimitPath(rule) };
+}
 
 /** Returns how many times lower the edit has made the limit or one of its plans: 1 if it has not. */
 export function computeTightening(rule: Rule, { previous, planFactor = 1 }: EditedLimit): number {
@@ -23,7 +53,8 @@ export function computeTightening(rule: Rule, { previous, planFactor = 1 }: Edit
 }
 
 /** Returns the override that gives back what the edit took. */
-export function buildRaiseCommand(domain: string, rule: Rule, edit: EditedLimit): string {
+export function buildRaiseCommand(target: Target, edit: EditedLimit): string {
+  const { domain, rule } = target;
   const { previous, planFactor } = edit;
   if (planFactor === 0) return buildOpenCommand(domain);
   const factor = computeTightening(rule, edit);
@@ -31,28 +62,29 @@ export function buildRaiseCommand(domain: string, rule: Rule, edit: EditedLimit)
   if (rule.plans !== null && (rule.requestsPerUnit > 0 || previous?.requests === 0))
     return factor > SCALE_FACTOR_MAX
       ? buildOpenCommand(domain)
-      : buildScaleCommand(domain, rule, Math.ceil(factor));
+      : buildScaleCommand(target, Math.ceil(factor));
   if (rule.requestsPerUnit > 0 && factor < Infinity)
-    return buildLimitCommand(domain, rule, rule.requestsPerUnit * factor);
+    return buildLimitCommand(target, rule.requestsPerUnit * factor);
   const restored = previous && convertRequests(previous, measureLimit(rule).windowMs);
-  return buildLimitCommand(domain, rule, restored ?? GENEROUS_REQUESTS);
+  return buildLimitCommand(target, restored ?? GENEROUS_REQUESTS);
 }
 
-export function buildMaximumCommand(domain: string, rule: Rule): string {
-  return rule.requestsPerUnit === 0 && rule.plans === null
-    ? buildLimitCommand(domain, rule, GENEROUS_REQUESTS)
-    : buildScaleCommand(domain, rule, SCALE_FACTOR_MAX);
+export function buildMaximumCommand(target: Target): string {
+  return target.rule.requestsPerUnit === 0 && target.rule.plans === null
+    ? buildLimitCommand(target, GENEROUS_REQUESTS)
+    : buildScaleCommand(target, SCALE_FACTOR_MAX);
 }
 
-function buildLimitCommand(domain: string, rule: Rule, wanted: number): string {
+function buildLimitCommand(target: Target, wanted: number): string {
+  const { rule } = target;
   // The margin keeps a rounding error from adding 1.
   const requests = Math.min(Math.ceil(wanted - 1e-6), getCapacityMax(rule.limit));
   const value = formatRuleLimit(rule, requests).replace(' at once', '');
-  return buildOverrideCommand(domain, rule, '--limit', value);
+  return buildOverrideCommand(target, '--limit', value);
 }
 
-export function buildScaleCommand(domain: string, rule: Rule, factor: number): string {
-  return buildOverrideCommand(domain, rule, '--scale', String(factor));
+export function buildScaleCommand(target: Target, factor: number): string {
+  return buildOverrideCommand(target, '--scale', String(factor));
 }
 
 export function buildOpenCommand(domain: string): string {
@@ -63,16 +95,14 @@ export function buildUndoCommand(domain: string, undoId: string): string {
   return formatCommand(['customer', 'undo', domain, undoId, '--reason', 'wrong import']);
 }
 
-export function buildLiftCommand(domain: string, rule: Rule): string {
-  const selection = ['--all', `--limit=${formatLimitPath(rule)}`, '--reset'];
+export function buildLiftCommand({ domain, name }: Target): string {
+  const selection = ['--all', `--limit=${name}`, '--reset'];
   return formatCommand(['lockout', 'lift', domain, ...selection, ...REASON_FLAGS]);
 }
 
-/** The limit's full path selects no other limit, and takes precedence over any other override of the rule. */
-function buildOverrideCommand(domain: string, rule: Rule, flag: string, value: string): string {
-  const path = formatLimitPath(rule);
-  // As an argument of its own, such a path would be read as a descriptor or a flag.
-  const effect = /^-|=/.test(path) ? [`${flag}=${path}=${value}`] : [path, flag, value];
+function buildOverrideCommand({ domain, name }: Target, flag: string, value: string): string {
+  // As an argument of its own, such a name would be read as a descriptor or a flag.
+  const effect = /^-|=/.test(name) ? [`${flag}=${name}=${value}`] : [name, flag, value];
   return formatCommand(['override', 'set', domain, ...effect, ...OVERRIDE_FLAGS, ...REASON_FLAGS]);
 }
 

@@ -56,8 +56,7 @@ export const OUTAGES: readonly Outage[] = [
     events: reload('second', 'hour'),
     rule: 'site_all',
     says: "the limit 'site=all' in shop rejects traffic that used to be allowed. It went from 100/second to 100/hour at 13:20 UTC",
-    command:
-      "weir override set shop site_all.rate_limit --limit 360000/hour --for 24h --reason 'wrong limit'",
+    command: "weir override set shop --limit=site=all=360000/hour --for 24h --reason 'wrong limit'",
     minutes: [ONSET, ONSET + 70],
   },
   {
@@ -125,8 +124,7 @@ export const OUTAGES: readonly Outage[] = [
     events: reload('60, unit: minute', '2, unit: minute, block_for: 1h'),
     rule: 'api_key',
     says: 'went from 60/minute to 2/minute',
-    command:
-      "weir lockout lift shop --all --limit=api_key.rate_limit --reset --reason 'wrong limit'",
+    command: "weir lockout lift shop --all --limit=api_key --reset --reason 'wrong limit'",
   },
   {
     name: "a new load balancer hides the clients' addresses",

@@ -65,7 +65,7 @@ test('the busiest hour of an earlier day counts', async () => {
 });
 
 test.each([
-  ['a fixed window', '', /would have rejected 67% today from 00:00 to 00:01 /],
+  ['a fixed window', '', /would have rejected 67% in the last 45 s/],
   ['a token bucket', 'algorithm: token_bucket', /would have rejected at least [34]\d% /],
 ])('%s was ten times as busy a moment ago', async (_, algorithm, reason) => {
   const source: TrafficSource = (secondMs) =>

@@ -148,7 +148,7 @@ export class SimulatedFleet {
       }
       this.#now = until;
       const recorded = until % COLLECTION_MS === 0 ? this.#recorder.drain() : [];
-      this.#history.add(recorded, until - 1);
+      this.#history.add(recorded, until - COLLECTION_MS);
     }
     return this.#rejected / this.#requests;
   }
