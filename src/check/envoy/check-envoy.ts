@@ -19,6 +19,7 @@ import { DUMP_ADVICE, type Finding, Findings, type IsAllowed } from './findings.
 import { type EnvoyFile, Inventory } from './inventory.ts';
 import { InputError, type Location, type Message } from './message.ts';
 import { MissingInputs } from './missing-inputs.ts';
+import { ProxyCopies } from './proxy-copies.ts';
 import { listSteps } from './request-steps.ts';
 import { getStage, listRoutes, type Route, type Selection, selectItems } from './routes.ts';
 import { isAfterResponse, type SentDescriptor, SentDescriptors } from './sent-descriptors.ts';
@@ -177,8 +178,7 @@ class RouteWalk {
   /** One patch often applies to several listeners, which would repeat its rows. */
   readonly #patchRows = new Set<string>();
   readonly #sentByRoute = new WeakMap<Route, readonly string[]>();
-  /** The chains whose route configuration is a separate resource, and whether they send anything. */
-  readonly #namedRoutes = new Map<Chain, boolean>();
+  readonly #copies: ProxyCopies;
   #size = 0;
 
   constructor(
@@ -190,6 +190,7 @@ class RouteWalk {
     this.#findings = findings;
     this.#sent = sent;
     this.#unsent = new UnsentItems(findings);
+    this.#copies = new ProxyCopies(findings);
     this.#pairs = new CallPairs(findings);
   }
 
@@ -222,11 +223,7 @@ class RouteWalk {
         this.#addRoute(route, filters, chain, inputs);
     }
     inputs.report();
-    if (chain.routesName !== undefined && filters.length > 0)
-      this.#namedRoutes.set(
-        chain,
-        this.routes.slice(rowCount).some((row) => row.descriptors.length + row.unverified > 0),
-      );
+    this.#copies.add(chain, filters, this.routes.slice(rowCount));
   }
 
   #addNetworkFilter(filter: RateLimitFilter, chain: Chain): void {
@@ -364,18 +361,7 @@ class RouteWalk {
         );
     }
     if (this.#filterConfigs.size === 0) return false;
-    // Another proxy reaches the limits, so they are not reported as unreached.
-    const used = [...this.#namedRoutes].flatMap(([chain, sends]) => (sends ? chain : []));
-    const names = new Set(used.map(({ routesName }) => routesName));
-    const configs = new Set(used.map(({ routeConfig }) => routeConfig));
-    for (const { routesName, routeConfig } of this.#namedRoutes.keys())
-      if (names.has(routesName) && !configs.has(routeConfig))
-        this.#findings.addAbsence(
-          'unreached',
-          routeConfig as Message,
-          `no route of this '${routesName}' sends a descriptor, unlike another route configuration with that name, so this proxy limits nothing. Add rate_limits`,
-          `no route of this '${routesName}' sends a descriptor`,
-        );
+    this.#copies.report();
     this.#pairs.report();
     this.#unsent.report(inventory, this.#sent.texts);
     return true;

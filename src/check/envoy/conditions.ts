@@ -132,16 +132,21 @@ export function readItemConditions(item: Message): Condition[] {
   });
 }
 
-/** Each expression is compared with many routes. Null stands for one that Envoy would reject. */
+/** Each expression is compared with many routes. */
 const expressions = new WeakMap<Condition, RE2JS | null>();
 
-function matchesRegex(regex: Condition, path: string): boolean {
+/** Returns null for an expression that Envoy would reject. */
+export function compileRegex(text: string): RE2JS | null {
   try {
-    if (!expressions.has(regex)) expressions.set(regex, RE2JS.compile(regex.text));
+    return RE2JS.compile(text);
   } catch (error) {
-    if (!(error instanceof RE2JSException)) throw error;
-    expressions.set(regex, null);
+    if (error instanceof RE2JSException) return null;
+    throw error;
   }
+}
+
+function matchesRegex(regex: Condition, path: string): boolean {
+  if (!expressions.has(regex)) expressions.set(regex, compileRegex(regex.text));
   return expressions.get(regex)?.matches(path) === true;
 }
 

@@ -15,8 +15,10 @@ export interface Effects {
   readonly removes: readonly Input[];
   /** The headers that may have another value afterward, or none. Only a call after the response is compared with them. */
   readonly changes: readonly Input[];
-  /** A script decides whether `changes` applies. */
+  /** A script decides whether `changes` applies, and whether to the request or the response. */
   readonly isConditional?: boolean;
+  /** An example of a path before and after the route's `prefix_rewrite`. */
+  readonly paths?: readonly string[];
   /** The filter runs code or calls a service, so it may add anything. */
   readonly isOpaque: boolean;
   /** The route turns the filter off. It stays opaque, because other routes may rely on it for a header. */
@@ -59,8 +61,12 @@ export function listInputs(item: Message): Input[] {
     for (const matcher of settings.getList('headers'))
       inputs.push(toHeader(matcher.getText('name')));
   }
+  return [...inputs, ...listCodeInputs(code)];
+}
+
+/** Lists what CEL or a format string reads. */
+export function listCodeInputs(code: string): Input[] {
   return [
-    ...inputs,
     ...listMatches(code, /(?:%REQ\(|request\.headers\[["'])(:?[\w-]+)[)"']/g).map(toHeader),
     ...listMatches(code, /\brequest\.(?:url_)?(path|host)\b/g).map((name) =>
       toHeader(name === 'path' ? ':path' : ':authority'),
@@ -129,7 +135,11 @@ export function readRouterEffects(route: Message, levels: readonly Message[]): E
       changes.push(...(/host/i.test(field) ? [':authority', 'host'] : [':path']).map(toHeader));
     }
   const removes = removed.filter((header) => !added.includes(header));
-  return { adds: listNewHeaders(options), removes, changes, isOpaque: false };
+  const rest = prefix?.endsWith('/') ? '1/2/3' : '/1/2/3';
+  const paths = select(route, 'route', 'prefix_rewrite').flatMap((own) =>
+    prefix ? [prefix + rest, own + rest] : [],
+  );
+  return { adds: listNewHeaders(options), removes, changes, paths, isOpaque: false };
 }
 
 /**
@@ -204,7 +214,7 @@ const readLua: Reader = (config) => {
     changes: listMatches(code, /headers(?:\(\))?:(?:remove|replace)\(\s*["'](:?[\w-]+)["']/g).map(
       toHeader,
     ),
-    isConditional: /\bif\b/.test(code),
+    isConditional: /\b(?:if|envoy_on_response)\b/.test(code),
     isOpaque: true,
   };
 };

@@ -1,5 +1,15 @@
 /** Finds the actions that read a header or metadata which is missing or has changed when Envoy calls the service. */
-import { AUTHZ_FILTER, type Input, JWT_FILTER, listInputs, toMetadata } from './filter-effects.ts';
+import { compileRegex } from './conditions.ts';
+import {
+  AUTHZ_FILTER,
+  type Input,
+  JWT_FILTER,
+  listCodeInputs,
+  listInputs,
+  select,
+  toHeader,
+  toMetadata,
+} from './filter-effects.ts';
 import type { Chain } from './filters.ts';
 import type { Findings } from './findings.ts';
 import type { Message } from './message.ts';
@@ -10,6 +20,8 @@ interface MissingInput {
   readonly message: string;
   /** False if a filter or the client may supply the input in a way that the check cannot see. */
   readonly isCertain: boolean;
+  /** What would make an uncertain finding harmless. By default, a filter that supplies the input. */
+  readonly doubt?: string;
   /** Set if no filter writes this input on the route. */
   readonly unwritten?: Input;
 }
@@ -20,6 +32,8 @@ const CLIENT_HEADER =
 /** Filters write to these namespaces without naming them in their configuration. */
 const IMPLICIT_METADATA =
   /^the metadata envoy\.(?:common|filters\.http\.(?!jwt_authn|ext_authz|header_to_metadata))/;
+const WHOLE_VALUE = /^\s*request\.\w+(?:\[[^\]]+\])?\s*$/;
+const PATH_EXTRACTION = /^\s*re\.extract\(request\.(?:url_)?path, *'([^'\\]+)', *r'\\1'\)\s*$/;
 const EFFECT = 'so the action cannot see it and the limit does not apply as intended';
 
 /** Checks the routes of one chain. */
@@ -65,10 +79,14 @@ export class MissingInputs {
     }
   }
 
-  #add(item: Message, route: string, { message, isCertain }: MissingInput): void {
+  #add(
+    item: Message,
+    route: string,
+    { message, isCertain, doubt = 'a filter supplies the input' }: MissingInput,
+  ): void {
     if (isCertain)
       this.#findings.add('missing-input', { location: item.location, subjects: [route] }, message);
-    else this.#findings.add('assumed', item, `unless a filter supplies the input, ${message}`);
+    else this.#findings.add('assumed', item, `unless ${doubt}, ${message}`);
   }
 }
 
@@ -115,7 +133,7 @@ function findChangedInput(
       other.domain === sent.domain &&
       other.entries.every(({ key }) => keys.has(key)),
   );
-  for (const input of listInputs(sent.item)) {
+  const missing = listInputs(sent.item).flatMap((input): MissingInput | [] => {
     const first = firstCalls.findLast(({ item }) => listInputs(item).includes(input));
     const later = steps.slice(first ? listEarlierSteps(steps, first).length + 1 : 0);
     const last = later.findLastIndex(({ adds, removes }) => [...adds, ...removes].includes(input));
@@ -132,14 +150,31 @@ function findChangedInput(
           ? 'request_headers_to_remove removes'
           : 'the route rewrites';
       const message = `${cause} ${input} before an item with apply_on_stream_done reads it, so the cost, refund or release misses the client's counter. Read a copy in both items: docs/guides/recipes.md#copy-the-identity-to-metadata`;
-      return { message, isCertain: step.isConditional !== true };
+      const isCertain = !step.isConditional && (!!isRemoved || seesChange(sent.item, input, step));
+      return { message, isCertain, doubt: 'both calls get the same value' };
     }
     // A cluster's own filters can write metadata too, so this is never certain.
     const unwritten =
       last < 0 && !first && !mayBeAdded && chain.manager && findUnwritten(input, sent, chain);
-    if (unwritten) return { ...unwritten, isCertain: false };
-  }
-  return null;
+    return unwritten ? { ...unwritten, isCertain: false } : [];
+  });
+  return missing.find(({ isCertain }) => isCertain) ?? missing[0] ?? null;
+}
+
+/** Whether the item's entries certainly differ after a step has changed the input. A matcher or an expression may survive. */
+function seesChange(item: Message, input: Input, { paths = [] }: Step): boolean {
+  if (select(item, 'actions', 'request_headers', 'header_name').map(toHeader).includes(input))
+    return true;
+  return select(item, 'actions', 'extension', 'typed_config', 'text').some((text) => {
+    if (!listCodeInputs(text).includes(input)) return false;
+    if (WHOLE_VALUE.test(text)) return true;
+    const regex = compileRegex(PATH_EXTRACTION.exec(text)?.[1] ?? '()');
+    const [before, after] = paths.map((path) => {
+      const match = regex?.groupCount() ? regex.matcher(path) : undefined;
+      return match?.find() ? match.group(1) : null;
+    });
+    return !!before && before !== after;
+  });
 }
 
 function explainLateInput(input: Input, later: readonly Step[], { manager }: Chain): string | null {

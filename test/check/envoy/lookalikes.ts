@@ -32,6 +32,7 @@ import {
   replace,
   requireAt,
   rewrite,
+  SEGMENT,
   SUBJECT,
   send,
   TOKEN_CLAIM,
@@ -130,6 +131,16 @@ export const LOOKALIKES: Readonly<Record<string, Variant>> = {
   'a cost after a rewrite to the same prefix': charge(
     readHeader(':path'),
     rewrite({ prefix_rewrite: '/' }),
+  ),
+  'a cost after a rewrite that leaves its segment in place': charge(SEGMENT, {
+    match: { prefix: '/api/' },
+    ...rewrite({ prefix_rewrite: '/v1/' }),
+  }),
+  'a cost after a script removes the key from the response': charge(
+    header('user'),
+    {},
+    LIMITER,
+    lua('logTrace("") end function envoy_on_response(h) h:headers():remove("x-user")'),
   ),
   'a cost after a change before the check': charge(
     header('user'),

@@ -214,6 +214,27 @@ describe('two proxies with the same resource names', () => {
     expect(text).toContain('this proxy limits nothing');
   });
 
+  test.each([
+    [
+      'separate routes',
+      (...items: object[]) => ({ ...CORRECT_FILES, 'rds.yaml': buildRoutes(...items) }),
+    ],
+    [
+      'inline routes',
+      (...items: object[]) => ({ 'envoy.yaml': buildBootstrap({ routes: [plainList(...items)] }) }),
+    ],
+  ])('a note names a descriptor that only staging sends, with %s', async (_, build) => {
+    const files = {
+      ...mapFiles(build(USER), 'k8s/prod/'),
+      ...mapFiles(build(USER, TENANT), 'k8s/staging/'),
+    };
+    const limits = shop(rule('user'), rule('tenant'));
+    const { code, text } = await run({ limits, ...files }, 'DIR/limits --envoy DIR/k8s --strict');
+    expect(code).toBe(0);
+    expect(text).toMatch(/prod\/\S+ (?:note: )?these routes do not send 'tenant=\*'/);
+    expect(text.split('these routes do not send')).toHaveLength(2);
+  });
+
   test('are judged alone in the ConfigMaps of one file', async () => {
     const items = [{ ...CORRECT_FILES, ...HTTP1 }, CORRECT_FILES].map((files) => ({
       kind: 'ConfigMap',

@@ -261,6 +261,8 @@ export function charge(action: object, route: object, ...filters: object[]): Var
 export const rewrite = (fields: object): object => ({
   route: { cluster: 'application', ...fields },
 });
+/** Reads the second segment of the path. */
+export const SEGMENT = cel(String.raw`re.extract(request.url_path, '^/[^/]+/([^/;]*).*', r'\1')`);
 const changed = (
   name: string,
   action: object,
@@ -286,6 +288,7 @@ const PAIR_MISTAKES: readonly TrafficMistake[] = [
     request_headers_to_add: [{ header: { key: 'authorization', value: 'a' } }],
   }),
   changed('prefix_rewrite', cel('request.url_path'), rewrite({ prefix_rewrite: '/v1/' })),
+  changed('a rewrite moves a segment', SEGMENT, rewrite({ prefix_rewrite: '/v1/' })),
   changed('host_rewrite_literal', readHeader(':authority'), rewrite({ host_rewrite_literal: 'a' })),
   changed(
     'header_mutation removes the key',

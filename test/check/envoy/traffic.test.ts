@@ -19,6 +19,8 @@ import {
 } from './support.ts';
 import {
   apiKeys,
+  CHECK,
+  COST,
   getLimits,
   jwt,
   KEY,
@@ -26,6 +28,8 @@ import {
   matchPath,
   readHeader,
   readMetadata,
+  replace,
+  rewrite,
   SUBJECT,
   send,
   TRAFFIC_MISTAKES,
@@ -146,6 +150,22 @@ test.each<[string, Variant, string[]]>([
   ],
 ])('the notes on %s', async (_, variant, texts) => {
   expect(await checkVariant(variant)).toMatchObject({ ...CLEAN, notes: texts.map(mentioning) });
+});
+
+test('a doubtful path does not hide a replaced key', async () => {
+  const path = { header_value_match: { descriptor_value: 'api', headers: [{ name: ':path' }] } };
+  const actions = [path, KEY];
+  const route = {
+    ...typedList({ ...CHECK, actions }, { ...COST, actions }),
+    ...rewrite({ prefix_rewrite: '/v1/' }),
+  };
+  const limits = shop({ key: 'header_match', descriptors: [rule('user')] });
+  const checkRoute = (own: object) => check(limits, buildBootstrap({ routes: [own] }));
+  const doubtful = await checkRoute(route);
+  expect(doubtful.codes).not.toContain('missing-input');
+  expect(doubtful.notes).toContainEqual(mentioning('unless both calls get the same value'));
+  const { problems } = await checkRoute({ ...route, ...replace('x-api-key', 'upstream') });
+  expect(problems).toContainEqual(mentioning('rewrites the header x-api-key'));
 });
 
 test('does not read runtime switches, as the guide says', async () => {
