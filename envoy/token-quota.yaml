@@ -67,8 +67,9 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.header_to_metadata.v3.Config
                       request_rules:
-                        - header: x-user-id
-                          on_header_present: { metadata_namespace: identity, key: user }
+                        # Envoy doesn't copy a value that is empty or exceeds 8 KiB, so such requests keep `unknown`.
+                        - { header: x-user-id, on_header_present: { metadata_namespace: identity, key: user, value: unknown } }
+                        - { header: x-user-id, on_header_present: { metadata_namespace: identity, key: user } }
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit

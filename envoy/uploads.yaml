@@ -62,6 +62,8 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.header_to_metadata.v3.Config
                       request_rules:
+                        # Envoy doesn't copy a value that is empty or exceeds 8 KiB, so such requests keep `unknown`.
+                        - { header: x-tenant-id, on_header_present: { metadata_namespace: identity, key: tenant, value: unknown } }
                         - { header: x-tenant-id, on_header_present: { metadata_namespace: identity, key: tenant } }
                   - name: envoy.filters.http.ratelimit
                     typed_config:

@@ -86,7 +86,7 @@ describeWithEnvoy('variations of the recipes', (envoyPath) => {
 
   test.each([
     { source: 'a header that a later filter removes', envoy: slots.envoy },
-    { source: 'a rewritten host', envoy: slots.envoy.replace('x-tenant-id', '":authority"') },
+    { source: 'a rewritten host', envoy: slots.envoy.replaceAll('x-tenant-id', '":authority"') },
     {
       source: 'a rewritten path',
       envoy: stringify({
@@ -102,6 +102,17 @@ describeWithEnvoy('variations of the recipes', (envoyPath) => {
     });
     const options = { path: '/projects/7/builds', headers: { 'x-tenant-id': 'acme' } };
     expect(await sendPairs(envoy, 12, options)).toEqual(repeat(12, 200));
+  });
+
+  test('an identity that Envoy cannot copy is limited, and a missing one is not', async () => {
+    const refunds = findRecipe('Refund server errors');
+    const limits = refunds.limits.replace(/requests_per_unit: \d+/, 'requests_per_unit: 2');
+    const envoy = await start({ ...refunds, limits });
+    const statuses: number[] = [];
+    for (const user of ['', 'a'.repeat(9000), '', 'b'.repeat(9000), 'ann'])
+      statuses.push(await send(envoy, { headers: { 'x-user-id': user } }));
+    expect(statuses).toEqual([200, 200, 429, 429, 200]);
+    expect(await send(envoy, {})).toBe(200);
   });
 
   test('every spelling of an ID shares one counter, and other IDs do not', async () => {
