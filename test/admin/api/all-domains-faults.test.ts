@@ -77,7 +77,7 @@ test('a block and its exemption survive an outage that loses all data', async ()
 test('an exemption survives a failover that loses it, after which another replica writes', async () => {
   const [main, stale] = await Promise.all([startOwnRedis(), startOwnRedis()]);
   const [mainClient, staleClient] = [new Redis(main.port), new Redis(stale.port)];
-  onTestFinished(() => [mainClient, staleClient].forEach((client) => void client.disconnect()));
+  for (const client of [mainClient, staleClient]) onTestFinished(() => client.disconnect());
   const copyOverrides = async (from: Redis, to: Redis) =>
     to.set('weir:overrides', (await from.get('weir:overrides')) ?? '');
   const replica = await start({ redisPort: main.port });

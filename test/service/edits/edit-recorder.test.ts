@@ -136,9 +136,8 @@ test('an edit that a failover has lost is restored, so the next pod invents none
   await redis.mset(keys.flatMap((key, n) => [key, earlier[n] as string]));
   await recorder.sync();
   const pod = await startRecorder(port, [buildLimits('shop', 4)]);
-  expect([listChanges(), pod.listChanges()]).toEqual(
-    Array(2).fill(['shop went from 5/day to 4/day']),
-  );
+  for (const changes of [listChanges(), pod.listChanges()])
+    expect(changes).toEqual(['shop went from 5/day to 4/day']);
   expect(pod.recorded).toEqual([]);
 });
 
