@@ -3,11 +3,13 @@
 import { createHash } from 'node:crypto';
 import { create } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
+import { listAddressForms } from '../../../core/envoy-addresses.ts';
 import { createInvalidError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
-import { listLimitNames } from '../../../core/rules/overridden-limits.ts';
+import { findBlockedValue, listLimitNames } from '../../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { WallMs } from '../../../core/time.ts';
+import { quoteForShell } from '../../../core/visible-text.ts';
 import { checkAuthor, type Override } from '../../../customers/overrides/override-set.ts';
 import {
   type CustomerChange,
@@ -152,6 +154,7 @@ async function apply(
       ...inherited.notes,
       ...describeCoverage(context, rules, target, change),
       ...(change.blocked === false ? warnAboutZeroLimits(target, result) : []),
+      ...(change.blocked === false ? describeValueBlocks(context, domain, target) : []),
       ...(change.blocked === true ? [] : await describeCustomerLockouts(context, domain, target)),
     ],
     warnings: [
@@ -245,12 +248,37 @@ function specifiesAnyField({
   );
 }
 
+/** Returns the VALUE of an override that blocks `*=VALUE`, if the customer sends that value. */
+function findValueBlocking(
+  effect: Override['what'],
+  { requestedEntries }: CustomerTarget,
+): string | null {
+  const blocked = effect.kind === 'force' ? null : findBlockedValue(effect);
+  const forms = blocked === null ? [] : listAddressForms(blocked);
+  return requestedEntries.some(({ value }) => forms.includes(value)) ? blocked : null;
+}
+
+function describeValueBlocks(
+  { overrides, ruleSource }: AdminContext,
+  domain: string,
+  target: CustomerTarget,
+): string[] {
+  return selectForDomain(overrides.set.overrides, domain, ruleSource.current)
+    .flatMap(({ what }) => findValueBlocking(what, target) ?? [])
+    .map((value) => [domain, `*=${value}`].map(quoteForShell).join(' '))
+    .map(
+      (args) =>
+        `an override still blocks this client: weir override clear ${args} lifts it in this domain`,
+    );
+}
+
 function affectsCustomer(
   { what: effect }: Override,
-  { descriptor, rules }: CustomerTarget,
+  target: CustomerTarget,
   customerKey = '',
 ): boolean {
-  if (effect.kind === 'force') return true;
+  const { descriptor, rules } = target;
+  if (effect.kind === 'force' || findValueBlocking(effect, target) !== null) return true;
   if (effect.descriptor === undefined)
     return rules.some((rule) => listLimitNames(rule).includes(effect.rule));
   const entry = findCustomerEntry(effect.descriptor, customerKey);
