@@ -50,10 +50,9 @@ export function capitalize(text: string): string {
 
 /** Capitalizes an API message and adds a period. A leading name, such as `weir-0:`, keeps its letter case. */
 export function toSentence(text: string): string {
-  return (/^(?:the|no|other|cannot|replicas|with) /.test(text) ? capitalize(text) : text).replace(
-    /(?<![.?])$/,
-    '.',
-  );
+  return (
+    /^(?:an|the|no|other|cannot|replicas|with) /.test(text) ? capitalize(text) : text
+  ).replace(/(?<![.?])$/, '.');
 }
 
 /** Converts the RFC 3339 times in the API's text to the browser's time zone. */

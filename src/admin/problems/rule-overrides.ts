@@ -69,6 +69,9 @@ export function describeRuleOverride(
   if (first === undefined) return `an override of '${change.rule}' in ${place} matches no limit`;
   const { rule } = first;
   const applied = formatRuleLimit(applyLimitChange(rule, change, 0));
+  const configured = formatRuleLimit(rule);
+  const value =
+    applied === configured ? `its configured ${applied}` : `${applied} instead of ${configured}`;
   const more = others.length > 0 ? ` (and changes ${others.length} more)` : '';
-  return `an override holds the limit '${formatLimitName(rule)}' in ${place} at ${applied} instead of ${formatRuleLimit(rule)}${more}`;
+  return `an override holds the limit '${formatLimitName(rule)}' in ${place} at ${value}${more}`;
 }

@@ -164,6 +164,21 @@ test.each([
   expect(await send('shop', `masked_remote_address=${sent}`)).toBe(200);
 });
 
+test('the customer commands name the override that blocks an address', async () => {
+  const { override, weir } = await start({ shop: MASKED }, (await startOwnRedis()).port);
+  await override('set', '*', '*=192.0.2.7', ...BLOCK);
+  const run = async (command: string, address: string, ...args: string[]): Promise<string> =>
+    (await weir('customer', command, 'shop', `masked_remote_address=${address}`, ...args)).join(
+      '\n',
+    );
+  expect(await run('get', '192.0.2.7/32')).toContain('override: shop *=192.0.2.7: 0');
+  expect(await run('unblock', '192.0.2.7/32', ...REASON)).toContain(
+    "an override still blocks this client: weir override clear shop '*=192.0.2.7' lifts it in this domain",
+  );
+  expect(await run('get', '192.0.2.70/32')).not.toContain('override');
+  expect(await run('unblock', '192.0.2.70/32', ...REASON)).not.toContain('override');
+});
+
 test('a block of an address warns if Envoy sends a wider network', async () => {
   const { override, send } = await start({ shop: MASKED }, (await startOwnRedis()).port);
   await send('shop', 'masked_remote_address=192.0.2.0/24');
@@ -222,4 +237,10 @@ test('the status lists an override of a whole limit, and fails once that limit i
   await expect
     .poll(async () => (await weir('status')).join('\n'))
     .toMatch(/^1.*went from 2\/year to 3\/year.*weir override clear '\*' user --reason fixed/s);
+});
+
+test('the status says when an override equals the limit that the file has', async () => {
+  const { override, weir } = await start({ a: USER });
+  await override('set', 'a', 'user', '--limit', '2/year');
+  expect((await weir('status')).join('\n')).toContain("'user' in a at its configured 2/year, and");
 });
