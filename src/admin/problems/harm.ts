@@ -93,7 +93,12 @@ export function judgeChange(facts: LimitFacts, now: WallMs): Verdict | null {
   const ongoing = findEpisode(history, now);
   const startMs = (since[0] as MinuteTraffic).startMs;
   const isAttack = ongoing?.doubt === 'attack' && ongoing.seenMs >= startMs;
-  if (!isAttack && !(since[0] === rows[0] && followsSurge(history, startMs))) return verdict;
+  const hasStoppedOne =
+    history.episode?.doubt === 'attack' && history.episode.seenMs >= reduction.atMs;
+  const isNewAttack =
+    (since[0] === rows[0] && followsSurge(history, startMs)) ||
+    (hasStoppedOne && followsSurge(history, currentMs));
+  if (!isAttack && !isNewAttack) return verdict;
   return { ...verdict, doubt: 'attack', episode: { startMs, seenMs: now, doubt: 'attack' } };
 }
 

@@ -139,10 +139,12 @@ export class HistoryStore {
 
 function toIndex(value: unknown): HistoryIndex | null {
   const index = value as HistoryIndex | null;
-  return index?.limits ? index : null;
+  return index?.limits instanceof Object ? index : null;
 }
 
 function toHistory(value: unknown): LimitHistory | null {
   const history = value as LimitHistory | null;
-  return Array.isArray(history?.minutes) && Array.isArray(history.hours) ? history : null;
+  const hasRows = (rows: unknown): boolean =>
+    Array.isArray(rows) && rows.every((row) => typeof row?.startMs === 'number');
+  return hasRows(history?.minutes) && hasRows(history?.hours) ? history : null;
 }

@@ -27,6 +27,8 @@ const CALM_LIMITS_MAX = 1000;
 const COPIES_MAX = 100;
 /** Bounds the load on Redis, whatever the traffic. The limits that have waited longest go first. */
 const EXCHANGES_PER_SYNC_MAX = 100;
+/** The index only saves calls, and Redis may have evicted it, so a reading of this few limits does not rely on it. */
+const DIRECT_READS_MAX = 100;
 /** How long the judge and a shutdown wait for Redis, and how long a reading does for each call. */
 const REDIS_WAIT_MS: DurationMs = 1000;
 
@@ -143,13 +145,14 @@ export class TrafficHistory {
     };
     const index = await attempt((store) => store.readIndex());
     const limits: TrafficReading['limits'][number][] = [];
-    for (const { domain, rule } of names) {
+    const wanted = [...names];
+    for (const { domain, rule } of wanted) {
       await pace();
       const id = identifyLimit(domain, rule);
-      const [entry, digest] = [this.#entries.get(id), index && this.#store?.digest(id)];
-      const isListed = digest && index && digest in index.limits;
+      const [entry, digest] = [this.#entries.get(id), this.#store?.digest(id) ?? ''];
+      const mayExist = wanted.length <= DIRECT_READS_MAX || index?.limits[digest] !== undefined;
       // Counts that are being written could otherwise be read twice.
-      const isRead = isListed && !entry?.sending;
+      const isRead = mayExist && !entry?.sending;
       const read = isRead ? await attempt((store) => store.read(digest)) : null;
       const stored = (entry?.sending ? null : read) ?? entry?.stored ?? null;
       const history = this.#addOwn(stored, entry);

@@ -1,5 +1,6 @@
 /** Compares two versions of a domain in the service, and yields to requests while it works. */
 
+import { isDeepStrictEqual } from 'node:util';
 import { hasSharedCounter } from '../../core/counting/shared-counter.ts';
 import { measureLimit } from '../../core/limit-size.ts';
 import {
@@ -133,6 +134,7 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
         change: truncate(text, TEXT_LENGTH_MAX),
         previous: findEnforcedSize(old),
         ...(planFactor !== undefined && { planFactor }),
+        ...(next.plans && isDeepStrictEqual(old?.plans, next.plans) && { hasSamePlans: true }),
         ...(isException && { isException, ...(old && { splitFrom: old.path }) }),
         ...(removed && {
           predecessor: removed.path,

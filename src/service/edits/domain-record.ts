@@ -1,14 +1,17 @@
 /** What the fleet remembers about one domain, and how a replica adds its edits. These functions are pure. */
 import type { EditSummary } from '../../config/edits/summarize-edit.ts';
-import { EDIT_RETENTION_MS, type LimitsEdit } from '../../core/limits-edit.ts';
+import { computeShortfall } from '../../core/limit-size.ts';
+import { EDIT_RETENTION_MS, type EditedLimit, type LimitsEdit } from '../../core/limits-edit.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 
-/** Of earlier edits, a record keeps only each limit's last change. */
+/** Of earlier edits, a record keeps only each limit's last change, and those from a larger size. */
 const WHOLE_EDITS_MAX = 10;
 /** The oldest edits are dropped beyond this length of JSON. The change of one limit takes about 300 characters. */
 const EDITS_LENGTH_MAX = 32_000;
 /** A replica that loads the same limits this much later than another has seen the same edit. */
 const PROPAGATION_MS_MAX: DurationMs = 900_000;
+/** Clients have not come to rely on a raise that is taken back this soon. */
+const BRIEF_RAISE_MS: DurationMs = 3_600_000;
 
 /** Later releases read this JSON, so never rename or remove a field. */
 export interface DomainRecord {
@@ -67,15 +70,48 @@ function isSame(edit: RecordedEdit, { fingerprint, atMs }: Transition): boolean 
   return edit.fingerprint === fingerprint && Math.abs(edit.atMs - atMs) < PROPAGATION_MS_MAX;
 }
 
+/**
+ * Lets a change inherit from the one before it. The end of a brief raise gets the size before that raise, so that a revert
+ * is not a cut. A change that leaves reduced plans as they are gets their factor, so that the watch over them continues.
+ */
+export function carryBaselines(edits: readonly RecordedEdit[]): RecordedEdit[] {
+  const latest = new Map<string, EditedLimit & { readonly atMs: WallMs }>();
+  return edits.map((edit) => {
+    const limits = edit.limits.map(({ hasSamePlans, ...limit }) => {
+      const earlier = latest.get(limit.rule);
+      if (earlier === undefined || !hasOwnPrevious(limit)) return limit;
+      const { previous, planFactor, atMs } = earlier;
+      const isBrief = previous !== null && edit.atMs - atMs < BRIEF_RAISE_MS;
+      return {
+        ...limit,
+        ...(isBrief && computeShortfall(limit.previous, previous) > 1 && { previous }),
+        ...(hasSamePlans && planFactor !== undefined && { planFactor }),
+      };
+    });
+    for (const limit of limits.filter(hasOwnPrevious))
+      latest.set(limit.rule, { ...limit, atMs: edit.atMs });
+    return { ...edit, limits };
+  });
+}
+
+/** Otherwise `previous` is the size of another limit, which the requests matched before. */
+function hasOwnPrevious({ predecessor, splitFrom }: EditedLimit): boolean {
+  return predecessor === undefined && splitFrom === undefined;
+}
+
 /** Returns the edits that are worth keeping, oldest first. The newest one is kept whatever its size. */
 export function trimEdits(edits: readonly RecordedEdit[], now: WallMs): RecordedEdit[] {
   const kept: RecordedEdit[] = [];
-  const changedLater = new Set<string>();
+  const changedLater = new Map<string, EditedLimit['previous']>();
+  const isNeeded = ({ rule, previous }: EditedLimit): boolean => {
+    const later = changedLater.get(rule);
+    return later === undefined || (later !== null && computeShortfall(previous, later) > 1);
+  };
   let length = 0;
-  for (const edit of edits.toReversed()) {
+  for (const edit of carryBaselines(edits).toReversed()) {
     const isWhole = kept.length < WHOLE_EDITS_MAX;
-    const limits = edit.limits.filter(({ rule }) => isWhole || !changedLater.has(rule));
-    for (const { rule } of limits) changedLater.add(rule);
+    const limits = edit.limits.filter((limit) => isWhole || isNeeded(limit));
+    for (const { rule, previous } of limits.filter(isNeeded)) changedLater.set(rule, previous);
     if (now - edit.atMs >= EDIT_RETENTION_MS || (!isWhole && limits.length === 0)) continue;
     const trimmed = { ...edit, limits };
     length += JSON.stringify(trimmed).length;

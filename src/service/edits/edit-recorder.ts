@@ -17,7 +17,13 @@ import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { type RecordedEdit, type Transition, toEdit, trimEdits } from './domain-record.ts';
+import {
+  carryBaselines,
+  type RecordedEdit,
+  type Transition,
+  toEdit,
+  trimEdits,
+} from './domain-record.ts';
 import { EditPublisher, type LocalDomain } from './edit-publisher.ts';
 import type { SharedEdits } from './shared-edits.ts';
 
@@ -94,7 +100,7 @@ export class EditRecorder {
   list(): LimitsEdit[] {
     const since = this.#options.wallNow() - EDIT_RETENTION_MS;
     return [...this.#domains.values()]
-      .flatMap(({ base, pending }) => [...base.edits, ...listEdits(pending)])
+      .flatMap(({ base, pending }) => carryBaselines([...base.edits, ...listEdits(pending)]))
       .filter(({ atMs }) => atMs > since);
   }
 

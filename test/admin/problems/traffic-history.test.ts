@@ -1,5 +1,6 @@
 /** Replicas on a simulated clock, which share their histories through a real Redis. */
 import { readFileSync } from 'node:fs';
+import { deflateRawSync } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
 import { HistoryStore } from '../../../src/admin/problems/history-store.ts';
 import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
@@ -137,6 +138,32 @@ test('counts wait while Redis rejects writes, and a replica restores what Redis 
   await traffic.sync();
   expect([traffic.error, await start().countAllowed()]).toEqual([null, 12]);
 });
+
+test('a history can be read after Redis has evicted the index', async () => {
+  const { redis, start } = await startFleet();
+  const { traffic, add } = start();
+  add(5);
+  await traffic.sync();
+  await redis.call('DEL', (await redis.call('KEYS', ['weir:traffic:index*'])) as string[]);
+  expect(await start().countAllowed()).toBe(5);
+});
+
+test.each([{ limits: 5 }, { minutes: [null], hours: [] }])(
+  'keys that contain %j start over',
+  async (value) => {
+    const { redis, start } = await startFleet();
+    const [first, second] = [start(), start()];
+    first.add(5);
+    await first.traffic.sync();
+    const text = `1 ${deflateRawSync(JSON.stringify(value)).toString('base64')}`;
+    for (const key of (await redis.call('KEYS', ['weir:traffic:*'])) as string[])
+      await redis.call('SET', [key, text]);
+    expect((await second.traffic.read([USER])).limits).toEqual([]);
+    second.add(7);
+    await second.traffic.sync();
+    expect([second.traffic.error, await start().countAllowed()]).toEqual([null, 7]);
+  },
+);
 
 test('a small Redis holds few histories, and the others stay in memory', async () => {
   const { redis, start } = await startFleet();

@@ -84,6 +84,34 @@ export const HARMLESS: readonly Harmless[] = [
     minutes: [ONSET, ONSET + 70],
   },
   {
+    name: 'an attack that a reduction has stopped returns after a pause',
+    ticket: 'look like an attack',
+    limits: PER_KEY.replace('60', '600'),
+    replicas: 1,
+    traffic: [
+      { ...KEYS, clients: 40, rate: 4 },
+      { send: 'api_key=bot#', clients: 6, rate: 12, from: 4, until: 8 },
+      { send: 'api_key=bot#', clients: 6, rate: 12, from: 42 },
+    ],
+    events: { 6: (fleet) => fleet.reload('600', '30') },
+    minutes: [6, 48],
+  },
+  ...[
+    ['a raise is reverted', '60', '6000'],
+    ['shadow mode is turned on and off', 'api_key,', 'api_key, shadow_mode: true,'],
+  ].map(
+    ([name = '', from = '', to = '']): Harmless => ({
+      name: `${name}, and bots are rejected as before`,
+      limits: PER_KEY,
+      traffic: [
+        { ...KEYS, clients: 40, rate: 4 },
+        { ...ABUSE, clients: 6, rate: 12, from: 0 },
+      ],
+      events: { 5: (fleet) => fleet.reload(from, to), 6: (fleet) => fleet.reload(to, from) },
+      minutes: [5, 11],
+    }),
+  ),
+  {
     name: 'an idle route is attacked long after a harmless reduction',
     ticket: 'few clients',
     limits: PER_KEY,

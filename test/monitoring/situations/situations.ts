@@ -188,6 +188,33 @@ export const OUTAGES: readonly Outage[] = [
     says: 'at 13:20 UTC',
   },
   {
+    name: 'a plan is cut at night, and a second edit changes the default',
+    limits: file(`{ key: customer, ${limit(5, 'minute', ', plans: { pro: 600 }')} }`),
+    traffic: [{ send: 'customer=c#', clients: 20, rate: 4, from: 4 }],
+    events: {
+      0: (fleet) => fleet.importCustomers(20, 'pro'),
+      1: (fleet) => fleet.reload('600', '2'),
+      2: (fleet) => fleet.reload(': 5,', ': 6,'),
+    },
+    minutes: [4, 12],
+    rule: 'customer',
+    says: 'rejects traffic that used to be allowed',
+    command: '--scale 300',
+  },
+  {
+    name: 'a raise that clients needed is reverted',
+    limits: PER_KEY.replace('60', '2'),
+    traffic: [{ ...KEYS, clients: 40, rate: 4 }],
+    events: {
+      2: (fleet) => fleet.reload(': 2,', ': 300,'),
+      14: (fleet) => fleet.reload('300', '2'),
+    },
+    minutes: [14, 22],
+    rule: 'api_key',
+    says: 'went from 300/minute to 2/minute',
+    within: [90, 7],
+  },
+  {
     name: 'a new limit is too low',
     limits: PER_KEY,
     traffic: [{ ...KEYS, send: 'api_key=k# + site=all' }],

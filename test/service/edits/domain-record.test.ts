@@ -61,6 +61,29 @@ test('frequent edits of one limit do not push out the last change of another', (
   expect(kept[0]?.limits.map(({ rule }) => rule)).toEqual(['site']);
 });
 
+/** An edit of the limit `site`, which had `requests` per minute before it. */
+const resize = (requests: number, atMs: number) => {
+  const base = edit('x', ['site'], atMs);
+  const previous = { requests, capacity: requests, windowMs: MINUTE };
+  return { ...base, limits: base.limits.map((limit) => ({ ...limit, previous })) };
+};
+const listPrevious = (edits: ReturnType<typeof trimEdits>) =>
+  edits.flatMap(({ limits }) => limits.flatMap(({ previous }) => previous?.requests ?? []));
+
+test('frequent edits do not push out the size before a cut that was partly undone', () => {
+  const later = Array.from({ length: 10 }, (_, n) => edit(String(n)));
+  const edits = [resize(30, 0), resize(60, 90 * MINUTE), resize(2, 91 * MINUTE), ...later];
+  expect(listPrevious(trimEdits(edits, 0))).toEqual([60, 2]);
+});
+
+test.each([
+  [59, 60],
+  [60, 6000],
+])('the revert of a raise after %i minutes is compared with %i', (minutes, expected) => {
+  const edits = [resize(60, 0), resize(6000, minutes * MINUTE)];
+  expect(listPrevious(trimEdits(edits, WEEK))).toEqual([expected]);
+});
+
 test('edits of ever new limits fill a bounded record, which has the newest', () => {
   const edits = Array.from({ length: 1000 }, (_, n) => edit(`v${n}`, [`rule${n}`]));
   const kept = trimEdits(edits, 0);
