@@ -35,6 +35,7 @@ const HASHED_REQUESTS_MAX = 2000;
 const DEFERRED_MAX = 256;
 
 interface Recording extends RecordedTraffic {
+  window: string;
   counts: TrafficCounts;
   histogram: number[];
   capped: number;
@@ -95,7 +96,7 @@ export class TrafficRecorder {
   #open(domain: string, check: Check, isRejected: boolean): Recording | null {
     if (this.#recordings.size >= (isRejected ? 2 : 1) * CALM_LIMITS_MAX) return null;
     const rule = findFileRule(check.rule as Rule);
-    const recording = createRecording(domain, rule.path, describeCounting(rule));
+    const recording = createRecording(domain, rule.path);
     this.#applyBaselines(recording);
     this.#recordings.set((check.rule as Rule).tally as RuleTally, recording);
     return recording;
@@ -107,7 +108,7 @@ export class TrafficRecorder {
     recording.inherited = baselines.flatMap((baseline) => {
       if (baseline.predecessor === undefined) return [];
       const { rule, entries } = baseline.predecessor;
-      const created = createRecording(recording.domain, rule, recording.window);
+      const created = createRecording(recording.domain, rule);
       return [{ ...created, baseline, matches: compilePatterns(entries) }];
     });
   }
@@ -115,6 +116,9 @@ export class TrafficRecorder {
   #count(recording: Recording, check: Check, isRejected: boolean, times: number): void {
     const { counts } = recording;
     const rule = check.rule as Rule;
+    // A tally, and so its recording, survives an edit that changes only the algorithm.
+    if (counts.allowed + counts.rejected === 0)
+      recording.window = describeCounting(findFileRule(rule));
     if (isRejected || counts.allowed < HASHED_REQUESTS_MAX) {
       const hash = hashSampledClient(check.suffix);
       if (isSampled(counts.clients, hash)) findOrAddClient(counts.clients, hash);
@@ -197,8 +201,8 @@ function createEmptyCounts() {
   return { counts: createCounts(), histogram: [], capped: 0, cappedAt: 0, idleCollections: 0 };
 }
 
-function createRecording(domain: string, rule: string, window: string): Recording {
-  return { domain, rule, window, ...createEmptyCounts(), baseline: undefined, inherited: [] };
+function createRecording(domain: string, rule: string): Recording {
+  return { domain, rule, window: '', ...createEmptyCounts(), baseline: undefined, inherited: [] };
 }
 
 function formatId({ domain, rule }: Pick<Baseline, 'domain' | 'rule'>): string {

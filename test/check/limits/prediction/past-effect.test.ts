@@ -192,6 +192,17 @@ test('the counts of an earlier window are ignored', async () => {
   ]);
 });
 
+test('the history follows an edit that changes only the algorithm', async () => {
+  const tallies = new Map();
+  const version = (more: string) =>
+    compile(`descriptors: [{ ${user(600, 'minute', more)} }]`, tallies);
+  const fleet = new SimulatedFleet(version(SLIDING), steady, buildOverrides([], []), MONDAY);
+  fleet.run(10 * MINUTE_MS);
+  fleet.reload(version(''));
+  fleet.run(10 * MINUTE_MS);
+  expect((await fleet.check(file(user(30)), 0)).code).toBe(1);
+});
+
 test('a conclusive history needs no traffic during an observation', async () => {
   const source = paced((ms) => (ms < 5 * MINUTE_MS ? 60 : 0));
   const { code, prediction } = await record(user(600), source, HOUR_MS).check(

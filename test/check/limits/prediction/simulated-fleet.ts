@@ -60,7 +60,8 @@ export type TrafficSource = (secondMs: number) => readonly Call[];
 const POLL_MS = 500;
 const COLLECTION_MS = 5000;
 
-export function compile(body: string): Domains {
+/** Versions that get the same `tallies` share them, as across a reload. */
+export function compile(body: string, tallies = new Map<string, RuleTally>()): Domains {
   const parsed = parseLimits('shop.yaml', `domain: shop\n${body}`);
   if (parsed.config === null) throw new Error(JSON.stringify(parsed.problems));
   const { descriptors } = parsed.config;
@@ -72,7 +73,11 @@ export function compile(body: string): Domains {
     bindStats: () => new RuleStats(),
     bindCallerSuppliedStats: () => new RuleStats(),
     // Only a limit with a tally gets a history.
-    bindTally: (_domain, _path, limit) => new RuleTally(limit),
+    bindTally: (_domain, path, limit) => {
+      const tally = tallies.get(`${path} ${limit}`) ?? new RuleTally(limit);
+      tallies.set(`${path} ${limit}`, tally);
+      return tally;
+    },
   });
   for (const descriptor of descriptors) compiler.add(descriptor);
   return new Map([
