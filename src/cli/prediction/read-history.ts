@@ -11,6 +11,8 @@ export interface EditHistory {
   readonly limits: readonly PastEffect[];
   /** Why the history is missing or incomplete. */
   readonly gaps: readonly string[];
+  /** Why a server that keeps a history could not read it. */
+  readonly error: string | null;
   /** The changes for which the history is conclusive, so that they need no observation. */
   readonly settled: readonly ChangedRule[];
   /** All other changes only loosen limits. */
@@ -27,12 +29,13 @@ export async function readHistory(
   changed: ChangedRules,
 ): Promise<EditHistory> {
   const effects = new Map<Rule, PastEffect>();
-  const gaps = new Set<string>();
+  const gaps: string[] = [];
+  let failure: string | null = null;
   try {
     for (const [domain, wanted] of splitIntoCalls(changed)) {
       const rules = wanted.map(({ before }) => before.path);
       const response = await client.getTrafficHistory({ domain, rules });
-      if (response.error !== '') gaps.add(response.error);
+      if (response.error !== '') failure = response.error;
       for (const [index, limit] of wanted.entries()) {
         const { since, hours = [] } = response.limits[index] ?? {};
         if (since === undefined || response.now === undefined) continue;
@@ -47,8 +50,10 @@ export async function readHistory(
     }
   } catch (error) {
     if (!(error instanceof UnsupportedMethodError || error instanceof ApiError)) throw error;
-    gaps.add(error instanceof ApiError ? error.message : 'it requires a server with Weir 0.8.0');
+    if (error instanceof ApiError) failure = error.message;
+    else gaps.push('it requires a server with Weir 0.8.0');
   }
+  if (failure !== null) gaps.push(failure);
   const settled = changed.all.filter(
     ({ stricter }) =>
       stricter.length > 0 && stricter.every((limit) => effects.get(limit)?.isConclusive),
@@ -56,7 +61,7 @@ export async function readHistory(
   const isConclusive =
     changed.stricterDomains.length === 0 &&
     changed.all.every((rule) => rule.isOnlyLoosened || settled.includes(rule));
-  return { limits: [...effects.values()], gaps: [...gaps], settled, isConclusive };
+  return { limits: [...effects.values()], gaps, error: failure, settled, isConclusive };
 }
 
 function* splitIntoCalls({ domains, tightened }: ChangedRules) {

@@ -185,6 +185,7 @@ export function checkMaxRejected(
     prediction ?? {};
   const doubts = [
     ...listAbove('high'),
+    ...(history.error === null ? [] : [`cannot read the traffic history: ${history.error}`]),
     ...limits
       .filter(
         (limit) => limit.lacksHistory && !limit.isOnlyLoosened && limit.newlyRejected.high <= max,

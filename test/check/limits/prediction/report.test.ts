@@ -280,6 +280,15 @@ test('an incomplete sample passes --max-rejected only if no limit is tightened',
   expect([await check(200), await check(90), await check(6)]).toEqual([0, 2, 1]);
 });
 
+test('an unreadable history is no pass, because the observation may miss the peak', async () => {
+  const { history, prediction } = await diff([USER(100)], [USER(90)], ANN);
+  expect(checkMaxRejected(history, prediction, 0.1).code).toBe(0);
+  expect(checkMaxRejected({ ...history, error: 'Redis timed out' }, prediction, 0.1)).toEqual({
+    code: 2,
+    reasons: ['cannot check --max-rejected 10%: cannot read the traffic history: Redis timed out'],
+  });
+});
+
 test.each([
   ['is running', 0, 2, ['cannot check --max-rejected 10%: weir-3 sent no sample']],
   ['has stopped', RUNNING_MS, 0, []],
