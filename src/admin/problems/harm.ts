@@ -12,6 +12,7 @@ import {
   MINUTE_MS,
   type MinuteTraffic,
   sumCounts,
+  sumMinutes,
   type TrafficCounts,
 } from '../../core/counting/limit-history.ts';
 import { countClients, type SampledClient } from '../../core/counting/lowest-hashes.ts';
@@ -148,7 +149,21 @@ export function judgeBlocks({ history, size }: LimitFacts, now: WallMs): Verdict
   const blocked = countClients(recent.rejectedClients, ([, , , requests = 0]) => requests > 0);
   if (recent.blocked < REQUESTS_MIN || ratio <= HARM_RATIO || blocked <= FEW_CLIENTS) return null;
   const isMost = blocked > MOST_RATIO * countClients(recent.clients);
-  return { cause: 'blocks', ratio, doubt: isMost ? undefined : 'few' };
+  return {
+    cause: 'blocks',
+    ratio,
+    doubt: isMost && !isBackground(history, now) ? undefined : 'few',
+  };
+}
+
+/** Clients that were blocked long ago can outnumber the others at night. Their traffic is steady, and small by day. */
+function isBackground(history: LimitHistory, now: WallMs): boolean {
+  const judgedMs = JUDGED_MINUTES * MINUTE_MS;
+  const latest = sumMinutes(history, now - judgedMs).blocked;
+  const earlier = sumMinutes(history, 0, now - 2 * judgedMs).blocked;
+  const hourly = history.hours.map(({ requests }) => requests);
+  const usual = (findQuartile(hourly, 'upper') * judgedMs) / HOUR_MS;
+  return earlier >= MOST_RATIO * latest && latest <= HARM_RATIO * usual;
 }
 
 /** Adds up the fewest minutes before `endMs` that have enough requests to be sure about `HARM_RATIO`. */

@@ -34,7 +34,7 @@ import {
 import { judgeBlocks, judgeChange, type LimitFacts, type Reduction, type Verdict } from './harm.ts';
 import { identifyLimit, indexLastChanges, type LastChange, listBaselines } from './last-changes.ts';
 import { LostLimits, listWatchedDescriptors } from './lost-limits.ts';
-import { judgeLoss } from './lost-traffic.ts';
+import { beginsAfterChange, judgeLoss } from './lost-traffic.ts';
 import { SecondCallWatch } from './second-call.ts';
 import { isRejecting, type LimitName, type TrafficHistory } from './traffic-history.ts';
 
@@ -214,8 +214,12 @@ export class LimitMonitor {
     const { domain, rule } = subject;
     const [history, now] = [traffic.find(domain, name.rule) as LimitHistory, wallNow()];
     const facts = await this.#collectFacts(subject, history);
-    const [ofChange, ofBlocks] = [judgeChange(facts, now), judgeBlocks(facts, now)];
-    const found = [ofChange ?? judgeLoss(facts, now), ofBlocks].filter((one) => one !== null);
+    const [ofChange, ofLoss] = [judgeChange(facts, now), judgeLoss(facts, now)];
+    // A doubt about a change must not excuse a loss that began long after that change.
+    const isExplained = ofChange !== null && !beginsAfterChange(facts, ofLoss);
+    const found = [ofChange, isExplained ? null : ofLoss, judgeBlocks(facts, now)].filter(
+      (one) => one !== null,
+    );
     const verdict = found.find(({ doubt }) => doubt === undefined) ?? found[0];
     const limit = { domain, rule: rule?.path ?? REQUIRED_KEYS_RULE };
     const common = { ...limit, isShared: facts.counters !== 'perClient', harmRatio: 0 };

@@ -59,6 +59,15 @@ export function judgeLoss(facts: LimitFacts, now: WallMs): Verdict | null {
   return null;
 }
 
+/** Whether the traffic had settled under the limit in effect before the loss began. */
+export function beginsAfterChange(facts: LimitFacts, loss: Verdict | null): boolean {
+  const { history, size, reduction } = facts;
+  // An override has no time, but the history shows the last minute with another size.
+  const resizedMs = history.minutes.findLast((row) => row.size !== size)?.startMs ?? 0;
+  const changedMs = Math.max(reduction?.atMs ?? 0, resizedMs);
+  return (loss?.episode?.startMs ?? 0) - changedMs > JUDGED_MINUTES * MINUTE_MS;
+}
+
 /** A loss lasts although the history comes to see it as usual. After a day, it is taken to be deliberate. */
 function continueLoss(facts: LimitFacts, endMs: WallMs, now: WallMs): Verdict | null {
   const { history, size } = facts;

@@ -144,6 +144,23 @@ export const HARMLESS: readonly Harmless[] = [
     ],
     events: { [ONSET]: (fleet) => fleet.setCustomer('api_key=acme', '{"blocked":true}') },
   },
+  {
+    name: 'old blocks outnumber the users at night',
+    ticket: 'few clients',
+    limits: PER_KEY,
+    replicas: 1,
+    traffic: [
+      { ...KEYS, rate: 5, until: 45 },
+      { send: 'api_key=night#', clients: 3, rate: 0.2 },
+      { send: 'api_key=gone#', clients: 5, rate: 0.35 },
+    ],
+    events: {
+      0: async (fleet) => {
+        for (let n = 0; n < 5; n++) await fleet.setCustomer(`api_key=gone${n}`, '{"blocked":true}');
+      },
+    },
+    minutes: [45, 65],
+  },
   ...[
     ['an edit bans a scraper', '[', `[{ key: api_key, value: bot, ${limit(0, 'second')} }, `],
     [

@@ -146,6 +146,15 @@ export const OUTAGES: readonly Outage[] = [
     within: [150, 7],
   },
   {
+    name: 'hidden addresses follow a harmless reduction',
+    limits: PER_ADDRESS,
+    traffic: HIDDEN_ADDRESSES,
+    events: { 1: (fleet) => fleet.reload('300', '100') },
+    rule: 'remote_address',
+    says: 'rejects traffic that used to be allowed',
+    within: [90, 7],
+  },
+  {
     name: 'a small route gets a wrong limit',
     limits: TWO_ROUTES,
     traffic: [
