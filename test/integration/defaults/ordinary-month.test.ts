@@ -48,7 +48,7 @@ function applyRecipe({ static_resources: resources }: Bootstrap, port: number): 
   const page = readFileSync('docs/guides/recipes.md', 'utf8');
   const [, recipe = ''] = /## Refund server errors.*?```yaml\n(.*?)```/s.exec(page) ?? [];
   const { routes, http_filters } = parse(
-    recipe.replace('x-user-id', 'x-customer').replaceAll('key: user', 'key: customer'),
+    recipe.replaceAll('x-user-id', 'x-customer').replaceAll('key: user', 'key: customer'),
   );
   const host = { name: 'shop', domains: ['*'], routes };
   for (const listener of resources.listeners) {

@@ -74,7 +74,7 @@ export const OUTAGES: readonly Outage[] = [
     events: reload('100', '7'),
     rule: 'site_all',
     says: 'went from 100/second to 7/second',
-    command: '--limit 100/second',
+    command: '--limit=site=all=100/second',
   },
   {
     name: 'a per-key limit becomes 0',
@@ -230,7 +230,7 @@ export const OUTAGES: readonly Outage[] = [
     events: reload('[', `[{ key: site, value: all, ${limit(100, 'minute')} }, `),
     rule: 'site_all',
     says: 'went from no limit to 100/minute',
-    command: '--limit 1000000000/minute',
+    command: '--limit=site=all=1000000000/minute',
   },
   {
     name: 'a new limit of 0 applies to every value',
@@ -247,7 +247,7 @@ export const OUTAGES: readonly Outage[] = [
     events: reload('[', `[{ key: path, value: checkout, ${limit(10, 'hour')} }, `),
     rule: 'path_checkout',
     says: 'went from 100/second to 10/hour',
-    command: '--limit 360000/hour',
+    command: '--limit=path=checkout=360000/hour',
   },
   {
     name: 'a reduction hits only the five largest customers',
