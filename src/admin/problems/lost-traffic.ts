@@ -106,11 +106,12 @@ function measureUsual(minutes: readonly Rates[], length: number): Rates {
     periods.map((period) => period.rejected),
     'upper',
   );
-  // If an attack has become usual, so have the requests that its clients are allowed.
+  // If an attack has become usual, so have the requests that its clients are allowed. Its first period is no measure of
+  // those, because the attackers then still have their whole quotas.
   const alike = periods.filter((period) => period.rejected + REQUESTS_MIN >= MOST_RATIO * rejected);
   return {
     allowed: findQuartile(
-      alike.map(({ allowed }) => allowed),
+      (alike.length > 1 ? alike : periods).map(({ allowed }) => allowed),
       'lower',
     ),
     rejected,
