@@ -17,6 +17,8 @@ podAnnotations:
         - .ratelimit.over_limit
         - .ratelimit.error
         - .ratelimit.failure_mode_allowed
+        # WeirCallsChanged compares Weir's calls with the gateway's requests.
+        - .downstream_rq_total
       # These are the latency, timeouts and circuit breaker overflows of the calls to Weir.
       inclusionPrefixes:
         - cluster.outbound|8081||weir.weir.svc.cluster.local

@@ -10,4 +10,4 @@ spec:
   podMetricsEndpoints:
     - port: http-envoy-prom
       path: /stats/prometheus
-      metricRelabelings: [{ action: keep, sourceLabels: [__name__], regex: envoy_cluster_.* }]
+      metricRelabelings: [{ action: keep, sourceLabels: [__name__], regex: envoy_cluster_.*|envoy_http_downstream_rq_total }]

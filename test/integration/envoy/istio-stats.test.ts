@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
+import { getConnectionConfig } from '../../support/servers/envoy-listeners.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 
@@ -27,7 +28,10 @@ function buildStatsConfig(): object {
   ];
   return {
     use_all_default_tags: false,
-    stats_tags: [{ tag_name: 'cluster_name', regex: '^cluster(\\.(.+);)' }],
+    stats_tags: [
+      { tag_name: 'cluster_name', regex: '^cluster(\\.(.+);)' },
+      { tag_name: 'http_conn_manager_prefix', regex: '^http(\\.(.+);)' },
+    ],
     stats_matcher: { inclusion_list: { patterns } },
   };
 }
@@ -59,6 +63,8 @@ describeWithEnvoy('Istio statistics', (envoyPath) => {
       weirStatName: STAT_NAMES['weir'],
       adapt: (bootstrap) => {
         Object.assign(bootstrap, { stats_config: buildStatsConfig(), stats_flush_on_admin: true });
+        for (const listener of bootstrap.static_resources.listeners)
+          Object.assign(getConnectionConfig(listener), { stat_prefix: 'outbound_0.0.0.0_80;' });
         for (const cluster of bootstrap.static_resources.clusters) {
           Object.assign(cluster, { alt_stat_name: STAT_NAMES[cluster.name] });
         }
