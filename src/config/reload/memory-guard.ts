@@ -9,12 +9,12 @@ import { findOldSpaceBytesMax } from '../../runtime/v8-flags.ts';
 import type { DescriptorSlice } from './descriptor-slice.ts';
 
 /** These take about 3 MiB. A smaller reload is never refused, because it may be the fix for an incident. */
-const DESCRIPTORS_PER_CHECK = 2000;
+const UNCHECKED_DESCRIPTORS_MAX = 2000;
 /**
- * V8 aborts after four collections in a row that leave this much of the old space in use. A forced collection blocks
- * requests, so it runs only beyond this ratio.
+ * V8 aborts after four collections in a row that leave 80% of the old space in use. A forced collection blocks
+ * requests, so it runs only just below that.
  */
-const COLLECT_AT_RATIO = 0.8;
+const COLLECT_AT_RATIO = 0.785;
 const LIVE_RATIO_MAX = 0.76;
 /** What a reload leaves free of a container's memory. */
 const CONTAINER_RESERVE_BYTES = 32 * 1024 * 1024;
@@ -23,15 +23,14 @@ const NO_ROOM_MESSAGE =
   'the new limits do not fit in memory beside the active ones: restart the replica with more memory';
 
 export class MemoryGuard {
-  #uncheckedCount = 0;
+  #descriptorCount = 0;
 
   /** Yields `slices` unchanged. Throws if the rules that were compiled from them have nearly filled the memory. */
   async *watch(slices: AsyncIterable<DescriptorSlice>): AsyncGenerator<DescriptorSlice> {
     for await (const slice of slices) {
       yield slice;
-      this.#uncheckedCount += slice.settingsIndexes.length;
-      if (this.#uncheckedCount < DESCRIPTORS_PER_CHECK) continue;
-      this.#uncheckedCount = 0;
+      this.#descriptorCount += slice.settingsIndexes.length;
+      if (this.#descriptorCount <= UNCHECKED_DESCRIPTORS_MAX) continue;
       if (isHeapFull() || measureContainerRoom() < 0) throw new Error(NO_ROOM_MESSAGE);
     }
   }
