@@ -101,7 +101,8 @@ test(
     );
     const denied = expectNoDenial(survivorAnswers);
     expect(scripts, 'script calls to Redis').toBe(0);
-    expect(charged, 'charges in Redis').toBe(0);
+    // Each restarted process writes its readiness counter once.
+    expect(charged, 'charges in Redis').toBe(kills);
     if (slowShareMax !== null) {
       expectTiming(() => expect(slowShare).toBeLessThanOrEqual(slowShareMax));
     }
