@@ -94,13 +94,15 @@ export function judgeChange(facts: LimitFacts, now: WallMs): Verdict | null {
   const ongoing = findEpisode(history, now);
   const startMs = (since[0] as MinuteTraffic).startMs;
   const isAttack = ongoing?.doubt === 'attack' && ongoing.seenMs >= startMs;
-  const hasStoppedOne =
-    history.episode?.doubt === 'attack' && history.episode.seenMs >= reduction.atMs;
   const isNewAttack =
     (since[0] === rows[0] && followsSurge(history, startMs)) ||
-    (hasStoppedOne && followsSurge(history, currentMs));
+    (hadAttackSince(history, reduction.atMs) && followsSurge(history, currentMs));
   if (!isAttack && !isNewAttack) return verdict;
   return { ...verdict, doubt: 'attack', episode: { startMs, seenMs: now, doubt: 'attack' } };
+}
+
+function hadAttackSince({ episode }: LimitHistory, sinceMs: WallMs): boolean {
+  return episode?.doubt === 'attack' && episode.seenMs >= sinceMs;
 }
 
 /**

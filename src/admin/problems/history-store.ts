@@ -142,9 +142,11 @@ function toIndex(value: unknown): HistoryIndex | null {
   return index?.limits instanceof Object ? index : null;
 }
 
+function hasRows(rows: unknown): boolean {
+  return Array.isArray(rows) && rows.every((row) => typeof row?.startMs === 'number');
+}
+
 function toHistory(value: unknown): LimitHistory | null {
   const history = value as LimitHistory | null;
-  const hasRows = (rows: unknown): boolean =>
-    Array.isArray(rows) && rows.every((row) => typeof row?.startMs === 'number');
   return hasRows(history?.minutes) && hasRows(history?.hours) ? history : null;
 }

@@ -155,8 +155,8 @@ export const HARMLESS: readonly Harmless[] = [
       { send: 'api_key=gone#', clients: 5, rate: 0.35 },
     ],
     events: {
-      0: async (fleet) => {
-        for (let n = 0; n < 5; n++) await fleet.setCustomer(`api_key=gone${n}`, '{"blocked":true}');
+      0: (fleet) => {
+        for (let n = 0; n < 5; n++) fleet.setCustomer(`api_key=gone${n}`, '{"blocked":true}');
       },
     },
     minutes: [45, 65],
