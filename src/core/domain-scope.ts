@@ -2,7 +2,7 @@
  * A scope names every domain of one deployment, including those that it gets later. Several deployments may share a
  * Redis, and their overrides must not affect each other.
  *
- * A scope is stored in place of a domain, as `*@` and the lowest hashes of the deployment's domains. It belongs to every
+ * A scope is stored instead of a domain, as `*@` and the lowest hashes of the deployment's domains. It belongs to every
  * deployment that has one of those domains. Release 0.7.0 takes it for an unknown domain, so it keeps, lists and clears
  * such an override, but does not apply it.
  */

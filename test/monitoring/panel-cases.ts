@@ -150,7 +150,7 @@ function findExpression(subject: string, boards: Board[]): string {
   return String(query?.expression).replace(/^label_values\((.*), (\w+)\)$/, 'group by ($2) ($1)');
 }
 
-/** `severities` has the label that the alert rules use in place of `page` or `ticket`. */
+/** `severities` has the label that the alert rules use instead of `page` or `ticket`. */
 export function expectPanels(
   prometheus: string,
   cases: readonly PanelCase[],
