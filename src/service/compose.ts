@@ -20,6 +20,7 @@ import { TrafficRecorder } from '../limiter/traffic-recorder.ts';
 import { HealthState, type InitialHealth } from '../protocol/handlers/health-state.ts';
 import type { RateLimitHandlerOptions } from '../protocol/handlers/should-rate-limit.ts';
 import { NativeServer } from '../protocol/native/native-server.ts';
+import { OverloadController } from '../protocol/overload/overload-controller.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import { version } from '../runtime/version.ts';
 import { pause } from '../runtime/waits.ts';
@@ -33,7 +34,7 @@ import { createEditRecorder } from './edits/edit-task.ts';
 import { type Events, openEvents } from './events.ts';
 import { buildRateLimitOptions, createLimiter, createOverLimitCache } from './limiter-options.ts';
 import { buildCompileOptions, createLimitsSource } from './limits-source.ts';
-import { createGrpcListener, createOverloadControl } from './listeners/grpc-listener.ts';
+import { buildOverloadOptions, createGrpcListener } from './listeners/grpc-listener.ts';
 import { createHttpListeners } from './listeners/side-listeners.ts';
 import { createDecisionSampler } from './monitoring/decision-log.ts';
 import { createLeasedNotice } from './monitoring/leased-notice.ts';
@@ -189,7 +190,7 @@ async function composeLimiter(
     { logger, audit },
   );
   const brokenDomains = new BrokenDomains(settings.limits.failureMode);
-  const overload = createOverloadControl(settings, rules);
+  const overload = new OverloadController(buildOverloadOptions(settings, rules, observability));
   const [sampler, traffic] = [createDecisionSampler(settings, logger), new TrafficRecorder()];
   const limiter = await createLimiter(settings, {
     rules,

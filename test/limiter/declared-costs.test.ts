@@ -4,7 +4,7 @@ import type { Check } from '../../src/core/verdict/check.ts';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { createOverloadControl } from '../../src/service/listeners/grpc-listener.ts';
+import { buildOverloadOptions } from '../../src/service/listeners/grpc-listener.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
 import { parseTestSettings } from '../support/settings.ts';
@@ -110,7 +110,7 @@ test.each([
 ])('with costs: %s, overload control spares calls with a cost: %s', (costs, isSpared) => {
   const file = `domain: d\ndescriptors: [{ key: user, costs: ${costs}, rate_limit: { ${HOURLY} } }]`;
   const current = createWorld(parseTestDescriptors(file)).rules;
-  expect(createOverloadControl(parseTestSettings({}), { current }).hasReportedRules()).toBe(
+  expect(buildOverloadOptions(parseTestSettings({}), { current }, {} as never).hasReportedRules()).toBe(
     isSpared,
   );
 });

@@ -1,8 +1,10 @@
 /** What a gRPC call needs from its connection and its server. grpc-service.ts implements both. */
+
+import type { OverloadController } from '../overload/overload-controller.ts';
+import type { Caller } from '../overload/shedder.ts';
 import type { ConnectionEndpoints, RpcMethods, StreamCall } from '../rpc-server.ts';
 import type { AssemblyCounters, AssemblyLimits, ConnectionAssembly } from './assembly-memory.ts';
 import type { Gunzip } from './message-reader.ts';
-import type { OverloadController } from './overload.ts';
 
 export interface GrpcServiceOptions extends AssemblyLimits {
   readonly methods: RpcMethods;
@@ -39,7 +41,7 @@ export interface OpenStreamCall extends Pick<StreamCall, 'end' | 'onClose'> {
   readonly deadlineMs: number;
 }
 
-export interface CallContext {
+export interface CallContext extends Caller {
   readonly service: {
     readonly options: GrpcServiceOptions;
     readonly counters: GrpcCounters;
@@ -47,18 +49,10 @@ export interface CallContext {
     trackStream(call: OpenStreamCall): boolean;
   };
   readonly endpoints: ConnectionEndpoints;
-  /** These two are as in ConnectionTransport; 0 if unknown. */
-  readonly queueDelayMs: number;
-  readonly baseRttMs: number;
   readonly assembly: ConnectionAssembly;
   /** The calls that hold memory from `assembly`, the connection's budget for reassembling messages. */
   readonly partialCalls: Set<PartialCall>;
   gunzip: Gunzip;
-  /**
-   * Counts a call during overload. Returns false if the connection has used up its call budget for this event loop turn
-   * (see overload.ts).
-   */
-  tryAdmit(overload: OverloadController): boolean;
   /** Counts and reports a call that failed before it reached a handler. */
   reportInvalidCall(reason: string): void;
 }

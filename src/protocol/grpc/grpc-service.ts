@@ -3,10 +3,12 @@
  * turns one connection's requests into calls.
  */
 import type { ReportRejection } from '../http2/connection-state.ts';
-import { NO_RESPONSE, type PreparedResponse } from '../http2/frame-sender.ts';
+import type { PreparedResponse } from '../http2/frame-sender.ts';
 import type { RequestListener } from '../http2/request-frames.ts';
 import type { RequestHead } from '../http2/request-head.ts';
 import type { Http2Stream, StreamOwner } from '../http2/stream.ts';
+import type { OverloadController } from '../overload/overload-controller.ts';
+import { TurnCalls } from '../overload/shedder.ts';
 import { type ConnectionEndpoints, GrpcStatus } from '../rpc-server.ts';
 import { AssemblyMemory, ConnectionAssembly } from './assembly-memory.ts';
 import type {
@@ -19,7 +21,6 @@ import type {
 import { type CallPlan, type ErrorPlan, planCall } from './call-plan.ts';
 import { FailedRequest, NonGrpcRequest } from './invalid-requests.ts';
 import { MessageFailure, PREFIX_BYTES } from './message-reader.ts';
-import type { OverloadController } from './overload.ts';
 import { encodeTrailersOnly } from './response-blocks.ts';
 import { BidiGrpcCall, StreamGrpcCall } from './stream-call.ts';
 import { UnaryGrpcCall } from './unary-call.ts';
@@ -93,25 +94,14 @@ export class GrpcService {
   }
 }
 
-/** The start of each socket read (about 10 calls) is exempt from `#shedIfLate`. */
-const EXEMPT_READ_BYTES = 1024;
-
-const SHED_RESPONSE: PreparedResponse = {
-  headers: new Uint8Array(0),
-  message: new Uint8Array(0),
-  trailers: encodeTrailersOnly(GrpcStatus.RESOURCE_EXHAUSTED, ''),
-};
-
 export class GrpcConnection implements RequestListener, CallContext {
   readonly service: GrpcService;
   readonly assembly: ConnectionAssembly;
   /** Bounded by `concurrentStreamsMax`. */
   readonly partialCalls = new Set<PartialCall>();
+  readonly callsInTurn = new TurnCalls();
   readonly #denial: Uint8Array | null;
   readonly #transport: ConnectionTransport;
-  /** `#callsInTurn` is the number of calls counted in the event loop turn `#budgetTurn`. */
-  #budgetTurn = 0;
-  #callsInTurn = 0;
 
   constructor(service: GrpcService, denial: string | null, transport: ConnectionTransport) {
     this.service = service;
@@ -193,56 +183,10 @@ export class GrpcConnection implements RequestListener, CallContext {
     start: number,
     end: number,
   ): PreparedResponse | null {
-    const overload = this.service.options.overload as OverloadController;
+    const { shedder } = this.service.options.overload as OverloadController;
     const plan = (head.memo as CallPlan | null) ?? this.#planCall(head);
-    if (plan.kind !== 'unary' || plan.requestId !== '' || this.#denial !== null) return null;
-    overload.recordTimeout(plan.attemptTimeoutMs);
-    const cached = overload.lookUp(bytes, start + PREFIX_BYTES, end);
-    // Null means that the request has priority and must not be shed. Undefined is a cache miss.
-    if (cached === null) return null;
-    // A cached rejection is neither a refund nor a reported cost, so its bytes need no search.
-    const searchStart = cached === undefined ? start + PREFIX_BYTES : end;
-    const canShed = !overload.isNeverShed(plan.attemptTimeoutMs, bytes, searchStart, end);
-    const lateResponse =
-      canShed && start > EXEMPT_READ_BYTES
-        ? this.#shedIfLate(plan.attemptTimeoutMs, overload)
-        : null;
-    if (lateResponse !== null) {
-      overload.shedCount++;
-      return lateResponse;
-    }
-    if (cached !== undefined) return cached;
-    const isWithinTurnBudget =
-      this.#budgetTurn !== overload.turn || overload.budget.admits(this.#callsInTurn);
-    if (isWithinTurnBudget || !canShed) return null;
-    overload.shedCount++;
-    return SHED_RESPONSE;
-  }
-
-  /**
-   * Returns the response that sheds a call that would finish too late, or null if the call has enough time.
-   *
-   * A client that is still waiting gets an error, which frees one of its HTTP/2 streams. A client that has timed out
-   * gets no response.
-   */
-  #shedIfLate(
-    timeoutMs: number,
-    { turnAgeMs, budget }: OverloadController,
-  ): PreparedResponse | null {
-    if (timeoutMs === 0) return null;
-    const { baseRttMs } = this;
-    // At the start of a flood, no PING has returned yet.
-    const queueDelayMs = Math.max(this.queueDelayMs, turnAgeMs);
-    if (budget.admitsDelay(queueDelayMs, baseRttMs, timeoutMs)) return null;
-    return queueDelayMs + baseRttMs < timeoutMs ? SHED_RESPONSE : NO_RESPONSE;
-  }
-
-  tryAdmit(overload: OverloadController): boolean {
-    if (this.#budgetTurn !== overload.turn) {
-      this.#budgetTurn = overload.turn;
-      this.#callsInTurn = 0;
-    }
-    return overload.budget.admits(this.#callsInTurn++);
+    if (plan.kind !== 'unary' || this.#denial !== null) return null;
+    return shedder.screen(this, plan, bytes, start + PREFIX_BYTES, end);
   }
 
   reportInvalidCall(reason: string): void {

@@ -8,6 +8,8 @@
 
 import type { UnreadListener } from '../../core/cancellation.ts';
 import type { Http2Stream, StreamOwner } from '../http2/stream.ts';
+import type { OverloadController } from '../overload/overload-controller.ts';
+import { SHED_RESPONSE, type Shedder } from '../overload/shedder.ts';
 import {
   type ConnectionEndpoints,
   GrpcStatus,
@@ -24,7 +26,6 @@ import {
   type MessageReader,
   readCompleteMessage,
 } from './message-reader.ts';
-import type { OverloadController } from './overload.ts';
 import {
   computeDeadline,
   createReader,
@@ -37,7 +38,6 @@ import { encodeTrailersOnly, OK_BLOCKS } from './response-blocks.ts';
 const NO_MESSAGE = new Uint8Array(0);
 /** Overload control measures the calls whose stream ID has none of these bits, which is one call in 16. */
 const UNMEASURED_ID_BITS = 0b11110;
-const SHED_TRAILERS = encodeTrailersOnly(GrpcStatus.RESOURCE_EXHAUSTED, 'the server is overloaded');
 
 export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
   readonly deadlineMs: number;
@@ -86,7 +86,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
         : null;
     if (message !== null) {
       const { overload } = this.#connection.service.options;
-      if (overload?.isActive === true) this.#handleDuringOverload(message, overload);
+      if (overload?.isActive === true) this.#handleDuringOverload(message, overload.shedder);
       else this.#handle(message, this.#plan.handler);
       return;
     }
@@ -129,7 +129,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
   replyWithPolicy(message: Uint8Array, policy: RepeatPolicy): void {
     const { overload } = this.#connection.service.options;
     if (this.#cacheableRequest !== null)
-      overload?.applyRepeatPolicy(this.#cacheableRequest, message, policy);
+      overload?.shedder.applyRepeatPolicy(this.#cacheableRequest, message, policy);
     this.reply(message);
   }
 
@@ -151,22 +151,15 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
     this.#clearReader();
   }
 
-  #handleDuringOverload(message: Uint8Array, overload: OverloadController): void {
-    const { length } = message;
-    const { attemptTimeoutMs } = this.#plan;
-    overload.recordTimeout(attemptTimeoutMs);
-    const cached = overload.lookUp(message, 0, length);
-    if (cached !== undefined && cached !== null && this.requestId === '') {
-      this.#stream.sender.sendResponse(this.#stream, cached, cached.message, NO_MESSAGE);
-      cached.onSent?.();
-      return;
+  #handleDuringOverload(message: Uint8Array, shedder: Shedder): void {
+    const stream = this.#stream;
+    const response = shedder.screen(this.#connection, this.#plan, message, 0, message.length);
+    if (response === SHED_RESPONSE) return stream.sender.sendHeadersOnly(stream, response.trailers);
+    if (response !== null) {
+      stream.sender.sendResponse(stream, response, response.message, NO_MESSAGE);
+      return response.onSent?.();
     }
-    const isAdmitted = this.#connection.tryAdmit(overload) || cached === null;
-    if (!isAdmitted && !overload.isNeverShed(attemptTimeoutMs, message, 0, length)) {
-      overload.shedCount++;
-      this.#stream.sender.sendHeadersOnly(this.#stream, SHED_TRAILERS);
-      return;
-    }
+    shedder.countServed(this.#connection);
     this.#cacheableRequest = message;
     this.#handle(message, this.#plan.handler);
     // `message` points into the socket's read buffer, which may be reused from now on.
@@ -204,7 +197,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
     this.#isHandling = false;
     const stream = this.#stream;
     const { sender } = stream;
-    this.#findMeasurer()?.measureResponse(performance.now() - stream.openedMs);
+    this.#findMeasurer()?.meter.measureResponse(performance.now() - stream.openedMs);
     const isInTime = this.deadlineMs === 0 || sender.now() < this.deadlineMs;
     if (isInTime && !stream.isClosed) return true;
     this.#connection.service.counters.callsLate++;

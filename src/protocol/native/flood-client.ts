@@ -1,5 +1,5 @@
 /**
- * A warm-up client that floods this process at startup. V8 then compiles the overload code (../grpc/overload.ts)
+ * A warm-up client that floods this process at startup. V8 then compiles the overload code
  * before real traffic needs it.
  */
 import { connect } from 'node:net';

@@ -1,5 +1,5 @@
-import type { OverloadController } from '../grpc/overload.ts';
 import { HTTP2_LIMITS, type Http2Limits } from '../http2/limits.ts';
+import type { OverloadController } from '../overload/overload-controller.ts';
 import type { RpcServerOptions } from '../rpc-server.ts';
 import type { TlsContext } from '../tls/tls-context.ts';
 

@@ -13,10 +13,10 @@ import { Poller } from '../../runtime/poller.ts';
 import type { GrpcCounters } from '../grpc/call-context.ts';
 import { GrpcService } from '../grpc/grpc-service.ts';
 import { gunzipMessage, PREFIX_BYTES } from '../grpc/message-reader.ts';
-import { alwaysIdle, OverloadController } from '../grpc/overload.ts';
-import { Http2Counters } from '../http2/counters.ts';
+import type { Http2Counters } from '../http2/counters.ts';
 import type { Http2Limits } from '../http2/limits.ts';
 import { bindServer } from '../listen-address.ts';
+import { OverloadController } from '../overload/overload-controller.ts';
 import type { RpcServer } from '../rpc-server.ts';
 import type { ClientTrust } from '../tls/client-trust.ts';
 import {
@@ -85,9 +85,7 @@ export class NativeServer implements RpcServer {
     this.#tuning = tuning;
     // One message of the maximum size must fit, in a buffer that grows by doubling.
     const assemblyBytesMin = 2 * (options.receiveBytesMax + PREFIX_BYTES);
-    const http2 = new Http2Counters();
-    const { overload = new OverloadController(alwaysIdle) } = options;
-    overload.setCounters(http2);
+    const { overload = new OverloadController({ isEnabled: false }) } = options;
     this.overload = overload;
     this.#service = new GrpcService({
       ...options,
@@ -97,7 +95,7 @@ export class NativeServer implements RpcServer {
       overload,
     });
     this.counters = {
-      http2,
+      http2: overload.counters,
       grpc: this.#service.counters,
       connectionsRejected: 0,
       handshakesFailed: 0,

@@ -16,12 +16,12 @@ import { WireReader } from './wire-reader.ts';
 
 /** Tags: field number << 3 | wire type. */
 const REQUEST_DOMAIN = 0x0a;
-const REQUEST_DESCRIPTORS = 0x12;
-const REQUEST_HITS_ADDEND = 0x18;
-const DESCRIPTOR_ENTRIES = 0x0a;
+export const REQUEST_DESCRIPTORS = 0x12;
+export const REQUEST_HITS_ADDEND = 0x18;
+export const DESCRIPTOR_ENTRIES = 0x0a;
 const DESCRIPTOR_LIMIT = 0x12;
-const DESCRIPTOR_HITS_ADDEND = 0x1a;
-const DESCRIPTOR_IS_NEGATIVE_HITS = 0x20;
+export const DESCRIPTOR_HITS_ADDEND = 0x1a;
+export const DESCRIPTOR_IS_NEGATIVE_HITS = 0x20;
 const ENTRY_KEY = 0x0a;
 const ENTRY_VALUE = 0x12;
 const OVERRIDE_REQUESTS_PER_UNIT = 0x08;

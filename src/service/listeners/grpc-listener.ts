@@ -2,7 +2,6 @@
 
 import { computeTimeoutMs } from '../../core/call-timeout.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
-import { alwaysIdle, OverloadController } from '../../protocol/grpc/overload.ts';
 import {
   DEFAULT_HEALTH_WATCHES_MAX,
   HEALTH_CHECK,
@@ -19,6 +18,10 @@ import {
   SHOULD_RATE_LIMIT,
 } from '../../protocol/handlers/should-rate-limit.ts';
 import { NativeServer } from '../../protocol/native/native-server.ts';
+import type {
+  OverloadController,
+  OverloadOptions,
+} from '../../protocol/overload/overload-controller.ts';
 import type { RpcMethods, RpcServer, UnaryHandler } from '../../protocol/rpc-server.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import { hasLongTaskSince } from '../../runtime/pacer.ts';
@@ -47,25 +50,24 @@ export interface GrpcListener {
   readonly tlsReload: TlsReloader | null;
 }
 
-/** With GRPC_OVERLOAD_CONTROL=false, overload is never detected. */
-export function createOverloadControl(
+export function buildOverloadOptions(
   { server, redis }: Settings,
   rules: Pick<RuleSource, 'current'>,
-): OverloadController {
-  const overload = new OverloadController(server.overloadControl ? undefined : alwaysIdle);
-  // A queue that outlasts a fixed REDIS_TIMEOUT would be decided by the failure modes.
-  if (redis !== null)
-    overload.budget.timeoutMsMax = Math.min(
-      overload.budget.timeoutMsMax,
-      2 * computeTimeoutMs(redis),
-    );
-  overload.hasLongTaskSince = hasLongTaskSince;
-  overload.hasReportedRules = () => {
-    for (const domain of rules.current?.domains.values() ?? [])
-      if (domain.hasReportedCosts) return true;
-    return false;
+  { logger, telemetry }: { logger: Logger; telemetry: RateLimitHandlerOptions['observer'] },
+): Omit<OverloadOptions, 'readIdleMs'> {
+  return {
+    isEnabled: server.overloadControl,
+    // A queue that outlasts a fixed REDIS_TIMEOUT would be decided by the failure modes.
+    timeoutMsMax: redis === null ? Infinity : 2 * computeTimeoutMs(redis),
+    hasLongTaskSince,
+    hasReportedRules: () => {
+      for (const domain of rules.current?.domains.values() ?? [])
+        if (domain.hasReportedCosts) return true;
+      return false;
+    },
+    onChange: createOverloadLog(logger),
+    onShed: (calls) => telemetry.responseSent('internal_error', false, calls),
   };
-  return overload;
 }
 
 export async function createGrpcListener(
@@ -81,8 +83,6 @@ export async function createGrpcListener(
     log: createErrorLog(logger),
     onRejection: createRejectionLog('gRPC', logger, monotonicNow),
   };
-  overload.onChange = createOverloadLog(overload, logger);
-  overload.onShed = (calls) => rateLimit.observer.responseSent('internal_error', false, calls);
   if (grpcListener === 'grpc-js') {
     const { GrpcJsServer } = await import('../../protocol/grpc-js/grpc-js-server.ts');
     return { rpcServer: new GrpcJsServer({ ...options, tls }), tlsReload: null };

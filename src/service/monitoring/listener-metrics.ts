@@ -54,12 +54,12 @@ export function registerGrpcMetrics(telemetry: Telemetry, server: NativeServer):
   registerFloodAndCapMetrics(telemetry, server);
   addCallerSources(telemetry, server.counters);
   const { overload } = server;
-  const readTotals = () => ({ calls: http2.streamsOpened, shed: overload.shedCount });
+  const readTotals = () => ({ calls: http2.streamsOpened, shed: overload.shedder.shedCount });
   telemetry.addProblemSource(watchShedding(readTotals, monotonicNow));
   telemetry.register('weir_overloaded', () => Number(overload.isActive));
   telemetry.register('weir_overload_turn_seconds', () => overload.lastTurnMs / 1000);
   telemetry.register('weir_calls_shed_total', () =>
-    byLabel('how', { no_turn: overload.shedCount, repeated: overload.cacheHits }),
+    byLabel('how', { no_turn: overload.shedder.shedCount, repeated: overload.shedder.cacheHits }),
   );
 }
 

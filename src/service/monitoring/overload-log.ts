@@ -3,7 +3,6 @@
  * period of flapping is logged as one overload.
  */
 import type { DurationMs } from '../../core/time.ts';
-import type { OverloadController } from '../../protocol/grpc/overload.ts';
 import { scheduleOnce } from '../../runtime/clocks.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 
@@ -11,26 +10,25 @@ import type { Logger } from '../../telemetry/logger.ts';
 const QUIET_PERIOD_MS: DurationMs = 10_000;
 
 /**
- * Returns a handler for `OverloadController.onChange`. The `overload ended` line counts the shed calls, because Envoy
+ * Returns a handler for `OverloadOptions.onChange`. The `overload ended` line counts the shed calls, because Envoy
  * may have allowed those requests without a rate limit decision.
  */
 export function createOverloadLog(
-  overload: Pick<OverloadController, 'shedCount'>,
   logger: Pick<Logger, 'warn'>,
-): (isOverloaded: boolean) => void {
+): (isOverloaded: boolean, shedCount: number) => void {
   let shedBefore = 0;
   let cancelEndTimer: (() => void) | null = null;
-  const logEnd = (): void => {
+  const logEnd = (shedCount: number): void => {
     cancelEndTimer = null;
-    logger.warn('overload ended', { turnedAway: overload.shedCount - shedBefore });
+    logger.warn('overload ended', { turnedAway: shedCount - shedBefore });
   };
-  return (isOverloaded) => {
-    if (!isOverloaded) cancelEndTimer = scheduleOnce(QUIET_PERIOD_MS, logEnd);
+  return (isOverloaded, shedCount) => {
+    if (!isOverloaded) cancelEndTimer = scheduleOnce(QUIET_PERIOD_MS, () => logEnd(shedCount));
     else if (cancelEndTimer !== null) {
       cancelEndTimer();
       cancelEndTimer = null;
     } else {
-      shedBefore = overload.shedCount;
+      shedBefore = shedCount;
       logger.warn('overloaded: this process receives more calls than it can handle');
     }
   };

@@ -15,7 +15,6 @@ import type { DurationMs } from '../../core/time.ts';
 import { BrokenDomains } from '../../limiter/broken-domains.ts';
 import { Limiter, type LimiterOptions } from '../../limiter/limiter.ts';
 import { TrafficRecorder } from '../../limiter/traffic-recorder.ts';
-import { OverloadController } from '../../protocol/grpc/overload.ts';
 import {
   createRateLimitHandler,
   SHOULD_RATE_LIMIT,
@@ -23,6 +22,7 @@ import {
 import { sendFlood } from '../../protocol/native/flood-client.ts';
 import { NativeServer } from '../../protocol/native/native-server.ts';
 import { sendWarmUpCalls } from '../../protocol/native/warm-up-client.ts';
+import { OverloadController } from '../../protocol/overload/overload-controller.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import type { Settings } from '../../settings/settings.ts';
 import { Logger } from '../../telemetry/logger.ts';
@@ -84,8 +84,7 @@ export function warmUp(
     const client = { ...TARGET, ...calls, port, messages, timeoutMs: msMax };
     await Promise.all(Array.from({ length: CONNECTIONS }, () => sendWarmUpCalls(client)));
     // Also warm up the code that sheds load.
-    overload.begin();
-    overload.budget.callsPerTurn = FLOOD_BUDGET;
+    overload.begin(monotonicNow(), FLOOD_BUDGET);
     await sendFlood({ host: HOST, port }, SHOULD_RATE_LIMIT, messages[0] as Buffer);
   });
 }

@@ -1,12 +1,12 @@
 /** Tests calls whose trace headers change the HPACK table every time. */
 import { describe, expect, it } from 'vitest';
-import { OverloadController } from '../../../src/protocol/grpc/overload.ts';
 import { HpackDecoder } from '../../../src/protocol/http2/hpack/decoder.ts';
 import { encodeHeaders } from '../../../src/protocol/http2/hpack/encoder.ts';
 import { HeaderField } from '../../../src/protocol/http2/hpack/header-field.ts';
 import { encodeHuffman } from '../../../src/protocol/http2/hpack/huffman.ts';
 import { DynamicTable } from '../../../src/protocol/http2/hpack/tables.ts';
 import { HeadBuilder } from '../../../src/protocol/http2/request-head.ts';
+import { OverloadController } from '../../../src/protocol/overload/overload-controller.ts';
 import {
   bodyFrame,
   call,
@@ -217,16 +217,15 @@ describe('traced calls', () => {
   });
 
   it('are shed on the fast path, and each is decoded once', () => {
-    const overload = new OverloadController(() => 0);
+    const overload = new OverloadController({ readIdleMs: () => 0 });
     const peer = Http2Peer.connected({ overload });
-    overload.begin(peer.nowMs);
-    overload.budget.callsPerTurn = 10;
+    overload.begin(peer.nowMs, 10);
     const blocks = encodeTracedBlocks(
       callFields('/test.Service/Echo', [['x-long', '~'.repeat(70)]]),
     );
     peer.send(...encodeCalls([...blocks, ...blocks]));
     expect(peer.readFrames().filter((line) => line.startsWith('DATA'))).toHaveLength(10);
-    expect(overload.shedCount).toBe(50);
+    expect(overload.shedder.shedCount).toBe(50);
     expect(peer.service.counters.callsStarted).toBe(10);
     expect(peer.counters.headerBlocksDecoded).toBe(60);
   });
@@ -234,8 +233,8 @@ describe('traced calls', () => {
 
 describe('the fast path', () => {
   function createOverloaded(): OverloadController {
-    const overload = new OverloadController(() => 0);
-    overload.begin();
+    const overload = new OverloadController({ readIdleMs: () => 0 });
+    overload.begin(performance.now());
     return overload;
   }
   const LONG_CALL = call(3, 'x'.repeat(300));

@@ -2,14 +2,13 @@
 import type { Socket } from 'node:net';
 import { GrpcService } from '../../../src/protocol/grpc/grpc-service.ts';
 import { gunzipMessage } from '../../../src/protocol/grpc/message-reader.ts';
-import { OverloadController } from '../../../src/protocol/grpc/overload.ts';
-import { Http2Counters } from '../../../src/protocol/http2/counters.ts';
 import { HTTP2_LIMITS } from '../../../src/protocol/http2/limits.ts';
 import { BufferPool } from '../../../src/protocol/native/buffer-pool.ts';
 import { NativeConnection } from '../../../src/protocol/native/native-connection.ts';
 import { NATIVE_TUNING } from '../../../src/protocol/native/native-options.ts';
 import { Flusher, TurnScheduler } from '../../../src/protocol/native/turns.ts';
 import { UnsentResponses } from '../../../src/protocol/native/unsent-responses.ts';
+import { OverloadController } from '../../../src/protocol/overload/overload-controller.ts';
 import type { UnaryCall } from '../../../src/protocol/rpc-server.ts';
 import { type Outcomes, ProxySocket } from './proxy-socket.ts';
 
@@ -95,7 +94,6 @@ class Simulation {
     queueMicrotask: (callback: () => void) => void this.#microtasks.push(callback),
   };
   readonly #scenario: Scenario;
-  readonly #counters = new Http2Counters();
   readonly #overload: OverloadController;
   readonly #service: GrpcService;
   readonly #senders: readonly Sender[];
@@ -111,9 +109,11 @@ class Simulation {
 
   constructor(scenario: Scenario, hasControl: boolean) {
     this.#scenario = scenario;
-    this.#overload = new OverloadController(() => (hasControl ? this.#idleMs : this.#nowMs));
-    this.#overload.setCounters(this.#counters);
-    this.#overload.hasLongTaskSince = () => scenario.restMs !== undefined;
+    this.#overload = new OverloadController({
+      isEnabled: hasControl,
+      readIdleMs: () => this.#idleMs,
+      hasLongTaskSince: () => scenario.restMs !== undefined,
+    });
     const handler = (_request: Uint8Array, call: UnaryCall): void => this.#decide(call);
     this.#service = new GrpcService({
       methods: { unary: new Map([['/test.Service/Echo', handler]]), serverStreaming: new Map() },
@@ -129,7 +129,7 @@ class Simulation {
   }
 
   get #nowMs(): number {
-    const { streamsOpened, headerBlocksDecoded } = this.#counters;
+    const { streamsOpened, headerBlocksDecoded } = this.#overload.counters;
     const listenerMs =
       streamsOpened * COST_MS.frames +
       headerBlocksDecoded * COST_MS.headers +
@@ -176,7 +176,7 @@ class Simulation {
       ...NATIVE_TUNING,
       service: this.#service,
       limits: HTTP2_LIMITS,
-      counters: this.#counters,
+      counters: this.#overload.counters,
       memory: new BufferPool(),
       flusher: new Flusher(),
       turns: new TurnScheduler(),

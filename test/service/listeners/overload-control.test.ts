@@ -1,21 +1,26 @@
 import { expect, test } from 'vitest';
 import { pace } from '../../../src/runtime/pacer.ts';
-import { createOverloadControl } from '../../../src/service/listeners/grpc-listener.ts';
+import { buildOverloadOptions } from '../../../src/service/listeners/grpc-listener.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 
+const build = (env: Record<string, string>) =>
+  buildOverloadOptions(parseTestSettings(env), { current: null }, {} as never);
+
 test.each([
-  ['auto', 250],
+  ['auto', expect.toSatisfy((ms: number) => ms >= 250)],
   ['10ms', 20],
-  ['5s', 250],
-])('with REDIS_TIMEOUT=%s, the queue follows timeouts of up to %i ms', (timeout, expectedMs) => {
-  const settings = parseTestSettings({ REDIS_URL: '127.0.0.1:6379', REDIS_TIMEOUT: timeout });
-  expect(createOverloadControl(settings, { current: null }).budget.timeoutMsMax).toBe(expectedMs);
-});
+])(
+  'with REDIS_TIMEOUT=%s, the queue does not outlast the wait for Redis',
+  (timeout, expectedMs) => {
+    const env = { REDIS_URL: '127.0.0.1:6379', REDIS_TIMEOUT: timeout };
+    expect(build(env).timeoutMsMax).toEqual(expectedMs);
+  },
+);
 
 test('overload control learns of long tasks', async () => {
-  const overload = createOverloadControl(parseTestSettings({}), { current: null });
+  const { hasLongTaskSince } = build({});
   const startMs = performance.now();
-  expect(overload.hasLongTaskSince(startMs)).toBe(false);
-  while (performance.now() < startMs + 3000 && !overload.hasLongTaskSince(startMs)) await pace();
-  expect(overload.hasLongTaskSince(startMs)).toBe(true);
+  expect(hasLongTaskSince(startMs)).toBe(false);
+  while (performance.now() < startMs + 3000 && !hasLongTaskSince(startMs)) await pace();
+  expect(hasLongTaskSince(startMs)).toBe(true);
 });

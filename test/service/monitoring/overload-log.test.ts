@@ -6,18 +6,18 @@ afterEach(() => void vi.useRealTimers());
 
 test('logs a flapping overload once, with the total of shed calls', () => {
   const lines: unknown[][] = [];
-  const overload = { shedCount: 5 };
-  const onChange = createOverloadLog(overload, { warn: (...line) => lines.push(line) });
+  let shedCount = 5;
+  const onChange = createOverloadLog({ warn: (...line) => lines.push(line) });
   for (let time = 0; time < 100; time += 1) {
-    onChange(true);
-    overload.shedCount += 2;
+    onChange(true, shedCount);
+    shedCount += 2;
     vi.advanceTimersByTime(50);
-    onChange(false);
+    onChange(false, shedCount);
     vi.advanceTimersByTime(50);
   }
   expect(lines).toEqual([['overloaded: this process receives more calls than it can handle']]);
   vi.advanceTimersByTime(10_000);
   expect(lines.slice(1)).toEqual([['overload ended', { turnedAway: 200 }]]);
-  onChange(true);
+  onChange(true, shedCount);
   expect(lines).toHaveLength(3);
 });

@@ -17,8 +17,7 @@ const PRIORITY_TTL_MS = 1000;
 
 interface CacheEntry {
   readonly request: Uint8Array;
-  /** Null if the request has priority instead of a cached response. */
-  readonly response: PreparedResponse | null;
+  readonly response: PreparedResponse | 'priority';
   readonly expiresMs: MonotonicMs;
 }
 
@@ -50,31 +49,28 @@ export class ResponseCache {
   }
 
   prioritize(request: Uint8Array, nowMs: MonotonicMs): void {
-    this.#store({ request, response: null, expiresMs: nowMs + PRIORITY_TTL_MS });
+    this.#store({ request, response: 'priority', expiresMs: nowMs + PRIORITY_TTL_MS });
   }
 
   #store(entry: CacheEntry): void {
     const { request } = entry;
     const { length } = request;
     if (length > REQUEST_BYTES_MAX) return;
-    this.#slots[computeSlot(request, 0, length)] = { ...entry, request: request.slice() };
+    this.#slots[computeSlot(request, 0, length)] = { ...entry, request: new Uint8Array(request) };
   }
 
-  /**
-   * Looks up the request in bytes[start, end). Returns null if it has priority and undefined on a miss. A hit counts
-   * only when the response is sent.
-   */
+  /** Looks up the request in bytes[start, end). A hit counts only when the response is sent. */
   lookUp(
     bytes: Uint8Array,
     start: number,
     end: number,
     nowMs: MonotonicMs,
-  ): PreparedResponse | null | undefined {
+  ): CacheEntry['response'] | null {
     const entry = this.#slots[computeSlot(bytes, start, end)] as CacheEntry | null;
-    if (entry === null || entry.expiresMs <= nowMs) return undefined;
+    if (entry === null || entry.expiresMs <= nowMs) return null;
     const { request } = entry;
-    if (request.length !== end - start) return undefined;
-    for (let i = 0; i < request.length; i++) if (request[i] !== bytes[start + i]) return undefined;
+    if (request.length !== end - start) return null;
+    for (let i = 0; i < request.length; i++) if (request[i] !== bytes[start + i]) return null;
     return entry.response;
   }
 
@@ -100,21 +96,6 @@ export class ResponseCache {
     this.flushHits();
     this.#slots.fill(null);
   }
-}
-
-/** The encoding of `is_negative_hits: true`, field 4 of a descriptor. */
-const REFUND_FIELD_BYTES = [0x20, 1] as const;
-
-/**
- * Returns true if the request's last descriptor is a refund (it subtracts from a counter). The request ends at `end`.
- *
- * Proxies write fields in order, so `is_negative_hits` is the descriptor's last field. Only the request's `hits_addend`
- * (tag 0x18) can follow. This function reads just the last 4 bytes, so it misses a refund if `hits_addend` exceeds 127.
- */
-export function isRefund(bytes: Uint8Array, end: number): boolean {
-  const [tag, value] = REFUND_FIELD_BYTES;
-  if (bytes[end - 2] === tag && bytes[end - 1] === value) return true;
-  return bytes[end - 2] === 0x18 && bytes[end - 4] === tag && bytes[end - 3] === value;
 }
 
 /** Hashes the length and the last 8 bytes. Requests for one rule usually differ in their last entry value. */

@@ -1,4 +1,4 @@
-/** Tells from running totals whether calls keep the event loop busy, or would if all of them were served. */
+/** Tells from running totals whether callers time out, and whether calls keep the event loop busy. */
 
 /**
  * Overload starts and lasts only if reading calls, or responding to them, takes this fraction of the time. Otherwise other
@@ -12,6 +12,9 @@ const IDLE_FRACTION_MIN = 0.03;
  * cache would create idle time and end the overload while the load is still high.
  */
 const SAVED_PER_CACHE_HIT_MS = 0.001;
+/** Fewer cancellations in a sample show no timeouts. */
+const CANCELLATIONS_MIN = 4;
+const MANY_CANCELED_FRACTION = 0.15;
 
 export const EMPTY_SAMPLE = {
   atMs: 0,
@@ -32,6 +35,19 @@ export function subtractSample(later: LoadSample, earlier: LoadSample): LoadSamp
   const change = { ...later };
   for (const key of Object.keys(change) as (keyof LoadSample)[]) change[key] -= earlier[key];
   return change;
+}
+
+export function hasCancellations({ canceled }: LoadSample): boolean {
+  return canceled >= CANCELLATIONS_MIN;
+}
+
+export function hasManyCancellations({ canceled, calls }: LoadSample): boolean {
+  return canceled > MANY_CANCELED_FRACTION * calls;
+}
+
+/** Envoy also cancels a call if its own client hangs up, so a measured call must have been late too. */
+export function hasTimeouts(change: LoadSample): boolean {
+  return hasCancellations(change) && change.late > 0;
 }
 
 /** Returns true if the event loop had no idle time between two samples, other than what overload control saved. */

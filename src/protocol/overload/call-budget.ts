@@ -10,6 +10,7 @@
  */
 import { clamp } from '../../core/clamp.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { TurnTimes } from './turn-meter.ts';
 
 /** A shorter or missing timeout counts as Envoy's default, so that one client cannot make the process shed everything. */
 export const TIMEOUT_MS_MIN: DurationMs = 20;
@@ -30,27 +31,16 @@ const PROBE_LATENCY_RATIO = 0.9;
 const PROBE_INTERVAL_TIMEOUTS = 25;
 /** If a larger fraction of the calls is shed, longer turns cannot make up for it. */
 const PROBE_SHED_FRACTION_MAX = 0.5;
-const CALLS_MIN = 4;
+/** With many connections, any more would make every turn too long. */
+const CALLS_MIN = 1;
 const CALLS_MAX = 1000;
 /** After each turn, the budget is multiplied by a factor between these two values. */
 const GROWTH_FACTOR_MAX = 1.2;
 const SHRINK_FACTOR_MIN = 0.5;
 
-export interface TurnReport {
-  /** The time since the previous turn ended. */
-  readonly elapsedMs: DurationMs;
-  /** How long a call can have waited to be read. */
-  readonly waitMs: DurationMs;
-  /** The mean time from reading a call to its response, most of which is the wait for the counter store. */
-  readonly serviceMs: DurationMs;
-  readonly calls: number;
-  readonly shed: number;
-}
-
 export class CallBudget {
-  callsPerTurn = CALLS_MAX;
-  /** The longest timeout that the target follows. A value below TIMEOUT_MS_MIN counts as that. */
-  timeoutMsMax = TIMEOUT_MS_MAX;
+  readonly #timeoutMsMax: DurationMs;
+  #callsPerTurn = CALLS_MAX;
   /** The shortest timeout of recent calls. It sets the target, because all calls wait for the same turns. */
   #timeoutMs = TIMEOUT_MS_MIN;
   #timeoutSeenMs: MonotonicMs = Number.NEGATIVE_INFINITY;
@@ -62,9 +52,14 @@ export class CallBudget {
   /** The most calls that one connection has asked for in this turn. */
   #demand = 0;
 
-  /** Call this when overload starts. The budget sheds nothing until a turn has missed the target. */
-  reset(): void {
-    this.callsPerTurn = CALLS_MAX;
+  /** The target follows no timeout above `timeoutMsMax`. */
+  constructor(timeoutMsMax: DurationMs = Infinity) {
+    this.#timeoutMsMax = clamp(timeoutMsMax, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX);
+  }
+
+  /** Call this when overload starts. By default, the budget sheds nothing until a turn has missed the target. */
+  reset(callsPerTurn = CALLS_MAX): void {
+    this.#callsPerTurn = callsPerTurn;
     this.#isProbing = true;
     this.#probeWaitMs = 0;
   }
@@ -72,7 +67,7 @@ export class CallBudget {
   /** Returns true if a connection that has made `calls` calls in this turn may make another. */
   admits(calls: number): boolean {
     if (calls >= this.#demand) this.#demand = calls + 1;
-    return calls + 1 <= this.callsPerTurn;
+    return calls + 1 <= this.#callsPerTurn;
   }
 
   /**
@@ -88,13 +83,13 @@ export class CallBudget {
 
   /** `timeoutMs` is 0 if the call has no timeout. */
   recordTimeout(timeoutMs: DurationMs, nowMs: MonotonicMs): void {
-    const clampedMs = Math.max(TIMEOUT_MS_MIN, Math.min(timeoutMs, this.timeoutMsMax));
+    const clampedMs = clamp(timeoutMs, TIMEOUT_MS_MIN, this.#timeoutMsMax);
     if (clampedMs > this.#timeoutMs && nowMs - this.#timeoutSeenMs < TIMEOUT_TTL_MS) return;
     this.#timeoutMs = clampedMs;
     this.#timeoutSeenMs = nowMs;
   }
 
-  endTurn({ elapsedMs, waitMs, serviceMs, calls, shed }: TurnReport): void {
+  endTurn({ elapsedMs, waitMs, serviceMs }: TurnTimes, calls: number, shed: number): void {
     if (calls === 0) return;
     const timeoutMs = this.#timeoutMs;
     const latencyMs = waitMs + serviceMs;
@@ -109,9 +104,9 @@ export class CallBudget {
     const weight = elapsedMs < serviceMs ? elapsedMs / serviceMs : 1;
     const factor = (this.#isProbing ? GROWTH_FACTOR_MAX : headroom) ** weight;
     // The latency says nothing about the part of the budget that no connection used.
-    const used = Math.min(this.#demand, this.callsPerTurn);
+    const used = Math.min(this.#demand, this.#callsPerTurn);
     const next = used * clamp(factor, SHRINK_FACTOR_MIN, GROWTH_FACTOR_MAX);
-    this.callsPerTurn = clamp(next, factor < 1 ? CALLS_MIN : this.callsPerTurn, CALLS_MAX);
+    this.#callsPerTurn = clamp(next, factor < 1 ? CALLS_MIN : this.#callsPerTurn, CALLS_MAX);
     this.#demand = 0;
   }
 

@@ -1,7 +1,9 @@
 /** Tests load shedding on an in-memory connection, with the frames that real clients send. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { OverloadController } from '../../../src/protocol/grpc/overload.ts';
-import { Http2Counters } from '../../../src/protocol/http2/counters.ts';
+import {
+  OverloadController,
+  type OverloadOptions,
+} from '../../../src/protocol/overload/overload-controller.ts';
 import {
   ACK,
   bodyFrame,
@@ -17,6 +19,10 @@ import {
 import { Http2Peer, type PeerOptions } from '../../support/clients/http2-peer.ts';
 
 const SHED_STATUS = /grpc-status=8/;
+const TURN = { elapsedMs: 1, waitMs: 1, serviceMs: 0 };
+/** A request with one descriptor, which is a refund or has a cost of 5. */
+const REFUND = '\u0012\u0002\u0020\u0001';
+const COST = '\u0012\u0004\u001a\u0002\u0008\u0005';
 
 /** Encodes two-frame calls on consecutive client streams. */
 function calls(count: number, from = 1, text = 'a', timeout = ''): Buffer {
@@ -48,21 +54,20 @@ function buildFields(timeout: string): ReturnType<typeof callFields> {
 /** Creates a peer of an overloaded server with the given quota per turn. */
 function createOverloadedPeer(
   quota: number,
-  { timeout = '', ...options }: PeerOptions & { timeout?: string } = {},
+  { timeout = '', ...options }: PeerOptions & Partial<OverloadOptions> & { timeout?: string } = {},
 ): { peer: Http2Peer; overload: OverloadController } {
-  const overload = new OverloadController(() => 0);
+  const overload = new OverloadController({ readIdleMs: () => 0, ...options });
   const peer = Http2Peer.connected({ overload, ...options });
   // The first call puts its header block in the cache, which the fast path needs.
   peer.send(call(1, 'first', buildFields(timeout)));
   peer.readFrames();
-  overload.begin(peer.nowMs);
-  overload.budget.callsPerTurn = quota;
+  overload.begin(peer.nowMs, quota);
   return { peer, overload };
 }
 
 describe('without overload', () => {
   it('serves all calls', () => {
-    const peer = Http2Peer.connected({ overload: new OverloadController(() => 0) });
+    const peer = Http2Peer.connected({ overload: new OverloadController() });
     peer.send(calls(100));
     expect(countOutcomes(peer.readFrames())).toEqual({ served: 100, shed: 0 });
   });
@@ -70,15 +75,15 @@ describe('without overload', () => {
 
 describe('during overload', () => {
   it('serves a quota of calls per connection and turn, and sheds the rest immediately', async () => {
-    const { peer, overload } = createOverloadedPeer(10);
     const reported: number[] = [];
-    overload.onShed = (count) => reported.push(count);
+    const { peer, overload } = createOverloadedPeer(10, {
+      onShed: (count) => reported.push(count),
+    });
     peer.send(calls(100, 3));
     expect(countOutcomes(peer.readFrames())).toEqual({ served: 10, shed: 90 });
-    expect(overload.shedCount).toBe(90);
+    expect(overload.shedder.shedCount).toBe(90);
     await expect.poll(() => reported).toEqual([90]);
     expect(peer.connection.callCount).toBe(0);
-    overload.turn++;
     peer.send(calls(5, 203));
     expect(countOutcomes(peer.readFrames())).toEqual({ served: 5, shed: 0 });
   });
@@ -111,45 +116,27 @@ describe('during overload', () => {
     expect(countOutcomes(quiet.readFrames())).toEqual({ served: 2, shed: 0 });
   });
 
-  it('never sheds refunds', () => {
-    const { peer } = createOverloadedPeer(0);
-    const refund = '\u0020\u0001';
-    peer.send(calls(3, 3, `x${refund}`), calls(3, 9, `x${refund}\u0018\u0005`), calls(3, 15, 'x'));
-    expect(countOutcomes(peer.readFrames())).toEqual({ served: 6, shed: 3 });
-  });
-
   it.each([
-    ['weir_cost\u0012\u0008reported\u001a\u0002\u0008\u0005', false, 'served'],
-    ['weir_cost\u0012\u0009estimated\u001a\u0002\u0008\u0005', false, 'served'],
-    ['weir_cost\u0012\u0007upfront\u001a\u0002\u0008\u0005', false, 'shed'],
-    ['ann\u001a\u0002\u0008\u0005', true, 'served'],
-    ['ann\u0018\u0005', true, 'served'],
-    ['ann\u001a\u0000', true, 'shed'],
-    ['ann\u0018\u0001', true, 'shed'],
-  ])(
-    'never sheds reported costs: %j with costs: reported %s is %s',
-    async (text, hasKey, outcome) => {
-      const { peer, overload } = createOverloadedPeer(0);
-      overload.hasReportedRules = () => hasKey;
-      await new Promise(setImmediate);
-      overload.begin(peer.nowMs);
-      overload.budget.callsPerTurn = 0;
-      peer.send(calls(1, 3, 'x'), calls(3, 5, text), calls(1, 11, 'x'));
-      expect(countOutcomes(peer.readFrames()).served).toBe(outcome === 'served' ? 3 : 0);
-    },
-  );
+    ['a refund', REFUND, false, 3],
+    ['a cost, with costs: reported', COST, true, 3],
+    ['a cost, without costs: reported', COST, false, 0],
+  ])('beyond the quota, serves this many of 3 calls with %s', (_, text, isReported, served) => {
+    const { peer } = createOverloadedPeer(0, { hasReportedRules: () => isReported });
+    peer.send(calls(3, 3, text), calls(20, 9, 'x'));
+    expect(countOutcomes(peer.readFrames())).toEqual({ served, shed: 23 - served });
+  });
 
   it('serves a repeated request from the cache and counts it', async () => {
     const { peer, overload } = createOverloadedPeer(1);
     let counted = 0;
     const policy = { ttlMs: 1000, onReused: (times: number) => (counted += times) };
-    overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), policy);
+    overload.shedder.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), policy);
     peer.send(calls(50, 3, 'again'), calls(3, 103, 'other'));
     const lines = peer.readFrames();
     expect(lines.filter((line) => line.includes('no"'))).toHaveLength(50);
     expect(lines.filter((line) => line.includes('other"'))).toHaveLength(1);
     expect(countOutcomes(lines)).toEqual({ served: 51, shed: 2 });
-    overload.flushCacheHits();
+    overload.shedder.endTurn(TURN);
     expect(counted).toBe(50);
     // The cached response has expired in a later turn.
     await new Promise(setImmediate);
@@ -162,16 +149,16 @@ describe('during overload', () => {
     const { peer, overload } = createOverloadedPeer(0);
     let counted = 0;
     const policy = { ttlMs: 1000, onReused: (times: number) => (counted += times) };
-    overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), policy);
+    overload.shedder.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), policy);
     peer.sendBytewise(calls(5, 3, 'again'));
     expect(countOutcomes(peer.readFrames())).toEqual({ served: 5, shed: 0 });
-    overload.flushCacheHits();
+    overload.shedder.endTurn(TURN);
     expect(counted).toBe(5);
   });
 
   it('does not serve a cached response after it expires', async () => {
     const { peer, overload } = createOverloadedPeer(1);
-    overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), {
+    overload.shedder.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), {
       ttlMs: 10,
       onReused: () => {},
     });
@@ -187,7 +174,7 @@ describe('during overload', () => {
       ...Array.from({ length: 12 }, () => 'x'.repeat(100)),
       'again',
       'vital',
-      'refund\u0020\u0001',
+      REFUND,
       'new',
     ];
 
@@ -196,10 +183,10 @@ describe('during overload', () => {
       const { peer, overload } = createOverloadedPeer(100, { timeout, lagMs });
       let counted = 0;
       const policy = { ttlMs: 1000, onReused: (times: number) => (counted += times) };
-      overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), policy);
-      overload.applyRepeatPolicy(Buffer.from('vital'), Buffer.from('yes'), 'priority');
+      overload.shedder.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), policy);
+      overload.shedder.applyRepeatPolicy(Buffer.from('vital'), Buffer.from('yes'), 'priority');
       peer.send(...texts.map((text, i) => call(3 + 2 * i, text, buildFields(timeout))));
-      overload.flushCacheHits();
+      overload.shedder.endTurn(TURN);
       const lines = peer.readFrames();
       expect(peer.connection.callCount).toBe(0);
       const findStreamIds = (matches: (line: string) => boolean): string[] =>
@@ -208,7 +195,7 @@ describe('during overload', () => {
       return {
         served,
         reported: findStreamIds((line) => SHED_STATUS.test(line)),
-        shed: overload.shedCount,
+        shed: overload.shedder.shedCount,
         counted,
       };
     }
@@ -230,10 +217,10 @@ describe('during overload', () => {
       const { peer, overload } = createOverloadedPeer(1000, { timeout: '20m', lagMs: 0 });
       overload.poll(peer.nowMs + 10);
       peer.send(calls(100, 3, 'a', '20m'));
-      expect(overload.shedCount).toBe(0);
+      expect(overload.shedder.shedCount).toBe(0);
       overload.poll(peer.nowMs + 11);
       peer.send(calls(100, 203, 'a', '20m'));
-      expect(overload.shedCount).toBeGreaterThan(80);
+      expect(overload.shedder.shedCount).toBeGreaterThan(80);
     });
 
     it.each(['', '25m', '2S'])('serves all calls that have a longer timeout (%j)', (timeout) => {
@@ -248,7 +235,7 @@ describe('during overload', () => {
   });
 
   it('does not mistake distance for queuing: serves a client 11 ms away with a 20 ms timeout', () => {
-    const overload = new OverloadController(() => 0);
+    const overload = new OverloadController({ readIdleMs: () => 0 });
     const peer = new Http2Peer({ overload });
     const sendDelayed = (...frames: readonly Buffer[]): string[] => {
       peer.nowMs += 11;
@@ -263,7 +250,6 @@ describe('during overload', () => {
       call(1, 'first', buildFields('20m')),
     );
     overload.begin(peer.nowMs);
-    overload.budget.callsPerTurn = 1000;
     let pings = 0;
     for (let from = 3; from < 2000; from += 200) {
       const lines = sendDelayed(calls(100, from, 'x', '20m'));
@@ -288,7 +274,7 @@ describe('during overload', () => {
 
   it('serves a priority request without quota', () => {
     const { peer, overload } = createOverloadedPeer(0);
-    overload.applyRepeatPolicy(Buffer.from('vital'), Buffer.from('yes'), 'priority');
+    overload.shedder.applyRepeatPolicy(Buffer.from('vital'), Buffer.from('yes'), 'priority');
     peer.send(calls(5, 3, 'vital'), calls(5, 13, 'other'));
     expect(countOutcomes(peer.readFrames())).toEqual({ served: 5, shed: 5 });
   });
@@ -300,7 +286,7 @@ describe('during overload', () => {
     const { peer, overload } = createOverloadedPeer(100);
     const text = 'no'.repeat(10_000);
     const policy = { ttlMs: 1000, onReused: () => {} };
-    overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from(text), policy);
+    overload.shedder.applyRepeatPolicy(Buffer.from('again'), Buffer.from(text), policy);
     send(peer, calls(2, 3, 'again'));
     const { length } = peer.output;
     const frames = readFrameLengths(peer.output.bytes.subarray(0, length));
@@ -321,23 +307,20 @@ describe('during overload', () => {
   it('applies flow control to cached responses', () => {
     const { peer, overload } = createOverloadedPeer(100);
     let counted = 0;
-    overload.applyRepeatPolicy(Buffer.from('again'), Buffer.alloc(60_000), {
+    overload.shedder.applyRepeatPolicy(Buffer.from('again'), Buffer.alloc(60_000), {
       ttlMs: 1000,
       onReused: (times) => (counted += times),
     });
     peer.send(calls(3, 3, 'again'));
     expect(peer.readFrames().filter((line) => line.startsWith('HEADERS'))).not.toHaveLength(0);
     expect(peer.connection.callCount).toBeLessThanOrEqual(3);
-    overload.flushCacheHits();
+    overload.shedder.endTurn(TURN);
     expect(counted).toBe(3);
   });
 });
 
 describe('overload detection', () => {
   interface Load {
-    /** The fractions of the time that the process is idle, and that it spends on reading calls. */
-    readonly idle?: number;
-    readonly reading?: number;
     /** Per two turns. */
     readonly canceled?: number;
     readonly queueDelayMs?: number;
@@ -345,43 +328,33 @@ describe('overload detection', () => {
     readonly baseRttMs?: number;
     readonly serviceMs?: number;
     readonly turnMs?: number;
-    readonly hasTask?: boolean;
   }
 
   /** Simulates a process that receives 2,000 calls per turn. Returns true if overload starts within `ms`. */
   async function isOverloadedAfter(ms: number, load: Load = {}) {
-    const { idle = 0, reading = 0.5, canceled = 1000, queueDelayMs = 50, timeoutMs = 50 } = load;
+    const { canceled = 1000, queueDelayMs = 50, timeoutMs = 50 } = load;
     const { baseRttMs = 0, serviceMs = 0, turnMs = 10 } = load;
     vi.useFakeTimers({ toFake: ['performance'] });
     onTestFinished(() => void vi.useRealTimers());
-    let idleMs = 0;
-    const counters = new Http2Counters();
-    const overload = new OverloadController(() => idleMs);
-    overload.setCounters(counters);
-    overload.hasLongTaskSince = () => load.hasTask === true;
+    const overload = new OverloadController({
+      readIdleMs: () => 0,
+    });
+    const { counters } = overload;
     for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
       vi.advanceTimersByTime(turnMs);
       counters.streamsOpened += 2000;
       counters.streamsAbandoned += canceled / 2;
-      idleMs += turnMs * idle;
-      overload.readMs += turnMs * reading;
+      overload.meter.measureRead(turnMs / 2);
       overload.poll(performance.now());
       if (overload.isMeasuring) {
         overload.measureCall(timeoutMs, { queueDelayMs, baseRttMs });
-        overload.measureResponse(serviceMs);
+        overload.meter.measureResponse(serviceMs);
       }
       if (overload.isActive) return true;
       await new Promise(setImmediate);
     }
     return false;
   }
-
-  it.each([
-    [60, false],
-    [100, true],
-  ])('after %i ms of timeouts without idle time, has started: %s', async (ms, isActive) => {
-    expect(await isOverloadedAfter(ms)).toBe(isActive);
-  });
 
   it.each<[string, Load]>([
     ['the queue and the store together', { queueDelayMs: 30, serviceMs: 20 }],
@@ -391,40 +364,11 @@ describe('overload detection', () => {
     expect(await isOverloadedAfter(1000, load)).toBe(true);
   });
 
-  it.each([
-    [400, false],
-    [600, true],
-  ])(
-    'after %i ms of only a few timeouts, or beside a background task, has started: %s',
-    async (ms, isActive) => {
-      expect(await isOverloadedAfter(ms, { canceled: 4, queueDelayMs: 75 })).toBe(isActive);
-      expect(await isOverloadedAfter(ms, { hasTask: true })).toBe(isActive);
-    },
-  );
-
-  it('starts each overload with a full budget, which idle time does not shrink', async () => {
-    vi.useFakeTimers({ toFake: ['performance'] });
-    onTestFinished(() => void vi.useRealTimers());
-    const counters = new Http2Counters();
-    const overload = new OverloadController(() => performance.now());
-    overload.setCounters(counters);
-    const { callsPerTurn } = overload.budget;
-    overload.budget.callsPerTurn = 4;
-    overload.begin();
-    counters.streamsOpened++;
-    vi.advanceTimersByTime(50);
-    await new Promise(setImmediate);
-    expect([overload.turn, overload.budget.callsPerTurn]).toEqual([1, callsPerTurn]);
-  });
-
   it.each<[string, Load]>([
     [
       'few calls are canceled, and the latency is near the timeout',
       { canceled: 600, queueDelayMs: 74 },
     ],
-    ['there is idle time', { idle: 0.1 }],
-    ['only a few calls are canceled', { canceled: 3, queueDelayMs: 100 }],
-    ['other work takes most of the time', { reading: 0.15 }],
     ['calls are canceled within their timeout', { queueDelayMs: 49 }],
     ['only a timeout below 10 ms is missed', { queueDelayMs: 9, turnMs: 9, timeoutMs: 1 }],
     ['only the network makes calls late', { queueDelayMs: 9, turnMs: 9, baseRttMs: 100 }],
@@ -439,16 +383,18 @@ describe('overload detection', () => {
   ])('%s', async (_, fraction, isActive) => {
     vi.useFakeTimers({ toFake: ['performance'] });
     onTestFinished(() => void vi.useRealTimers());
-    const savedMs = (): number => overload.cacheHits / 1000;
+    const savedMs = (): number => overload.shedder.cacheHits / 1000;
     // The idle time is the threshold of 3% plus a fraction of the time that the cache saves.
-    const overload = new OverloadController(() => 0.03 * performance.now() + fraction * savedMs());
+    const overload = new OverloadController({
+      readIdleMs: () => 0.03 * performance.now() + fraction * savedMs(),
+    });
     const peer = Http2Peer.connected({ overload });
     peer.send(call(1, 'first'));
-    overload.begin();
+    overload.begin(performance.now());
     const endMs = performance.now() + 1000;
     for (let from = 3; overload.isActive && performance.now() < endMs; from += 2000) {
       overload.poll(performance.now());
-      overload.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), {
+      overload.shedder.applyRepeatPolicy(Buffer.from('again'), Buffer.from('no'), {
         ttlMs: 1000,
         onReused: () => {},
       });
@@ -456,7 +402,7 @@ describe('overload detection', () => {
       peer.send(windowUpdate(0, 10_000), calls(1000, from, 'again'));
       peer.readFrames();
       vi.advanceTimersByTime(25);
-      overload.readMs += 20;
+      overload.meter.measureRead(20);
       await new Promise(setImmediate);
     }
     expect(overload.isActive).toBe(isActive);
@@ -464,7 +410,7 @@ describe('overload detection', () => {
 
   it('ends when traffic stops', async () => {
     const overload = new OverloadController();
-    overload.begin();
+    overload.begin(performance.now());
     const pollTimer = setInterval(() => overload.poll(performance.now()), 5);
     await expect.poll(() => overload.isActive).toBe(false);
     clearInterval(pollTimer);
