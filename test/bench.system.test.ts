@@ -5,7 +5,7 @@ import { MEASURED_COSTS } from '../src/cli/plan/measured-costs.ts';
 import { recordHeaders } from './bench/envoy-headers.ts';
 import { measureLoads, type Session } from './bench/measure.ts';
 import { deriveCosts, predict } from './bench/plan-model.ts';
-import { BARE, type Programs } from './bench/programs.ts';
+import { FLOOR, type Programs } from './bench/programs.ts';
 import { formatReport } from './bench/report.ts';
 import { LOAD_ROWS, type Results } from './bench/rows.ts';
 import { parsePeer } from './bench/running-peer.ts';
@@ -40,8 +40,8 @@ describe('a row', { skip: process.platform !== 'linux' }, () => {
 
   test('counts only what Redis counted, and survives a column that fails', async () => {
     const { columns, failures } = await measure('saturation', {
-      // This copy of the bare server gets a Redis, responds to every call, and counts nothing.
-      baseline: { ...BARE },
+      // This service responds to every call, but counts in memory.
+      baseline: { command, env: { BACKEND_TYPE: 'memory' } },
       weir: { command },
     });
     const [round] = columns?.['weir'] ?? [];
@@ -72,10 +72,10 @@ describe('a row', { skip: process.platform !== 'linux' }, () => {
     });
   });
 
-  test('runs at a fixed rate', async () => {
-    const { columns, failures } = await measure('2000', { bare: BARE });
+  test.each(['2000', 'mesh'])('%s runs at a fixed rate', async (row) => {
+    const { columns, failures } = await measure(row, { floor: FLOOR });
     expect(failures).toEqual([]);
-    expect(columns?.['bare']).toMatchObject([{ uncounted: 0 }]);
+    expect(columns?.['floor']).toMatchObject([{ uncounted: 0 }]);
   });
 
   test('counts the requests of a token bucket', async () => {

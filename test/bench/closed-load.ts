@@ -16,6 +16,8 @@ export interface ClosedLoadOptions {
   readonly connections: number;
   /** The total across all connections. Each connection gets at least one call. */
   readonly inFlight: number;
+  /** Offers calls at this rate to the connections in turn, instead of after each response. A busy connection skips its turn. */
+  readonly perSecond?: number;
   /** A connection that is silent for this long fails the load, even between runs. */
   readonly idleTimeoutMs?: number;
   /** Called for each call that ends. With this option, an error status does not fail the run. */
@@ -67,16 +69,21 @@ export class ClosedLoad {
       this.#finish = (error) => (error === null ? resolve() : reject(error));
       if (this.#failure !== null) reject(this.#failure);
       const completedMin = this.completed + callsMin;
-      const endMs = performance.now() + ms;
+      const startMs = performance.now();
+      const { perSecond = 0 } = this.#options;
+      let offered = 0;
       this.#isSending = true;
       const timer = setInterval(() => {
-        const isOver = performance.now() >= endMs && this.completed >= completedMin;
+        const elapsedMs = performance.now() - startMs;
+        for (; offered < (perSecond * elapsedMs) / 1000; offered += 1)
+          this.#fill(this.#channels[offered % this.#channels.length] as Channel);
+        const isOver = elapsedMs >= ms && this.completed >= completedMin;
         if (!isOver && this.#failure === null) return;
         clearInterval(timer);
         this.#isSending = false;
         if (this.#inFlight === 0) this.#finish?.(null);
       }, 1);
-      for (const channel of this.#channels) this.#fill(channel);
+      if (perSecond === 0) for (const channel of this.#channels) this.#fill(channel);
     });
   }
 
@@ -102,7 +109,7 @@ export class ClosedLoad {
           this.completed += 1;
         },
         onReadComplete: () => {
-          this.#fill(channel);
+          if (options.perSecond === undefined) this.#fill(channel);
           if (this.#inFlight === 0 && !this.#isSending) this.#finish?.(null);
         },
         onClose: (reason) => this.#fail(reason),

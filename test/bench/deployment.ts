@@ -13,7 +13,7 @@ import { buildServerArgs, type RedisNode, startRedisNode } from '../support/redi
 import type { Service } from '../support/service.ts';
 import { ClosedLoad, type ClosedLoadOptions } from './closed-load.ts';
 import { readCpuMs, readIoBytes, readPrivateBytes, readResidentBytes } from './process-usage.ts';
-import { BARE, type Program, startProgram, withNodeOption } from './programs.ts';
+import { type Program, startProgram, withNodeOption } from './programs.ts';
 import type { Figures, Load, LoadRow } from './rows.ts';
 import { sumUsedQuota, type Target } from './running-peer.ts';
 import { formatLimits, KEYS } from './traffic.ts';
@@ -60,9 +60,9 @@ export class Deployment {
   #target!: Target;
   /** Null for a running peer. */
   #service: Service | null = null;
-  /** Returns the number of requests that were counted so far. Null for the bare server. */
-  #readCount: (() => Promise<number>) | null = null;
-  /** Empty for the bare server and a running peer. */
+  /** Returns the number of requests that were counted so far. */
+  #readCount!: () => Promise<number>;
+  /** Empty for a running peer. */
   #redis: readonly RedisNode[] = [];
   #redisMemory: Figures = {};
   /** Fixed-rate rounds continue with the request at which the previous round ended. */
@@ -80,7 +80,7 @@ export class Deployment {
         await deployment.#attach(program, requests);
         return deployment;
       }
-      if (program !== BARE) await deployment.#startRedis(row.servers);
+      await deployment.#startRedis(row.servers);
       await deployment.#startService(program, row);
       await deployment.#fill(requests, row.descriptors);
       return deployment;
@@ -123,7 +123,7 @@ export class Deployment {
     using closed =
       load.kind === 'closed' ? await this.#openClosed(load, requests, durationMs) : null;
     const degradedBefore = await this.#countDegraded(load);
-    const countBefore = (await this.#readCount?.()) ?? 0;
+    const countBefore = await this.#readCount();
     using open = load.kind === 'rate' ? await this.#startAtRate(load, requests, durationMs) : null;
     const run = (closed ?? open) as Run;
     const before = this.#readUsage();
@@ -132,7 +132,7 @@ export class Deployment {
     const { pid } = this.#target;
     const memory = { privateBytes: readPrivateBytes(pid), residentBytes: readResidentBytes(pid) };
     const hasRedis = this.#target.redisPids.length > 0;
-    const stored = this.#readCount === null ? sent : (await this.#readCount()) - countBefore;
+    const stored = (await this.#readCount()) - countBefore;
     // Weir later adds the hits of degraded calls to Redis, so the stored count can be too high.
     const counted = Math.min(stored, sent - ((await this.#countDegraded(load)) - degradedBefore));
     if (counted <= 0) throw new Error(`Redis counted none of ${sent} requests`);
@@ -192,7 +192,6 @@ export class Deployment {
     this.#service = this.#resources.use(service);
     const redisPids = this.#redis.map(({ pid }) => pid);
     this.#target = { host: LOOPBACK, port: service.ports.grpc, pid: service.child.pid, redisPids };
-    if (program === BARE) return;
     // Only a fixed window stores a plain count.
     this.#readCount =
       algorithm === undefined
@@ -289,7 +288,7 @@ export class Deployment {
 /** The load tolerates failed calls. */
 export function openClosedLoad(
   { host = LOOPBACK, port }: { readonly host?: string; readonly port: number },
-  shape: Pick<ClosedLoadOptions, 'connections' | 'inFlight' | 'headers'>,
+  shape: Pick<ClosedLoadOptions, 'connections' | 'inFlight' | 'perSecond' | 'headers'>,
   messages: readonly Uint8Array[],
   onEnd: (latencyMs: number) => void,
 ): Promise<ClosedLoad> {

@@ -1,10 +1,12 @@
 /**
- * The benchmark's control: a Node.js server that sends the same response to every call, and parses only frame headers.
+ * The benchmark's control: the least that a Node.js service with Redis can cost. It parses only frame headers, counts
+ * the calls of each turn with one INCRBY, and then sends the same response to all of them.
  * It is CommonJS, so that its start includes neither type stripping nor the module loader.
  */
 const { env, getBuiltinModule } = process;
 const PREFACE_BYTES = 24;
 const HEADER_BYTES = 9;
+const NEWLINE = 10;
 const [DATA, HEADERS, SETTINGS, WINDOW_UPDATE] = [0, 1, 4, 8];
 const [END_STREAM, END_HEADERS] = [1, 4];
 
@@ -20,7 +22,24 @@ const RESPONSE = [
 ];
 const RESPONSE_BYTES = RESPONSE.reduce((sum, { length }) => sum + length, 0);
 
-function respond(socket, streams) {
+const [redisHost, redisPort] = env.REDIS_URL.split(':');
+const redis = getBuiltinModule('node:net').connect({ host: redisHost, port: redisPort, noDelay: true });
+/** The socket reads that wait for the next INCRBY, and those that wait for each reply. */
+let batch = [];
+const sent = [];
+
+function flush() {
+  const calls = batch.reduce((sum, { streams }) => sum + streams.length, 0);
+  redis.write(`INCRBY remote_address ${calls}\r\n`);
+  sent.push(batch);
+  batch = [];
+}
+
+redis.on('data', (replies) => {
+  for (const byte of replies) if (byte === NEWLINE) sent.shift().forEach(respond);
+});
+
+function respond({ socket, streams }) {
   const out = Buffer.allocUnsafe(streams.length * RESPONSE_BYTES);
   let offset = 0;
   for (const stream of streams) {
@@ -47,13 +66,14 @@ function serve(socket) {
     }
     unparsed = bytes.subarray(offset);
     skip = Math.max(0, offset - bytes.length);
-    if (streams.length > 0) respond(socket, streams);
+    if (streams.length > 0 && batch.push({ socket, streams }) === 1) setImmediate(flush);
   });
 }
 
 getBuiltinModule('node:net')
   .createServer({ noDelay: true }, serve)
   .listen(env.GRPC_PORT, env.GRPC_HOST);
-getBuiltinModule('node:http')
-  .createServer((_, response) => response.end())
-  .listen(env.PORT, env.HOST);
+for (const port of [env.PORT, env.PROMETHEUS_ADDR.split(':').at(-1)])
+  getBuiltinModule('node:http')
+    .createServer((_, response) => response.end())
+    .listen(port, env.HOST);

@@ -21,8 +21,8 @@ export interface Program {
 /** A column without a program is omitted. */
 export type Programs = Readonly<Partial<Record<Column, Program>>>;
 
-export const BARE: Program = {
-  command: [process.execPath, join(ROOT, 'test/bench/bare-server.cjs')],
+export const FLOOR: Program = {
+  command: [process.execPath, join(ROOT, 'test/bench/floor-server.cjs')],
 };
 
 /** `baseline` is the directory of another checkout, or `none`. It defaults to the previous release. */
@@ -30,7 +30,7 @@ export function buildPrograms(
   peerCommand: readonly string[] | undefined,
   baseline: string | undefined,
 ): Programs {
-  const own = { ...buildBaseline(baseline), weir: buildWeir(ROOT), bare: BARE };
+  const own = { ...buildBaseline(baseline), weir: buildWeir(ROOT), floor: FLOOR };
   if (peerCommand === undefined) return own;
   // This is the peer's default.
   const peer = { command: peerCommand, env: { REDIS_TIMEOUT: '10s' } };

@@ -18,7 +18,7 @@ const TITLES: Readonly<Record<Column, string>> = {
   weir: `Weir ${packageJson.version}`,
   baseline: 'Baseline',
   twin: 'Baseline again',
-  bare: 'Bare Node.js',
+  floor: 'Floor',
   peer: 'ratelimit',
   pipelined: 'ratelimit, pipelined',
   running: 'Running peer',
@@ -48,6 +48,7 @@ const TABLES: Readonly<Record<string, readonly Line[]>> = {
     ['Idle (MiB)', 'idle', 'privateBytes', MIB],
     ['2,000 requests/s (MiB)', '2000', 'privateBytes', MIB],
     ['Saturation (MiB)', 'saturation', 'privateBytes', MIB],
+    ['Idle CPU (% of a core)', 'idle', 'idlePercent', 1],
     ['Startup CPU (ms)', 'idle', 'startMs', 1],
   ],
   'New replica, 250m CPU limit': [
@@ -226,5 +227,6 @@ export function formatTable(
 
 export function formatNumber(value = Number.NaN): string {
   if (Number.isNaN(value)) return '';
+  if (value > 0 && value < 0.995) return value.toFixed(2);
   return value < 19.95 ? value.toFixed(1) : Math.round(value).toLocaleString('en-US');
 }

@@ -3,17 +3,22 @@ import { median } from './median.ts';
 import type { Algorithm } from './traffic.ts';
 
 /**
- * `baseline` is another version of Weir, and `twin` is a second process of that version, which shows the noise. `bare`
+ * `baseline` is another version of Weir, and `twin` is a second process of that version, which shows the noise. `floor`
  * is the control. `peer` is envoyproxy/ratelimit, `pipelined` adds REDIS_PIPELINE_WINDOW, and `running` is a service that
  * the user has started.
  */
 const WEIR_COLUMNS = ['weir', 'baseline', 'twin'] as const;
-export const COLUMNS = [...WEIR_COLUMNS, 'bare', 'peer', 'pipelined', 'running'] as const;
+export const COLUMNS = [...WEIR_COLUMNS, 'floor', 'peer', 'pipelined', 'running'] as const;
 export type Column = (typeof COLUMNS)[number];
 
 export type Load =
   | { readonly kind: 'rate'; readonly connections: number; readonly perSecond: number }
-  | { readonly kind: 'closed'; readonly connections: number; readonly inFlight: number };
+  | {
+      readonly kind: 'closed';
+      readonly connections: number;
+      readonly inFlight: number;
+      readonly perSecond?: number;
+    };
 
 /** The trace headers of a call: none, Zipkin's `x-b3-*` or W3C Trace Context. */
 export type Tracing = 'plain' | 'b3' | 'traceparent';
@@ -94,6 +99,12 @@ export const LOAD_ROWS: readonly LoadRow[] = [
     turnsWith: 'saturation',
   }),
   defineRow('connections', '200 connections', { kind: 'closed', connections: 200, inFlight: 200 }),
+  defineRow('mesh', '1,000 connections, 15,000 requests/s', {
+    kind: 'closed',
+    connections: 1000,
+    inFlight: 1000,
+    perSecond: 15_000,
+  }),
   defineRow(
     'sequential',
     'One call at a time',
@@ -130,6 +141,8 @@ export interface Figures {
   readonly counterBytes?: number;
   /** CPU time until the first successful health check. */
   readonly startMs?: number;
+  /** The CPU time of a process without requests, as a percentage of one core. */
+  readonly idlePercent?: number;
   readonly connectionBytes?: number;
   readonly seconds?: number;
   readonly peakBytes?: number;
