@@ -19,6 +19,12 @@ const COLUMNS = 'customer,period_start,period_end,used,allowed,rejected,limit,pl
 /** Ten-year windows, so that no period ends during a test. */
 export const DECADE = 'unit: year, unit_multiplier: 10, requests_per_unit: 5';
 
+/** A jump of the Redis clock makes one call late. If that opened a breaker, `flush` would no longer wait for Redis. */
+const CLOSED_BREAKERS = {
+  REDIS_BREAKER_CALLS_MIN: '1000000',
+  REDIS_BREAKER_FAILURES_IN_ROW: '1000000',
+};
+
 export const START = '2028-02-20T12:00:00Z';
 
 /** Freezes the clock of the replicas and, if `faketime` is given, of a new Redis. */
@@ -54,7 +60,8 @@ export async function startUsageReplica(
   options: Omit<AdminReplicaOptions, 'files'> = {},
 ) {
   const files = { 'shop.yaml': `domain: shop\ndescriptors:\n${rules}` };
-  const env = { LOG_LEVEL: 'error', REDIS_TIMEOUT: '1m', ...options.env };
+  const breakers = vi.isMockFunction(Date.now) && CLOSED_BREAKERS;
+  const env = { LOG_LEVEL: 'error', REDIS_TIMEOUT: '1m', ...breakers, ...options.env };
   const replica = await startAdminReplica({ files, ...options, env });
   /** Returns the HTTP status. */
   const send = async (descriptor: string, hitsAddend = 1): Promise<number> => {

@@ -6,6 +6,8 @@ import { buildLimits, startRecorder } from './recorders.ts';
 
 /** What a stopped process leaves behind expires within this time. */
 const TRANSIENT_SECONDS = 600;
+/** A key that has expired since it was listed has the TTL -2. */
+const NO_TTL = -1;
 
 test('Redis holds as much after 1,000 edits, 100 restarts and 100 ended overrides as after 10 of each', async () => {
   const { port } = await startOwnRedis();
@@ -36,7 +38,7 @@ test('Redis holds as much after 1,000 edits, 100 restarts and 100 ended override
     const sizes: Record<string, number> = {};
     for (const key of await redis.keys('*')) {
       const ttl = await redis.ttl(key);
-      if ((ttl >= 0 && ttl <= TRANSIENT_SECONDS) || key.includes('-history')) continue;
+      if ((ttl !== NO_TTL && ttl <= TRANSIENT_SECONDS) || key.includes('-history')) continue;
       sizes[key] = (await redis.memory('USAGE', key, 'SAMPLES', 0)) ?? 0;
     }
     return sizes;
