@@ -177,7 +177,7 @@ test('reports the numbers of the plans that change', () => {
       'b/d': next,
     }).printed.slice(1, -1);
   expect(diff(limit('minute', 'pro: 6, free: 1, team: 9'))).toEqual([
-    '    pro: 600 → 6 per minute',
+    '    pro: 600/minute → 6/minute',
     '    team: not defined → 9/minute',
   ]);
   expect(diff(limit('hour', 'pro: 600'))).toEqual([

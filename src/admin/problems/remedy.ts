@@ -79,7 +79,8 @@ function buildLimitCommand(target: Target, wanted: number): string {
   const { rule } = target;
   // The margin keeps a rounding error from adding 1.
   const requests = Math.min(Math.ceil(wanted - 1e-6), getCapacityMax(rule.limit));
-  const value = formatRuleLimit(rule, requests).replace(' at once', '');
+  const value =
+    measureLimit(rule).windowMs === 0 ? String(requests) : formatRuleLimit(rule, requests);
   return buildOverrideCommand(target, '--limit', value);
 }
 

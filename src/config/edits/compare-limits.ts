@@ -77,7 +77,7 @@ export function* compareDomain(
     [matchSample(old, entries), matchSample(next, entries)] as const;
   for (const { rule, entries, isNew } of listSamples(old, next)) {
     const results = matchBoth(entries);
-    const change = describeChange(rule, results);
+    const change = describeChange(rule === formatDescriptor(entries) ? null : rule, results);
     const changes: LimitsChange[] = [];
     if (change !== null) {
       const plans = comparePlans(results[0].limits, results[1].limits);
@@ -87,7 +87,7 @@ export function* compareDomain(
     for (const key of findChangedDayKeys(results)) {
       const withDay = [...entries, { key, value: '15' }];
       const text = formatDescriptor(withDay);
-      const difference = describeChange(text, matchBoth(withDay));
+      const difference = describeChange(null, matchBoth(withDay));
       if (difference !== null)
         changes.push({ domain, rule: text, name: nameSample(withDay), ...difference });
     }
@@ -213,16 +213,16 @@ function collectSettings(
 
 type ChangeDetails = Omit<LimitsChange, 'domain' | 'rule' | 'name'>;
 
-/** Returns null if nothing differs. */
+/** `rule` is the path of the sampled rule, or null if only the request names the sample. Returns null if nothing differs. */
 function describeChange(
-  rule: string,
+  rule: string | null,
   [old, next]: readonly [MatchResult, MatchResult],
 ): ChangeDetails | null {
   // Adding or removing `unlimited` changes nothing if no other limit applies.
   if (old.allows === '' && next.allows === '') return null;
   const resetCause = explainReset(old.counted, next.counted);
   const keepsCounters = resetCause === null;
-  const isSameRule = old.rule === next.rule || rule.includes('=');
+  const isSameRule = old.rule === next.rule || rule === null;
   if (
     isSameRule &&
     old.allows === next.allows &&
@@ -271,9 +271,12 @@ function describeSettingsChange(old: MatchResult, next: MatchResult): ChangeDeta
 }
 
 /** Also names the matching rule, if the sample was generated for a different one. */
-function formatResult({ rule, name, displayText: text }: MatchResult, sampledRule: string): string {
+function formatResult(
+  { rule, name, displayText: text }: MatchResult,
+  sampledRule: string | null,
+): string {
   if (text === '') return 'no limit';
-  return rule === sampledRule || sampledRule.includes('=') ? text : `${text} under rule ${name}`;
+  return rule === sampledRule || sampledRule === null ? text : `${text} under rule ${name}`;
 }
 
 /** Returns the keys without which a request is rejected. */

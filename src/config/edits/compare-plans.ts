@@ -67,12 +67,8 @@ function formatPlanLimit(plan: string, rule: Rule | undefined): string {
   return rule === undefined || requests === null ? '' : formatRuleLimit(rule, requests);
 }
 
-/** Formats as `pro: 600 → 6 per minute`. */
+/** Formats as `pro: 600/minute → 6/minute`. */
 export function formatPlanChange({ plan, limit, before, allows }: PlanChange): string {
-  const [[oldNumber, oldUnit], [newNumber, newUnit]] = [before.split('/'), allows.split('/')];
-  const text =
-    oldUnit !== undefined && oldUnit === newUnit
-      ? `${oldNumber} → ${newNumber} per ${newUnit}`
-      : `${before || 'not defined'} → ${allows || 'not defined'}`;
-  return `${plan}${limit === '' ? '' : ` (${limit})`}: ${text}`;
+  const name = limit === '' ? plan : `${plan} (${limit})`;
+  return `${name}: ${before || 'not defined'} → ${allows || 'not defined'}`;
 }

@@ -237,7 +237,7 @@ test('weir diff counts the customers of a changed plan, and finds records that a
   await until(async () => (await check('customer', 'c1', 0)) > 0 && isDone, Boolean);
   expect(await diff).toEqual(
     expect.arrayContaining([
-      ' | pro (burst): 600 → 6 per year; affects 3 customers',
+      ' | pro (burst): 600/year → 6/year; affects 3 customers',
       ' | team (burst): 900/year → not defined; affects 1 customer',
       '! shop: a block would lose its effect (the descriptor matches no limit); affects 1 customer, such as member=eve',
       "! shop: plan team would lose its effect (unknown plan 'team': expected one of pro); affects 1 customer, such as customer=t",
