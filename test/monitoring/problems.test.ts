@@ -14,11 +14,17 @@ const buildLimits = (fields: string): string =>
   `domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: day, ${fields} } }]`;
 const ONE_PER_DAY = buildLimits('requests_per_unit: 1');
 
-/** Returns a function that runs the section's next command, and returns its exit code and output. */
-function followRunbook(anchor: string, { weir }: Replica): () => Promise<string> {
-  const steps = readRunbooks().get(anchor)?.split('**Check**')[1] ?? '';
-  const lines = steps.match(/(?<=`)weir [^`]+/g) ?? [];
-  return async () => (await weir(...parseCommand(lines.shift() ?? '').args)).join('\n');
+/** Returns a function that runs the section's command with the given words, and returns its exit code and output. */
+function followRunbook(anchor: string, { weir }: Replica): (words: string) => Promise<string> {
+  const lines =
+    readRunbooks()
+      .get(anchor)
+      ?.match(/(?<=`)weir [^`]+/g) ?? [];
+  return async (words) => {
+    const line = lines.find((command) => command.includes(words));
+    if (line === undefined) throw new Error(`the runbook has no command with '${words}'`);
+    return (await weir(...parseCommand(line).args)).join('\n');
+  };
 }
 
 const readStatus = async ({ weir }: Replica): Promise<string> => (await weir('status')).join('\n');
@@ -32,25 +38,28 @@ test('the runbook for a wrong limit ends its lockouts and leaves no override', a
     for (let user = 0; user < 40; user++) allowed += await b.allowed(`user=u${user}`, times);
     return allowed;
   };
-  const expectLimit = (amount: number) =>
-    expect.poll(b.metrics).toMatch(new RegExp(`^weir_rule_limit.* ${amount}$`, 'm'));
+  const expectLimit = async (amount: number) => {
+    for (const { metrics } of [a, b])
+      await expect.poll(metrics).toMatch(new RegExp(`^weir_rule_limit.* ${amount}$`, 'm'));
+  };
   for (const { directory } of [a, b]) writeFileSync(join(directory, 'limits.yaml'), login(1));
   await expectLimit(1);
   expect(await countAllowed(6)).toBe(40);
-  await expect.poll(() => readStatus(a)).toMatch(/2 replicas.*#wrong-limit/s);
-  const next = followRunbook('wrong-limit', a);
-  expect(await next()).toMatch(/^1\n.*'login' in shop rejects traffic.*#wrong-limit.*#lockouts/s);
-  expect(await next()).toMatch(/^0\n.*1\/day/s);
-  expect(await next()).toMatch(/^0\n.*login: 1\/day \(was 100\/day\)/s);
-  expect(await next()).toMatch(/^0\n/);
+  const run = followRunbook('wrong-limit', a);
+  await expect
+    .poll(() => run('status'))
+    .toMatch(/^1\n2 replicas.*'login' in shop rejects traffic.*#wrong-limit.*#lockouts/s);
+  await expect.poll(() => run('top')).toMatch(/^0\n.*1\/day/s);
+  await expect.poll(() => run('history')).toMatch(/^0\n.*login: 1\/day \(was 100\/day\)/s);
+  expect(await run('override set')).toMatch(/^0\n/);
   await expectLimit(100);
   await expect.poll(async () => (await a.weir('top')).join()).toContain('100/day (override)');
   expect(await countAllowed(1)).toBe(0);
-  expect(await next()).toMatch(/^0\n/);
+  expect(await run('lockout lift')).toMatch(/^0\n/);
   expect(await countAllowed(1)).toBe(40);
   for (const { directory } of [a, b]) writeFileSync(join(directory, 'limits.yaml'), login(100));
   await expectLimit(10_000);
-  expect(await next()).toMatch(/^0\n/);
+  expect(await run('override clear')).toMatch(/^0\n/);
   await expectLimit(100);
   expect(await countAllowed(1)).toBe(40);
   await expect.poll(() => readStatus(a)).toMatch(/^0\n2 replicas/);
@@ -67,10 +76,10 @@ test('the runbook for lost usage finds the loss and exports the rest', async () 
   await connect(redis.port).redis.flushall();
   await a.allowed('user=ann', 2);
   await expect.poll(readUsage).toContain('data_loss');
-  const next = followRunbook('lost-usage', a);
-  expect(await next()).toMatch(/^1\n.*Redis has lost hits.*#lost-usage/s);
-  expect(await next()).toMatch(/^1\n.*data_loss/s);
-  expect(await next()).toMatch(/^0\n.*user=ann.*,2,2,/s);
+  const run = followRunbook('lost-usage', a);
+  await expect.poll(() => run('status')).toMatch(/^1\n.*Redis has lost hits.*#lost-usage/s);
+  expect(await run('--strict')).toMatch(/^1\n.*data_loss/s);
+  expect(await run('--format csv')).toMatch(/^0\n.*user=ann.*,2,2,/s);
 });
 
 test('settings that may be deliberate are named, and leave the exit code at 0', async () => {

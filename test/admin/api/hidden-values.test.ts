@@ -53,6 +53,23 @@ test('finds counters by value but displays only hashes', async () => {
   }
 });
 
+test.each([
+  ['a copy of the limits without', false],
+  ['no copy of the limits with', true],
+])('Redis holds %s a key', async (_, hasKey) => {
+  const { port: redisPort } = await startOwnRedis();
+  const env = hasKey ? { VALUE_HASH_KEY_FILE: writeSecretFile('0123456789abcdef') } : {};
+  await startAdminReplica({ files: FILES, redisPort, env });
+  const redis = new Redis(redisPort, '127.0.0.1');
+  onTestFinished(() => redis.disconnect());
+  const [key = ''] = await until(
+    () => redis.keys('*limits:copy*'),
+    (keys) => keys.length > 0,
+  );
+  // The descriptors would follow the fingerprint.
+  expect((await redis.get(key))?.includes(' ')).toBe(!hasKey);
+});
+
 test('rejects a short secret and KEY_FORMAT=reference', async () => {
   const path = writeSecretFile('short');
   const start = startAdminReplica({ files: FILES, env: { VALUE_HASH_KEY_FILE: path } });
