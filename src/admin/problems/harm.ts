@@ -86,11 +86,12 @@ export function judgeChange(facts: LimitFacts, now: WallMs): Verdict | null {
   const verdict = { cause: 'change', ratio, doubt: undefined } as const;
   if (reduction.isException) return { ...verdict, doubt: 'exception' };
   const clients = countClients(recent.clients);
-  if (counters !== 'perClient' || victims > MOST_RATIO * clients) return verdict;
-  if (victims <= FEW_CLIENTS) return { ...verdict, doubt: 'few' };
-  if (victims > HARM_RATIO * clients) return verdict;
+  if (counters !== 'perClient' || victims > Math.max(FEW_CLIENTS, HARM_RATIO * clients))
+    return verdict;
+  const isMost = victims > MOST_RATIO * clients;
+  if (victims <= FEW_CLIENTS && !isMost) return { ...verdict, doubt: 'few' };
   // A new limit has no history that could show whether its few heavy clients are new too.
-  if (reduction.previous === null) return { ...verdict, doubt: 'attack' };
+  if (reduction.previous === null && !isMost) return { ...verdict, doubt: 'attack' };
   const ongoing = findEpisode(history, now);
   const startMs = (since[0] as MinuteTraffic).startMs;
   const isAttack = ongoing?.doubt === 'attack' && ongoing.seenMs >= startMs;

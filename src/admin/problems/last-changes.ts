@@ -1,14 +1,20 @@
 /** Indexes the last change of each limit, from the recent edits. */
 
+import { MINUTE_MS, type SeenSize } from '../../core/counting/limit-history.ts';
 import type { Baseline } from '../../core/counting/recorded-traffic.ts';
-import { computeShortfall } from '../../core/limit-size.ts';
+import { computeShortfall, measureLimit } from '../../core/limit-size.ts';
 import type { EditedLimit, LimitsEdit } from '../../core/limits-edit.ts';
-import type { WallMs } from '../../core/time.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
 
 /** The newest changes are compared with the traffic. */
 const BASELINES_MAX = 2000;
 /** Each costs the requests of the limit that took over one more match. */
 const PREDECESSORS_MAX = 20;
+/** Old pods may serve this long after an edit. Beyond that, the larger size is another deployment's. */
+const ROLLOUT_MS_MAX: DurationMs = 15 * MINUTE_MS;
 
 export interface LastChange extends EditedLimit {
   readonly domain: string;
@@ -50,6 +56,35 @@ export function indexLastChanges(edits: readonly LimitsEdit[]): Map<string, Last
     }
   }
   return changes;
+}
+
+/** Returns undefined if the rule enforces nothing. */
+export function noteSize(rule: Rule | null | undefined, seenMs: WallMs): SeenSize | undefined {
+  if (!rule || rule.shadowMode) return undefined;
+  return { size: measureLimit(rule), text: formatRuleLimit(rule), seenMs };
+}
+
+/**
+ * An edit lists only some of its limits, and none if the versions cannot be compared. The history still shows a cut, which
+ * this function attributes to the nearest of the domain's `edits`.
+ */
+export function findUnlistedCut(
+  rule: Rule,
+  { size, text, seenMs }: SeenSize,
+  edits: readonly LimitsEdit[],
+): LastChange | undefined {
+  const [edit] = edits
+    .filter(({ atMs }) => atMs > seenMs - ROLLOUT_MS_MAX)
+    .sort((a, b) => Math.abs(a.atMs - seenMs) - Math.abs(b.atMs - seenMs));
+  if (edit === undefined || computeShortfall(size, measureLimit(rule)) === 1) return undefined;
+  const isListed = edits.some(
+    ({ atMs, limits }) => atMs >= edit.atMs && limits.some((limit) => limit.rule === rule.path),
+  );
+  if (isListed) return undefined;
+  const { domain, atMs } = edit;
+  const change = `went from ${text} to ${formatRuleLimit(rule)}`;
+  const name = formatLimitName(rule);
+  return { domain, atMs, rule: rule.path, name, change, previous: size, additions: [] };
 }
 
 export function listBaselines(changes: ReadonlyMap<string, LastChange>): Baseline[] {

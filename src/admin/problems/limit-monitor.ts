@@ -32,7 +32,14 @@ import {
   type Subject,
 } from './describe-verdict.ts';
 import { judgeBlocks, judgeChange, type LimitFacts, type Reduction, type Verdict } from './harm.ts';
-import { identifyLimit, indexLastChanges, type LastChange, listBaselines } from './last-changes.ts';
+import {
+  findUnlistedCut,
+  identifyLimit,
+  indexLastChanges,
+  type LastChange,
+  listBaselines,
+  noteSize,
+} from './last-changes.ts';
 import { LostLimits, listWatchedDescriptors } from './lost-limits.ts';
 import { beginsAfterChange, judgeLoss } from './lost-traffic.ts';
 import { SecondCallWatch } from './second-call.ts';
@@ -73,6 +80,8 @@ export class LimitMonitor {
   readonly #secondCalls = new WeakMap<RuleTally, SecondCallWatch>();
   #missingKeys: ReadonlyMap<string, number> = new Map();
   #collectedMs: WallMs;
+  /** What the last update found in the histories. */
+  #unlistedCuts: ReadonlyMap<string, LastChange> = new Map();
   problems: readonly ServiceProblem[] = [];
   verdicts: readonly LimitVerdict[] = [];
   /** `undo` has the commands that reverse a reduction of a limit with traffic. */
@@ -86,7 +95,8 @@ export class LimitMonitor {
   /** `diagnose` asks the serving processes, and tells them what to compare their requests with from now on. */
   async update(diagnose: (watch: Watch) => Promise<Diagnosis>): Promise<Diagnosis> {
     const { traffic, listEdits, monotonicNow, wallNow } = this.#deps;
-    const changes = indexLastChanges(listEdits());
+    const edits = listEdits();
+    const changes = new Map([...indexLastChanges(edits), ...this.#unlistedCuts]);
     const descriptors = listWatchedDescriptors(changes);
     const diagnosis = await diagnose({ descriptors, baselines: listBaselines(changes) });
     const recorded = [...diagnosis.traffic, ...this.#countMissingKeys(diagnosis, changes)];
@@ -97,22 +107,28 @@ export class LimitMonitor {
     const subjects = await this.#findSubjects([...used, ...recorded], changes);
     for (const counts of recorded) {
       const subject = subjects.get(identifyLimit(counts.domain, counts.rule));
-      traffic.add(
-        [{ ...counts, size: subject ? this.#formatSize(subject) : '' }],
-        this.#collectedMs,
-      );
+      const size = subject ? this.#formatSize(subject) : '';
+      traffic.add([{ ...counts, size, largest: noteSize(subject?.rule, now) }], this.#collectedMs);
       await pace();
     }
     this.#collectedMs = now;
     await traffic.sync();
     const [verdicts, problems]: [LimitVerdict[], ServiceProblem[]] = [[], []];
+    const cuts = new Map<string, LastChange>();
     for (const [id, subject] of subjects) {
       const limit = traffic.limits.get(id);
-      if (limit && isRejecting(limit, now))
-        verdicts.push(await this.#judge(limit, subject, problems));
+      if (limit && isRejecting(limit, now)) {
+        const history = traffic.find(limit.domain, limit.rule) as LimitHistory;
+        verdicts.push(await this.#judge(limit, subject, history, problems));
+        const own = edits.filter(({ domain }) => domain === limit.domain);
+        const cut =
+          subject.rule && history.largest && findUnlistedCut(subject.rule, history.largest, own);
+        if (cut && cut.rule === limit.rule) cuts.set(id, cut);
+      }
       if (subject.change?.inherited === undefined) problems.push(...this.#checkSecondCall(subject));
       await pace();
     }
+    this.#unlistedCuts = cuts;
     const isUsed = (id: string): boolean => subjects.has(id);
     const watched = sumByKey(diagnosis.watched);
     problems.push(...this.#lostLimits.update(changes, watched, isUsed, monotonicNow()));
@@ -208,11 +224,12 @@ export class LimitMonitor {
   async #judge(
     name: LimitName,
     subject: Subject,
+    history: LimitHistory,
     problems: ServiceProblem[],
   ): Promise<LimitVerdict> {
     const { traffic, wallNow } = this.#deps;
     const { domain, rule } = subject;
-    const [history, now] = [traffic.find(domain, name.rule) as LimitHistory, wallNow()];
+    const now = wallNow();
     const facts = await this.#collectFacts(subject, history);
     const [ofChange, ofLoss] = [judgeChange(facts, now), judgeLoss(facts, now)];
     // A doubt about a change must not excuse a loss that began long after that change.

@@ -56,6 +56,8 @@ export interface TrackedLimit extends LimitName {
   readonly rejectedMs: WallMs;
 }
 
+type Sizes = { readonly size?: string } & Pick<LimitHistory, 'largest'>;
+
 interface Entry extends LimitName {
   activeMs: WallMs;
   rejectedMs: WallMs;
@@ -92,9 +94,9 @@ export class TrafficHistory {
   }
 
   /** Adds the counts of a few seconds from `atMs`. `size` identifies the limit in effect. */
-  add(recorded: readonly (RecordedTraffic & { readonly size?: string })[], atMs: WallMs): void {
+  add(recorded: readonly (RecordedTraffic & Sizes)[], atMs: WallMs): void {
     for (const { domain, rule, window, counts, histogram, size = '', ...rest } of recorded) {
-      const { capped = 0, cappedAt = 0 } = rest;
+      const { capped = 0, cappedAt = 0, largest } = rest;
       const entry = this.#open({ domain, rule }, counts.rejected > 0);
       if (entry === null) continue;
       const requests = counts.allowed + counts.rejected;
@@ -104,6 +106,7 @@ export class TrafficHistory {
       if (counts.rejected > 0) entry.rejectedMs = atMs;
       this.#addPending(entry, {
         sinceMs: atMs,
+        largest,
         minutes: [{ ...minute, startMs: findStart(atMs, MINUTE_MS) }],
         hours: [
           {

@@ -82,9 +82,17 @@ export async function summarizeEdit(
     ],
     limits: limits
       .filter(isShareable)
+      .sort((a, b) => (limits.length > LIMITS_MAX ? isResized(a) - isResized(b) : 0))
       .slice(0, LIMITS_MAX)
       .map((limit) => markNarrowed(limit, newSamples)),
   };
+}
+
+/** A limit's history shows such a change too, so it is the first to be left out. */
+function isResized({ previous, planFactor, isAdded, predecessor, unlimited }: EditedLimit): number {
+  return Number(
+    previous !== null && (planFactor ?? isAdded ?? predecessor ?? unlimited) === undefined,
+  );
 }
 
 function isShareable(limit: NamedLimit): boolean {

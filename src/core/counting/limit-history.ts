@@ -2,6 +2,8 @@
  * A limit's recent traffic. Histories add up in any order, so each replica merges its new counts into the fleet's.
  * Later releases read these objects from Redis, so never rename or remove a field.
  */
+import { computeShortfall } from '../limit-size.ts';
+import { EDIT_RETENTION_MS, type LimitSize } from '../limits-edit.ts';
 import type { Rule } from '../rules/rule.ts';
 import type { DurationMs, WallMs } from '../time.ts';
 import { addHistograms, type CountHistogram } from './count-histogram.ts';
@@ -69,6 +71,14 @@ export interface Episode {
   readonly doubt?: string;
 }
 
+/** A size that the limits file gave the limit, and when it last decided a request. */
+export interface SeenSize {
+  readonly size: LimitSize;
+  /** Such as `60/minute`. */
+  readonly text: string;
+  readonly seenMs: WallMs;
+}
+
 export interface LimitHistory {
   /** When the first request was recorded. */
   readonly sinceMs: WallMs;
@@ -77,6 +87,8 @@ export interface LimitHistory {
   /** The last 24 hours, and the hour with the most requests of each of the 7 days (UTC) before them, oldest first. */
   readonly hours: readonly HourTraffic[];
   readonly episode?: Episode | undefined;
+  /** Of the last week. It reveals a cut that the record of edits does not list. */
+  readonly largest?: SeenSize | undefined;
 }
 
 /** Counts are comparable only between limits for which this is equal. */
@@ -149,7 +161,15 @@ export function mergeHistories(a: LimitHistory | null, b: LimitHistory, now: Wal
     minutes: pruneMinutes(minutes, findStart(now, MINUTE_MS)),
     hours: pruneHours(hours, findStart(now, HOUR_MS)),
     episode: (a?.episode?.seenMs ?? 0) > (b.episode?.seenMs ?? 0) ? a?.episode : b.episode,
+    largest: selectLargest([a?.largest, b.largest], now),
   };
+}
+
+function selectLargest(sizes: (SeenSize | undefined)[], now: WallMs): SeenSize | undefined {
+  const [older, newer] = sizes
+    .filter((seen): seen is SeenSize => now - (seen?.seenMs ?? -Infinity) < EDIT_RETENTION_MS)
+    .sort((a, b) => a.seenMs - b.seenMs);
+  return older && newer && computeShortfall(older.size, newer.size) === 1 ? newer : older;
 }
 
 function mergeRows<Row extends { readonly startMs: WallMs }>(

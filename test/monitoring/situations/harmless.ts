@@ -84,6 +84,18 @@ export const HARMLESS: readonly Harmless[] = [
     minutes: [ONSET, ONSET + 70],
   },
   {
+    name: 'a reduction stops the only client of a quiet route',
+    ticket: 'look like an attack',
+    limits: PER_KEY.replace('60', '6000'),
+    replicas: 1,
+    traffic: [
+      { send: 'api_key=bot', rate: 0.1 },
+      { send: 'api_key=bot', rate: 10, from: 5 },
+    ],
+    events: { 7: (fleet) => fleet.reload('6000', '30') },
+    minutes: [7, 26],
+  },
+  {
     name: 'an attack that a reduction has stopped returns after a pause',
     ticket: 'look like an attack',
     limits: PER_KEY.replace('60', '600'),

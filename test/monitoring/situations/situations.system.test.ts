@@ -1,76 +1,13 @@
-/** Checks what pages, what opens a ticket and what `weir status` reports, over up to 90 simulated minutes each. */
-
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { readSettings } from '../../../src/settings/read-settings.ts';
-import type { Settings } from '../../../src/settings/settings.ts';
+/** Checks how problems end and return, and the tickets for lost limits and leftover overrides. */
+import { expect, test } from 'vitest';
 import { describeWithPrometheus } from '../../support/programs.ts';
-import { startRedis } from '../../support/redis/redis-server.ts';
-import { HARMLESS } from './harmless.ts';
-import { file, KEYS, limit, OUTAGES, PER_KEY, reload } from './situations.ts';
-import { ONSET, play, type Situation } from './stage.ts';
+import { file, KEYS, limit, PER_KEY, reload } from './situations.ts';
+import { ONSET, PAGING, type Situation, useStage } from './stage.ts';
 
-const PAGING = 'group by (rule) (ALERTS{severity="page",alertstate="firing"})';
-const EVER_PAGED =
-  'group by (rule) (last_over_time(ALERTS{severity="page",alertstate="firing"}[1d]))';
-const EVER_DOUBTED =
-  'group(last_over_time(ALERTS{kind="doubtful_rejections",alertstate="firing"}[1d]))';
 const EVER_FIRED = 'group by (alertname, kind) (last_over_time(ALERTS{alertstate="firing"}[1d]))';
 
 describeWithPrometheus('with promtool', () => {
-  let redis: Awaited<ReturnType<typeof startRedis>>;
-  let fleets = 0;
-  beforeAll(async () => {
-    redis = await startRedis();
-  });
-  afterAll(() => redis[Symbol.asyncDispose]());
-
-  function stage(situation: Situation) {
-    const env = { REDIS_URL: `127.0.0.1:${redis.port}`, CACHE_KEY_PREFIX: `${++fleets}:` };
-    return play(situation, (readSettings(env) as { settings: Settings }).settings);
-  }
-
-  test.each(OUTAGES)('$name: a page, with the cause and the way back', async (outage) => {
-    const { minutes: [onset, end] = [ONSET, ONSET + 25], within: [seconds, minutes] = [60, 7] } =
-      outage;
-    const { problems, evaluate } = await stage(outage);
-    const harms = problems.filter(({ kind }) => kind === 'mass_rejections');
-    expect.soft(harms[0]?.seconds).toBeGreaterThanOrEqual(0);
-    expect.soft(harms[0]?.seconds).toBeLessThanOrEqual(seconds);
-    expect.soft(harms[0]?.text).toContain(outage.says);
-    expect
-      .soft(harms[0]?.commands?.join('\n'))
-      .toContain(outage.command ?? 'weir override set shop');
-    const label = `rule="${outage.rule}"`;
-    const complaints = await evaluate([
-      [onset, EVER_PAGED],
-      [onset + minutes, PAGING, label],
-      [end, PAGING, label],
-      [end, 'group(changes(ALERTS_FOR_STATE{severity="page"}[1d]) > 0)'],
-      [end, 'group(last_over_time(ALERTS{alertname="WeirRuleQuiet"}[1d]))'],
-    ]);
-    expect(complaints).toBe('');
-  });
-
-  test.each(HARMLESS)('$name: no page', async (situation) => {
-    const { problems, evaluate } = await stage(situation);
-    expect.soft(problems.filter(({ kind }) => kind === 'mass_rejections').slice(0, 1)).toEqual([]);
-    // A fresh edit is judged on seconds of traffic, which may leave a passing doubt.
-    const doubts = problems.filter(
-      ({ kind, seconds }) => kind === 'doubtful_rejections' && seconds > 30,
-    );
-    expect
-      .soft(doubts[0]?.text)
-      .toEqual(situation.ticket && expect.stringContaining(situation.ticket));
-    const end = situation.minutes?.[1] ?? ONSET + 25;
-    const rejecting = 'group(max_over_time(weir_rule_rejections_total[1d]) > 1000)';
-    expect(
-      await evaluate([
-        [end, EVER_PAGED],
-        [end, rejecting, ''],
-        [end, EVER_DOUBTED, ...(situation.ticket ? [''] : [])],
-      ]),
-    ).toBe('');
-  });
+  const stage = useStage();
 
   test('a page that ends in a lull returns days later, in new pods', async () => {
     const { problems } = await stage({

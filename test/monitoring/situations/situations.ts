@@ -48,6 +48,12 @@ export const BUCKET = file(
   `{ key: site, value: all, ${limit(10, 'second', ', algorithm: token_bucket')} }`,
 );
 
+const listRoutes = (requests: number): string =>
+  Array.from(
+    { length: 60 },
+    (_, n) => `{ key: route, value: r${n}, ${limit(requests, 'second')} }, `,
+  ).join('');
+
 export const OUTAGES: readonly Outage[] = [
   {
     name: 'a shared limit gets hour for second',
@@ -66,6 +72,24 @@ export const OUTAGES: readonly Outage[] = [
     events: reload('second', 'minute'),
     rule: 'site_all',
     says: 'went from 500/second to 500/minute',
+  },
+  {
+    name: 'a cut at night is one of more changes than an edit lists',
+    limits: file(`${listRoutes(10)}{ key: api_key, ${limit(60, 'minute')} }`),
+    traffic: [{ ...KEYS, clients: 30, rate: (minute) => (minute < 6 ? 0.2 : 10) }],
+    events: {
+      2: (fleet) =>
+        fleet.reload(
+          `${listRoutes(10)}{ key: api_key, ${limit(60, 'minute')}`,
+          `${listRoutes(20)}{ key: api_key, ${limit(6, 'minute')}`,
+        ),
+      4: (fleet) => fleet.rollOut(),
+    },
+    minutes: [6, 13],
+    within: [120, 5],
+    rule: 'api_key',
+    says: 'It went from 60/minute to 6/minute at 13:02 UTC',
+    command: 'weir override set shop api_key --limit 60/minute',
   },
   {
     name: 'a shared limit is too low',

@@ -1,10 +1,13 @@
 /** Plays a situation on a simulated fleet, and evaluates the shipped alerts on its scrapes with promtool. */
+import { afterAll, beforeAll } from 'vitest';
 import type { ServiceProblem } from '../../../src/core/problem-kinds.ts';
 import { parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
 import type { Descriptor } from '../../../src/core/rules/request.ts';
 import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
+import { readSettings } from '../../../src/settings/read-settings.ts';
 import type { Settings } from '../../../src/settings/settings.ts';
 import { parsePage, runPromtool } from '../../integration/monitoring/replay.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
 import { deriveSeed } from '../../support/seeded.ts';
 import { createSeededRandom } from '../../support/simulated-disk.ts';
 import { readRules } from '../shipped.ts';
@@ -52,11 +55,28 @@ export interface Recording {
 }
 
 export const ONSET = 20;
+export const PAGING = 'group by (rule) (ALERTS{severity="page",alertstate="firing"})';
+export const EVER_PAGED =
+  'group by (rule) (last_over_time(ALERTS{severity="page",alertstate="firing"}[1d]))';
 const TICK_MS = 100;
 const POLL_MS = 5000;
 const SCRAPE_MS = 30_000;
 /** The other groups look at Redis, latency and the processes, which the simulation lacks. */
 const GROUPS = ['weir-harm', 'weir-problems', 'weir-quiet-rules', 'weir-callers'];
+
+/** Starts a Redis for the enclosing suite, and returns a function that plays a situation under its own key prefix. */
+export function useStage(): (situation: Situation) => Promise<Recording> {
+  let redis: Awaited<ReturnType<typeof startRedis>>;
+  let fleets = 0;
+  beforeAll(async () => {
+    redis = await startRedis();
+  });
+  afterAll(() => redis[Symbol.asyncDispose]());
+  return (situation) => {
+    const env = { REDIS_URL: `127.0.0.1:${redis.port}`, CACHE_KEY_PREFIX: `${++fleets}:` };
+    return play(situation, (readSettings(env) as { settings: Settings }).settings);
+  };
+}
 
 export async function play(situation: Situation, settings: Settings): Promise<Recording> {
   const {

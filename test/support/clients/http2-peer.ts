@@ -3,11 +3,11 @@
 import { GrpcService } from '../../../src/protocol/grpc/grpc-service.ts';
 import type { Gunzip } from '../../../src/protocol/grpc/message-reader.ts';
 import { gunzipMessage } from '../../../src/protocol/grpc/message-reader.ts';
-import type { OverloadController } from '../../../src/protocol/grpc/overload.ts';
 import { Http2Connection } from '../../../src/protocol/http2/connection.ts';
 import { Http2Counters } from '../../../src/protocol/http2/counters.ts';
 import { HTTP2_LIMITS, type Http2Limits } from '../../../src/protocol/http2/limits.ts';
 import { OutputBuffer } from '../../../src/protocol/http2/output-buffer.ts';
+import type { OverloadController } from '../../../src/protocol/overload/overload-controller.ts';
 import type {
   BidiHandler,
   RpcMethods,

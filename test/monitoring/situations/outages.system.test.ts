@@ -1,0 +1,31 @@
+/** Checks that each outage pages, and what `weir status` says about it. */
+import { expect, test } from 'vitest';
+import { describeWithPrometheus } from '../../support/programs.ts';
+import { OUTAGES } from './situations.ts';
+import { EVER_PAGED, ONSET, PAGING, useStage } from './stage.ts';
+
+describeWithPrometheus('with promtool', () => {
+  const stage = useStage();
+
+  test.each(OUTAGES)('$name: a page, with the cause and the way back', async (outage) => {
+    const { minutes: [onset, end] = [ONSET, ONSET + 25], within: [seconds, minutes] = [60, 7] } =
+      outage;
+    const { problems, evaluate } = await stage(outage);
+    const harms = problems.filter(({ kind }) => kind === 'mass_rejections');
+    expect.soft(harms[0]?.seconds).toBeGreaterThanOrEqual(0);
+    expect.soft(harms[0]?.seconds).toBeLessThanOrEqual(seconds);
+    expect.soft(harms[0]?.text).toContain(outage.says);
+    expect
+      .soft(harms[0]?.commands?.join('\n'))
+      .toContain(outage.command ?? 'weir override set shop');
+    const label = `rule="${outage.rule}"`;
+    const complaints = await evaluate([
+      [onset, EVER_PAGED],
+      [onset + minutes, PAGING, label],
+      [end, PAGING, label],
+      [end, 'group(changes(ALERTS_FOR_STATE{severity="page"}[1d]) > 0)'],
+      [end, 'group(last_over_time(ALERTS{alertname="WeirRuleQuiet"}[1d]))'],
+    ]);
+    expect(complaints).toBe('');
+  });
+});
