@@ -108,8 +108,8 @@ function formatProblemKinds(): string {
   );
   return `## Problem kinds
 
-\`weir status\`, the console, \`weir_problem\` and the log share these kinds. The severity \`info\` leaves the exit code of \`weir status\`
-at 0. The kinds from \`replica_missing\` on compare replicas, so only \`weir status\` and the console report them.
+\`weir status\` and the console show every kind. \`weir_problem\` and the log omit notes, and the kinds from \`replica_missing\` on.
+The severities \`info\` and \`note\` leave the exit code of \`weir status\` at 0.
 
 | Kind | Severity | Runbook |
 |---|---|---|
