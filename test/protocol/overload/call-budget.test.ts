@@ -79,6 +79,30 @@ it.each([
   expect(findTrend(budget, SLOW)).toBe(trend);
 });
 
+it.each([
+  ['20 ms, however short REDIS_TIMEOUT is', 4, { waitMs: 4 }, 'grows'],
+  ['250 ms, however long callers wait', undefined, { waitMs: 100 }, 'shrinks'],
+])('follows a timeout of %s', (_, timeoutMsMax, turn, trend) => {
+  const budget = createAfterFailedProbe(timeoutMsMax);
+  budget.recordTimeout(900, 0);
+  expect(findTrend(budget, turn)).toBe(trend);
+});
+
+it('shrinks more gently if a call spans several turns', () => {
+  const [inShortTurns = 0, inLongTurns = 0] = [12, 24].map((elapsedMs) => {
+    const budget = createAfterFailedProbe();
+    runTurn(budget, { elapsedMs, serviceMs: 24 });
+    return runTurn(budget, {});
+  });
+  expect(inShortTurns).toBeGreaterThan(inLongTurns);
+});
+
+it('starts each overload with a full budget', () => {
+  const budget = createAfterFailedProbe();
+  budget.reset();
+  expect(runTurn(budget, { calls: 500 })).toBe(500);
+});
+
 it('at most halves in one turn, and always admits a call', () => {
   const budget = createAfterFailedProbe();
   const admitted = Array.from({ length: 9 }, () => runTurn(budget, { waitMs: 1000 }));
