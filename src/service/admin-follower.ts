@@ -164,7 +164,9 @@ class AdminProbe implements SideListener {
     const keys = [`${key}:replicas${tag}`, key, `${key}:standing${tag}`];
     const probed = number === 0 ? keys : keys.slice(0, 1);
     // Errors are not logged, because the counter store already does when Redis is unavailable.
-    const ttls = await Promise.all(probed.map((name) => redis.call('PTTL', [name]).catch(() => null)));
+    const ttls = await Promise.all(
+      probed.map((name) => redis.call('PTTL', [name]).catch(() => null)),
+    );
     if (!this.#isClosed && ttls.every((ttl) => ttl === NO_KEY || ttl === null)) {
       const next = ttls.includes(null) ? 0 : (number + 1) % FULL_PROBE_INTERVAL;
       this.#timer = setTimeout(() => void this.#probe(shared, next), PROBE_INTERVAL_MS).unref();

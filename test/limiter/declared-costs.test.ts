@@ -110,7 +110,7 @@ test.each([
 ])('with costs: %s, overload control spares calls with a cost: %s', (costs, isSpared) => {
   const file = `domain: d\ndescriptors: [{ key: user, costs: ${costs}, rate_limit: { ${HOURLY} } }]`;
   const current = createWorld(parseTestDescriptors(file)).rules;
-  expect(buildOverloadOptions(parseTestSettings({}), { current }, {} as never).hasReportedRules()).toBe(
-    isSpared,
-  );
+  expect(
+    buildOverloadOptions(parseTestSettings({}), { current }, {} as never).hasReportedRules(),
+  ).toBe(isSpared);
 });
