@@ -119,6 +119,13 @@ test('compares with the baseline round by round', () => {
   );
 });
 
+test('names a column that does not keep up with the mesh', () => {
+  const mesh = { floor: [{ countedPerSecond: 14_900 }], peer: [{ countedPerSecond: 1200 }] };
+  expect(formatReport({ mesh }).split('Checks:')[1]?.trim()).toBe(
+    '- Row mesh, column peer reached only 1,200 requests/s.',
+  );
+});
+
 test('recovers the unit costs from rows that follow the model', () => {
   const cpu = { requestUs: 4, descriptorUs: 3, clusterDescriptorUs: 2, socketUs: 30 };
   const wakes = { wakeUs: 500, wakeCoresMax: 0.2, redisWakeUs: 120, redisWakeCoresMax: 0.05 };

@@ -26,6 +26,8 @@ const TITLES: Readonly<Record<Column, string>> = {
 const MIB = 2 ** 20;
 /** The checks list every figure that exceeds the baseline's by more than this factor. */
 const REGRESSION_MAX = 1.05;
+/** They also list every column that serves less than this fraction of an offered rate. */
+const RATE_RATIO_MIN = 0.9;
 
 type Line = readonly [title: string, row: string, figure: Figure, unit: number];
 
@@ -212,7 +214,20 @@ function listFindings(results: Results): string[] {
       return counts.some((count) => count > 0) ? [finding] : [];
     }),
   );
-  return [...misses, ...regressions, ...uncounted];
+  return [...misses, ...regressions, ...uncounted, ...listMissedRates(results)];
+}
+
+/** A busy connection skips its turn, so a slow service gets fewer calls than the row's title says. */
+function listMissedRates(results: Results): string[] {
+  return LOAD_ROWS.flatMap(({ id, load }) =>
+    COLUMNS.flatMap((column) => {
+      const rate = readMedian(results, id, column, 'countedPerSecond');
+      const isMissed = load.kind === 'closed' && rate < RATE_RATIO_MIN * (load.perSecond ?? 0);
+      return isMissed
+        ? [`- Row ${id}, column ${column} reached only ${formatNumber(rate)} requests/s.`]
+        : [];
+    }),
+  );
 }
 
 export function formatTable(
