@@ -6,6 +6,8 @@ import type { DurationMs, WallMs } from './time.ts';
 
 /** After this long, an edit no longer explains a problem. */
 export const EDIT_RETENTION_MS: DurationMs = 7 * 86_400_000;
+/** Clients have not come to rely on a raise that is taken back this soon. */
+export const BRIEF_RAISE_MS: DurationMs = 3_600_000;
 
 /** Stands for a domain's `required_keys` where a limit's path is expected. */
 export const REQUIRED_KEYS_RULE = 'required_keys';

@@ -10,6 +10,7 @@ import {
   HISTORY_MS,
   type LimitHistory,
   mergeHistories,
+  type SeenSize,
 } from '../../core/counting/limit-history.ts';
 import { formatHashTag } from '../../core/hash-tag.ts';
 import type { WallMs } from '../../core/time.ts';
@@ -146,7 +147,14 @@ function hasRows(rows: unknown): boolean {
   return Array.isArray(rows) && rows.every((row) => typeof row?.startMs === 'number');
 }
 
+function isSeenSize(seen: Partial<SeenSize> | null | undefined): boolean {
+  const { size, sinceMs, seenMs, before } = seen ?? {};
+  const numbers = [size?.requests, size?.windowMs, size?.capacity, sinceMs, seenMs];
+  return numbers.every(Number.isFinite) && (before === undefined || isSeenSize(before));
+}
+
 function toHistory(value: unknown): LimitHistory | null {
   const history = value as LimitHistory | null;
-  return hasRows(history?.minutes) && hasRows(history?.hours) ? history : null;
+  if (history === null || !hasRows(history.minutes) || !hasRows(history.hours)) return null;
+  return isSeenSize(history.largest) ? history : { ...history, largest: undefined };
 }

@@ -1,6 +1,6 @@
 /** Indexes the last change of each limit, from the recent edits. */
 
-import { MINUTE_MS, type SeenSize } from '../../core/counting/limit-history.ts';
+import { MINUTE_MS, type SeenSize, skipBriefRaise } from '../../core/counting/limit-history.ts';
 import type { Baseline } from '../../core/counting/recorded-traffic.ts';
 import { computeShortfall, measureLimit } from '../../core/limit-size.ts';
 import type { EditedLimit, LimitsEdit } from '../../core/limits-edit.ts';
@@ -33,7 +33,10 @@ function nameHistory({ rule, predecessor, inherited }: EditedLimit): string {
 }
 
 /** Returns the changes by `identifyLimit` of the history that shows their effect. `edits` must be in order, oldest first. */
-export function indexLastChanges(edits: readonly LimitsEdit[]): Map<string, LastChange> {
+export function indexLastChanges(
+  edits: readonly LimitsEdit[],
+  unlistedCuts: readonly LastChange[] = [],
+): Map<string, LastChange> {
   const changes = new Map<string, LastChange>();
   /** By removed limit. Its return ends them. */
   const takeovers = new Map<string, string[]>();
@@ -45,23 +48,33 @@ export function indexLastChanges(edits: readonly LimitsEdit[]): Map<string, Last
       const id = identifyLimit(domain, nameHistory(limit));
       const removed = limit.inherited && identifyLimit(domain, limit.predecessor ?? '');
       if (removed) takeovers.set(removed, [...(takeovers.get(removed) ?? []), id]);
-      const earlier = changes.get(id);
-      // A second edit must not end the watch over the first, so the way back leads to the largest earlier size.
-      const keepsEarlier =
-        earlier?.rule === limit.rule &&
-        limit.previous !== null &&
-        computeShortfall(earlier.previous, limit.previous) > 1;
-      const previous = keepsEarlier ? earlier.previous : limit.previous;
-      changes.set(id, { ...limit, domain, atMs, additions, previous });
+      changes.set(id, joinChanges(changes.get(id), { ...limit, domain, atMs, additions }));
     }
   }
+  for (const cut of unlistedCuts) {
+    const id = identifyLimit(cut.domain, cut.rule);
+    const listed = changes.get(id);
+    // A history says nothing about plans, so the watch over them continues.
+    const plans = listed?.planFactor !== undefined && { planFactor: listed.planFactor };
+    if (listed && listed.atMs > cut.atMs) changes.set(id, joinChanges(cut, listed));
+    else changes.set(id, joinChanges(listed, { ...cut, ...plans }));
+  }
   return changes;
+}
+
+/** A second edit must not end the watch over the first, so the way back leads to the largest earlier size. */
+function joinChanges(earlier: LastChange | undefined, later: LastChange): LastChange {
+  const keepsEarlier =
+    earlier?.rule === later.rule &&
+    later.previous !== null &&
+    computeShortfall(earlier.previous, later.previous) > 1;
+  return keepsEarlier ? { ...later, previous: earlier.previous } : later;
 }
 
 /** Returns undefined if the rule enforces nothing. */
 export function noteSize(rule: Rule | null | undefined, seenMs: WallMs): SeenSize | undefined {
   if (!rule || rule.shadowMode) return undefined;
-  return { size: measureLimit(rule), text: formatRuleLimit(rule), seenMs };
+  return { size: measureLimit(rule), text: formatRuleLimit(rule), sinceMs: seenMs, seenMs };
 }
 
 /**
@@ -70,16 +83,20 @@ export function noteSize(rule: Rule | null | undefined, seenMs: WallMs): SeenSiz
  */
 export function findUnlistedCut(
   rule: Rule,
-  { size, text, seenMs }: SeenSize,
+  largest: SeenSize,
   edits: readonly LimitsEdit[],
 ): LastChange | undefined {
-  const [edit] = edits
+  const { size, text, seenMs } = skipBriefRaise(largest);
+  const candidates = edits
     .filter(({ atMs }) => atMs > seenMs - ROLLOUT_MS_MAX)
     .sort((a, b) => Math.abs(a.atMs - seenMs) - Math.abs(b.atMs - seenMs));
+  const [edit] = candidates;
   if (edit === undefined || computeShortfall(size, measureLimit(rule)) === 1) return undefined;
-  const isListed = edits.some(
-    ({ atMs, limits }) => atMs >= edit.atMs && limits.some((limit) => limit.rule === rule.path),
-  );
+  const isListed = candidates.some((other) => {
+    const listed = other.limits.find((limit) => limit.rule === rule.path);
+    // Another edit that starts from a smaller size is a second change.
+    return listed && (other === edit || computeShortfall(size, listed.previous ?? size) === 1);
+  });
   if (isListed) return undefined;
   const { domain, atMs } = edit;
   const change = `went from ${text} to ${formatRuleLimit(rule)}`;

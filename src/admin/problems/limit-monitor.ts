@@ -81,7 +81,7 @@ export class LimitMonitor {
   #missingKeys: ReadonlyMap<string, number> = new Map();
   #collectedMs: WallMs;
   /** What the last update found in the histories. */
-  #unlistedCuts: ReadonlyMap<string, LastChange> = new Map();
+  #unlistedCuts: readonly LastChange[] = [];
   problems: readonly ServiceProblem[] = [];
   verdicts: readonly LimitVerdict[] = [];
   /** `undo` has the commands that reverse a reduction of a limit with traffic. */
@@ -96,7 +96,7 @@ export class LimitMonitor {
   async update(diagnose: (watch: Watch) => Promise<Diagnosis>): Promise<Diagnosis> {
     const { traffic, listEdits, monotonicNow, wallNow } = this.#deps;
     const edits = listEdits();
-    const changes = new Map([...indexLastChanges(edits), ...this.#unlistedCuts]);
+    const changes = indexLastChanges(edits, this.#unlistedCuts);
     const descriptors = listWatchedDescriptors(changes);
     const diagnosis = await diagnose({ descriptors, baselines: listBaselines(changes) });
     const recorded = [...diagnosis.traffic, ...this.#countMissingKeys(diagnosis, changes)];
@@ -114,7 +114,7 @@ export class LimitMonitor {
     this.#collectedMs = now;
     await traffic.sync();
     const [verdicts, problems]: [LimitVerdict[], ServiceProblem[]] = [[], []];
-    const cuts = new Map<string, LastChange>();
+    const cuts: LastChange[] = [];
     for (const [id, subject] of subjects) {
       const limit = traffic.limits.get(id);
       if (limit && isRejecting(limit, now)) {
@@ -123,7 +123,7 @@ export class LimitMonitor {
         const own = edits.filter(({ domain }) => domain === limit.domain);
         const cut =
           subject.rule && history.largest && findUnlistedCut(subject.rule, history.largest, own);
-        if (cut && cut.rule === limit.rule) cuts.set(id, cut);
+        if (cut && cut.rule === limit.rule) cuts.push(cut);
       }
       if (subject.change?.inherited === undefined) problems.push(...this.#checkSecondCall(subject));
       await pace();

@@ -3,7 +3,7 @@
  * Later releases read these objects from Redis, so never rename or remove a field.
  */
 import { computeShortfall } from '../limit-size.ts';
-import { EDIT_RETENTION_MS, type LimitSize } from '../limits-edit.ts';
+import { BRIEF_RAISE_MS, EDIT_RETENTION_MS, type LimitSize } from '../limits-edit.ts';
 import type { Rule } from '../rules/rule.ts';
 import type { DurationMs, WallMs } from '../time.ts';
 import { addHistograms, type CountHistogram } from './count-histogram.ts';
@@ -71,12 +71,15 @@ export interface Episode {
   readonly doubt?: string;
 }
 
-/** A size that the limits file gave the limit, and when it last decided a request. */
+/** A size that the limits file gave the limit, and when it first and last decided a request. */
 export interface SeenSize {
   readonly size: LimitSize;
   /** Such as `60/minute`. */
   readonly text: string;
+  readonly sinceMs: WallMs;
   readonly seenMs: WallMs;
+  /** The size from which the limit was raised. It has no `before` of its own. */
+  readonly before?: SeenSize | undefined;
 }
 
 export interface LimitHistory {
@@ -165,11 +168,25 @@ export function mergeHistories(a: LimitHistory | null, b: LimitHistory, now: Wal
   };
 }
 
+/** A size from a clock that was far ahead would never expire, so it is dropped too. */
 function selectLargest(sizes: (SeenSize | undefined)[], now: WallMs): SeenSize | undefined {
-  const [older, newer] = sizes
-    .filter((seen): seen is SeenSize => now - (seen?.seenMs ?? -Infinity) < EDIT_RETENTION_MS)
-    .sort((a, b) => a.seenMs - b.seenMs);
-  return older && newer && computeShortfall(older.size, newer.size) === 1 ? newer : older;
+  const [first, second] = sizes
+    .filter((seen) => seen !== undefined)
+    .filter(({ seenMs }) => seenMs > now - EDIT_RETENTION_MS && seenMs <= now + HOUR_MS)
+    .sort((a, b) => a.sinceMs - b.sinceMs);
+  if (first === undefined || second === undefined) return first;
+  const lasting = skipBriefRaise(first);
+  if (computeShortfall(first.size, second.size) > 1)
+    return lasting === first ? first : selectLargest([lasting, second], now);
+  if (computeShortfall(second.size, first.size) > 1)
+    return { ...second, before: { ...lasting, before: undefined } };
+  const seenMs = Math.max(first.seenMs, second.seenMs);
+  return { ...first, seenMs, before: first.before ?? second.before };
+}
+
+/** Returns the size that clients have come to rely on, so that the revert of a raise is not a cut. */
+export function skipBriefRaise(seen: SeenSize): SeenSize {
+  return seen.seenMs - seen.sinceMs < BRIEF_RAISE_MS ? (seen.before ?? seen) : seen;
 }
 
 function mergeRows<Row extends { readonly startMs: WallMs }>(

@@ -1,7 +1,12 @@
 /** What the fleet remembers about one domain, and how a replica adds its edits. These functions are pure. */
 import type { EditSummary } from '../../config/edits/summarize-edit.ts';
 import { computeShortfall } from '../../core/limit-size.ts';
-import { EDIT_RETENTION_MS, type EditedLimit, type LimitsEdit } from '../../core/limits-edit.ts';
+import {
+  BRIEF_RAISE_MS,
+  EDIT_RETENTION_MS,
+  type EditedLimit,
+  type LimitsEdit,
+} from '../../core/limits-edit.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 
 /** Of earlier edits, a record keeps only each limit's last change, and those from a larger size. */
@@ -10,8 +15,6 @@ const WHOLE_EDITS_MAX = 10;
 const EDITS_LENGTH_MAX = 32_000;
 /** A replica that loads the same limits this much later than another has seen the same edit. */
 const PROPAGATION_MS_MAX: DurationMs = 900_000;
-/** Clients have not come to rely on a raise that is taken back this soon. */
-const BRIEF_RAISE_MS: DurationMs = 3_600_000;
 
 /** Later releases read this JSON, so never rename or remove a field. */
 export interface DomainRecord {

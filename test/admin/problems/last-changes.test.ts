@@ -5,7 +5,6 @@ import {
   noteSize,
 } from '../../../src/admin/problems/last-changes.ts';
 import {
-  DAY_MS,
   MINUTE_MS,
   mergeHistories,
   type SeenSize,
@@ -57,6 +56,8 @@ test.each([
   ['no edit if the larger size has outlived them all', 6, [edit(85)], undefined],
   ['no edit if one lists it', 6, [edit(101, 60)], undefined],
   ['no edit if a later one lists it', 6, [edit(101), edit(200, 60)], undefined],
+  ['no edit if one lists it during its rollout', 6, [edit(95, 60), edit(101)], undefined],
+  ['its edit, although a later one lists a second change', 6, [edit(101), edit(200, 7)], 101],
   ['no edit if the limit is as large as ever', 60, [edit(101)], undefined],
 ])('a cut from a size last seen at minute 100 belongs to %s', (_, requests, edits, minute) => {
   const cut = findUnlistedCut(compile(requests), see(60, 100 * MINUTE_MS), edits);
@@ -65,15 +66,43 @@ test.each([
   );
 });
 
+test('an unlisted cut keeps the watch over earlier cuts and over plans', () => {
+  const [first, second] = [edit(0, 600), edit(101)];
+  const limits = first.limits.map((limit) => ({ ...limit, planFactor: 10 }));
+  const edits = [{ ...first, limits }, second];
+  const cut = findUnlistedCut(compile(6), see(60, 100 * MINUTE_MS), edits);
+  expect([...indexLastChanges(edits, cut ? [cut] : []).values()]).toMatchObject([
+    { atMs: second.atMs, previous: { requests: 600 }, planFactor: 10 },
+  ]);
+});
+
+/** Each `60@5` is a size and the minute at which it decided a request. */
 test.each([
-  ['a larger size', see(60, 0), see(6, DAY_MS), 0],
-  ['the later time of an equal size', see(60, 0), see(60, DAY_MS), 1],
-  ['a raise', see(6, 0), see(60, DAY_MS), 1],
-  ['no size from a week ago', see(60, 0), see(6, 7 * DAY_MS), 1],
-  ['no size in shadow mode', see(6, 0), noteSize(compile(60, true), 1000), 0],
-])('a history keeps %s, in either order', (_, older, newer, kept) => {
-  const [a, b] = [toHistory(older), toHistory(newer)];
-  const now = newer?.seenMs ?? 0;
-  for (const merged of [mergeHistories(a, b, now), mergeHistories(b, a, now)])
-    expect(merged.largest).toEqual([older, newer][kept]);
+  ['a larger size', '60@0 6@1440', '60@0'],
+  ['the later time of an equal size', '60@0 60@1440', '60@1440'],
+  ['a raise', '6@0 60@1440', '60@1440'],
+  ['no size from a week ago', '60@0 6@10080', '6@10080'],
+  ['no raise that lasted under an hour', '6@0 60@1 60@60 6@61', '6@61'],
+  ['a raise that lasted an hour', '6@0 60@1 60@61 6@62', '60@61'],
+  ['the size before two brief raises', '6@0 60@1 600@2 3@3', '6@0'],
+  ['no brief raise that is repeated a day later', '6@0 60@1 6@2 60@1440 6@1441', '6@1441'],
+])('a history keeps %s, in either order', (_, sizes, expected) => {
+  for (const isReversed of [false, true]) {
+    let kept: SeenSize | undefined;
+    for (const text of sizes.split(' ')) {
+      const [requests = 0, minute = 0] = text.split('@').map(Number);
+      const [a, b] = [toHistory(kept), toHistory(see(requests, minute * MINUTE_MS))];
+      kept = mergeHistories(isReversed ? b : a, isReversed ? a : b, minute * MINUTE_MS).largest;
+    }
+    expect(`${kept?.size.requests}@${Number(kept?.seenMs) / MINUTE_MS}`).toBe(expected);
+  }
+});
+
+test('a raise that is still rolling back is no cut', () => {
+  const raised = { ...see(60, 100 * MINUTE_MS), before: see(6, 99 * MINUTE_MS) };
+  expect(findUnlistedCut(compile(6), raised, [edit(99), edit(101)])).toBeUndefined();
+});
+
+test('a limit in shadow mode has no size', () => {
+  expect(noteSize(compile(60, true), 0)).toBeUndefined();
 });

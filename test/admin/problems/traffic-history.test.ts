@@ -21,6 +21,7 @@ import { createWorld } from '../../limiter/world.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 
 const USER = { domain: 'd', rule: 'user' };
+const SIZE = { requests: 6, capacity: 6, windowMs: MINUTE_MS };
 
 async function startFleet() {
   const env = { REDIS_URL: `127.0.0.1:${(await startOwnRedis()).port}` };
@@ -164,6 +165,27 @@ test.each([{ limits: 5 }, { minutes: [null], hours: [] }])(
     expect([second.traffic.error, await start().countAllowed()]).toEqual([null, 7]);
   },
 );
+
+test.each([
+  { sinceMs: 0, seenMs: Date.UTC(2026, 2, 10), text: '' },
+  { sinceMs: 0, seenMs: Date.UTC(2026, 2, 10), text: '', size: SIZE, before: {} },
+  { sinceMs: 0, seenMs: Date.UTC(2027, 2, 10), text: '', size: SIZE },
+])('a stored largest size of %j is replaced', async (damaged) => {
+  const { fleet, redis, start } = await startFleet();
+  const [first, second] = [start(), start()];
+  first.add(5);
+  await first.traffic.sync();
+  const value = { ...(await first.read()), largest: damaged };
+  const text = `1 ${deflateRawSync(JSON.stringify(value)).toString('base64')}`;
+  for (const key of (await redis.call('KEYS', ['weir:traffic:*'])) as string[])
+    if (!key.includes('index')) await redis.call('SET', [key, text]);
+  const largest = { size: SIZE, text: '6/minute', sinceMs: fleet.now, seenMs: fleet.now };
+  const counts = { ...createCounts(), allowed: 7 };
+  second.traffic.add([{ ...USER, window: 'm', counts, histogram: [], largest }], fleet.now);
+  await second.traffic.sync();
+  expect([second.traffic.error, await second.countAllowed()]).toEqual([null, 12]);
+  expect((await second.read()).largest).toEqual(largest);
+});
 
 test('a small Redis holds few histories, and the others stay in memory', async () => {
   const { redis, start } = await startFleet();

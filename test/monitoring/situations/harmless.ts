@@ -6,6 +6,7 @@ import {
   KEYS,
   LOGIN,
   limit,
+  listLimits,
   PARTNER,
   PARTNER_TIER,
   PER_KEY,
@@ -123,6 +124,19 @@ export const HARMLESS: readonly Harmless[] = [
       minutes: [5, 11],
     }),
   ),
+  {
+    name: 'a raise of more limits than an edit lists is reverted',
+    limits: file(listLimits(10, 60)),
+    traffic: [
+      { ...KEYS, clients: 20, rate: 2 },
+      { ...ABUSE, clients: 6, rate: 12, from: 0 },
+    ],
+    events: {
+      2: (fleet) => fleet.reload(listLimits(10, 60), listLimits(1000, 6000)),
+      3: (fleet) => fleet.reload(listLimits(1000, 6000), listLimits(10, 60)),
+    },
+    minutes: [2, 8],
+  },
   {
     name: 'an idle route is attacked long after a harmless reduction',
     ticket: 'few clients',

@@ -48,11 +48,12 @@ export const BUCKET = file(
   `{ key: site, value: all, ${limit(10, 'second', ', algorithm: token_bucket')} }`,
 );
 
-const listRoutes = (requests: number): string =>
-  Array.from(
-    { length: 60 },
-    (_, n) => `{ key: route, value: r${n}, ${limit(requests, 'second')} }, `,
-  ).join('');
+/** The limit per key comes after more routes than an edit lists. */
+export function listLimits(perRoute: number, perKey: number): string {
+  const route = (n: number) => `{ key: route, value: r${n}, ${limit(perRoute, 'second')} }, `;
+  const routes = Array.from({ length: 60 }, (_, n) => route(n));
+  return `${routes.join('')}{ key: api_key, ${limit(perKey, 'minute')} }`;
+}
 
 export const OUTAGES: readonly Outage[] = [
   {
@@ -75,20 +76,30 @@ export const OUTAGES: readonly Outage[] = [
   },
   {
     name: 'a cut at night is one of more changes than an edit lists',
-    limits: file(`${listRoutes(10)}{ key: api_key, ${limit(60, 'minute')} }`),
+    limits: file(listLimits(10, 60)),
     traffic: [{ ...KEYS, clients: 30, rate: (minute) => (minute < 6 ? 0.2 : 10) }],
     events: {
-      2: (fleet) =>
-        fleet.reload(
-          `${listRoutes(10)}{ key: api_key, ${limit(60, 'minute')}`,
-          `${listRoutes(20)}{ key: api_key, ${limit(6, 'minute')}`,
-        ),
+      2: (fleet) => fleet.reload(listLimits(10, 60), listLimits(20, 6)),
       4: (fleet) => fleet.rollOut(),
     },
     minutes: [6, 13],
     within: [120, 5],
     rule: 'api_key',
     says: 'It went from 60/minute to 6/minute at 13:02 UTC',
+    command: 'weir override set shop api_key --limit 60/minute',
+  },
+  {
+    name: 'a second edit follows a cut that its edit does not list',
+    limits: file(listLimits(10, 60)),
+    traffic: [{ ...KEYS, clients: 30, rate: (minute) => (minute < 6 ? 0.2 : 10) }],
+    events: {
+      2: (fleet) => fleet.reload(listLimits(10, 60), listLimits(20, 6)),
+      4: (fleet) => fleet.reload(listLimits(20, 6), listLimits(20, 7)),
+    },
+    minutes: [6, 13],
+    within: [120, 5],
+    rule: 'api_key',
+    says: 'It went from 6/minute to 7/minute at 13:04 UTC',
     command: 'weir override set shop api_key --limit 60/minute',
   },
   {
