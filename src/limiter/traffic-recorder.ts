@@ -13,6 +13,7 @@ import {
   findOrAddClient,
   hashSampledClient,
   isSampled,
+  type SampledClient,
 } from '../core/counting/lowest-hashes.ts';
 import type { Baseline, RecordedTraffic } from '../core/counting/recorded-traffic.ts';
 import type { RuleTally } from '../core/counting/rule-stats.ts';
@@ -163,8 +164,12 @@ function countRejection({ counts, baseline }: Recording, check: Check, times: nu
   counts.newlyRejected += newly;
   counts.quota = Math.max(counts.quota, rule.requestsPerUnit, rule.limit.capacity);
   const hash = hashSampledClient(check.suffix);
-  if (isSampled(counts.rejectedClients, hash))
-    addClient(counts.rejectedClients, [hash, times - blocked, newly, blocked]);
+  if (!isSampled(counts.rejectedClients, hash)) return;
+  const client: SampledClient = [hash, times - blocked, newly, blocked];
+  // A cut that its edit does not list gets its baseline only after the first rejections, which therefore prove nothing.
+  const isCompared = baseline !== undefined || rule.changedBy === 'override';
+  if (isCompared && !isNew) client.push(times - blocked);
+  addClient(counts.rejectedClients, client);
 }
 
 /** Whether an operator has singled out the client, or a failure mode or a forced mode has decided instead of the limit. */

@@ -126,8 +126,8 @@ function countNewlyRejected(
     seeming += newly;
     real += Math.min(newly, lostMax);
   }
-  const isVictim = ([, rejected = 0, newly = 0]: SampledClient): boolean =>
-    newly > 0 && rejected <= Math.min(newly, lostMax);
+  const isVictim = ([, rejected = 0, newly = 0, , excess = 0]: SampledClient): boolean =>
+    newly > 0 && excess === 0 && rejected <= lostMax;
   const requests = seeming === 0 ? newlyRejected : (newlyRejected * real) / seeming;
   return { requests, victims: countClients(rejectedClients, isVictim) };
 }

@@ -38,7 +38,10 @@ export interface TrafficCounts {
   /** The largest limit of a rejected client, in hits. */
   quota: number;
   clients: SampledClient[];
-  /** Each with its rejected, newly rejected and blocked requests. The first two exclude `deliberate`. */
+  /**
+   * Each with its rejected, newly rejected and blocked requests, and then any that are known to exceed the previous limit
+   * too. Only the third number includes `deliberate` requests.
+   */
   rejectedClients: SampledClient[];
 }
 

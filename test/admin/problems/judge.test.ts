@@ -14,6 +14,8 @@ interface Minute {
   readonly rejected?: number;
   /** Parts of `rejected`. */
   readonly newly?: number;
+  /** Rejected before the previous limit was known. */
+  readonly uncompared?: number;
   readonly blocked?: number;
   readonly deliberate?: number;
   readonly clients?: number;
@@ -31,7 +33,8 @@ function build(minutes: readonly Minute[], facts: Partial<LimitFacts> = {}, more
   const rows = minutes.map((minute, index) => {
     const { allowed, rejected = 0, newly = 0, blocked = 0, deliberate = blocked } = minute;
     const { clients = 15, hit = 0, size = 'now' } = minute;
-    const shares = [rejected - deliberate, newly, blocked].map((count) => count / hit);
+    const excess = rejected - deliberate - newly - (minute.uncompared ?? 0);
+    const shares = [rejected - deliberate, newly, blocked, excess].map((count) => count / hit);
     return {
       ...createCounts(),
       allowed,
@@ -78,6 +81,18 @@ const SURGE = [...times(8, BEFORE), { ...BEFORE, allowed: 300 }];
 test.each([
   ['no change', HARM, {}, null],
   ['4 clients lose a third', HARM, cut(5), 'page'],
+  [
+    'their first rejections were not compared',
+    [losing(0, 4, { rejected: 20, uncompared: 20 }), ...HARM],
+    cut(6),
+    'page',
+  ],
+  [
+    'they also exceeded the previous limit',
+    [losing(0, 4, { rejected: 20 }), ...HARM],
+    cut(6),
+    'few',
+  ],
   ['3 clients do', times(5, losing(50, 3)), cut(5), 'few'],
   ['those 3 are all clients', THREE_OF_THREE, cut(5), 'page'],
   ['their traffic had tripled just before', [...SURGE, ...THREE_OF_THREE], cut(5), 'attack'],

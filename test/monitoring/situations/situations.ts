@@ -103,6 +103,23 @@ export const OUTAGES: readonly Outage[] = [
     command: 'weir override set shop api_key --limit 60/minute',
   },
   {
+    name: 'a cut that rejects every client at once is one of more changes than an edit lists',
+    limits: file(`${listRoutes(10)}{ key: api_key, ${limit(600, 'minute')} }`),
+    traffic: [{ ...KEYS, clients: 12, rate: 24 }],
+    events: {
+      1.5: (fleet) =>
+        fleet.reload(
+          `${listRoutes(10)}{ key: api_key, ${limit(600, 'minute')}`,
+          `${listRoutes(9)}{ key: api_key, ${limit(10, 'minute')}`,
+        ),
+    },
+    minutes: [1, 5],
+    within: [60, 4],
+    rule: 'api_key',
+    says: 'It went from 600/minute to 10/minute at 13:01 UTC',
+    command: 'weir override set shop api_key --limit 600/minute',
+  },
+  {
     name: 'a shared limit is too low',
     limits: SHARED,
     traffic: [SITE],
