@@ -24,7 +24,7 @@ export const statusCommand = defineCommand({
   },
 });
 
-function formatStatus(
+export function formatStatus(
   { fleet, notices, advisories, notes, replicas }: GetStatusResponse,
   width: number,
   connection: string,
@@ -39,16 +39,23 @@ function formatStatus(
     `${fleet && `${fleet}: `}${pluralize(replicas.length, 'replica')}, ${ruleSets}, ${rates}`,
     ...notices.flatMap((notice) => [
       `! ${formatNotice(notice)}`,
-      ...(notice.commands.length === 0 ? [] : ['  To restore service, run:']),
-      ...notice.commands.map((command) => `    ${command}${connection}`),
+      ...formatCommands(notice, 'To restore service', connection),
     ]),
-    ...advisories.map((notice) => `Note: ${formatNotice(notice)}`),
+    ...advisories.flatMap((notice) => [
+      `Note: ${formatNotice(notice)}`,
+      ...formatCommands(notice, 'If this is a mistake', connection),
+    ]),
     '',
     ...formatTable(headers, replicas.map(formatReplica), width),
     ...formatStores(replicas),
     ...formatClusterCalls(replicas),
     ...(notes.length === 0 ? [] : ['', ...notes.map((note) => `Note: ${note}`)]),
   ];
+}
+
+function formatCommands({ commands }: Notice, introduction: string, connection: string): string[] {
+  if (commands.length === 0) return [];
+  return [`  ${introduction}, run:`, ...commands.map((command) => `    ${command}${connection}`)];
 }
 
 /** Returns the flags that let another command reach the same replica. */
