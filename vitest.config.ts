@@ -31,6 +31,7 @@ const SCHEDULING: Record<Suite, TestProjectInlineConfiguration['test']> = {
   kubernetes: { sequence: { groupOrder: 4 } },
   footprint: { sequence: { groupOrder: 5 } },
   gateway: { sequence: { groupOrder: 6 } },
+  mutation: { sequence: { groupOrder: 7 } },
 };
 
 export default defineConfig({

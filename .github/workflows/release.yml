@@ -69,6 +69,7 @@ jobs:
           - npm run test:release -- seeds
           - npm run test:release -- fuzz
           - npm run test:release -- combinations
+          - npm run test:release -- mutation
           - npm run test:release -- quota-faults
           - npm run test:release -- redis-faults
     runs-on: ubuntu-24.04

@@ -13,6 +13,7 @@ const FOLDERS = {
   kubernetes: ['kubernetes'],
   gateway: [],
   footprint: ['footprint'],
+  mutation: ['mutation'],
 } as const satisfies Record<string, readonly string[]>;
 
 export type Suite = keyof typeof FOLDERS;

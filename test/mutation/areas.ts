@@ -1,0 +1,23 @@
+/** The code that decides, and the tests that must notice a wrong decision in it. */
+
+export interface Area {
+  /** A folder in `src`. */
+  readonly folder: string;
+  /** Patterns in `test`, without `.test.ts`. Only the files of the unit suite count. */
+  readonly tests: readonly string[];
+}
+
+const LIMITER_TESTS = ['limiter/**/*', 'core/verdict/*'];
+const PREDICTION_TESTS = ['check/limits/prediction/*', 'cli/prediction/*'];
+
+export const AREAS: readonly Area[] = [
+  { folder: 'limiter', tests: LIMITER_TESTS },
+  { folder: 'core/verdict', tests: LIMITER_TESTS },
+  { folder: 'admin/problems', tests: ['admin/problems/*', 'monitoring/{redis-memory,remedies}'] },
+  { folder: 'config/edits', tests: ['config/edits', 'cli/diff'] },
+  { folder: 'service/edits', tests: ['service/edits/*'] },
+  { folder: 'check/limits/prediction', tests: PREDICTION_TESTS },
+  { folder: 'cli/prediction', tests: PREDICTION_TESTS },
+  { folder: 'check/envoy', tests: ['check/envoy/*'] },
+  { folder: 'protocol/overload', tests: ['protocol/overload/*'] },
+];

@@ -1,0 +1,17 @@
+/** The configuration with which Stryker runs the tests of one area. */
+import { defineConfig } from 'vitest/config';
+import { selectFiles } from '../support/runner/suites.ts';
+
+export default defineConfig({
+  test: {
+    root: '.',
+    include: JSON.parse(process.env['MUTATION_TESTS'] ?? '[]'),
+    exclude: selectFiles('unit').exclude,
+    isolate: false,
+    env: { TEST_SUITE: 'unit' },
+    testTimeout: 60_000,
+    // A mutant often makes a test wait for an event that never comes.
+    expect: { poll: { timeout: 15_000 } },
+    setupFiles: ['test/support/runner/kill-children.ts', 'test/support/runner/capture-logs.ts'],
+  },
+});
