@@ -27,6 +27,8 @@ import { SyncRunner } from './sync-runner.ts';
 const PROBE_INTERVAL_MS: DurationMs = 500;
 /** An admin port keeps the registry alive while it can write, so only one probe in this many looks for older writes. */
 const FULL_PROBE_INTERVAL = 20;
+/** After an outage, a write can precede the next heartbeat, so this many more probes look for it. */
+const RECOVERY_PROBES = 3;
 /** How long startup waits for the first poll of Redis. */
 const FIRST_PROBE_TIMEOUT_MS: DurationMs = 1000;
 /** The reply of PTTL for a key that does not exist. */
@@ -162,13 +164,13 @@ class AdminProbe implements SideListener {
     // The keys hold the replica registry, the overrides and the customer limits. If any key exists, some replica has an
     // admin port. The registry alone is not enough, because it expires, while the records still apply.
     const keys = [`${key}:replicas${tag}`, key, `${key}:standing${tag}`];
-    const probed = number === 0 ? keys : keys.slice(0, 1);
+    const probed = number <= 0 ? keys : keys.slice(0, 1);
     // Errors are not logged, because the counter store already does when Redis is unavailable.
     const ttls = await Promise.all(
       probed.map((name) => redis.call('PTTL', [name]).catch(() => null)),
     );
     if (!this.#isClosed && ttls.every((ttl) => ttl === NO_KEY || ttl === null)) {
-      const next = ttls.includes(null) ? 0 : (number + 1) % FULL_PROBE_INTERVAL;
+      const next = ttls.includes(null) ? -RECOVERY_PROBES : (number + 1) % FULL_PROBE_INTERVAL;
       this.#timer = setTimeout(() => void this.#probe(shared, next), PROBE_INTERVAL_MS).unref();
       return;
     }

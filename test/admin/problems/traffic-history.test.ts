@@ -13,6 +13,7 @@ import {
   MINUTE_MS,
   sumMinutes,
 } from '../../../src/core/counting/limit-history.ts';
+import type { Baseline } from '../../../src/core/counting/recorded-traffic.ts';
 import { TrafficRecorder } from '../../../src/limiter/traffic-recorder.ts';
 import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
 import { readSettings } from '../../../src/settings/read-settings.ts';
@@ -75,6 +76,18 @@ test('the recorder counts requests at the count they reached, but no refund or r
     },
   ]);
   expect(traffic.drain()).toEqual([]);
+});
+
+test('a rejection exceeds the previous limit only if that limit is known', () => {
+  const traffic = new TrafficRecorder();
+  const { ask } = createWorld([{ key: 'user', limit: '3/minute' }], { traffic });
+  const send = (requests: number, baselines: Baseline[]) => {
+    for (let n = 0; n < requests; n++) ask('user=ann');
+    return traffic.drain(baselines)[0]?.counts.rejectedClients[0]?.slice(1);
+  };
+  const previous = { requests: 6, capacity: 6, windowMs: MINUTE_MS };
+  expect(send(4, [])).toEqual([1, 0, 0]);
+  expect(send(5, [{ ...USER, previous, planFactor: 1 }])).toEqual([5, 2, 0, 3]);
 });
 
 test('rejections that the store does not count stay out of the histogram', () => {
