@@ -104,14 +104,10 @@ export const OUTAGES: readonly Outage[] = [
   },
   {
     name: 'a cut that rejects every client at once is one of more changes than an edit lists',
-    limits: file(`${listRoutes(10)}{ key: api_key, ${limit(600, 'minute')} }`),
+    limits: file(listLimits(10, 600)),
     traffic: [{ ...KEYS, clients: 12, rate: 24 }],
     events: {
-      1.5: (fleet) =>
-        fleet.reload(
-          `${listRoutes(10)}{ key: api_key, ${limit(600, 'minute')}`,
-          `${listRoutes(9)}{ key: api_key, ${limit(10, 'minute')}`,
-        ),
+      1.5: (fleet) => fleet.reload(listLimits(10, 600), listLimits(9, 10)),
     },
     minutes: [1, 5],
     within: [60, 4],
