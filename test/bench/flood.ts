@@ -27,8 +27,9 @@ const FLOOD_FACTOR = 4;
 const FLOOD_S = 6;
 /** The capacity is the highest rate at which this fraction of the calls is decided in time. */
 const TIMELY_FRACTION_MIN = 0.95;
-const FIRST_RATE = 10_000;
-const WARM_UP_S = 2;
+const FIRST_RATE = 7500;
+/** On a slow core, V8 needs this long to compile the request path. */
+const WARM_UP_S = 6;
 const STEP_FACTOR = 1.15;
 const STEP_S = 0.5;
 /** A step can also fail because V8 is compiling, or because the host is busy. */
