@@ -32,7 +32,7 @@ const FIRST_RATE = 7500;
 const WARM_UP_S = 6;
 const STEP_FACTOR = 1.15;
 const STEP_S = 0.5;
-/** A step can also fail because V8 is compiling, or because the host is busy. */
+/** A step can also fail because V8 is compiling, or because the host is busy. The first step gets four times as many. */
 const STEP_ATTEMPTS_MAX = 5;
 const IMPORTED_CUSTOMERS = 100_000;
 const IMPORT_LOAD_RATIO = 0.2;
@@ -49,7 +49,12 @@ export async function measureFloods(rows: readonly FloodRow[], session: Session)
       for (const column of ['weir', 'baseline'] as const) {
         const program = session.programs[column];
         if (program === undefined) continue;
-        ((results[id] ??= {})[column] ??= []).push(await runRound(id, program, headers));
+        const rounds = ((results[id] ??= {})[column] ??= []);
+        // A failure costs only one round of one column.
+        await runRound(id, program, headers).then(
+          (figures) => rounds.push(figures),
+          (error: unknown) => session.onFailure(`row ${id}, column ${column}: ${error}`),
+        );
       }
     }
   }
@@ -152,7 +157,10 @@ async function measureFlood(
 async function findCapacity(target: FloodTarget): Promise<number> {
   await runFlood(target, WARM_UP_S, `warm,${FIRST_RATE / 2},0,${CONNECTIONS},free,1000`, POLITE);
   let capacity = 0;
-  for (let rate = FIRST_RATE, failures = 0; failures < STEP_ATTEMPTS_MAX; ) {
+  for (
+    let rate = FIRST_RATE, failures = 0;
+    failures < (capacity > 0 ? 1 : 4) * STEP_ATTEMPTS_MAX;
+  ) {
     const reports = await runFlood(
       target,
       STEP_S,

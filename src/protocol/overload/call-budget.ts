@@ -31,7 +31,10 @@ const PROBE_LATENCY_RATIO = 0.9;
 const PROBE_INTERVAL_TIMEOUTS = 25;
 /** If a larger fraction of the calls is shed, longer turns cannot make up for it. */
 const PROBE_SHED_FRACTION_MAX = 0.5;
-/** With many connections, any more would make every turn too long. */
+/** A smaller budget spends most of a turn on system calls, so only calls that are about to be late justify it. */
+const CALLS_EFFICIENT_MIN = 4;
+/** The only target of a smaller budget. With the normal targets, a flood on 32 connections got half as many decisions. */
+const SMALL_BUDGET_LATENCY_RATIO = 0.8;
 const CALLS_MIN = 1;
 const CALLS_MAX = 1000;
 /** After each turn, the budget is multiplied by a factor between these two values. */
@@ -98,15 +101,18 @@ export class CallBudget {
     if (latencyMs > probeLatencyMs) this.endProbe();
     if (this.#probeInMs <= 0 && shed <= PROBE_SHED_FRACTION_MAX * calls) this.#isProbing = true;
     this.#probeWaitMs = this.#isProbing ? probeLatencyMs - serviceMs : 0;
-    const headroom =
-      timeoutMs * Math.min(TARGET_TURN_RATIO / waitMs, TARGET_LATENCY_RATIO / latencyMs);
+    const isSmall = this.#callsPerTurn <= CALLS_EFFICIENT_MIN;
+    const headroom = isSmall
+      ? (SMALL_BUDGET_LATENCY_RATIO * timeoutMs) / latencyMs
+      : timeoutMs * Math.min(TARGET_TURN_RATIO / waitMs, TARGET_LATENCY_RATIO / latencyMs);
     // A change takes `serviceMs` to show in the latency, so a shorter turn applies only part of the correction.
     const weight = elapsedMs < serviceMs ? elapsedMs / serviceMs : 1;
     const factor = (this.#isProbing ? GROWTH_FACTOR_MAX : headroom) ** weight;
     // The latency says nothing about the part of the budget that no connection used.
     const used = Math.min(this.#demand, this.#callsPerTurn);
     const next = used * clamp(factor, SHRINK_FACTOR_MIN, GROWTH_FACTOR_MAX);
-    this.#callsPerTurn = clamp(next, factor < 1 ? CALLS_MIN : this.#callsPerTurn, CALLS_MAX);
+    const callsMin = isSmall ? CALLS_MIN : CALLS_EFFICIENT_MIN;
+    this.#callsPerTurn = clamp(next, factor < 1 ? callsMin : this.#callsPerTurn, CALLS_MAX);
     this.#demand = 0;
   }
 

@@ -106,7 +106,7 @@ it('starts each overload with a full budget', () => {
 it('at most halves in one turn, and always admits a call', () => {
   const budget = createAfterFailedProbe();
   const admitted = Array.from({ length: 9 }, () => runTurn(budget, { waitMs: 1000 }));
-  expect(admitted).toEqual([100, 50, 25, 12, 6, 3, 1, 1, 1]);
+  expect(admitted).toEqual([100, 50, 25, 12, 6, 4, 2, 1, 1]);
 });
 
 it('allows a longer queue during a probe, which fails if a call exceeds even that', () => {

@@ -163,14 +163,15 @@ it.each([
 
 /** Reading from and writing to 400 connections takes 13 ms per turn, which leaves no room for the store in 20 ms. */
 it.each([
-  { connections: 64, timeoutMs: 20, load: 4, storeMs: STORE_MS },
-  { connections: 400, timeoutMs: 20, load: 2 },
-  { connections: 400, timeoutMs: 100, load: 4, storeMs: STORE_MS },
+  { connections: 32, timeoutMs: 20, load: 4, share: 0.35, storeMs: STORE_MS, isTraced: true },
+  { connections: 64, timeoutMs: 20, load: 4, share: 0.3, storeMs: STORE_MS },
+  { connections: 400, timeoutMs: 20, load: 2, share: 0.2 },
+  { connections: 400, timeoutMs: 100, load: 4, share: 0.2, storeMs: STORE_MS },
 ])('decides calls within $timeoutMs ms during a flood on $connections connections', (row) => {
-  const { connections, timeoutMs, load, ...server } = row;
+  const { connections, timeoutMs, load, share, ...server } = row;
   const clients = [{ connections, timeoutMs, load: () => load }];
   const { outcomes } = simulate({ ...server, clients, measuredFromMs: 1200, durationMs: 1500 });
-  expect((outcomes[0]?.timely ?? 0) / 300 / CAPACITY_PER_MS).toBeGreaterThan(0.2);
+  expect((outcomes[0]?.timely ?? 0) / 300 / CAPACITY_PER_MS).toBeGreaterThan(share);
 });
 
 it('detects a flood on one connection, whose turns stay short', () => {
