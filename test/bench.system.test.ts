@@ -145,6 +145,6 @@ test('the performance page has the tables that the benchmark prints', () => {
   const listTitles = (text: string): string[] => text.match(/^\| [^|]+/gm) ?? [];
   const steps = { Import: [], 'Start from Redis': [], 'Start from a snapshot': [] };
   const [tables = ''] = formatReport({ customers: steps }).split('Measured / estimated');
-  const [benchmarked = ''] = page.split('## Other measurements');
+  const [benchmarked = ''] = page.split('## Method');
   expect(listTitles(benchmarked)).toEqual(listTitles(tables));
 });

@@ -37,22 +37,22 @@ export const MEASURED_SERVERS_MAX = 3;
 
 /** `npm run bench` prints this table. Each comment names the benchmark row that determines the cost. */
 export const MEASURED_COSTS: UnitCosts = {
-  requestUs: 1.91, // one-descriptor
-  descriptorUs: 3, // saturation
-  clusterDescriptorUs: 3.7, // cluster-saturation
-  socketUs: 22, // connections
-  wakeUs: 774, // 200
-  wakeCoresMax: 0.259, // 2000
-  redisCallUs: 33.3, // sequential
-  redisCounterUs: 2.42, // saturation
-  redisWakeUs: 204, // 200
-  redisWakeCoresMax: 0.062, // 2000
-  replicaBytes: 137_000_000, // saturation
-  connectionBytes: 26_100, // idle
+  requestUs: 5.06, // one-descriptor
+  descriptorUs: 3.04, // saturation
+  clusterDescriptorUs: 6.9, // cluster-saturation
+  socketUs: 53.1, // connections
+  wakeUs: 845, // 200
+  wakeCoresMax: 0.361, // 2000
+  redisCallUs: 80.6, // sequential
+  redisCounterUs: 3.24, // saturation
+  redisWakeUs: 207, // 200
+  redisWakeCoresMax: 0.063, // 2000
+  replicaBytes: 143_000_000, // saturation
+  connectionBytes: 27_100, // idle
   redisBytes: 12_900_000, // saturation
   counterBytes: 138, // saturation
-  requestNetBytes: 114, // one-descriptor
-  descriptorNetBytes: 47.6, // saturation
-  callNetBytes: 379, // sequential
-  counterNetBytes: 47.9, // saturation
+  requestNetBytes: 160, // one-descriptor
+  descriptorNetBytes: 49.5, // saturation
+  callNetBytes: 405, // sequential
+  counterNetBytes: 46.4, // saturation
 };

@@ -4,6 +4,8 @@
  *
  * The requests use loopback connections to a temporary listener, limiter and store, so they affect no circuit breaker,
  * log or metric, except process metrics. In Redis they only read counters and create none.
+ *
+ * The grpc-js listener is not warmed up. Nor is the local fallback, because that made no first outage measurably cheaper.
  */
 
 import { compileDomain } from '../../config/reload/compile-domain.ts';
