@@ -230,3 +230,14 @@ test('new counts add up with a stored history, and its client stays the same', a
     hours: [{ window: 'm', requests: 10, counts: [0, 2, 2, 2, 2, 2] }],
   });
 });
+
+// stored-sizes.json has what 0.8.0 stores after a raise, and must never be regenerated.
+test('a stored history keeps its sizes, and what exceeded the previous limit', async () => {
+  const { redis, start } = await startFleet();
+  const text = readFileSync(new URL('./stored-sizes.json', import.meta.url), 'utf8');
+  for (const pair of Object.entries<string>(JSON.parse(text))) await redis.call('SET', pair);
+  expect(await start().read()).toMatchObject({
+    minutes: [{ rejectedClients: [[7, 6, 2, 0, 4]] }],
+    largest: { text: '600/minute', before: { size: { requests: 60, windowMs: 60_000 } } },
+  });
+});
