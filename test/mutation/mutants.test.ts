@@ -52,7 +52,7 @@ function runStryker(area: Area, name: string): { isKilled: boolean; text: string
     ignoreStatic: true,
     plugins: [join(TOOLS, 'node_modules/@stryker-mutator/vitest-runner/dist/src/index.js')],
     testRunner: 'vitest',
-    vitest: { configFile: 'test/mutation/vitest.config.ts', pool: 'forks' },
+    vitest: { configFile: join(TOOLS, 'vitest.config.ts'), pool: 'forks' },
     ignorePatterns: ['/.cache', '/dist', '/tools', '/tsconfig.json'],
     tempDirName: join(REPORTS, 'sandbox'),
     buildCommand: `ln -s ${join(ROOT, '.cache')} .cache`,

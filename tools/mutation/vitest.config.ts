@@ -1,10 +1,11 @@
 /** The configuration with which Stryker runs the tests of one area. */
 import { defineConfig } from 'vitest/config';
-import { selectFiles } from '../support/runner/suites.ts';
+import { selectFiles } from '../../test/support/runner/suites.ts';
 
 export default defineConfig({
   test: {
-    root: '.',
+    // Stryker runs in a copy of the project.
+    root: process.cwd(),
     include: JSON.parse(process.env['MUTATION_TESTS'] ?? '[]'),
     exclude: selectFiles('unit').exclude,
     isolate: false,
