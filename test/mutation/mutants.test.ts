@@ -82,9 +82,8 @@ function runStryker(area: Area, name: string): { isKilled: boolean; text: string
     mutants
       .filter((mutant) => mutant.status !== 'Ignored')
       .map(({ status: result, replacement, location: { start, end } }) => {
-        const original = source
-          .split('\n')
-          [start.line - 1]?.slice(start.column - 1, end.column - 1);
+        const line = source.split('\n')[start.line - 1];
+        const original = line?.slice(start.column - 1, end.column - 1);
         return {
           isKilled: KILLED.has(result),
           text: `${file}:${start.line} ${result}: ${original} → ${replacement}`,

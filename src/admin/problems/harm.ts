@@ -67,17 +67,11 @@ export interface LimitFacts {
 export function judgeChange(facts: LimitFacts, now: WallMs): Verdict | null {
   const { history, reduction, size, counters } = facts;
   if (reduction === null) return null;
-  const currentMs = findStart(now, MINUTE_MS);
   // The seconds after a change can be filed under the minute before it.
   const since = history.minutes.filter(
     (row) => row.size === size && row.startMs + 2 * MINUTE_MS > reduction.atMs,
   );
-  // Early in a minute, even an attacker is within the previous limit. So only a fresh change is judged at once.
-  const isFresh = now - (reduction.atMs || (since[0]?.startMs ?? 0)) < 2 * MINUTE_MS;
-  const rows = since.filter(
-    ({ startMs }) =>
-      startMs >= currentMs - JUDGED_MINUTES * MINUTE_MS && (isFresh || startMs < currentMs),
-  );
+  const rows = selectJudged(since, reduction, now);
   const recent = sumCounts(rows);
   const { requests, victims } = countNewlyRejected(facts, recent, rows.length);
   // An attack that both limits reject must not dilute the harm.
@@ -97,9 +91,19 @@ export function judgeChange(facts: LimitFacts, now: WallMs): Verdict | null {
   const isAttack = ongoing?.doubt === 'attack' && ongoing.seenMs >= startMs;
   const isNewAttack =
     (since[0] === rows[0] && followsSurge(history, startMs)) ||
-    (hadAttackSince(history, reduction.atMs) && followsSurge(history, currentMs));
+    (hadAttackSince(history, reduction.atMs) && followsSurge(history, findStart(now, MINUTE_MS)));
   if (!isAttack && !isNewAttack) return verdict;
   return { ...verdict, doubt: 'attack', episode: { startMs, seenMs: now, doubt: 'attack' } };
+}
+
+/** Early in a minute, even an attacker is within the previous limit. So only a fresh change is judged on the current one. */
+function selectJudged(since: MinuteTraffic[], { atMs }: Reduction, now: WallMs): MinuteTraffic[] {
+  const currentMs = findStart(now, MINUTE_MS);
+  const isFresh = now - (atMs || (since[0]?.startMs ?? 0)) < 2 * MINUTE_MS;
+  return since.filter(
+    ({ startMs }) =>
+      startMs >= currentMs - JUDGED_MINUTES * MINUTE_MS && (isFresh || startMs < currentMs),
+  );
 }
 
 function hadAttackSince({ episode }: LimitHistory, sinceMs: WallMs): boolean {
