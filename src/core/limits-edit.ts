@@ -6,6 +6,8 @@ import type { DurationMs, WallMs } from './time.ts';
 
 /** After this long, an edit no longer explains a problem. */
 export const EDIT_RETENTION_MS: DurationMs = 7 * 86_400_000;
+/** An edit reaches every replica within this time, even through a rollout. */
+export const PROPAGATION_MS_MAX: DurationMs = 900_000;
 /** Clients have not come to rely on a raise that is taken back this soon. */
 export const BRIEF_RAISE_MS: DurationMs = 3_600_000;
 

@@ -86,12 +86,12 @@ export function judgeChange(facts: LimitFacts, now: WallMs): Verdict | null {
   if (victims <= FEW_CLIENTS && !isMost) return { ...verdict, doubt: 'few' };
   // A new limit has no history that could show whether its few heavy clients are new too.
   if (reduction.previous === null && !isMost) return { ...verdict, doubt: 'attack' };
-  const ongoing = findEpisode(history, now);
   const startMs = (since[0] as MinuteTraffic).startMs;
-  const isAttack = ongoing?.doubt === 'attack' && ongoing.seenMs >= startMs;
+  const isAttack = isAttackSince(findEpisode(history, now), startMs);
   const isNewAttack =
     (since[0] === rows[0] && followsSurge(history, startMs)) ||
-    (hadAttackSince(history, reduction.atMs) && followsSurge(history, findStart(now, MINUTE_MS)));
+    (isAttackSince(history.episode, reduction.atMs) &&
+      followsSurge(history, findStart(now, MINUTE_MS)));
   if (!isAttack && !isNewAttack) return verdict;
   return { ...verdict, doubt: 'attack', episode: { startMs, seenMs: now, doubt: 'attack' } };
 }
@@ -106,7 +106,7 @@ function selectJudged(since: MinuteTraffic[], { atMs }: Reduction, now: WallMs):
   );
 }
 
-function hadAttackSince({ episode }: LimitHistory, sinceMs: WallMs): boolean {
+function isAttackSince(episode: Episode | undefined, sinceMs: WallMs): boolean {
   return episode?.doubt === 'attack' && episode.seenMs >= sinceMs;
 }
 

@@ -1,20 +1,18 @@
 /** Indexes the last change of each limit, from the recent edits. */
 
-import { MINUTE_MS, type SeenSize, skipBriefRaise } from '../../core/counting/limit-history.ts';
+import { type SeenSize, skipBriefRaise } from '../../core/counting/limit-history.ts';
 import type { Baseline } from '../../core/counting/recorded-traffic.ts';
 import { computeShortfall, measureLimit } from '../../core/limit-size.ts';
-import type { EditedLimit, LimitsEdit } from '../../core/limits-edit.ts';
+import { type EditedLimit, type LimitsEdit, PROPAGATION_MS_MAX } from '../../core/limits-edit.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import type { DurationMs, WallMs } from '../../core/time.ts';
+import type { WallMs } from '../../core/time.ts';
 
 /** The newest changes are compared with the traffic. */
 const BASELINES_MAX = 2000;
 /** Each costs the requests of the limit that took over one more match. */
 const PREDECESSORS_MAX = 20;
-/** Old pods may serve this long after an edit. Beyond that, the larger size is another deployment's. */
-const ROLLOUT_MS_MAX: DurationMs = 15 * MINUTE_MS;
 
 export interface LastChange extends EditedLimit {
   readonly domain: string;
@@ -87,8 +85,9 @@ export function findUnlistedCut(
   edits: readonly LimitsEdit[],
 ): LastChange | undefined {
   const { size, text, seenMs } = skipBriefRaise(largest);
+  // A size that outlives an edit's propagation is another deployment's.
   const candidates = edits
-    .filter(({ atMs }) => atMs > seenMs - ROLLOUT_MS_MAX)
+    .filter(({ atMs }) => atMs > seenMs - PROPAGATION_MS_MAX)
     .sort((a, b) => Math.abs(a.atMs - seenMs) - Math.abs(b.atMs - seenMs));
   const [edit] = candidates;
   if (edit === undefined || computeShortfall(size, measureLimit(rule)) === 1) return undefined;

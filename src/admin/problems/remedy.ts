@@ -12,6 +12,7 @@ import {
   toStoredLimitName,
 } from '../../core/rules/overridden-limits.ts';
 import type { Rule } from '../../core/rules/rule.ts';
+import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
 import { SCALE_FACTOR_MAX } from '../../customers/overrides/override-set.ts';
 import { expandRulePath } from '../inspect/expand-names.ts';
@@ -79,8 +80,9 @@ function buildLimitCommand(target: Target, wanted: number): string {
   const { rule } = target;
   // The margin keeps a rounding error from adding 1.
   const requests = Math.min(Math.ceil(wanted - 1e-6), getCapacityMax(rule.limit));
-  const value =
-    measureLimit(rule).windowMs === 0 ? String(requests) : formatRuleLimit(rule, requests);
+  const value = isConcurrencyWindow(rule.limit.window)
+    ? String(requests)
+    : formatRuleLimit(rule, requests);
   return buildOverrideCommand(target, '--limit', value);
 }
 

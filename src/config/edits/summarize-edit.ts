@@ -80,19 +80,26 @@ export async function summarizeEdit(
       ...lines.slice(0, LINES_MAX).map((line) => truncate(line, TEXT_LENGTH_MAX)),
       ...(lines.length > LINES_MAX ? [`and ${lines.length - LINES_MAX} more lines`] : []),
     ],
-    limits: limits
-      .filter(isShareable)
-      .sort((a, b) => (limits.length > LIMITS_MAX ? isResized(a) - isResized(b) : 0))
-      .slice(0, LIMITS_MAX)
-      .map((limit) => markNarrowed(limit, newSamples)),
+    limits: selectListed(limits).map((limit) => markNarrowed(limit, newSamples)),
   };
 }
 
-/** A limit's history shows such a change too, so it is the first to be left out. */
-function isResized({ previous, planFactor, isAdded, predecessor, unlimited }: EditedLimit): number {
-  return Number(
-    previous !== null && (planFactor ?? isAdded ?? predecessor ?? unlimited) === undefined,
-  );
+/** A limit's history also shows a change of size, so such changes are the first to be left out. */
+function selectListed(limits: readonly EditedLimit[]): EditedLimit[] {
+  const shareable = limits.filter(isShareable);
+  if (limits.length <= LIMITS_MAX) return shareable;
+  const others = shareable.filter((limit) => !isResized(limit));
+  return [...others, ...shareable.filter(isResized)].slice(0, LIMITS_MAX);
+}
+
+function isResized({
+  previous,
+  planFactor,
+  isAdded,
+  predecessor,
+  unlimited,
+}: EditedLimit): boolean {
+  return previous !== null && (planFactor ?? isAdded ?? predecessor ?? unlimited) === undefined;
 }
 
 function isShareable(limit: NamedLimit): boolean {

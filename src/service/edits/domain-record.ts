@@ -6,15 +6,14 @@ import {
   EDIT_RETENTION_MS,
   type EditedLimit,
   type LimitsEdit,
+  PROPAGATION_MS_MAX,
 } from '../../core/limits-edit.ts';
-import type { DurationMs, WallMs } from '../../core/time.ts';
+import type { WallMs } from '../../core/time.ts';
 
 /** Of earlier edits, a record keeps only each limit's last change, and those from a larger size. */
 const WHOLE_EDITS_MAX = 10;
 /** The oldest edits are dropped beyond this length of JSON. The change of one limit takes about 300 characters. */
 const EDITS_LENGTH_MAX = 32_000;
-/** A replica that loads the same limits this much later than another has seen the same edit. */
-const PROPAGATION_MS_MAX: DurationMs = 900_000;
 
 /** Later releases read this JSON, so never rename or remove a field. */
 export interface DomainRecord {

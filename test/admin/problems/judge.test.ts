@@ -185,16 +185,11 @@ test.each([
 });
 
 test.each([
-  ['goes on after it has become usual', HIDDEN, {}, 'page'],
-  ['ends with the repair, although an attack goes on', ATTACK, {}, null],
+  ['continues after it has become usual', HIDDEN, {}, 'page'],
+  ['ends with the repair, although an attack continues', ATTACK, {}, null],
   ['ends with the rejections', { allowed: 6 }, {}, null],
   ['ends after a day', HIDDEN, { startMs: NOW - DAY_MS - 1 }, null],
-  [
-    'ends if nobody has seen it for over 15 minutes',
-    HIDDEN,
-    { seenMs: NOW - 16 * MINUTE_MS },
-    null,
-  ],
+  ['ends after 15 minutes without rejections', HIDDEN, { seenMs: NOW - 16 * MINUTE_MS }, null],
   ['keeps its doubt', HIDDEN, { doubt: 'coincidence' }, 'coincidence'],
   [
     'loses its doubt if most clients are rejected',
