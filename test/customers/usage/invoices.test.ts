@@ -173,13 +173,13 @@ function defineInvoiceTests(faketime?: string): void {
         await edit(formatRule());
       }
       await spend('customer=ann', 1);
-      // The count is verified a few seconds later, by the frozen clock.
-      await moveTo('2028-02-20T12:01:00Z');
+      // The count is verified a few seconds later, by the frozen clock. After a step beyond REDIS_TIMEOUT, that read
+      // could miss its deadline, and its retry would never be due.
+      await moveTo('2028-02-20T12:00:10Z');
+      const note = 'listing: unrecorded_hits';
+      await expect.poll(() => listRows('current')).toContain(note);
       await moveTo(MARCH);
-      await until(
-        () => listRows('previous'),
-        (rows) => rows.includes('listing: unrecorded_hits'),
-      );
+      await expect.poll(() => listRows('previous')).toContain(note);
     },
   );
 }
