@@ -201,7 +201,7 @@ describeWithChromium('the console', (executablePath) => {
 
   test('reports health, and shows a rejected client whose hostile name stays text', async () => {
     await visit('Overview');
-    await see('Everything is healthy.');
+    await see('Weir has found no problems.');
     await see('2 of 2');
     await see('Peak 1,000');
     await see('Peak 200');

@@ -84,6 +84,15 @@ export function renderPager({ pageNumber, showPrevious, showNext }: Paged<unknow
 /** `fraction` can exceed 1, because counters may include rejected hits. The meter then shows 100%. */
 export function renderMeter(fraction: number): JSX.Element {
   const tone = fraction >= 1 ? 'bad' : fraction >= NEAR_LIMIT_RATIO ? 'warning' : 'accent';
+  return renderBar(fraction, tone);
+}
+
+/** The usage of a limit's busiest client. A limit that stops a client is doing its job, so a full bar is not red. */
+export function renderPeakUsage(fraction: number): JSX.Element {
+  return renderBar(fraction, fraction >= 1 ? 'warning' : 'accent');
+}
+
+function renderBar(fraction: number, tone: string): JSX.Element {
   const bar = el(`span.${tone}`, { style: { width: `${100 * Math.min(1, fraction)}%` } });
   return el(
     'span.meter',

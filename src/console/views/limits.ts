@@ -14,9 +14,9 @@ import {
   renderEmpty,
   renderFilter,
   renderHeading,
-  renderMeter,
   renderNoDomains,
   renderPager,
+  renderPeakUsage,
   renderPolled,
   type ViewProps,
 } from '../components/layout.ts';
@@ -212,7 +212,7 @@ function describeOption({ key, value }: RuleOption, rule: Rule): string {
 }
 
 function renderUsage({ rule, busy }: Row): Content {
-  return rule.allows !== '' && renderMeter(Math.max(rule.full, busy?.full ?? 0));
+  return rule.allows !== '' && renderPeakUsage(Math.max(rule.full, busy?.full ?? 0));
 }
 
 function renderLimit(row: Row): Content {

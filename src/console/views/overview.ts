@@ -12,8 +12,8 @@ import {
   renderEmpty,
   renderHeading,
   renderLoading,
-  renderMeter,
   renderNote,
+  renderPeakUsage,
   renderStat,
   renderTime,
   type ViewProps,
@@ -30,7 +30,9 @@ const DEGRADED_RATIO_MIN = 0.01;
 
 export function OverviewView({ fleet: { snapshot, health } }: ViewProps): JSX.Element {
   const subtitle =
-    health.level === 'healthy' ? 'Everything is healthy.' : 'Traffic and health of all replicas.';
+    health.level === 'healthy'
+      ? 'Weir has found no problems.'
+      : 'Traffic and health of all replicas.';
   const heading = renderHeading('Overview', subtitle);
   if (snapshot === undefined) return el('div.stack', heading, el('div.card', renderLoading()));
   const { status, top, samples } = snapshot;
@@ -123,7 +125,7 @@ function renderBusiestLimits(limits: readonly BusyLimit[]): JSX.Element {
     empty: renderEmpty('No traffic', 'No limit was used in the last minute.'),
     columns: [
       { title: 'Limit', render: renderLimitName },
-      { title: 'Peak usage', kind: 'short', render: ({ full }) => renderMeter(full) },
+      { title: 'Peak usage', kind: 'short', render: ({ full }) => renderPeakUsage(full) },
       {
         title: 'Hits/s',
         kind: 'number secondary',
