@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { startReplica } from '../support/replica-pair.ts';
+import { until } from '../support/waiting.ts';
 
 const LIMITS = `domain: shop
 descriptors:
@@ -52,10 +53,16 @@ test.each([
     `lockout lift shop ${descriptor} --limit ${name} --reset ${reason}`,
     `override set shop ${override} ${reason}`,
     'override list',
-    'top',
     'history',
   ])
     outputs.push(await run(command));
+  // A stall can leave a sample without the replica's report.
+  outputs.push(
+    await until(
+      () => run('top'),
+      (output) => !output.includes('0 of 0 limits'),
+    ),
+  );
   for (const output of outputs) {
     expect(output).toMatch(/^0\n/);
     expect(output).toContain(name);

@@ -75,8 +75,8 @@ test.each([
   expect((await own.override('set', '*', ...args))[0]).toBe(0);
   writeFileSync(join(own.directory, 'later.yaml'), formatLimits('later'));
   const peer = await start({ a: USER, later: USER }, port);
-  expect(await peer.readLimit('later', 'user=eve')).toBe(expected);
-  await expect.poll(() => own.readLimit('later', 'user=eve').catch(() => '')).toBe(expected);
+  for (const { readLimit } of [peer, own])
+    await expect.poll(() => readLimit('later', 'user=eve')).toBe(expected);
 
   await expect.poll(() => other.list()).toEqual([expect.stringMatching(/^\*@\w{8} /)]);
   expect(await other.readLimit('other', 'user=eve')).toBe('2/year');
@@ -84,7 +84,7 @@ test.each([
   // The deployment's scope has changed with its domains, which the next heartbeats confirm.
   await expect
     .poll(async () => (await peer.override('set', '*', ...args, '--dry-run')).join())
-    .not.toContain('the domains differ');
+    .toMatch(/^0,(?!.*each domain has its own override)/);
   await peer.override('set', '*', ...args);
   expect(await peer.list()).toHaveLength(1);
   expect((await peer.override('clear', '*', args[0] as string))[0]).toBe(0);
@@ -215,7 +215,7 @@ test('the overrides that 0.7.0 stored open whole, and one command still clears a
   await connect(port).set('weir:overrides', renewed);
   const { list, override, readLimit } = await start({ a: USER, b: USER, c: USER }, port);
   const others = ['a user: 3 times the limit', 'b user: 5/year', 'b user=ann: 7/year', 'c: closed'];
-  expect(await list()).toEqual(['a *=eve: 0', 'b *=eve: 0', 'c *=eve: 0', ...others]);
+  await expect.poll(() => list()).toEqual(['a *=eve: 0', 'b *=eve: 0', 'c *=eve: 0', ...others]);
   const limits = [readLimit('a', 'user=eve'), readLimit('a', 'user=x'), readLimit('b', 'user=ann')];
   expect(await Promise.all(limits)).toEqual(['blocked', '6/year', '7/year']);
   expect(await override('clear', '*', '*=eve')).toHaveLength(1 + 3);

@@ -30,6 +30,8 @@ function defineListingTests(faketime?: string): void {
     expect(await listCsv('monthly', 'previous')).toEqual([expect.stringContaining('no usage')]);
 
     moveTo('2028-03-10T12:00:00Z');
+    // The first call after a jump of the Redis clock misses its deadline.
+    await flush();
     await send('customer=bits,billing_day=31', 2);
     await flush();
     expect(await listCsv('monthly')).toEqual([

@@ -2,6 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
+import { computeSlot } from '../../../src/counters/redis/cluster/slots.ts';
 import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
 import type { RedisSettings } from '../../../src/settings/settings.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
@@ -9,6 +10,7 @@ import { freePort } from '../../support/free-ports.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { parseTestSettings } from '../../support/settings.ts';
+import { expectTiming } from '../../support/timing.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
@@ -40,15 +42,22 @@ async function startReplica(redisPort: number, env: Record<string, string> = {})
   return { ...replica, probe: () => Promise.all(['/ready', '/healthcheck', '/livez'].map(get)) };
 }
 
-function buildRefusal(cause: string): unknown[] {
+/** Startup waits only 2 s for Redis, so after a stall the refusal can come later than the first probe. */
+async function expectRefusal(
+  { probe }: Awaited<ReturnType<typeof startReplica>>,
+  cause: string,
+): Promise<void> {
   const reason = expect.stringMatching(`^500 Redis has refused this replica .*${cause}`);
-  return [reason, reason, '200 OK'];
+  const refusal = [reason, reason, '200 OK'];
+  const first = await probe();
+  await expect.poll(probe).toEqual(refusal);
+  expectTiming(() => expect(first).toEqual(refusal));
 }
 
 test('a replica without the password answers calls, and is ready from its first success', async () => {
   const { port, admin } = await startServer('secret');
   const replica = await startReplica(port);
-  expect(await replica.probe()).toEqual(buildRefusal('Redis requires a password: set REDIS_AUTH'));
+  await expectRefusal(replica, 'Redis requires a password: set REDIS_AUTH');
   expect(await replica.check('user', 'ann')).toBe(200);
 
   await admin.config('SET', 'requirepass', '');
@@ -67,7 +76,7 @@ test.each([
   ['a cluster that is none', { REDIS_AUTH: 'secret', REDIS_TYPE: 'cluster' }, 'REDIS_TYPE=SINGLE'],
 ] as const)('%s fails the health checks', async (_, env, cause) => {
   const { port } = await startServer('secret');
-  expect(await (await startReplica(port, env)).probe()).toEqual(buildRefusal(cause));
+  await expectRefusal(await startReplica(port, env), cause);
 });
 
 test.each([
@@ -79,7 +88,7 @@ test.each([
   const { port, admin } = await startServer('');
   await admin.acl('SETUSER', 'weir', 'on', '>secret', ...rules.split(' '));
   const replica = await startReplica(port, { REDIS_AUTH: 'weir:secret' });
-  expect(await replica.probe()).toEqual(buildRefusal(cause));
+  await expectRefusal(replica, cause);
   await admin.acl('SETUSER', 'weir', '~*', '+@all');
   await expect.poll(replica.probe).toEqual(HEALTHY);
 });
@@ -89,7 +98,7 @@ test('a read replica fails the health checks until it is promoted', async () => 
   const { port, admin } = await startServer('');
   await admin.replicaof('127.0.0.1', primary.port);
   const replica = await startReplica(port);
-  expect(await replica.probe()).toEqual(buildRefusal('point REDIS_URL at the primary'));
+  await expectRefusal(replica, 'point REDIS_URL at the primary');
   await admin.replicaof('NO', 'ONE');
   await expect.poll(replica.probe).toEqual(HEALTHY);
 });
@@ -98,7 +107,7 @@ test('a full Redis ends a refusal, although it accepts no write', async () => {
   const { port, admin } = await startServer('', ['--maxmemory', '1']);
   await admin.acl('SETUSER', 'weir', 'on', '>secret', '+@all');
   const replica = await startReplica(port, { REDIS_AUTH: 'weir:secret' });
-  expect(await replica.probe()).toEqual(buildRefusal('noperm'));
+  await expectRefusal(replica, 'noperm');
   await admin.acl('SETUSER', 'weir', '~*');
   await expect.poll(replica.probe).toEqual(HEALTHY);
 });
@@ -106,6 +115,7 @@ test('a full Redis ends a refusal, although it accepts no write', async () => {
 test('a failover that replaces a full Redis leaves the replica ready', async () => {
   const { port, admin } = await startServer('', ['--maxmemory', '1']);
   const replica = await startReplica(port);
+  await expect.poll(replica.metrics).toMatch(/class="oom".* [1-9]\d*$/m);
   await admin.replicaof('127.0.0.1', await freePort());
   await expect.poll(replica.metrics).toMatch(/class="readonly".* [1-9]\d*$/m);
   expect(await replica.probe()).toEqual(HEALTHY);
@@ -127,7 +137,7 @@ test('two replicas share their limit once their user has the permission', async 
   await admin.acl('SETUSER', 'weir', 'on', '>secret', '~other:*', '+@all');
   const env = { REDIS_AUTH: 'weir:secret' };
   const replicas = [await startReplica(port, env), await startReplica(port, env)];
-  for (const { probe } of replicas) expect(await probe()).toEqual(buildRefusal('noperm'));
+  for (const replica of replicas) await expectRefusal(replica, 'noperm');
   await admin.acl('SETUSER', 'weir', '~*');
   for (const { probe } of replicas) await expect.poll(probe).toEqual(HEALTHY);
   const statuses = [];
@@ -141,26 +151,25 @@ test('an untrusted certificate fails the health checks', async () => {
   const files = ['--tls-cert-file', pem('stranger'), '--tls-key-file', pem('stranger.key')];
   await startServer('', ['--tls-port', String(port), '--tls-auth-clients', 'no', ...files]);
   const replica = await startReplica(port, { REDIS_TLS: 'true', REDIS_TLS_CACERT: pem('ca') });
-  expect(await replica.probe()).toEqual(buildRefusal('The TLS handshake failed'));
+  await expectRefusal(replica, 'The TLS handshake failed');
 });
 
 test('a cluster node fails the health checks, although it accepts the connection', async () => {
   await using cluster = await startClusterFixture({ hasReplicas: false });
   const replica = await startReplica(cluster.nodes()[0]?.port as number);
-  expect(await replica.probe()).toEqual(buildRefusal('set REDIS_TYPE=CLUSTER'));
+  await expectRefusal(replica, 'set REDIS_TYPE=CLUSTER');
   await replica.stop();
 });
 
 test('a cluster node fails the health checks unless it has the slot of a tagged key prefix', async () => {
   await using cluster = await startClusterFixture({ hasReplicas: false });
-  const probes = [];
+  const owner = await cluster.findOwner(computeSlot('{shop}'));
   for (const { port } of cluster.nodes()) {
     const replica = await startReplica(port, { CACHE_KEY_PREFIX: '{shop}' });
-    probes.push(await replica.probe());
+    if (port === owner.port) expect(await replica.probe()).toEqual(HEALTHY);
+    else await expectRefusal(replica, 'set REDIS_TYPE=CLUSTER');
     await replica.stop();
   }
-  const refusal = buildRefusal('set REDIS_TYPE=CLUSTER');
-  expect(probes.filter(([ready]) => ready !== '200 OK')).toEqual([refusal, refusal]);
 });
 
 test('a working main Redis does not hide a refusal by the per-second Redis', async () => {
@@ -171,7 +180,7 @@ test('a working main Redis does not hide a refusal by the per-second Redis', asy
     REDIS_PERSECOND_URL: `127.0.0.1:${perSecond.port}`,
   };
   const replica = await startReplica(main.port, env);
-  expect(await replica.probe()).toEqual(buildRefusal('set REDIS_PERSECOND_AUTH'));
+  await expectRefusal(replica, 'set REDIS_PERSECOND_AUTH');
 });
 
 test('a replica that starts during an outage is ready', async () => {
