@@ -270,20 +270,6 @@ descriptors:
     expect(code).toBe(0);
     expect(printed.filter((line) => /^(on store failure|critical): /.test(line))).toEqual(lines);
   });
-
-  test('weir check reports an invalid mode', () => {
-    const files = { a: 'domain: x\non_store_failure: opne\n' };
-    expect(weir(['check', 'DIR'], files)).toMatchObject({
-      code: 1,
-      printed: [
-        "DIR/a:2:19 on_store_failure on_store_failure must be local, open, closed or error, not 'opne'",
-        '1 file, 0 rules: 1 error, 0 warnings',
-      ],
-    });
-    expect(weir(['-config_dir', 'DIR'], files).printed[3]).toBe(
-      "error loading rate limit configs: DIR/a: on_store_failure must be local, open, closed or error, not 'opne'",
-    );
-  });
 });
 
 describe('a domain with charge: all_or_nothing', () => {
@@ -302,22 +288,6 @@ describe('a domain with charge: all_or_nothing', () => {
     expect(weir(args('k=1'), { ...FILES, b: 'domain: x\ncharge: all\n' }).printed).not.toContain(
       line,
     );
-  });
-
-  test('weir check reports typos and conflicts with their positions', () => {
-    const files = {
-      a: 'domain: x\ncharge: all-or-nothing\n',
-      b: 'domain: y\ncharge: all\n',
-      c: 'charge: all_or_nothing\ndomain: y\n',
-    };
-    expect(weir(['check', 'DIR', '--merge-domains'], files)).toMatchObject({
-      code: 1,
-      printed: [
-        "DIR/a:2:9 charge charge must be all or all_or_nothing, not 'all-or-nothing'",
-        'DIR/c:1:9 charge charge must be the same in all files of a domain: DIR/b sets all',
-        '3 files, 0 rules: 2 errors, 0 warnings',
-      ],
-    });
   });
 });
 

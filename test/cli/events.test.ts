@@ -1,17 +1,12 @@
-/** `weir events`: its options, its output formats, and the command against a real Redis. */
-import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parseEventsQuery } from '../../src/cli/commands/events.ts';
 import { formatEventJson, formatEventText } from '../../src/cli/event-printer.ts';
 import { buildProgram, findCommand, parseValues } from '../../src/cli/program.ts';
 import { createTestEvent } from '../core/events/test-event.ts';
-import { Child, until } from '../support/child.ts';
+import { Child } from '../support/child.ts';
 import { CLI_SCRIPT } from '../support/cli-script.ts';
-import { startRedis } from '../support/redis/redis-server.ts';
-import { Replica } from '../telemetry/events/fixture.ts';
+import { STREAM, startFixture } from '../telemetry/events/fixture.ts';
 import { weir, weirAsync } from './run-weir.ts';
-
-const STREAM = 'weir:events';
 
 describe('options', () => {
   const ALL = {
@@ -118,16 +113,10 @@ describe('event formats', () => {
 const weirEvents = (args: readonly string[], env: Readonly<Record<string, string>> = {}) =>
   weirAsync(['events', ...args], { env });
 
-async function startFixture() {
-  const server = await startRedis();
-  onTestFinished(() => server.stop().then(() => undefined));
-  const redis = new Redis(server.port);
-  redis.on('error', () => {});
-  onTestFinished(() => redis.disconnect());
-  const place = { address: { host: '127.0.0.1', port: server.port } };
-  const replica = new Replica(place, { stream: STREAM });
-  const REDIS_URL = `127.0.0.1:${server.port}`;
-  return { server, redis, replica, env: { REDIS_URL, EVENTS_STREAM: STREAM } };
+async function startStream() {
+  const { server, redis, replica } = await startFixture();
+  const env = { REDIS_URL: `127.0.0.1:${server.port}`, EVENTS_STREAM: STREAM };
+  return { server, redis, replica: replica(), env };
 }
 
 describe('the command', () => {
@@ -136,7 +125,6 @@ describe('the command', () => {
   });
 
   test.each([
-    ['invalid arguments', ['--count', '0'], {}, /invalid --count/],
     ['invalid settings', [], { PORT: 'x' }, /^weir: PORT="x" must be/],
     [
       'no stream',
@@ -152,7 +140,7 @@ describe('the command', () => {
   });
 
   test('reports an unavailable Redis with advice and exits with 1', async () => {
-    const { server, env } = await startFixture();
+    const { server, env } = await startStream();
     await server.kill();
     const { code, printed, errors } = await weirEvents([], env);
     expect([code, printed]).toEqual([1, []]);
@@ -164,7 +152,7 @@ describe('the command', () => {
   });
 
   test('prints events on stdout, and missing or invalid entries on stderr', async () => {
-    const { redis, replica, env } = await startFixture();
+    const { redis, replica, env } = await startStream();
     for (const version of [1, 2, 3]) replica.audit(version);
     replica.abuse('a b');
     await replica.waitForWritten(4);
@@ -185,7 +173,7 @@ describe('the command', () => {
   });
 
   test('prints one kind as JSON, starting at an entry ID', async () => {
-    const { replica, env } = await startFixture();
+    const { replica, env } = await startStream();
     for (const version of [1, 2, 3, 4, 5]) replica.audit(version);
     replica.abuse('k');
     await replica.waitForWritten(6);
@@ -198,7 +186,7 @@ describe('the command', () => {
   });
 
   test('resumes from its position in a consumer group', async () => {
-    const { replica, env } = await startFixture();
+    const { replica, env } = await startStream();
     replica.audit(1);
     await replica.waitForWritten(1);
     const args = ['--group', 'g', '--consumer', 'c'];
@@ -218,24 +206,18 @@ describe('the process', () => {
   }
 
   test('follows until SIGINT and exits with 0', async () => {
-    const { replica, env } = await startFixture();
+    const { replica, env } = await startStream();
     const child = start(['--follow', '--group', 'g', '--consumer', 'c'], env);
     replica.audit(1);
-    await until(
-      () => child.output,
-      (output) => output.includes('version=1'),
-    );
+    await expect.poll(() => child.output).toContain('version=1');
     replica.audit(2);
-    await until(
-      () => child.output,
-      (output) => output.includes('version=2'),
-    );
+    await expect.poll(() => child.output).toContain('version=2');
     expect(await child.stop('SIGINT')).toEqual({ code: 0, signal: null });
     expect(child.output.trim().split('\n')).toHaveLength(2);
   });
 
   test('exits quietly when the reader closes the pipe', async () => {
-    const { replica, env } = await startFixture();
+    const { replica, env } = await startStream();
     for (let i = 0; i < 500; i++) replica.audit(i);
     await replica.waitForWritten(500);
     const child = new Child({

@@ -1,19 +1,10 @@
 /** `weir raft inspect`: its report on a directory, which it never modifies. */
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { formatSegmentName, formatSnapshotName } from '../../src/quota/peers/storage/file-names.ts';
 import { RaftStorage } from '../../src/quota/peers/storage/raft-storage.ts';
-import { makePipe } from '../config/support.ts';
+import { createLimitsDirectory, makePipe } from '../config/support.ts';
 import {
   createPersist,
   createTestSnapshot,
@@ -24,16 +15,15 @@ import { weir as runWeir } from './run-weir.ts';
 
 const weir = (...args: readonly string[]) => runWeir(args);
 
-function emptyDirectory(): string {
-  const path = mkdtempSync(join(tmpdir(), 'weir-inspect-'));
-  onTestFinished(() => rmSync(path, { recursive: true, force: true }));
-  return path;
+async function openVoter() {
+  const path = createLimitsDirectory();
+  const { storage } = await RaftStorage.open(path, { clusterId: 'c', nodeId: 'a', voters: ['a'] });
+  return { path, storage };
 }
 
 /** Creates a voter with a snapshot at index 2 and entries up to index 5. */
 async function voterDirectory(): Promise<string> {
-  const path = emptyDirectory();
-  const { storage } = await RaftStorage.open(path, { clusterId: 'c', nodeId: 'a', voters: ['a'] });
+  const { path, storage } = await openVoter();
   await storage.persist(createPersist({ entries: [...entries(1, 3), entry(4, 1, null)] }));
   await storage.persist(
     createPersist({
@@ -105,12 +95,7 @@ describe('weir raft inspect', () => {
   });
 
   test('shows the end of a long log, and a lock', async () => {
-    const path = emptyDirectory();
-    const { storage } = await RaftStorage.open(path, {
-      clusterId: 'c',
-      nodeId: 'a',
-      voters: ['a'],
-    });
+    const { path, storage } = await openVoter();
     await storage.persist(createPersist({ vote: null, entries: entries(1, 30) }));
     const lines = weir('raft', 'inspect', path).printed;
     expect(lines[2]).toMatch(new RegExp(`^locked by lock-[\\w-]+: \\{"pid":${process.pid},`));
@@ -120,12 +105,7 @@ describe('weir raft inspect', () => {
   });
 
   test('handles an empty log without a snapshot', async () => {
-    const path = emptyDirectory();
-    const { storage } = await RaftStorage.open(path, {
-      clusterId: 'c',
-      nodeId: 'a',
-      voters: ['a'],
-    });
+    const { path, storage } = await openVoter();
     await storage.close();
     const { code, printed } = weir('raft', 'inspect', path);
     expect(code).toBe(0);
@@ -176,7 +156,7 @@ describe('weir raft inspect', () => {
   });
 
   test('fails for a directory that does not belong to a voter', () => {
-    const path = emptyDirectory();
+    const path = createLimitsDirectory();
     makePipe(join(path, SEGMENT));
     mkdirSync(join(path, SNAPSHOT));
     const { code, printed } = weir('raft', 'inspect', path);
@@ -197,7 +177,7 @@ describe('weir raft inspect', () => {
   });
 
   test('reports why a directory is unreadable', () => {
-    const path = join(emptyDirectory(), 'none');
+    const path = join(createLimitsDirectory(), 'none');
     const { code, errors } = weir('raft', 'inspect', path);
     expect(code).toBe(1);
     expect(errors[0]).toMatch(/^weir: cannot read .*none: ENOENT/);

@@ -3,13 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { parseLimits } from '../../src/config/parse-limits.ts';
 import { formatProblem } from '../../src/config/problem.ts';
 import type { DescriptorConfig } from '../../src/core/rules/limits-file.ts';
+import { listProblems } from './parse-text.ts';
 
 const LIMIT = '    rate_limit:\n      unit: minute\n      requests_per_unit: 10\n';
 const EDGE = `domain: edge\ndescriptors:\n  - key: user\n${LIMIT}`;
-
-function listProblems(text: string): string[] {
-  return parseLimits('f', text).problems.map((problem) => formatProblem(problem).slice(2));
-}
 
 function parseKeys(text: string): (string | undefined)[] {
   const { config, problems } = parseLimits('f', text);

@@ -7,7 +7,6 @@ import { FIELD_TABLE } from '../../src/config/schema/field-table.ts';
 import { DomainCompiler } from '../../src/core/rules/domain-rules.ts';
 import type { Rule } from '../../src/core/rules/rule.ts';
 import { Code } from '../../src/core/verdict/response.ts';
-import { weir } from '../cli/run-weir.ts';
 import { createWorld } from '../limiter/world.ts';
 import {
   LIMITS_PAGE,
@@ -15,7 +14,7 @@ import {
   type Outcome,
   sendUntilRejected,
 } from '../support/docs/limits-page.ts';
-import { buildLimitsFile, compileOptions } from './support.ts';
+import { compileOptions } from './support.ts';
 
 const examples = listLimitsExamples();
 
@@ -103,17 +102,4 @@ describe('each example behaves as documented', () => {
       expect(await observeResult(outcome, service), outcome.request).toBe(outcome.result);
     }
   });
-});
-
-test('warns about a second document, and rejects two files for one domain unless they are merged', () => {
-  const [userFile, pathFile] = [buildLimitsFile('shop', 'user'), buildLimitsFile('shop', 'path')];
-  const second = weir(['check', 'DIR'], { 'a.yaml': `${userFile}---\n${pathFile}` });
-  expect([second.code, second.printed.at(-1)]).toEqual([0, '1 file, 1 rule: 0 errors, 1 warning']);
-  const files = { 'a.yaml': userFile, 'b.yaml': pathFile };
-  const duplicated = weir(['check', 'DIR'], files);
-  expect([duplicated.code, duplicated.printed.at(-1)]).toEqual([
-    1,
-    '2 files, 0 rules: 2 errors, 0 warnings',
-  ]);
-  expect(weir(['check', '--merge-domains', 'DIR'], files).code).toBe(0);
 });

@@ -1,11 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { parseLimits } from '../../src/config/parse-limits.ts';
-import { formatProblem } from '../../src/config/problem.ts';
-
-/** Returns the formatted problems without the file name. */
-function listProblems(text: string): string[] {
-  return parseLimits('f', text).problems.map((problem) => formatProblem(problem).slice(2));
-}
+import { listProblems } from './parse-text.ts';
 
 const fileWithLimit = (fields: string): string => `domain: d
 descriptors:

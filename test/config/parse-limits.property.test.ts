@@ -3,11 +3,9 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { parseLimits } from '../../src/config/parse-limits.ts';
 import { isError } from '../../src/config/problem.ts';
-import { RuleStats } from '../../src/core/counting/rule-stats.ts';
 import { DomainCompiler } from '../../src/core/rules/domain-rules.ts';
-import { createExactKeyFormat } from '../../src/core/rules/key-format.ts';
-import { EPOCH_CALENDAR } from '../../src/core/rules/window.ts';
 import { anyCharacter, fc } from '../support/seeded.ts';
+import { compileOptions } from './support.ts';
 
 const EXAMPLE = readFileSync(
   new URL('../../config/limits/example.yaml', import.meta.url),
@@ -54,14 +52,7 @@ function checkText(text: string): void {
     expect(message).not.toBe('');
   }
   if (config === null) return;
-  const compiler = new DomainCompiler(config.domain, {
-    keyFormat: createExactKeyFormat(''),
-    calendar: EPOCH_CALENDAR,
-    nearLimitRatio: 0.8,
-    bindStats: () => new RuleStats(),
-    failureMode: 'error',
-    bindCallerSuppliedStats: () => new RuleStats(),
-  });
+  const compiler = new DomainCompiler(config.domain, compileOptions);
   for (const descriptor of config.descriptors) compiler.add(descriptor);
   compiler.finish();
 }

@@ -1,20 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { parseLimits } from '../../src/config/parse-limits.ts';
-import { formatProblem, isError, PROBLEMS_MAX } from '../../src/config/problem.ts';
+import { PROBLEMS_MAX } from '../../src/config/problem.ts';
 import { ALIASED_NODES_MAX, NESTING_MAX } from '../../src/config/size-limits.ts';
 import type { DescriptorConfig } from '../../src/core/rules/limits-file.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
-
-/** Returns the formatted problems without the file name. */
-function listProblems(text: string): string[] {
-  return parseLimits('f', text).problems.map((problem) => formatProblem(problem).slice(2));
-}
-
-function parseDescriptors(text: string): readonly DescriptorConfig[] {
-  const { config, problems } = parseLimits('f', text);
-  expect(problems.filter(isError).map(formatProblem)).toEqual([]);
-  return config?.descriptors ?? [];
-}
+import { listProblems, parseDescriptors } from './parse-text.ts';
 
 /** Parses a file that has one descriptor with these fields. */
 function parseDescriptor(fields: string): DescriptorConfig {

@@ -1,5 +1,3 @@
-/** Event recording against a real Redis. */
-import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
 import { classifyReplyError } from '../../src/counters/redis/redis-errors.ts';
@@ -10,23 +8,16 @@ import { createEventStreamLog } from '../../src/service/monitoring/event-logs.ts
 import { createLoadListener } from '../../src/service/monitoring/load-listener.ts';
 import { createRedisStore } from '../../src/service/stores/redis-store.ts';
 import type { Settings } from '../../src/settings/settings.ts';
-import { Logger } from '../../src/telemetry/logger.ts';
 import { group, sendGroups } from '../contract/charges.ts';
 import { until } from '../support/child.ts';
 import { Operator } from '../support/operator.ts';
-import { startRedis } from '../support/redis/redis-server.ts';
 import { compileDomain } from '../support/rules.ts';
 import { parseTestSettings } from '../support/settings.ts';
-import { readStoredEvents } from '../telemetry/events/fixture.ts';
+import { createTestLogger } from '../support/test-logger.ts';
+import { readStoredEvents, startFixture } from '../telemetry/events/fixture.ts';
 import { createTestTelemetry } from '../telemetry/test-telemetry.ts';
 
 const STREAM = 'weir:events';
-
-function createTestLogger(): { logger: Logger; lines: string[] } {
-  const lines: string[] = [];
-  const write = (line: string): number => lines.push(line.replace(/^time="[^"]*" /, '').trimEnd());
-  return { lines, logger: new Logger({ level: 'DEBUG', format: 'text', write, now: () => 0 }) };
-}
 
 async function openRecorder(
   settings: Settings,
@@ -38,11 +29,7 @@ async function openRecorder(
 }
 
 async function setUp(env: Record<string, string> = {}) {
-  const server = await startRedis();
-  onTestFinished(() => server.stop().then(() => undefined));
-  const redis = new Redis(server.port);
-  redis.on('error', () => {});
-  onTestFinished(() => redis.disconnect());
+  const { server, redis } = await startFixture();
   const settings = parseTestSettings({
     REDIS_URL: `127.0.0.1:${server.port}`,
     REDIS_SOCKET_TYPE: 'tcp',
@@ -180,10 +167,7 @@ test('exposes metrics for written, dropped and queued events', async () => {
   recorder.start();
   const over = { key: 'k', hits: 1, requests: 1, limit: { capacity: 1 }, rule: { path: 'user' } };
   for (let i = 0; i < 7; i++) recorder.abuse.recordOverLimit('shop', { ...over, key: `k${i}` }, 0);
-  await until(
-    () => recorder.log.queues.abuse.written,
-    (written) => written === 5,
-  );
+  await expect.poll(() => recorder.log.queues.abuse.written).toBe(5);
   const page = await lines('weir_events');
   expect(page).toEqual(
     expect.arrayContaining([
@@ -226,8 +210,8 @@ test('logs connection errors as warnings with advice, and other changes at debug
   log({ kind: 'error', text: 'OOM x', row: classifyReplyError('OOM'), leftOut: 0, ...endpoint });
   log({ kind: 'error', text: 'OOM x', row: classifyReplyError('OOM'), leftOut: 4, ...endpoint });
   expect(lines).toEqual([
-    expect.stringMatching(/^level=debug .*events connection changed state.* kind=ready/),
-    expect.stringMatching(/^level=warn.*failed to write events.* class=oom .*advice=/),
+    expect.stringMatching(/ level=debug .*events connection changed state.* kind=ready/),
+    expect.stringMatching(/ level=warn.*failed to write events.* class=oom .*advice=/),
     expect.stringMatching(/leftOut=4/),
   ]);
 });

@@ -1,16 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { readSettings } from '../../src/settings/read-settings.ts';
 import type { QuotaSettings } from '../../src/settings/settings.ts';
+import { readProblems } from './read-problems.ts';
 
 function read(env: Record<string, string>): { quota: QuotaSettings; notes: readonly string[] } {
   const result = readSettings(env);
   if (!('settings' in result)) throw new Error(result.problems.join('\n'));
   return { quota: result.settings.quota, notes: result.notes };
-}
-
-function readProblems(env: Record<string, string>): readonly string[] {
-  const result = readSettings(env);
-  return 'problems' in result ? result.problems : [];
 }
 
 const LOCAL = 'a=127.0.0.1:9001,b=localhost:9002,c=[::1]:9003';

@@ -2,19 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { EPOCH_ALIGNED } from '../../src/core/rules/window.ts';
 import { describeSettings } from '../../src/settings/describe-settings.ts';
 import { type Environment, readSettings } from '../../src/settings/read-settings.ts';
-import type { Settings } from '../../src/settings/settings.ts';
 import { SETTINGS_TABLE } from '../../src/settings/table.ts';
-
-function read(env: Environment): Settings {
-  const result = readSettings(env);
-  if ('problems' in result) throw new Error(result.problems.join('\n'));
-  return result.settings;
-}
-
-function readProblems(env: Environment): readonly string[] {
-  const result = readSettings(env);
-  return 'problems' in result ? result.problems : [];
-}
+import { parseTestSettings as read } from '../support/settings.ts';
+import { readProblems } from './read-problems.ts';
 
 it.each(['0.0.0.0', '::'])('%s means both address families, except for the admin port', (host) => {
   const { server, metrics } = read({

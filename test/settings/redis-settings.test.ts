@@ -2,18 +2,9 @@ import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { describeSettings } from '../../src/settings/describe-settings.ts';
 import { type Environment, readSettings } from '../../src/settings/read-settings.ts';
-import type { RedisSettings, Settings } from '../../src/settings/settings.ts';
-
-function read(env: Environment): Settings {
-  const result = readSettings(env);
-  if ('problems' in result) throw new Error(result.problems.join('\n'));
-  return result.settings;
-}
-
-function readProblems(env: Environment): readonly string[] {
-  const result = readSettings(env);
-  return 'problems' in result ? result.problems : [];
-}
+import type { RedisSettings } from '../../src/settings/settings.ts';
+import { parseTestSettings as read } from '../support/settings.ts';
+import { readProblems } from './read-problems.ts';
 
 describe('Redis variables with counters in memory', () => {
   it.each([

@@ -7,6 +7,7 @@ import { MetricRegistry } from '../../src/telemetry/metric-registry.ts';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
 import { REFERENCE_METRICS } from '../../src/telemetry/reference-metrics.ts';
 import { Telemetry } from '../../src/telemetry/telemetry.ts';
+import { countTurns } from '../support/turn-counter.ts';
 import { createTestTelemetry, joinChunks, WIDE_BOUNDS } from './test-telemetry.ts';
 
 describe('the metrics page', () => {
@@ -120,23 +121,16 @@ describe('the metrics page', () => {
     const { telemetry } = createTestTelemetry({ bounds: { seriesPerDomainMax: 100_000 } });
     for (let i = 0; i < 100_000; i += 1)
       telemetry.getCallerSuppliedStats('d', `k_${i}`).totalHits = i + 1;
-    let turns = 0;
-    let isDone = false;
-    const count = (): void => {
-      turns += 1;
-      if (!isDone) setImmediate(count);
-    };
-    setImmediate(count);
+    const readTurns = countTurns();
     let lines = 0;
     for await (const chunk of telemetry.renderPageChunks()) {
       const inChunk = chunk.split('\n').length - 1;
       expect(inChunk).toBeLessThan(2100);
       lines += inChunk;
     }
-    isDone = true;
     expect(lines).toBeGreaterThan(100_000);
     // 5 families and the flattened names, 50 slices each.
-    expect(turns).toBeGreaterThanOrEqual(290);
+    expect(readTurns()).toBeGreaterThanOrEqual(290);
   });
 
   it('keeps all existing series if new ones are added during rendering', async () => {

@@ -10,26 +10,25 @@ import { MetricAggregator, type RegistrySnapshot } from '../../src/telemetry/met
 import { MetricRegistry } from '../../src/telemetry/metric-registry.ts';
 import type { Telemetry } from '../../src/telemetry/telemetry.ts';
 import { loadRules } from './loaded-rules.ts';
-import { createTestTelemetry, joinChunks } from './test-telemetry.ts';
+import { createTestTelemetry, joinChunks, type TestTelemetry } from './test-telemetry.ts';
 
-/** Simulates sending a report between processes. */
-function transfer(report: CountsReport): CountsReport {
-  return structuredClone(report);
+/** Connects a worker to the supervisor. `send` transfers the worker's reports, and returns them. */
+function addWorker(supervisor: TestTelemetry, { telemetry } = createTestTelemetry()) {
+  const reporter = new CountsReporter(telemetry.counts, { reportsTallies: true });
+  const receiver = new CountsReceiver(supervisor.telemetry.counts);
+  const send = (): CountsReport[] =>
+    Array.from(reporter.take(), (report) => {
+      receiver.add(structuredClone(report));
+      return report;
+    });
+  return { telemetry, receiver, send };
 }
 
 describe('worker counts', () => {
   test("are added to the supervisor's page exactly once", async () => {
     const supervisor = createTestTelemetry();
-    const workers = [createTestTelemetry(), createTestTelemetry()].map(({ telemetry }) => ({
-      telemetry,
-      reporter: new CountsReporter(telemetry.counts),
-      receiver: new CountsReceiver(supervisor.telemetry.counts),
-    }));
-    const exchange = (): void => {
-      for (const { reporter, receiver } of workers) {
-        for (const report of reporter.take()) receiver.add(transfer(report));
-      }
-    };
+    const workers = [addWorker(supervisor), addWorker(supervisor)];
+    const exchange = () => workers.map(({ send }) => send());
     for (const { telemetry } of workers) {
       telemetry.getRuleStats('shop', 'user').totalHits += 3;
       telemetry.getCallerSuppliedStats('shop', 'user_ann').nearLimit += 1;
@@ -58,14 +57,8 @@ describe('worker counts', () => {
 
   test('include responses and rule tallies, matched by limit after a reload', async () => {
     const supervisor = createTestTelemetry();
-    const receiver = new CountsReceiver(supervisor.telemetry.counts);
-    const { telemetry } = createTestTelemetry();
-    const reporter = new CountsReporter(telemetry.counts, { reportsTallies: true });
-    const exchange = (): number[] =>
-      Array.from(reporter.take(), (report) => {
-        receiver.add(transfer(report));
-        return report.tallies.length;
-      });
+    const { telemetry, send } = addWorker(supervisor);
+    const exchange = (): number[] => send().map(({ tallies }) => tallies.length);
     const load = async (...limits: readonly string[]): Promise<RuleTally[]> => {
       const byKey = Object.fromEntries(limits.map((limit, index) => [`k${index}`, limit]));
       const { domains } = await loadRules(telemetry, ['shop'], byKey);
@@ -110,12 +103,7 @@ describe('worker counts', () => {
 
   test('of removed paths are dropped on both sides, and resume if the path returns', async () => {
     const supervisor = createTestTelemetry();
-    const receiver = new CountsReceiver(supervisor.telemetry.counts);
-    const { telemetry } = createTestTelemetry();
-    const reporter = new CountsReporter(telemetry.counts);
-    const exchange = (): void => {
-      for (const report of reporter.take()) receiver.add(transfer(report));
-    };
+    const { telemetry, send: exchange } = addWorker(supervisor);
     const load = async (target: Telemetry, ...keys: readonly string[]): Promise<void> => {
       await loadRules(target, ['shop'], Object.fromEntries(keys.map((key) => [key, '1/hour'])));
     };
@@ -144,20 +132,18 @@ describe('worker counts', () => {
   test("of components are summed, and an exited worker's gauges are removed", async () => {
     const supervisor = createTestTelemetry();
     const workers = [5, 7].map((value) => {
-      const { telemetry } = createTestTelemetry();
+      const worker = addWorker(supervisor);
+      const { telemetry } = worker;
       telemetry.registerComponentStat('ratelimit.redis_pool.cx_total', 'counter', () => value);
       telemetry.registerComponentStat('ratelimit.redis_pool.cx_active', 'gauge', () => value);
       telemetry.createCommandTimer('redis_pool')(value);
-      const reporter = new CountsReporter(telemetry.counts);
-      return { reporter, receiver: new CountsReceiver(supervisor.telemetry.counts) };
+      return worker;
     });
     const page = () =>
       supervisor.lines('ratelimit_redis_pool', 'ratelimit_redis_cmd_time_seconds_count');
     const times = 'ratelimit_redis_cmd_time_seconds_count{pool="redis_pool"} 2';
     for (const _ of [1, 2]) {
-      for (const { reporter, receiver } of workers) {
-        for (const report of reporter.take()) receiver.add(transfer(report));
-      }
+      for (const { send } of workers) send();
       expect(await page()).toEqual([
         times,
         'ratelimit_redis_pool_cx_active 12',
@@ -189,12 +175,11 @@ describe('worker counts', () => {
     const bounds = { seriesPerDomainMax: 2 };
     const supervisor = createTestTelemetry({ bounds });
     for (const local of ['a', 'b']) {
-      const worker = createTestTelemetry({ bounds });
+      const worker = addWorker(supervisor, createTestTelemetry({ bounds }));
       for (const path of ['1', '2', '3']) {
         worker.telemetry.getCallerSuppliedStats('shop', `${local}${path}`).totalHits += 1;
       }
-      const receiver = new CountsReceiver(supervisor.telemetry.counts);
-      for (const report of new CountsReporter(worker.telemetry.counts).take()) receiver.add(report);
+      worker.send();
     }
     expect(await supervisor.lines('ratelimit_service_rate_limit_total_hits')).toEqual([
       'ratelimit_service_rate_limit_total_hits{domain="shop",key1="a1"} 1',

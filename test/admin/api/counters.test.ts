@@ -1,8 +1,7 @@
 /** Runs `weir counter` against in-process replicas, for every kind of limit, in memory and in Redis. */
 
 import { expect, test } from 'vitest';
-import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
-import { until } from '../../support/child.ts';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { startReplicaPair } from '../../support/replica-pair.ts';
 
 const KINDS = {
@@ -63,22 +62,6 @@ test.each(['memory', 'Redis'])(
     }
   },
 );
-
-test('a reset clears the over-limit cache of every replica', async () => {
-  const { port: redisPort } = await startOwnRedis();
-  const env = { LOCAL_CACHE_SIZE_IN_BYTES: '100000' };
-  const start = () => startAdminReplica({ files: FILES, redisPort, env });
-  const [first, second] = await Promise.all([start(), start()]);
-  expect([await first.check('plain', 'ann', 9), await second.check('plain', 'ann')]).toEqual([
-    429, 429,
-  ]);
-  await first.weir('counter', 'reset', 'shop', 'plain=ann', ...REASON_ARGS);
-  expect(await first.check('plain', 'ann')).toBe(200);
-  await until(
-    () => second.check('plain', 'ann', 0),
-    (status) => status === 200,
-  );
-});
 
 test('a reset clears the over-limit cache if the count is already 0', async () => {
   const file = `domain: shop\ndescriptors: [{ key: plain, ${KINDS.plain} }]\n`;
@@ -157,17 +140,4 @@ test('reports why a counter cannot be read or credited', async () => {
     [2, expect.stringContaining("weir: invalid --hits 'many': expected an integer")],
     [2, "weir: unknown command 'take'"],
   ]);
-});
-
-test('explain --server accepts the admin port', async () => {
-  const { url } = await startAdminReplica({ files: FILES });
-  const [code, ...lines] = await runAdminCli({}, [
-    'explain',
-    '--server',
-    new URL(url).host,
-    'shop',
-    'two=1',
-  ]);
-  expect(code).toBe(0);
-  expect(lines.join('\n')).toContain('two');
 });

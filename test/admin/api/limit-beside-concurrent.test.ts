@@ -15,14 +15,7 @@ test.each([
 ])('override set %s --limit %s changes only the rate limit', async (target, limit) => {
   const { weir, counters } = await startReplica(LIMITS);
   const [code] = await weir(
-    'override',
-    'set',
-    'shop',
-    target,
-    '--limit',
-    limit,
-    '--reason',
-    'test',
+    ...`override set shop ${target} --limit ${limit} --reason test`.split(' '),
   );
   expect(code).toBe(0);
   expect((await counters('user=ann')).map(({ allows }) => allows)).toEqual([
@@ -33,15 +26,6 @@ test.each([
 
 test('a number without a unit is rejected with the names that select one limit', async () => {
   const { weir } = await startReplica(LIMITS);
-  const output = await weir(
-    'override',
-    'set',
-    'shop',
-    'user=ann',
-    '--limit',
-    '50',
-    '--reason',
-    'test',
-  );
+  const output = await weir(...'override set shop user=ann --limit 50 --reason test'.split(' '));
   expect(output.join(' ')).toContain('user.rate_limit, user (concurrent)');
 });

@@ -8,6 +8,7 @@ import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rl
 import { buildLimitsFile, createLimitsDirectory } from '../../config/support.ts';
 import { ControlPlane } from '../../config/xds/control-plane.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
+import { callMethod } from './call-method.ts';
 
 interface Page {
   readonly files: readonly { domain: string; name: string; text: string }[];
@@ -16,11 +17,7 @@ interface Page {
 }
 
 async function fetchPage(url: string, pageToken = ''): Promise<Page> {
-  const headers = { 'content-type': 'application/json' };
-  const body = JSON.stringify({ pageToken });
-  return (await (
-    await fetch(`${url}ListLimits`, { method: 'POST', headers, body })
-  ).json()) as Page;
+  return (await callMethod(url, 'ListLimits', { pageToken })).body as Page;
 }
 
 test('lists the active files in full, and rejects a page token from before a reload', async () => {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { startAdminReplica } from '../../support/admin-replica.ts';
+import { callMethod } from './call-method.ts';
 
 const GENERATED = Array.from(
   { length: 1100 },
@@ -20,14 +21,8 @@ ${GENERATED.join('')}`,
 
 test('lists, searches and pages the rules of a domain', async () => {
   const { url, check } = await startAdminReplica({ files: FILES });
-  const list = async (request: object) => {
-    const response = await fetch(new URL('/weir.admin.v1.RuleService/ListRules', url), {
-      method: 'POST',
-      headers: { 'content-type': 'application/json' },
-      body: JSON.stringify({ domain: 'shop', ...request }),
-    });
-    return (await response.json()) as { rules: object[] };
-  };
+  const list = async (request: object) =>
+    (await callMethod(url, 'ListRules', { domain: 'shop', ...request })).body;
   await check('user', 'ann');
   expect(await list({ pageSize: 3 })).toMatchObject({
     rules: [
@@ -52,7 +47,7 @@ test('lists, searches and pages the rules of a domain', async () => {
   });
   expect(await list({ search: 'PATH=/f' })).toMatchObject({ rulesTotal: 1, clientKeys: ['user'] });
   expect(await list({ hasUsage: true })).toMatchObject({ rulesTotal: 1102 });
-  expect((await list({ pageSize: 1000 })).rules).toHaveLength(200);
+  expect(await list({ pageSize: 1000 })).toHaveProperty('rules.length', 200);
   expect(await list({ pageToken: '-1' })).toMatchObject({ code: 'invalid_argument' });
   expect(await list({ domain: 'other' })).toMatchObject({ code: 'not_found' });
 });

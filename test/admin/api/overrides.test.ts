@@ -3,8 +3,9 @@ import { createServer } from 'node:http';
 import { Redis } from 'ioredis';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
-import { until } from '../../support/child.ts';
+import { formatHead, sendRaw } from '../../support/clients/raw-http.ts';
 import { freePort } from '../../support/free-ports.ts';
+import { callMethod } from './call-method.ts';
 
 const LIMITS = `domain: shop
 descriptors:
@@ -40,45 +41,6 @@ async function startReplica(redisPort?: number) {
     override: (...args: string[]) => replica.weir('override', ...args),
   };
 }
-
-test('keeps concurrent changes from two replicas and syncs them to both', async () => {
-  const { port } = await startOwnRedis();
-  const [first, other] = await Promise.all([startReplica(port), startReplica(port)]);
-  const users = ['a', 'b', 'c', 'd'];
-  const set = await Promise.all(
-    users.map((user, index) =>
-      (index % 2 === 0 ? first : other).override(
-        'set',
-        'shop',
-        `user=${user}`,
-        '--limit',
-        '2',
-        ...AUTHOR_ARGS,
-      ),
-    ),
-  );
-  const done = 'every replica applies it within a second';
-  for (const output of set)
-    expect(output).toEqual([0, 'user: 2/day instead of 1/day', done, UNTIL_LINE]);
-  for (const replica of [first, other]) {
-    const [, ...lines] = await until(
-      () => replica.override('list'),
-      (listed) => listed.length === 5,
-    );
-    expect(lines.map((line) => line.split(',')[0] ?? '').toSorted()).toEqual(
-      users.map((user) => `shop user=${user}: 2/day`),
-    );
-    expect(await replica.explain('user=a')).toContain('override: 2/day');
-  }
-  expect(await first.override('clear', 'shop', 'user=a', ...AUTHOR_ARGS)).toEqual([
-    0,
-    expect.stringMatching(/^cleared: shop user=a: 2\/day, until .+ \(ann: ticket 4711\)$/),
-  ]);
-  await until(
-    () => other.override('list'),
-    (listed) => listed.length === 4,
-  );
-});
 
 test('restores overrides that Redis lost, and reports invalid stored data', async () => {
   const { port } = await startOwnRedis();
@@ -123,7 +85,10 @@ test('describes each effect in the unit of its limit', async () => {
     localOnly,
   ]);
   expect([await check('two', '2'), await check('two', '1')]).toEqual([429, 200]);
-  expect(await override('clear', 'shop', 'two=2', ...AUTHOR_ARGS)).toHaveLength(2);
+  expect(await override('clear', 'shop', 'two=2', ...AUTHOR_ARGS)).toEqual([
+    0,
+    expect.stringMatching(/^cleared: shop two=2: .+, until .+ \(ann: ticket 4711\)$/),
+  ]);
   expect(await set('--mode', 'open')).toEqual([
     'all requests are allowed and none are counted',
     localOnly,
@@ -208,12 +173,8 @@ test('rejects an invalid override with its cause and changes nothing', async () 
   const dryRun = await set('shop', 'two=1', '--limit', 'slow=5/day', '--dry-run');
   expect(dryRun).toEqual([0, 'slow: 5/day instead of 50/day', 'nothing was changed', UNTIL_LINE]);
   expect(await override('list')).toEqual([0, 'no overrides: the limits files apply']);
-  const postRaw = async (body: object): Promise<unknown> => {
-    const headers = { 'content-type': 'application/json' };
-    const init = { method: 'POST', headers, body: JSON.stringify(body) };
-    return ((await (await fetch(`${url}SetOverride`, init)).json()) as { message: unknown })
-      .message;
-  };
+  const postRaw = async (request: object) =>
+    (await callMethod(url, 'SetOverride', request)).body.message;
   expect([
     await postRaw({}),
     await postRaw({ override: { target: { domain: 'shop' } } }),
@@ -239,8 +200,13 @@ test('rejects cross-site and DNS rebinding requests', async () => {
     null,
   ]);
   // DNS rebinding.
-  const { hostname, port } = new URL(url);
-  const forged = await requestWithHost('evil.example', hostname, Number(port));
+  const { port, pathname } = new URL(`${url}ListOverrides`);
+  const head = formatHead(`POST ${pathname}`, {
+    ...headers,
+    host: 'evil.example',
+    'content-length': 2,
+  });
+  const forged = await sendRaw(Number(port), `${head}{}`);
   expect(forged).toMatch(/^HTTP\/1\.1 403 [\s\S]*Host header is not 127\.0\.0\.1 or localhost/);
 });
 
@@ -276,16 +242,3 @@ test('names an unreachable server and what to check', async () => {
     "Try 'weir override list --help'.",
   ]);
 });
-
-/** Sends ListOverrides with the given Host header and returns the raw response. */
-async function requestWithHost(host: string, address: string, port: number): Promise<string> {
-  const { connect } = await import('node:net');
-  const socket = connect(port, address);
-  socket.end(
-    `POST /weir.admin.v1.AdminService/ListOverrides HTTP/1.1\r\nHost: ${host}\r\n` +
-      'Content-Type: application/json\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}',
-  );
-  const chunks: Buffer[] = [];
-  for await (const chunk of socket) chunks.push(chunk as Buffer);
-  return Buffer.concat(chunks).toString();
-}

@@ -1,6 +1,7 @@
 /** Each field of an admin API request is either honored or rejected. */
 import { expect, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { callMethod } from './call-method.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
@@ -40,15 +41,6 @@ test('override set and clear change only the limit that is named', async () => {
 test('a field that cannot be honored is rejected', async () => {
   const { port: redisPort } = await startOwnRedis();
   const { url, check } = await startAdminReplica({ files: FILES, redisPort });
-  const call = async (method: string, body: object): Promise<string> => {
-    const headers = { 'content-type': 'application/json' };
-    const response = await fetch(url + method, {
-      method: 'POST',
-      headers,
-      body: JSON.stringify(body),
-    });
-    return `${response.status} ${((await response.json()) as { message?: string }).message}`;
-  };
   const target = { domain: 'shop' };
   const until = new Date(Date.now() + 5000).toISOString();
   const override = { target, mode: 'closed', until, by: 'ann', reason: 'test' };
@@ -62,7 +54,10 @@ test('a field that cannot be honored is rejected', async () => {
     ['ListStandingLimits', { ...customer, domain: '' }, /^400 domain: /],
     ['ListStandingLimits', { ...customer, pageToken: '1' }, /^400 pageToken: /],
   ];
-  for (const [method, body, expected] of cases) expect(await call(method, body)).toMatch(expected);
+  for (const [method, request, expected] of cases) {
+    const { status, body } = await callMethod(url, method, request);
+    expect(`${status} ${body.message}`).toMatch(expected);
+  }
   expect(await check('user', 'ann')).toBe(200);
 });
 

@@ -1,8 +1,7 @@
 /** Authentication and authorization with ADMIN_TOKEN_FILE. */
-import { mkdirSync, mkdtempSync, renameSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, renameSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { AdminTokens, parseTokens } from '../../../src/admin/api/admin-tokens.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { runAdminCli, startAdminReplica } from '../../support/admin-replica.ts';
@@ -16,13 +15,7 @@ const [READER, CHANGER] = ['reader-'.padEnd(16, 'r'), 'changer-'.padEnd(16, 'c')
 const MISSING_TOKEN =
   "weir: missing token: use --token-file or WEIR_TOKEN_FILE, or send 'Authorization: Bearer TOKEN'";
 
-function createTempDirectory(): string {
-  const path = mkdtempSync(join(tmpdir(), 'weir-tokens-'));
-  onTestFinished(() => rmSync(path, { recursive: true }));
-  return path;
-}
-
-function writeTempFile(text: string, path = join(createTempDirectory(), 'token')): string {
+function writeTempFile(text: string, path = join(createLimitsDirectory(), 'token')): string {
   writeFileSync(path, text);
   return path;
 }

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createDebugServer } from '../../../src/admin/http/debug-server.ts';
 import type { HttpListener } from '../../../src/admin/http/http-listener.ts';
 import { CHUNK_LENGTH } from '../../../src/admin/http/text-stream.ts';
+import { countTurns } from '../../support/turn-counter.ts';
 
 let listener: HttpListener;
 let base: string;
@@ -103,22 +104,15 @@ describe('a page of 100,000 rules', () => {
   const LINE = 'domain.key: unit=HOUR requests_per_unit=1, shadow_mode: false, quota_mode: false';
 
   it('arrives complete and yields to the event loop', async () => {
-    let turns = 0;
-    let isCounting = true;
-    const count = (): void => {
-      turns += 1;
-      if (isCounting) setImmediate(count);
-    };
+    const readTurns = countTurns();
     let turnsAtFirst = 0;
     let turnsAtLast = 0;
     listRuleLines = function* () {
-      turnsAtFirst = turns;
+      turnsAtFirst = readTurns();
       for (let sent = 0; sent < LINES; sent += 1) yield LINE;
-      turnsAtLast = turns;
+      turnsAtLast = readTurns();
     };
-    count();
     const page = await getText('/rlconfig');
-    isCounting = false;
     expect(page.length).toBe(LINES * (LINE.length + 1));
     expect(turnsAtLast - turnsAtFirst).toBeGreaterThanOrEqual(
       Math.floor((LINES * LINE.length) / CHUNK_LENGTH / 2),
@@ -126,23 +120,16 @@ describe('a page of 100,000 rules', () => {
   });
 
   it('renders one chunk per event loop turn with 10 concurrent readers', async () => {
-    let turn = 0;
-    let isCounting = true;
-    const count = (): void => {
-      turn += 1;
-      if (isCounting) setImmediate(count);
-    };
+    const readTurns = countTurns();
     const chunk = 'x'.repeat(CHUNK_LENGTH);
     const chunkTurns: number[] = [];
     listRuleLines = function* () {
       for (let produced = 0; produced < 5; produced += 1) {
-        chunkTurns.push(turn);
+        chunkTurns.push(readTurns());
         yield chunk;
       }
     };
-    count();
     await Promise.all(Array.from({ length: 10 }, () => getText('/rlconfig')));
-    isCounting = false;
     expect(chunkTurns).toHaveLength(50);
     expect(new Set(chunkTurns).size).toBe(50);
   });

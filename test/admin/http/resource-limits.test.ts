@@ -8,12 +8,9 @@ import {
   DEFAULT_HTTP_LIMITS,
   type HttpLimits,
   type HttpListener,
-  type TlsOptions,
 } from '../../../src/admin/http/http-listener.ts';
-import { createHttpServer } from '../../../src/admin/http/http-server.ts';
-import { type JsonRouteOptions } from '../../../src/admin/http/json-route.ts';
+import { createHttpServer, type HttpServerOptions } from '../../../src/admin/http/http-server.ts';
 import type { HttpResult } from '../../../src/admin/replica/replica.ts';
-import { until } from '../../support/child.ts';
 
 const OK_RESULT: HttpResult = {
   status: 200,
@@ -36,13 +33,12 @@ interface Port {
 
 async function serve(
   limits: Partial<HttpLimits>,
-  handleJson: JsonRouteOptions['json'] = () => Promise.resolve(OK_RESULT),
-  tls?: TlsOptions,
+  options: Partial<HttpServerOptions> = {},
 ): Promise<Port> {
   const bodies = new BodyMemory({ bodyBytesMax: 10 * BLOCK, totalBytesMax: 8 * BLOCK });
   const listener = createHttpServer({
     address: { name: 'HTTP', host: '', port: 0, setting: 'PORT' },
-    json: handleJson,
+    json: () => Promise.resolve(OK_RESULT),
     bodies,
     isHealthy: () => true,
     whyUnhealthy: () => null,
@@ -50,7 +46,7 @@ async function serve(
     isStoreUnresponsive: () => false,
     log: () => {},
     limits: { ...DEFAULT_HTTP_LIMITS, ...limits },
-    ...(tls !== undefined && { tls }),
+    ...options,
   });
   const port = await listener.listen();
   cleanups.push(() => listener.close(0));
@@ -79,10 +75,7 @@ class Client {
   async request(path: string): Promise<string> {
     this.text = '';
     this.socket.write(`GET ${path} HTTP/1.1\r\nhost: x\r\n\r\n`);
-    await until(
-      () => this.text !== '' || this.isClosed,
-      (isDone) => isDone,
-    );
+    await expect.poll(() => this.text !== '' || this.isClosed).toBe(true);
     return this.text.slice(0, 12);
   }
 
@@ -109,10 +102,7 @@ describe('at the connection limit, a new connection', () => {
     expect(await first.request('/healthcheck')).toBe('HTTP/1.1 200');
     const fourth = new Client(port);
     expect(await fourth.request('/livez')).toBe('HTTP/1.1 200');
-    await until(
-      () => second.isClosed,
-      (isClosed) => isClosed,
-    );
+    await expect.poll(() => second.isClosed).toBe(true);
     expect([first.isClosed, third.isClosed, fourth.isClosed]).toEqual([false, false, false]);
     expect(listener.connections.counts).toEqual({ evicted: 1, refused: 0 });
     expect(listener.connections.size).toBe(3);
@@ -122,7 +112,7 @@ describe('at the connection limit, a new connection', () => {
     const readPem = (name: string): Buffer =>
       readFileSync(new URL(`../../protocol/tls/${name}.pem`, import.meta.url));
     const tls = { cert: readPem('server'), key: readPem('server.key') };
-    const { listener, port } = await serve({ connectionsMax: 2 }, undefined, tls);
+    const { listener, port } = await serve({ connectionsMax: 2 }, { tls });
     const agent = new Agent({ keepAlive: true, maxSockets: 1, rejectUnauthorized: false });
     cleanups.push(() => agent.destroy());
     const request = (): Promise<Socket> =>
@@ -136,10 +126,7 @@ describe('at the connection limit, a new connection', () => {
     const [handshaking] = (await connectClients(port, 1)) as [Client];
     expect(await request()).toBe(received);
     const [next] = (await connectClients(port, 1)) as [Client];
-    await until(
-      () => handshaking.isClosed,
-      (isClosed) => isClosed,
-    );
+    await expect.poll(() => handshaking.isClosed).toBe(true);
     expect([received.destroyed, next.isClosed, listener.connections.size]).toEqual([
       false,
       false,
@@ -151,10 +138,7 @@ describe('at the connection limit, a new connection', () => {
     const { listener, port } = await serve({ connectionsMax: 10, addressConnectionsMax: 2 });
     const [otherAddress] = (await connectClients(port, 1, '127.0.0.2')) as [Client];
     const flood = await connectClients(port, 20);
-    await until(
-      () => flood.filter(({ isClosed }) => isClosed).length,
-      (closed) => closed === 18,
-    );
+    await expect.poll(() => flood.filter(({ isClosed }) => isClosed).length).toBe(18);
     expect(flood.slice(18).map(({ isClosed }) => isClosed)).toEqual([false, false]);
     expect(await otherAddress.request('/healthcheck')).toBe('HTTP/1.1 200');
     expect(listener.connections.size).toBe(3);
@@ -163,20 +147,18 @@ describe('at the connection limit, a new connection', () => {
   it('is refused while all others await a response', async () => {
     const received = Promise.withResolvers<void>();
     const result = Promise.withResolvers<HttpResult>();
-    const { listener, port } = await serve({ connectionsMax: 1 }, () => {
+    const json = () => {
       received.resolve();
       return result.promise;
-    });
+    };
+    const { listener, port } = await serve({ connectionsMax: 1 }, { json });
     const [busy] = (await connectClients(port, 1)) as [Client];
     busy.post(1, 1);
     await received.promise;
     expect(await new Client(port).request('/healthcheck')).toBe('');
     expect(listener.connections.counts).toEqual({ evicted: 0, refused: 1 });
     result.resolve(OK_RESULT);
-    await until(
-      () => busy.text.slice(0, 12),
-      (start) => start === 'HTTP/1.1 200',
-    );
+    await expect.poll(() => busy.text.slice(0, 12)).toBe('HTTP/1.1 200');
     // After its response, the connection can be evicted again.
     expect(await new Client(port).request('/healthcheck')).toBe('HTTP/1.1 200');
   });
@@ -191,27 +173,15 @@ describe('incomplete bodies', () => {
       new Client(port, '127.0.0.2'),
     ];
     large.post(5 * BLOCK, 4 * BLOCK);
-    await until(
-      () => bodies.bytes,
-      (bytes) => bytes === 3 * BLOCK,
-    );
+    await expect.poll(() => bodies.bytes).toBe(3 * BLOCK);
     sameAddress.post(3 * BLOCK, 1);
-    await until(
-      () => sameAddress.isClosed,
-      (isClosed) => isClosed,
-    );
+    await expect.poll(() => sameAddress.isClosed).toBe(true);
     expect(sameAddress.text).toContain('503 Service Unavailable');
     expect(bodies.rejected).toBe(1);
     otherAddress.post(3 * BLOCK, 3 * BLOCK);
-    await until(
-      () => otherAddress.text.slice(0, 12),
-      (start) => start === 'HTTP/1.1 200',
-    );
+    await expect.poll(() => otherAddress.text.slice(0, 12)).toBe('HTTP/1.1 200');
     large.socket.destroy();
-    await until(
-      () => bodies.bytes,
-      (bytes) => bytes === 0,
-    );
+    await expect.poll(() => bodies.bytes).toBe(0);
   });
 
   it('do not block requests of normal size', async () => {
@@ -219,69 +189,43 @@ describe('incomplete bodies', () => {
     for (const from of ['127.0.0.1', '127.0.0.2']) {
       new Client(port, from).post(5 * BLOCK, 5 * BLOCK - 1);
     }
-    await until(
-      () => bodies.bytes,
-      (bytes) => bytes === 8 * BLOCK,
-    );
+    await expect.poll(() => bodies.bytes).toBe(8 * BLOCK);
     const small = new Client(port);
     small.post(BLOCK, BLOCK);
-    await until(
-      () => small.text.slice(0, 12),
-      (start) => start === 'HTTP/1.1 200',
-    );
+    await expect.poll(() => small.text.slice(0, 12)).toBe('HTTP/1.1 200');
   });
 
   it('in tiny chunks are reassembled and size-limited', async () => {
     const texts: string[] = [];
-    const { bodies, port } = await serve({}, (text) => {
+    const json = (text: string) => {
       texts.push(text);
       return Promise.resolve(OK_RESULT);
-    });
+    };
+    const { bodies, port } = await serve({}, { json });
     const head = 'POST /json HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n';
     const client = new Client(port);
     client.socket.write(`${head}${'1\r\nä\r\n'.replace('1', '2').repeat(9000)}0\r\n\r\n`);
-    await until(
-      () => client.text.slice(0, 12),
-      (start) => start === 'HTTP/1.1 200',
-    );
+    await expect.poll(() => client.text.slice(0, 12)).toBe('HTTP/1.1 200');
     expect(texts).toEqual(['ä'.repeat(9000)]);
     expect(bodies.bytes).toBe(0);
     const endless = new Client(port);
     endless.socket.write(
       `${head}${`${BLOCK.toString(16)}\r\n${'x'.repeat(BLOCK)}\r\n`.repeat(11)}`,
     );
-    await until(
-      () => endless.isClosed,
-      (isClosed) => isClosed,
-    );
+    await expect.poll(() => endless.isClosed).toBe(true);
     expect(bodies.bytes).toBe(0);
     expect(texts).toHaveLength(1);
   });
 });
 
-describe('JSON_ENDPOINT', () => {
-  const request = async (access: 'on' | 'loopback' | 'off'): Promise<[number, string]> => {
-    const listener = createHttpServer({
-      address: { name: 'HTTP', host: '127.0.0.1', port: 0, setting: 'PORT' },
-      json: () => Promise.resolve(OK_RESULT),
-      access,
-      bodies: new BodyMemory({ bodyBytesMax: 100, totalBytesMax: BLOCK }),
-      isHealthy: () => true,
-      whyUnhealthy: () => null,
-      whyNotReady: () => null,
-      isStoreUnresponsive: () => false,
-      log: () => {},
-    });
-    cleanups.push(() => listener.close(0));
-    const url = `http://127.0.0.1:${await listener.listen()}`;
-    expect((await fetch(`${url}/healthcheck`)).status).toBe(200);
-    const response = await fetch(`${url}/json`, { method: 'POST', body: '{}' });
-    return [response.status, await response.text()];
-  };
-
-  it('controls access to /json', async () => {
-    expect(await request('on')).toEqual([200, '{}']);
-    expect(await request('loopback')).toEqual([200, '{}']);
-    expect(await request('off')).toEqual([404, '/json is disabled by JSON_ENDPOINT=off\n']);
-  });
+it.each([
+  ['on', 200, '{}'],
+  ['loopback', 200, '{}'],
+  ['off', 404, '/json is disabled by JSON_ENDPOINT=off\n'],
+] as const)('with JSON_ENDPOINT=%s, /json returns %i', async (access, status, body) => {
+  const address = { name: 'HTTP', host: '127.0.0.1', port: 0, setting: 'PORT' };
+  const url = `http://127.0.0.1:${(await serve({}, { address, access })).port}`;
+  expect((await fetch(`${url}/healthcheck`)).status).toBe(200);
+  const response = await fetch(`${url}/json`, { method: 'POST', body: '{}' });
+  expect([response.status, await response.text()]).toEqual([status, body]);
 });

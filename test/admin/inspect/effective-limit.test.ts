@@ -8,18 +8,7 @@ test('explain leads with the limit that applies, if it is not the limit of the f
   const replica = await startAdminReplica({ files: { 'shop.yaml': LIMITS } });
   const readLead = async () => (await replica.weir('explain', 'shop', 'user=ann'))[3];
   expect(await readLead()).toBe('1. user=ann');
-  await replica.weir(
-    'override',
-    'set',
-    'shop',
-    'user=ann',
-    '--limit',
-    '9',
-    '--for',
-    '1d',
-    '--reason',
-    'test',
-  );
+  await replica.weir(...'override set shop user=ann --limit 9 --for 1d --reason test'.split(' '));
   expect(await readLead()).toBe('effective limit: 9/day (override)');
   await replica.weir('override', 'set', 'shop', '--mode', 'closed', '--reason', 'test');
   expect(await readLead()).toBe('effective limit: the domain is closed');

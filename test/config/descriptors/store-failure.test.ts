@@ -3,13 +3,12 @@ import { describe, expect, test } from 'vitest';
 import { CheckedLimits } from '../../../src/config/check-limits.ts';
 import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { formatProblem, isError } from '../../../src/config/problem.ts';
-import { RuleStats } from '../../../src/core/counting/rule-stats.ts';
 import { DomainCompiler } from '../../../src/core/rules/domain-rules.ts';
-import { createExactKeyFormat } from '../../../src/core/rules/key-format.ts';
 import type { DescriptorConfig } from '../../../src/core/rules/limits-file.ts';
-import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
 import { FAILURE_MODES, type FailureMode } from '../../../src/core/verdict/failure-mode.ts';
+import { parseDescriptors } from '../parse-text.ts';
+import { compileOptions } from '../support.ts';
 
 /** Builds a file with the top-level lines `root` and the nested descriptors `a`, `b` and `c`. */
 function buildNestedFile(root: string, ...fields: readonly string[]): string {
@@ -34,12 +33,6 @@ function summarize(descriptors: Iterable<DescriptorConfig>): string {
     return `${failureMode ?? '-'}${isCritical === undefined ? '' : isCritical ? '!' : '?'}`;
   });
   return words.join(' ');
-}
-
-function parseDescriptors(text: string): readonly DescriptorConfig[] {
-  const { config, problems } = parseLimits('f', text);
-  expect(problems.filter(isError).map(formatProblem)).toEqual([]);
-  return config?.descriptors ?? [];
 }
 
 const INHERITED: readonly (readonly [string, readonly string[], string])[] = [
@@ -234,14 +227,7 @@ describe('a compiled rule', () => {
     ],
     [buildNestedFile('critical: true', 'critical: false'), 'local', false],
   ])('from %j has the failure mode %s', (text, failureMode, isCritical) => {
-    const compiler = new DomainCompiler('d', {
-      keyFormat: createExactKeyFormat(''),
-      calendar: EPOCH_CALENDAR,
-      nearLimitRatio: 0.8,
-      failureMode: 'local',
-      bindStats: () => new RuleStats(),
-      bindCallerSuppliedStats: () => new RuleStats(),
-    });
+    const compiler = new DomainCompiler('d', compileOptions);
     for (const descriptor of parseDescriptors(text)) compiler.add(descriptor);
     const check = new Check();
     const entries = [{ key: 'a', value: 'v' }];

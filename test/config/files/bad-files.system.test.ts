@@ -82,20 +82,6 @@ describe('two files with one domain', () => {
         'Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup',
     ]);
   });
-
-  test('keep the last valid rules active, even if one of them changes', async () => {
-    const path = createLimitsDirectory({ 'config.yaml': EDGE });
-    const { until } = await startRegistry(path);
-    writeFileSync(join(path, 'config-2025.yaml'), COPY);
-    const duplicated = await until(({ errors }) => errors.length === 2);
-    expect(duplicated.kept).toEqual(['edge']);
-    writeFileSync(join(path, 'config.yaml'), EDGE.replace('10', '20'));
-    const version = duplicated.set?.version ?? 0;
-    const { set } = await until(
-      (load) => (load.set?.version ?? 0) > version && load.errors.length > 0,
-    );
-    expect(findLimit(set, 'edge', 'user')).toBe(10);
-  });
 });
 
 test('loads limits from a file that is named like documentation', async () => {

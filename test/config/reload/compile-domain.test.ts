@@ -3,9 +3,9 @@ import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { compileDomain } from '../../../src/config/reload/compile-domain.ts';
 import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
 import { RuleStats } from '../../../src/core/counting/rule-stats.ts';
-import { createExactKeyFormat } from '../../../src/core/rules/key-format.ts';
-import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
+import { countTurns } from '../../support/turn-counter.ts';
 import { buildLimitsFile } from '../build-limits-file.ts';
+import { compileOptions } from '../support.ts';
 
 const RULES = 40;
 /** The simulated cost of one rule, so that a few rules fill a turn. */
@@ -19,28 +19,17 @@ function busyWait(ms: number): void {
 test('yields to the event loop within a slice', async () => {
   const keys = Array.from({ length: RULES }, (_, i) => `k=v${i}`);
   const slice = parseLimits('f', buildLimitsFile('x', ...keys)).config?.descriptors ?? [];
-  let turns = 0;
-  let isDone = false;
-  const count = (): void => {
-    turns++;
-    if (!isDone) setImmediate(count);
-  };
-  setImmediate(count);
+  const readTurns = countTurns();
   const rules = await compileDomain('x', [encodeSlice(slice)], {
-    keyFormat: createExactKeyFormat(''),
-    calendar: EPOCH_CALENDAR,
-    nearLimitRatio: 0.8,
-    failureMode: 'error',
-    bindCallerSuppliedStats: () => new RuleStats(),
+    ...compileOptions,
     bindStats: () => {
       busyWait(RULE_MS);
       return new RuleStats();
     },
   });
-  isDone = true;
   expect(rules.ruleCount).toBe(RULES);
   // 40 ms of work in 4 ms turns. A slow machine only takes more turns.
-  expect(turns).toBeGreaterThanOrEqual(5);
+  expect(readTurns()).toBeGreaterThanOrEqual(5);
 });
 
 test('collects the young generation every 500 descriptors', async () => {
@@ -49,11 +38,7 @@ test('collects the young generation every 500 descriptors', async () => {
   let compiledCount = 0;
   const collectedAt: number[] = [];
   await compileDomain('x', [encodeSlice(slice)], {
-    keyFormat: createExactKeyFormat(''),
-    calendar: EPOCH_CALENDAR,
-    nearLimitRatio: 0.8,
-    failureMode: 'error',
-    bindCallerSuppliedStats: () => new RuleStats(),
+    ...compileOptions,
     bindStats: () => {
       compiledCount += 1;
       return new RuleStats();

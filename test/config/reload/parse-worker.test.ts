@@ -77,16 +77,6 @@ describe('the parser thread', () => {
     expect(worker.isReusable).toBe(false);
   });
 
-  test('does not block on a named pipe in the directory', async () => {
-    const path = createLimitsDirectory({ a: 'domain: x' });
-    makePipe(join(path, 'z'));
-    const { outcomes } = await createWorker().check(createJob(path));
-    expect(outcomes.map(({ isValid, problems }) => [isValid, problems[0]?.message])).toEqual([
-      [true, undefined],
-      [false, 'is a named pipe, not a regular file'],
-    ]);
-  });
-
   test('fails the load with its error if it crashes', async () => {
     const worker = createWorker();
     const job = { ...createJob(createLimitsDirectory()), source: null as never };

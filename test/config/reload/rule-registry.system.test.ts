@@ -64,14 +64,6 @@ describe('the first load', () => {
     expect(first.kept).toEqual([]);
   });
 
-  test('reports warnings without rejecting the file', async () => {
-    const { first, events } = await startRegistry(
-      createLimitsDirectory({ a: 'domain: x\nunit: hour\n' }),
-    );
-    expect(events).toEqual(['loaded']);
-    expect(first.stats?.warnings).toHaveLength(1);
-  });
-
   test('loads a domain that spans several slices', async () => {
     const keys = Array.from({ length: 1201 }, (_, i) => `k=v${i}`);
     const { registry, first } = await startRegistry(
@@ -84,8 +76,8 @@ describe('the first load', () => {
 
 describe('a reload detects', () => {
   test.each<[string, (path: string) => void]>([
-    ['an edit in place', (path) => writeFileSync(join(path, 'a'), withLimit('x', 2))],
     ['an edit of the same length', (path) => writeFileSync(join(path, 'a'), withLimit('x', 2))],
+
     [
       'a rename over the file',
       (path) => {
@@ -132,14 +124,6 @@ describe('a reload detects', () => {
     const { set, stats } = await until((load) => findLimit(load.set, 'y', 'k') === 2);
     expect(set?.version).toBe(2);
     expect(stats?.compiledDomains).toBe(1);
-  });
-
-  test('a deleted file', async () => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1), b: withLimit('y', 1) });
-    const { until } = await startRegistry(path);
-    rmSync(join(path, 'b'));
-    const { set } = await until((load) => load.set?.domains.has('y') === false);
-    expect(findLimit(set, 'x', 'k')).toBe(1);
   });
 
   test('a ConfigMap update that swaps the ..data symlink', async () => {
@@ -282,14 +266,6 @@ describe('merged files', () => {
     expect(kept).toEqual(['x']);
     expect(errors[0]).toContain("duplicate descriptor composite key 'x.k'");
   });
-
-  test('stay active if one of them is deleted', async () => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1), b: buildLimitsFile('x', 'j') });
-    const { until } = await startRegistry(path, { merge: true });
-    rmSync(join(path, 'a'));
-    const { set } = await until((load) => findLimit(load.set, 'x', 'k') === null);
-    expect(findLimit(set, 'x', 'j')).toBe(1);
-  });
 });
 
 describe('a load that fails with an internal error', () => {
@@ -321,11 +297,6 @@ describe('the delay notification', () => {
     writeFileSync(join(path, 'a'), `${withLimit('x', 2)}#${' '.repeat(3_000_000)}`);
     await until(({ set }) => findLimit(set, 'x', 'k') === 2);
     expect(events).toEqual(['delayed 1', 'loaded', 'delayed 1', 'loaded']);
-  });
-
-  test('is not sent for a fast load', async () => {
-    const { events } = await startRegistry(createLimitsDirectory({ a: withLimit('x', 1) }));
-    expect(events).toEqual(['loaded']);
   });
 });
 

@@ -1,7 +1,3 @@
-/** Syncs overrides through a real Redis that loses replies. Errors must state the true outcome. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Code, createClient, createRouterTransport } from '@connectrpc/connect';
 import { Redis } from 'ioredis';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
@@ -17,18 +13,13 @@ import { OverrideSync } from '../../../src/customers/overrides/override-sync.ts'
 import { ReplicationHealth } from '../../../src/customers/replication/replication-health.ts';
 import { SnapshotKeeper } from '../../../src/customers/replication/snapshot-keeper.ts';
 import { AdminService } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
-import { Logger } from '../../../src/telemetry/logger.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { compileDomain } from '../../support/rules.ts';
+import { createTestLogger } from '../../support/test-logger.ts';
 
 const KEY = 'weir:overrides';
-const logger = new Logger({
-  level: 'ERROR',
-  format: 'text',
-  write: () => {},
-  now: Date.now,
-  fields: {},
-});
+const { logger } = createTestLogger();
 
 const domains = new Map([['d', compileDomain('d', [{ key: 'a', limit: '5/hour' }])]]);
 const rules = { current: { version: 1, domains, brokenDomains: new Set<string>() } };
@@ -212,8 +203,7 @@ test.each([86_400_000, -86_400_000])(
 );
 
 test('the snapshot outlives Redis, and includes a clear that Redis has lost', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'weir-snapshot-'));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = createLimitsDirectory();
   const restart = async (key = KEY) => {
     await real.flushall();
     const [local, health] = [createController(), new ReplicationHealth()];

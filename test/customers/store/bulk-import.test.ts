@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { createStandingLimitService } from '../../../src/admin/api/customers/standing-limit-service.ts';
 import { mapErrors } from '../../../src/admin/api/errors.ts';
 import { AdminService } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
+import { countTurns } from '../../support/turn-counter.ts';
 import { createStore } from './fixture.ts';
 
 /** Calls the service in memory, so no event loop turn is spent on I/O. Invalid limits never reach Redis. */
@@ -28,15 +29,11 @@ function importLimits(domain: string, limits: { descriptor: string; limit: strin
 }
 
 test('other work runs while 1,000 limits are validated', async () => {
-  let turns = 0;
-  let immediate = setImmediate(function count() {
-    turns += 1;
-    immediate = setImmediate(count);
-  });
+  const readTurns = countTurns();
   const limits = Array.from({ length: 1000 }, () => ({ descriptor: '=', limit: '' }));
-  const { faults } = await importLimits('shop', limits).finally(() => clearImmediate(immediate));
+  const { faults } = await importLimits('shop', limits);
   expect(faults).toHaveLength(1000);
-  expect(turns).toBeGreaterThanOrEqual(99);
+  expect(readTurns()).toBeGreaterThanOrEqual(99);
 });
 
 test('overlong fields are rejected before they are parsed or quoted', async () => {

@@ -1,11 +1,12 @@
 /** Customer limits across replicas: imported at one, enforced at all. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
+import { startReplica } from '../../support/replica-pair.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
@@ -25,27 +26,12 @@ descriptors:
 const REASON = ['--reason', 'plans of December'];
 
 function writeTable(text: string): string {
-  const directory = mkdtempSync(join(tmpdir(), 'weir-table-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
-  const path = join(directory, 'plans.csv');
-  writeFileSync(path, text);
-  return path;
-}
-
-/** Returns how many of ten requests are allowed. */
-async function countAllowed(
-  replica: Awaited<ReturnType<typeof startAdminReplica>>,
-  key: string,
-  value: string,
-) {
-  let count = 0;
-  for (let i = 0; i < 10; i += 1) if ((await replica.check(key, value)) === 200) count += 1;
-  return count;
+  return join(createLimitsDirectory({ 'plans.csv': text }), 'plans.csv');
 }
 
 test('applies an import at all replicas, including later ones and during a Redis outage', async () => {
   const redis = await startOwnRedis();
-  const start = () => startAdminReplica({ files: FILES, redisPort: redis.port });
+  const start = () => startReplica(FILES['shop.yaml'], { redisPort: redis.port });
   const [first, second] = await Promise.all([start(), start()]);
   const path = writeTable(
     'customer=acme,business\ncustomer=globex,5/day\n"customer=x,path=/a",4\ntwo=1,slow=2/day\n',
@@ -66,16 +52,13 @@ test('applies an import at all replicas, including later ones and during a Redis
     () => second.explain('customer=globex'),
     (text) => text.includes("customer's own limit: 5/day"),
   );
-  expect(await countAllowed(second, 'customer', 'acme')).toBe(3);
-  expect(await countAllowed(second, 'customer', 'globex')).toBe(5);
-  expect(await countAllowed(second, 'customer', 'else')).toBe(1);
-  expect(await countAllowed(second, 'two', '1')).toBe(2);
+  expect(await second.allowed('customer=acme', 10)).toBe(3);
+  expect(await second.allowed('customer=globex', 10)).toBe(5);
+  expect(await second.allowed('customer=else', 10)).toBe(1);
+  expect(await second.allowed('two=1', 10)).toBe(2);
   // A temporary override scales customer limits too.
   await first.weir('override', 'set', 'shop', 'customer', '--scale', '2', ...REASON);
-  await until(
-    () => second.explain('customer=globex'),
-    (text) => text.includes('override: 10/day'),
-  );
+  await expect.poll(() => second.explain('customer=globex')).toContain('override: 10/day');
   const later = await start();
   expect(await later.explain('customer=acme')).toContain('override: 6/day');
 
@@ -116,10 +99,7 @@ test('applies an import at all replicas, including later ones and during a Redis
   ]);
   expect(await runWithStanding('list')).toEqual([0, 'customer=globex,6/day']);
   for (const replica of [first, second, later]) {
-    await until(
-      () => replica.explain('customer=globex'),
-      (text) => text.includes('override: 12/day'),
-    );
+    await expect.poll(() => replica.explain('customer=globex')).toContain('override: 12/day');
   }
   const redo = await load('--replace', '--dry-run');
   expect(redo).toEqual([
@@ -167,10 +147,7 @@ test('keeps customer limits under a rule override, and reports a removed plan', 
     weir('override', 'set', '--standing', 'shop', customer, '--limit', limit, ...REASON);
   await setCustomerLimit('customer=acme', '3');
   await setCustomerLimit('customer=globex', 'business');
-  await until(
-    () => explain('customer=acme'),
-    (text) => text.includes("customer's own limit: 3/day"),
-  );
+  await expect.poll(() => explain('customer=acme')).toContain("customer's own limit: 3/day");
   const set = (target: string, ...args: string[]) =>
     weir('override', 'set', 'shop', target, ...args, ...REASON);
   expect((await set('customer', '--limit', '2')).slice(0, 3)).toEqual([
@@ -185,15 +162,11 @@ test('keeps customer limits under a rule override, and reports a removed plan', 
   );
   const path = join(directory, 'shop.yaml');
   writeFileSync(path, FILES['shop.yaml'].replace(/, plans: {.*?}/, ''));
-  await until(
-    () => weir('status'),
-    (lines) =>
-      lines.some((line) =>
-        String(line).includes(
-          "shop: the record of customer=globex no longer matches the limits: unknown plan 'business': the limit has no plans",
-        ),
-      ),
-  );
+  await expect
+    .poll(async () => (await weir('status')).join('\n'))
+    .toContain(
+      "shop: the record of customer=globex no longer matches the limits: unknown plan 'business': the limit has no plans",
+    );
 });
 
 test('reports that Redis is required, and rejects invalid arguments', async () => {

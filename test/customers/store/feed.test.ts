@@ -1,20 +1,12 @@
 /** The snapshot file, and how a replica reports what it cannot repair. */
-import {
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  utimesSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { ActiveOverrides } from '../../../src/customers/overrides/active-overrides.ts';
 import { ReplicationHealth } from '../../../src/customers/replication/replication-health.ts';
 import { CustomerLimitFeed } from '../../../src/customers/store/feed.ts';
 import type { RedisCaller } from '../../../src/customers/store/redis-layout.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/waiting.ts';
 import { connect } from './connect.ts';
@@ -36,8 +28,7 @@ const FIXTURE = readFileSync(
 );
 
 function createDirectory() {
-  const directory = mkdtempSync(join(tmpdir(), 'weir-snapshot-'));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = createLimitsDirectory();
   return { directory, path: join(directory, 'customer-limits.jsonl') };
 }
 
@@ -73,10 +64,7 @@ test('a replica serves its snapshot while Redis hangs, and restores an empty Red
   const second = await startFeed({ call: () => new Promise(() => {}) }, directory);
   expect(second.overrides.customerLimitCount).toBe(1200);
   await startFeed(caller, directory);
-  await until(
-    () => redis.hlen(KEYS.records),
-    (count) => count === 1200,
-  );
+  await expect.poll(() => redis.hlen(KEYS.records)).toBe(1200);
   expect(await listRecords(createStore(caller))).toEqual(createTable(1200, 'pro'));
 });
 
@@ -175,10 +163,7 @@ test('a snapshot that cannot be written is reported until it can', async () => {
   const { feed, health } = await startFeed(caller, directory);
   writeFileSync(directory, 'not a directory');
   await setRecords(feed.store, { 'user=a': '1' });
-  await until(
-    () => health.messages.join(),
-    (text) => text.startsWith('cannot write the snapshot'),
-  );
+  await expect.poll(() => health.messages.join()).toMatch(/^cannot write the snapshot/);
   rmSync(directory);
   await feed.stop();
   expect([health.messages, existsSync(join(directory, 'customer-limits.jsonl'))]).toEqual([
@@ -193,17 +178,11 @@ test('a restore that does not fit is reported, and succeeds once it does', async
   await setRecords(feed.store, { 'user=a': '1' });
   await redis.config('SET', 'maxmemory', 1);
   await redis.flushall();
-  await until(
-    () => health.messages.join(),
-    (text) => /cannot restore.*OOM/.test(text),
-  );
+  await expect.poll(() => health.messages.join()).toMatch(/cannot restore.*OOM/);
   expect(overrides.customerLimitCount).toBe(1);
   expect(await listRecords(feed.store)).toEqual({ 'user=a': '1' });
   await redis.config('SET', 'maxmemory', 0);
-  await until(
-    () => health.messages,
-    ({ length }) => length === 0,
-  );
+  await expect.poll(() => health.messages).toEqual([]);
   expect(health.notes).toEqual([expect.stringContaining('records restored: 1')]);
   expect(warnings.at(-1)).toBe('restored customer limits that Redis had lost');
 });
@@ -216,10 +195,7 @@ test('a loss is reported until the next import', async () => {
   await until(() => health.has('customers_lost'), Boolean);
   expect(overrides.customerLimitCount).toBe(1);
   await importRecords(feed.store, { 'user=a': '2', 'user=b': '2' }, true);
-  await until(
-    () => health.messages,
-    ({ length }) => length === 0,
-  );
+  await expect.poll(() => health.messages).toEqual([]);
   expect(overrides.customerLimitCount).toBe(2);
 });
 

@@ -1,5 +1,3 @@
-/** Usage listings on each kind of Redis, and when Redis changes between two pages. */
-import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { BINS_DEFAULT, Bins } from '../../../src/counters/redis/cluster/bins.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
@@ -9,16 +7,23 @@ import type { RedisNode } from '../../support/redis/redis-node.ts';
 import { SENTINEL_PRIMARY, startSentinelFixture } from '../../support/redis/sentinel-fixture.ts';
 import { startServerlessRedis } from '../../support/redis/serverless-redis.ts';
 import { until } from '../../support/waiting.ts';
+import { connect } from '../store/connect.ts';
 import { DECADE, omitPeriods, startUsageReplica } from './fixture.ts';
 
 const RULES = `  - { key: customer, rate_limit: { ${DECADE}, keep_periods: 1 } }`;
 
-const toRows = (customers: readonly string[]): string[] =>
-  customers.map((customer) => `${customer},1,1,0,5,`);
-
-async function callRedis(port: number, command: string, ...args: string[]): Promise<void> {
-  const redis = new Redis({ host: '127.0.0.1', port });
-  await redis.call(command, ...args).finally(() => redis.disconnect());
+/** Adds customers once Redis is reachable, and checks that each has a row. */
+async function expectListing(
+  replica: Awaited<ReturnType<typeof startUsageReplica>>,
+  count: number,
+): Promise<void> {
+  await until(
+    () => replica.weir('counter', 'get', 'shop', 'customer=c0'),
+    ([code]) => code === 0,
+  );
+  const customers = await replica.addCustomers(count);
+  const rows = customers.map((customer) => `${customer},1,1,0,5,`);
+  expect(omitPeriods(await replica.listCsv('customer'))).toEqual(rows);
 }
 
 test('lists all primaries of a cluster, and fails instead of missing the keys of a moving slot', async () => {
@@ -28,12 +33,7 @@ test('lists all primaries of a cluster, and fails instead of missing the keys of
   const [seed, second] = cluster.nodes() as [RedisNode, RedisNode];
   const env = { REDIS_TYPE: 'CLUSTER', CACHE_KEY_PREFIX: 'p:' };
   const replica = await startUsageReplica(RULES, { redisPort: seed.port, env });
-  await until(
-    () => replica.weir('counter', 'get', 'shop', 'customer=c0'),
-    ([code]) => code === 0,
-  );
-  const customers = await replica.addCustomers(400);
-  expect(omitPeriods(await replica.listCsv('customer'))).toEqual(toRows(customers));
+  await expectListing(replica, 400);
 
   const { nextPageToken: pageToken } = await replica.listPage({});
   const slot = new Bins(BINS_DEFAULT, 'p:').slots[0] as number;
@@ -54,12 +54,7 @@ test('lists all shards of a serverless endpoint, which rejects scripts without k
   onTestFinished(async () => await redis[Symbol.asyncDispose]());
   const env = { REDIS_TYPE: 'CLUSTER' };
   const replica = await startUsageReplica(RULES, { redisPort: redis.port, env });
-  await until(
-    () => replica.weir('counter', 'get', 'shop', 'customer=c0'),
-    ([code]) => code === 0,
-  );
-  const customers = await replica.addCustomers(120);
-  expect(omitPeriods(await replica.listCsv('customer'))).toEqual(toRows(customers));
+  await expectListing(replica, 120);
 });
 
 test('lists the primary that the Sentinels name', async () => {
@@ -71,12 +66,7 @@ test('lists the primary that the Sentinels name', async () => {
     REDIS_URL: `${SENTINEL_PRIMARY},${fixture.sentinelAddresses()}`,
   };
   const replica = await startUsageReplica(RULES, { env });
-  await until(
-    () => replica.weir('counter', 'get', 'shop', 'customer=c0'),
-    ([code]) => code === 0,
-  );
-  const customers = await replica.addCustomers(3);
-  expect(omitPeriods(await replica.listCsv('customer'))).toEqual(toRows(customers));
+  await expectListing(replica, 3);
 });
 
 test('continues a listing on another replica, but not on a restarted Redis', async () => {
@@ -104,10 +94,7 @@ test('records the usage of an outage when Redis returns', async () => {
     env: { STORE_FAILURE_MODE: 'open' },
   });
   await redis.kill();
-  await until(
-    () => replica.metrics(),
-    (text) => /^weir_store_healthy(?:\{.*\})? 0$/m.test(text),
-  );
+  await expect.poll(replica.metrics).toMatch(/^weir_store_healthy(?:\{.*\})? 0$/m);
   expect(await replica.send('customer=acme', 4)).toBe(200);
   await startOwnRedis(redis.port);
   const { usages } = await until(
@@ -120,11 +107,12 @@ test('records the usage of an outage when Redis returns', async () => {
 test('names the missing permission, and a key that holds no count', async () => {
   const { port } = await startOwnRedis();
   const { listPage } = await startUsageReplica(RULES, { redisPort: port });
-  await callRedis(port, 'SET', '10y4:shop,8:customer=acme', 'text');
+  const { redis } = connect(port);
+  await redis.set('10y4:shop,8:customer=acme', 'text');
   expect((await listPage({})).message).toContain(
     "'10y4:shop,8:customer=acme' does not hold a count",
   );
-  await callRedis(port, 'ACL', 'SETUSER', 'default', '-scan');
+  await redis.acl('SETUSER', 'default', '-scan');
   expect(await listPage({})).toEqual({
     code: 'failed_precondition',
     message: expect.stringContaining('needs +scan +mget'),

@@ -1,8 +1,8 @@
 /** `weir usage` against in-process replicas, with counters in memory and in a Redis whose clock the test sets. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { describeWithMovedClock } from '../../support/programs.ts';
 import { until } from '../../support/waiting.ts';
 import { DECADE, omitPeriods, startClock, startUsageReplica } from './fixture.ts';
@@ -156,16 +156,7 @@ describeWithMovedClock('in Redis', (faketime) => {
       0,
     );
     await first.weir(
-      'override',
-      'set',
-      'shop',
-      'customer=bits',
-      '--limit',
-      '7',
-      '--for',
-      '1h',
-      '--reason',
-      'trial',
+      ...'override set shop customer=bits --limit 7 --for 1h --reason trial'.split(' '),
     );
     for (const replica of [first, second]) {
       await until(
@@ -268,9 +259,7 @@ test('rejects a page token that is reused in memory, or belongs to another limit
 test.each(['KEY_FORMAT', 'VALUE_HASH_KEY_FILE'])(
   'says that %s prevents a listing',
   async (setting) => {
-    const directory = mkdtempSync(join(tmpdir(), 'weir-'));
-    onTestFinished(() => rmSync(directory, { recursive: true }));
-    writeFileSync(join(directory, 'key'), 'k'.repeat(32));
+    const directory = createLimitsDirectory({ key: 'k'.repeat(32) });
     const env = { [setting]: setting === 'KEY_FORMAT' ? 'reference' : join(directory, 'key') };
     const { send, listPage } = await startUsageReplica(MONTHLY, { env });
     expect(await send('customer=acme')).toBe(200);
@@ -281,32 +270,18 @@ test.each(['KEY_FORMAT', 'VALUE_HASH_KEY_FILE'])(
   },
 );
 
-test("a token that is restricted to other domains cannot list a domain's usage", async () => {
+test('a restricted token lists the usage of only its own domains', async () => {
   await startClock();
-  const directory = mkdtempSync(join(tmpdir(), 'weir-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
-  const names = ['shop', 'blog'];
-  const tokens = names.map((name) => `${name} read ${name.repeat(8)} domains=${name}\n`);
-  writeFileSync(join(directory, 'tokens'), tokens.join(''));
-  const { send, weir } = await startUsageReplica(MONTHLY, {
-    env: { ADMIN_TOKEN_FILE: join(directory, 'tokens') },
-  });
+  const [shop, blog] = ['shop'.repeat(8), 'blog'.repeat(8)];
+  const tokens = `ann read ${shop} domains=shop\nbob read ${blog} domains=blog\n`;
+  const directory = createLimitsDirectory({ tokens, shop, blog });
+  const env = { ADMIN_TOKEN_FILE: join(directory, 'tokens') };
+  const { send, weir } = await startUsageReplica(MONTHLY, { env });
   await send('customer=acme');
-  const outputs: string[] = [];
-  for (const name of names) {
-    writeFileSync(join(directory, name), name.repeat(8));
-    const result = await weir(
-      'usage',
-      'shop',
-      '--limit',
-      'customer',
-      '--token-file',
-      join(directory, name),
-    );
-    outputs.push(result.join('\n'));
-  }
-  expect(outputs).toEqual([
-    expect.stringMatching(/^0\n.*customer=acme/s),
-    expect.stringMatching(/^1\nweir: permission denied/),
-  ]);
+  const list = async (token: string) =>
+    (
+      await weir('usage', 'shop', '--limit', 'customer', '--token-file', join(directory, token))
+    ).join('\n');
+  expect(await list('shop')).toMatch(/^0\n.*customer=acme/s);
+  expect(await list('blog')).toMatch(/^1\nweir: permission denied/);
 });

@@ -1,5 +1,3 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -13,6 +11,7 @@ import { RecentErrors } from '../../../src/service/monitoring/recent-errors.ts';
 import { createCounterStores } from '../../../src/service/stores/counter-stores.ts';
 import { createQuotaGroup } from '../../../src/service/stores/quota-group.ts';
 import { describeSettings } from '../../../src/settings/describe-settings.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { EVENT_MS_MAX, until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { compileDomain } from '../../support/rules.ts';
@@ -84,10 +83,7 @@ describe('a service without peers', () => {
     await group.start();
     const quota = { kind: 'count', limit: 10, unit: Unit.DAY } as const;
     group.lessee.track('a', quota, performance.now());
-    await until(
-      () => group.lessee.spend('a', 2, performance.now(), Date.now()),
-      (result) => result === 0,
-    );
+    await expect.poll(() => group.lessee.spend('a', 2, performance.now(), Date.now())).toBe(0);
     // The health score is below 1 for a while after the event loop has lagged.
     const page = await until(
       () => lines('weir_quota'),
@@ -134,8 +130,7 @@ describe('a service without peers', () => {
 
 describe('a service with peers', () => {
   it('starts with TLS files, and neither leads nor fails as the only one of 3 voters', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'weir-quota-'));
-    toStop.push(() => rmSync(folder, { recursive: true, force: true }));
+    const folder = createLimitsDirectory();
     const ports = [await freePort(), await freePort(), await freePort()];
     const env = {
       QUOTA_PEERS: ports.map((port, index) => `v${index}=127.0.0.1:${port}`).join(','),
@@ -160,8 +155,7 @@ describe('a service with peers', () => {
   });
 
   it('reports missing voters without Redis, until they start', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'weir-quota-'));
-    toStop.push(() => rmSync(folder, { recursive: true, force: true }));
+    const folder = createLimitsDirectory();
     const ports = [await freePort(), await freePort(), await freePort()];
     const createVoter = (id: string) =>
       createGroup({
@@ -175,15 +169,11 @@ describe('a service with peers', () => {
       { kind: 'voter_missing', text: 'only 1 of 3 quota voters can be reached' },
     ]);
     for (const id of ['v1', 'v2']) await createVoter(id).group.start();
-    await until(
-      () => telemetry.findProblems(),
-      (problems) => problems.length === 0,
-    );
+    await expect.poll(() => telemetry.findProblems()).toEqual([]);
   });
 
   it('records the leader, the term and its own session', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'weir-quota-'));
-    toStop.push(() => rmSync(folder, { recursive: true, force: true }));
+    const folder = createLimitsDirectory();
     const { group, events, log } = createGroup({
       QUOTA_PEERS: `v0=127.0.0.1:${await freePort()}`,
       QUOTA_NODE_ID: 'v0',
@@ -191,11 +181,7 @@ describe('a service with peers', () => {
     });
     await group.start();
     group.lessee.track('a', { kind: 'count', limit: 10, unit: Unit.DAY }, performance.now());
-    await until(
-      () => events.length,
-      (count) => count === 2,
-      15_000,
-    );
+    await expect.poll(() => events).toHaveLength(2);
     const { groupId } = group;
     expect(groupId).toMatch(/^[\da-f-]{36}$/);
     expect(events).toEqual([

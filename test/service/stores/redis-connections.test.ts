@@ -54,14 +54,8 @@ async function failOver(env: Record<string, string> = {}) {
 }
 
 async function block(replica: Replica, customer: string): Promise<void> {
-  const [code, ...lines] = await replica.weir(
-    'customer',
-    'block',
-    'shop',
-    `customer=${customer}`,
-    '--reason',
-    'unpaid',
-  );
+  const command = `customer block shop customer=${customer} --reason unpaid`;
+  const [code, ...lines] = await replica.weir(...command.split(' '));
   expect(code, lines.join('\n')).toBe(0);
 }
 
@@ -87,17 +81,8 @@ test('a replica has as many connections as weir plan says', async () => {
   await replica.send('customer=acme + customer=bob~5/HOUR');
   await block(replica, 'eve');
   expect((await replica.weir('usage', 'shop', '--limit', 'monthly'))[0]).toBe(0);
-  const plan = await runAdminCli({}, [
-    'plan',
-    '--requests',
-    '10/s',
-    '--descriptors',
-    '1',
-    '--keys',
-    '10',
-    '--replicas',
-    '1',
-  ]);
+  const command = 'plan --requests 10/s --descriptors 1 --keys 10 --replicas 1';
+  const plan = await runAdminCli({}, command.split(' '));
   const planned = Number(/connections per server +(\d+)/.exec(plan.join('\n'))?.[1]);
   expect(await redis.listClients()).toHaveLength(planned);
 });

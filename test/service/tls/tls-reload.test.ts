@@ -9,9 +9,8 @@ import { registerTlsReloadMetrics } from '../../../src/service/monitoring/listen
 import { readTls } from '../../../src/service/tls/tls-files.ts';
 import { TlsReloader } from '../../../src/service/tls/tls-reload.ts';
 import type { ServerTlsFiles } from '../../../src/settings/settings.ts';
-import { Logger } from '../../../src/telemetry/logger.ts';
 import { startNative } from '../../protocol/native/native-fixture.ts';
-import { until } from '../../support/child.ts';
+import { createTestLogger } from '../../support/test-logger.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
 
 const PEMS = fileURLToPath(new URL('../../protocol/tls/', import.meta.url));
@@ -52,22 +51,11 @@ function replace(path: string, name: string): void {
   renameSync(join(folder, 'draft.pem'), path);
 }
 
-interface Running {
-  readonly port: number;
-  readonly reload: TlsReloader;
-  readonly logged: string[];
-}
-
-async function serve(): Promise<Running> {
+async function serve() {
   const initial = readTls(files);
   const { server, port } = await startNative({}, { tls: initial, tuning: { lingerMs: 20 } });
-  const logged: string[] = [];
-  const logger = new Logger({
-    level: 'INFO',
-    format: 'text',
-    write: (line) => logged.push(line),
-    now: () => 0,
-  });
+
+  const { logger, lines: logged } = createTestLogger();
   const apply = server.reloadTls.bind(server);
   const reload = new TlsReloader({
     port: 'gRPC',
@@ -108,10 +96,7 @@ describe('the TLS reloader', () => {
     expect(await fetchCommonName(port)).toBe('server');
     for (const name of ['envoy', 'stranger', 'server']) {
       mount(name);
-      await until(
-        () => fetchCommonName(port),
-        (commonName) => commonName === name,
-      );
+      await expect.poll(() => fetchCommonName(port)).toBe(name);
     }
     expect(reload.counts).toEqual({ applied: 3, failed: 0 });
     expect(logged).toHaveLength(3);
@@ -121,16 +106,10 @@ describe('the TLS reloader', () => {
   it('keeps the previous pair and logs once when the key does not match', async () => {
     const { port, reload, logged } = await serve();
     replace(files.certPath, 'envoy');
-    await until(
-      () => reload.counts.failed,
-      (failed) => failed > 0,
-    );
+    await expect.poll(() => reload.counts.failed).toBeGreaterThan(0);
     expect(await fetchCommonName(port)).toBe('server');
     replace(files.keyPath, 'envoy.key');
-    await until(
-      () => fetchCommonName(port),
-      (commonName) => commonName === 'envoy',
-    );
+    await expect.poll(() => fetchCommonName(port)).toBe('envoy');
     const { telemetry, lines } = createTestTelemetry();
     registerTlsReloadMetrics(telemetry, reload);
     expect(await lines('weir_grpc_tls_reloads_total')).toEqual([
@@ -168,17 +147,11 @@ describe('the TLS reloader', () => {
   it('keeps the previous pair while a file is missing, and reloads when it returns', async () => {
     const { port, reload, logged } = await serve();
     rmSync(files.certPath);
-    await until(
-      () => reload.counts.failed,
-      (failed) => failed > 0,
-    );
+    await expect.poll(() => reload.counts.failed).toBeGreaterThan(0);
     expect(logged[0]).toContain(files.certPath);
     expect(await fetchCommonName(port)).toBe('server');
     mount('envoy');
-    await until(
-      () => fetchCommonName(port),
-      (commonName) => commonName === 'envoy',
-    );
+    await expect.poll(() => fetchCommonName(port)).toBe('envoy');
   });
 
   it('logs again when a restored file disappears a second time', async () => {
@@ -208,10 +181,7 @@ describe('the TLS reloader', () => {
     const { reload } = await serve();
     for (const [applied, name] of ['envoy', 'envoy', 'ca'].entries()) {
       replace(clientCaPath, name);
-      await until(
-        () => reload.counts.applied,
-        (count) => count >= Math.max(applied, 1),
-      );
+      await expect.poll(() => reload.counts.applied).toBeGreaterThanOrEqual(Math.max(applied, 1));
     }
     expect(reload.counts).toEqual({ applied: 2, failed: 0 });
   });

@@ -5,33 +5,26 @@ import { type RuleReceiver, RuleRollout } from '../../../src/service/workers/rul
 
 const createRuleSet = (version: number): RetainedRuleSet => ({ ...NO_RULES, version });
 
-interface Fixture {
-  readonly rollout: RuleRollout;
-  readonly worker: (name: string) => RuleReceiver;
-  /** Returns and clears the transcript. */
-  readonly takeLines: () => string[];
-}
-
-function setUp(timeoutMs = 60_000): Fixture {
+/** Starts with the workers `a` and `b`, of which `joined` have joined. */
+function setUp(joined: number, timeoutMs = 60_000) {
   const lines: string[] = [];
   const onCommitted = (version: number, late: number): void =>
     void lines.push(`committed ${version}${late > 0 ? `, ${late} late` : ''}`);
-  return {
-    rollout: new RuleRollout({ onCommitted, timeoutMs }),
-    worker: (name) => ({
-      sendRules: ({ version }) => lines.push(`${name}: rules ${version}`),
-      commit: (version) => lines.push(`${name}: commit ${version}`),
-      markInitialized: () => lines.push(`${name}: loaded`),
-    }),
-    takeLines: () => lines.splice(0),
-  };
+  const createWorker = (name: string): RuleReceiver => ({
+    sendRules: ({ version }) => lines.push(`${name}: rules ${version}`),
+    commit: (version) => lines.push(`${name}: commit ${version}`),
+    markInitialized: () => lines.push(`${name}: loaded`),
+  });
+  const rollout = new RuleRollout({ onCommitted, timeoutMs });
+  const [a, b] = [createWorker('a'), createWorker('b')];
+  for (const worker of [a, b].slice(0, joined)) rollout.join(worker);
+  return { rollout, a, b, lines, takeLines: () => lines.splice(0) };
 }
 
 test('sends rules that were loaded earlier to a worker that joins', () => {
-  const { rollout, worker, takeLines } = setUp();
+  const { rollout, a, takeLines } = setUp(0);
   rollout.offer(createRuleSet(1));
   expect(takeLines()).toEqual(['committed 1']);
-  const a = worker('a');
   rollout.join(a);
   expect(takeLines()).toEqual(['a: rules 1']);
   rollout.markReady(a, 1);
@@ -39,17 +32,13 @@ test('sends rules that were loaded earlier to a worker that joins', () => {
 });
 
 test('commits version 0 if no valid limits were loaded', () => {
-  const { rollout, worker, takeLines } = setUp();
-  const a = worker('a');
-  rollout.join(a);
+  const { rollout, a, takeLines } = setUp(1);
   rollout.markReady(a, 0);
   expect(takeLines()).toEqual(['a: rules 0', 'a: commit 0']);
 });
 
 test('signals the end of the initial load only after the commit', () => {
-  const { rollout, worker, takeLines } = setUp();
-  const [a, b] = [worker('a'), worker('b')];
-  rollout.join(a);
+  const { rollout, a, b, takeLines } = setUp(1);
   rollout.offer(createRuleSet(1));
   rollout.markInitialized();
   expect(takeLines()).toEqual(['a: rules 0', 'a: rules 1']);
@@ -61,9 +50,7 @@ test('signals the end of the initial load only after the commit', () => {
 });
 
 test('signals the end of an initial load that found no limits', () => {
-  const { rollout, worker, takeLines } = setUp();
-  const a = worker('a');
-  rollout.join(a);
+  const { rollout, a, takeLines } = setUp(1);
   rollout.markReady(a, 0);
   takeLines();
   rollout.markInitialized();
@@ -71,10 +58,7 @@ test('signals the end of an initial load that found no limits', () => {
 });
 
 test('commits a new set when the last worker is ready', () => {
-  const { rollout, worker, takeLines } = setUp();
-  const [a, b] = [worker('a'), worker('b')];
-  rollout.join(a);
-  rollout.join(b);
+  const { rollout, a, b, takeLines } = setUp(2);
   takeLines();
   rollout.offer(createRuleSet(1));
   expect(takeLines()).toEqual(['a: rules 1', 'b: rules 1']);
@@ -85,10 +69,7 @@ test('commits a new set when the last worker is ready', () => {
 });
 
 test('does not wait for a worker that exits', () => {
-  const { rollout, worker, takeLines } = setUp();
-  const [a, b] = [worker('a'), worker('b')];
-  rollout.join(a);
-  rollout.join(b);
+  const { rollout, a, b, takeLines } = setUp(2);
   rollout.offer(createRuleSet(1));
   rollout.markReady(a, 1);
   takeLines();
@@ -97,9 +78,7 @@ test('does not wait for a worker that exits', () => {
 });
 
 test('keeps only the newest set that arrives during a rollout', () => {
-  const { rollout, worker, takeLines } = setUp();
-  const a = worker('a');
-  rollout.join(a);
+  const { rollout, a, takeLines } = setUp(1);
   rollout.offer(createRuleSet(1));
   rollout.offer(createRuleSet(2));
   rollout.offer(createRuleSet(3));
@@ -111,9 +90,7 @@ test('keeps only the newest set that arrives during a rollout', () => {
 });
 
 test('does not commit an outdated version', () => {
-  const { rollout, worker, takeLines } = setUp();
-  const a = worker('a');
-  rollout.join(a);
+  const { rollout, a, takeLines } = setUp(1);
   rollout.offer(createRuleSet(1));
   takeLines();
   rollout.markReady(a, 0);
@@ -122,20 +99,11 @@ test('does not commit an outdated version', () => {
 });
 
 test('commits without a late worker, which follows when it is ready', async () => {
-  const { rollout, worker, takeLines } = setUp(5);
-  const [a, b] = [worker('a'), worker('b')];
-  rollout.join(a);
-  rollout.join(b);
+  const { rollout, a, b, lines, takeLines } = setUp(2, 5);
   rollout.offer(createRuleSet(1));
   rollout.markReady(a, 1);
-  const lines: string[] = [];
-  await expect
-    .poll(() => {
-      lines.push(...takeLines());
-      return lines;
-    })
-    .toContain('committed 1, 1 late');
-  expect(lines.slice(-2)).toEqual(['a: commit 1', 'committed 1, 1 late']);
+  await expect.poll(() => lines).toContain('committed 1, 1 late');
+  expect(takeLines().slice(-2)).toEqual(['a: commit 1', 'committed 1, 1 late']);
   rollout.markReady(b, 1);
   expect(takeLines()).toEqual(['b: commit 1']);
 });

@@ -2,12 +2,8 @@
 import { expect, test } from 'vitest';
 import { compileDomain } from '../../../src/config/reload/compile-domain.ts';
 import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
-import { RuleStats } from '../../../src/core/counting/rule-stats.ts';
 import type { DomainRules } from '../../../src/core/rules/domain-rules.ts';
-import { createExactKeyFormat } from '../../../src/core/rules/key-format.ts';
-import type { CompileOptions } from '../../../src/core/rules/node-compiler.ts';
 import type { RuleSet } from '../../../src/core/rules/rule-set.ts';
-import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
 import type { RulesCommand } from '../../../src/service/workers/protocol.ts';
 import { ReceivedRuleSource } from '../../../src/service/workers/received-rules.ts';
 import {
@@ -16,16 +12,8 @@ import {
   RetainedRules,
 } from '../../../src/service/workers/retained-rules.ts';
 import { findLimit } from '../../config/start-registry.ts';
+import { compileOptions } from '../../config/support.ts';
 import { flatten } from '../../support/rules.ts';
-
-const COMPILE: CompileOptions = {
-  keyFormat: createExactKeyFormat(''),
-  calendar: EPOCH_CALENDAR,
-  nearLimitRatio: 0.8,
-  failureMode: 'local',
-  bindStats: () => new RuleStats(),
-  bindCallerSuppliedStats: () => new RuleStats(),
-};
 
 async function* toAsyncIterable<T>(slices: readonly T[]): AsyncGenerator<T> {
   yield* slices;
@@ -38,7 +26,7 @@ async function load(
   ...limits: readonly string[]
 ): Promise<DomainRules> {
   const slices = limits.map((limit, index) => encodeSlice(flatten([{ key: `k${index}`, limit }])));
-  return compileDomain(domain, retainedRules.tap(domain, toAsyncIterable(slices)), COMPILE);
+  return compileDomain(domain, retainedRules.tap(domain, toAsyncIterable(slices)), compileOptions);
 }
 
 function createRuleSet(version: number, domains: Readonly<Record<string, DomainRules>>): RuleSet {
@@ -57,7 +45,7 @@ function createReceiver(): Receiver {
   const ready: number[] = [];
   const current: RuleSet[] = [];
   const source = new ReceivedRuleSource({
-    compile: COMPILE,
+    compile: compileOptions,
     onReady: (version) => ready.push(version),
     onCurrent: (set) => current.push(set),
     onInitialized: () => {},

@@ -1,5 +1,5 @@
 /** Event recording against a real Redis, both healthy and failing. */
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { INSTANCE_LENGTH_MAX } from '../../../src/core/events/event-codec.ts';
 import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
 import { formatHybridTime } from '../../../src/core/hlc/hybrid-time.ts';
@@ -11,11 +11,10 @@ import {
   EventQueue,
 } from '../../../src/telemetry/events/event-queue.ts';
 import { startFakeRedis } from '../../counters/redis/fake-redis.ts';
-import { until } from '../../support/child.ts';
-import { startRedis } from '../../support/redis/redis-server.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
 import { expectFasterThan } from '../../support/timing.ts';
 import { ENDLESS_GRACE_MS } from '../../support/waiting.ts';
-import { Replica, readStoredEvents, STREAM, startFixture, WAIT_TIMEOUT_MS } from './fixture.ts';
+import { Replica, readStoredEvents, STREAM, startFixture } from './fixture.ts';
 
 test('writes each kind in order to its own stream, with its own sequence numbers', async () => {
   const { redis, replica } = await startFixture();
@@ -35,9 +34,7 @@ test('writes each kind in order to its own stream, with its own sequence numbers
     { kind: 'audit', sequence: 2, details: { version: 2 }, instance, incarnation },
     { kind: 'abuse', sequence: 1, details: { key: 'k' }, instance, incarnation },
   ]);
-  const times = [events[0], events[2], events[1]].map((event) =>
-    formatHybridTime(event?.at ?? failMissingEvent()),
-  );
+  const times = [0, 2, 1].map((index) => formatHybridTime(events[index]!.at));
   expect(times).toEqual(times.toSorted());
   expect(await redis.keys('*')).toEqual(expect.arrayContaining([STREAM, `${STREAM}:abuse`]));
 });
@@ -73,20 +70,11 @@ test('writes events recorded during an outage once Redis is available', async ()
   await server.kill();
   const source = replica();
   source.audit(1);
-  await until(
-    () => source.errorClasses,
-    (classes) => classes.includes('refused'),
-    WAIT_TIMEOUT_MS,
-  );
+  await source.waitForError('refused');
   // By now the write has been retried several times.
-  await until(
-    () => source.log.queues.audit.lagMs,
-    (lag) => lag > 500,
-    WAIT_TIMEOUT_MS,
-  );
+  await expect.poll(() => source.log.queues.audit.lagMs).toBeGreaterThan(500);
   expect([source.queued, source.log.queues.audit.written]).toEqual([1, 0]);
-  const restarted = await startRedis({ port: server.port });
-  onTestFinished(() => restarted.stop().then(() => undefined));
+  await startOwnRedis(server.port);
   await source.waitForWritten(1);
   expect(source.queued).toBe(0);
   expect(await readStoredEvents(redis)).toHaveLength(1);
@@ -104,16 +92,8 @@ test('queues events while Redis hangs, and drops and counts the overflow', async
   expectFasterThan(performance.now() - startedAt, 2000);
   const { audit: queue } = source.log.queues;
   expect([queue.queued, queue.dropped.queue]).toEqual([EVENT_QUEUE_MAX, 100]);
-  await until(
-    () => queue.lagMs,
-    (lag) => lag > 300,
-    WAIT_TIMEOUT_MS,
-  );
-  await until(
-    () => source.errorClasses,
-    (classes) => classes.includes('timed_out'),
-    WAIT_TIMEOUT_MS,
-  );
+  await expect.poll(() => queue.lagMs).toBeGreaterThan(300);
+  await source.waitForError('timed_out');
   server.thaw();
   await source.waitForWritten(1 + EVENT_QUEUE_MAX);
   expect([queue.queued, queue.lagMs]).toEqual([0, 0]);
@@ -139,17 +119,9 @@ test('retries after an error reply until the cause is fixed', async () => {
   const source = replica();
   source.audit(1);
   source.abuse('k');
-  await until(
-    () => source.errorClasses,
-    (classes) => classes.includes('wrongtype'),
-    WAIT_TIMEOUT_MS,
-  );
+  await source.waitForError('wrongtype');
   // The other kind is not blocked.
-  await until(
-    () => source.log.queues.abuse.written,
-    (count) => count === 1,
-    WAIT_TIMEOUT_MS,
-  );
+  await expect.poll(() => source.log.queues.abuse.written).toBe(1);
   await redis.del(STREAM);
   await source.waitForWritten(2);
 });
@@ -228,11 +200,7 @@ test('treats an unexpected reply as an error and retries the batch', async () =>
   await using fake = await startFakeRedis('+OK\r\n');
   const source = new Replica({ address: { host: '127.0.0.1', port: fake.port } });
   source.audit(1);
-  await until(
-    () => source.errorClasses,
-    (classes) => classes.includes('unexpected'),
-    WAIT_TIMEOUT_MS,
-  );
+  await source.waitForError('unexpected');
   expect([source.queued, source.log.queues.audit.written]).toEqual([1, 0]);
 });
 
@@ -259,26 +227,13 @@ test('retries a batch with an unknown outcome before later events', async () => 
   const sink = new ManualSink();
   const queue = new EventQueue('audit', sink, () => performance.now());
   queue.push(event('a'));
-  await until(
-    () => sink.batches.length,
-    (count) => count === 1,
-  );
+  await expect.poll(() => sink.batches.length).toBe(1);
   queue.push(event('b'));
   queue.flushNow();
   sink.end({ kind: 'failed' });
-  await until(
-    () => sink.batches.length,
-    (count) => count === 2,
-  );
+  await expect.poll(() => sink.batches.length).toBe(2);
   sink.end({ kind: 'written', fenced: 0 });
-  await until(
-    () => sink.batches.length,
-    (count) => count === 2 && queue.queued === 0,
-  );
+  await expect.poll(() => queue.queued).toBe(0);
   expect(sink.batches).toEqual([['a'], ['a', 'b']]);
   expect(queue.written).toBe(2);
 });
-
-function failMissingEvent(): never {
-  throw new Error('event not found');
-}

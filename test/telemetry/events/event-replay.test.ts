@@ -11,8 +11,7 @@ import {
   StreamReader,
 } from '../../../src/telemetry/events/stream-reader.ts';
 import { createTestEvent } from '../../core/events/test-event.ts';
-import { until } from '../../support/child.ts';
-import { startRedis } from '../../support/redis/redis-server.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
 import {
   createCommands,
   type Fixture,
@@ -21,7 +20,6 @@ import {
   readAll,
   STREAM,
   startFixture,
-  WAIT_TIMEOUT_MS,
 } from './fixture.ts';
 
 /** Follows the streams until the test ends. */
@@ -40,18 +38,18 @@ function follow({ target }: Fixture, from: string | EntryReader = '0-0') {
   return { output, stop };
 }
 
-/** Starts an empty Redis on the same port. */
-async function restartRedis({ server }: Fixture): Promise<void> {
-  const restarted = await startRedis({ port: server.port });
-  onTestFinished(() => restarted.stop().then(() => undefined));
+/** Starts a Redis that has the audit events 1 to `count`. */
+async function startWithEvents(count: number) {
+  const fixture = await startFixture();
+  const source = fixture.replica();
+  for (let version = 1; version <= count; version += 1) source.audit(version);
+  await source.waitForWritten(count);
+  return { fixture, source };
 }
 
-const waitForLines = (output: ReplayOutput, count: number): Promise<unknown> =>
-  until(
-    () => output.lines.length,
-    (length) => length >= count,
-    WAIT_TIMEOUT_MS,
-  );
+async function waitForLines(output: ReplayOutput, count: number): Promise<void> {
+  await expect.poll(() => output.lines.length).toBeGreaterThanOrEqual(count);
+}
 
 test('orders events causally across replicas with skewed clocks', async () => {
   const fixture = await startFixture();
@@ -105,10 +103,7 @@ test('reads both kinds or one kind, starting at a given entry', async () => {
 });
 
 test('reads a stream that is longer than one page', async () => {
-  const fixture = await startFixture();
-  const source = fixture.replica();
-  for (let i = 1; i <= 600; i++) source.audit(i);
-  await source.waitForWritten(600);
+  const { fixture } = await startWithEvents(600);
   const { events, missing } = await readAll(fixture.target);
   expect(events.map(({ sequence }) => sequence)).toEqual(
     Array.from({ length: 600 }, (_, index) => index + 1),
@@ -117,10 +112,7 @@ test('reads a stream that is longer than one page', async () => {
 });
 
 test('emits duplicates once and reports gaps', async () => {
-  const fixture = await startFixture();
-  const source = fixture.replica();
-  for (const version of [1, 2, 3, 4]) source.audit(version);
-  await source.waitForWritten(4);
+  const { fixture } = await startWithEvents(4);
   const entries = await fixture.redis.xrange(STREAM, '-', '+');
   // Simulate a retried batch and an entry that an operator deleted.
   for (const [, fields] of entries.slice(0, 2)) await fixture.redis.xadd(STREAM, '*', ...fields);
@@ -131,10 +123,7 @@ test('emits duplicates once and reports gaps', async () => {
 });
 
 test('reports and skips invalid entries', async () => {
-  const fixture = await startFixture();
-  const source = fixture.replica();
-  source.audit(1);
-  await source.waitForWritten(1);
+  const { fixture, source } = await startWithEvents(1);
   const [[, fields] = ['', []]] = await fixture.redis.xrange(STREAM, '-', '+');
   const junk = [
     ['temperature', '20'],
@@ -159,10 +148,7 @@ test('reports and skips invalid entries', async () => {
 
 describe('follow mode', () => {
   test('emits new events, and starts at the end with FROM_NOW', async () => {
-    const fixture = await startFixture();
-    const source = fixture.replica();
-    source.audit(1);
-    await source.waitForWritten(1);
+    const { fixture, source } = await startWithEvents(1);
     // The first read determines where the end is, so it must precede the next event.
     const fromNow = new StreamReader(createCommands(fixture.target), listStreams(), FROM_NOW);
     expect(await fromNow.read()).toEqual([]);
@@ -177,10 +163,7 @@ describe('follow mode', () => {
   });
 
   test('continues after the connection is closed', async () => {
-    const fixture = await startFixture();
-    const source = fixture.replica();
-    source.audit(1);
-    await source.waitForWritten(1);
+    const { fixture, source } = await startWithEvents(1);
     const { output } = follow(fixture);
     await waitForLines(output, 1);
     await fixture.redis.call('client', ['KILL', 'TYPE', 'normal', 'SKIPME', 'yes']);
@@ -189,52 +172,23 @@ describe('follow mode', () => {
     expect(output.lines).toEqual(['weir-0 audit 1', 'weir-0 audit 2']);
   });
 
-  test('reports a Redis outage and continues afterward', async () => {
-    const fixture = await startFixture();
-    const source = fixture.replica();
-    source.audit(1);
-    await source.waitForWritten(1);
-    const { output } = follow(fixture);
-    await waitForLines(output, 1);
-    await fixture.server.kill();
-    await until(
-      () => output.errors.length,
-      (count) => count > 0,
-      WAIT_TIMEOUT_MS,
-    );
-    expect(output.errors[0]).toMatch(/^redis 127\.0\.0\.1:\d+: .*\. [A-Z].*[.?]$/);
-    await restartRedis(fixture);
-    source.audit(2);
-    await waitForLines(output, 2);
-    expect(output.lines).toEqual(['weir-0 audit 1', 'weir-0 audit 2']);
-  });
-
-  test("continues on a server whose clock is behind the previous server's", async () => {
-    const fixture = await startFixture();
-    const source = fixture.replica();
-    source.audit(1);
-    await source.waitForWritten(1);
+  test('reports an outage, and continues on a server whose clock is behind', async () => {
+    const { fixture, source } = await startWithEvents(1);
     const [[, fields] = ['', []]] = await fixture.redis.xrange(STREAM, '-', '+');
     await fixture.redis.xadd(STREAM, `${Date.now() + 5000}-0`, ...fields);
     const { output } = follow(fixture);
     await waitForLines(output, 1);
     await fixture.server.kill();
-    await until(
-      () => output.errors.length,
-      (count) => count > 0,
-      WAIT_TIMEOUT_MS,
-    );
-    await restartRedis(fixture);
+    await expect.poll(() => output.errors.length).toBeGreaterThan(0);
+    expect(output.errors[0]).toMatch(/^redis 127\.0\.0\.1:\d+: .*\. [A-Z].*[.?]$/);
+    await startOwnRedis(fixture.server.port);
     source.audit(2);
     await waitForLines(output, 2);
     expect(output.lines).toEqual(['weir-0 audit 1', 'weir-0 audit 2']);
   });
 
   test('recreates the consumer group after the streams are deleted', async () => {
-    const fixture = await startFixture();
-    const source = fixture.replica();
-    source.audit(1);
-    await source.waitForWritten(1);
+    const { fixture, source } = await startWithEvents(1);
     const options = { group: 'g', consumer: 'c', from: '0-0', claimAfterMs: 60_000 };
     const reader = new GroupReader(createCommands(fixture.target), listStreams(), options);
     const { output } = follow(fixture, reader);

@@ -24,7 +24,6 @@ import {
   readAll,
   STREAM,
   startFixture,
-  WAIT_TIMEOUT_MS,
 } from './fixture.ts';
 
 const listVersions = ({ events }: ReplayOutput): unknown[] =>
@@ -113,11 +112,7 @@ describe('slot owner discovery', () => {
     });
     source.start({ onMoved: () => {}, onError: (error) => failed.push(error.message) });
     const found = source.find();
-    await until(
-      () => failed.length,
-      (count) => count > 0,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => failed.length).toBeGreaterThan(0);
     expect(source.describe()).toMatch(/127\.0\.0\.1:\d+: .*ECONNREFUSED/);
     source.close();
     expect(await found).toBeNull();
@@ -169,11 +164,7 @@ describe('the documented ACL rules', () => {
     const { target } = await startFixtureWithUser('weir', findAclRules(redisPage, /evalsha/));
     const source = new Replica(target, { stream: DOCUMENTED_STREAM });
     source.audit(1);
-    await until(
-      () => source.errorClasses,
-      (classes) => classes.includes('noperm'),
-      WAIT_TIMEOUT_MS,
-    );
+    await source.waitForError('noperm');
     expect(source.queued).toBe(1);
   });
 

@@ -1,6 +1,6 @@
 /** Helpers for event writers and readers that share one Redis. */
 import { Redis } from 'ioredis';
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import type { RecordedEvent } from '../../../src/core/events/event.ts';
 import { EVENT_KINDS } from '../../../src/core/events/event.ts';
 import { decodeEvent } from '../../../src/core/events/event-codec.ts';
@@ -25,8 +25,6 @@ import { until } from '../../support/child.ts';
 import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
 
 export const STREAM = 'test:events';
-/** A generous timeout for a busy machine. */
-export const WAIT_TIMEOUT_MS = 60_000;
 
 export type RedisTarget = Pick<RedisStoreOptions, 'address' | 'tls' | 'username' | 'password'>;
 
@@ -80,7 +78,11 @@ export class Replica {
 
   waitForWritten(count: number): Promise<unknown> {
     const sum = (): number => this.log.queues.audit.written + this.log.queues.abuse.written;
-    return until(sum, (waitForWritten) => waitForWritten >= count, WAIT_TIMEOUT_MS);
+    return until(sum, (written) => written >= count);
+  }
+
+  async waitForError(errorClass: string): Promise<void> {
+    await expect.poll(() => this.errorClasses).toContain(errorClass);
   }
 
   get queued(): number {

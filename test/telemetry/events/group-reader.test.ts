@@ -11,7 +11,6 @@ import {
   ReplayOutput,
   STREAM,
   startFixture,
-  WAIT_TIMEOUT_MS,
 } from './fixture.ts';
 
 interface ConsumerOptions {
@@ -153,13 +152,9 @@ test('emits and acknowledges every event once after a lost connection', async ()
   );
   await fixture.redis.call('client', ['KILL', 'TYPE', 'normal', 'SKIPME', 'yes']);
   source.audit(51);
-  await until(
-    () => output.lines.length,
-    (length) => length >= 52,
-    WAIT_TIMEOUT_MS,
-  );
+  await expect.poll(() => output.lines.length).toBeGreaterThanOrEqual(52);
   const pending = async (): Promise<unknown> => (await fixture.redis.xpending(STREAM, 'siem'))[0];
-  await until(pending, (count) => count === 0, WAIT_TIMEOUT_MS);
+  await expect.poll(pending).toBe(0);
   controller.abort();
   await run;
   expect(output.lines).toHaveLength(52);

@@ -1,7 +1,7 @@
 /** Replicas with customers, and a JSON client for all admin services. */
 import type { JsonObject } from '@bufbuild/protobuf';
-import { ADMIN_SERVICES } from '../../../../src/admin/api/method-policies.ts';
 import { type AdminReplicaOptions, startAdminReplica } from '../../../support/admin-replica.ts';
+import { callMethod } from '../call-method.ts';
 
 export const SHOP = `domain: shop
 descriptors:
@@ -34,20 +34,8 @@ export interface Reply {
 
 export async function startShop(options: Partial<AdminReplicaOptions>) {
   const replica = await startAdminReplica({ files: { 'shop.yaml': SHOP }, ...options });
-  const call = async (method: string, body: object, token?: string): Promise<Reply> => {
-    const service = ADMIN_SERVICES.find(({ methods }) =>
-      methods.some(({ name }) => name === method),
-    );
-    const response = await fetch(new URL(`/${service?.typeName}/${method}`, replica.url), {
-      method: 'POST',
-      headers: {
-        'content-type': 'application/json',
-        ...(token && { authorization: `Bearer ${token}` }),
-      },
-      body: JSON.stringify(body),
-    });
-    return (await response.json()) as Reply;
-  };
+  const call = async (method: string, request: object, token?: string): Promise<Reply> =>
+    (await callMethod(replica.url, method, request, token)).body as Reply;
   return {
     ...replica,
     call,
