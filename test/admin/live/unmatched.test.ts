@@ -2,7 +2,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { UnmatchedLog } from '../../../src/admin/live/unmatched-log.ts';
-import { buildUnmatchedNotices } from '../../../src/admin/problems/unmatched.ts';
 import { formatRequest, startReplicaPair } from '../../support/replica-pair.ts';
 
 const LIMITS = `domain: shop
@@ -47,17 +46,6 @@ test('weir status names what another replica could not match, until the limits a
   await expect.poll(listNotices).toEqual({ code: 0, notices: [] });
 });
 
-test('a restricted token learns of no other domain, and names stay text', async () => {
-  const unmatched = ['secret', 'sho\x1bp'].map((domain) => ({ domain, keys: [], ageMs: 1500 }));
-  const ruleSet = { domains: new Map([['shop', null]]), brokenDomains: new Set() } as never;
-  const notices = await buildUnmatchedNotices([{ unmatched }, {}], ruleSet, (domain) =>
-    domain.includes('\x1b'),
-  );
-  expect(notices.map(({ text }) => text)).toEqual([
-    "requests for the domain 'sho\\u001bp' are not limited, because no limits file defines it (last seen 2 s ago)",
-  ]);
-});
-
 test('the log forgets keys after five minutes', () => {
   let now = 0;
   const log = new UnmatchedLog(() => now);
@@ -83,12 +71,4 @@ test('a descriptor that is too long to report does not hide older ones', () => {
   const longEntry = { key: 'k'.repeat(4000), value: '' };
   log.record('shop', [longEntry, longEntry, longEntry, longEntry, longEntry, longEntry]);
   expect(log.list().map(({ keys }) => keys)).toEqual([['users']]);
-});
-
-test('long names that differ only at their ends can be told apart', async () => {
-  const [sent, known] = ['http', 'https'].map((end) => `${'gateway/'.repeat(50)}${end}`);
-  const unmatched = [{ domain: sent as string, keys: [], ageMs: 0 }];
-  const ruleSet = { domains: new Map([[known, null]]), brokenDomains: new Set() } as never;
-  const [notice] = await buildUnmatchedNotices([{ unmatched }], ruleSet, () => true);
-  expect(notice?.text).toMatch(/'gateway\S+…\S+\/http' .* 'gateway\S+…\S+\/https' /);
 });

@@ -1,109 +1,125 @@
 /** The judge's decisions on written histories. The expectations are model-labelled. */
 import { expect, test } from 'vitest';
-import { judgeBlocks, judgeChange, type LimitFacts } from '../../../src/admin/problems/harm.ts';
-import { judgeLoss } from '../../../src/admin/problems/lost-traffic.ts';
-import { createCounts, DAY_MS, MINUTE_MS } from '../../../src/core/counting/limit-history.ts';
-import type { SampledClient } from '../../../src/core/counting/lowest-hashes.ts';
+import {
+  judgeBlocks,
+  judgeChange,
+  type LimitFacts,
+  type Verdict,
+} from '../../../src/admin/problems/harm.ts';
+import { beginsAfterChange, judgeLoss } from '../../../src/admin/problems/lost-traffic.ts';
+import { DAY_MS, type Episode, HOUR_MS } from '../../../src/core/counting/limit-history.ts';
+import { ago, type Minute, NOW, perMinute, times, toCounts } from './fixtures.ts';
 
-const END = Date.UTC(2026, 2, 10, 13);
-const NOW = END + 20_000;
-const perMinute = (requests: number) => ({ requests, capacity: requests, windowMs: MINUTE_MS });
+/** `percent` is the chance of a rejection over time, which differs from the requests' in a burst. */
+type Traffic = readonly (Minute & { readonly size?: string; readonly percent?: number })[];
 
-interface Minute {
-  readonly allowed: number;
-  readonly rejected?: number;
-  /** Parts of `rejected`. */
-  readonly newly?: number;
-  /** Rejected before the previous limit was known. */
-  readonly uncompared?: number;
-  readonly blocked?: number;
-  readonly deliberate?: number;
-  readonly clients?: number;
-  /** How many of the clients share the rejections. */
-  readonly hit?: number;
-  readonly size?: string;
+interface Given extends Partial<LimitFacts> {
+  /** By default, 20 s after the last minute. */
+  readonly now?: number;
+  readonly episode?: Episode;
+  /** The requests of earlier hours, which began `hoursMs` (by default, a day before the last 5 minutes). */
+  readonly hours?: number[];
+  readonly hoursMs?: number;
 }
 
-const times = (count: number, minute: Minute): Minute[] =>
-  Array.from({ length: count }, () => minute);
+type Case = [name: string, traffic: Traffic, given: Given, expected: string | null];
 
-/** The last minute ends at END. By default, the limit is 6/minute for each of 15 clients. */
-function build(minutes: readonly Minute[], facts: Partial<LimitFacts> = {}, more = {}): LimitFacts {
-  const sinceMs = END - minutes.length * MINUTE_MS;
-  const rows = minutes.map((minute, index) => {
-    const { allowed, rejected = 0, newly = 0, blocked = 0, deliberate = blocked } = minute;
-    const { clients = 15, hit = 0, size = 'now' } = minute;
-    const excess = rejected - deliberate - newly - (minute.uncompared ?? 0);
-    const shares = [rejected - deliberate, newly, blocked, excess].map((count) => count / hit);
-    return {
-      ...createCounts(),
-      allowed,
-      rejected,
-      newlyRejected: newly,
-      blocked,
-      deliberate,
-      size,
-      startMs: sinceMs + index * MINUTE_MS,
-      quota: facts.limit?.capacity ?? 6,
-      readings: 1,
-      rejectedPercents: (100 * (rejected - deliberate)) / (allowed + rejected),
-      clients: Array.from({ length: clients }, (_, n): SampledClient => [n]),
-      rejectedClients: Array.from({ length: hit }, (_, n): SampledClient => [n, ...shares]),
-    };
+/** The last minute ends at NOW. By default, the limit is 6/minute for each of 15 clients. */
+function build(traffic: Traffic, given: Given): [LimitFacts, now: number] {
+  const { now = NOW + 20_000, episode, hoursMs = ago(1445), limit = perMinute(6) } = given;
+  const minutes = traffic.map(({ size = 'now', percent, ...minute }, index) => {
+    const counts = toCounts(minute, limit.capacity);
+    const chance =
+      (100 * (counts.rejected - counts.deliberate)) / (counts.allowed + counts.rejected);
+    const readings = { readings: 12, rejectedPercents: 12 * (percent ?? chance) };
+    return { ...counts, ...readings, size, startMs: ago(traffic.length - index) };
   });
-  const history = { sinceMs, minutes: rows, hours: [], ...more };
-  const limit = { limit: perMinute(6), size: 'now', counters: 'perClient' } as const;
-  return { ...limit, history, hasPlans: false, hitsPerRequest: 1, reduction: null, ...facts };
+  const hour = { startMs: hoursMs, window: 'm', counts: [], capped: 0, cappedAt: 0 };
+  const hours = (given.hours ?? []).map((requests) => ({ ...hour, requests }));
+  const history = { sinceMs: ago(traffic.length), minutes, hours, episode };
+  const defaults = {
+    size: 'now',
+    counters: 'perClient',
+    hasPlans: false,
+    hitsPerRequest: 1,
+  } as const;
+  return [{ ...defaults, history, limit, reduction: null, ...given }, now];
 }
 
-const summarize = (verdict: ReturnType<typeof judgeChange>) => verdict && (verdict.doubt ?? 'page');
+const check =
+  (judge: typeof judgeChange) =>
+  (...[, traffic, given, expected]: Case): void => {
+    const verdict = judge(...build(traffic, given));
+    expect(verdict && (verdict.doubt ?? 'page')).toBe(expected);
+  };
+
 const cut = (minutesAgo: number, more = {}) => ({
-  reduction: {
-    atMs: END - minutesAgo * MINUTE_MS,
-    previous: perMinute(60),
-    isException: false,
-    ...more,
-  },
+  reduction: { atMs: ago(minutesAgo), previous: perMinute(60), isException: false, ...more },
 });
-const losing = (newly: number, hit: number, more = {}): Minute => ({
+const losing = (newly: number, hit: number, more = {}) => ({
   allowed: 100,
   rejected: newly,
   newly,
   hit,
   ...more,
 });
-const BEFORE = { allowed: 100, size: 'before' };
+/** Five minutes in which `hit` of the clients lose a third of the requests. */
+const harm = (hit: number, clients = 15) => times(5, losing(50, hit, { clients }));
+/** Nine minutes under the previous limit. */
+const before = (usual: number, last: number, more = {}) =>
+  times(9, (n) => ({ allowed: usual, size: 'before', ...(n === 8 && { allowed: last, ...more }) }));
+const idle = (minutes: number) => times(minutes, { allowed: 1, clients: 3 });
+const perHour = (requests: number) => ({ ...perMinute(requests), windowMs: HOUR_MS });
+const slots = (requests: number) => ({ ...perMinute(requests), windowMs: 0 });
+const attacked = (minutesAgo: number, cutAgo: number, doubt = 'attack') => ({
+  ...cut(cutAgo),
+  episode: { startMs: 0, seenMs: ago(minutesAgo), doubt },
+});
 const SHARED = { counters: 'shared' } as const;
-const HARM = times(5, losing(50, 4));
-const THREE_OF_THREE = times(5, losing(50, 3, { clients: 3 }));
-const SURGE = [...times(8, BEFORE), { ...BEFORE, allowed: 300 }];
+const [HARM, ALL_THREE] = [harm(4), harm(3, 3)];
+const [SURGE, FLOOD] = [before(100, 300), [...before(300, 300), ...ALL_THREE]];
+const UNCOMPARED = losing(0, 4, { rejected: 20, uncompared: 20 });
+const HEAVY = times(5, losing(900, 4, { allowed: 1000 }));
+const RETURN = [...idle(20), losing(50, 3, { clients: 3 })];
+const NEW = cut(5, { previous: null });
+const HOURLY = { ...cut(5, { previous: perHour(1000) }), limit: perHour(100) };
+const UNFINISHED = { now: NOW - 1 };
+const OVERRIDDEN = { ...cut(0, { atMs: 0 }), ...UNFINISHED };
 
-test.each([
+test.each<Case>([
   ['no change', HARM, {}, null],
   ['4 clients lose a third', HARM, cut(5), 'page'],
-  [
-    'their first rejections were not compared',
-    [losing(0, 4, { rejected: 20, uncompared: 20 }), ...HARM],
-    cut(6),
-    'page',
-  ],
+  ['their first rejections were not compared', [UNCOMPARED, ...HARM], cut(6), 'page'],
   [
     'they also exceeded the previous limit',
-    [losing(0, 4, { rejected: 20 }), ...HARM],
+    [{ ...UNCOMPARED, uncompared: 0 }, ...HARM],
     cut(6),
     'few',
   ],
-  ['3 clients do', times(5, losing(50, 3)), cut(5), 'few'],
-  ['those 3 are all clients', THREE_OF_THREE, cut(5), 'page'],
-  ['their traffic had tripled just before', [...SURGE, ...THREE_OF_THREE], cut(5), 'attack'],
-  [
-    'it had only doubled',
-    [...times(8, BEFORE), { ...BEFORE, allowed: 200 }, ...THREE_OF_THREE],
-    cut(5),
-    'page',
-  ],
-  ['a surge does not excuse a loss of many clients', [...SURGE, ...HARM], cut(5), 'page'],
-  ['a shared counter has no clients', times(5, losing(50, 1)), { ...cut(5), ...SHARED }, 'page'],
+  ['3 clients do', harm(3), cut(5), 'few'],
+  ['a fourth has no known loss', [UNCOMPARED, ...harm(3)], cut(6), 'few'],
+  ['those 3 are half of the clients', harm(3, 6), cut(5), 'few'],
+  ['those 3 are most clients', harm(3, 5), cut(5), 'page'],
+  ['their traffic had tripled just before', [...SURGE, ...ALL_THREE], cut(5), 'attack'],
+  ['it had only doubled', [...before(100, 200), ...ALL_THREE], cut(5), 'page'],
+  ['the surge was rejected', [...before(9, 9, { rejected: 99 }), ...ALL_THREE], cut(5), 'attack'],
+  ['a surge of 29 requests', [...before(1, 30), ...ALL_THREE], cut(5), 'page'],
+  ['a surge of 30', [...before(1, 31), ...ALL_THREE], cut(5), 'attack'],
+  ["a flood has tripled yesterday's peak", FLOOD, { ...cut(5), hours: [6000] }, 'attack'],
+  ['it has only doubled the highest peak', FLOOD, { ...cut(5), hours: [600, 9000] }, 'page'],
+  ["today's hours are no peaks", FLOOD, { ...cut(5), hours: [6000], hoursMs: ago(1444) }, 'page'],
+  ['a surge, and 4 of 20 clients lose', [...SURGE, ...harm(4, 20)], cut(5), 'attack'],
+  ['a surge, and 4 of 19 do', [...SURGE, ...harm(4, 19)], cut(5), 'page'],
+  ['4 of 20 lose without a surge', harm(4, 20), cut(5), 'page'],
+  ['a surge preceded harm that began later', [...SURGE, ...RETURN], cut(21), 'page'],
+  ['an attack continues', ALL_THREE, attacked(5, 5), 'attack'],
+  ['an attack preceded the change', ALL_THREE, attacked(6, 5), 'page'],
+  ['another doubt continues', ALL_THREE, attacked(0, 5, 'coincidence'), 'page'],
+  ['an attack returns after a pause', RETURN, attacked(30, 60), 'attack'],
+  ['an attack from before the change returns', RETURN, attacked(61, 60), 'page'],
+  ['steady traffic loses after an attack', times(20, ALL_THREE[0]!), attacked(16, 60), 'page'],
+  ['a shared counter has no clients', harm(1), { ...cut(5), ...SHARED }, 'page'],
+  ['a required key has no sample', harm(0), { ...cut(5), counters: 'none' }, 'page'],
   ['exactly a fifth', times(5, losing(25, 4)), cut(5), null],
   ['just over a fifth', times(5, losing(26, 4)), cut(5), 'page'],
   ['29 requests', [losing(29, 4, { allowed: 1 })], cut(1), null],
@@ -111,109 +127,262 @@ test.each([
   ['the previous limit rejected them too', times(5, losing(0, 4, { rejected: 900 })), cut(5), null],
   [
     'an attack beside the harm',
-    times(5, losing(50, 4, { rejected: 9000 })),
-    { ...cut(5), ...SHARED },
+    [losing(50, 4, { rejected: 9000 })],
+    { ...cut(1), ...SHARED },
     'page',
   ],
+  ['clients lose as much as the limits differ', times(5, losing(4 * 54, 4)), cut(5), 'page'],
+  ['they lose a little more', times(5, losing(4 * 55, 4)), cut(5), 'few'],
+  ['they lose much more', HEAVY, cut(5), null],
+  ['with plans, they can', HEAVY, { ...cut(5), hasPlans: true }, 'page'],
+  ['with slots, they can', HEAVY, { ...cut(5, { previous: slots(60) }), limit: slots(6) }, 'page'],
   [
-    'clients lose more than the limits differ',
-    times(5, losing(900, 4, { allowed: 1000 })),
-    cut(5),
-    null,
-  ],
-  [
-    'with plans, they can',
-    times(5, losing(900, 4, { allowed: 1000 })),
-    { ...cut(5), hasPlans: true },
+    'a long window can reject all',
+    times(5, losing(240, 4)),
+    { ...cut(5), limit: perHour(360) },
     'page',
   ],
+  ['clients lose what the quotas differ by', [losing(4 * 900, 4)], HOURLY, 'page'],
+  ['they lose more than that', [losing(4 * 901, 4)], HOURLY, 'few'],
   ['a rule for one value', HARM, cut(5, { isException: true }), 'exception'],
-  ['a new limit', HARM, cut(5, { previous: null }), 'page'],
+  ['a new limit', HARM, NEW, 'page'],
+  ['a new limit harms a fifth of the clients', harm(4, 20), NEW, 'attack'],
+  ['a new limit harms its only 3 clients', ALL_THREE, NEW, 'page'],
   ['a cut six days ago', HARM, cut(6 * 1440), 'page'],
-  ['the harm ended 14 minutes ago', [...HARM, ...times(14, { allowed: 1 })], cut(60), 'page'],
-  ['the harm ended 15 minutes ago', [...HARM, ...times(15, { allowed: 1 })], cut(60), null],
+  ['the harm ended 14 minutes ago', [...HARM, ...idle(14)], cut(60), 'page'],
+  ['the harm ended 15 minutes ago', [...HARM, ...idle(15)], cut(60), null],
   ['an override has repaired it', HARM, { ...cut(5), size: 'raised' }, null],
-  ['the rejections precede the change', [...HARM, ...times(3, { allowed: 1 })], cut(2), null],
-])('after a change: %s', (_, minutes, facts, expected) => {
-  expect(summarize(judgeChange(build(minutes, facts), NOW))).toBe(expected);
-});
-
-const USUAL = times(30, { allowed: 900 });
-const HIDDEN = { allowed: 6, rejected: 894, clients: 1, hit: 1 };
-const ATTACK = { allowed: 900, rejected: 5000, hit: 2 };
-const DAILY = { ...SHARED, limit: { requests: 1e4, capacity: 1e4, windowMs: DAY_MS } };
-
-test.each([
-  ['all clients are counted as one', [...USUAL, HIDDEN], {}, 'page'],
-  ['an attack adds rejections', [...USUAL, ATTACK], {}, null],
-  ['users leave', [...USUAL, { allowed: 6 }], {}, null],
-  ['an operator asked for the rejections', [...USUAL, { ...HIDDEN, deliberate: 894 }], {}, null],
-  ['a fifth is lost', [...USUAL, { allowed: 720, rejected: 180, hit: 9 }], {}, null],
-  ['just over a fifth', [...USUAL, { allowed: 719, rejected: 181, hit: 9 }], {}, 'page'],
+  ['the rejections precede the change', [...HARM, ...idle(3)], cut(2), null],
+  ['they may be filed a minute early', [...HARM, ...idle(3)], cut(2.01), 'page'],
+  ['a fresh cut has only this minute', [losing(50, 4)], { ...cut(2), ...UNFINISHED }, 'page'],
   [
-    'one client uses up its quota',
-    [...USUAL, { allowed: 500, rejected: 400, hit: 1 }],
-    { limit: perMinute(400) },
+    'an older cut waits for its end',
+    [losing(50, 4)],
+    { ...cut(2, { atMs: ago(2) - 1 }), ...UNFINISHED },
+    null,
+  ],
+  ['a fresh override has only this minute', [...SURGE, losing(50, 4)], OVERRIDDEN, 'page'],
+  ['an older override waits for its end', [...idle(2), losing(50, 4)], OVERRIDDEN, null],
+  ['an override has had no request', SURGE, OVERRIDDEN, null],
+])('after a change: %s', check(judgeChange));
+
+const steady = (minutes: number, allowed: number, rejected = 0) =>
+  times(minutes, { allowed, rejected });
+const USUAL = steady(30, 900);
+/** A minute in which `requests` of the usual 900 are rejected. */
+const lose = (requests: number, hit: number, more = {}) => ({
+  allowed: 900 - requests,
+  rejected: requests,
+  hit,
+  ...more,
+});
+const after = (...minutes: Traffic): Traffic => [...USUAL, ...minutes];
+const sparse = (lost: number) => times(5, { allowed: 10 - lost, rejected: lost, hit: 9 });
+const crowd = (clients: number) => times(3, { allowed: 900, clients });
+const HIDDEN = lose(894, 1, { clients: 1 });
+const ATTACK = { allowed: 900, rejected: 5000, hit: 2 };
+const DAILY = { ...SHARED, limit: { ...perMinute(1e4), windowMs: DAY_MS } };
+const [AT_100, AT_200, AT_400] = [100, 200, 400].map((n) => ({ limit: perMinute(n) })) as [
+  Given,
+  Given,
+  Given,
+];
+const [PLANS, SLOTS] = [{ hasPlans: true }, { limit: slots(6) }];
+const EVERY_FIFTH = times(30, (n) => ({ allowed: n % 5 === 0 ? 50 : 0 }));
+const [LEFT, WORSE] = [{ allowed: 100 }, { allowed: 900, rejected: 9000, hit: 7 }];
+
+test.each<Case>([
+  ['all clients are counted as one', after(HIDDEN), {}, 'page'],
+  ['other replicas may not have reported', after(HIDDEN), { now: NOW + 9999 }, null],
+  ['a shared counter need not wait for them', after(HIDDEN), { ...SHARED, now: NOW }, 'page'],
+  ['an attack adds rejections', after(ATTACK), {}, null],
+  ['users leave', after({ allowed: 6 }), {}, null],
+  [
+    'they leave while bots are rejected as always',
+    [...steady(30, 900, 500), lose(500, 9)],
+    {},
+    null,
+  ],
+  ['an operator asked for the rejections', after({ ...HIDDEN, deliberate: 894 }), {}, null],
+  ['a fifth is lost', after(lose(180, 9)), {}, null],
+  ['just over a fifth', after(lose(181, 9)), {}, 'page'],
+  ['sparse traffic loses 25 in five minutes', [...steady(30, 10), ...sparse(5)], {}, null],
+  ['it loses 30', [...steady(30, 10), ...sparse(6)], {}, 'page'],
+  ['it has a short history', [...steady(2, 10), ...sparse(9)], {}, 'page'],
+  ['it came in bursts', [...EVERY_FIFTH, ...sparse(9)], {}, 'page'],
+  ['it had only just begun', [...steady(20, 1), ...steady(10, 20), ...sparse(9)], {}, null],
+  ['there is no usual traffic yet', [HIDDEN], {}, null],
+  [
+    'under a quarter of the half hour was quiet',
+    [...steady(37, 6), ...steady(23, 900), HIDDEN],
+    {},
+    'page',
+  ],
+  ['more of it was', [...steady(8, 6), ...steady(22, 900), HIDDEN], {}, null],
+  ['the limit has changed meanwhile', after(HIDDEN), { size: 'raised' }, null],
+  ['it had changed before', [...before(900, 900), HIDDEN], {}, 'page'],
+  [
+    "an attack's allowed requests became usual",
+    [...steady(2, 900), ...steady(2, 3000, 5000), WORSE],
+    {},
+    'page',
+  ],
+  [
+    'those of its first minute do not',
+    [...steady(2, 900), ...steady(1, 3000, 5000), WORSE],
+    {},
     null,
   ],
   [
-    'one client cannot have had that much',
-    [...USUAL, { allowed: 400, rejected: 500, hit: 1 }],
-    { limit: perMinute(400) },
-    'page',
-  ],
-  ['one customer got a smaller plan', [...USUAL, HIDDEN], { hasPlans: true }, null],
-  [
-    'users leave, and an attack follows',
-    [...USUAL, { allowed: 100 }, { ...ATTACK, allowed: 100 }],
+    '60 rejections are no such attack',
+    [...steady(1, 900), ...steady(2, 3000, 60), WORSE],
     {},
-    'coincidence',
+    null,
   ],
-  ['a newcomer fills a shared counter', [...USUAL, ATTACK], SHARED, 'page'],
-  ['the usual traffic uses up a daily quota', [...USUAL, HIDDEN], DAILY, 'used_up'],
-  ['a newcomer does', [...USUAL, { ...HIDDEN, rejected: 2000 }], DAILY, 'page'],
-  ['there is no usual traffic yet', [HIDDEN], {}, null],
-  ['the limit has changed meanwhile', [...USUAL, HIDDEN], { size: 'raised' }, null],
+  ['one client uses up its quota', after(lose(426, 1)), AT_400, null],
+  ['one client cannot have had that much', after(lose(427, 1)), AT_400, 'page'],
+  ['nor if each request costs 2', after(lose(400, 1)), { ...AT_400, hitsPerRequest: 2 }, 'page'],
+  ['a required key has no quota', after(lose(400, 1)), { ...AT_400, counters: 'none' }, 'page'],
+  ['one client uses up an hourly quota', after(lose(370, 1)), { limit: perHour(4500) }, null],
+  ['the loss exceeds an hourly quota', after(lose(380, 1)), { limit: perHour(4500) }, 'page'],
+  ['a new client had two quotas in a minute', [{ allowed: 900 }, lose(400, 1)], AT_200, null],
+  ['it cannot have had more', [{ allowed: 900 }, lose(401, 1)], AT_200, 'page'],
+  ['the quotas of 3 clients explain the loss', after(lose(319, 3)), AT_100, null],
+  ['4 do not use them up by chance', after(lose(330, 4)), AT_100, 'page'],
+  ['half of the clients reach their quota', after(lose(400, 4, { clients: 8 })), AT_400, null],
+  ['most clients do', after(lose(400, 4, { clients: 7 })), AT_400, 'page'],
+  ['the only 3 clients do', after(lose(400, 3, { clients: 3 })), AT_400, null],
+  ['3 customers got smaller plans', after(lose(894, 3)), PLANS, null],
+  ['4 customers did', after(lose(894, 4)), PLANS, 'page'],
+  ['one of 15 customers remains', after(HIDDEN), PLANS, null],
+  ['one of 16 remains', [...crowd(16), HIDDEN], PLANS, 'page'],
+  ['a fifth of 20 remain', [...crowd(20), { ...HIDDEN, clients: 4 }], PLANS, null],
+  ['the crowd left earlier', [...crowd(20), ...steady(2, 900), HIDDEN], PLANS, null],
+  ['3 clients fill their slots', after(lose(894, 3)), SLOTS, null],
+  ['4 clients do', after(lose(894, 4)), SLOTS, 'page'],
+  ['users leave, and an attack follows', after(LEFT, { ...ATTACK, ...LEFT }), {}, 'coincidence'],
+  ['that attack rejects most clients', after(LEFT, { ...ATTACK, ...LEFT, hit: 9 }), {}, 'page'],
+  ['an attack begins, and users leave', after(ATTACK, { ...ATTACK, ...LEFT }), {}, 'coincidence'],
+  ['both changes grow together', after(lose(400, 1), HIDDEN), {}, 'page'],
+  ['two fifths of the loss come early', after({ allowed: 700 }, lose(500, 1)), {}, 'page'],
+  ['more of it comes early', after({ allowed: 699 }, lose(500, 1)), {}, 'coincidence'],
+  ['a lull had ended before', after(LEFT, lose(99, 1), lose(500, 1)), {}, 'page'],
+  ['the rejections began as it ended', after(LEFT, lose(100, 1), lose(500, 1)), {}, 'coincidence'],
+  ['a busy minute came before', after({ allowed: 2000 }, HIDDEN), {}, 'page'],
+  ['clients retried at first', after({ ...HIDDEN, rejected: 5000 }, HIDDEN), {}, 'page'],
+  ['a newcomer fills a shared counter', after(ATTACK), SHARED, 'page'],
+  ['a short burst does', [...steady(30, 900, 100), { ...ATTACK, percent: 28 }], SHARED, null],
+  ['a longer burst does', [...steady(30, 900, 100), { ...ATTACK, percent: 29 }], SHARED, 'page'],
+  ['the usual traffic is itself a burst', after({ ...HIDDEN, percent: 10 }), SHARED, 'page'],
   [
-    'sparse traffic needs five minutes',
-    [...times(30, { allowed: 10 }), ...times(5, { allowed: 1, rejected: 9, hit: 9 })],
-    {},
+    'twice the usual traffic uses up a daily quota',
+    [...steady(30, 900, 900), lose(894, 1, { rejected: 3594 })],
+    DAILY,
+    'used_up',
+  ],
+  ['a newcomer does', after({ ...HIDDEN, rejected: 1795 }), DAILY, 'page'],
+  ['a required key cannot be used up', after(HIDDEN), { ...DAILY, counters: 'none' }, 'page'],
+])('without a change: %s', check(judgeLoss));
+
+const ongoing = (more = {}, rejected = 0) => ({
+  episode: {
+    startMs: NOW + 20_000 - DAY_MS,
+    seenMs: NOW,
+    usual: { allowed: 900, rejected },
+    ...more,
+  },
+});
+const [STILL_HIDDEN, DOUBTED] = [times(60, HIDDEN), ongoing({ doubt: 'coincidence' })];
+
+test.each<Case>([
+  ['continues after it has become usual', STILL_HIDDEN, ongoing(), 'page'],
+  ['continues while over a tenth is rejected', steady(9, 89, 11), ongoing(), 'page'],
+  ['ends at a tenth', steady(9, 90, 10), ongoing(), null],
+  ['continues above the usual rejections', steady(9, 79, 21), ongoing({}, 100), 'page'],
+  ['ends near the usual rejections', steady(9, 81, 19), ongoing({}, 100), null],
+  ['ends if the rejections are deliberate', [{ ...HIDDEN, deliberate: 894 }], ongoing(), null],
+  ['continues while a tenth is missing', steady(9, 810, 5000), ongoing(), 'page'],
+  ['ends with the repair, although an attack continues', steady(9, 811, 5000), ongoing(), null],
+  [
+    'continues while a newcomer fills the counter',
+    times(9, ATTACK),
+    { ...ongoing(), ...SHARED },
     'page',
   ],
-])('without a change: %s', (_, minutes, facts, expected) => {
-  expect(summarize(judgeLoss(build(minutes, facts), NOW))).toBe(expected);
-});
-
-test.each([
-  ['continues after it has become usual', HIDDEN, {}, 'page'],
-  ['ends with the repair, although an attack continues', ATTACK, {}, null],
-  ['ends with the rejections', { allowed: 6 }, {}, null],
-  ['ends after a day', HIDDEN, { startMs: NOW - DAY_MS - 1 }, null],
-  ['ends after 15 minutes without rejections', HIDDEN, { seenMs: NOW - 16 * MINUTE_MS }, null],
-  ['keeps its doubt', HIDDEN, { doubt: 'coincidence' }, 'coincidence'],
+  ['ends with the rejections', [...STILL_HIDDEN, ...steady(1, 150)], ongoing(), null],
   [
-    'loses its doubt if most clients are rejected',
-    { ...HIDDEN, clients: 15, hit: 8 },
-    { doubt: 'coincidence' },
+    'waits for the end of that minute',
+    [...STILL_HIDDEN, ...steady(1, 150)],
+    { ...ongoing(), now: NOW },
     'page',
   ],
-])('a loss %s', (_, minute, change, expected) => {
-  const usual = { allowed: 900, rejected: 0 };
-  const episode = { startMs: NOW - DAY_MS, seenMs: END, usual, ...change };
-  expect(summarize(judgeLoss(build(times(60, minute), {}, { episode }), NOW))).toBe(expected);
-});
+  ['ends with the requests', [], ongoing(), null],
+  ['ends after a day', STILL_HIDDEN, ongoing({ startMs: NOW + 19_999 - DAY_MS }), null],
+  ['outlasts a pause of 15 minutes', STILL_HIDDEN, ongoing({ seenMs: ago(15) + 20_000 }), 'page'],
+  ['ends after a longer one', STILL_HIDDEN, ongoing({ seenMs: ago(15) }), null],
+  ["does not continue a change's episode", STILL_HIDDEN, ongoing({ usual: undefined }), null],
+  ['keeps its doubt', STILL_HIDDEN, DOUBTED, 'coincidence'],
+  ['loses its doubt if most clients are rejected', [lose(894, 8)], DOUBTED, 'page'],
+])('a loss %s', check(judgeLoss));
 
-test.each([
-  ['3 clients', { allowed: 10, blocked: 200, hit: 3, clients: 4 }, null],
-  ['4 of 8 clients', { allowed: 10, blocked: 200, hit: 4, clients: 8 }, 'few'],
-  ['4 of 7 clients', { allowed: 10, blocked: 200, hit: 4, clients: 7 }, 'page'],
-  ['a fifth of the traffic', { allowed: 800, blocked: 200, hit: 9 }, null],
-  ['29 requests', { allowed: 1, blocked: 29, hit: 9 }, null],
-])('blocks of %s', (_, minute, expected) => {
-  const facts = build([
-    ...USUAL.slice(0, 1),
-    ...times(15, { allowed: 0.001 }),
-    { ...minute, rejected: minute.blocked },
+const block = (blocked: number, allowed = 10, hit = 4, clients = 7) => ({
+  allowed,
+  rejected: blocked,
+  blocked,
+  hit,
+  clients,
+});
+const OLD_BLOCKS = [block(100), ...times(37, block(200))];
+const BUSY_DAY = { hours: [1, 60_000], now: NOW };
+
+test.each<Case>([
+  ['3 clients', [block(200, 10, 3, 4)], {}, null],
+  ['3 clients, beside one at its limit', [block(200, 10, 3), losing(4, 4)], {}, null],
+  ['4 of 8 clients', [block(200, 10, 4, 8)], {}, 'few'],
+  ['4 of 7 clients', [block(200)], {}, 'page'],
+  ['a fifth of the traffic', [block(200, 800)], {}, null],
+  ['just over a fifth', [block(201, 800)], {}, 'page'],
+  ['29 requests', [block(29)], {}, null],
+  ['30 requests', [block(30)], {}, 'page'],
+  ['the current minute', [block(200)], UNFINISHED, 'page'],
+  ['149 requests ago', [block(200), block(0, 149)], {}, 'page'],
+  ['150 requests ago', [block(200), block(0, 150)], {}, null],
+  ['14 minutes ago', [block(200), ...idle(13)], { now: NOW }, 'page'],
+  ['15 minutes ago', [block(200), ...idle(14)], { now: NOW }, null],
+  ['another size of the limit', [block(200)], { size: 'raised' }, null],
+  ["old standing, with a fifth of a busy hour's traffic", OLD_BLOCKS, BUSY_DAY, 'few'],
+  ['old standing, with more traffic', OLD_BLOCKS, { ...BUSY_DAY, hours: [59_999] }, 'page'],
+  ['more recent standing', OLD_BLOCKS.slice(1), BUSY_DAY, 'page'],
+])('blocks of %s', check(judgeBlocks));
+
+test('a verdict has its cause, its share of the requests, and what the next verdict needs', () => {
+  const [seenMs, usual] = [NOW + 20_000, { allowed: 900, rejected: 0 }];
+  const { episode } = DOUBTED;
+  expect([
+    judgeChange(...build([...SURGE, ...ALL_THREE], cut(5))),
+    judgeBlocks(...build([block(100, 100)], {})),
+    judgeLoss(...build(after(lose(450, 1)), {})),
+    judgeLoss(...build(after(LEFT, { ...ATTACK, allowed: 450 }), {})),
+    judgeLoss(...build([lose(450, 1, { allowed: 350, deliberate: 100 })], DOUBTED)),
+  ]).toMatchObject([
+    { cause: 'change', ratio: 1 / 3, episode: { startMs: ago(5), seenMs, doubt: 'attack' } },
+    { cause: 'blocks', ratio: 0.5 },
+    { cause: 'loss', ratio: 0.5, episode: { startMs: ago(1), seenMs, usual } },
+    { cause: 'loss', ratio: 0.5, episode: { doubt: 'coincidence' } },
+    { cause: 'loss', ratio: 0.5, episode: { ...episode, seenMs } },
   ]);
-  expect(summarize(judgeBlocks(facts, NOW))).toBe(expected);
+});
+
+test.each<[string, Traffic, Given, boolean]>([
+  ['15 minutes after an edit', USUAL, cut(15), false],
+  ['later', USUAL, cut(15.1), true],
+  ['15 minutes after an override', [...SURGE, ...idle(14)], OVERRIDDEN, false],
+  ['later than that', [...SURGE, ...idle(15)], OVERRIDDEN, true],
+  ['without a change', USUAL, {}, true],
+])('whether a loss that begins %s has its own cause', (_, traffic, given, expected) => {
+  const [[facts], loss] = [build(traffic, given), { episode: { startMs: NOW } } as Verdict];
+  expect([beginsAfterChange(facts, loss), beginsAfterChange(facts, null)]).toEqual([
+    expected,
+    false,
+  ]);
 });

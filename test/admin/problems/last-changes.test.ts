@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import {
   findUnlistedCut,
   indexLastChanges,
+  listBaselines,
   noteSize,
 } from '../../../src/admin/problems/last-changes.ts';
 import {
@@ -11,6 +12,7 @@ import {
 } from '../../../src/core/counting/limit-history.ts';
 import type { Rule } from '../../../src/core/rules/rule.ts';
 import { compileDomain } from '../../support/rules.ts';
+import { edit as editAgo, times } from './fixtures.ts';
 
 const compile = (requests: number, shadowMode = false) =>
   compileDomain('shop', [{ key: 'user', limit: `${requests}/minute`, shadowMode }])
@@ -58,6 +60,10 @@ test.each([
   ['no edit if a later one lists it', 6, [edit(101), edit(200, 60)], undefined],
   ['no edit if one lists it during its rollout', 6, [edit(95, 60), edit(101)], undefined],
   ['its edit, although a later one lists a second change', 6, [edit(101), edit(200, 7)], 101],
+  ['no edit if the nearest lists a smaller size', 6, [edit(101, 7)], undefined],
+  ['the nearest edit, in any order', 6, [edit(90), edit(108), edit(96), edit(120)], 96],
+  ['an edit that lists another limit', 6, [{ ...editAgo(0, { rule: 'ip' }), atMs: 6e6 }], 100],
+  ['no edit if a later one adds the limit', 6, [edit(101), edit(200, null)], undefined],
   ['no edit if the limit is as large as ever', 60, [edit(101)], undefined],
 ])('a cut from a size last seen at minute 100 belongs to %s', (_, requests, edits, minute) => {
   const cut = findUnlistedCut(compile(requests), see(60, 100 * MINUTE_MS), edits);
@@ -74,6 +80,51 @@ test('an unlisted cut keeps the watch over earlier cuts and over plans', () => {
   expect([...indexLastChanges(edits, cut ? [cut] : []).values()]).toMatchObject([
     { atMs: second.atMs, previous: { requests: 600 }, planFactor: 10 },
   ]);
+});
+
+test.each([
+  [101, 'went from 60/minute to 6/minute'],
+  [102, ''],
+])(
+  'an unlisted cut at minute 101 and a listed one at %i lead back to the first',
+  (minute, change) => {
+    const cut = findUnlistedCut(compile(6), see(60, 100 * MINUTE_MS), [edit(101)]);
+    expect([...indexLastChanges([edit(minute, 7)], [cut!]).values()]).toMatchObject([
+      { atMs: minute * MINUTE_MS, change, previous: { requests: 60 } },
+    ]);
+  },
+);
+
+const takeOver = (minutesAgo: number, predecessor = 'vip', more = {}) =>
+  editAgo(minutesAgo, { predecessor, inherited: [], ...more });
+const twoValues = [takeOver(9), takeOver(8, 'vip', { inherited: [{ key: 'k', value: '' }] })];
+
+test.each([
+  ['a cut', [editAgo(9, {})], ['user 1']],
+  [
+    'cuts of plans',
+    [editAgo(9, { planFactor: 5 }), editAgo(8, { rule: 'b', planFactor: 0 })],
+    ['b Infinity', 'user 5'],
+  ],
+  ['a takeover and a cut', [takeOver(9), editAgo(8, {})], ['user 1', 'user 1 vip []']],
+  ['the return of a removed limit', [takeOver(9), editAgo(7, { rule: 'vip' })], ['vip 1']],
+  [
+    'its return after a takeover by 0.7.0',
+    [editAgo(9, { predecessor: 'vip' }), editAgo(8, { rule: 'vip' })],
+    ['vip 1', 'user 1'],
+  ],
+  ['its return after two takeovers', [...twoValues, editAgo(7, { rule: 'vip' })], ['vip 1']],
+  [
+    '21 takeovers',
+    times(21, (n) => takeOver(30 - n, `v${n}`)),
+    times(20, (n) => `user 1 v${20 - n} []`),
+  ],
+  ['2,001 cuts', times(2001, (n) => editAgo(n, { rule: `${n}` })), times(2000, (n) => `${n} 1`)],
+])('after %s, the newest changes are compared with the traffic', (_, edits, expected) => {
+  const lines = listBaselines(indexLastChanges(edits)).map(({ rule, planFactor, predecessor }) =>
+    [rule, planFactor, predecessor?.rule].join(' ').trim(),
+  );
+  expect(lines).toEqual(expected);
 });
 
 /** Each `60@5` is a size and the minute at which it decided a request. */

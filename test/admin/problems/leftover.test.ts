@@ -5,9 +5,8 @@ import { RuleTally } from '../../../src/core/counting/rule-stats.ts';
 import type { EditedLimit } from '../../../src/core/limits-edit.ts';
 import type { LimitConfig } from '../../../src/core/rules/limits-file.ts';
 import { compileDomain, testLimit } from '../../support/rules.ts';
+import { ago, edit as createEdit, NOW } from './fixtures.ts';
 
-const NOW = Date.UTC(2026, 2, 10, 13);
-const ago = (minutes: number): number => NOW - minutes * 60_000;
 const [EDITED, IDLE] = ['after the override was set', 'For an hour'];
 
 /** Times are in minutes before NOW. The limit is 100/minute. */
@@ -51,7 +50,12 @@ test.each<[string, Case, string | null]>([
     null,
   ],
   ['raises a bucket that had costs earlier', { limit: BUCKET, charged: [2, 180] }, IDLE],
-  ['follows an edit', { set: 5, edit: [6] }, null],
+  [
+    'raises a bucket that ran dry earlier',
+    { limit: BUCKET, traffic: [61, { allowed: 101 }] },
+    IDLE,
+  ],
+  ['follows an edit', { set: 5, edit: [5] }, null],
   ['precedes an edit', { set: 5, edit: [4] }, EDITED],
   ['precedes an edit, with unrecorded traffic', { edit: [4], traffic: null }, EDITED],
   ["precedes another limit's edit", { set: 5, edit: [4, { rule: 'other' }] }, null],
@@ -70,7 +74,6 @@ test.each<[string, Case, string | null]>([
     ? [{ ...createCounts(), ...traffic[1], startMs: ago(traffic[0]), size: '' }]
     : [];
   const history = traffic === null ? null : { minutes };
-  const edited = { rule: 'user', name: 'user', change: 'changed', previous: null, ...edit?.[1] };
   const cause = findLeftoverCause(
     {
       change: { kind: 'scale', rule: 'user', factor },
@@ -78,9 +81,7 @@ test.each<[string, Case, string | null]>([
       limits: isRemoved
         ? []
         : rules.map((rule) => ({ domain: 'shop', rule: { ...rule, tally }, history })),
-      edits: edit
-        ? [{ domain: 'shop', atMs: ago(edit[0]), fingerprint: '', limits: [edited] }]
-        : [],
+      edits: edit ? [createEdit(edit[0], edit[1] ?? {})] : [],
     },
     NOW,
   );

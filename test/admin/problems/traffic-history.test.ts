@@ -1,7 +1,7 @@
-/** Replicas on a simulated clock, which share their histories through a real Redis. */
+/** Replicas on a simulated clock, which share their histories through Redis. */
 import { readFileSync } from 'node:fs';
 import { deflateRawSync } from 'node:zlib';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { HistoryStore } from '../../../src/admin/problems/history-store.ts';
 import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
 import { addCount, countAbove } from '../../../src/core/counting/count-histogram.ts';
@@ -14,12 +14,14 @@ import {
   sumMinutes,
 } from '../../../src/core/counting/limit-history.ts';
 import type { Baseline } from '../../../src/core/counting/recorded-traffic.ts';
+import type { RedisCaller } from '../../../src/customers/store/redis-layout.ts';
 import { TrafficRecorder } from '../../../src/limiter/traffic-recorder.ts';
 import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
 import { readSettings } from '../../../src/settings/read-settings.ts';
 import type { RedisSettings, Settings } from '../../../src/settings/settings.ts';
 import { createWorld } from '../../limiter/world.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
+import { MemoryRedis, NOW, refuse, times, toCounts } from './fixtures.ts';
 
 const USER = { domain: 'd', rule: 'user' };
 const SIZE = { requests: 6, capacity: 6, windowMs: MINUTE_MS };
@@ -29,8 +31,12 @@ async function startFleet() {
   const { settings } = readSettings(env) as { settings: Settings };
   const { key, redis } = openSharedRedis(settings.redis as RedisSettings, settings);
   onTestFinished(() => redis.close());
+  return createFleet(redis, key);
+}
+
+function createFleet<Redis extends RedisCaller>(redis: Redis, key = 'k') {
   const fleet = { now: Date.UTC(2026, 2, 10), calls: 0 };
-  const call: typeof redis.call = (command, args) => {
+  const call: RedisCaller['call'] = (command, args) => {
     fleet.calls += 1;
     return redis.call(command, args);
   };
@@ -110,7 +116,7 @@ test('concurrent replicas lose no count, and a new replica reads their sum', asy
 });
 
 test('a calm limit is written once a minute whatever its traffic, and an idle one never', async () => {
-  const { fleet, start } = await startFleet();
+  const { fleet, start } = createFleet(new MemoryRedis());
   const { traffic, add } = start();
   const countCalls = async (requests: number): Promise<number> => {
     fleet.calls = 0;
@@ -126,7 +132,7 @@ test('a calm limit is written once a minute whatever its traffic, and an idle on
 });
 
 test('the history keeps 24 hours and the busiest hour of 7 earlier days', async () => {
-  const { fleet, start } = await startFleet();
+  const { fleet, start } = createFleet(new MemoryRedis());
   const { traffic, add, read } = start();
   for (let hour = 0; hour < 240; hour++, fleet.now += HOUR_MS) {
     add(hour % 24 === 14 ? 900 : 5);
@@ -162,16 +168,15 @@ test('a history can be read after Redis has evicted the index', async () => {
   expect(await start().countAllowed()).toBe(5);
 });
 
-test.each([{ limits: 5 }, { minutes: [null], hours: [] }])(
+test.each([{ limits: 5 }, { minutes: [{ startMs: 0 }, null], hours: [] }, { minutes: [] }])(
   'keys that contain %j start over',
   async (value) => {
-    const { redis, start } = await startFleet();
+    const { redis, start } = createFleet(new MemoryRedis());
     const [first, second] = [start(), start()];
     first.add(5);
     await first.traffic.sync();
     const text = `1 ${deflateRawSync(JSON.stringify(value)).toString('base64')}`;
-    for (const key of (await redis.call('KEYS', ['weir:traffic:*'])) as string[])
-      await redis.call('SET', [key, text]);
+    for (const key of redis.values.keys()) redis.values.set(key, text);
     expect((await second.traffic.read([USER])).limits).toEqual([]);
     second.add(7);
     await second.traffic.sync();
@@ -184,14 +189,14 @@ test.each([
   { sinceMs: 0, seenMs: Date.UTC(2026, 2, 10), text: '', size: SIZE, before: {} },
   { sinceMs: 0, seenMs: Date.UTC(2027, 2, 10), text: '', size: SIZE },
 ])('a stored largest size of %j is replaced', async (damaged) => {
-  const { fleet, redis, start } = await startFleet();
+  const { fleet, redis, start } = createFleet(new MemoryRedis());
   const [first, second] = [start(), start()];
   first.add(5);
   await first.traffic.sync();
   const value = { ...(await first.read()), largest: damaged };
   const text = `1 ${deflateRawSync(JSON.stringify(value)).toString('base64')}`;
-  for (const key of (await redis.call('KEYS', ['weir:traffic:*'])) as string[])
-    if (!key.includes('index')) await redis.call('SET', [key, text]);
+  for (const key of redis.values.keys())
+    if (!`${key}`.includes('index')) redis.values.set(key, text);
   const largest = { size: SIZE, text: '6/minute', sinceMs: fleet.now, seenMs: fleet.now };
   const counts = { ...createCounts(), allowed: 7 };
   second.traffic.add([{ ...USER, window: 'm', counts, histogram: [], largest }], fleet.now);
@@ -213,6 +218,128 @@ test('a small Redis holds few histories, and the others stay in memory', async (
   expect([limits.length, shared.length, isFull]).toEqual([90, 40, true]);
   expect(shared.filter(({ rule }) => rule.startsWith('rejecting'))).toHaveLength(8);
   expect(await redis.call('DBSIZE', [])).toBe(41);
+});
+
+test.each([
+  ['a calm limit', 0, DAY_MS, false],
+  ['a limit that rejects', 1, DAY_MS, true],
+  ['a calm limit, once the others have expired', 0, 9 * DAY_MS, true],
+  ['a calm limit, just before that', 0, 9 * DAY_MS - 1, false],
+])('whether %s gets a place after 4 of 5 are taken', async (_, rejected, laterMs, isShared) => {
+  const { fleet, redis, start } = createFleet(Object.assign(new MemoryRedis(), { maxmemory: 1e6 }));
+  const [first, second, sinceMs] = [start(), start(), fleet.now];
+  for (const rule of 'abcd') first.add(1, 0, rule);
+  await first.traffic.sync();
+  fleet.now += laterMs - MINUTE_MS;
+  second.add(1);
+  fleet.now += MINUTE_MS;
+  second.add(1, rejected);
+  await second.traffic.sync();
+  const read = () => start().traffic.read([USER]);
+  expect(await read()).toMatchObject({
+    limits: { length: Number(isShared) },
+    isFull: !isShared,
+    sinceMs,
+  });
+  second.add(1, 1);
+  fleet.now += MINUTE_MS;
+  await second.traffic.sync();
+  expect(redis.values.size, 'a limit without a place waits for an hour').toBe(isShared ? 6 : 5);
+  fleet.now += DAY_MS - MINUTE_MS;
+  expect((await read()).isFull).toBe(false);
+});
+
+test('a sync exchanges the 100 limits that have waited longest, and then keeps few copies', async () => {
+  const { fleet, start } = createFleet(new MemoryRedis());
+  const { traffic, add } = start();
+  const names = times(101, (n) => ({ domain: 'd', rule: `r${n}` }));
+  const sync = async () => {
+    for (const { rule } of names) add(1, rule === 'r1' ? 1 : 0, rule);
+    await traffic.sync();
+    fleet.now += MINUTE_MS;
+    return (await start().traffic.read(names)).limits.length;
+  };
+  expect([await sync(), await sync()]).toEqual([100, 101]);
+  expect(['r0', 'r1'].filter((rule) => traffic.find('d', rule))).toEqual(['r1']);
+});
+
+test('a replica tracks 1,000 calm limits and as many that reject, and then forgets idle ones sooner', async () => {
+  const clock = { now: NOW };
+  const traffic = new TrafficHistory({ wallNow: () => clock.now });
+  const counts = (rejected: number) => toCounts({ allowed: 1, rejected, clients: 0 });
+  const track = async (limits: number, rejected: number, laterMs = 0) => {
+    const common = { domain: `d${rejected}`, window: 'm', counts: counts(rejected), histogram: [] };
+    traffic.add(
+      times(limits, (n) => ({ ...common, rule: `r${n}` })),
+      clock.now,
+    );
+    clock.now += laterMs;
+    await traffic.sync();
+    return traffic.limits.size;
+  };
+  expect([await track(1, 0, 8 * DAY_MS), await track(0, 0, 1)]).toEqual([1, 0]);
+  expect([await track(1001, 0, HOUR_MS), await track(0, 0, 1)]).toEqual([1000, 0]);
+  expect(await track(2001, 1)).toBe(2000);
+  const reading = { limits: [], sinceMs: NOW, error: null, isFull: true };
+  expect([await traffic.read([USER]), traffic.error]).toEqual([reading, null]);
+});
+
+test("a minute has the chance of a rejection, without an operator's", () => {
+  const traffic = new TrafficHistory({ wallNow: () => NOW });
+  const counts = toCounts({ allowed: 6, rejected: 4, deliberate: 1 });
+  traffic.add(times(2, { ...USER, window: 'm', counts, histogram: [] }), NOW);
+  expect(traffic.find('d', 'user')?.minutes).toMatchObject([{ readings: 2, rejectedPercents: 60 }]);
+});
+
+test('a shutdown writes the counts of the current minute', async () => {
+  const { start } = createFleet(new MemoryRedis());
+  const { traffic, add } = start();
+  const stored: number[] = [];
+  for (const isFinal of [false, false, true]) {
+    add(1);
+    await traffic.sync(isFinal);
+    stored.push(await start().countAllowed());
+  }
+  expect(stored).toEqual([1, 1, 3]);
+});
+
+test('counts on their way to Redis are read once, and conflicts end after 5 attempts', async () => {
+  const { redis, start } = createFleet(new MemoryRedis());
+  const { traffic, add, countAllowed } = start();
+  add(5, 1);
+  await traffic.sync();
+  const [[key = '', text = ''] = []] = [...redis.values].slice(-1);
+  const seen: number[] = [];
+  redis.onCall = async (isWrite) => {
+    if (!isWrite) return;
+    seen.push(await countAllowed());
+    redis.values.set(key, `${seen.length}0${text}`);
+  };
+  add(7, 1);
+  await traffic.sync();
+  expect([seen, traffic.error]).toEqual([times(5, 12), 'other replicas keep writing']);
+});
+
+test.each([
+  ['refused', refuse],
+  ['Redis timed out', () => new Promise(() => vi.advanceTimersByTimeAsync(1000))],
+])('after the error "%s", a reading has what the replica remembers', async (error, onCall) => {
+  const { fleet, redis, start } = createFleet(new MemoryRedis());
+  const { traffic, add } = start();
+  add(5);
+  await traffic.sync();
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  [redis.onCall, fleet.calls] = [onCall, 0];
+  const limits = [{ isShared: true, history: { minutes: [{ allowed: 5 }] } }];
+  expect([await traffic.read([USER]), fleet.calls]).toMatchObject([{ limits, error }, 1]);
+});
+
+test('with a hash key, the name of a history depends only on the hash of its limit', () => {
+  const options = { key: 'k', redis: new MemoryRedis(), keyPrefix: '' };
+  const digest = (id: string, hashValue: (() => string) | null) =>
+    new HistoryStore({ ...options, hashValue }).digest(id);
+  expect(digest('secret', () => 'hash')).toBe(digest('hash', null));
 });
 
 // stored-history.json has what 0.8.0 stores after the same five requests, and must never be regenerated.

@@ -1,0 +1,314 @@
+/** How the monitor gathers the facts for the judge, and what it reports. The expectations are model-labelled. */
+import { expect, test } from 'vitest';
+import { LimitMonitor } from '../../../src/admin/problems/limit-monitor.ts';
+import type { Diagnosis, Watch } from '../../../src/admin/replica/replica.ts';
+import type { RuleTally } from '../../../src/core/counting/rule-stats.ts';
+import type { LimitsEdit } from '../../../src/core/limits-edit.ts';
+import {
+  ago,
+  createWorld,
+  edit,
+  expectLines,
+  formatProblem,
+  limit,
+  MemoryRedis,
+  type Minute,
+  NOW,
+  OPEN,
+  perMinute,
+  type Row,
+  refuse,
+  type Setup,
+  scale,
+  times,
+  toCounts,
+  UNLIMITED,
+} from './fixtures.ts';
+
+/** What happens between two updates, by default in a minute. */
+interface Step extends Minute {
+  readonly seconds?: number;
+  /** The limits that each get the traffic. */
+  readonly rules?: string[];
+  readonly reload?: string;
+  /** Requests without a required key, and without a limit, in each of two workers. */
+  readonly missing?: number;
+  readonly unmatched?: number;
+  readonly isOnPeer?: true;
+}
+
+interface Case extends Setup {
+  /** The last step ends 20 s after NOW. */
+  readonly steps: Step[];
+  readonly edits?: LimitsEdit[];
+  readonly tally?: Partial<RuleTally>;
+  readonly record?: string;
+  readonly imported?: { atMs: number; undoId?: string };
+  readonly onCall?: MemoryRedis['onCall'];
+}
+
+async function run(given: Case) {
+  const { steps, edits = [], record, imported = null } = given;
+  const world = createWorld(given);
+  const { clock, wallNow, ruleSource: rules } = world;
+  const overrides = world.overrides.active;
+  Object.assign(rules.current?.domains.get('shop')?.rules[0]?.tally ?? {}, given.tally);
+  if (record) overrides.setCustomerLimits('shop', [[[{ key: 'user', value: 'ann' }], record]]);
+  clock.now = steps.reduce((now, { seconds = 60 }) => now - 1000 * seconds, NOW + 20_000);
+  const redis = Object.assign(new MemoryRedis(), given.onCall && { onCall: given.onCall });
+  const [traffic, peer] = [redis.connect(wallNow), redis.connect(wallNow)];
+  const sources = { listEdits: () => edits, findLastImport: async () => imported };
+  const monitor = new LimitMonitor({ ...world, ...sources, rules, overrides, traffic });
+  const watches: Watch[] = [];
+  let missing = 0;
+  for (const { seconds = 60, rules: names = ['user'], unmatched = 0, ...step } of steps) {
+    if (step.reload) world.load(step.reload);
+    const common = { domain: 'shop', window: 'm', counts: toCounts(step), histogram: [] };
+    const recorded = names.map((rule) => ({ ...common, rule }));
+    if (step.isOnPeer) peer.add(recorded.splice(0), clock.now);
+    await peer.sync();
+    clock.now += 1000 * seconds;
+    missing += step.missing ?? 0;
+    await monitor.update(async (watch) => {
+      watches.push(watch);
+      const watched = watch.descriptors.flatMap(({ id }) => times(2, [id, unmatched]));
+      const missingKeys = missing > 0 ? times(2, ['shop', missing]) : [];
+      return { traffic: recorded, watched, missingKeys } as unknown as Diagnosis;
+    });
+  }
+  return { monitor, watches, history: traffic.find('shop', 'user') };
+}
+
+const CALM = { allowed: 900 };
+const QUIET = { allowed: 0, rules: [] };
+const HARM = { allowed: 100, rejected: 50, newly: 50, hit: 4 };
+const HIDDEN = { allowed: 6, rejected: 894, clients: 1, hit: 1 };
+const BLOCKS = { allowed: 10, rejected: 200, blocked: 200, hit: 9 };
+const LOSS = { steps: [CALM, CALM, HIDDEN] };
+const cut = (more = {}, ...before: Step[]) => ({
+  edits: [edit(1, more)],
+  steps: [...before, HARM],
+});
+const SPLIT = { isException: true, splitFrom: 'all' };
+const ALL = { allowed: 5, clients: 1, rules: ['all'] };
+const SITE = { shop: limit('user=all 6/minute'), edits: [edit(1, { rule: 'user_all' })] };
+const TAKEOVER = { predecessor: 'vip', inherited: [] };
+const LOWERED = { shop: limit('user 60/minute'), overrides: [scale(0.1)] };
+const RELOADED = [
+  { ...CALM, reload: limit('user 60/minute') },
+  { ...HARM, reload: limit('user 6/minute') },
+  HARM,
+];
+const ON_BLOG = { ...edit(2), domain: 'blog' };
+const BANNED = [CALM, CALM, { ...HIDDEN, newly: 894 }];
+const OVER_QUOTA = {
+  shop: limit('user 6/second'),
+  steps: [CALM, CALM, { allowed: 600, rejected: 300, hit: 1 }],
+};
+const importAt = (minutesAgo: number) => ({ imported: { atMs: ago(minutesAgo), undoId: '1a' } });
+const LONG_LOSS = { steps: [CALM, CALM, HIDDEN, { ...HIDDEN, seconds: 840 }, HIDDEN] };
+const KEYS = { shop: `${limit('user 6/minute')}\nrequired_keys: [user]` };
+const keyEdit = (...steps: Step[]) => ({
+  ...KEYS,
+  edits: [edit(9, { rule: 'required_keys' })],
+  steps,
+});
+const LACKING = { allowed: 100, missing: 15 };
+const LOST = edit(9, { rule: 'old', unlimited: [] });
+const NEW = edit(9, { rule: 'old', unlimited: [] }, { isAdded: true });
+const ELEVEN = times(11, (n) => `k${n}`);
+
+// A row lists the verdicts with their texts and commands, and then any other problems.
+test.each<Row<Case>>([
+  ['no rejections', { ...cut(), steps: [CALM] }],
+  ['rejections, and 2 minutes of history', { steps: [HARM, HARM] }, /^unknown user: +\$ .* 1000 /],
+  ['rejections as usual', { steps: [HARM, HARM, HARM] }, /^none user: +\$ .*--scale 1000 /],
+  ['rejections 16 minutes ago', { steps: [HARM, { ...QUIET, seconds: 900 }] }, /^none/],
+  ['rejections before that', { steps: [HARM, { ...QUIET, seconds: 901 }] }],
+  ['rejections on a peer', { steps: [CALM, { ...HARM, isOnPeer: true }, CALM] }, /^none/],
+  ['a cut', cut(), /^harm user: .* allowed\. It changed at 12:59 UTC \$ .* --limit 60\/minute /],
+  ['a cut for 3 clients', { ...cut(), steps: [{ ...HARM, hit: 3 }] }, /^doubt.*few clients \$ /],
+  ['a cut for all', { ...SITE, steps: [{ ...HARM, hit: 1, rules: ['user_all'] }] }, /^harm shared/],
+  ['a raise', cut({ previous: perMinute(5) }), /^unknown/],
+  [
+    'a cut that a reload has eased',
+    { ...cut(), steps: [HARM, { allowed: 1, reload: limit('user 7/minute') }] },
+    /^unknown/,
+  ],
+  ['a cut that an override has undone', { ...cut(), overrides: [scale(10)] }, /^unknown/],
+  ['a cut that an override has eased', { ...cut(), overrides: [scale(2)] }, /^harm.*user.rate_l/],
+  ['a cut of a plan', cut({ previous: perMinute(6), planFactor: 9 }), /^unknown/],
+  [
+    'a cut of a plan in use',
+    { ...cut({ previous: perMinute(6), planFactor: 9 }), record: 'pro' },
+    /^harm/,
+  ],
+  ['a lowering override', { ...LOWERED, steps: [HARM] }, /^harm.*to 6\/minute \$ .*--scale 1 /],
+  ['a raising override', { overrides: [scale(2)], steps: [HARM] }, /^unknown/],
+  ['a limit that is now unlimited', { ...cut(), shop: UNLIMITED }],
+  ['a limit that is gone', { ...cut(), shop: limit('other 6/minute') }],
+  ['no limits', { ...cut(), shop: null }],
+  ['a ban', cut({ isException: true }), /^doubt.*singles out one value/],
+  ['a split from an unused limit', cut(SPLIT), /^harm/],
+  ["a split of a limit's only client", cut(SPLIT, ALL), /^harm/],
+  ['a split of one of two clients', cut(SPLIT, { ...ALL, clients: 2 }), /^doubt/],
+  [
+    'a split that only a peer can judge',
+    cut(SPLIT, { ...ALL, clients: 2, isOnPeer: true }),
+    /^doubt/,
+  ],
+  ['a split from a limit in use', { ...cut({}, ALL), edits: [edit(3, SPLIT)] }, /^doubt/],
+  [
+    'a split during an outage',
+    { ...cut(SPLIT), onCall: refuse },
+    /^doubt/,
+    /^history_un.*refused$/,
+  ],
+  [
+    'a takeover',
+    { ...cut(TAKEOVER), steps: [{ ...HARM, rules: ['user', 'vip []'] }] },
+    /^harm user/,
+  ],
+  ['an unlisted cut', { edits: [edit(2)], steps: RELOADED }, /^harm.*from 60\/minute to 6\/minute/],
+  ["a cut near another domain's edit", { edits: [ON_BLOG], steps: RELOADED }, /^none/],
+  ['hidden addresses', LOSS, /^harm.*no recent edit, so check what Envoy sends \$ .*--scale 1000/],
+  ['a smaller plan', { ...LOSS, shop: limit('user 6/minute', 'plans: { pro: 9 }') }, /^none/],
+  ["a customer's smaller limit", { ...LOSS, record: '1/minute' }, /^none/],
+  ['a client over its quota', OVER_QUOTA, /^none/],
+  ['more than costs explain', { ...OVER_QUOTA, tally: { within: 4, allowedCharges: 2 } }, /^harm/],
+  [
+    'a loss that a ban explains',
+    { edits: [edit(9, { isException: true, previous: null })], steps: BANNED },
+    /^doubt/,
+  ],
+  [
+    'a loss long after a ban',
+    { edits: [edit(99, { isException: true, previous: null })], steps: BANNED },
+    /^harm/,
+  ],
+  ['blocks', { steps: [BLOCKS] }, /^harm.*customers are blocked\. See weir history$/],
+  [
+    'blocks, long after an import',
+    { steps: [BLOCKS], ...importAt(99) },
+    /import at 11:21 .* undo shop 1a /,
+  ],
+  ['a loss soon after an import', { ...LOSS, ...importAt(15.9) }, /^harm.*import.* undo shop 1a /],
+  ['a loss 15 minutes after an import', { ...LOSS, ...importAt(16) }, /^harm.*no recent edit/],
+  ['a loss 15 minutes before an import', { ...LONG_LOSS, ...importAt(1) }, /^harm.*no recent edit/],
+  ['an import that cannot be undone', { ...LOSS, imported: { atMs: ago(2) } }, /import.*--scale/],
+  ['an import and then an edit', { ...LOSS, ...importAt(5), edits: [edit(5, {})] }, /^harm.*It ch/],
+  [
+    'an edit and then an import',
+    { ...LOSS, ...importAt(4), edits: [edit(5, {})] },
+    /^harm.*import/,
+  ],
+  ['a cut and an import', { ...cut(), ...importAt(0) }, /^harm.*It changed/],
+  [
+    'a new required key',
+    keyEdit(LACKING),
+    /^harm shared required_keys: the setting .* suspends .*open/,
+  ],
+  ['a key that all requests lack', keyEdit({ ...QUIET, missing: 15 }), /^harm/],
+  [
+    'a key that a fifth lacks',
+    keyEdit({ allowed: 20 }, { allowed: 120, missing: 15 }, { allowed: 0, missing: 2 }),
+    /^none/,
+  ],
+  ['an old required key', { ...KEYS, steps: [LACKING] }, /^unknown shared required_keys/],
+  [
+    'a key that stops arriving',
+    { ...KEYS, steps: [CALM, CALM, { ...QUIET, missing: 400 }] },
+    /^harm.*Envoy/,
+  ],
+  [
+    'a key that may be missing',
+    { ...keyEdit(LACKING), shop: `${KEYS.shop}\non_missing_key: open` },
+  ],
+  [
+    'requests for a removed limit',
+    { edits: [LOST], steps: [{ ...CALM, unmatched: 3 }] },
+    /^limit_lost/,
+  ],
+  ['a replacement in use', { edits: [NEW], steps: [{ ...CALM, unmatched: 3 }] }],
+  [
+    'no costs',
+    { shop: LOWERED.shop, tally: { allowedCharges: 100 }, steps: times(4, CALM) },
+    /^second_call_missing shop: the limit 'user' in shop gets/,
+  ],
+  [
+    'no costs after a takeover',
+    {
+      shop: LOWERED.shop,
+      tally: { allowedCharges: 100 },
+      edits: [edit(9, TAKEOVER)],
+      steps: [{ ...CALM, rules: ['user', 'vip []'] }],
+    },
+    /^second_call_awaited/,
+  ],
+])('a limit with %s', async (_, given, ...expected) => {
+  const { verdicts, problems } = (await run(given)).monitor;
+  const lines = verdicts.map(({ verdict, isShared, rule, text, undo }) =>
+    [`${verdict} ${isShared ? 'shared ' : ''}${rule}: ${text}`, ...undo].join(' $ '),
+  );
+  const others = problems.filter(({ text }) => !verdicts.some((verdict) => verdict.text === text));
+  expectLines([...lines, ...others.map(formatProblem)], expected);
+});
+
+test.each([
+  [4, 'mass_rejections', 1 / 3],
+  [3, 'doubtful_rejections', 0],
+])('a cut that harms %i clients is the problem %s', async (hit, kind, harmRatio) => {
+  const { monitor, watches } = await run({ ...cut(), steps: [{ ...HARM, hit }] });
+  expect(monitor).toMatchObject({
+    problems: [{ kind, domain: 'shop' }],
+    verdicts: [{ harmRatio }],
+  });
+  expect(watches).toMatchObject([{ baselines: [{ rule: 'user', previous: perMinute(60) }] }]);
+});
+
+test('11 cuts are 10 problems, but each has a verdict, and the worst comes first', async () => {
+  const shop = ELEVEN.map((key) => limit(`${key} 6/minute`)).join();
+  const edits = [edit(1, ...ELEVEN.map((rule) => ({ rule })))];
+  const steps = [
+    { ...HARM, rules: ELEVEN },
+    { ...HARM, allowed: 1, rules: ['k5'], seconds: 0 },
+  ];
+  const { problems, verdicts } = (await run({ shop, edits, steps })).monitor;
+  expect([problems.length, verdicts.length, verdicts[0]?.rule]).toEqual([10, 11, 'k5']);
+});
+
+test.each<[string, Case, number]>([
+  ['a cut of a limit in use', { ...cut(), steps: [CALM, { ...QUIET, seconds: 1739 }] }, 1],
+  ['a cut after 30 idle minutes', { ...cut(), steps: [CALM, { ...QUIET, seconds: 1740 }] }, 0],
+  ['a raise', cut({ previous: perMinute(5) }), 0],
+  ['a cut after a takeover', { ...cut(), edits: [edit(9, {}), edit(5, TAKEOVER), edit(1, {})] }, 1],
+])('%s is one change, with a command only if it can harm', async (_, given, commands) => {
+  const { changes } = (await run(given)).monitor;
+  expect(changes).toMatchObject([{ rule: 'user', atMs: ago(1), undo: { length: commands } }]);
+});
+
+test.each<[Setup, string]>([
+  [{}, '6 60000 6'],
+  [{ shop: limit('user 6/minute').replace('{', '{ shadow_mode: true,') }, '6 60000 6 shadow'],
+  [{ overrides: [scale(2), OPEN] }, '12 60000 12  open'],
+])('with %j, the stored history identifies the limit in effect as "%s"', async (setup, size) => {
+  expect((await run({ ...setup, steps: [CALM] })).history?.minutes[0]?.size).toBe(size);
+});
+
+const ATTACKED = [
+  CALM,
+  CALM,
+  CALM,
+  CALM,
+  { allowed: 100 },
+  { allowed: 100, rejected: 5000, hit: 2 },
+];
+
+test.each<[string, Step[], number]>([
+  ['not within a minute', [...LOSS.steps, { ...HIDDEN, seconds: 59 }], 59],
+  ['after a minute', [...LOSS.steps, HIDDEN], 0],
+  ['when its doubt ends', [...ATTACKED, { ...HIDDEN, hit: 9, seconds: 55 }], 0],
+])('an ongoing loss is stored again %s', async (_, steps, ageSeconds) => {
+  const seenMs = NOW + 20_000 - 1000 * ageSeconds;
+  expect((await run({ steps })).history?.episode?.seenMs).toBe(seenMs);
+});
