@@ -3,13 +3,16 @@ import { expect, test } from 'vitest';
 import { describeVerdict } from '../../../src/admin/problems/describe-verdict.ts';
 import { indexLastChanges } from '../../../src/admin/problems/last-changes.ts';
 import type { EditedLimit } from '../../../src/core/limits-edit.ts';
-import { compile, edit, limit, NOW, perMinute, SLOTS, times } from './fixtures.ts';
+import { compile, edit, limit, NOW, perMinute, SLOTS } from './fixtures.ts';
 
 const USER = limit('user 6/minute');
 const CLOSED = limit('user 0/minute');
 const PLANS = limit('user 6/minute', 'plans: { pro: 9 }');
 const ONLY_PLANS = limit('user 0/minute', 'plans: { pro: 9 }');
 const NAMED = limit('user 6/minute', 'name: n');
+const NAMESAKES = `${NAMED}, ${NAMED.replace('user', 'ip')}`;
+const BUCKET = limit('user 6/minute', 'algorithm: token_bucket');
+const LIFT = 'weir lockout lift shop --all --limit=user --reset';
 const was = (requests: number, more = {}) => ({ previous: perMinute(requests), ...more });
 const OPEN = '--mode open';
 
@@ -33,12 +36,7 @@ test.each<[string, string, Partial<EditedLimit> | null, ...string[]]>([
   ['a cut to 0', limit('user 0/hour'), was(6), 'user --limit 360/hour'],
   ['a new limit', USER, { previous: null }, 'user --limit 1000000000/minute'],
   ['fewer slots', SLOTS, was(9), "'user (concurrent)' --limit 9"],
-  [
-    'a bucket',
-    limit('user 6/minute', 'algorithm: token_bucket'),
-    was(1e12),
-    'user --limit 4294967295/minute',
-  ],
+  ['a bucket', BUCKET, was(1e12), 'user --limit 4294967295/minute'],
   ['a cut beside plans', PLANS, was(15), 'user --scale 3'],
   ['a cut to 0 beside plans', ONLY_PLANS, was(60), 'user --limit 60/minute'],
   ['a cut of a plan', PLANS, was(6, { planFactor: 1000 }), 'user --scale 1000'],
@@ -54,19 +52,8 @@ test.each<[string, string, Partial<EditedLimit> | null, ...string[]]>([
   ['a key like a flag', limit('-a 6/minute'), null, '--scale=-a=1000'],
   ['a key with a dash', limit('a-b 6/minute'), null, 'a-b --scale 1000'],
   ['a name', NAMED, null, 'n --scale 1000'],
-  [
-    'a shared name',
-    times(2, (n) => NAMED.replace('user', `k${n}`)).join(),
-    null,
-    'k0.rate_limit --scale 1000',
-  ],
-  [
-    'lockouts',
-    limit('user 6/minute', 'block_for: 1h'),
-    null,
-    'user --scale 1000',
-    'weir lockout lift shop --all --limit=user --reset',
-  ],
+  ['a shared name', NAMESAKES, null, 'user.rate_limit --scale 1000'],
+  ['lockouts', limit('user 6/minute', 'block_for: 1h'), null, 'user --scale 1000', LIFT],
 ])('the remedy for %s', (_, shop, edited, raise, ...others) => {
   const commands = [
     `weir override set shop ${raise}${raise === OPEN ? '' : ' --for 24h'}`,

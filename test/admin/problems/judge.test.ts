@@ -17,7 +17,7 @@ interface Given extends Partial<LimitFacts> {
   /** By default, 20 s after the last minute. */
   readonly now?: number;
   readonly episode?: Episode;
-  /** The requests of earlier hours, which began `hoursMs` (by default, a day before the last 5 minutes). */
+  /** The requests of earlier hours. They began at `hoursMs`, by default a day before the last 5 minutes. */
   readonly hours?: number[];
   readonly hoursMs?: number;
 }
@@ -90,12 +90,7 @@ test.each<Case>([
   ['no change', HARM, {}, null],
   ['4 clients lose a third', HARM, cut(5), 'page'],
   ['their first rejections were not compared', [UNCOMPARED, ...HARM], cut(6), 'page'],
-  [
-    'they also exceeded the previous limit',
-    [{ ...UNCOMPARED, uncompared: 0 }, ...HARM],
-    cut(6),
-    'few',
-  ],
+  ['they exceeded both limits', [losing(0, 4, { rejected: 20 }), ...HARM], cut(6), 'few'],
   ['3 clients do', harm(3), cut(5), 'few'],
   ['a fourth has no known loss', [UNCOMPARED, ...harm(3)], cut(6), 'few'],
   ['those 3 are half of the clients', harm(3, 6), cut(5), 'few'],
@@ -125,23 +120,13 @@ test.each<Case>([
   ['29 requests', [losing(29, 4, { allowed: 1 })], cut(1), null],
   ['30 requests', [losing(30, 5, { allowed: 1 })], cut(1), 'page'],
   ['the previous limit rejected them too', times(5, losing(0, 4, { rejected: 900 })), cut(5), null],
-  [
-    'an attack beside the harm',
-    [losing(50, 4, { rejected: 9000 })],
-    { ...cut(1), ...SHARED },
-    'page',
-  ],
+  ['an attack and harm', [losing(50, 4, { rejected: 9000 })], { ...cut(1), ...SHARED }, 'page'],
   ['clients lose as much as the limits differ', times(5, losing(4 * 54, 4)), cut(5), 'page'],
   ['they lose a little more', times(5, losing(4 * 55, 4)), cut(5), 'few'],
   ['they lose much more', HEAVY, cut(5), null],
   ['with plans, they can', HEAVY, { ...cut(5), hasPlans: true }, 'page'],
   ['with slots, they can', HEAVY, { ...cut(5, { previous: slots(60) }), limit: slots(6) }, 'page'],
-  [
-    'a long window can reject all',
-    times(5, losing(240, 4)),
-    { ...cut(5), limit: perHour(360) },
-    'page',
-  ],
+  ['an hour can reject all', times(5, losing(240, 4)), { ...cut(5), limit: perHour(360) }, 'page'],
   ['clients lose what the quotas differ by', [losing(4 * 900, 4)], HOURLY, 'page'],
   ['they lose more than that', [losing(4 * 901, 4)], HOURLY, 'few'],
   ['a rule for one value', HARM, cut(5, { isException: true }), 'exception'],
@@ -155,12 +140,7 @@ test.each<Case>([
   ['the rejections precede the change', [...HARM, ...idle(3)], cut(2), null],
   ['they may be filed a minute early', [...HARM, ...idle(3)], cut(2.01), 'page'],
   ['a fresh cut has only this minute', [losing(50, 4)], { ...cut(2), ...UNFINISHED }, 'page'],
-  [
-    'an older cut waits for its end',
-    [losing(50, 4)],
-    { ...cut(2, { atMs: ago(2) - 1 }), ...UNFINISHED },
-    null,
-  ],
+  ['an older cut waits for its end', [losing(50, 4)], { ...cut(2.001), ...UNFINISHED }, null],
   ['a fresh override has only this minute', [...SURGE, losing(50, 4)], OVERRIDDEN, 'page'],
   ['an older override waits for its end', [...idle(2), losing(50, 4)], OVERRIDDEN, null],
   ['an override has had no request', SURGE, OVERRIDDEN, null],
@@ -178,7 +158,7 @@ const lose = (requests: number, hit: number, more = {}) => ({
 });
 const after = (...minutes: Traffic): Traffic => [...USUAL, ...minutes];
 const sparse = (lost: number) => times(5, { allowed: 10 - lost, rejected: lost, hit: 9 });
-const crowd = (clients: number) => times(3, { allowed: 900, clients });
+const crowd = (clients: number, minutes = 3) => times(minutes, { allowed: 900, clients });
 const HIDDEN = lose(894, 1, { clients: 1 });
 const ATTACK = { allowed: 900, rejected: 5000, hit: 2 };
 const DAILY = { ...SHARED, limit: { ...perMinute(1e4), windowMs: DAY_MS } };
@@ -189,7 +169,14 @@ const [AT_100, AT_200, AT_400] = [100, 200, 400].map((n) => ({ limit: perMinute(
 ];
 const [PLANS, SLOTS] = [{ hasPlans: true }, { limit: slots(6) }];
 const EVERY_FIFTH = times(30, (n) => ({ allowed: n % 5 === 0 ? 50 : 0 }));
-const [LEFT, WORSE] = [{ allowed: 100 }, { allowed: 900, rejected: 9000, hit: 7 }];
+const LEFT = { allowed: 100 };
+const [HALF_REJECTED, DOUBLED] = [steady(30, 900, 900), { ...HIDDEN, rejected: 3594 }];
+/** Attackers add 2,100 allowed requests for some minutes, which then become rejections. */
+const escalate = (minutes: number, rejected: number): Traffic => [
+  ...steady(2, 900),
+  ...steady(minutes, 3000, rejected),
+  { allowed: 900, rejected: 9000, hit: 7 },
+];
 
 test.each<Case>([
   ['all clients are counted as one', after(HIDDEN), {}, 'page'],
@@ -197,12 +184,7 @@ test.each<Case>([
   ['a shared counter need not wait for them', after(HIDDEN), { ...SHARED, now: NOW }, 'page'],
   ['an attack adds rejections', after(ATTACK), {}, null],
   ['users leave', after({ allowed: 6 }), {}, null],
-  [
-    'they leave while bots are rejected as always',
-    [...steady(30, 900, 500), lose(500, 9)],
-    {},
-    null,
-  ],
+  ['they leave while bots stay', [...steady(30, 900, 500), lose(500, 9)], {}, null],
   ['an operator asked for the rejections', after({ ...HIDDEN, deliberate: 894 }), {}, null],
   ['a fifth is lost', after(lose(180, 9)), {}, null],
   ['just over a fifth', after(lose(181, 9)), {}, 'page'],
@@ -212,33 +194,13 @@ test.each<Case>([
   ['it came in bursts', [...EVERY_FIFTH, ...sparse(9)], {}, 'page'],
   ['it had only just begun', [...steady(20, 1), ...steady(10, 20), ...sparse(9)], {}, null],
   ['there is no usual traffic yet', [HIDDEN], {}, null],
-  [
-    'under a quarter of the half hour was quiet',
-    [...steady(37, 6), ...steady(23, 900), HIDDEN],
-    {},
-    'page',
-  ],
-  ['more of it was', [...steady(8, 6), ...steady(22, 900), HIDDEN], {}, null],
+  ['7 of the last 30 minutes were quiet', [...steady(37, 6), ...crowd(15, 23), HIDDEN], {}, 'page'],
+  ['8 were', [...steady(8, 6), ...steady(22, 900), HIDDEN], {}, null],
   ['the limit has changed meanwhile', after(HIDDEN), { size: 'raised' }, null],
   ['it had changed before', [...before(900, 900), HIDDEN], {}, 'page'],
-  [
-    "an attack's allowed requests became usual",
-    [...steady(2, 900), ...steady(2, 3000, 5000), WORSE],
-    {},
-    'page',
-  ],
-  [
-    'those of its first minute do not',
-    [...steady(2, 900), ...steady(1, 3000, 5000), WORSE],
-    {},
-    null,
-  ],
-  [
-    '60 rejections are no such attack',
-    [...steady(1, 900), ...steady(2, 3000, 60), WORSE],
-    {},
-    null,
-  ],
+  ["an attack's allowed requests became usual", escalate(2, 5000), {}, 'page'],
+  ['those of its first minute do not', escalate(1, 5000), {}, null],
+  ['60 rejections are no such attack', escalate(2, 60), {}, null],
   ['one client uses up its quota', after(lose(426, 1)), AT_400, null],
   ['one client cannot have had that much', after(lose(427, 1)), AT_400, 'page'],
   ['nor if each request costs 2', after(lose(400, 1)), { ...AT_400, hitsPerRequest: 2 }, 'page'],
@@ -274,12 +236,7 @@ test.each<Case>([
   ['a short burst does', [...steady(30, 900, 100), { ...ATTACK, percent: 28 }], SHARED, null],
   ['a longer burst does', [...steady(30, 900, 100), { ...ATTACK, percent: 29 }], SHARED, 'page'],
   ['the usual traffic is itself a burst', after({ ...HIDDEN, percent: 10 }), SHARED, 'page'],
-  [
-    'twice the usual traffic uses up a daily quota',
-    [...steady(30, 900, 900), lose(894, 1, { rejected: 3594 })],
-    DAILY,
-    'used_up',
-  ],
+  ['twice the usual traffic uses up a daily quota', [...HALF_REJECTED, DOUBLED], DAILY, 'used_up'],
   ['a newcomer does', after({ ...HIDDEN, rejected: 1795 }), DAILY, 'page'],
   ['a required key cannot be used up', after(HIDDEN), { ...DAILY, counters: 'none' }, 'page'],
 ])('without a change: %s', check(judgeLoss));
@@ -303,19 +260,9 @@ test.each<Case>([
   ['ends if the rejections are deliberate', [{ ...HIDDEN, deliberate: 894 }], ongoing(), null],
   ['continues while a tenth is missing', steady(9, 810, 5000), ongoing(), 'page'],
   ['ends with the repair, although an attack continues', steady(9, 811, 5000), ongoing(), null],
-  [
-    'continues while a newcomer fills the counter',
-    times(9, ATTACK),
-    { ...ongoing(), ...SHARED },
-    'page',
-  ],
+  ['continues in a crowded counter', times(9, ATTACK), { ...ongoing(), ...SHARED }, 'page'],
   ['ends with the rejections', [...STILL_HIDDEN, ...steady(1, 150)], ongoing(), null],
-  [
-    'waits for the end of that minute',
-    [...STILL_HIDDEN, ...steady(1, 150)],
-    { ...ongoing(), now: NOW },
-    'page',
-  ],
+  ['ends only with that minute', [HIDDEN, { allowed: 150 }], { ...ongoing(), now: NOW }, 'page'],
   ['ends with the requests', [], ongoing(), null],
   ['ends after a day', STILL_HIDDEN, ongoing({ startMs: NOW + 19_999 - DAY_MS }), null],
   ['outlasts a pause of 15 minutes', STILL_HIDDEN, ongoing({ seenMs: ago(15) + 20_000 }), 'page'],
@@ -333,7 +280,7 @@ const block = (blocked: number, allowed = 10, hit = 4, clients = 7) => ({
   clients,
 });
 const OLD_BLOCKS = [block(100), ...times(37, block(200))];
-const BUSY_DAY = { hours: [1, 60_000], now: NOW };
+const BUSY_DAY = { hours: [1, 1, 1, 60_000, 90_000], now: NOW };
 
 test.each<Case>([
   ['3 clients', [block(200, 10, 3, 4)], {}, null],

@@ -31,6 +31,10 @@ const set = (minutesAgo: number, more = {}) => ({ overrides: [setAt(minutesAgo, 
 const writtenAt = (minutesAgo: number) => ({
   overrides: [{ ...scale(2), writeId: `${(ago(minutesAgo) * 1000).toString(36)}.a` }],
 });
+const endsIn = (minutes: number) => ({ overrides: [{ ...scale(2), untilMs: ago(-minutes) }] });
+const BY_PATH = setAt(5, scale(3, 'user.rate_limit'));
+const LEASED = limit('user 6/minute', 'quota: leased');
+const ON_BLOG = { ...edit(1, {}), domain: 'blog' };
 const [IDLE, EDITED] = [/For an hour/, /after the override was set/];
 const [NEEDED, FULL] = [{ spared: 1 }, { isFull: true }];
 const EDIT = { edits: [edit(1, {})] };
@@ -49,22 +53,12 @@ test.each<Row<Case>>([
   ['has no place in a full history', { polls: [FULL] }],
   ['has only local counts in a full history', { polls: [{ ...FULL, spared: 0 }] }],
   ['has a place in a full history', { polls: [{ ...FULL, spared: 0, isShared: true }] }, IDLE],
-  [
-    'raises a leased limit',
-    { shop: limit('user 6/minute', 'quota: leased'), polls: [{ spared: 0 }] },
-  ],
+  ['raises a leased limit that is in use', { shop: LEASED, polls: [{ spared: 0 }] }],
   ['precedes two edits', { ...set(5), edits: [edit(2, {}), edit(1, {})] }, /changed at 12:59/],
   ['precedes an edit of its limit to unlimited', { ...set(5), ...EDIT, shop: UNLIMITED }, EDITED],
   ['has only an unlimited rule', { shop: UNLIMITED, polls: [NEEDED] }, /matches no limit/],
-  [
-    "lost a namesake of another domain's",
-    { ...set(5), shop: '', edits: [{ ...edit(1, {}), domain: 'blog' }] },
-  ],
-  [
-    'is outranked',
-    { overrides: [setAt(60), setAt(5, scale(3, 'user.rate_limit'))], polls: [NEEDED] },
-    /at 12/,
-  ],
+  ["precedes another domain's edit", { ...set(5), shop: '', edits: [ON_BLOG] }],
+  ['is outranked', { overrides: [setAt(60), BY_PATH], polls: [NEEDED] }, /at 12/],
   ['is for every domain', set(60, { domain: '*' }), /^leftover_override shop: .*clear '\*' user /],
   ['matches nothing anywhere', set(60, { domain: '*', ...scale(2, 'x') }), /^leftover_override: /],
   ['has a name like a flag', set(60, scale(2, '-a')), /clear shop --limit=-a=0 /],
@@ -76,12 +70,8 @@ test.each<Row<Case>>([
   ['is one of 11', { overrides: times(11, () => setAt(60)) }, ...times(10, IDLE)],
   ['0.7.0 set an hour ago', writtenAt(60), IDLE],
   ['0.7.0 set since then', writtenAt(59)],
-  [
-    'has no date, and ends in 23 hours',
-    { overrides: [{ ...scale(2), untilMs: ago(-1380) }] },
-    IDLE,
-  ],
-  ['has no date, and ends later', { overrides: [{ ...scale(2), untilMs: ago(-1381) }] }],
+  ['has no date, and ends in 23 hours', endsIn(23 * 60), IDLE],
+  ['has no date, and ends later', endsIn(23 * 60 + 1)],
 ])('an override that %s', async (_, { edits = [], polls = [{}], ...setup }, ...expected) => {
   const world = createWorld({ ...set(60), ...setup });
   let poll: Poll = {};

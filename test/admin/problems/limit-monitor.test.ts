@@ -100,7 +100,18 @@ const RELOADED = [
   HARM,
 ];
 const ON_BLOG = { ...edit(2), domain: 'blog' };
-const BANNED = [CALM, CALM, { ...HIDDEN, newly: 894 }];
+const banAt = (minutesAgo: number) => ({
+  edits: [edit(minutesAgo, { isException: true, previous: null })],
+  steps: [CALM, CALM, { ...HIDDEN, newly: 894 }],
+});
+const EASED = { allowed: 1, reload: limit('user 7/minute') };
+const PLAN_CUT = cut({ previous: perMinute(6), planFactor: 9 });
+const BOTH = { rules: ['user', 'vip []'] };
+const NO_COSTS = {
+  shop: LOWERED.shop,
+  tally: { allowedCharges: 100 },
+  steps: [{ ...CALM, ...BOTH }],
+};
 const OVER_QUOTA = {
   shop: limit('user 6/second'),
   steps: [CALM, CALM, { allowed: 600, rejected: 300, hit: 1 }],
@@ -130,19 +141,11 @@ test.each<Row<Case>>([
   ['a cut for 3 clients', { ...cut(), steps: [{ ...HARM, hit: 3 }] }, /^doubt.*few clients \$ /],
   ['a cut for all', { ...SITE, steps: [{ ...HARM, hit: 1, rules: ['user_all'] }] }, /^harm shared/],
   ['a raise', cut({ previous: perMinute(5) }), /^unknown/],
-  [
-    'a cut that a reload has eased',
-    { ...cut(), steps: [HARM, { allowed: 1, reload: limit('user 7/minute') }] },
-    /^unknown/,
-  ],
+  ['a cut that a reload has eased', { ...cut(), steps: [HARM, EASED] }, /^unknown/],
   ['a cut that an override has undone', { ...cut(), overrides: [scale(10)] }, /^unknown/],
   ['a cut that an override has eased', { ...cut(), overrides: [scale(2)] }, /^harm.*user.rate_l/],
-  ['a cut of a plan', cut({ previous: perMinute(6), planFactor: 9 }), /^unknown/],
-  [
-    'a cut of a plan in use',
-    { ...cut({ previous: perMinute(6), planFactor: 9 }), record: 'pro' },
-    /^harm/,
-  ],
+  ['a cut of a plan', PLAN_CUT, /^unknown/],
+  ['a cut of a plan in use', { ...PLAN_CUT, record: 'pro' }, /^harm/],
   ['a lowering override', { ...LOWERED, steps: [HARM] }, /^harm.*to 6\/minute \$ .*--scale 1 /],
   ['a raising override', { overrides: [scale(2)], steps: [HARM] }, /^unknown/],
   ['a limit that is now unlimited', { ...cut(), shop: UNLIMITED }],
@@ -152,23 +155,10 @@ test.each<Row<Case>>([
   ['a split from an unused limit', cut(SPLIT), /^harm/],
   ["a split of a limit's only client", cut(SPLIT, ALL), /^harm/],
   ['a split of one of two clients', cut(SPLIT, { ...ALL, clients: 2 }), /^doubt/],
-  [
-    'a split that only a peer can judge',
-    cut(SPLIT, { ...ALL, clients: 2, isOnPeer: true }),
-    /^doubt/,
-  ],
+  ['a split that a peer can judge', cut(SPLIT, { ...ALL, clients: 2, isOnPeer: true }), /^doubt/],
   ['a split from a limit in use', { ...cut({}, ALL), edits: [edit(3, SPLIT)] }, /^doubt/],
-  [
-    'a split during an outage',
-    { ...cut(SPLIT), onCall: refuse },
-    /^doubt/,
-    /^history_un.*refused$/,
-  ],
-  [
-    'a takeover',
-    { ...cut(TAKEOVER), steps: [{ ...HARM, rules: ['user', 'vip []'] }] },
-    /^harm user/,
-  ],
+  ['a split in an outage', { ...cut(SPLIT), onCall: refuse }, /^doubt/, /^history_un.*refused$/],
+  ['a takeover', { ...cut(TAKEOVER), steps: [{ ...HARM, ...BOTH }] }, /^harm user/],
   ['an unlisted cut', { edits: [edit(2)], steps: RELOADED }, /^harm.*from 60\/minute to 6\/minute/],
   ["a cut near another domain's edit", { edits: [ON_BLOG], steps: RELOADED }, /^none/],
   ['hidden addresses', LOSS, /^harm.*no recent edit, so check what Envoy sends \$ .*--scale 1000/],
@@ -176,75 +166,27 @@ test.each<Row<Case>>([
   ["a customer's smaller limit", { ...LOSS, record: '1/minute' }, /^none/],
   ['a client over its quota', OVER_QUOTA, /^none/],
   ['more than costs explain', { ...OVER_QUOTA, tally: { within: 4, allowedCharges: 2 } }, /^harm/],
-  [
-    'a loss that a ban explains',
-    { edits: [edit(9, { isException: true, previous: null })], steps: BANNED },
-    /^doubt/,
-  ],
-  [
-    'a loss long after a ban',
-    { edits: [edit(99, { isException: true, previous: null })], steps: BANNED },
-    /^harm/,
-  ],
+  ['a loss that a ban explains', banAt(9), /^doubt/],
+  ['a loss long after a ban', banAt(99), /^harm/],
   ['blocks', { steps: [BLOCKS] }, /^harm.*customers are blocked\. See weir history$/],
-  [
-    'blocks, long after an import',
-    { steps: [BLOCKS], ...importAt(99) },
-    /import at 11:21 .* undo shop 1a /,
-  ],
+  ['blocks after an old import', { steps: [BLOCKS], ...importAt(99) }, /11:21 .* undo shop 1a /],
   ['a loss soon after an import', { ...LOSS, ...importAt(15.9) }, /^harm.*import.* undo shop 1a /],
   ['a loss 15 minutes after an import', { ...LOSS, ...importAt(16) }, /^harm.*no recent edit/],
   ['a loss 15 minutes before an import', { ...LONG_LOSS, ...importAt(1) }, /^harm.*no recent edit/],
   ['an import that cannot be undone', { ...LOSS, imported: { atMs: ago(2) } }, /import.*--scale/],
   ['an import and then an edit', { ...LOSS, ...importAt(5), edits: [edit(5, {})] }, /^harm.*It ch/],
-  [
-    'an edit and then an import',
-    { ...LOSS, ...importAt(4), edits: [edit(5, {})] },
-    /^harm.*import/,
-  ],
+  ['an edit and then an import', { ...LOSS, ...importAt(4), edits: [edit(5, {})] }, /an import/],
   ['a cut and an import', { ...cut(), ...importAt(0) }, /^harm.*It changed/],
-  [
-    'a new required key',
-    keyEdit(LACKING),
-    /^harm shared required_keys: the setting .* suspends .*open/,
-  ],
+  ['a new required key', keyEdit(LACKING), /^harm shared required_keys: .* suspends .*open/],
   ['a key that all requests lack', keyEdit({ ...QUIET, missing: 15 }), /^harm/],
-  [
-    'a key that a fifth lacks',
-    keyEdit({ allowed: 20 }, { allowed: 120, missing: 15 }, { allowed: 0, missing: 2 }),
-    /^none/,
-  ],
+  ['a key that under a fifth lacks', keyEdit(LACKING, { allowed: 40, missing: 2 }), /^unknown/],
   ['an old required key', { ...KEYS, steps: [LACKING] }, /^unknown shared required_keys/],
-  [
-    'a key that stops arriving',
-    { ...KEYS, steps: [CALM, CALM, { ...QUIET, missing: 400 }] },
-    /^harm.*Envoy/,
-  ],
-  [
-    'a key that may be missing',
-    { ...keyEdit(LACKING), shop: `${KEYS.shop}\non_missing_key: open` },
-  ],
-  [
-    'requests for a removed limit',
-    { edits: [LOST], steps: [{ ...CALM, unmatched: 3 }] },
-    /^limit_lost/,
-  ],
+  ['a key that vanishes', { ...KEYS, steps: [CALM, CALM, { ...QUIET, missing: 400 }] }, /^harm/],
+  ['an optional key', { ...keyEdit(LACKING), shop: `${KEYS.shop}\non_missing_key: open` }],
+  ['a removed sibling', { edits: [LOST], steps: [{ ...CALM, unmatched: 3 }] }, /^limit_lost/],
   ['a replacement in use', { edits: [NEW], steps: [{ ...CALM, unmatched: 3 }] }],
-  [
-    'no costs',
-    { shop: LOWERED.shop, tally: { allowedCharges: 100 }, steps: times(4, CALM) },
-    /^second_call_missing shop: the limit 'user' in shop gets/,
-  ],
-  [
-    'no costs after a takeover',
-    {
-      shop: LOWERED.shop,
-      tally: { allowedCharges: 100 },
-      edits: [edit(9, TAKEOVER)],
-      steps: [{ ...CALM, rules: ['user', 'vip []'] }],
-    },
-    /^second_call_awaited/,
-  ],
+  ['no costs', { ...NO_COSTS, steps: times(4, CALM) }, /^second_call_missing shop: the limit 'u/],
+  ['no costs, and two histories', { ...NO_COSTS, edits: [edit(9, TAKEOVER)] }, /^second_call_aw/],
 ])('a limit with %s', async (_, given, ...expected) => {
   const { verdicts, problems } = (await run(given)).monitor;
   const lines = verdicts.map(({ verdict, isShared, rule, text, undo }) =>

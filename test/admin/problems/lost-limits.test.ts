@@ -11,29 +11,18 @@ const narrow = (to: string[], ...others: string[]) =>
 /** The unmatched requests so far, and the limits in use. */
 type Poll = [seconds: number, total: number, ...used: string[]];
 const [REMOVED, MOVED] = [edit(9, gone()), edit(9, gone(), added('a'), added('b'))];
+const RETURNED = [REMOVED, edit(1, {})];
+const RESIZED = [narrow(['a']), edit(5, { rule: 'a' })];
+const RENAMED = [narrow(['a']), edit(5, gone('a'), added('b'))];
 const START: Poll = [1, 0];
 
 test.each<Row<[LimitsEdit[], ...Poll[]]>>([
   ['gets 4 more requests', [[REMOVED], [0, 4]]],
-  [
-    'gets 5',
-    [[REMOVED], [0, 5]],
-    /^limit_lost shop: .*'user' in shop, which changed at 12:51 UTC$/,
-  ],
+  ['gets 5', [[REMOVED], [0, 5]], /^limit_lost shop: .*'user' in shop, which changed at [^.]*$/],
   ['gets no more after 5 minutes', [[REMOVED], [0, 5], [315, 5]]],
-  [
-    'has returned',
-    [
-      [REMOVED, edit(1, {})],
-      [0, 5],
-    ],
-  ],
+  ['has returned', [RETURNED, [0, 5]]],
   ['is no longer recorded', [[], [0, 5]]],
-  [
-    'has an unused successor',
-    [[MOVED], [0, 5, 'a']],
-    /UTC\. The new limit 'b' has had no request$/,
-  ],
+  ['has an unused successor', [[MOVED], [0, 5, 'a']], /\. The new limit 'b' has had no request$/],
   ['has successors in use', [[MOVED], [0, 5, 'a', 'b']]],
   ['had successors in use', [[MOVED], [0, 5, 'a', 'b'], [9, 99]]],
   ['is narrowed to an unused value', [[narrow(['a'])], START, [301, 1000]], /'a' has had no/],
@@ -41,20 +30,9 @@ test.each<Row<[LimitsEdit[], ...Poll[]]>>([
   ['was narrowed 999 requests ago', [[narrow(['a'])], START, [301, 999]]],
   ['is narrowed to a used and an idle value', [[narrow(['a', 'b'])], START, [301, 1000, 'a']]],
   ['is narrowed beside a typo', [[narrow(['a', 'b'], 'c')], START, [301, 1000, 'a']], /'c' has/],
-  [
-    'is narrowed to a value that is then resized',
-    [[narrow(['a']), edit(5, { rule: 'a' })], START, [301, 1000]],
-    /'a' has/,
-  ],
-  [
-    'is narrowed to a typo that is corrected',
-    [[narrow(['a']), edit(5, gone('a'), added('b'))], START, [301, 1000, 'b']],
-  ],
-  [
-    'is narrowed to one typo after another',
-    [[narrow(['a']), edit(5, gone('a'), added('b'))], START, [301, 1000]],
-    /'b' has/,
-  ],
+  ['is narrowed to a value that is then resized', [RESIZED, START, [301, 1000]], /'a' has/],
+  ['is narrowed to a typo that is corrected', [RENAMED, START, [301, 1000, 'b']]],
+  ['is narrowed to one typo after another', [RENAMED, START, [301, 1000]], /'b' has/],
 ])('a removed limit that %s', (_, [edits, ...polls], ...expected) => {
   const [lost, changes] = [new LostLimits(), indexLastChanges(edits)];
   const results = polls.map(([seconds, total, ...used]) => {

@@ -70,11 +70,7 @@ const UNMATCHED = times(6, (n) => ({ domain: n < 5 ? 'shop' : 'blog', keys: [`k$
 test.each<Row<Poll[]>>([
   ['nothing wrong', [{}]],
   ['a problem that has ended', [LOST, {}]],
-  [
-    'two problems of a kind in a domain',
-    [{ problems: times(2, lost('shop')) }],
-    /^limit_lost shop/,
-  ],
+  ['two problems of one kind', [{ problems: times(2, lost('shop')) }], /^limit_lost shop/],
   ['a note', [{ problems: [{ kind: 'second_call_awaited', text: '' }] }]],
   ['22 affected domains', [TWENTY_TWO], ...times(20, /^limit_lost d[12]/), /^limit_lost: more/],
   ['no readiness', [{ whyNotReady: 'loading' }], /^not_ready: this replica .*loading$/],

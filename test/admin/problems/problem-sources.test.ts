@@ -32,6 +32,7 @@ const HEALTHY = {
   /** How long ago the totals grew. */
   seconds: 0,
 };
+const forHours = (hours: number) => limit('ip 6/hour', `unit_multiplier: ${hours}`);
 const LRU = { policy: 'volatile-lru' };
 const NO_EVICTION = { policy: 'noeviction', used: [0.1, 0.85] };
 
@@ -55,12 +56,8 @@ test.each<Row<Partial<typeof HEALTHY>>>([
   ['dropped costs', { drops: 5 }, /^costs_dropped shop: the limit 'user'/],
   ['LRU and a daily limit', LRU, /^eviction_policy_risky: if Redis fills up/],
   ['LRU on a full server', { ...LRU, used: [0.1, 0.9, 0.2] }, /^eviction_policy: Redis uses/],
-  [
-    'LRU and 23 hours',
-    { ...LRU, shop: `${SLOTS}, ${limit('a 6/hour', 'unit_multiplier: 23')}` },
-    /risky/,
-  ],
-  ['LRU and 22 hours', { ...LRU, shop: limit('user 6/hour', 'unit_multiplier: 22') }],
+  ['LRU and 23 hours', { ...LRU, shop: `${SLOTS}, ${forHours(23)}` }, /risky/],
+  ['LRU and 22 hours', { ...LRU, shop: forHours(22) }],
   ['LRU and usage', { ...LRU, shop: limit('user 6/hour', 'keep_periods: 1') }, /risky/],
   ['LRU and a daily ban', { ...LRU, shop: `${UNLIMITED}, ${limit('a 0/day')}` }],
   ['LRU and a leased limit', { ...LRU, shop: limit('user 6/day', 'quota: leased') }],

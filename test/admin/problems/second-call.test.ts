@@ -9,6 +9,7 @@ const TOKENS = limit('user 21/minute');
 const ONE_SLOT = SLOTS.replace('6', '1');
 const held = (slots: number, more = {}) => ({ peakUtilization: slots / 6, ...more });
 const [COST, SECOND_COST] = [{ within: 1 }, { within: 2 }];
+const RELEASED = held(1, { refunds: 1 });
 const RARE_COSTS: Poll[] = [
   [0, 1, COST],
   [1, 2],
@@ -38,15 +39,7 @@ test.each<[string, string, 'missing' | 'awaited' | null, ...Poll[]]>([
   ['a release', SLOTS, null, [0, 3, held(3)], [61, 3, { refunds: 1 }]],
   ['slots soon after a release', SLOTS, null, [0, 1, { refunds: 1 }], [1, 4, held(3)]],
   ['releases that stop', SLOTS, 'missing', [0, 1, { refunds: 1 }], [1, 4, held(3)], [62, 4]],
-  [
-    'few slots since a release',
-    SLOTS,
-    null,
-    [0, 3, held(3)],
-    [1, 3, held(1, { refunds: 1 })],
-    [2, 4],
-    [99, 5],
-  ],
+  ['few slots since a release', SLOTS, null, [0, 3, held(3)], [1, 3, RELEASED], [2, 4], [99, 5]],
   ['its only slot in use', ONE_SLOT, null, [0, 1, { peakUtilization: 1 }]],
   ['a request beyond its only slot', ONE_SLOT, 'awaited', [0, 1, { peakUtilization: 2 }]],
 ])('a limit with %s', (_, shop, expected, ...polls) => {
