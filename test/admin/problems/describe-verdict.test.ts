@@ -36,6 +36,7 @@ test.each<[string, string, Partial<EditedLimit> | null, ...string[]]>([
   ['a cut to 0', limit('user 0/hour'), was(6), 'user --limit 360/hour'],
   ['a new limit', USER, { previous: null }, 'user --limit 1000000000/minute'],
   ['fewer slots', SLOTS, was(9), "'user (concurrent)' --limit 9"],
+  ['less burst', BUCKET, { previous: { ...perMinute(6), capacity: 9 } }, 'user --limit 9/minute'],
   ['a bucket', BUCKET, was(1e12), 'user --limit 4294967295/minute'],
   ['a cut beside plans', PLANS, was(15), 'user --scale 3'],
   ['a cut to 0 beside plans', ONLY_PLANS, was(60), 'user --limit 60/minute'],

@@ -24,7 +24,9 @@ export const perMinute = (requests: number) => ({ requests, capacity: requests, 
 
 /** Repeats a value, or what a function returns for each index. */
 export const times = <T>(length: number, item: T | ((index: number) => T)): T[] =>
-  Array.from({ length }, (_, index) => (item instanceof Function ? item(index) : item));
+  Array.from({ length }, (_, index) =>
+    typeof item === 'function' ? (item as (index: number) => T)(index) : item,
+  );
 
 /** A row expects one problem for each pattern, which is matched with `kind domain: text $ command`. */
 export type Row<Given> = [name: string, given: Given, ...expected: RegExp[]];
@@ -144,7 +146,7 @@ export class MemoryRedis {
   readonly values = new Map<unknown, string>();
   maxmemory: number | null = null;
   /** Runs before each call, and may fail or stall it. */
-  onCall = (_isWrite: boolean): unknown => {};
+  onCall = (_isWrite: boolean): unknown => undefined;
 
   async call(_command: string, [script, , key, text, revision]: readonly unknown[]) {
     await this.onCall(text !== undefined);

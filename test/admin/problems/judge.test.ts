@@ -169,6 +169,10 @@ const [AT_100, AT_200, AT_400] = [100, 200, 400].map((n) => ({ limit: perMinute(
 ];
 const [PLANS, SLOTS] = [{ hasPlans: true }, { limit: slots(6) }];
 const EVERY_FIFTH = times(30, (n) => ({ allowed: n % 5 === 0 ? 50 : 0 }));
+const BESIDE_BLOCKS = [
+  ...times(4, { allowed: 1, rejected: 9, hit: 3 }),
+  { allowed: 1, rejected: 9, blocked: 9, hit: 9 },
+];
 const LEFT = { allowed: 100 };
 const [HALF_REJECTED, DOUBLED] = [steady(30, 900, 900), { ...HIDDEN, rejected: 3594 }];
 /** Attackers add 2,100 allowed requests for some minutes, which then become rejections. */
@@ -215,6 +219,7 @@ test.each<Case>([
   ['most clients do', after(lose(400, 4, { clients: 7 })), AT_400, 'page'],
   ['the only 3 clients do', after(lose(400, 3, { clients: 3 })), AT_400, null],
   ['3 customers got smaller plans', after(lose(894, 3)), PLANS, null],
+  ['blocks of others do not count', [...steady(30, 10), ...BESIDE_BLOCKS], PLANS, null],
   ['4 customers did', after(lose(894, 4)), PLANS, 'page'],
   ['one of 15 customers remains', after(HIDDEN), PLANS, null],
   ['one of 16 remains', [...crowd(16), HIDDEN], PLANS, 'page'],

@@ -89,7 +89,7 @@ const cut = (more = {}, ...before: Step[]) => ({
   edits: [edit(1, more)],
   steps: [...before, HARM],
 });
-const SPLIT = { isException: true, splitFrom: 'all' };
+const SPLIT = { isException: true, splitFrom: 'all' } as const;
 const ALL = { allowed: 5, clients: 1, rules: ['all'] };
 const SITE = { shop: limit('user=all 6/minute'), edits: [edit(1, { rule: 'user_all' })] };
 const TAKEOVER = { predecessor: 'vip', inherited: [] };
@@ -124,6 +124,7 @@ const keyEdit = (...steps: Step[]) => ({
   edits: [edit(9, { rule: 'required_keys' })],
   steps,
 });
+const TWO_KEYS = { allowed: 1, reload: KEYS.shop.replace('[user]', '[user, ip]') };
 const LACKING = { allowed: 100, missing: 15 };
 const LOST = edit(9, { rule: 'old', unlimited: [] });
 const NEW = edit(9, { rule: 'old', unlimited: [] }, { isAdded: true });
@@ -142,29 +143,30 @@ test.each<Row<Case>>([
   ['a cut for all', { ...SITE, steps: [{ ...HARM, hit: 1, rules: ['user_all'] }] }, /^harm shared/],
   ['a raise', cut({ previous: perMinute(5) }), /^unknown/],
   ['a cut that a reload has eased', { ...cut(), steps: [HARM, EASED] }, /^unknown/],
-  ['a cut that an override has undone', { ...cut(), overrides: [scale(10)] }, /^unknown/],
+  ['a cut that an override undid', { ...cut(), overrides: [scale(10)], record: 'pro' }, /^unknown/],
   ['a cut that an override has eased', { ...cut(), overrides: [scale(2)] }, /^harm.*user.rate_l/],
   ['a cut of a plan', PLAN_CUT, /^unknown/],
   ['a cut of a plan in use', { ...PLAN_CUT, record: 'pro' }, /^harm/],
   ['a lowering override', { ...LOWERED, steps: [HARM] }, /^harm.*to 6\/minute \$ .*--scale 1 /],
+  ['that override after a raise', { ...LOWERED, ...cut({ previous: perMinute(5) }) }, /^harm/],
   ['a raising override', { overrides: [scale(2)], steps: [HARM] }, /^unknown/],
   ['a limit that is now unlimited', { ...cut(), shop: UNLIMITED }],
   ['a limit that is gone', { ...cut(), shop: limit('other 6/minute') }],
   ['no limits', { ...cut(), shop: null }],
   ['a ban', cut({ isException: true }), /^doubt.*singles out one value/],
   ['a split from an unused limit', cut(SPLIT), /^harm/],
-  ["a split of a limit's only client", cut(SPLIT, ALL), /^harm/],
+  ["a split of a limit's only client", { ...cut({}, ALL), edits: [edit(2, SPLIT)] }, /^harm/],
   ['a split of one of two clients', cut(SPLIT, { ...ALL, clients: 2 }), /^doubt/],
   ['a split that a peer can judge', cut(SPLIT, { ...ALL, clients: 2, isOnPeer: true }), /^doubt/],
   ['a split from a limit in use', { ...cut({}, ALL), edits: [edit(3, SPLIT)] }, /^doubt/],
   ['a split in an outage', { ...cut(SPLIT), onCall: refuse }, /^doubt/, /^history_un.*refused$/],
   ['a takeover', { ...cut(TAKEOVER), steps: [{ ...HARM, ...BOTH }] }, /^harm user/],
   ['an unlisted cut', { edits: [edit(2)], steps: RELOADED }, /^harm.*from 60\/minute to 6\/minute/],
-  ["a cut near another domain's edit", { edits: [ON_BLOG], steps: RELOADED }, /^none/],
+  ["a cut near another domain's edit", { edits: [edit(3), ON_BLOG], steps: RELOADED }, /12:57/],
   ['hidden addresses', LOSS, /^harm.*no recent edit, so check what Envoy sends \$ .*--scale 1000/],
   ['a smaller plan', { ...LOSS, shop: limit('user 6/minute', 'plans: { pro: 9 }') }, /^none/],
   ["a customer's smaller limit", { ...LOSS, record: '1/minute' }, /^none/],
-  ['a client over its quota', OVER_QUOTA, /^none/],
+  ['a client over its quota', { ...OVER_QUOTA, tally: { within: 9, allowedCharges: 9 } }, /^none/],
   ['more than costs explain', { ...OVER_QUOTA, tally: { within: 4, allowedCharges: 2 } }, /^harm/],
   ['a loss that a ban explains', banAt(9), /^doubt/],
   ['a loss long after a ban', banAt(99), /^harm/],
@@ -180,7 +182,8 @@ test.each<Row<Case>>([
   ['a new required key', keyEdit(LACKING), /^harm shared required_keys: .* suspends .*open/],
   ['a key that all requests lack', keyEdit({ ...QUIET, missing: 15 }), /^harm/],
   ['a key that under a fifth lacks', keyEdit(LACKING, { allowed: 40, missing: 2 }), /^unknown/],
-  ['an old required key', { ...KEYS, steps: [LACKING] }, /^unknown shared required_keys/],
+  ['an old required key', { ...KEYS, steps: [{ ...LACKING, allowed: 30 }] }, /^unknown shared/],
+  ['required keys that have changed again', keyEdit(LACKING, TWO_KEYS), /^unknown/],
   ['a key that vanishes', { ...KEYS, steps: [CALM, CALM, { ...QUIET, missing: 400 }] }, /^harm/],
   ['an optional key', { ...keyEdit(LACKING), shop: `${KEYS.shop}\non_missing_key: open` }],
   ['a removed sibling', { edits: [LOST], steps: [{ ...CALM, unmatched: 3 }] }, /^limit_lost/],

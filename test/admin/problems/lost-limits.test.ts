@@ -14,6 +14,8 @@ const [REMOVED, MOVED] = [edit(9, gone()), edit(9, gone(), added('a'), added('b'
 const RETURNED = [REMOVED, edit(1, {})];
 const RESIZED = [narrow(['a']), edit(5, { rule: 'a' })];
 const RENAMED = [narrow(['a']), edit(5, gone('a'), added('b'))];
+const UNLISTED = edit(9, { ...gone(), narrowedTo: [added('a')] });
+const REVIVED = [edit(20, gone('a')), UNLISTED];
 const START: Poll = [1, 0];
 
 test.each<Row<[LimitsEdit[], ...Poll[]]>>([
@@ -31,6 +33,8 @@ test.each<Row<[LimitsEdit[], ...Poll[]]>>([
   ['is narrowed to a used and an idle value', [[narrow(['a', 'b'])], START, [301, 1000, 'a']]],
   ['is narrowed beside a typo', [[narrow(['a', 'b'], 'c')], START, [301, 1000, 'a']], /'c' has/],
   ['is narrowed to a value that is then resized', [RESIZED, START, [301, 1000]], /'a' has/],
+  ['is narrowed to a limit that the edit omits', [[UNLISTED], START, [301, 1000]], /'a' has/],
+  ['is narrowed to a limit that was once removed', [REVIVED, START, [301, 1000]], /'a' has/],
   ['is narrowed to a typo that is corrected', [RENAMED, START, [301, 1000, 'b']]],
   ['is narrowed to one typo after another', [RENAMED, START, [301, 1000]], /'b' has/],
 ])('a removed limit that %s', (_, [edits, ...polls], ...expected) => {

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { test } from 'vitest';
 import {
   ProblemMonitor,
   type ProblemMonitorDependencies,
@@ -96,7 +96,7 @@ test('the gauge includes forced modes and leftover overrides', async () => {
 test('the log has each start, end and failure once, and polls do not overlap', async () => {
   const { poll, lines } = start();
   const found = { problems: [{ ...lost('shop'), commands: ['a', 'b'] }] };
-  for (const state of [found, { fails: true } as const, found, {}]) await poll(state);
+  for (const state of [found, found, { fails: true } as const, {}]) await poll(state);
   await Promise.all([poll({}), poll(found)]);
   expectLines(lines, [
     /problem started.*limit_lost.*shop.*lost.*a && b.*docs\/runbooks.md#lost-limit/,

@@ -19,16 +19,17 @@ import {
   UNLIMITED,
 } from './fixtures.ts';
 
+const LOSSES = { evictions: 0, evictedKeys: 0, lostHits: 0, historyLosses: 0, missingHits: 0 };
+const CALLERS = { http2Connections: 0, nonHttp2Connections: 0, tlsConnections: 0, drops: 0 };
+const REDIS = { hasRedis: true, isHealthy: true, policy: 'volatile-ttl', used: [0.1] };
 const HEALTHY = {
-  ...{ evictions: 0, evictedKeys: 0, lostHits: 0, historyLosses: 0, missingHits: 0, drops: 0 },
-  ...{
-    http2Connections: 0,
-    nonHttp2Connections: 0,
-    tlsConnections: 0,
-    tlsRejections: { a: 0, b: 0 },
-  },
-  ...{ hasRedis: true, isHealthy: true, shadow: false, journalFailure: null as string | null },
-  ...{ shop: limit('user 6/day') as string | null, policy: 'volatile-ttl', used: [0.1] },
+  ...LOSSES,
+  ...CALLERS,
+  ...REDIS,
+  tlsRejections: { a: 0, b: 0 },
+  shadow: false,
+  journalFailure: null as string | null,
+  shop: limit('user 6/day') as string | null,
   /** How long ago the totals grew. */
   seconds: 0,
 };
