@@ -9,6 +9,7 @@ import { weirAsync } from '../../cli/run-weir.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { MISTAKES } from './mistakes.ts';
 import {
+  analyze,
   buildBootstrap,
   buildFilter,
   buildListener,
@@ -38,11 +39,11 @@ const sample = (field: string, default_value: object): Setup => ({
 
 test.each(MISTAKES)(
   'reports $name until it is corrected',
-  async ({ limits, broken, corrected, codes, text }) => {
-    const report = await check(limits, buildBootstrap(broken));
-    expect(report).toMatchObject({ exitCode: 1, codes });
+  ({ limits, broken, corrected, codes, text }) => {
+    const report = analyze(limits, buildBootstrap(broken));
+    expect(report.codes).toEqual(codes);
     expect(report.problems).toContainEqual(mentioning(text));
-    expect(await check(limits, buildBootstrap(corrected))).toMatchObject(CLEAN);
+    expect(analyze(limits, buildBootstrap(corrected))).toMatchObject(CLEAN);
   },
 );
 
@@ -87,8 +88,8 @@ test.each<[string, object, Setup]>([
     LIMITS,
     { routes: [{ match: { prefix: '/', headers: [{ name: 'a' }] } }, ...routes] },
   ],
-])('accepts %s', async (_, limits, setup) => {
-  expect(await check(limits, buildBootstrap(setup))).toMatchObject(CLEAN);
+])('accepts %s', (_, limits, setup) => {
+  expect(analyze(limits, buildBootstrap(setup))).toMatchObject(CLEAN);
 });
 
 test.each<[string, string, Setup]>([
@@ -116,8 +117,8 @@ test.each<[string, string, Setup]>([
       routes: [...['/a', '/b'].map((path) => ({ match: { path }, ...typedList() })), {}],
     },
   ],
-])('a note mentions %s, and does not fail the check', async (text, key, setup) => {
-  const report = await check(shop(rule(key)), buildBootstrap(setup));
+])('a note mentions %s, and does not fail the check', (text, key, setup) => {
+  const report = analyze(shop(rule(key)), buildBootstrap(setup));
   expect(report).toMatchObject(CLEAN);
   expect(report.notes).toContainEqual(mentioning(text));
 });
@@ -158,11 +159,11 @@ test.each<[string, Setup]>([
     },
   ],
   ['must be a list of maps', { host: { rate_limits: 'user' } }],
-])('a problem mentions %s', async (text, setup) => {
-  expect((await check(LIMITS, buildBootstrap(setup))).problems).toContainEqual(mentioning(text));
+])('a problem mentions %s', (text, setup) => {
+  expect(analyze(LIMITS, buildBootstrap(setup)).problems).toContainEqual(mentioning(text));
 });
 
-test('matches the static descriptors of the network filter', async () => {
+test('matches the static descriptors of the network filter', () => {
   const bootstrap = buildBootstrap({});
   const fields = {
     domain: 'shop',
@@ -172,8 +173,8 @@ test('matches the static descriptors of the network filter', async () => {
   bootstrap.static_resources.listeners[0].filter_chains[0].filters = [
     { typed_config: typed('extensions.filters.network.ratelimit.v3.RateLimit', fields) },
   ];
-  expect(await check(LIMITS, bootstrap)).toMatchObject(CLEAN);
-  expect((await check(shop(rule('user', { value: 'udp' })), bootstrap)).problems).toContainEqual(
+  expect(analyze(LIMITS, bootstrap)).toMatchObject(CLEAN);
+  expect(analyze(shop(rule('user', { value: 'udp' })), bootstrap).problems).toContainEqual(
     mentioning('other values'),
   );
 });
@@ -225,32 +226,32 @@ describe('input', () => {
       'a bootstrap in a ConfigMap',
       [{ kind: 'ConfigMap', data: { 'envoy.yaml': stringify(bootstrap) } }],
     ],
-  ])('reads %s', async (_, configs) => {
-    expect(await check(LIMITS, ...configs)).toMatchObject({
+  ])('reads %s', (_, configs) => {
+    expect(analyze(LIMITS, ...configs)).toMatchObject({
       ...CLEAN,
       routes: [{ descriptors: [{ descriptor: 'user=*', limits: [{ limit: '3/day' }] }] }],
     });
   });
 
-  test('a cluster is certainly missing only if the input has the static clusters too', async () => {
+  test('a cluster is certainly missing only if the input has the static clusters too', () => {
     const xds = { resources: [listener, buildRoutes(USER), clusters[0]] };
-    expect((await check(LIMITS, xds)).codes).toEqual(['unverified']);
+    expect(analyze(LIMITS, xds).codes).toEqual(['unverified']);
     const dynamic = { dynamic_resources: { cds_config: {} } };
-    expect((await check(LIMITS, xds, dynamic)).codes).toEqual(['cluster']);
+    expect(analyze(LIMITS, xds, dynamic).codes).toEqual(['cluster']);
   });
 
-  test('reports a bootstrap template in a ConfigMap', async () => {
+  test('reports a bootstrap template in a ConfigMap', () => {
     const template = {
       kind: 'ConfigMap',
       data: { 'envoy.yaml.tmpl': 'static_resources: {{ . }}' },
     };
     const manifest = [bootstrap, template].map((document) => stringify(document)).join('---\n');
-    expect((await check(LIMITS, manifest)).codes).toEqual(['unverified']);
+    expect(analyze(LIMITS, manifest).codes).toEqual(['unverified']);
   });
 
-  test('reports the ConfigMaps of a manifest that is too large to read them', async () => {
+  test('reports the ConfigMaps of a manifest that is too large to read them', () => {
     const configMap = { kind: 'ConfigMap', data: { a: 'a'.repeat(UNCHUNKED_LENGTH_MAX) } };
-    const report = await check(LIMITS, JSON.stringify([bootstrap, configMap]));
+    const report = analyze(LIMITS, JSON.stringify([bootstrap, configMap]));
     expect(report.problems).toEqual([mentioning('cannot verify the ConfigMaps')]);
   });
 
@@ -260,9 +261,9 @@ describe('input', () => {
     expect(JSON.stringify(report)).not.toContain('SECRET');
   });
 
-  test("keeps the pods of egctl's output apart", async () => {
+  test("keeps the pods of egctl's output apart", () => {
     const output = toCamelJson({ gateways: { a: buildDump(USER), b: buildDump(TENANT) } });
-    expect(await check(shop(rule('user'), rule('tenant')), output)).toMatchObject(CLEAN);
+    expect(analyze(shop(rule('user'), rule('tenant')), output)).toMatchObject(CLEAN);
   });
 
   test.each([stringify, (value: unknown) => JSON.stringify(value, null, 1)])(
@@ -305,8 +306,8 @@ describe('input', () => {
       'virtual_hosts: []\n---\nkind: ConfigMap\ndata: { a: { b: SECRET } }',
     ],
     ['too much YAML', 'a'.repeat(2 ** 24 + 1)],
-  ])('fails on %s, even beside a correct file', async (_, text) => {
-    const report = await check(LIMITS, bootstrap, text);
+  ])('fails on %s, even beside a correct file', (_, text) => {
+    const report = analyze(LIMITS, bootstrap, text);
     expect(report.problems).toContainEqual(
       expect.objectContaining({ code: 'unreadable', severity: 'error' }),
     );
@@ -320,37 +321,37 @@ describe('input', () => {
       'Unicode space',
       stringify(bootstrap).replace('      address:', `${'\u00a0'.repeat(6)}address:`),
     ],
-  ])('names a pasted %s', async (name, text) => {
-    expect((await check(LIMITS, text)).problems).toEqual([mentioning(name)]);
+  ])('names a pasted %s', (name, text) => {
+    expect(analyze(LIMITS, text).problems).toEqual([mentioning(name)]);
   });
 
-  test('reads only the anchors under a key with !ignore', async () => {
+  test('reads only the anchors under a key with !ignore', () => {
     const manager = { route_config: 'ALIAS' };
     const config = stringify(buildBootstrap({ manager })).replace('ALIAS', '*routes');
     const anchor = `!ignore shared: &routes ${JSON.stringify(buildRoutes(USER))}\n`;
-    expect(await check(LIMITS, anchor + config)).toMatchObject(CLEAN);
+    expect(analyze(LIMITS, anchor + config)).toMatchObject(CLEAN);
   });
 
-  test.each(['yes', 'On', 'True'])('reads %s as true, as Envoy does', async (disabled) => {
+  test.each(['yes', 'On', 'True'])('reads %s as true, as Envoy does', (disabled) => {
     const filters = [{ ...buildFilter(), disabled }];
-    const report = await check(LIMITS, buildBootstrap({ routes, filters }));
+    const report = analyze(LIMITS, buildBootstrap({ routes, filters }));
     expect(report.routes).toMatchObject([{ descriptors: [] }]);
   });
 
-  test('reports a misspelled header_name', async () => {
+  test('reports a misspelled header_name', () => {
     const action = { request_headers: { header: 'x-user', descriptor_key: 'user' } };
-    const report = await check(LIMITS, buildBootstrap({ routes: [plainList(item(action))] }));
+    const report = analyze(LIMITS, buildBootstrap({ routes: [plainList(item(action))] }));
     expect(report.codes).toContain('invalid');
   });
 
-  test('prints no secret from matchers, headers or rejected updates', async () => {
+  test('prints no secret from matchers, headers or rejected updates', () => {
     const headers = [{ name: 'authorization', string_match: { exact: 'SECRET' } }];
     const route = {
       match: { headers },
       request_headers_to_add: [{ header: { value: 'SECRET' } }],
       ...plainList(item({ header_value_match: { descriptor_value: 'a', headers } })),
     };
-    const report = await check(LIMITS, [
+    const report = analyze(LIMITS, [
       buildBootstrap({ routes: [route] }),
       { error_state: { details: 'SECRET' } },
     ]);

@@ -5,10 +5,10 @@
  */
 import { expect, test } from 'vitest';
 import {
+  analyze,
   buildBootstrap,
   buildFilter,
   callCluster,
-  check,
   header,
   item,
   mentioning,
@@ -73,7 +73,7 @@ const envoyFilter = (
   configPatches: object[],
   spec: object = { workloadSelector: { labels: LABELS } },
 ): object => object('EnvoyFilter', 'limits', { ...spec, configPatches });
-const checkObjects = (...items: object[]) => check(shop(rule('user')), { kind: 'List', items });
+const checkObjects = (...items: object[]) => analyze(shop(rule('user')), { kind: 'List', items });
 
 const V2 = {
   name: 'a',
@@ -110,8 +110,8 @@ test.each<[string, object]>([
   ["has no route named 'shop'", limitRoute('shop')],
   ["has no route named 'cart'", limitRoute('cart', 'shop.example:443')],
   ["named 'default'", limitRoute('login', undefined, SIDECAR)],
-])('an ignored patch is reported with %s', async (text, broken) => {
-  const { problems } = await checkObjects(...SITE, envoyFilter([broken]));
+])('an ignored patch is reported with %s', (text, broken) => {
+  const { problems } = checkObjects(...SITE, envoyFilter([broken]));
   expect(problems).toContainEqual({
     ...(problems.find(({ message }) => message.includes(text)) ?? { text }),
     code: 'patch-ignored',
@@ -124,8 +124,8 @@ test.each([
   ['outbound|9000||weir.limits.svc.cluster.local', CLUSTER],
   ['outbound|8081||weir.limits', CLUSTER],
   ['outbound|8081|weir.limits.svc.cluster.local', 'outbound|PORT||HOST'],
-])('the cluster %s contradicts the Service', async (cluster, fix) => {
-  const report = await checkObjects(
+])('the cluster %s contradicts the Service', (cluster, fix) => {
+  const report = checkObjects(
     ...SITE,
     envoyFilter([insert(ROUTER, calling(cluster)), limitHost()]),
   );
@@ -140,40 +140,40 @@ test.each([
   ['weir.limits.svc.cluster.local', 8080, ['cluster-address']],
   ['weir.limits.svc.cluster.local', 8081, []],
   ['weir.example', 80, []],
-])('a cluster that a patch adds for %s:%i', async (host, port, codes) => {
+])('a cluster that a patch adds for %s:%i', (host, port, codes) => {
   const { clusters } = buildBootstrap({}, port).static_resources;
   const cluster = JSON.parse(JSON.stringify(clusters[1]).replace('127.0.0.1', host));
   const patches = [patch('CLUSTER', 'ADD', cluster), insert(ROUTER, calling('weir')), limitHost()];
-  expect((await checkObjects(...SITE, envoyFilter(patches))).codes).toEqual(codes);
+  expect(checkObjects(...SITE, envoyFilter(patches)).codes).toEqual(codes);
 });
 
-test('copies of an EnvoyFilter in two files are alternatives', async () => {
+test('copies of an EnvoyFilter in two files are alternatives', () => {
   const copy = envoyFilter([insert(), limitHost()]);
-  expect((await check(shop(rule('user')), copy, copy)).problems).toEqual([]);
+  expect(analyze(shop(rule('user')), copy, copy).problems).toEqual([]);
 });
 
-test('EnvoyFilters with one name in two namespaces apply together', async () => {
+test('EnvoyFilters with one name in two namespaces apply together', () => {
   const root = {
     ...envoyFilter([insert()]),
     metadata: { name: 'limits', namespace: 'istio-system' },
   };
-  expect((await check(shop(rule('user')), root, envoyFilter([limitHost()]))).problems).toEqual([]);
+  expect(analyze(shop(rule('user')), root, envoyFilter([limitHost()])).problems).toEqual([]);
 });
 
-test('items that differ only in a field that Istio drops count twice', async () => {
+test('items that differ only in a field that Istio drops count twice', () => {
   const rate_limits = ['a', 'b'].map((descriptor_value) =>
     item(header('user', { descriptor_value })),
   );
   const patches = [insert(), limitHost(undefined, { rate_limits })];
-  expect((await checkObjects(envoyFilter(patches))).codes).toEqual(['counted-twice']);
+  expect(checkObjects(envoyFilter(patches)).codes).toEqual(['counted-twice']);
 });
 
 const BY_CLAIM = limitHost(undefined, { rate_limits: [item(CLAIM)] });
 
 test.each([insert(before(MANAGER)), insert(ROUTER, undefined, 'INSERT_FIRST')])(
   "a filter at the start of the list runs before Istio's jwt_authn (%#)",
-  async (first) => {
-    expect((await checkObjects(envoyFilter([first, BY_CLAIM]))).codes).toEqual(['missing-input']);
+  (first) => {
+    expect(checkObjects(envoyFilter([first, BY_CLAIM])).codes).toEqual(['missing-input']);
   },
 );
 
@@ -226,17 +226,17 @@ test.each<[string, object[]]>([
     'MERGE_AND_REPLACE_LIST',
     [insert(), limitHost(), limitHost({ vhost: { name: 'a:80' } }, LIST, 'MERGE_AND_REPLACE_LIST')],
   ],
-])('accepts %s', async (_, patches) => {
-  expect((await checkObjects(...SITE, envoyFilter(patches))).problems).toEqual([]);
+])('accepts %s', (_, patches) => {
+  expect(checkObjects(...SITE, envoyFilter(patches)).problems).toEqual([]);
 });
 
-test('MERGE_AND_REPLACE_LIST drops the earlier list', async () => {
+test('MERGE_AND_REPLACE_LIST drops the earlier list', () => {
   const patches = [
     insert(),
     limitHost(undefined, { rate_limits: [TENANT] }),
     limitHost(undefined, LIST, 'MERGE_AND_REPLACE_LIST'),
   ];
-  expect((await checkObjects(envoyFilter(patches))).problems).toEqual([
+  expect(checkObjects(envoyFilter(patches)).problems).toEqual([
     mentioning("'tenant=*' is never sent"),
   ]);
 });
@@ -246,11 +246,11 @@ test.each<[string[], string[], string[]]>([
   [['Gateway b'], ['Gateway b', 'Gateway a'], []],
   [['GatewayClass istio'], ['Gateway a'], []],
   [['Gateway a'], ['Gateway b'], ['never-sent', 'unreached']],
-])('a filter for %j and a list for %j', async (filter, list, codes) => {
+])('a filter for %j and a list for %j', (filter, list, codes) => {
   const target = (names: string[]): object => ({
     targetRefs: names.map((text) => ({ kind: text.split(' ')[0], name: text.split(' ')[1] })),
   });
-  const report = await checkObjects(
+  const report = checkObjects(
     envoyFilter([insert()], target(filter)),
     envoyFilter([limitHost()], target(list)),
   );

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { formatRoutes } from '../../../src/cli/check/route-table.ts';
 import {
+  analyze,
   buildBootstrap,
   buildFilter,
   callCluster,
-  check,
   FILTER,
   mentioning,
   plainList,
@@ -107,15 +107,15 @@ test.each<[string, object[], string[]]>([
     [insertFilter(), limitHost(), merge('HTTP_FILTER', { name: FILTER })],
     ['unverified'],
   ],
-])('EnvoyFilters with %s', async (_, items, codes) => {
-  const report = await check(LIMITS, { kind: 'List', items });
+])('EnvoyFilters with %s', (_, items, codes) => {
+  const report = analyze(LIMITS, { kind: 'List', items });
   expect(report.codes).toEqual(codes);
   expect(report.notes).toContainEqual(mentioning('istioctl proxy-config all'));
 });
 
-test('the table calls an EnvoyFilter by its kind', async () => {
+test('the table calls an EnvoyFilter by its kind', () => {
   const filter = { ...insertFilter(), metadata: { name: 'weir' } };
-  const { routes } = await check(LIMITS, filter, limitHost());
+  const { routes } = analyze(LIMITS, filter, limitHost());
   expect(formatRoutes(routes)[0]).toBe('EnvoyFilter weir, host (any): (any)');
 });
 
@@ -126,7 +126,7 @@ test.each<[object, string[]]>([
   [{ jsonPath: '$.virtual_hosts[*].routes[*].route', path: 'rate_limits', value: [USER] }, []],
   [{ path: '/virtual_hosts/0/routes/0/rate_limits', value: [USER] }, NOT_SENT],
   [{ op: 'remove', path: '/virtual_hosts/0/rate_limits' }, ['unverified']],
-])('an EnvoyPatchPolicy with %j', async (operation, codes) => {
+])('an EnvoyPatchPolicy with %j', (operation, codes) => {
   const jsonPatches = Object.entries({
     Cluster: { path: '', value: buildBootstrap({}).static_resources.clusters[1] },
     Listener: {
@@ -139,7 +139,5 @@ test.each<[object, string[]]>([
     name: 'a',
     operation: { op: 'add', ...fields },
   }));
-  expect((await check(LIMITS, { kind: 'EnvoyPatchPolicy', spec: { jsonPatches } })).codes).toEqual(
-    codes,
-  );
+  expect(analyze(LIMITS, { kind: 'EnvoyPatchPolicy', spec: { jsonPatches } }).codes).toEqual(codes);
 });

@@ -2,8 +2,9 @@
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { stringify } from 'yaml';
-import type { RouteReport } from '../../../src/check/envoy/check-envoy.ts';
+import { checkEnvoy, type RouteReport } from '../../../src/check/envoy/check-envoy.ts';
 import type { Finding } from '../../../src/check/envoy/findings.ts';
+import { CheckedLimits } from '../../../src/config/check-limits.ts';
 import { weirAsync } from '../../cli/run-weir.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
 import type { Resource } from '../../integration/gateways/scenarios.ts';
@@ -128,7 +129,6 @@ export const rule = (key: string, more: object = {}): object => ({
 export const shop = (...descriptors: object[]): object => ({ domain: 'shop', descriptors });
 
 export interface Report {
-  readonly exitCode: number;
   /** The distinct codes of `problems`, sorted. */
   readonly codes: readonly string[];
   readonly problems: readonly Finding[];
@@ -136,7 +136,24 @@ export interface Report {
   readonly routes: readonly RouteReport[];
 }
 
-/** Runs with `--strict`. An input that is not a string is written as YAML. */
+const listCodes = (problems: readonly Finding[]): string[] =>
+  [...new Set(problems.map(({ code }) => code))].toSorted();
+
+/** Runs the check without the CLI and the disk. An input that is not a string becomes JSON, which parses fastest. */
+export function analyze(limits: unknown, ...configs: unknown[]): Report {
+  const toFile = (input: unknown, index: number) => ({
+    file: String(index),
+    text: typeof input === 'string' ? input : JSON.stringify(input, null, 1),
+  });
+  const checked = new CheckedLimits([toFile(limits, -1)], false);
+  expect(checked.outcomes[0]?.problems).toEqual([]);
+  const { routes, findings } = checkEnvoy(configs.map(toFile), checked, () => false);
+  const problems = findings.filter(({ severity }) => severity !== 'note');
+  const notes = findings.filter(({ severity }) => severity === 'note');
+  return { routes, problems, notes, codes: listCodes(problems) };
+}
+
+/** Runs the command with `--strict`. An input that is not a string is written as YAML. */
 export async function check(limits: unknown, ...configs: unknown[]): Promise<Report> {
   const inputs = [limits, ...configs].map((input, index) => [
     String(index),
@@ -144,22 +161,14 @@ export async function check(limits: unknown, ...configs: unknown[]): Promise<Rep
   ]);
   const directory = createLimitsDirectory(Object.fromEntries(inputs));
   const options = configs.flatMap((_, index) => ['--envoy', join(directory, String(index + 1))]);
-  const { code, printed } = await weirAsync([
-    'check',
-    join(directory, '0'),
-    '--strict',
-    '--json',
-    ...options,
-  ]);
+  const args = ['check', join(directory, '0'), '--strict', '--json', ...options];
+  const { code, printed } = await weirAsync(args);
   const report: Report = JSON.parse(printed.join(''));
-  return {
-    ...report,
-    exitCode: code,
-    codes: [...new Set(report.problems.map((problem) => problem.code))].toSorted(),
-  };
+  expect(code).toBe(report.problems.length > 0 ? 1 : 0);
+  return { ...report, codes: listCodes(report.problems) };
 }
 
 export const mentioning = (text: string): unknown =>
   expect.objectContaining({ message: expect.stringContaining(text) });
 
-export const CLEAN = { exitCode: 0, problems: [] };
+export const CLEAN = { problems: [] };

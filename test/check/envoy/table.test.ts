@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { formatRoutes } from '../../../src/cli/check/route-table.ts';
 import {
+  analyze,
   buildBootstrap,
-  check,
   header,
   item,
   plainList,
@@ -21,8 +21,8 @@ test.each<[string, object[], string[]]>([
   ['one value', [ANN], ['3/day (user=ann)', 'otherwise no limit']],
   ['one value and the rest', [ANN, rule('user')], ['3/day (user=ann)', '3/day (user)']],
   ['no value', [rule('tenant')], ['no limit']],
-])('the table shows limits that cover %s', async (_, rules, texts) => {
-  const { routes } = await check(shop(...rules), buildBootstrap({ routes: [plainList(USER)] }));
+])('the table shows limits that cover %s', (_, rules, texts) => {
+  const { routes } = analyze(shop(...rules), buildBootstrap({ routes: [plainList(USER)] }));
   const lines = formatRoutes(routes).slice(1, -1);
   expect(lines.map((line) => line.split(/ {2,}/).at(-1))).toEqual(texts);
 });
@@ -85,8 +85,8 @@ test.each<[string, object[], object[], string | undefined]>([
     ', such as for period=day',
   ],
   ['a choice of a computed value', PERIODS, [choose("a ? 'peak' : 'night' + b")], ''],
-])('the table says which requests escape with %s', async (_, rules, actions, text) => {
-  const { routes } = await check(
+])('the table says which requests escape with %s', (_, rules, actions, text) => {
+  const { routes } = analyze(
     shop(...rules),
     buildBootstrap({ routes: [plainList(item(...actions))] }),
   );
@@ -94,8 +94,8 @@ test.each<[string, object[], object[], string | undefined]>([
   expect(routes[0]?.descriptors[0]?.partial).toBe(text !== undefined);
 });
 
-test('the table names the earlier routes that take requests away from a limit', async () => {
-  const { routes } = await check(
+test('the table names the earlier routes that take requests away from a limit', () => {
+  const { routes } = analyze(
     shop(rule('user'), rule('tenant')),
     buildBootstrap({
       routes: [
@@ -118,7 +118,7 @@ test('the table names the earlier routes that take requests away from a limit', 
   ]);
 });
 
-test('routes that send the same descriptors form one group, which fits 120 columns', async () => {
+test('routes that send the same descriptors form one group, which fits 120 columns', () => {
   const key = 'k'.repeat(200);
   const limits = shop(
     rule('user'),
@@ -127,7 +127,7 @@ test('routes that send the same descriptors form one group, which fits 120 colum
       rate_limit: { unit: 'day', requests_per_unit: 1_234_567_890 },
     }),
   );
-  const { routes } = await check(
+  const { routes } = analyze(
     limits,
     buildBootstrap({
       routes: Array.from({ length: 144 }, (_, index) => ({

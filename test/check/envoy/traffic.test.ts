@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { LOOKALIKES } from './lookalikes.ts';
 import {
+  analyze,
   buildBootstrap,
   buildFilter,
   CLEAN,
-  check,
   FILTER,
   header,
   item,
@@ -36,20 +36,20 @@ import {
   type Variant,
 } from './traffic-cases.ts';
 
-const checkVariant = (variant: Variant) => check(getLimits(variant), buildBootstrap(variant));
+const checkVariant = (variant: Variant) => analyze(getLimits(variant), buildBootstrap(variant));
 
 test.each(TRAFFIC_MISTAKES)(
   'reports $name until it is corrected',
-  async ({ broken, corrected, codes, text }) => {
-    const report = await checkVariant(broken);
-    expect(report).toMatchObject({ exitCode: 1, codes });
+  ({ broken, corrected, codes, text }) => {
+    const report = checkVariant(broken);
+    expect(report.codes).toEqual(codes);
     expect(report.problems).toContainEqual(mentioning(text));
-    expect(await checkVariant(corrected)).toMatchObject(CLEAN);
+    expect(checkVariant(corrected)).toMatchObject(CLEAN);
   },
 );
 
-test.each(Object.entries(LOOKALIKES))('accepts %s', async (_, variant) => {
-  const report = await checkVariant(variant);
+test.each(Object.entries(LOOKALIKES))('accepts %s', (_, variant) => {
+  const report = checkVariant(variant);
   expect(report).toMatchObject(CLEAN);
   expect(JSON.stringify(report.routes)).toMatch(/"[35]\/day"/);
 });
@@ -63,8 +63,8 @@ test.each<[object, boolean]>([
   [{ safe_regex: { regex: '^/api/.*$' } }, false],
   [{ safe_regex: { regex: '/api/[^/]+' } }, false],
   [{ prefix: '/api/orders' }, false],
-])('a query string defeats the :path matcher %j: %s', async (matcher, isDefeated) => {
-  const report = await checkVariant(matchPath(matcher));
+])('a query string defeats the :path matcher %j: %s', (matcher, isDefeated) => {
+  const report = checkVariant(matchPath(matcher));
   expect(report).toMatchObject({ ...CLEAN, notes: isDefeated ? [mentioning('query string')] : [] });
 });
 
@@ -148,11 +148,11 @@ test.each<[string, Variant, string[]]>([
     },
     ['--service-cluster'],
   ],
-])('the notes on %s', async (_, variant, texts) => {
-  expect(await checkVariant(variant)).toMatchObject({ ...CLEAN, notes: texts.map(mentioning) });
+])('the notes on %s', (_, variant, texts) => {
+  expect(checkVariant(variant)).toMatchObject({ ...CLEAN, notes: texts.map(mentioning) });
 });
 
-test('a doubtful path does not hide a replaced key', async () => {
+test('a doubtful path does not hide a replaced key', () => {
   const path = { header_value_match: { descriptor_value: 'api', headers: [{ name: ':path' }] } };
   const actions = [path, KEY];
   const route = {
@@ -160,21 +160,21 @@ test('a doubtful path does not hide a replaced key', async () => {
     ...rewrite({ prefix_rewrite: '/v1/' }),
   };
   const limits = shop({ key: 'header_match', descriptors: [rule('user')] });
-  const checkRoute = (own: object) => check(limits, buildBootstrap({ routes: [own] }));
-  const doubtful = await checkRoute(route);
+  const checkRoute = (own: object) => analyze(limits, buildBootstrap({ routes: [own] }));
+  const doubtful = checkRoute(route);
   expect(doubtful.codes).not.toContain('missing-input');
   expect(doubtful.notes).toContainEqual(mentioning('unless both calls get the same value'));
-  const { problems } = await checkRoute({ ...route, ...replace('x-api-key', 'upstream') });
+  const { problems } = checkRoute({ ...route, ...replace('x-api-key', 'upstream') });
   expect(problems).toContainEqual(mentioning('rewrites the header x-api-key'));
 });
 
-test('does not read runtime switches, as the guide says', async () => {
+test('does not read runtime switches, as the guide says', () => {
   const layers = [{ name: 'static', static_layer: { 'ratelimit.http_filter_enforcing': 0 } }];
   const bootstrap = {
     ...buildBootstrap({ routes: [typedList(USER)] }),
     layered_runtime: { layers },
   };
-  expect(await check(shop(rule('user')), bootstrap)).toMatchObject(CLEAN);
+  expect(analyze(shop(rule('user')), bootstrap)).toMatchObject(CLEAN);
   expect(readFileSync('docs/guides/checking-envoy.md', 'utf8')).toContain(
     'ratelimit.http_filter_enforcing',
   );
