@@ -4,22 +4,12 @@
  * routes and virtual hosts in pilot/pkg/networking/core.
  */
 import { expect, test } from 'vitest';
-import {
-  analyze,
-  buildBootstrap,
-  buildFilter,
-  callCluster,
-  header,
-  item,
-  mentioning,
-  rule,
-  shop,
-  TENANT,
-  typed,
-  USER,
-} from './support.ts';
-import { CLAIM } from './traffic-cases.ts';
+import { formatRoutes } from '../../../src/cli/check/route-table.ts';
+import * as support from './support.ts';
+import { CLAIM, jwt, readMetadata, SUBJECT } from './traffic-cases.ts';
 
+const { analyze, buildBootstrap, buildFilter, callCluster, expectFindings, header, item } = support;
+const { FILTER, mentioning, rule, shop, TENANT, typed, typedList, USER } = support;
 const MANAGER = 'envoy.filters.network.http_connection_manager';
 const CLUSTER = 'outbound|8081||weir.limits.svc.cluster.local';
 const LABELS = { app: 'gateway' };
@@ -29,6 +19,12 @@ const object = (kind: string, name: string, spec: object): object => ({
   metadata: { name, namespace: 'limits' },
   spec,
 });
+const serve = (number: number, ...hosts: string[]): object => ({ port: { number }, hosts });
+const SERVERS = [
+  serve(443, 'a', '*/shop.example'),
+  serve(444, '*.example'),
+  serve(80, '*.b', 'xexample'),
+];
 const SITE = [
   object('Service', 'weir', {
     ports: [
@@ -36,12 +32,16 @@ const SITE = [
       { name: 'grpc', port: 8081 },
     ],
   }),
-  object('Service', 'gateway', { selector: LABELS, ports: [{ port: 80, targetPort: 8080 }] }),
-  object('Gateway', 'site', { servers: [{ port: { number: 443 }, hosts: ['*/shop.example'] }] }),
+  object('Service', 'gateway', {
+    selector: LABELS,
+    ports: [{ port: 80, targetPort: 8080 }, { port: 9 }],
+  }),
+  object('Gateway', 'site', { servers: SERVERS }),
   object('VirtualService', 'shop', {
     hosts: ['shop.example'],
     http: [{ name: 'login' }, { name: 'signin', match: [{ name: 'page' }] }],
   }),
+  object('VirtualService', 'other', { hosts: ['a.example'] }),
 ];
 
 const patch = (applyTo: string, operation: string, value: object, match: object = {}): object => ({
@@ -62,6 +62,7 @@ const limitHost = (
   value: object = LIST,
   operation = 'MERGE',
 ): object => patch('VIRTUAL_HOST', operation, value, { routeConfiguration });
+const onHost = (name: string): object => limitHost({ vhost: { name } });
 const limitRoute = (name: string, host?: string, more: object = {}): object =>
   patch(
     'HTTP_ROUTE',
@@ -79,6 +80,10 @@ const V2 = {
   name: 'a',
   typed_config: typed('config.filter.http.rate_limit.v2.RateLimit', { domain: 'shop' }),
 };
+const addNetworkFilter = (name: string, operation = 'INSERT_BEFORE'): object =>
+  patch('NETWORK_FILTER', operation, calling(CLUSTER), before(name));
+const onPort = (portNumber: number, more = {}): object =>
+  insert({ ...before(MANAGER, undefined, { portNumber }), ...more });
 const SIDECAR = { context: 'SIDECAR_INBOUND' };
 
 test.each<[string, object]>([
@@ -87,24 +92,18 @@ test.each<[string, object]>([
     insert(before('envoy.http_connection_manager', 'envoy.router')),
   ],
   ["'envoy.cors' with 'envoy.filters.http.cors'", insert(before(MANAGER, 'envoy.cors'))],
-  [
-    'envoy.filters.network.tcp_proxy',
-    patch('NETWORK_FILTER', 'INSERT_BEFORE', calling(CLUSTER), before('envoy.tcp_proxy')),
-  ],
+  ['envoy.filters.network.tcp_proxy', addNetworkFilter('envoy.tcp_proxy')],
   ['only v3 types', insert(ROUTER, V2)],
   ['Use typed_config', insert(ROUTER, { name: 'envoy.rate_limit', config: {} })],
   ['REPLACE needs the name', insert(before(MANAGER), undefined, 'REPLACE')],
   ['Match on listener', insert({ routeConfiguration: {} })],
   ['Match on routeConfiguration', patch('VIRTUAL_HOST', 'MERGE', LIST, ROUTER)],
   ['ignores REPLACE for HTTP_ROUTE', patch('HTTP_ROUTE', 'REPLACE', { route: LIST })],
-  [
-    'ignores ADD for ROUTE_CONFIGURATION',
-    patch('ROUTE_CONFIGURATION', 'ADD', { virtual_hosts: [LIST] }),
-  ],
+  ['ignores ADD for ROUTE_CONFIGURATION', patch('ROUTE_CONFIGURATION', 'ADD', LIST)],
   ['without domains', limitHost(undefined, LIST, 'INSERT_BEFORE')],
   ['without match', patch('HTTP_ROUTE', 'ADD', { route: LIST })],
-  ['Set portNumber: 8080', insert(before(MANAGER, undefined, { portNumber: 80 }))],
-  ['on port 443, not on 80', limitHost({ vhost: { name: 'shop.example:80' } })],
+  ['Set portNumber: 8080', onPort(80)],
+  ['on port 443 and 444, not on 80', onHost('shop.example:80')],
   ['NAMESPACE/NAME', limitHost({ gateway: 'site' })],
   ["Use 'signin.page'", limitRoute('signin')],
   ["has no route named 'shop'", limitRoute('shop')],
@@ -112,10 +111,7 @@ test.each<[string, object]>([
   ["named 'default'", limitRoute('login', undefined, SIDECAR)],
 ])('an ignored patch is reported with %s', (text, broken) => {
   const { problems } = checkObjects(...SITE, envoyFilter([broken]));
-  expect(problems).toContainEqual({
-    ...(problems.find(({ message }) => message.includes(text)) ?? { text }),
-    code: 'patch-ignored',
-  });
+  expect(problems.filter(({ code }) => code === 'patch-ignored')).toEqual([mentioning(text)]);
 });
 
 test.each([
@@ -123,122 +119,251 @@ test.each([
   ['outbound|8080||weir.limits.svc.cluster.local', CLUSTER],
   ['outbound|9000||weir.limits.svc.cluster.local', CLUSTER],
   ['outbound|8081||weir.limits', CLUSTER],
+  ['outbound|9000|v1|weir', 'outbound|8081|v1|weir.limits.svc.cluster.local'],
   ['outbound|8081|weir.limits.svc.cluster.local', 'outbound|PORT||HOST'],
 ])('the cluster %s contradicts the Service', (cluster, fix) => {
   const report = checkObjects(
     ...SITE,
     envoyFilter([insert(ROUTER, calling(cluster)), limitHost()]),
   );
-  expect(report).toMatchObject({
-    codes: ['cluster-address'],
-    problems: [mentioning(`Use ${fix}`)],
-  });
+  expect(report.problems).toEqual([mentioning(`Use ${fix}`)]);
+  expect(report.codes).toEqual(['cluster-address']);
 });
 
-test.each([
-  ['weir.default.svc.cluster.local', 8081, ['cluster-address']],
-  ['weir.limits.svc.cluster.local', 8080, ['cluster-address']],
-  ['weir.limits.svc.cluster.local', 8081, []],
-  ['weir.example', 80, []],
-])('a cluster that a patch adds for %s:%i', (host, port, codes) => {
-  const { clusters } = buildBootstrap({}, port).static_resources;
+const weir = (...ports: object[]): object => object('Service', 'weir', { ports });
+const NAMED = 'weir.limits.svc.cluster.local';
+const [HTTP, GRPC] = [
+  { name: 'http-a', port: 80 },
+  { appProtocol: 'kubernetes.io/h2c', port: 81 },
+];
+const HEADLESS = object('Service', 'weir', { clusterIP: 'None', ports: [GRPC] });
+const ELSEWHERE = { ...weir(GRPC), metadata: { name: 'weir', namespace: 'a' } };
+
+test.each<[string, string, object[], ...string[]]>([
+  ['another namespace', 'weir.a.svc.cluster.local:81', [HEADLESS], `Use ${NAMED}:81`],
+  ['the HTTP port', `${NAMED}:80`, [weir(HTTP, GRPC)], `^cluster-address: .*Use ${NAMED}:81`],
+  ['the gRPC port', `${NAMED}:81`, [weir(HTTP, GRPC)]],
+  ['the only port', `${NAMED}:80`, [weir(HTTP)]],
+  ['a second gRPC port', `${NAMED}:82`, [weir(GRPC, { name: 'http2', port: 82 })]],
+  ['a missing port', `${NAMED}:82`, [weir(HTTP, { name: 'no-grpc', port: 81 })], `${NAMED}:80`],
+  ['a Service without ports', `${NAMED}:82`, [weir()]],
+  ["a headless Service's pods", `${NAMED}:82`, [HEADLESS]],
+  ['one of two namespaces', `${NAMED}:81`, [ELSEWHERE, weir(GRPC)]],
+  ['a Service without a namespace', `${NAMED}:81`, [{ ...ELSEWHERE, metadata: { name: 'weir' } }]],
+  [
+    'a ServiceEntry',
+    `${NAMED}:82`,
+    [weir(GRPC), ...['a', NAMED].map((own) => object('ServiceEntry', 'a', { hosts: [own] }))],
+  ],
+  ['an external host', 'weir.example:80', SITE],
+])('a patch adds a cluster for %s', (_, address, objects, ...texts) => {
+  const [host = '', port] = address.split(':');
+  const { clusters } = buildBootstrap({}, Number(port)).static_resources;
   const cluster = JSON.parse(JSON.stringify(clusters[1]).replace('127.0.0.1', host));
   const patches = [patch('CLUSTER', 'ADD', cluster), insert(ROUTER, calling('weir')), limitHost()];
-  expect(checkObjects(...SITE, envoyFilter(patches)).codes).toEqual(codes);
-});
-
-test('copies of an EnvoyFilter in two files are alternatives', () => {
-  const copy = envoyFilter([insert(), limitHost()]);
-  expect(analyze(shop(rule('user')), copy, copy).problems).toEqual([]);
-});
-
-test('EnvoyFilters with one name in two namespaces apply together', () => {
-  const root = {
-    ...envoyFilter([insert()]),
-    metadata: { name: 'limits', namespace: 'istio-system' },
-  };
-  expect(analyze(shop(rule('user')), root, envoyFilter([limitHost()])).problems).toEqual([]);
-});
-
-test('items that differ only in a field that Istio drops count twice', () => {
-  const rate_limits = ['a', 'b'].map((descriptor_value) =>
-    item(header('user', { descriptor_value })),
-  );
-  const patches = [insert(), limitHost(undefined, { rate_limits })];
-  expect(checkObjects(envoyFilter(patches)).codes).toEqual(['counted-twice']);
+  expectFindings(checkObjects(...objects, envoyFilter(patches)), texts);
 });
 
 const BY_CLAIM = limitHost(undefined, { rate_limits: [item(CLAIM)] });
+const reading = (action: object): object => limitHost(undefined, { rate_limits: [item(action)] });
+const format = '%RESP(x-envoy-ratelimited)% %DYNAMIC_METADATA(envoy.filters.http.ratelimit)%';
+const LOG = { typed_config: { access_log: [{ format, ratelimit: 'x-ratelimit-limit' }] } };
+const [FIRST, ALL] = [insert(ROUTER, undefined, 'INSERT_FIRST'), limitHost()];
+const NOT_SENT = ['^never-sent', '^unreached'];
+const UNVERIFIED = '^unverified: cannot verify how this patch';
+const insertAfter = (name?: string): object =>
+  insert(before(MANAGER, name), undefined, 'INSERT_AFTER');
+const onSni = (sni: string): object => insert({ listener: { filterChain: { sni } } });
+const call = (cluster: string): object[] => [insert(ROUTER, calling(cluster)), ALL];
+const mergeRoute = (value: object): object => patch('HTTP_ROUTE', 'MERGE', value);
+const INBOUND = { ...SIDECAR, routeConfiguration: { vhost: { name: 'inbound|http|80' } } };
+const ROUTE = { name: 'new', match: { prefix: '/' }, route: LIST };
+const REPLACE_LIST = limitHost(undefined, LIST, 'MERGE_AND_REPLACE_LIST');
+const dropped = (descriptor_value: string): object => reading(header('user', { descriptor_value }));
+const CLASSED = { operation: 'ADD', filterClass: 'AUTHZ', value: calling(CLUSTER) };
 
-test.each([insert(before(MANAGER)), insert(ROUTER, undefined, 'INSERT_FIRST')])(
-  "a filter at the start of the list runs before Istio's jwt_authn (%#)",
-  (first) => {
-    expect(checkObjects(envoyFilter([first, BY_CLAIM])).codes).toEqual(['missing-input']);
-  },
-);
-
-const LOG = {
-  access_log: [
-    {
-      typed_config: {
-        format: '%RESP(x-envoy-ratelimited)% %DYNAMIC_METADATA(envoy.filters.http.ratelimit)%',
-        json_format: { ratelimit: '%RESP(x-ratelimit-limit)%' },
-      },
-    },
-  ],
-};
-
-test.each<[string, object[]]>([
+test.each<[string, object[], ...string[]]>([
   ['a claim after jwt_authn', [insert(), BY_CLAIM]],
   [
+    'a claim before jwt_authn',
+    [insert(before(MANAGER)), BY_CLAIM],
+    "^missing-input: .*before 'envoy",
+  ],
+  ['a claim and INSERT_FIRST', [FIRST, BY_CLAIM], '^missing-input'],
+  ['a claim and another first filter', [FIRST, insert(ROUTER, jwt(), 'INSERT_FIRST'), BY_CLAIM]],
+  ['a header from a patched filter', [insert(), insert(ROUTER, jwt()), reading(SUBJECT)]],
+  [
+    'metadata and INSERT_FIRST',
+    [FIRST, reading(readMetadata('user', 'a'))],
+    '^assumed: .*before any',
+  ],
+  [
     'the names and ports of the input',
-    [
-      insert(before(MANAGER, undefined, { portNumber: 8080 })),
-      limitRoute('signin.page', 'shop.example:443'),
-    ],
+    [onPort(8080), limitRoute('signin.page', 'shop.example:443')],
   ],
-  ['a host of another Gateway', [insert(), limitRoute('cart', 'other.example:80')]],
-  [
-    'a Service outside the input',
-    [insert(ROUTER, calling('outbound|80||other.a.svc.cluster.local')), limitHost()],
-  ],
-  [
-    'another cluster domain',
-    [insert(ROUTER, calling('outbound|8081||weir.limits.svc.example')), limitHost()],
-  ],
+  ['a route without a named match', [onPort(9), limitRoute('login', 'shop.example:444')]],
+  ['a port outside the Service', [onPort(81), limitHost({ gateway: 'limits/site' })]],
+  ['an outbound port', [onPort(80, { context: 'ANY' }), ALL]],
+  ['a host of another Gateway', [insert(), limitRoute('cart', 'other.example:80')], 'no VirtualS'],
+  ['a Service outside the input', call('outbound|80||other.a.svc.cluster.local')],
+  ['another cluster domain', call('outbound|8081||weir.limits.svc.example')],
+  ['a cluster that no patch adds', call('ratelimit_cluster'), '^unverified: .* the cluster'],
+  ['a change to a cluster', [...call('a'), patch('CLUSTER', 'MERGE', { name: 'a' })], '^unverif'],
   [
     'an old name that a patch adds',
+    [insert(ROUTER, { name: 'envoy.cors' }), insert(before(MANAGER, 'envoy.cors')), ALL],
+  ],
+  [
+    'an old name that is not used',
+    [insert(before(MANAGER, 'envoy.cors'), undefined, 'INSERT_FIRST'), ALL],
+  ],
+  [
+    'an old name in another patch',
+    [insert(), ALL, insert(before('a'), { name: 'local_ratelimit.v3' })],
+  ],
+  ['a patch that only logs', [insert(), ALL, patch('NETWORK_FILTER', 'MERGE', LOG)]],
+  [
+    'a network filter',
+    [addNetworkFilter('envoy.filters.network.tcp_proxy', 'REPLACE')],
+    '^unreached',
+  ],
+  ['a replaced filter', [insert(before(MANAGER, 'a'), undefined, 'REPLACE'), ALL]],
+  ['filters on two SNI chains', [onSni('a'), onSni('b'), ALL]],
+  ['filters on two listeners', [onPort(1), onPort(2), ALL]],
+  [
+    'filters for two versions',
+    [...['1', '2'].map((proxyVersion) => insert({ proxy: { proxyVersion } })), ALL],
+  ],
+  ['a repeated filter', [insert(), insert(), ALL], '^counted-twice'],
+  ['an appended filter', [insert(ROUTER, undefined, 'ADD'), ALL], '^invalid: ADD puts'],
+  ['an appended filter with a class', [{ ...insert(), patch: CLASSED }, ALL]],
+  ['another appended filter', [insert(), ALL, insert(ROUTER, jwt(), 'ADD')]],
+  ['a filter after all others', [insertAfter(), ALL], '^invalid: INSERT_AFTER puts'],
+  ['a filter after the router', [insertAfter('envoy.filters.http.router'), ALL], '^invalid'],
+  ['a filter after another', [insertAfter('envoy.filters.http.cors'), ALL]],
+  ['an unknown operation', [insert(), ALL, insert(ROUTER, undefined, 'INSERT')], UNVERIFIED],
+  ['an unknown target', [insert(), ALL, patch('LISTENER', 'MERGE', LIST)], UNVERIFIED],
+  [
+    'a change to the filter',
+    [insert(), ALL, insert(ROUTER, { name: FILTER }, 'MERGE')],
+    UNVERIFIED,
+  ],
+  [
+    'a patch without a value',
+    [insert(), ALL, { applyTo: 'HTTP_ROUTE', patch: { operation: 'ADD' } }],
+  ],
+  ['another context', [insert(SIDECAR), ALL], 'no rate limit filter runs here', '^unreached'],
+  ['one list on two hosts', [insert(), onHost('a:443'), onHost('allow_any')]],
+  [
+    'one list on two domains',
+    [insert(), ...['a', 'b'].map((domainName) => limitHost({ vhost: { domainName } }))],
+  ],
+  ['one list on two ports', [insert(), limitHost({ portNumber: 1 }), limitHost({ portNumber: 2 })]],
+  ['a host without a port', [insert(), onHost('a')], '^never-sent: .*Add the port'],
+  ['another patch for that host', [insert(), ALL, limitHost({ vhost: { name: 'a' } }, {})]],
+  ['the host *', [insert(), onHost('*:80')], '^assumed: .*is a literal name'],
+  [
+    "a sidecar's host on a gateway",
+    [insert(), onHost('inbound|http|80')],
+    "^never-sent: .*sidecar's",
+  ],
+  ["a sidecar's host", [insert(SIDECAR), patch('VIRTUAL_HOST', 'MERGE', LIST, INBOUND)]],
+  ["a sidecar's route", [insert(SIDECAR), limitRoute('default', undefined, SIDECAR)]],
+  [
+    'new hosts',
     [
-      insert(ROUTER, { name: 'envoy.ext_authz' }),
-      insert(before(MANAGER, 'envoy.ext_authz')),
-      limitHost(),
+      insert(),
+      ...['a', 'b'].map((name) => limitHost(undefined, { ...LIST, name, domains: [] }, 'ADD')),
     ],
   ],
   [
-    'an old name in a patch that does not concern rate limiting',
-    [insert(), limitHost(), insert(before('envoy.http_connection_manager'), { name: 'lua' })],
+    'new routes',
+    [insert(), ...['new', ''].map((name) => patch('HTTP_ROUTE', 'ADD', { ...ROUTE, name }))],
   ],
   [
-    'a patch that only logs',
-    [insert(), limitHost(), patch('NETWORK_FILTER', 'MERGE', { typed_config: LOG })],
+    'a change to a new route',
+    [insert(), patch('HTTP_ROUTE', 'ADD', ROUTE), limitRoute('new')],
+    '^counted-twice',
+  ],
+  ['a list beside route', [insert(), mergeRoute(LIST)], ...NOT_SENT],
+  ['appended lists', [insert(), ALL, onHost('b:80')], '^counted-twice'],
+  [
+    'lists in two spellings',
+    [insert(), ALL, limitHost(undefined, { rateLimits: [USER] })],
+    'twice',
   ],
   [
-    'MERGE_AND_REPLACE_LIST',
-    [insert(), limitHost(), limitHost({ vhost: { name: 'a:80' } }, LIST, 'MERGE_AND_REPLACE_LIST')],
+    'items that differ in a field that Istio drops',
+    [insert(), dropped('a'), dropped('b')],
+    'twice',
   ],
-])('accepts %s', (_, patches) => {
-  expect(checkObjects(...SITE, envoyFilter(patches)).problems).toEqual([]);
+  [
+    'a replaced typed list',
+    [insert(), ...[TENANT, USER].map((own) => mergeRoute(typedList(own)))],
+    '^never-sent',
+  ],
+  ['a replaced copy', [insert(), ALL, limitHost({ name: 'a' }, LIST, 'MERGE_AND_REPLACE_LIST')]],
+  ['a replaced list', [insert(), reading(header('a')), REPLACE_LIST], "'a=.' is never sent"],
+])('an EnvoyFilter with %s', (_, patches, ...texts) => {
+  const report = checkObjects(...SITE, envoyFilter(patches));
+  expectFindings(report, texts);
+  expect(report.notes).toContainEqual(mentioning('istioctl proxy-config all'));
 });
 
-test('MERGE_AND_REPLACE_LIST drops the earlier list', () => {
-  const patches = [
-    insert(),
-    limitHost(undefined, { rate_limits: [TENANT] }),
-    limitHost(undefined, LIST, 'MERGE_AND_REPLACE_LIST'),
-  ];
-  expect(checkObjects(envoyFilter(patches)).problems).toEqual([
-    mentioning("'tenant=*' is never sent"),
-  ]);
+const selecting = (labels?: object): object => ({ workloadSelector: { labels } });
+const inNamespace = (namespace: string, ...patches: object[]): object => ({
+  ...envoyFilter(patches),
+  metadata: { name: 'limits', namespace },
+});
+const service = (targetPort: unknown, selector = LABELS): object =>
+  object('Service', 'a', { selector, ports: [{ port: 80, targetPort }] });
+const [INSERT, COPY] = [envoyFilter([insert()]), envoyFilter([insert(), ALL])];
+const [PORT, CART] = [envoyFilter([onPort(80), ALL]), envoyFilter([insert(), limitRoute('cart')])];
+
+test.each<[string, object[], ...string[]]>([
+  ['copies of an EnvoyFilter', [COPY, COPY]],
+  ['a filter in the root namespace', [inNamespace('istio-system', insert()), envoyFilter([ALL])]],
+  ['a filter in another namespace', [inNamespace('a', insert()), envoyFilter([ALL])], ...NOT_SENT],
+  ['labels that one pod can have', [[INSERT, envoyFilter([ALL], selecting({ istio: 'a' }))]]],
+  ['conflicting labels', [[INSERT, envoyFilter([ALL], selecting({ app: 'a' }))]], ...NOT_SENT],
+  [
+    'misplaced patches',
+    [COPY, { kind: 'EnvoyFilter', configPatches: [{}] }],
+    '^unverified: found no',
+  ],
+  ['a named target port', [PORT, service('http')]],
+  ['a port that is also a target', [PORT, service(81), service(80)]],
+  ["another pod's Service", [PORT, service(81, { app: 'a' })]],
+  [
+    'a Service with one of two labels',
+    [envoyFilter([onPort(80), ALL], selecting({ ...LABELS, a: 'b' })), service(81)],
+  ],
+  ['a patch for every pod', [envoyFilter([onPort(80), ALL], selecting()), service(81)]],
+  ['a route without VirtualServices', [CART]],
+  ['a delegated route', [CART, object('VirtualService', 'cart', { http: [{}, { delegate: {} }] })]],
+])('the files have %s', (_, files, ...texts) => {
+  expectFindings(analyze(shop(rule('user')), ...files), texts);
+});
+
+test.each<[object[], string[]]>([
+  [[insert()], ['(any): (any)', 'no limit']],
+  [
+    [onPort(1), onPort(2), ALL],
+    ['(any): (any)', 'user=*'],
+  ],
+  [
+    [insert(), limitRoute('a', 'b:1')],
+    ['b:1: a', 'user=*', '(any): (other)', 'no limit'],
+  ],
+  [
+    [insert(), limitHost({ name: 'a', portName: 'b' }), mergeRoute({})],
+    ['a b: (any)', 'user=*', '(any): (any)', 'no limit'],
+  ],
+])('the table has a row for each selector, and for the other routes (%#)', (patches, texts) => {
+  const { routes } = checkObjects(envoyFilter(patches));
+  const lines = formatRoutes(routes).map((line) => line.replace('EnvoyFilter limits, host ', ''));
+  expect(lines.filter(Boolean)).toEqual(texts.map((text) => expect.stringContaining(text)));
+  expect(routes).toHaveLength(texts.length / 2);
 });
 
 test.each<[string[], string[], string[]]>([

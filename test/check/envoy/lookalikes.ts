@@ -43,7 +43,7 @@ import {
 const afterRoute = (match: object, later: object = ORDERS.match): Variant => ({
   routes: [{ match }, { ...ORDERS, match: later }],
 });
-const WRAPPED = {
+export const WRAPPED = {
   name: 'unless-health',
   typed_config: typed('extensions.common.matching.v3.ExtensionWithMatcher', {
     xds_matcher: {

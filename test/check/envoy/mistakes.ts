@@ -31,130 +31,58 @@ const TWO = {
   limits: shop(rule('user'), rule('tenant')),
   corrected: { routes: [typedList(USER, TENANT)] },
 };
-const NOT_SENT = ['never-sent', 'unreached'];
-const NO_RULE = ['no-rule', 'unreached'];
+const NOT_SENT = 'never-sent unreached';
+const NO_RULE = 'no-rule unreached';
 const COSTLY = { ...USER, hits_addend: { number: 1000 } };
 const TENANT_USER = item(header('tenant'), header('user'));
+const USER_TENANT = item(header('user'), header('tenant'));
+const DIRECT = {
+  routes: [{ route: undefined, direct_response: { status: 200 } }],
+  host: { rate_limits: [USER] },
+};
+const DOWNSTREAM = protocolOptions('use_downstream_protocol_config');
+const MISNAMED = { typed_per_filter_config: { limiter: perRoute({ rate_limits: [USER] }) } };
+
+const mistake = (
+  name: string,
+  broken: Setup,
+  codes: string,
+  text: string,
+  base = ONE,
+): Mistake => ({
+  ...base,
+  name,
+  broken: { routes, ...broken },
+  codes: codes.split(' '),
+  text,
+});
+const using = (...filters: object[]): Setup => ({ filters });
+const on = (...own: object[]): Setup => ({ routes: own });
 
 export const MISTAKES: readonly Mistake[] = [
-  {
+  mistake('another domain', using(buildFilter({ domain: 'store' })), 'unknown-domain', "'shop'"),
+  mistake('a missing cluster', using(buildFilter(callCluster('a'))), 'cluster', 'does not exist'),
+  mistake('HTTP/1.1', { cluster: {} }, 'cluster', 'HTTP/2, so every call fails and nothing'),
+  mistake('the downstream protocol', { cluster: DOWNSTREAM }, 'cluster', 'does not use HTTP/2'),
+  mistake('no filter', using(), 'no-filter', 'nothing is limited'),
+  mistake('a cost in a plain list', on(plainList(COSTLY)), 'cost-ignored', 'request costs 1', {
     ...ONE,
-    name: 'another domain',
-    broken: { routes, filters: [buildFilter({ domain: 'store' })] },
-    codes: ['unknown-domain'],
-    text: "or use 'shop'",
-  },
-  {
-    ...ONE,
-    name: 'a missing cluster',
-    broken: { routes, filters: [buildFilter(callCluster('wier'))] },
-    codes: ['cluster'],
-    text: 'does not exist',
-  },
-  {
-    ...ONE,
-    name: 'HTTP/1.1',
-    broken: { routes, cluster: {} },
-    codes: ['cluster'],
-    text: 'does not use HTTP/2',
-  },
-  {
-    ...ONE,
-    name: 'the downstream protocol',
-    broken: { routes, cluster: protocolOptions('use_downstream_protocol_config') },
-    codes: ['cluster'],
-    text: 'does not use HTTP/2',
-  },
-  {
-    ...ONE,
-    name: 'no filter',
-    broken: { routes, filters: [] },
-    codes: ['no-filter'],
-    text: 'nothing is limited',
-  },
-  {
-    ...ONE,
-    name: 'a cost in a plain list',
-    broken: { routes: [plainList(COSTLY)] },
     corrected: { routes: [typedList(COSTLY)] },
-    codes: ['cost-ignored'],
-    text: 'every request costs 1',
-  },
-  {
-    ...ONE,
-    name: 'a direct response',
-    broken: {
-      host: { rate_limits: [USER] },
-      routes: [{ route: undefined, direct_response: { status: 200 } }],
-    },
-    codes: NOT_SENT,
-    text: 'direct responses',
-  },
-  {
-    ...ONE,
-    name: 'another stage',
-    broken: { routes: [plainList({ ...USER, stage: 1 })] },
-    codes: NOT_SENT,
-    text: 'no filter has stage 1',
-  },
-  {
-    ...ONE,
-    name: 'another filter name',
-    broken: {
-      routes: [{ typed_per_filter_config: { limiter: perRoute({ rate_limits: [USER] }) } }],
-    },
-    codes: NOT_SENT,
-    text: "no filter is named 'limiter'",
-  },
-  {
-    ...ONE,
-    name: 'a disabled filter',
-    broken: { routes, filters: [{ ...buildFilter(), disabled: true }] },
-    codes: NOT_SENT,
-    text: 'is disabled',
-  },
-  {
-    ...ONE,
-    name: 'two equal filters',
-    broken: { routes, filters: [buildFilter(), buildFilter()] },
-    codes: ['counted-twice'],
-    text: 'half of the limit',
-  },
-  {
-    ...TWO,
-    name: 'two lists on a route',
-    broken: { routes: [{ ...plainList(USER), ...typedList(TENANT) }] },
-    codes: NOT_SENT,
-    text: 'replaces this list',
-  },
-  {
-    ...TWO,
-    name: 'two routes for a path',
-    broken: { routes: [typedList(USER), typedList(TENANT)] },
-    codes: NOT_SENT,
-    text: 'matches first',
-  },
-  {
-    ...TWO,
-    name: 'flat rules',
-    broken: { routes: [plainList(TENANT_USER)] },
-    codes: NO_RULE,
-    text: 'its own item',
-  },
-  {
-    name: 'another order',
+  }),
+  mistake('a direct response', DIRECT, NOT_SENT, 'direct responses'),
+  mistake('another stage', on(plainList({ ...USER, stage: 1 })), NOT_SENT, 'no filter has stage 1'),
+  mistake('another filter name', on(MISNAMED), NOT_SENT, "no filter is named 'limiter'"),
+  mistake('a disabled filter', using({ ...buildFilter(), disabled: true }), NOT_SENT, 'disabled'),
+  mistake('two equal filters', using(buildFilter(), buildFilter()), 'counted-twice', 'half of the'),
+  mistake('two lists', on({ ...routes[0], ...typedList(TENANT) }), NOT_SENT, 'replaces this', TWO),
+  mistake('equal routes', on(typedList(USER), typedList(TENANT)), NOT_SENT, 'matches first', TWO),
+  mistake('flat rules', on(plainList(TENANT_USER)), NO_RULE, 'its own item', TWO),
+  mistake('another order', on(plainList(USER_TENANT)), NO_RULE, "the keys 'tenant,user'", {
     limits: shop({ key: 'tenant', descriptors: [rule('user')] }),
-    broken: { routes: [plainList(item(header('user'), header('tenant')))] },
     corrected: { routes: [plainList(TENANT_USER)] },
-    codes: NO_RULE,
-    text: "has the keys 'tenant,user'",
-  },
-  {
+  }),
+  mistake('a missing required key', {}, 'required-key', 'rejects its requests', {
     ...TWO,
-    name: 'a missing required key',
     limits: { ...ONE.limits, required_keys: ['tenant'] },
-    broken: { routes },
-    codes: ['required-key'],
-    text: 'rejects its requests',
-  },
+  }),
 ];

@@ -7,11 +7,11 @@ import { weirAsync } from '../../cli/run-weir.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { readRecording } from '../../integration/gateways/scenarios.ts';
 import {
+  analyze,
   buildBootstrap,
   buildFilter,
   buildListener,
   CLEAN,
-  callCluster,
   check,
   mentioning,
   plainList,
@@ -284,7 +284,7 @@ test.each<[string, object]>([
   ],
 ])('a filter that is hidden in %s is never called absent', async (_, filter) => {
   const envoy = buildBootstrap({ filters: [filter], routes: [plainList(USER)] });
-  expect((await check(LIMITS, envoy)).codes).toEqual(['unverified']);
+  expect(analyze(LIMITS, envoy).codes).toEqual(['unverified']);
   const { code, text } = await run(
     { limits: LIMITS, envoy },
     'DIR/limits --envoy DIR/envoy --strict --allow unverified',
@@ -306,40 +306,24 @@ describe('Envoy Gateway', () => {
       code: 0,
       text: expect.stringContaining('generates both'),
     });
-    expect((await check(LIMITS, envoy)).codes).toEqual(['unreached']);
-    expect((await check(LIMITS, CORRECT, policy({ local: {} }))).notes).toContainEqual(
+    expect(analyze(LIMITS, envoy).codes).toEqual(['unreached']);
+    expect(analyze(LIMITS, CORRECT, policy({ local: {} })).notes).toContainEqual(
       mentioning('without calling Weir'),
     );
   });
 
-  test("the policies in a dump need none of the user's limits", async () => {
+  test("the policies in a dump need none of the user's limits", () => {
     const dump = JSON.stringify(readRecording('envoy-gateway-policies'));
-    expect(await check(LIMITS, CORRECT, dump)).toMatchObject(CLEAN);
-  });
-
-  test('a patch can call ratelimit_cluster', async () => {
-    const value = buildFilter({ ...callCluster('ratelimit_cluster'), rate_limits: [USER] });
-    const operation = {
-      op: 'add',
-      path: '/default_filter_chain/filters/0/typed_config/http_filters/0',
-      value,
-    };
-    const spec = {
-      targetRef: { name: 'eg' },
-      jsonPatches: [{ type: 'v3.Listener', name: 'a', operation }],
-    };
-    const report = await check(LIMITS, { kind: 'EnvoyPatchPolicy', spec });
-    expect(report).toMatchObject(CLEAN);
-    expect(report.notes).toContainEqual(mentioning('only while a BackendTrafficPolicy'));
+    expect(analyze(LIMITS, CORRECT, dump)).toMatchObject(CLEAN);
   });
 });
 
-test("another gateway's resource is unverified only if it configures rate limiting", async () => {
+test("another gateway's resource is unverified only if it configures rate limiting", () => {
   const proxy = (spec: object): object => ({
     apiVersion: 'projectcontour.io/v1',
     kind: 'HTTPProxy',
     spec,
   });
-  expect((await check(LIMITS, proxy({ rateLimitPolicy: {} }))).codes).toEqual(['unverified']);
-  expect(await check(LIMITS, CORRECT, proxy({ log: 'x-ratelimit-limit' }))).toMatchObject(CLEAN);
+  expect(analyze(LIMITS, proxy({ rateLimitPolicy: {} })).codes).toEqual(['unverified']);
+  expect(analyze(LIMITS, CORRECT, proxy({ log: 'x-ratelimit-limit' }))).toMatchObject(CLEAN);
 });

@@ -4,6 +4,8 @@ import { expect } from 'vitest';
 import { stringify } from 'yaml';
 import { checkEnvoy, type RouteReport } from '../../../src/check/envoy/check-envoy.ts';
 import type { Finding } from '../../../src/check/envoy/findings.ts';
+import type { Message } from '../../../src/check/envoy/message.ts';
+import { parseDocuments } from '../../../src/check/envoy/parse-documents.ts';
 import { CheckedLimits } from '../../../src/config/check-limits.ts';
 import { weirAsync } from '../../cli/run-weir.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
@@ -139,15 +141,21 @@ export interface Report {
 const listCodes = (problems: readonly Finding[]): string[] =>
   [...new Set(problems.map(({ code }) => code))].toSorted();
 
+const toText = (input: unknown): string =>
+  typeof input === 'string' ? input : JSON.stringify(input, null, 1);
+export const toMessage = (input: unknown): Message =>
+  parseDocuments(toText(input), (line) => ({ file: '', line, column: 1 }))[0] as Message;
+
+const parsedLimits = new Map<string, CheckedLimits>();
+
 /** Runs the check without the CLI and the disk. An input that is not a string becomes JSON, which parses fastest. */
 export function analyze(limits: unknown, ...configs: unknown[]): Report {
-  const toFile = (input: unknown, index: number) => ({
-    file: String(index),
-    text: typeof input === 'string' ? input : JSON.stringify(input, null, 1),
-  });
-  const checked = new CheckedLimits([toFile(limits, -1)], false);
+  const text = toText(limits);
+  const checked = parsedLimits.get(text) ?? new CheckedLimits([{ file: 'limits', text }], false);
+  parsedLimits.set(text, checked);
   expect(checked.outcomes[0]?.problems).toEqual([]);
-  const { routes, findings } = checkEnvoy(configs.map(toFile), checked, () => false);
+  const files = configs.map((config, index) => ({ file: String(index), text: toText(config) }));
+  const { routes, findings } = checkEnvoy(files, checked, () => false);
   const problems = findings.filter(({ severity }) => severity !== 'note');
   const notes = findings.filter(({ severity }) => severity === 'note');
   return { routes, problems, notes, codes: listCodes(problems) };
@@ -170,5 +178,13 @@ export async function check(limits: unknown, ...configs: unknown[]): Promise<Rep
 
 export const mentioning = (text: string): unknown =>
   expect.objectContaining({ message: expect.stringContaining(text) });
+
+/** Most rows read a header without authentication or use patches, so this omits the notes about both. */
+export function expectFindings({ problems, notes }: Report, texts: readonly string[]): void {
+  const found = [...problems, ...notes]
+    .map(({ code, message }) => `${code}: ${message}`)
+    .filter((text) => !/Set the header during|what the patches select/.test(text));
+  expect(found).toEqual(texts.map((text) => expect.stringMatching(text)));
+}
 
 export const CLEAN = { problems: [] };

@@ -9,9 +9,9 @@ import {
   rule,
   shop,
   TENANT,
-  typed,
   USER,
 } from './support.ts';
+import { cel } from './traffic-cases.ts';
 
 const ANN = rule('user', { value: 'ann' });
 
@@ -20,6 +20,7 @@ test.each<[string, object[], string[]]>([
   ['every value, by wildcard', [rule('user', { value: '*' })], ['3/day']],
   ['one value', [ANN], ['3/day (user=ann)', 'otherwise no limit']],
   ['one value and the rest', [ANN, rule('user')], ['3/day (user=ann)', '3/day (user)']],
+  ['an exemption', [rule('user', { rate_limit: { unlimited: true } })], ['unlimited']],
   ['no value', [rule('tenant')], ['no limit']],
 ])('the table shows limits that cover %s', (_, rules, texts) => {
   const { routes } = analyze(shop(...rules), buildBootstrap({ routes: [plainList(USER)] }));
@@ -30,67 +31,40 @@ test.each<[string, object[], string[]]>([
 const PLANS = { key: 'plan', descriptors: [rule('user')] };
 const API = { generic_key: { descriptor_value: 'api' } };
 const OPTIONAL = header('user', { skip_if_absent: true });
-const choose = (text: string): object => ({
-  extension: {
-    name: 'cel',
-    typed_config: typed('extensions.rate_limit_descriptors.expr.v3.Descriptor', {
-      descriptor_key: 'period',
-      text,
-    }),
-  },
-});
+const PLAN_USER = [header('plan'), header('user')];
+const FREE = { key: 'plan', value: 'free' };
+const NESTED = { key: 'generic_key', descriptors: [rule('user')] };
+const choose = (text: string): object[] => [cel(text, { descriptor_key: 'period' })];
 const PERIODS = ['peak', 'night'].map((value) => rule('period', { value }));
+const PATHS = [rule('user'), { key: 'user', value: 'outside' }];
 
-test.each<[string, object[], object[], string | undefined]>([
-  [
-    'a sibling rule',
-    [PLANS, { key: 'plan', value: 'free' }],
-    [header('plan'), header('user')],
-    ', such as for plan=free,user=*',
-  ],
-  [
-    'a sibling with the same limits',
-    [PLANS, { ...PLANS, value: 'free' }],
-    [header('plan'), header('user')],
-    undefined,
-  ],
+/** The last column has the example, or '' if the row needs none. */
+test.each<[string, object[], object[], string?]>([
+  ['a sibling rule', [PLANS, FREE], PLAN_USER, 'plan=free,user=*'],
+  ['a sibling with the same limits', [PLANS, { ...PLANS, ...FREE }], PLAN_USER],
+  ['no rule for other values', [{ ...PLANS, ...FREE }], PLAN_USER, ''],
   [
     'an optional entry without a rule',
     [rule('generic_key')],
     [API, OPTIONAL],
-    ', such as for generic_key=api,user=*',
+    'generic_key=api,user=*',
   ],
-  [
-    'an omitted entry',
-    [{ key: 'generic_key', descriptors: [rule('user')] }],
-    [API, OPTIONAL],
-    ', such as for generic_key=api',
-  ],
-  [
-    'both forms of an optional entry',
-    [rule('generic_key', { descriptors: [rule('user')] })],
-    [API, OPTIONAL],
-    undefined,
-  ],
-  [
-    'a choice between listed values',
-    PERIODS,
-    [choose("a ? 'peak' : b ? 'peak' : 'night'")],
-    undefined,
-  ],
-  [
-    'a choice of an unlisted value',
-    PERIODS,
-    [choose("a ? 'peak' : 'day'")],
-    ', such as for period=day',
-  ],
-  ['a choice of a computed value', PERIODS, [choose("a ? 'peak' : 'night' + b")], ''],
+  ['an omitted entry', [NESTED], [API, OPTIONAL], 'generic_key=api'],
+  ['both forms of an optional entry', [rule('generic_key', NESTED)], [API, OPTIONAL]],
+  ['an exempt value that no path has', PATHS, [header('user', { header_name: ':path' })]],
+  ['a choice between listed values', PERIODS, choose(`a ? 'peak' : b ?"peak":'night' `)],
+  ['a choice of an unlisted value', PERIODS, choose("a ? 'peak' : 'day'"), 'period=day'],
+  ['a choice of a computed value', PERIODS, choose("a ? 'peak' : 'night' + b"), ''],
+  ['a computed first choice', PERIODS, choose("a ? b + 'peak' : 'night'"), ''],
+  ['a computed last choice', PERIODS, choose("a ? 'peak' : b + 'night'"), ''],
 ])('the table says which requests escape with %s', (_, rules, actions, text) => {
   const { routes } = analyze(
     shop(...rules),
     buildBootstrap({ routes: [plainList(item(...actions))] }),
   );
-  expect(/otherwise no limit(.*)/.exec(formatRoutes(routes).join('\n'))?.[1]).toBe(text);
+  expect(
+    /otherwise no limit(?:, such as for )?(.*)/.exec(formatRoutes(routes).join('\n'))?.[1],
+  ).toBe(text);
   expect(routes[0]?.descriptors[0]?.partial).toBe(text !== undefined);
 });
 
@@ -115,6 +89,15 @@ test('the table names the earlier routes that take requests away from a limit', 
     '  shop  tenant=*  3/day',
     '                  not if the earlier route /api/health or /api/login matches',
     '',
+  ]);
+});
+
+test('a row has the first 8 limits, and 16 examples of requests that escape', () => {
+  const list = (fields: object, name: string): object[] =>
+    Array.from({ length: 17 }, (_, index) => ({ key: 'user', value: name + index, ...fields }));
+  const limits = shop(...list(rule('user'), 'limited'), ...list({}, 'exempt'));
+  expect(analyze(limits, buildBootstrap({ routes: [plainList(USER)] })).routes).toMatchObject([
+    { descriptors: [{ limits: { length: 8 }, limitCount: 17, escapes: { length: 16 } }] },
   ]);
 });
 

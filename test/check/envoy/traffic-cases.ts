@@ -38,7 +38,7 @@ export interface Variant extends Setup {
 
 export const getLimits = ({ limits }: Variant): object => limits ?? shop(rule('user'));
 
-const http = (name: string, type: string, fields: object): object => ({
+export const http = (name: string, type: string, fields: object): object => ({
   name,
   typed_config: typed(`extensions.filters.http.${name}.v3.${type}`, fields),
 });
@@ -65,7 +65,7 @@ export const lua = (statement: string): object =>
   http('lua', 'Lua', {
     default_source_code: { inline_string: `function envoy_on_request(h) h:${statement} end` },
   });
-const toMetadata = (remove: boolean, name = 'x-user'): object =>
+export const toMetadata = (remove: boolean, name = 'x-user'): object =>
   http('header_to_metadata', 'Config', {
     request_rules: [{ header: name, remove, on_header_present: { key: 'user' } }],
   });
@@ -81,12 +81,13 @@ export const readMetadata = (descriptor_key: string, key: string, ...path: strin
   metadata: { descriptor_key, metadata_key: { key, path: path.map((own) => ({ key: own })) } },
 });
 export const readHeader = (header_name: string): object => header('user', { header_name });
-const cel = (text: string): object => ({
+export const cel = (text: string, more: object = {}): object => ({
   extension: {
     name: 'cel',
     typed_config: typed('extensions.rate_limit_descriptors.expr.v3.Descriptor', {
       descriptor_key: 'user',
       text,
+      ...more,
     }),
   },
 });
@@ -229,7 +230,7 @@ const INPUT_MISTAKES: readonly TrafficMistake[] = [
   },
 ];
 
-const AFTER = { apply_on_stream_done: true };
+export const AFTER = { apply_on_stream_done: true };
 export const CHECK = { ...USER, hits_addend: { number: 0 } };
 const REPORTED = { generic_key: { descriptor_key: 'weir_cost', descriptor_value: 'reported' } };
 export const COST = {
@@ -237,12 +238,14 @@ export const COST = {
   ...AFTER,
   hits_addend: { number: 2 },
 };
-const release = (namespace: string): object => ({
-  ...item(header('tenant'), readMetadata('weir_place', namespace, 'weir_place')),
+export const release = (namespace: string, key = 'weir_place'): object => ({
+  ...item(header('tenant'), readMetadata('weir_place', namespace, key)),
   ...AFTER,
   hits_addend: { number: 1, is_negative_hits: true },
 });
-const SLOTS = { limits: shop({ key: 'tenant', concurrent: { requests: 3, expires: '5m' } }) };
+export const SLOTS = {
+  limits: shop({ key: 'tenant', concurrent: { requests: 3, expires: '5m' } }),
+};
 const RENAMED = { ...SLOTS, filters: [buildFilter({ metadata_namespace: 'limits' })] };
 export const BUDGET = {
   limits: shop(rule('user', { rate_limit: { unit: 'day', requests_per_unit: 5 } })),
@@ -375,7 +378,7 @@ const impossible = (name: string, broken: Variant, text: string): TrafficMistake
   codes: ['never-sent', 'unreached'],
   text,
 });
-const listed = (action: object, key: string, fields: object): Variant => ({
+export const listed = (action: object, key: string, fields: object): Variant => ({
   limits: shop(rule(key, fields)),
   routes: [{ match: { prefix: '/api' }, ...typedList(item(action)) }],
 });

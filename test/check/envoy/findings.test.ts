@@ -1,0 +1,492 @@
+/** Each row has a configuration and a pattern for each of its findings, so a row without patterns must pass in silence. */
+import { describe, expect, test } from 'vitest';
+import { LOOKALIKES, WRAPPED } from './lookalikes.ts';
+import * as support from './support.ts';
+import * as cases from './traffic-cases.ts';
+
+const { analyze, buildBootstrap, buildFilter, callCluster, FILTER, header, item } = support;
+const { perRoute, plainList, rule, shop, TENANT, typed, typedList, USER } = support;
+const { AFTER, apiKeys, cel, CHECK, charge, COST, http, is, jwt, KEY, LIMITER, listed } = cases;
+const { lua, mutate, readHeader, readMetadata, release, rewrite, send, SLOTS, SUBJECT } = cases;
+type Variant = cases.Variant;
+type Row = [name: string, variant: Variant, ...patterns: string[]];
+
+/** By default, one route sends `user`, which has a limit. */
+const run = (variant: Variant): support.Report =>
+  analyze(cases.getLimits(variant), buildBootstrap({ routes: [plainList(USER)], ...variant }));
+function testRows(topic: string, rows: Row[]): void {
+  describe(topic, () => {
+    test.each(rows)('%s', (_, variant, ...texts) => support.expectFindings(run(variant), texts));
+  });
+}
+
+const using = (...filters: object[]): Variant => ({ filters });
+const setting = (...all: object[]): Variant => using(...all.map((fields) => buildFilter(fields)));
+const sending = (...items: object[]): Variant => ({ routes: [typedList(...items)] });
+const limiting = (variant: Variant, ...rules: object[]): Variant => ({
+  ...variant,
+  limits: shop(...rules),
+});
+const at = (prefix: string, fields: object = {}): object => ({ match: { prefix }, ...fields });
+const override = (value: object, name = FILTER): object => ({
+  typed_per_filter_config: { [name]: value },
+});
+const enforce = (numerator: number, denominator?: string, field = 'filter_enforced'): Variant =>
+  setting({ [field]: { default_value: { numerator, denominator } } });
+const HTTP2 = { http2_protocol_options: {} };
+const GOOGLE = { rate_limit_service: { grpc_service: { google_grpc: { target_uri: 'a:1' } } } };
+const OLD = { name: 'envoy.rate_limit', config: { domain: 'shop', ...callCluster('weir') } };
+const [INTERNAL, EXTERNAL] = [{ request_type: 'internal' }, { request_type: 'external' }];
+const OTHER = { domain: 'b', ...callCluster('application') };
+const DOUBT = '^assumed: no route .* that could be verified';
+
+testRows('filters', [
+  ['no domain', setting({}, { domain: '' }), '^invalid: .*Set both', '^unknown-domain'],
+  ['no service', setting({ rate_limit_service: {} }), '^invalid: .*Set both'],
+  ["Google's gRPC client", setting(GOOGLE)],
+  ['a filter without a type', using(OLD, { ...OLD, name: 'envoy.rate_limit_quota' })],
+  ['the last filter', { manager: { http_filters: [LIMITER] } }, '^invalid: .*before the router'],
+  ['a nested filter', using(LIMITER, { typed_config: { a: buildFilter() } }), 'not directly'],
+  ['a filter with a matcher', using(WRAPPED, LIMITER), '^assumed: .*this matcher skips'],
+  ['each request type', setting(INTERNAL, EXTERNAL), 'only internal', 'only external'],
+  ['one type twice', setting(EXTERNAL, { request_type: 'both' }), '^counted-twice', 'only ext'],
+  ['100% enforced', enforce(100)],
+  ['0% enforced', enforce(0), '^unverified: filter_enforced is 0%'],
+  ['a share of a million', enforce(990_000, 'million'), 'is 99%'],
+  ['1% enabled', enforce(100, 'TEN_THOUSAND', 'filter_enabled'), 'filter_enabled is 1%'],
+  ['auto_config', { cluster: support.protocolOptions('auto_config') }],
+  ['the old HTTP/2 option', { cluster: HTTP2 }],
+  [
+    'the old downstream option',
+    { cluster: { ...HTTP2, protocol_selection: 'USE_DOWNSTREAM_PROTOCOL' } },
+    'Set explicit_http_config',
+  ],
+  ['failing closed', { ...setting({ failure_mode_deny: true }), cluster: {} }, 'get an error'],
+  [
+    "Istio's cluster",
+    { ...setting(callCluster('outbound|1')), cluster: { name: 'outbound|1' } },
+    'Set appProtocol',
+  ],
+  ['another service', setting({}, OTHER), '^cluster', '^no-rule: .*calls another service'],
+  ['another domain', setting({}, { domain: 'a/b' }), "^unknown-domain: .*'a/b'"],
+  ['scoped routes', { manager: { scoped_routes: {} } }, '^unverified: .*scoped'],
+  ['unknown routes', { manager: { rds: {} } }, '^unverified: .*routes of the l', DOUBT, DOUBT],
+  ['a matcher tree', { host: { matcher: {} } }, '^unverified: .*matcher tree'],
+]);
+
+const HOST = { rate_limits: [TENANT] };
+const ENABLE = override(typed('config.route.v3.FilterConfig'));
+const choosing = (vh_rate_limits: unknown, ...own: object[]): Variant => ({
+  host: HOST,
+  routes: [{ ...plainList(...own), ...override(perRoute({ vh_rate_limits })) }],
+});
+const CLUSTERS = { clusters: [{ name: 'a', ...typedList(TENANT) }, { name: 'b' }] };
+const WEIGHTED = {
+  route: { weighted_clusters: CLUSTERS },
+  ...typedList(item({ destination_cluster: {} })),
+};
+const DISABLED = using({ ...LIMITER, disabled: true });
+
+test.each<[string, Variant, string]>([
+  ["the host's list by default", choosing('OVERRIDE'), '/ tenant=*'],
+  ["only the route's list", choosing(0, USER), '/ user=*'],
+  ['both lists with INCLUDE', choosing('include', USER), '/ user=* tenant=*'],
+  ['no list with IGNORE', choosing(2), '/'],
+  ["the filter's list first", setting(HOST), '/ tenant=*'],
+  ["an override before the filter's list", { ...setting(HOST), ...sending(USER) }, '/ user=*'],
+  ["the route configuration's override", { routeConfig: typedList(TENANT) }, '/ tenant=*'],
+  ['a wrapped override', { routes: [override({ config: perRoute(HOST) })] }, '/ tenant=*'],
+  ['an enabled list', { ...DISABLED, host: typedList(TENANT), routes: [ENABLE] }, '/ tenant=*'],
+  ['past an empty override', { host: typedList(TENANT), routes: [override({})] }, '/ tenant=*'],
+  [
+    'past a disabled override',
+    { routeConfig: typedList(TENANT), host: override({ disabled: true }), routes: [ENABLE] },
+    '/ tenant=*',
+  ],
+  ['nothing if disabled', { ...setting(HOST), routes: [override({ disabled: true })] }, '/'],
+  [
+    'a stage',
+    { ...setting({ stage: 1 }), routes: [plainList(USER, { ...TENANT, stage: 1 })] },
+    '/ tenant=*',
+  ],
+  ["each cluster's list", { routes: [WEIGHTED] }, '/ to a tenant=*; / to b destination_cluster=b'],
+  ['any cluster', { routes: [{ ...WEIGHTED, route: {}, name: 'a' }] }, 'a destination_cluster=*'],
+  [
+    'under the name of its match',
+    {
+      routes: [{ path_separated_prefix: '/a' }, { safe_regex: { regex: '/b.' } }].map((match) => ({
+        match,
+      })),
+    },
+    '/a; /b.',
+  ],
+])('a route sends %s', (_, variant, text) => {
+  const rows = run(variant).routes.map(({ route, descriptors }) =>
+    [route, ...descriptors.map(({ descriptor }) => descriptor)].join(' '),
+  );
+  expect(rows.join('; ')).toBe(text);
+});
+
+const matching = (headers: object[], expect_match = true): object =>
+  item({
+    header_value_match: { descriptor_key: 'user', descriptor_value: 'a', expect_match, headers },
+  });
+const both = (...items: object[]): object =>
+  item(...items.flatMap((own) => Object.values(own).flat()));
+const [A, B] = [{ name: 'a' }, { name: 'b' }];
+const NOT_A = { ...A, invert_match: true };
+const PAIR = { key: 'user', descriptors: [rule('user')] };
+const FORBIDDEN = ['^never-sent: .*requires and forbids', '^unreached'];
+const behind = (match: object, own: object): Variant => ({ routes: [{ match }, typedList(own)] });
+const under = (string_match: object, more = {}): object =>
+  matching([is(':path', string_match, more)]);
+const UNDER_A = under({ prefix: '/a/' });
+const LOCAL = http('local_ratelimit', 'LocalRateLimit', {
+  descriptors: [{ entries: [{ key: 'tenant' }] }],
+  rate_limits: [TENANT],
+});
+const replacing = (...paths: string[]): Variant => ({
+  host: typedList(USER),
+  routes: [...paths.map((path) => at(path, typedList())), {}],
+});
+const REDIRECT = at('/a', { route: undefined });
+
+testRows('items', [
+  ['actions as a map', sending({ actions: header('user') })],
+  ['no actions', sending(USER, item()), '^invalid: .*without actions'],
+  ['an unknown action', sending(USER, item(header('a'), { cookie: {} })), "action 'cookie'"],
+  ['two keys', sending(USER, item({ ...header('a'), remote_address: {} })), 'one key and a map'],
+  ['no value', sending(USER, item({ generic_key: {} })), '^invalid: .*Set its descriptor_value'],
+  ['no header', sending(USER, item(readHeader(''))), '^invalid: .*Set its header_name'],
+  ['a stage in an override', sending({ ...USER, stage: 1 }), '^invalid: .*Remove stage'],
+  ['a misplaced list', { routes: [{ ...typedList(USER), rateLimits: [TENANT] }] }, 'no listener'],
+  ['a list in metadata', { host: { metadata: HOST } }],
+  ['a text for a list', { host: { rate_limits: 'user' } }, 'must be a list of maps'],
+  ["the local filter's item", { ...using(LOCAL, LIMITER), routes: [plainList(USER, TENANT)] }],
+  ["the local filter's unsent item", { ...using(LOCAL, LIMITER), host: HOST }],
+  ['a host without routes', { host: { ...typedList(USER), routes: [] } }, 'to a cluster', 'unre'],
+  ['a copy on a redirect', { routes: [{ ...REDIRECT, ...typedList(USER) }, typedList(USER)] }],
+  [
+    'a replaced list and a redirect',
+    { host: HOST, routes: [at('/b', plainList(USER)), REDIRECT] },
+    '^never-sent: .*replaces this list',
+  ],
+  ['a replaced list', replacing('/a'), "^evasion: this route replaces .* 'user=.*the item$"],
+  ['a list that two routes replace', replacing('/a', '/b'), 'item .first of 2 places'],
+  ['a replaced list that is repeated', { host: typedList(USER), ...sending(USER) }],
+  [
+    'two negated matchers',
+    limiting(sending(both(matching([A, B]), matching([A, B], false))), PAIR),
+    ...FORBIDDEN,
+  ],
+  [
+    'two negations',
+    { routes: [{ match: { headers: [A] }, ...typedList(matching([NOT_A], false)) }] },
+  ],
+  [
+    'two forbidden values',
+    sending(matching([NOT_A, is(':method', { exact: 'a' }, { invert_match: true })])),
+  ],
+  [
+    'an expression for methods',
+    sending(matching([is(':method', { safe_regex: { regex: 'G.*' } })])),
+  ],
+  ['an earlier route with a condition', behind({ prefix: '/', headers: [A] }, matching([A]))],
+  ['an earlier route for the path', behind({ prefix: '/a' }, UNDER_A), 'Add the item to', 'unre'],
+  [
+    'an earlier route for the exact path',
+    behind({ path: '/a' }, under({ exact: '/a' })),
+    'Add the item to',
+    'unre',
+  ],
+  [
+    'an earlier route for a query',
+    behind({ path_separated_prefix: '/a' }, under({ prefix: '/a/?' })),
+  ],
+  [
+    'an earlier route for an exception',
+    behind({ prefix: '/a' }, under({ prefix: '/a' }, { invert_match: true })),
+  ],
+  ['a rewritten path', { routes: [at('/b', typedList(USER, { ...UNDER_A, ...AFTER }))] }],
+  ['a repeated check', sending(CHECK, CHECK, COST)],
+  ['different costs', sending(USER, { ...USER, hits_addend: { number: 2 } })],
+  ['different limits', sending(USER, { ...USER, limit: {} }, { ...TENANT, limit: {} })],
+  ['different matchers', sending(matching([A]), matching([B]))],
+]);
+
+const MONTHLY = { rate_limit: { unit: 'month', starts_on: 'day', requests_per_unit: 3 } };
+const UNLIMITED = { rate_limit: { unlimited: true } };
+const TWO_LIMITS = {
+  rate_limit: undefined,
+  rate_limits: ['day', 'hour'].map((unit) => ({ unit, requests_per_unit: 3 })),
+};
+const TEAM = { key: 'team', descriptors: [rule('user')] };
+const requiring = (key: unknown, variant: Variant = {}): Variant => ({
+  ...variant,
+  limits: { ...shop(rule('user')), required_keys: [key] },
+});
+const OPEN = { ...shop(rule('user')), required_keys: ['user'], on_missing_key: 'open' };
+const masked = (value: object, lengths = {}): Variant =>
+  listed({ masked_remote_address: lengths }, 'masked_remote_address', value);
+const V6 = { v6_prefix_mask_len: 64 };
+const SOURCE = { source_cluster: {} };
+const byMethod = (value: string, test: object): Variant => ({
+  ...limiting({}, rule('user', { value })),
+  routes: [{ match: { headers: [test] }, ...typedList(item(readHeader(':METHOD'))) }],
+});
+const NOT_GET = { ...cases.GET, invert_match: true };
+
+testRows('rules', [
+  [
+    'an optional entry',
+    limiting(
+      sending(item(header('team', { skip_if_absent: true }), header('user'))),
+      rule('user'),
+      TEAM,
+    ),
+  ],
+  ['a start day', limiting(sending(both(USER, item(header('day')))), rule('user', MONTHLY))],
+  ['wildcard keys', limiting({}, rule('us*'), rule('user_a*'), rule('users*')), "sends 'users"],
+  ['an exempt value', limiting({}, { key: 'user', value: 'ann' })],
+  ['no rules', { ...limiting({}), routes: [{}] }],
+  ['no descriptor', { routes: [{}] }, "^unreached: .* for the domain 'shop'"],
+  ['only a parent', limiting({}, PAIR), "^no-rule: .*the keys 'user,user'", "sends 'user=.,user"],
+  ['a similar key', sending(USER, item(header('users'))), "^no-rule: .*has the keys 'user'$"],
+  ['one entry without a rule', sending(USER, both(USER, TENANT)), 'Add a rule, or correct'],
+  ['an exemption', limiting({}, rule('a', UNLIMITED), rule('user')), "'a=.', so this exemption"],
+  [
+    'two limits in a rule',
+    limiting({}, rule('user', TWO_LIMITS), rule('a', { value: 'b' })),
+    "'a=b', so this limit .*in this order",
+  ],
+  ['a required key that may be missing', { limits: { ...OPEN, required_keys: ['tenant'] } }],
+  ['an item for a required key', requiring('tenant', sending(USER, TENANT))],
+  [
+    'a required key after the response',
+    requiring('tenant', sending(USER, { ...TENANT, ...AFTER })),
+    '^required-key',
+  ],
+  ['only a call after the response', requiring('tenant', sending(COST)), '^unpaired'],
+  ['a network of the sent length', masked({ cidr: ['10.0.0.0/24'] }, { v4_prefix_mask_len: 24 })],
+  ['whole addresses', masked({ values: ['::/64', '10.0.0.0/24'] }), '/32 networks.*v4_prefix'],
+  ['a whole IPv6 address', masked({ value: '::1/128' })],
+  ['an IPv6 address in a list', masked({ cidr: ['::1'] }, V6), '/64 .*has /128: .*v6_prefix'],
+  ['a pattern for networks', masked({ value: '10.*' }, { v4_prefix_mask_len: 8 })],
+  ["the route's method", byMethod('GET', cases.GET)],
+  ['another method', byMethod('PUT', cases.GET), 'exclude this value of :method'],
+  ['a forbidden method', byMethod('GET', NOT_GET), 'exclude this value of :method'],
+  ['methods that include a forbidden one', byMethod('G*', NOT_GET)],
+  [
+    'a header that can repeat',
+    {
+      ...byMethod('b', A),
+      routes: [{ match: { headers: [is('x-user', { exact: 'a' })] }, ...typedList(USER) }],
+    },
+  ],
+  ['any source_cluster', listed(SOURCE, 'source_cluster', {})],
+  ['one source_cluster', listed(SOURCE, 'source_cluster', { value: 'a' }), '--service-cluster'],
+  ['a shadow limit without a check', limiting(sending(COST), rule('user', { shadow_mode: true }))],
+  ['an exemption without a cost', limiting(sending(CHECK), rule('user', UNLIMITED))],
+  [
+    'a refund for a cost',
+    sending(CHECK, { ...USER, ...AFTER, hits_addend: { number: 1, is_negative_hits: true } }),
+    'only with a cost of 0',
+  ],
+  [
+    'a release from another key',
+    { ...SLOTS, ...sending(TENANT, release(FILTER, 'a')) },
+    'Set metadata_key',
+  ],
+  [
+    'a release before the response',
+    { ...SLOTS, ...sending(TENANT, { ...release(FILTER), apply_on_stream_done: false }) },
+    'no item releases',
+  ],
+]);
+
+const AUTHZ = http('ext_authz', 'ExtAuthz', {});
+const SCRIPT = lua('logTrace("")');
+const REMOVER = mutate({ remove: 'x-user' });
+const read = (namespace: string): object => readMetadata('user', namespace, 'id');
+const FROM_AUTHZ = read('envoy.filters.http.ext_authz');
+const OFF = override({ disabled: true }, 'ext_authz');
+const FALLBACK = {
+  metadata: { descriptor_key: 'user', metadata_key: { key: 'a' }, default_value: 'b' },
+};
+const later = (action: object, ...filters: object[]): Variant => ({
+  ...sending(USER, { ...item(action), ...AFTER, hits_addend: { number: 2 } }),
+  filters,
+});
+const PREFIX = rewrite({ prefix_rewrite: '/v1/' });
+const PATH = {
+  header_value_match: {
+    descriptor_key: 'user',
+    descriptor_value: 'a',
+    headers: [{ name: ':path' }],
+  },
+};
+const withKey = (route: object): Variant => ({
+  limits: shop(PAIR),
+  routes: [
+    { ...typedList(...[CHECK, COST].map((own) => ({ ...own, actions: [PATH, KEY] }))), ...route },
+  ],
+});
+const UNSURE = '^assumed: unless both calls get the same value';
+const MAYBE = '^assumed: unless a filter supplies the input';
+const extract = (regex: string): Variant =>
+  charge(cel(`re.extract(request.path, '${regex}', r'\\1')`), PREFIX);
+
+testRows('inputs', [
+  ['metadata that nothing writes', send(read('a')), '^missing-input: no .*Correct the namespace'],
+  ['metadata with a default', send(FALLBACK), MAYBE],
+  ['metadata after a script', send(read('a'), SCRIPT, LIMITER)],
+  ["a filter's implicit namespace", send(read('envoy.filters.http.rbac'))],
+  ["a filter's name", send(read('cors'), http('cors', 'Cors', {}), LIMITER)],
+  ['metadata_namespace', send(read('a'), buildFilter({ metadata_namespace: 'a' }))],
+  ['no ext_authz', send(FROM_AUTHZ), '^missing-input: .*Add ext_authz'],
+  [
+    'ext_authz on some routes',
+    { ...using(AUTHZ, LIMITER), host: typedList(item(FROM_AUTHZ)), routes: [at('/web', OFF), {}] },
+    '^evasion: on some routes',
+  ],
+  ['a public route', LOOKALIKES['a claim in a list that a public route shares'] ?? {}, 'on some'],
+  ['a late header after a script', send(SUBJECT, SCRIPT, LIMITER, jwt()), MAYBE],
+  ['a removal after a script', send(header('user'), SCRIPT, REMOVER, LIMITER), '^missing-input'],
+  [
+    'a header that clients send',
+    { routes: [{ ...typedList(item(KEY)), ...cases.replace('x-api-key', 'a') }] },
+  ],
+  [
+    'a header for the cost',
+    {
+      ...using(LIMITER, jwt()),
+      ...sending({ ...USER, hits_addend: { format: '%REQ(x-subject)%' } }),
+    },
+    'adds the header x-s',
+  ],
+  [
+    'a removal before only one call',
+    later(KEY, mutate({ remove: 'x-api-key' }), LIMITER),
+    "^missing-input: 'header_mutation' removes",
+  ],
+  [
+    'a removal that a script may undo',
+    later(KEY, LIMITER, mutate({ remove: 'x-api-key' }), SCRIPT),
+  ],
+  [
+    'a change for only one call',
+    later(KEY, LIMITER, mutate({ append: cases.overwrite('x-api-key', 'a') })),
+  ],
+  ['metadata from a later filter', later(cases.CLAIM, LIMITER, jwt())],
+  ['metadata from a later script', later(read('a'), LIMITER, SCRIPT)],
+  ['metadata that a cluster may write', later(read('a'), LIMITER), MAYBE],
+  [
+    'a removal before an expression',
+    charge(cel("f(request.headers['x-user'])"), {}, LIMITER, REMOVER),
+    "^missing-input: 'header_mutation' removes",
+  ],
+  [
+    'a change by a script',
+    charge(KEY, {}, LIMITER, lua('headers():remove("x-api-key")')),
+    "^missing-input: 'lua' changes",
+  ],
+  ['a rewrite before an expression', charge(cel('request.path + "a"'), PREFIX), UNSURE],
+  ['a rewrite before a function', charge(cel('"a" + request.path'), PREFIX), UNSURE],
+  ['a rewrite of the first segment', extract('^/([^/]+)'), '^missing-input: the route rewrites'],
+  ['a rewrite before the last segment', extract('([^/]+)$'), UNSURE],
+  ['a path that the example does not match', extract('^/v1/(.)'), UNSURE],
+  ['an extraction without a group', extract('^/'), UNSURE],
+  ['a rewrite before a matcher', withKey(PREFIX), UNSURE],
+  [
+    'a doubtful path and a replaced key',
+    withKey({ ...PREFIX, ...cases.replace('x-api-key', 'a') }),
+    'rewrites the header x-api-key',
+  ],
+]);
+
+const ADDRESS = { remote_address: {} };
+const byAddress = (...filters: object[]): Variant =>
+  limiting(send(ADDRESS, ...filters), rule('remote_address'));
+const proxied = (more = {}): Variant => ({
+  ...byAddress(),
+  manager: { use_remote_address: false, ...more },
+});
+const afterAuthz = (action: object, key: string): Variant =>
+  limiting(
+    { ...using(apiKeys(false), LIMITER), ...sending(item(action, ADDRESS)) },
+    { key, descriptors: [rule('remote_address')] },
+  );
+const costing = (format: string): Variant => ({
+  ...sending({ ...item(SUBJECT), hits_addend: { format } }),
+  ...using(jwt(), LIMITER),
+});
+const OMIT = 'omit or change x-.* Set the header during authentication';
+const EXACT = { name: ':path', exact_match: '/a' };
+
+test.each<Row>([
+  ['an address after api_key_auth', byAddress(apiKeys(false), LIMITER), "'api_key_auth' rejects"],
+  ['an address after ext_authz', byAddress(SCRIPT, AUTHZ, LIMITER), "'ext_authz' rejects"],
+  ['an address before authentication', { ...byAddress(LIMITER, AUTHZ, buildFilter({}, 'second')) }],
+  ['an address where authentication is off', { ...byAddress(AUTHZ, LIMITER), host: OFF }],
+  [
+    'an address and a constant',
+    afterAuthz({ generic_key: { descriptor_value: 'a' } }, 'generic_key'),
+    'rejects',
+  ],
+  ['an address and a user', afterAuthz(header('user'), 'user')],
+  ['a constant after authentication', { ...using(AUTHZ, LIMITER), ...sending(matching([A])) }],
+  ['a forwarded address', proxied(), 'Set use_remote_address'],
+  ['a detected address', proxied({ original_ip_detection_extensions: [] })],
+  ['x-forwarded-for', send(readHeader('X-Forwarded-For')), 'clients can add to x-forwarded-for'],
+  [':path', send(readHeader(':path')), 'includes the query string'],
+  [':authority', send(readHeader(':authority')), 'keeps its case and port'],
+  [':method', send(readHeader(':method'))],
+  ['an unverified claim', send(cases.TOKEN_CLAIM), 'does not verify the token'],
+  ['a header without authentication', using(SCRIPT, LIMITER), OMIT],
+  ['a header without a limit', limiting({}, { key: 'user', value: 'ann' })],
+  ['a header that is required but may be missing', { limits: OPEN }, OMIT],
+  ['a required header', requiring('user')],
+  ['a header beside a required one', requiring('tenant', sending(USER, TENANT)), OMIT],
+  ['a header that jwt_authn sets', send(SUBJECT, jwt(), LIMITER)],
+  ['a header that jwt_authn does not set', send(KEY, jwt(), LIMITER), OMIT],
+  ['a key that api_key_auth validates', using(apiKeys(false), LIMITER)],
+  ['a key that is validated later', using(LIMITER, apiKeys(false)), OMIT],
+  [
+    'a key that is validated before the cost',
+    { ...sending(matching([A]), COST), ...using(LIMITER, apiKeys(false)) },
+  ],
+  ['a header that ext_authz may set', using(AUTHZ, LIMITER), "Check that 'ext_authz' always sets"],
+  ['a cost in bytes', costing('%REQ(content-length)%'), 'exceeds 1,000,000,000'],
+  ['a cost in received bytes', costing('%UPSTREAM_WIRE_BYTES_RECEIVED%'), 'exceeds 1,000,000,000'],
+  ['a cost in KiB', costing("%CEL(int(request.headers['content-length']) / 1024 + 1)%")],
+  ['an old exact matcher', sending(matching([A, { name: ':path' }, EXACT])), 'evades this matcher'],
+  [
+    'an old expression',
+    sending(matching([{ name: ':path', safe_regex_match: { regex: '/a' } }])),
+    'evades this',
+  ],
+  ['an inverted matcher', sending(matching([{ ...EXACT, invert_match: true }]))],
+  ['a negated matcher', sending(matching([EXACT], false))],
+  ['a matcher for another header', sending(matching([{ ...EXACT, ...A }]))],
+])('the evasions of %s', (_, variant, ...texts) => {
+  const notes = texts.map((text) => ({ code: 'evasion', message: expect.stringMatching(text) }));
+  expect(run(variant)).toMatchObject({ problems: [], notes });
+});
+
+test('matches the static descriptors of the network filter', () => {
+  const bootstrap = buildBootstrap({});
+  const descriptors = ['tcp', '%ADDRESS%'].map((value, index) => ({
+    entries: [{ key: 'ab'[index], value }],
+  }));
+  const fields = { domain: 'shop', descriptors, ...callCluster('weir') };
+  bootstrap.static_resources.listeners[0].filter_chains[0].filters = [
+    { typed_config: typed('extensions.filters.network.ratelimit.v3.RateLimit', fields) },
+  ];
+  const checkValue = (value: string) =>
+    analyze(shop(rule('a', { value }), rule('b', { value })), bootstrap);
+  expect(checkValue('tcp')).toMatchObject({
+    problems: [],
+    routes: [{ descriptors: [{ descriptor: 'a=tcp' }, { descriptor: 'b=*' }], unverified: 0 }],
+  });
+  support.expectFindings(checkValue('udp'), ['other values', "^unreached: .*'a=udp'"]);
+});
