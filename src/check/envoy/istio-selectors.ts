@@ -124,8 +124,7 @@ function findServicePort(owner: Message, patch: Message, objects: Objects): stri
     (own) => own.getText('target_port') || own.getText('port'),
   );
   // A named target port could be any number.
-  if (targets.length === 0 || targets.some((target) => target === port || !/^\d+$/.test(target)))
-    return null;
+  if (targets.some((target) => target === port || !/^\d+$/.test(target))) return null;
   const published = listInSpecs(services, 'ports').findIndex((own) => own.getText('port') === port);
   return published < 0
     ? null

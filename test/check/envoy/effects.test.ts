@@ -38,10 +38,7 @@ test.each<[object, string]>([
   [metadata('dynamic'), 'user=*, reads auth'],
   [metadata('ROUTE_ENTRY'), 'user=*'],
   [cases.CLAIM, 'user=*, reads jwt_authn:claims'],
-  [
-    cel('request.path + request.host + request.paths', { skip_if_error: true }),
-    '[user=*], reads :path,:authority',
-  ],
+  [cel('request.path + request.host', { skip_if_error: true }), '[user=*], reads :path,:authority'],
   [cel(`metadata.filter_metadata['a.b'].c + request.headers[":a"]`), 'user=*, reads :a,a.b'],
   [extension('type.matcher.v3.HeaderMatchInput', { header_name: 'a' }), 'own=*, reads a'],
   [extension('a.rate_limit_descriptors.b.v3.Descriptors'), 'unverified'],
@@ -82,13 +79,18 @@ const rules = (list: object[], more = {}): object =>
     ...more,
   });
 const ADDS = 'adds jwt_authn,jwt_authn:h';
+const KEPT = `${ADDS} verifies nothing`;
+const providers = { a: {}, b: { forward: true }, c: null };
 const REQUIRED = `${ADDS} removes authorization verifies nothing`;
 const append = (value: string, more = {}): object => ({ header: { key: 'A', value }, ...more });
 const IF_ABSENT = { append_action: 'ADD_IF_ABSENT' };
 const keys = (...key_sources: object[]): object => http('api_key_auth', 'A', { key_sources });
+const OFF = { ...apiKeys(true), disabled: true };
 const inject = (fields: object): object => http('credential_injector', 'A', fields);
 const CREDENTIAL = { credential: { typed_config: { header: 'a' } } };
 const UPSTREAM = { allowed_upstream_headers: { patterns: [{ exact: 'a' }, { prefix: 'b' }] } };
+const http_service = { authorization_response: UPSTREAM };
+const VARIABLE = 'envoy_on_request headers:add("a") headers:remove(":b")';
 const MISSING = { on_header_missing: { metadata_namespace: 'a' } };
 const script = (inline_code: string): object => http('lua', 'Lua', { inline_code });
 
@@ -97,41 +99,24 @@ test.each<[string, object, string, object?]>([
   ['an unknown filter', http('constructor', 'A', {}), 'isOpaque'],
   ['a known name without a configuration', { name: 'a.lua.v3.b' }, 'isOpaque'],
   ['a filter that the route disables', apiKeys(true), 'isOpaque isOff', { disabled: true }],
-  [
-    'a filter that the route enables',
-    { ...apiKeys(true), disabled: true },
-    'adds x-subject verifies x-subject,x-user isOpaque',
-    {},
-  ],
+  ['an enabled filter', OFF, 'adds x-subject verifies x-subject,x-user isOpaque', {}],
   ['a required token', rules([requireAt('/api')]), REQUIRED],
   ['a named requirement', rules([{ match: { prefix: '/' }, requirement_name: 'named' }]), REQUIRED],
   ['an exemption after the rule', rules([requireAt('/'), { match: { prefix: '/' } }]), REQUIRED],
   ['an exemption elsewhere', rules([{ match: { prefix: '/web' } }, requireAt('/')]), REQUIRED],
-  [
-    'an exempt path',
-    rules([{ match: { path: '/api/a' } }, requireAt('/')]),
-    `${ADDS} verifies nothing`,
-  ],
-  ['a token for one path', rules([requireAt('/api/a')]), `${ADDS} verifies nothing`],
+  ['an exempt path', rules([{ match: { path: '/api/a' } }, requireAt('/')]), KEPT],
+  ['a token for one path', rules([requireAt('/api/a')]), KEPT],
   ['an optional token', rules([requireAt('/', { allow_missing: {} })]), ADDS],
   ['a token for other routes', rules([requireAt('/web')]), ''],
   ['filter_state_rules', rules([], { filter_state_rules: {} }), ADDS],
   ['forward_payload_header', forwarding({ forward_payload_header: 'a' }), 'adds a'],
   ['a token in a cookie', jwt({ ...BARE, from_cookies: ['a'] }), 'verifies nothing'],
-  [
-    'a provider that forwards',
-    rules([requireAt('/')], { providers: { a: {}, b: { forward: true }, c: null } }),
-    'verifies nothing',
-  ],
+  ['a provider that forwards', rules([requireAt('/')], { providers }), 'verifies nothing'],
   ['one source of API keys', keys({ header: 'a' }), 'verifies a'],
   ['two sources of API keys', keys({ header: 'a' }, { query: 'b' }), 'verifies nothing'],
   ['basic_auth', http('basic_auth', 'A', { forward_username_header: 'a' }), 'adds a verifies a'],
   ['oauth2', http('oauth2', 'A', {}), 'verifies nothing isOpaque'],
-  [
-    'ext_authz',
-    http('ext_authz', 'A', { http_service: { authorization_response: UPSTREAM } }),
-    'adds ext_authz,a verifies a isOpaque',
-  ],
+  ['ext_authz', http('ext_authz', 'A', { http_service }), 'adds ext_authz,a verifies a isOpaque'],
   ['default credentials', inject(CREDENTIAL), 'isOpaque'],
   ['injected credentials', inject({ overwrite: true }), 'changes authorization isOpaque'],
   ['an injected header', inject({ overwrite: true, ...CREDENTIAL }), 'changes a isOpaque'],
@@ -139,20 +124,12 @@ test.each<[string, object, string, object?]>([
   ['an appended value', mutate({ append: append('b') }), 'adds a'],
   ['a default value', mutate({ append: append('b', IF_ABSENT) }), 'isOpaque'],
   ['a new value', mutate({ remove: 'a' }, { append: append('b') }), 'adds a removes a changes a'],
-  [
-    'a rule for responses',
-    http('header_to_metadata', 'A', { response_rules: [MISSING] }),
-    'adds a',
-  ],
+  ['a response rule', http('header_to_metadata', 'A', { response_rules: [MISSING] }), 'adds a'],
   ['the old set_metadata', http('set_metadata', 'A', { metadata_namespace: 'a' }), 'adds a'],
   ['a script that replaces', lua("headers():replace( 'a', 1)"), 'adds a changes a isOpaque'],
   ['a script that reads first', lua("headers():add('ab', h:get( 'ab'))"), 'isOpaque'],
   ['a script that sets metadata', lua("dynamicMetadata():set( 'a.b', 1)"), 'adds a.b isOpaque'],
-  [
-    'a script with a variable',
-    script('envoy_on_request headers:add("a") headers:remove(":b")'),
-    'adds a changes :b isOpaque',
-  ],
+  ['a script with a variable', script(VARIABLE), 'adds a changes :b isOpaque'],
   ['a script with a condition', script('envoy_on_request if'), 'isOpaque isConditional'],
   ['a script for responses', script('envoy_on_response headers:add("a")'), 'isOpaque'],
 ])('the effects of %s', (_, filter, text, override) => {

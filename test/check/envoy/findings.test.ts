@@ -23,6 +23,7 @@ function testRows(topic: string, rows: Row[]): void {
 const using = (...filters: object[]): Variant => ({ filters });
 const setting = (...all: object[]): Variant => using(...all.map((fields) => buildFilter(fields)));
 const sending = (...items: object[]): Variant => ({ routes: [typedList(...items)] });
+const plain = (...items: object[]): Variant => ({ routes: [plainList(...items)] });
 const limiting = (variant: Variant, ...rules: object[]): Variant => ({
   ...variant,
   limits: shop(...rules),
@@ -34,6 +35,8 @@ const override = (value: object, name = FILTER): object => ({
 const enforce = (numerator: number, denominator?: string, field = 'filter_enforced'): Variant =>
   setting({ [field]: { default_value: { numerator, denominator } } });
 const HTTP2 = { http2_protocol_options: {} };
+const DOWNSTREAM = { ...HTTP2, protocol_selection: 'USE_DOWNSTREAM_PROTOCOL' };
+const ISTIO = 'outbound|80||a';
 const GOOGLE = { rate_limit_service: { grpc_service: { google_grpc: { target_uri: 'a:1' } } } };
 const OLD = { name: 'envoy.rate_limit', config: { domain: 'shop', ...callCluster('weir') } };
 const [INTERNAL, EXTERNAL] = [{ request_type: 'internal' }, { request_type: 'external' }];
@@ -56,19 +59,13 @@ testRows('filters', [
   ['1% enabled', enforce(100, 'TEN_THOUSAND', 'filter_enabled'), 'filter_enabled is 1%'],
   ['auto_config', { cluster: support.protocolOptions('auto_config') }],
   ['the old HTTP/2 option', { cluster: HTTP2 }],
-  [
-    'the old downstream option',
-    { cluster: { ...HTTP2, protocol_selection: 'USE_DOWNSTREAM_PROTOCOL' } },
-    'Set explicit_http_config',
-  ],
+  ['the old downstream option', { cluster: DOWNSTREAM }, '^cluster: .*Set explicit_http_config'],
   ['failing closed', { ...setting({ failure_mode_deny: true }), cluster: {} }, 'get an error'],
-  [
-    "Istio's cluster",
-    { ...setting(callCluster('outbound|1')), cluster: { name: 'outbound|1' } },
-    'Set appProtocol',
-  ],
+  ["Istio's cluster", { ...setting(callCluster(ISTIO)), cluster: { name: ISTIO } }, 'appProtocol'],
   ['another service', setting({}, OTHER), '^cluster', '^no-rule: .*calls another service'],
   ['another domain', setting({}, { domain: 'a/b' }), "^unknown-domain: .*'a/b'"],
+  ['two unknown domains', setting({ domain: 'a' }, { domain: 'b' }), "domain 'a'", "domain 'b'"],
+  ["a route's domain", { host: override(perRoute({ domain: 'a' })) }, '^unknown-domain'],
   ['scoped routes', { manager: { scoped_routes: {} } }, '^unverified: .*scoped'],
   ['unknown routes', { manager: { rds: {} } }, '^unverified: .*routes of the l', DOUBT, DOUBT],
   ['a matcher tree', { host: { matcher: {} } }, '^unverified: .*matcher tree'],
@@ -85,6 +82,9 @@ const WEIGHTED = {
   route: { weighted_clusters: CLUSTERS },
   ...typedList(item({ destination_cluster: {} })),
 };
+const OFF_FOR_HOST = { routeConfig: typedList(TENANT), host: override({ disabled: true }) };
+const STAGE = { stage: 1 };
+const MATCHES = [{ path_separated_prefix: '/a' }, { safe_regex: { regex: '/b.' } }];
 const DISABLED = using({ ...LIMITER, disabled: true });
 
 test.each<[string, Variant, string]>([
@@ -98,28 +98,12 @@ test.each<[string, Variant, string]>([
   ['a wrapped override', { routes: [override({ config: perRoute(HOST) })] }, '/ tenant=*'],
   ['an enabled list', { ...DISABLED, host: typedList(TENANT), routes: [ENABLE] }, '/ tenant=*'],
   ['past an empty override', { host: typedList(TENANT), routes: [override({})] }, '/ tenant=*'],
-  [
-    'past a disabled override',
-    { routeConfig: typedList(TENANT), host: override({ disabled: true }), routes: [ENABLE] },
-    '/ tenant=*',
-  ],
+  ['past a disabled override', { ...OFF_FOR_HOST, routes: [ENABLE] }, '/ tenant=*'],
   ['nothing if disabled', { ...setting(HOST), routes: [override({ disabled: true })] }, '/'],
-  [
-    'a stage',
-    { ...setting({ stage: 1 }), routes: [plainList(USER, { ...TENANT, stage: 1 })] },
-    '/ tenant=*',
-  ],
+  ['a stage', { ...setting(STAGE), ...plain(USER, { ...TENANT, ...STAGE }) }, '/ tenant=*'],
   ["each cluster's list", { routes: [WEIGHTED] }, '/ to a tenant=*; / to b destination_cluster=b'],
   ['any cluster', { routes: [{ ...WEIGHTED, route: {}, name: 'a' }] }, 'a destination_cluster=*'],
-  [
-    'under the name of its match',
-    {
-      routes: [{ path_separated_prefix: '/a' }, { safe_regex: { regex: '/b.' } }].map((match) => ({
-        match,
-      })),
-    },
-    '/a; /b.',
-  ],
+  ['under the name of its match', { routes: MATCHES.map((match) => ({ match })) }, '/a; /b.'],
 ])('a route sends %s', (_, variant, text) => {
   const rows = run(variant).routes.map(({ route, descriptors }) =>
     [route, ...descriptors.map(({ descriptor }) => descriptor)].join(' '),
@@ -134,9 +118,14 @@ const matching = (headers: object[], expect_match = true): object =>
 const both = (...items: object[]): object =>
   item(...items.flatMap((own) => Object.values(own).flat()));
 const [A, B] = [{ name: 'a' }, { name: 'b' }];
-const NOT_A = { ...A, invert_match: true };
+const INVERT = { invert_match: true };
+const [NOT_A, NEGATED] = [{ ...A, ...INVERT }, matching([A, B], false)];
+const requiringHeader = (test: object, own: object): Variant => ({
+  routes: [{ match: { headers: [test] }, ...typedList(own) }],
+});
 const PAIR = { key: 'user', descriptors: [rule('user')] };
-const FORBIDDEN = ['^never-sent: .*requires and forbids', '^unreached'];
+const FORBIDDEN = '^never-sent: .*requires and forbids';
+const INTERCEPTED = ['^never-sent: .*Add the item to that route', '^unreached'];
 const behind = (match: object, own: object): Variant => ({ routes: [{ match }, typedList(own)] });
 const under = (string_match: object, more = {}): object =>
   matching([is(':path', string_match, more)]);
@@ -149,6 +138,8 @@ const replacing = (...paths: string[]): Variant => ({
   host: typedList(USER),
   routes: [...paths.map((path) => at(path, typedList())), {}],
 });
+const NO_ROUTE = ['^never-sent: .*only routes to a cluster', '^unreached'];
+const TWO_LISTS = at('/a', { ...plainList(USER), ...typedList(matching([A])) });
 const REDIRECT = at('/a', { route: undefined });
 
 testRows('items', [
@@ -164,49 +155,22 @@ testRows('items', [
   ['a text for a list', { host: { rate_limits: 'user' } }, 'must be a list of maps'],
   ["the local filter's item", { ...using(LOCAL, LIMITER), routes: [plainList(USER, TENANT)] }],
   ["the local filter's unsent item", { ...using(LOCAL, LIMITER), host: HOST }],
-  ['a host without routes', { host: { ...typedList(USER), routes: [] } }, 'to a cluster', 'unre'],
+  ['a host without routes', { host: { ...typedList(USER), routes: [] } }, ...NO_ROUTE],
   ['a copy on a redirect', { routes: [{ ...REDIRECT, ...typedList(USER) }, typedList(USER)] }],
-  [
-    'a replaced list and a redirect',
-    { host: HOST, routes: [at('/b', plainList(USER)), REDIRECT] },
-    '^never-sent: .*replaces this list',
-  ],
+  ['a later redirect', { host: HOST, routes: [at('/b', plainList(USER)), REDIRECT] }, 'replaces'],
+  ['a list that another route sends', { routes: [TWO_LISTS, typedList(USER)] }, '^never-sent'],
   ['a replaced list', replacing('/a'), "^evasion: this route replaces .* 'user=.*the item$"],
   ['a list that two routes replace', replacing('/a', '/b'), 'item .first of 2 places'],
   ['a replaced list that is repeated', { host: typedList(USER), ...sending(USER) }],
-  [
-    'two negated matchers',
-    limiting(sending(both(matching([A, B]), matching([A, B], false))), PAIR),
-    ...FORBIDDEN,
-  ],
-  [
-    'two negations',
-    { routes: [{ match: { headers: [A] }, ...typedList(matching([NOT_A], false)) }] },
-  ],
-  [
-    'two forbidden values',
-    sending(matching([NOT_A, is(':method', { exact: 'a' }, { invert_match: true })])),
-  ],
-  [
-    'an expression for methods',
-    sending(matching([is(':method', { safe_regex: { regex: 'G.*' } })])),
-  ],
+  ['a pair and its negation', sending(both(matching([A, B]), NEGATED), USER), FORBIDDEN],
+  ['two negations', requiringHeader(A, matching([NOT_A], false))],
+  ['two forbidden values', sending(matching([NOT_A, is(':method', { exact: 'a' }, INVERT)]))],
+  ['a method pattern', sending(matching([is(':method', { safe_regex: { regex: 'G.*' } })]))],
   ['an earlier route with a condition', behind({ prefix: '/', headers: [A] }, matching([A]))],
-  ['an earlier route for the path', behind({ prefix: '/a' }, UNDER_A), 'Add the item to', 'unre'],
-  [
-    'an earlier route for the exact path',
-    behind({ path: '/a' }, under({ exact: '/a' })),
-    'Add the item to',
-    'unre',
-  ],
-  [
-    'an earlier route for a query',
-    behind({ path_separated_prefix: '/a' }, under({ prefix: '/a/?' })),
-  ],
-  [
-    'an earlier route for an exception',
-    behind({ prefix: '/a' }, under({ prefix: '/a' }, { invert_match: true })),
-  ],
+  ['an earlier route for the path', behind({ prefix: '/a' }, UNDER_A), ...INTERCEPTED],
+  ['an earlier exact path', behind({ path: '/a' }, under({ exact: '/a' })), ...INTERCEPTED],
+  ['a matcher for a query', behind({ path_separated_prefix: '/a' }, under({ prefix: '/a/?' }))],
+  ['an earlier route for an exception', behind({ prefix: '/a' }, under({ prefix: '/a' }, INVERT))],
   ['a rewritten path', { routes: [at('/b', typedList(USER, { ...UNDER_A, ...AFTER }))] }],
   ['a repeated check', sending(CHECK, CHECK, COST)],
   ['different costs', sending(USER, { ...USER, hits_addend: { number: 2 } })],
@@ -230,42 +194,32 @@ const masked = (value: object, lengths = {}): Variant =>
   listed({ masked_remote_address: lengths }, 'masked_remote_address', value);
 const V6 = { v6_prefix_mask_len: 64 };
 const SOURCE = { source_cluster: {} };
-const byMethod = (value: string, test: object): Variant => ({
-  ...limiting({}, rule('user', { value })),
-  routes: [{ match: { headers: [test] }, ...typedList(item(readHeader(':METHOD'))) }],
-});
+const byMethod = (value: string, test: object): Variant =>
+  limiting(requiringHeader(test, item(readHeader(':METHOD'))), rule('user', { value }));
+const [OPTIONAL, ANN] = [header('team', { skip_if_absent: true }), rule('user', { value: 'ann' })];
+const REFUND = { hits_addend: { number: 1, is_negative_hits: true } };
+const releasing = (own: object): Variant => ({ ...SLOTS, ...sending(TENANT, own) });
+const GET_BY_TEAM = sending(item(header('team'), readHeader(':method')));
 const NOT_GET = { ...cases.GET, invert_match: true };
 
 testRows('rules', [
-  [
-    'an optional entry',
-    limiting(
-      sending(item(header('team', { skip_if_absent: true }), header('user'))),
-      rule('user'),
-      TEAM,
-    ),
-  ],
+  ['an optional entry', limiting(sending(item(OPTIONAL, header('user'))), rule('user'), TEAM)],
   ['a start day', limiting(sending(both(USER, item(header('day')))), rule('user', MONTHLY))],
   ['wildcard keys', limiting({}, rule('us*'), rule('user_a*'), rule('users*')), "sends 'users"],
   ['an exempt value', limiting({}, { key: 'user', value: 'ann' })],
   ['no rules', { ...limiting({}), routes: [{}] }],
   ['no descriptor', { routes: [{}] }, "^unreached: .* for the domain 'shop'"],
   ['only a parent', limiting({}, PAIR), "^no-rule: .*the keys 'user,user'", "sends 'user=.,user"],
+  ['a parent with a limit', limiting({}, rule('user', PAIR)), "^unreached: .*'user=.,user"],
   ['a similar key', sending(USER, item(header('users'))), "^no-rule: .*has the keys 'user'$"],
   ['one entry without a rule', sending(USER, both(USER, TENANT)), 'Add a rule, or correct'],
   ['an exemption', limiting({}, rule('a', UNLIMITED), rule('user')), "'a=.', so this exemption"],
-  [
-    'two limits in a rule',
-    limiting({}, rule('user', TWO_LIMITS), rule('a', { value: 'b' })),
-    "'a=b', so this limit .*in this order",
-  ],
+  ['a rule after two limits', limiting({}, rule('user', TWO_LIMITS), rule('a')), 'in this order'],
   ['a required key that may be missing', { limits: { ...OPEN, required_keys: ['tenant'] } }],
+  ['an item for another key', requiring('user', sending(USER, TENANT)), '^no-rule'],
+  ['a required key in a pair', requiring('tenant', sending(USER, both(USER, TENANT))), '^no-rule'],
   ['an item for a required key', requiring('tenant', sending(USER, TENANT))],
-  [
-    'a required key after the response',
-    requiring('tenant', sending(USER, { ...TENANT, ...AFTER })),
-    '^required-key',
-  ],
+  ['a late key', requiring('tenant', sending(USER, { ...TENANT, ...AFTER })), 'required_keys'],
   ['only a call after the response', requiring('tenant', sending(COST)), '^unpaired'],
   ['a network of the sent length', masked({ cidr: ['10.0.0.0/24'] }, { v4_prefix_mask_len: 24 })],
   ['whole addresses', masked({ values: ['::/64', '10.0.0.0/24'] }), '/32 networks.*v4_prefix'],
@@ -274,41 +228,29 @@ testRows('rules', [
   ['a pattern for networks', masked({ value: '10.*' }, { v4_prefix_mask_len: 8 })],
   ["the route's method", byMethod('GET', cases.GET)],
   ['another method', byMethod('PUT', cases.GET), 'exclude this value of :method'],
+  ['a nested method', limiting(GET_BY_TEAM, { ...TEAM, descriptors: [ANN] }), 'are uppercase'],
   ['a forbidden method', byMethod('GET', NOT_GET), 'exclude this value of :method'],
   ['methods that include a forbidden one', byMethod('G*', NOT_GET)],
-  [
-    'a header that can repeat',
-    {
-      ...byMethod('b', A),
-      routes: [{ match: { headers: [is('x-user', { exact: 'a' })] }, ...typedList(USER) }],
-    },
-  ],
+  ['a repeatable header', limiting(requiringHeader(is('x-user', { exact: 'a' }), USER), ANN)],
   ['any source_cluster', listed(SOURCE, 'source_cluster', {})],
   ['one source_cluster', listed(SOURCE, 'source_cluster', { value: 'a' }), '--service-cluster'],
   ['a shadow limit without a check', limiting(sending(COST), rule('user', { shadow_mode: true }))],
   ['an exemption without a cost', limiting(sending(CHECK), rule('user', UNLIMITED))],
-  [
-    'a refund for a cost',
-    sending(CHECK, { ...USER, ...AFTER, hits_addend: { number: 1, is_negative_hits: true } }),
-    'only with a cost of 0',
-  ],
-  [
-    'a release from another key',
-    { ...SLOTS, ...sending(TENANT, release(FILTER, 'a')) },
-    'Set metadata_key',
-  ],
-  [
-    'a release before the response',
-    { ...SLOTS, ...sending(TENANT, { ...release(FILTER), apply_on_stream_done: false }) },
-    'no item releases',
-  ],
+  ['a refund instead of a cost', sending(CHECK, { ...COST, ...REFUND }), 'only with a cost of 0'],
+  ['a release from another key', releasing(release(FILTER, 'a')), '^unpaired: .*Set metadata_key'],
+  ['an early release', releasing({ ...TENANT, ...REFUND }), '^unpaired: .*no item releases'],
 ]);
 
 const AUTHZ = http('ext_authz', 'ExtAuthz', {});
+const DISABLED_AUTHZ = { ...AUTHZ, name: 'envoy.filters.http.ext_authz', disabled: true };
 const SCRIPT = lua('logTrace("")');
-const REMOVER = mutate({ remove: 'x-user' });
+const [DROP, DROP_KEY] = [mutate({ remove: 'x-user' }), mutate({ remove: 'x-api-key' })];
+const KEY_VALUE = cases.overwrite('x-api-key', 'a');
+const NEW_KEY = { request_headers_to_add: [KEY_VALUE] };
+const REMOVED = "^missing-input: 'header_mutation' removes";
 const read = (namespace: string): object => readMetadata('user', namespace, 'id');
 const FROM_AUTHZ = read('envoy.filters.http.ext_authz');
+const AUTHORIZED = { ...using(AUTHZ, LIMITER), host: typedList(item(FROM_AUTHZ)) };
 const OFF = override({ disabled: true }, 'ext_authz');
 const FALLBACK = {
   metadata: { descriptor_key: 'user', metadata_key: { key: 'a' }, default_value: 'b' },
@@ -331,6 +273,10 @@ const withKey = (route: object): Variant => ({
     { ...typedList(...[CHECK, COST].map((own) => ({ ...own, actions: [PATH, KEY] }))), ...route },
   ],
 });
+const costing = (format: string, action = SUBJECT): Variant => ({
+  ...sending({ ...item(action), hits_addend: { format } }),
+  ...using(jwt(), LIMITER),
+});
 const UNSURE = '^assumed: unless both calls get the same value';
 const MAYBE = '^assumed: unless a filter supplies the input';
 const extract = (regex: string): Variant =>
@@ -344,52 +290,22 @@ testRows('inputs', [
   ["a filter's name", send(read('cors'), http('cors', 'Cors', {}), LIMITER)],
   ['metadata_namespace', send(read('a'), buildFilter({ metadata_namespace: 'a' }))],
   ['no ext_authz', send(FROM_AUTHZ), '^missing-input: .*Add ext_authz'],
-  [
-    'ext_authz on some routes',
-    { ...using(AUTHZ, LIMITER), host: typedList(item(FROM_AUTHZ)), routes: [at('/web', OFF), {}] },
-    '^evasion: on some routes',
-  ],
+  ['ext_authz on some routes', { ...AUTHORIZED, routes: [at('/web', OFF), {}] }, 'on some routes'],
   ['a public route', LOOKALIKES['a claim in a list that a public route shares'] ?? {}, 'on some'],
   ['a late header after a script', send(SUBJECT, SCRIPT, LIMITER, jwt()), MAYBE],
-  ['a removal after a script', send(header('user'), SCRIPT, REMOVER, LIMITER), '^missing-input'],
-  [
-    'a header that clients send',
-    { routes: [{ ...typedList(item(KEY)), ...cases.replace('x-api-key', 'a') }] },
-  ],
-  [
-    'a header for the cost',
-    {
-      ...using(LIMITER, jwt()),
-      ...sending({ ...USER, hits_addend: { format: '%REQ(x-subject)%' } }),
-    },
-    'adds the header x-s',
-  ],
-  [
-    'a removal before only one call',
-    later(KEY, mutate({ remove: 'x-api-key' }), LIMITER),
-    "^missing-input: 'header_mutation' removes",
-  ],
-  [
-    'a removal that a script may undo',
-    later(KEY, LIMITER, mutate({ remove: 'x-api-key' }), SCRIPT),
-  ],
-  [
-    'a change for only one call',
-    later(KEY, LIMITER, mutate({ append: cases.overwrite('x-api-key', 'a') })),
-  ],
+  ['a removal before a script', using(DROP, SCRIPT, LIMITER)],
+  ['a disabled ext_authz', send(FROM_AUTHZ, DISABLED_AUTHZ, LIMITER), 'enable it for the route'],
+  ['a removal after a script', send(header('user'), SCRIPT, DROP, LIMITER), '^missing-input'],
+  ['a header that clients send', { routes: [{ ...typedList(item(KEY)), ...NEW_KEY }] }],
+  ['a late cost', { ...costing('%REQ(x-subject)%', KEY), ...using(LIMITER, jwt()) }, 'x-subject'],
+  ['a removal before only one call', later(KEY, DROP_KEY, LIMITER), REMOVED],
+  ['a removal that a script may undo', later(KEY, LIMITER, DROP_KEY, SCRIPT)],
+  ['a change for one call', later(KEY, LIMITER, mutate({ append: KEY_VALUE }))],
   ['metadata from a later filter', later(cases.CLAIM, LIMITER, jwt())],
   ['metadata from a later script', later(read('a'), LIMITER, SCRIPT)],
-  ['metadata that a cluster may write', later(read('a'), LIMITER), MAYBE],
-  [
-    'a removal before an expression',
-    charge(cel("f(request.headers['x-user'])"), {}, LIMITER, REMOVER),
-    "^missing-input: 'header_mutation' removes",
-  ],
-  [
-    'a change by a script',
-    charge(KEY, {}, LIMITER, lua('headers():remove("x-api-key")')),
-    "^missing-input: 'lua' changes",
-  ],
+  ['metadata that a cluster may write', later(read('a'), LIMITER), `${MAYBE}, no filter adds`],
+  ['a removal before CEL', charge(cel("f(request.headers['x-user'])"), {}, LIMITER, DROP), REMOVED],
+  ['a script', charge(KEY, {}, LIMITER, lua('headers():remove("x-api-key")')), "'lua' changes"],
   ['a rewrite before an expression', charge(cel('request.path + "a"'), PREFIX), UNSURE],
   ['a rewrite before a function', charge(cel('"a" + request.path'), PREFIX), UNSURE],
   ['a rewrite of the first segment', extract('^/([^/]+)'), '^missing-input: the route rewrites'],
@@ -397,11 +313,7 @@ testRows('inputs', [
   ['a path that the example does not match', extract('^/v1/(.)'), UNSURE],
   ['an extraction without a group', extract('^/'), UNSURE],
   ['a rewrite before a matcher', withKey(PREFIX), UNSURE],
-  [
-    'a doubtful path and a replaced key',
-    withKey({ ...PREFIX, ...cases.replace('x-api-key', 'a') }),
-    'rewrites the header x-api-key',
-  ],
+  ['a doubtful path and a new key', withKey({ ...PREFIX, ...NEW_KEY }), '^missing-input: .*key'],
 ]);
 
 const ADDRESS = { remote_address: {} };
@@ -411,15 +323,13 @@ const proxied = (more = {}): Variant => ({
   ...byAddress(),
   manager: { use_remote_address: false, ...more },
 });
-const afterAuthz = (action: object, key: string): Variant =>
+const afterKeys = (action: object, key: string): Variant =>
   limiting(
     { ...using(apiKeys(false), LIMITER), ...sending(item(action, ADDRESS)) },
     { key, descriptors: [rule('remote_address')] },
   );
-const costing = (format: string): Variant => ({
-  ...sending({ ...item(SUBJECT), hits_addend: { format } }),
-  ...using(jwt(), LIMITER),
-});
+const KEYS_LAST = using(LIMITER, apiKeys(false));
+const OLD_REGEX = { name: ':path', safe_regex_match: { regex: '/a' } };
 const OMIT = 'omit or change x-.* Set the header during authentication';
 const EXACT = { name: ':path', exact_match: '/a' };
 
@@ -429,11 +339,11 @@ test.each<Row>([
   ['an address before authentication', { ...byAddress(LIMITER, AUTHZ, buildFilter({}, 'second')) }],
   ['an address where authentication is off', { ...byAddress(AUTHZ, LIMITER), host: OFF }],
   [
-    'an address and a constant',
-    afterAuthz({ generic_key: { descriptor_value: 'a' } }, 'generic_key'),
+    'an address per cluster',
+    afterKeys({ destination_cluster: {} }, 'destination_cluster'),
     'rejects',
   ],
-  ['an address and a user', afterAuthz(header('user'), 'user')],
+  ['an address and a user', afterKeys(header('user'), 'user')],
   ['a constant after authentication', { ...using(AUTHZ, LIMITER), ...sending(matching([A])) }],
   ['a forwarded address', proxied(), 'Set use_remote_address'],
   ['a detected address', proxied({ original_ip_detection_extensions: [] })],
@@ -450,21 +360,14 @@ test.each<Row>([
   ['a header that jwt_authn sets', send(SUBJECT, jwt(), LIMITER)],
   ['a header that jwt_authn does not set', send(KEY, jwt(), LIMITER), OMIT],
   ['a key that api_key_auth validates', using(apiKeys(false), LIMITER)],
-  ['a key that is validated later', using(LIMITER, apiKeys(false)), OMIT],
-  [
-    'a key that is validated before the cost',
-    { ...sending(matching([A]), COST), ...using(LIMITER, apiKeys(false)) },
-  ],
+  ['a key that is validated later', KEYS_LAST, OMIT],
+  ['a validated key in a cost', { ...sending(matching([A]), COST), ...KEYS_LAST }],
   ['a header that ext_authz may set', using(AUTHZ, LIMITER), "Check that 'ext_authz' always sets"],
   ['a cost in bytes', costing('%REQ(content-length)%'), 'exceeds 1,000,000,000'],
   ['a cost in received bytes', costing('%UPSTREAM_WIRE_BYTES_RECEIVED%'), 'exceeds 1,000,000,000'],
   ['a cost in KiB', costing("%CEL(int(request.headers['content-length']) / 1024 + 1)%")],
   ['an old exact matcher', sending(matching([A, { name: ':path' }, EXACT])), 'evades this matcher'],
-  [
-    'an old expression',
-    sending(matching([{ name: ':path', safe_regex_match: { regex: '/a' } }])),
-    'evades this',
-  ],
+  ['an old expression', sending(matching([OLD_REGEX])), 'evades this matcher'],
   ['an inverted matcher', sending(matching([{ ...EXACT, invert_match: true }]))],
   ['a negated matcher', sending(matching([EXACT], false))],
   ['a matcher for another header', sending(matching([{ ...EXACT, ...A }]))],

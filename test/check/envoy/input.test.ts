@@ -29,6 +29,7 @@ import {
 } from './support.ts';
 
 const LIMITS = shop(rule('user'));
+const EXEMPT = { key: 'c', value: 'd' };
 const routes = [plainList(USER)];
 
 const bootstrap = buildBootstrap({ routes });
@@ -120,6 +121,7 @@ test.each<[string, unknown[], ...string[]]>([
   ["another product's kind", [bootstrap, gateway('RateLimit', 'a.example/v1')]],
   ['a policy without limits', [bootstrap, gateway('BackendTrafficPolicy')]],
   ['only other objects', [gateway('Service')], 'unreadable: .* the input has no Envoy listener'],
+  ['a second listener', [bootstrap, buildListener({ filters: [] })], '^evasion: this listener has'],
   ['only a cluster', [clusters], '^no-filter'],
 ])('the findings on %s', (_, configs, ...texts) => {
   expectFindings(analyze(LIMITS, ...configs), texts);
@@ -145,7 +147,7 @@ test("keeps the pods of egctl's output apart", () => {
 test.each([stringify, (value: unknown) => JSON.stringify(value, null, 1)])(
   'gives the line of each problem (%#)',
   async (format) => {
-    const limits = stringify(shop(rule('user'), { key: 'a', descriptors: [rule('b')] }));
+    const limits = stringify(shop(rule('user'), { key: 'a', descriptors: [EXEMPT, rule('b')] }));
     const config = format({
       node: { id: '"{\\' },
       ...buildBootstrap({ routes: [plainList(USER, TENANT)] }),
@@ -228,15 +230,11 @@ test.each<[string, string, object]>([
   ['numbers as written', 'a: 1.10\nb: !!binary YQ==\n? c', { a: '1.10', b: 'YQ==', c: null }],
   ['a redefined anchor', 'a: [&x [&y b], &y c, *x, *y]', { a: [['b'], 'c', ['b'], 'c'] }],
   [
-    'TypedStruct',
+    'type_url',
     "{ '@type': a.TypedStruct, type_url: b, value: { cD: e } }",
     { c_d: 'e', '@type': 'b' },
   ],
-  [
-    'TypedStruct in JSON',
-    '{"@type": "a.TypedStruct", "typeUrl": "b", "value": {}}',
-    { '@type': 'b' },
-  ],
+  ['typeUrl', '{"@type": "a.TypedStruct", "typeUrl": "b", "value": {}}', { '@type': 'b' }],
 ])('reads %s', (_, text, fields) => {
   expect(Object.fromEntries(toMessage(text).toJSON() as [string, unknown][])).toEqual(fields);
 });

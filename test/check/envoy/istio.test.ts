@@ -93,6 +93,7 @@ test.each<[string, object]>([
   ],
   ["'envoy.cors' with 'envoy.filters.http.cors'", insert(before(MANAGER, 'envoy.cors'))],
   ['envoy.filters.network.tcp_proxy', addNetworkFilter('envoy.tcp_proxy')],
+  [`'a' with '${MANAGER}'`, insert(before('a'))],
   ['only v3 types', insert(ROUTER, V2)],
   ['Use typed_config', insert(ROUTER, { name: 'envoy.rate_limit', config: {} })],
   ['REPLACE needs the name', insert(before(MANAGER), undefined, 'REPLACE')],
@@ -119,6 +120,7 @@ test.each([
   ['outbound|8080||weir.limits.svc.cluster.local', CLUSTER],
   ['outbound|9000||weir.limits.svc.cluster.local', CLUSTER],
   ['outbound|8081||weir.limits', CLUSTER],
+  ['outbound|8081||weir.limits.svc', CLUSTER],
   ['outbound|9000|v1|weir', 'outbound|8081|v1|weir.limits.svc.cluster.local'],
   ['outbound|8081|weir.limits.svc.cluster.local', 'outbound|PORT||HOST'],
 ])('the cluster %s contradicts the Service', (cluster, fix) => {
@@ -136,6 +138,7 @@ const [HTTP, GRPC] = [
   { name: 'http-a', port: 80 },
   { appProtocol: 'kubernetes.io/h2c', port: 81 },
 ];
+const entry = (host: string): object => object('ServiceEntry', 'a', { hosts: [host] });
 const HEADLESS = object('Service', 'weir', { clusterIP: 'None', ports: [GRPC] });
 const ELSEWHERE = { ...weir(GRPC), metadata: { name: 'weir', namespace: 'a' } };
 
@@ -146,15 +149,12 @@ test.each<[string, string, object[], ...string[]]>([
   ['the only port', `${NAMED}:80`, [weir(HTTP)]],
   ['a second gRPC port', `${NAMED}:82`, [weir(GRPC, { name: 'http2', port: 82 })]],
   ['a missing port', `${NAMED}:82`, [weir(HTTP, { name: 'no-grpc', port: 81 })], `${NAMED}:80`],
+  ['a name without a cluster domain', 'weir.limits.svc:81', [weir(GRPC)]],
   ['a Service without ports', `${NAMED}:82`, [weir()]],
   ["a headless Service's pods", `${NAMED}:82`, [HEADLESS]],
   ['one of two namespaces', `${NAMED}:81`, [ELSEWHERE, weir(GRPC)]],
   ['a Service without a namespace', `${NAMED}:81`, [{ ...ELSEWHERE, metadata: { name: 'weir' } }]],
-  [
-    'a ServiceEntry',
-    `${NAMED}:82`,
-    [weir(GRPC), ...['a', NAMED].map((own) => object('ServiceEntry', 'a', { hosts: [own] }))],
-  ],
+  ['a ServiceEntry', `${NAMED}:82`, [weir(GRPC), entry('a'), entry(NAMED)]],
   ['an external host', 'weir.example:80', SITE],
 ])('a patch adds a cluster for %s', (_, address, objects, ...texts) => {
   const [host = '', port] = address.split(':');
@@ -177,30 +177,26 @@ const onSni = (sni: string): object => insert({ listener: { filterChain: { sni }
 const call = (cluster: string): object[] => [insert(ROUTER, calling(cluster)), ALL];
 const mergeRoute = (value: object): object => patch('HTTP_ROUTE', 'MERGE', value);
 const INBOUND = { ...SIDECAR, routeConfiguration: { vhost: { name: 'inbound|http|80' } } };
-const ROUTE = { name: 'new', match: { prefix: '/' }, route: LIST };
-const REPLACE_LIST = limitHost(undefined, LIST, 'MERGE_AND_REPLACE_LIST');
+const OLD = before(MANAGER, 'envoy.cors');
+const onVersion = (proxyVersion: string): object => insert({ proxy: { proxyVersion } });
+const onDomain = (domainName: string): object => limitHost({ vhost: { domainName } });
+const addHost = (name: string): object => limitHost({}, { ...LIST, name, domains: [] }, 'ADD');
+const addRoute = (name: string) => patch('HTTP_ROUTE', 'ADD', { name, match: {}, route: LIST });
+const TYPED_LISTS = [TENANT, USER].map((own) => mergeRoute(typedList(own)));
+const replaceList = (name: string, value: object = LIST): object =>
+  limitHost({ vhost: { name } }, value, 'MERGE_AND_REPLACE_LIST');
 const dropped = (descriptor_value: string): object => reading(header('user', { descriptor_value }));
 const CLASSED = { operation: 'ADD', filterClass: 'AUTHZ', value: calling(CLUSTER) };
 
 test.each<[string, object[], ...string[]]>([
   ['a claim after jwt_authn', [insert(), BY_CLAIM]],
-  [
-    'a claim before jwt_authn',
-    [insert(before(MANAGER)), BY_CLAIM],
-    "^missing-input: .*before 'envoy",
-  ],
+  ['a claim before jwt_authn', [insert(before(MANAGER)), BY_CLAIM], '^missing-input: .*jwt_authn'],
   ['a claim and INSERT_FIRST', [FIRST, BY_CLAIM], '^missing-input'],
   ['a claim and another first filter', [FIRST, insert(ROUTER, jwt(), 'INSERT_FIRST'), BY_CLAIM]],
+  ['a claim in a first and a later filter', [FIRST, insert(), BY_CLAIM], '^counted-twice'],
   ['a header from a patched filter', [insert(), insert(ROUTER, jwt()), reading(SUBJECT)]],
-  [
-    'metadata and INSERT_FIRST',
-    [FIRST, reading(readMetadata('user', 'a'))],
-    '^assumed: .*before any',
-  ],
-  [
-    'the names and ports of the input',
-    [onPort(8080), limitRoute('signin.page', 'shop.example:443')],
-  ],
+  ['metadata and INSERT_FIRST', [FIRST, reading(readMetadata('user', 'a'))], 'before any filter'],
+  ['names from the input', [onPort(8080), limitRoute('signin.page', 'shop.example:443')]],
   ['a route without a named match', [onPort(9), limitRoute('login', 'shop.example:444')]],
   ['a port outside the Service', [onPort(81), limitHost({ gateway: 'limits/site' })]],
   ['an outbound port', [onPort(80, { context: 'ANY' }), ALL]],
@@ -209,31 +205,15 @@ test.each<[string, object[], ...string[]]>([
   ['another cluster domain', call('outbound|8081||weir.limits.svc.example')],
   ['a cluster that no patch adds', call('ratelimit_cluster'), '^unverified: .* the cluster'],
   ['a change to a cluster', [...call('a'), patch('CLUSTER', 'MERGE', { name: 'a' })], '^unverif'],
-  [
-    'an old name that a patch adds',
-    [insert(ROUTER, { name: 'envoy.cors' }), insert(before(MANAGER, 'envoy.cors')), ALL],
-  ],
-  [
-    'an old name that is not used',
-    [insert(before(MANAGER, 'envoy.cors'), undefined, 'INSERT_FIRST'), ALL],
-  ],
-  [
-    'an old name in another patch',
-    [insert(), ALL, insert(before('a'), { name: 'local_ratelimit.v3' })],
-  ],
+  ['an old name that a patch adds', [insert(ROUTER, { name: 'envoy.cors' }), insert(OLD), ALL]],
+  ['an old name that is not used', [insert(OLD, undefined, 'INSERT_FIRST'), ALL]],
+  ['an old name in another patch', [insert(), ALL, insert(OLD, { name: 'local_ratelimit.v3' })]],
   ['a patch that only logs', [insert(), ALL, patch('NETWORK_FILTER', 'MERGE', LOG)]],
-  [
-    'a network filter',
-    [addNetworkFilter('envoy.filters.network.tcp_proxy', 'REPLACE')],
-    '^unreached',
-  ],
+  ['a network filter', [addNetworkFilter(MANAGER, 'REPLACE')], '^unreached'],
   ['a replaced filter', [insert(before(MANAGER, 'a'), undefined, 'REPLACE'), ALL]],
   ['filters on two SNI chains', [onSni('a'), onSni('b'), ALL]],
   ['filters on two listeners', [onPort(1), onPort(2), ALL]],
-  [
-    'filters for two versions',
-    [...['1', '2'].map((proxyVersion) => insert({ proxy: { proxyVersion } })), ALL],
-  ],
+  ['filters for two versions', [onVersion('1'), onVersion('2'), ALL]],
   ['a repeated filter', [insert(), insert(), ALL], '^counted-twice'],
   ['an appended filter', [insert(ROUTER, undefined, 'ADD'), ALL], '^invalid: ADD puts'],
   ['an appended filter with a class', [{ ...insert(), patch: CLASSED }, ALL]],
@@ -243,67 +223,31 @@ test.each<[string, object[], ...string[]]>([
   ['a filter after another', [insertAfter('envoy.filters.http.cors'), ALL]],
   ['an unknown operation', [insert(), ALL, insert(ROUTER, undefined, 'INSERT')], UNVERIFIED],
   ['an unknown target', [insert(), ALL, patch('LISTENER', 'MERGE', LIST)], UNVERIFIED],
-  [
-    'a change to the filter',
-    [insert(), ALL, insert(ROUTER, { name: FILTER }, 'MERGE')],
-    UNVERIFIED,
-  ],
-  [
-    'a patch without a value',
-    [insert(), ALL, { applyTo: 'HTTP_ROUTE', patch: { operation: 'ADD' } }],
-  ],
+  ['a changed filter', [insert(), ALL, insert(ROUTER, { name: FILTER }, 'MERGE')], UNVERIFIED],
+  ['no value', [insert(), ALL, { applyTo: 'HTTP_ROUTE', patch: { operation: 'ADD' } }, {}]],
   ['another context', [insert(SIDECAR), ALL], 'no rate limit filter runs here', '^unreached'],
   ['one list on two hosts', [insert(), onHost('a:443'), onHost('allow_any')]],
-  [
-    'one list on two domains',
-    [insert(), ...['a', 'b'].map((domainName) => limitHost({ vhost: { domainName } }))],
-  ],
+  ['one list on two domains', [insert(), onDomain('a'), onDomain('b')]],
   ['one list on two ports', [insert(), limitHost({ portNumber: 1 }), limitHost({ portNumber: 2 })]],
   ['a host without a port', [insert(), onHost('a')], '^never-sent: .*Add the port'],
   ['another patch for that host', [insert(), ALL, limitHost({ vhost: { name: 'a' } }, {})]],
   ['the host *', [insert(), onHost('*:80')], '^assumed: .*is a literal name'],
-  [
-    "a sidecar's host on a gateway",
-    [insert(), onHost('inbound|http|80')],
-    "^never-sent: .*sidecar's",
-  ],
+  ["a sidecar's host on a gateway", [insert(), onHost('inbound|http|80')], '^never-sent: .*side'],
   ["a sidecar's host", [insert(SIDECAR), patch('VIRTUAL_HOST', 'MERGE', LIST, INBOUND)]],
   ["a sidecar's route", [insert(SIDECAR), limitRoute('default', undefined, SIDECAR)]],
-  [
-    'new hosts',
-    [
-      insert(),
-      ...['a', 'b'].map((name) => limitHost(undefined, { ...LIST, name, domains: [] }, 'ADD')),
-    ],
-  ],
-  [
-    'new routes',
-    [insert(), ...['new', ''].map((name) => patch('HTTP_ROUTE', 'ADD', { ...ROUTE, name }))],
-  ],
-  [
-    'a change to a new route',
-    [insert(), patch('HTTP_ROUTE', 'ADD', ROUTE), limitRoute('new')],
-    '^counted-twice',
-  ],
+  ['new hosts', [insert(), addHost('a'), addHost('b')]],
+  ['new routes', [insert(), addRoute('new'), addRoute('')]],
+  ['a change to a new route', [insert(), addRoute('new'), limitRoute('new')], '^counted-twice'],
+  ['a replaced host', [insert(), limitHost({}, { ...LIST, domains: [] }, 'REPLACE')]],
+  ['a route that a host patch ignores', [insert(), limitHost({ vhost: { route: { name: 'a' } } })]],
   ['a list beside route', [insert(), mergeRoute(LIST)], ...NOT_SENT],
   ['appended lists', [insert(), ALL, onHost('b:80')], '^counted-twice'],
-  [
-    'lists in two spellings',
-    [insert(), ALL, limitHost(undefined, { rateLimits: [USER] })],
-    'twice',
-  ],
-  [
-    'items that differ in a field that Istio drops',
-    [insert(), dropped('a'), dropped('b')],
-    'twice',
-  ],
-  [
-    'a replaced typed list',
-    [insert(), ...[TENANT, USER].map((own) => mergeRoute(typedList(own)))],
-    '^never-sent',
-  ],
-  ['a replaced copy', [insert(), ALL, limitHost({ name: 'a' }, LIST, 'MERGE_AND_REPLACE_LIST')]],
-  ['a replaced list', [insert(), reading(header('a')), REPLACE_LIST], "'a=.' is never sent"],
+  ['two spellings', [insert(), ALL, limitHost(undefined, { rateLimits: [USER] })], 'sent twice'],
+  ['a field that Istio drops', [insert(), dropped('a'), dropped('b')], '^counted-twice'],
+  ['a replaced typed list', [insert(), ...TYPED_LISTS], "^never-sent: 'tenant"],
+  ['a replaced copy', [insert(), ALL, replaceList('b:80')]],
+  ['a host that drops the list', [insert(), ALL, replaceList('b:80', { rate_limits: [] })]],
+  ['a replaced list', [insert(), reading(header('a')), replaceList('')], "'a=.' is never sent"],
 ])('an EnvoyFilter with %s', (_, patches, ...texts) => {
   const report = checkObjects(...SITE, envoyFilter(patches));
   expectFindings(report, texts);
@@ -317,27 +261,32 @@ const inNamespace = (namespace: string, ...patches: object[]): object => ({
 });
 const service = (targetPort: unknown, selector = LABELS): object =>
   object('Service', 'a', { selector, ports: [{ port: 80, targetPort }] });
+const TWO_LABELS = envoyFilter([onPort(80), ALL], selecting({ ...LABELS, a: 'b' }));
+const BARE = {
+  kind: 'EnvoyFilter',
+  spec: { configPatches: [insert(), ALL].map((own) => ({ ...own, match: null })) },
+};
 const [INSERT, COPY] = [envoyFilter([insert()]), envoyFilter([insert(), ALL])];
 const [PORT, CART] = [envoyFilter([onPort(80), ALL]), envoyFilter([insert(), limitRoute('cart')])];
 
 test.each<[string, object[], ...string[]]>([
   ['copies of an EnvoyFilter', [COPY, COPY]],
+  ['one filter under two names', [COPY, { ...INSERT, metadata: { name: 'a' } }], '^counted-twice'],
+  ['no names and no matches', [BARE]],
+  ['2,001 patches', [envoyFilter(Array(2001).fill(ALL))], '^unreadable: .*more than 2000 patches'],
   ['a filter in the root namespace', [inNamespace('istio-system', insert()), envoyFilter([ALL])]],
-  ['a filter in another namespace', [inNamespace('a', insert()), envoyFilter([ALL])], ...NOT_SENT],
+  [
+    'a filter in another namespace',
+    [[inNamespace('a', insert()), envoyFilter([ALL])]],
+    ...NOT_SENT,
+  ],
   ['labels that one pod can have', [[INSERT, envoyFilter([ALL], selecting({ istio: 'a' }))]]],
   ['conflicting labels', [[INSERT, envoyFilter([ALL], selecting({ app: 'a' }))]], ...NOT_SENT],
-  [
-    'misplaced patches',
-    [COPY, { kind: 'EnvoyFilter', configPatches: [{}] }],
-    '^unverified: found no',
-  ],
+  ['misplaced patches', [COPY, { kind: 'EnvoyFilter', configPatches: [{}] }], 'found no patches'],
   ['a named target port', [PORT, service('http')]],
   ['a port that is also a target', [PORT, service(81), service(80)]],
   ["another pod's Service", [PORT, service(81, { app: 'a' })]],
-  [
-    'a Service with one of two labels',
-    [envoyFilter([onPort(80), ALL], selecting({ ...LABELS, a: 'b' })), service(81)],
-  ],
+  ['a Service with one of two labels', [TWO_LABELS, service(81)]],
   ['a patch for every pod', [envoyFilter([onPort(80), ALL], selecting()), service(81)]],
   ['a route without VirtualServices', [CART]],
   ['a delegated route', [CART, object('VirtualService', 'cart', { http: [{}, { delegate: {} }] })]],

@@ -37,44 +37,28 @@ test.each<[string, object]>([
   expect(routes.map((own) => `${own.virtualHost}: ${own.route}`)).toEqual([name, '(any): (other)']);
 });
 
-const UNVERIFIED = '^unverified: cannot verify how this patch .*egctl';
+const UNKNOWN = '^unverified: cannot verify how this patch .*egctl';
 const BY_CLAIM = route(HOST, [item(CLAIM)]);
-const GATEWAY = buildFilter(callCluster('ratelimit_cluster'));
+const BESIDE = '/virtual_hosts/0/routes/0/rate_limits';
+const calling = (name: string): object => insert(undefined, 0, buildFilter(callCluster(name)));
 const OVERRIDE = route(
   '/typed_per_filter_config/a~1b~0',
   support.perRoute({ rate_limits: [USER] }),
 );
 
 test.each<[string, object[], ...string[]]>([
-  [
-    'a list beside route',
-    [insert(), route('/virtual_hosts/0/routes/0/rate_limits', [USER])],
-    '^never-sent',
-    '^unreached',
-  ],
+  ['a list beside route', [insert(), route(BESIDE, [USER])], '^never-sent', '^unreached'],
   ['a list that replaces another', [insert(), LIST, LIST], "^never-sent: 'user"],
   ['an appended item', [insert(), LIST, route(`${HOST}/10`, USER)], '^counted-twice'],
   ['an escaped name', [insert(undefined, 0, buildFilter({}, 'a/b~')), OVERRIDE]],
   ['filters in two chains', [insert(), insert('filter_chains/1'), LIST]],
   ['a claim in the first filter', [insert(), BY_CLAIM], '^missing-input'],
   ['a claim in a later filter', [insert(undefined, 1), BY_CLAIM]],
-  [
-    "Envoy Gateway's cluster",
-    [insert(undefined, 0, GATEWAY), LIST],
-    '^assumed: .*only while a Backend',
-  ],
-  [
-    'an unknown cluster',
-    [insert(undefined, 0, buildFilter(callCluster('a'))), LIST],
-    '^unverified',
-  ],
-  ['a removal', [insert(), LIST, route(HOST, [USER], { op: 'remove' })], UNVERIFIED],
-  [
-    'a change to a filter',
-    [insert(), LIST, add('Listener', '/http_filters/0/rate_limits', [])],
-    UNVERIFIED,
-  ],
-  ['a whole listener', [insert(), LIST, add('Listener', '', { rate_limits: [] })], UNVERIFIED],
+  ["Envoy Gateway's cluster", [calling('ratelimit_cluster'), LIST], '^assumed: .*only while a'],
+  ['an unknown cluster', [calling('a'), LIST], '^unverified: cannot verify the cluster'],
+  ['a removal', [insert(), LIST, route(HOST, [USER], { op: 'remove' })], UNKNOWN],
+  ['a changed filter', [insert(), LIST, add('Listener', '/filters/0/rate_limits', [])], UNKNOWN],
+  ['a whole listener', [insert(), LIST, add('Listener', '', { rate_limits: [] })], UNKNOWN],
   ['other patches', [insert(), LIST, {}, route('/virtual_hosts/0', null)]],
 ])('the findings on %s', (_, patches, ...texts) => {
   support.expectFindings(checkPatches(...patches), texts);

@@ -11,7 +11,7 @@ import {
   TENANT,
   USER,
 } from './support.ts';
-import { cel } from './traffic-cases.ts';
+import { API_ONLY, cel } from './traffic-cases.ts';
 
 const ANN = rule('user', { value: 'ann' });
 
@@ -43,12 +43,7 @@ test.each<[string, object[], object[], string?]>([
   ['a sibling rule', [PLANS, FREE], PLAN_USER, 'plan=free,user=*'],
   ['a sibling with the same limits', [PLANS, { ...PLANS, ...FREE }], PLAN_USER],
   ['no rule for other values', [{ ...PLANS, ...FREE }], PLAN_USER, ''],
-  [
-    'an optional entry without a rule',
-    [rule('generic_key')],
-    [API, OPTIONAL],
-    'generic_key=api,user=*',
-  ],
+  ['an unlisted optional entry', [rule('generic_key')], [API, OPTIONAL], 'generic_key=api,user=*'],
   ['an omitted entry', [NESTED], [API, OPTIONAL], 'generic_key=api'],
   ['both forms of an optional entry', [rule('generic_key', NESTED)], [API, OPTIONAL]],
   ['an exempt value that no path has', PATHS, [header('user', { header_name: ':path' })]],
@@ -90,6 +85,15 @@ test('the table names the earlier routes that take requests away from a limit', 
     '                  not if the earlier route /api/health or /api/login matches',
     '',
   ]);
+});
+
+test('a row counts unknown actions, and omits an earlier route that its item excludes', () => {
+  const earlier = { match: { prefix: '/web' } };
+  const routes = [earlier, plainList(API_ONLY, item({ cookie: {} }))];
+  expect(analyze(shop(rule('header_match')), buildBootstrap({ routes })).routes[1]).toMatchObject({
+    descriptors: [{ earlierRoutes: [], knownDomain: true }],
+    unverified: 1,
+  });
 });
 
 test('a row has the first 8 limits, and 16 examples of requests that escape', () => {
