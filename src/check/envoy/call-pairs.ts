@@ -67,6 +67,12 @@ export class CallPairs {
       );
       return;
     }
+    if (release.entries.at(-1)?.key !== SLOT_KEY)
+      this.#findings.add(
+        'evasion',
+        release.item,
+        `the release of '${text}' does not identify its slot, so a rejected request can release the slot of another request. End the item with the ${SLOT_KEY} action: docs/guides/recipes.md#concurrency-limit`,
+      );
     const written = sent.filter.config.getText('metadata_namespace') || DEFAULT_NAMESPACE;
     const key = release.item
       .getList('actions')

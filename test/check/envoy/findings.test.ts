@@ -238,6 +238,8 @@ testRows('rules', [
   ['an exemption without a cost', limiting(sending(CHECK), rule('user', UNLIMITED))],
   ['a refund instead of a cost', sending(CHECK, { ...COST, ...REFUND }), 'only with a cost of 0'],
   ['a release from another key', releasing(release(FILTER, 'a')), '^unpaired: .*Set metadata_key'],
+  ['a release', releasing(release(FILTER))],
+  ['a release without its slot', releasing({ ...TENANT, ...AFTER, ...REFUND }), '^evasion: .*slot'],
   ['an early release', releasing({ ...TENANT, ...REFUND }), '^unpaired: .*no item releases'],
 ]);
 

@@ -65,7 +65,7 @@ export const lua = (statement: string): object =>
   http('lua', 'Lua', {
     default_source_code: { inline_string: `function envoy_on_request(h) h:${statement} end` },
   });
-export const toMetadata = (remove: boolean, name = 'x-user'): object =>
+const toMetadata = (remove: boolean, name = 'x-user'): object =>
   http('header_to_metadata', 'Config', {
     request_rules: [{ header: name, remove, on_header_present: { key: 'user' } }],
   });
