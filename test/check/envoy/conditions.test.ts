@@ -69,7 +69,8 @@ const [A, B] = [having({ exact_match: 'a' }), having({ name: 'X-A', exact_match:
 const [PRESENT, ABSENT] = [having({}), having({ present_match: false })];
 const NOT_A = having({ exact_match: 'a', invert_match: true });
 const RANGE = having({ range_match: { end: 5 } });
-const many = (count: number): object => having(...Array(count).fill({ exact_match: 'a' }));
+const many = (count: number): object =>
+  having(...Array.from({ length: count }, () => ({ exact_match: 'a' })));
 
 test.each<[unknown, Partial<Record<Share, object[]>>]>([
   ...compareValues(

@@ -120,8 +120,8 @@ const both = (...items: object[]): object =>
 const [A, B] = [{ name: 'a' }, { name: 'b' }];
 const INVERT = { invert_match: true };
 const [NOT_A, NEGATED] = [{ ...A, ...INVERT }, matching([A, B], false)];
-const requiringHeader = (test: object, own: object): Variant => ({
-  routes: [{ match: { headers: [test] }, ...typedList(own) }],
+const requiringHeader = (matcher: object, own: object): Variant => ({
+  routes: [{ match: { headers: [matcher] }, ...typedList(own) }],
 });
 const PAIR = { key: 'user', descriptors: [rule('user')] };
 const FORBIDDEN = '^never-sent: .*requires and forbids';
@@ -194,8 +194,8 @@ const masked = (value: object, lengths = {}): Variant =>
   listed({ masked_remote_address: lengths }, 'masked_remote_address', value);
 const V6 = { v6_prefix_mask_len: 64 };
 const SOURCE = { source_cluster: {} };
-const byMethod = (value: string, test: object): Variant =>
-  limiting(requiringHeader(test, item(readHeader(':METHOD'))), rule('user', { value }));
+const byMethod = (value: string, matcher: object): Variant =>
+  limiting(requiringHeader(matcher, item(readHeader(':METHOD'))), rule('user', { value }));
 const [OPTIONAL, ANN] = [header('team', { skip_if_absent: true }), rule('user', { value: 'ann' })];
 const REFUND = { hits_addend: { number: 1, is_negative_hits: true } };
 const releasing = (own: object): Variant => ({ ...SLOTS, ...sending(TENANT, own) });
