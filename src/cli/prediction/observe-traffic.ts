@@ -14,6 +14,8 @@ import type {
   TrafficService,
 } from '../../gen/weir/admin/v1/traffic_pb.ts';
 
+export type TailClient = Pick<Client<typeof TrafficService>, 'tailRequests'>;
+
 export interface Observation {
   readonly traffic: Traffic;
   /** Of the busiest rules, one client in this many was sampled. */
@@ -57,7 +59,7 @@ const HEAVY_REQUESTS_MIN = 5;
 const HEAVY_CLIENTS_MAX = 40;
 
 export async function observeTraffic(
-  client: Client<typeof TrafficService>,
+  client: TailClient,
   options: ObserveOptions,
 ): Promise<Observation> {
   let selection: Selection = { families: [], oneIn: 1, hashes: [] };
@@ -80,7 +82,7 @@ export async function observeTraffic(
 }
 
 async function collect(
-  client: Client<typeof TrafficService>,
+  client: TailClient,
   selection: Selection,
   { domains, durationMs: wantedMs, report, sleep }: ObserveOptions,
   stopsAtLoss: boolean,

@@ -15,12 +15,22 @@ import type { DurationMs } from '../../core/time.ts';
 import { toCustomerRecord } from '../../customers/records/customer-change.ts';
 import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
-import { type Connection, connectAdmin, connectService } from '../admin-client.ts';
+import {
+  type AdminClient,
+  type Connection,
+  connectAdmin,
+  connectService,
+} from '../admin-client.ts';
 import type { Context } from '../command.ts';
-import { CUSTOMER_PAGE_SIZE, connectCustomers } from '../customers/connect.ts';
+import { CUSTOMER_PAGE_SIZE, type CustomerClient, connectCustomers } from '../customers/connect.ts';
 import { ApiError, UnsupportedMethodError } from '../errors.ts';
 import { withProgress } from '../output/progress.ts';
-import { type Observation, observeTraffic } from './observe-traffic.ts';
+import {
+  type Observation,
+  type ObserveOptions,
+  observeTraffic,
+  type TailClient,
+} from './observe-traffic.ts';
 import { type EditHistory, readHistory } from './read-history.ts';
 
 /** Part of the JSON output of `weir diff`, except for `clients` and the optional fields. */
@@ -45,6 +55,12 @@ export interface Edit {
   readonly durationMs: DurationMs | null;
 }
 
+/** The I/O that an observation needs. */
+export type Server = TailClient &
+  Pick<AdminClient, 'listOverrides'> &
+  Pick<CustomerClient, 'listCustomers'> &
+  Pick<ObserveOptions, 'report' | 'sleep'>;
+
 /** A replay of whole windows needs no assumption about the clients, so the default covers per-minute limits. */
 const LONG_OBSERVATION_MS: DurationMs = 60_000;
 const SHORT_OBSERVATION_MS: DurationMs = 10_000;
@@ -58,12 +74,21 @@ export async function fetchHistory(
   return await readHistory(await connectService(TrafficService, connection, context), changed);
 }
 
-/** Returns null if no limit changes, or if the duration is 0. */
 export async function predictEdit(
   edit: Edit,
   connection: Connection,
   context: Context,
 ): Promise<EditPrediction | null> {
+  const { tailRequests } = await connectService(TrafficService, connection, context);
+  const { listOverrides } = await connectAdmin(connection, context);
+  const { listCustomers } = await connectCustomers(connection, context);
+  return await withProgress(context.terminal, (report) =>
+    observeEdit(edit, { tailRequests, listOverrides, listCustomers, report, sleep }),
+  );
+}
+
+/** Returns null if no limit changes, or if the duration is 0. */
+export async function observeEdit(edit: Edit, server: Server): Promise<EditPrediction | null> {
   const { changed } = edit;
   const { domains } = changed;
   if (domains.length === 0 || edit.durationMs === 0) return null;
@@ -74,14 +99,11 @@ export async function predictEdit(
   );
   const durationMs = edit.durationMs ?? (isShort ? SHORT_OBSERVATION_MS : LONG_OBSERVATION_MS);
   try {
-    const client = await connectService(TrafficService, connection, context);
-    const observation = await withProgress(context.terminal, (report) =>
-      observeTraffic(client, { domains, durationMs, report, sleep }),
-    );
+    const observation = await observeTraffic(server, { ...server, domains, durationMs });
     const { traffic, gaps } = observation;
     const overrides = buildOverrides(
-      await fetchOverrides(domains, connection, context),
-      await fetchCustomers(domains, traffic, connection, context).catch((error: unknown) => {
+      await fetchOverrides(domains, server),
+      await fetchCustomers(domains, traffic, server).catch((error: unknown) => {
         if (!(error instanceof ApiError)) throw error;
         // `failed_precondition` means that Redis is not configured, so there are no customers.
         if (error.code !== 'failed_precondition')
@@ -131,16 +153,11 @@ export function buildPrediction(
   };
 }
 
-async function fetchOverrides(
-  domains: readonly string[],
-  connection: Connection,
-  context: Context,
-): Promise<LiveOverride[]> {
-  const client = await connectAdmin(connection, context);
+async function fetchOverrides(domains: readonly string[], server: Server): Promise<LiveOverride[]> {
   const all: LiveOverride[] = [];
   for (const domain of domains) {
     const request = { domain, pageSize: OVERRIDES_PAGE_SIZE };
-    for await (const { overrides } of fetchPages(client.listOverrides, request))
+    for await (const { overrides } of fetchPages(server.listOverrides, request))
       all.push(...overrides.map(toLiveOverride));
   }
   return all;
@@ -163,10 +180,8 @@ function toLiveOverride({ target, effect }: Override): LiveOverride {
 async function fetchCustomers(
   domains: readonly string[],
   { clients }: Traffic,
-  connection: Connection,
-  context: Context,
+  server: Server,
 ): Promise<LiveCustomer[]> {
-  const client = await connectCustomers(connection, context);
   const found: LiveCustomer[] = [];
   for (const domain of domains) {
     const wanted = new Set(
@@ -177,7 +192,7 @@ async function fetchCustomers(
     );
     if (wanted.size === 0) continue;
     const request = { domain, pageSize: CUSTOMER_PAGE_SIZE };
-    for await (const { customers } of fetchPages(client.listCustomers, request)) {
+    for await (const { customers } of fetchPages(server.listCustomers, request)) {
       for (const customer of customers.filter(({ descriptor }) => wanted.has(descriptor)))
         found.push({ domain, descriptor: customer.descriptor, record: toCustomerRecord(customer) });
     }

@@ -25,7 +25,7 @@ const LIMITS_PER_CALL_MAX = 10;
 const LIMITS_PER_DOMAIN_MAX = 1000;
 
 export async function readHistory(
-  client: Client<typeof TrafficService>,
+  client: Pick<Client<typeof TrafficService>, 'getTrafficHistory'>,
   changed: ChangedRules,
 ): Promise<EditHistory> {
   const effects = new Map<Rule, PastEffect>();
