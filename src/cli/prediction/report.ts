@@ -218,7 +218,8 @@ function formatNames(limits: readonly UnpredictedLimit[]): string {
 }
 
 function formatRange({ low, high }: Range): string {
-  return low === high ? formatShare(low) : `${formatShare(low)} to ${formatShare(high)}`;
+  const [from, to] = [formatShare(low), formatShare(high)];
+  return from === to ? from : `${from} to ${to}`;
 }
 
 /** Only none is 0%, and only all is 100%. */

@@ -73,7 +73,7 @@ export interface Prediction {
 
 const MOST_AFFECTED_MAX = 3;
 const CLIENTS_LISTED_MAX = 100;
-/** A narrower range is given as its lower end. */
+/** An observation is too short to resolve a narrower range, so it gives the lower end. */
 const RANGE_WIDTH_MIN = 0.05;
 /** A smaller difference between two shares is no effect. */
 const EFFECT_MIN = 0.01;
@@ -143,7 +143,7 @@ export function predict(
       continue;
     limits.push(limit);
     predicted.push(outcomes);
-    if (!limit.isOnlyLoosened) gaps.push(...findLimitGaps(limit, outcomes, versions));
+    if (!limit.isOnlyLoosened) gaps.push(...findLimitGaps(limit, change, outcomes, versions));
   }
   limits.sort(
     (a, b) =>
@@ -175,16 +175,21 @@ function findDomainGaps(
 
 function findLimitGaps(
   { domain, name }: LimitPrediction,
+  change: ChangedRule | undefined,
   outcomes: readonly Outcome[],
   { old, next, overrides, durationMs }: Versions,
 ): string[] {
   const [before = [], after = []] = [old, next].map((version) =>
     outcomes.flatMap(({ client }) => version.listLimits(client)),
   );
-  const isHidden =
-    Boolean(overrides.find(domain)?.forced) ||
-    after.every(({ rule }) => rule.changedBy === 'override');
-  if (after.length > 0 && isHidden)
+  const isForced = Boolean(overrides.find(domain)?.forced);
+  const isHidden = (checks: typeof after): boolean =>
+    checks.length > 0 && (isForced || checks.every(({ rule }) => rule.changedBy === 'override'));
+  // An override can select one of a rule's limits.
+  const stricter = (change?.stricter ?? []).map(({ path }) =>
+    after.filter(({ rule }) => rule.path === path),
+  );
+  if ([after, ...stricter].some(isHidden))
     return [`an override hides what ${domain} ${name} will reject once the override expires`];
   if (before.some(({ limit }) => limit.isLeased && computeMemoryMs(limit) > durationMs))
     return [`${domain} ${name} is leased, so its count from before the observation is unknown`];
@@ -278,14 +283,13 @@ function average(
         0,
       ) / countRequests(outcomes),
   );
-  return toRange(first, second);
+  const { low, high } = toRange(first, second);
+  return { low, high: high - low < RANGE_WIDTH_MIN ? low : high };
 }
 
 export function toRange(...ends: [number, number]): Range {
-  const [low = 0, high = 0] = ends
-    .map((share) => Math.round(1e4 * share) / 1e4)
-    .sort((a, b) => a - b);
-  return { low, high: high - low < RANGE_WIDTH_MIN ? low : high };
+  const shares = ends.map((share) => Math.round(1e4 * share) / 1e4);
+  return { low: Math.min(...shares), high: Math.max(...shares) };
 }
 
 function isRejected([low]: readonly Shares[]): boolean {
