@@ -8,12 +8,12 @@ import { pause } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import { describeWithReleased } from '../../../support/programs.ts';
 import { startClusterFixture } from '../../../support/redis/cluster-fixture.ts';
-import { formatRequest, startReplica, startReplicaPair } from '../../../support/replica-pair.ts';
+import { startReplica, startReplicaPair } from '../../../support/replica-pair.ts';
 import { startService } from '../../../support/service.ts';
 import { NO_TERMINAL } from '../../../support/terminal.ts';
 
-const buildLimits = (requests: number, more = ''): string =>
-  `domain: shop\ndescriptors: [{ key: user, value: ann, rate_limit: { unit: day, requests_per_unit: ${requests}, ${more} } }]`;
+const buildLimits = (requests: number): string =>
+  `domain: shop\ndescriptors: [{ key: user, value: ann, rate_limit: { unit: day, requests_per_unit: ${requests} } }]`;
 const OLD = buildLimits(90_000_000);
 /** Lower, but far above the traffic. */
 const HARMLESS = buildLimits(80_000_000);
@@ -71,14 +71,6 @@ test("Redis stops, so another replica's requests are not seen", async () => {
   expect(await diff(a.url, HARMLESS, () => redis.kill())).toMatch(/^2\n.*incomplete/s);
 });
 
-test('a leased limit has a count that the sample does not show', async () => {
-  const replica = await startReplica(buildLimits(90_000_000, 'quota: leased'));
-  keepSending(replica, 'user=ann');
-  expect(await diff(replica.url, buildLimits(80_000_000, 'quota: leased'))).toMatch(
-    /^2\n.*shop user=ann is leased/s,
-  );
-});
-
 test('a quota group without Redis hides the other replicas', async () => {
   const [own, b, c] = [await freePort(), await freePort(), await freePort()];
   const env = {
@@ -90,21 +82,6 @@ test('a quota group without Redis hides the other replicas', async () => {
   const replica = await startReplica(OLD, { env });
   keepSending(replica, 'user=ann');
   expect(await diff(replica.url, HARMLESS)).toMatch(/^2\n.*other replicas in the quota group/s);
-});
-
-test('a new domain without rules starts to enforce request-supplied limits', async () => {
-  const replica = await startReplica(OLD.replace('shop', 'other'));
-  const next = createLimitsDirectory({
-    'other.yaml': OLD.replace('shop', 'other'),
-    'shop.yaml': 'domain: shop\ndescriptors: []',
-  });
-  const send = (text: string) => replica.json(formatRequest('shop', text));
-  keepSending({ send }, 'user=ann~1/MINUTE');
-  const [code, ...lines] = await replica.weir('diff', next, '--for', '2s', '--max-rejected', '10%');
-  expect([code, lines.at(-1)]).toEqual([
-    1,
-    expect.stringContaining('shop user would newly reject'),
-  ]);
 });
 
 test("in a Redis Cluster, a cut affects another replica's requests, except those that supply a limit", async () => {

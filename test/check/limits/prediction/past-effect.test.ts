@@ -1,27 +1,127 @@
-/** `weir diff --max-rejected 10%` on the history of simulated replicas. Unless a test says so, nothing is observed. */
+/** `weir diff --max-rejected 10%` on a traffic history. Unless a test says so, nothing is observed. */
+import { create } from '@bufbuild/protobuf';
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { expect, test } from 'vitest';
+import { RUNNING_MS } from '../../../../src/admin/live/replica-registry.ts';
 import { buildOverrides } from '../../../../src/check/limits/prediction/live-overrides.ts';
-import { compareLimits } from '../../../../src/config/edits/compare-limits.ts';
+import { ApiError, NoResponseError, UnsupportedMethodError } from '../../../../src/cli/errors.ts';
+import { readHistory } from '../../../../src/cli/prediction/read-history.ts';
+import { checkMaxRejected, formatHistory } from '../../../../src/cli/prediction/report.ts';
 import { formatChange, formatTotals } from '../../../../src/config/edits/format-comparison.ts';
+import { addCount } from '../../../../src/core/counting/count-histogram.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../src/core/counting/limit-history.ts';
 import { EMPTY_RECORD } from '../../../../src/customers/records/customer-record.ts';
+import { GetTrafficHistoryResponseSchema } from '../../../../src/gen/weir/admin/v1/traffic_pb.ts';
 import { readCommands } from '../../../support/docs/commands.ts';
-import { compile, SimulatedFleet, type TrafficSource } from './simulated-fleet.ts';
+import { limits, parseEdit } from './short-limits.ts';
+import { SimulatedFleet, type TrafficSource } from './simulated-fleet.ts';
 
 const MONDAY = Date.UTC(2026, 5, 1);
 
-const file = (...rules: string[]) =>
-  compile(`descriptors: [${rules.map((rule) => `{ ${rule} }`).join()}]`);
-const rate = (requests: number, unit: string, more: string): string =>
-  `rate_limit: { unit: ${unit}, requests_per_unit: ${requests}, ${more} }`;
-const user = (requests: number, unit = 'minute', more = ''): string =>
-  `key: user, ${rate(requests, unit, more)}`;
-const site = (requests: number, unit = 'minute', more = ''): string =>
-  `key: site, value: all, ${rate(requests, unit, more)}`;
+/** `high` of the requests reached a count of 64, and `capped` ones were not counted. The others reached 1. */
+function hour(index: number, requests: number, high = 0, capped = 0, cappedAt = 0) {
+  const counts = [0, requests - high - capped];
+  addCount(counts, 64, high);
+  return { start: timestampFromMs(MONDAY + index * HOUR_MS), requests, counts, capped, cappedAt };
+}
+type Hour = ReturnType<typeof hour>;
+
+/** The recording runs from Monday 00:00 for `length` hours. */
+async function recall(edit: string, length: number, hours: Hour[], error: Error | string = '') {
+  const [since, now] = [timestampFromMs(MONDAY), timestampFromMs(MONDAY + length * HOUR_MS)];
+  const getTrafficHistory: Parameters<typeof readHistory>[0]['getTrafficHistory'] = async ({
+    domain,
+    rules = [],
+  }) => {
+    if (error instanceof Error) throw error;
+    const recorded = rules
+      .slice(0, 10)
+      .map((rule) => (domain === 'shop' && rule !== 'ip' ? { since, hours } : {}));
+    return create(GetTrafficHistoryResponseSchema, { limits: recorded, now, error });
+  };
+  const history = await readHistory({ getTrafficHistory }, parseEdit(edit));
+  const { code, reasons } = checkMaxRejected(history, null, 0.1);
+  return { history, code, text: `${[...formatHistory(history), ...reasons].join('|')}|` };
+}
+
+const CUT = '600/m -> 32/m';
+const sliding = (old: number, next: number) => `${old}/m sliding -> ${next}/m sliding`;
+const [BUCKET, LOCKOUT] = ['600/m bucket -> 6/m bucket', `${CUT} block_for: 1h`];
+const SPARSE = [hour(5, 99), hour(6, 50, 50), hour(7, 50)];
+const [QUIET, BUSY] = [[hour(0, 100)], [hour(0, 100, 20)]];
+const stopped = (at: number) => [hour(0, 200, 0, 40, at)];
+
+/** The text is a part of the output, in which `|` ends a line. The limit `ip` has no history. */
+test.each<[string, string, number, Hour[], number, string]>([
+  ['exactly the maximum', CUT, 1, [hour(0, 100, 10)], 0, '10% in the last 60 minutes (100 req'],
+  ['above the maximum', CUT, 1, [hour(0, 100, 11)], 1, '11% in the last 60 minutes, more than'],
+  ['rejections that are not new', '32/m -> 16/m', 1, BUSY, 0, 'rejected 0% in'],
+  ['leaving shadow mode', 'shadow 32/m -> 32/m', 1, BUSY, 1, 'rejected 20% in'],
+  ['an earlier day', CUT, 40, [hour(14, 100, 20), hour(30, 900)], 1, 'since 2026-06-01 14:00 UTC:'],
+  ['this hour', CUT, 3.5, [hour(0, 900), hour(3, 100, 20)], 1, 'today from 03:00 to 03:30 UTC,'],
+  ['equal hours', CUT, 3, [hour(0, 100, 20), hour(1, 200, 40)], 1, '01:00 to 02:00 UTC, more'],
+  ['a sparse hour does not fail', CUT, 3, [hour(0, 99, 99), hour(1, 9000)], 0, 'rejected 1% in'],
+  ['sparse hours add up', CUT, 30, SPARSE, 1, '50% in the last day (100 requests)|shop'],
+  ['a sparse day passes', CUT, 24, [hour(0, 1)], 0, 'rejected 0% in the last day (1 request)|'],
+  ['less than a sparse day does not', CUT, 23, [hour(0, 99)], 2, 'may lack the daily peak'],
+  ['a day without requests', CUT, 48, [], 2, 'since 2026-06-02 00:00 UTC'],
+  ['a whole window', '600/d -> 32/d', 24, QUIET, 0, 'rejected 0%'],
+  ['less than a window', '600/d -> 32/d', 23, QUIET, 2, 'cannot predict this edit'],
+  ['a month has not peaked', '600/month -> 32/month', 999, QUIET, 2, 'cannot predict this edit'],
+  ['a month that fails already', '600/month -> 32/month', 1, BUSY, 1, 'at least 20%'],
+  ['a sliding window', sliding(600, 32), 1, [hour(0, 100, 50)], 1, 'rejected 20% to 50% in'],
+  ['a range that includes the maximum', sliding(600, 32), 1, BUSY, 2, '8% to 20% in the last'],
+  ['a narrow range that includes it', CUT, 1, [hour(0, 200, 16, 8, 16)], 2, 'rejected 8% to 12%'],
+  ['a range that is too narrow to show', CUT, 1, [hour(0, 1000, 80, 1, 16)], 0, 'rejected 8% in'],
+  ['a full sliding window', sliding(60, 56), 1, [hour(0, 200, 40, 1, 60)], 2, '% to 20%'],
+  ['a window that was higher', sliding(56, 48), 1, [hour(0, 200, 40, 1, 64)], 0, 'rejected 0% in'],
+  ['requests that the limit capped', CUT, 1, stopped(600), 0, 'rejected 0% in'],
+  ['requests that a lower limit capped', CUT, 1, stopped(599), 2, 'rejected 0% to 20%'],
+  ['capped in shadow mode', 'shadow 32/m -> 32/m', 1, stopped(32), 1, 'rejected 20% in'],
+  ['capped below the new limit', 'shadow 32/m -> 33/m', 1, stopped(32), 2, 'rejected 0% to 20%'],
+  ['capped in another window', 'shadow 32/m -> 32/s', 1, stopped(32), 2, 'cannot predict'],
+  ['a token bucket', BUCKET, 0.5, [hour(0, 3600, 3000)], 2, 'its peak: 2 requests/s in the last'],
+  ['a lockout can fail', LOCKOUT, 1, BUSY, 1, 'at least 20%'],
+  ['a lockout cannot pass', LOCKOUT, 1, [hour(0, 100, 7)], 2, 'at least 7% in the last'],
+  ['another window', '600/m -> 32/h', 1, BUSY, 2, 'cannot predict this edit'],
+  ['a shared counter', 'a=b 32/m -> a=b 100/h', 1, [hour(0, 1000, 300)], 1, 'at least 50%'],
+  ['no history', 'ip 600/m -> ip 32/m', 1, QUIET, 2, '--for 0 skips the observation|'],
+  ['a new rule too', `${CUT}; ip 6/m`, 1, QUIET, 2, '--for 0 skips'],
+  ['a raise too', 'ip 6/m; 600/m -> ip 9/m; 32/m', 1, QUIET, 0, 'History of shop user since'],
+  ['a new required key', '-> required_keys: [org]', 1, QUIET, 2, '--for 0 skips'],
+  ['a raise with a required key', '6/m -> required_keys: [org]; 9/m', 1, QUIET, 2, '--for 0 skips'],
+])('%s', async (_, edit, length, hours, expectedCode, expected) => {
+  const { code, text } = await recall(edit, length, hours);
+  expect([code, text]).toEqual([expectedCode, expect.stringContaining(expected)]);
+});
+
+test.each([
+  ['lacks other replicas', 'Redis timed out', 'cannot read the traffic history: Redis timed out'],
+  ['is refused', new ApiError('unavailable', 'no Redis'), 'read the traffic history: no Redis'],
+  ['is not supported', new UnsupportedMethodError(), 'not available: it requires a server with'],
+])('a history that %s settles nothing', async (_, error, expected) => {
+  const { code, text, history } = await recall(CUT, 1, QUIET, error);
+  expect([code, text]).toEqual([2, expect.stringContaining(expected)]);
+  expect(history).toMatchObject({ settled: [], gaps: [expect.any(String)] });
+});
+
+test('a server that stops ends the command', async () => {
+  await expect(recall(CUT, 1, QUIET, new NoResponseError())).rejects.toThrow(NoResponseError);
+});
+
+test('every limit of a large edit is checked, and the worst is shown first', async () => {
+  const keys = Array.from({ length: 51 }, (_, n) => `k${n}`);
+  const [old, next] = [600, 99].map((size) => keys.map((key) => `${key} ${size}/m`).join(';'));
+  const { code, text } = await recall(`${old}; 600/m -> ${next}; 32/m`, 1, [hour(0, 100, 7)]);
+  expect(code).toBe(0);
+  expect(text).toMatch(/^History of shop user .*\|and 2 more\|$/);
+});
+
+// The remaining tests record the history on simulated replicas.
 
 /** Spreads each minute's requests evenly. `perMinute` gets the time since MONDAY. */
 const paced =
-  (perMinute: (ms: number) => number, descriptors = ['user=ann', 'site=all']): TrafficSource =>
+  (perMinute: (ms: number) => number, descriptors = ['user=ann']): TrafficSource =>
   (secondMs) => {
     const count = secondMs % MINUTE_MS === 0 ? perMinute(secondMs - MONDAY) : 0;
     const toCall = (_: unknown, n: number) => ({
@@ -30,25 +130,21 @@ const paced =
     });
     return Array.from({ length: count }, toCall);
   };
-/** Monday has 100 requests per minute from 14:00 to 15:00. */
-const peak = paced((ms) => (Math.floor(ms / HOUR_MS) === 14 ? 100 : 2));
 const steady = paced(() => 60);
+const PRO = { domain: 'shop', descriptor: 'user=pro', record: { ...EMPTY_RECORD, plan: 'pro' } };
 
-function record(
-  old: string,
-  source: TrafficSource,
-  ms: number,
-  overrides = buildOverrides([], []),
-) {
-  const fleet = new SimulatedFleet(file(old), source, overrides, MONDAY);
+function record(old: ReturnType<typeof limits>, source: TrafficSource, ms: number, from = MONDAY) {
+  const fleet = new SimulatedFleet(old, source, buildOverrides([], [PRO]), from);
   fleet.run(ms);
   return fleet;
 }
 
 test('prints what the README and the guide show', async () => {
-  const [old, next] = [600, 36].map((n) => user(n, 'minute', 'name: users')) as [string, string];
-  const { code, lines } = await record(old, peak, DAY_MS + 3 * HOUR_MS).check(file(next), 0);
-  const comparison = compareLimits(file(old), file(next));
+  const [old, next] = ['600/m name: users', '36/m name: users'];
+  const peak = paced((ms) => (Math.floor(ms / HOUR_MS) === 14 ? 100 : 2));
+  const fleet = record(limits(old), peak, DAY_MS + 3 * HOUR_MS);
+  const { code, lines } = await fleet.check(limits(next), 0);
+  const { comparison } = parseEdit(`${old} -> ${next}`);
   const changes = [...comparison.changes.flatMap(formatChange), formatTotals(comparison)];
   for (const page of ['README.md', 'docs/guides/testing-limits.md']) {
     const command = readCommands(page).find(({ line }) => line.endsWith('--max-rejected 10%'));
@@ -56,180 +152,52 @@ test('prints what the README and the guide show', async () => {
   }
 });
 
-test('the busiest hour of an earlier day counts', async () => {
-  const fleet = record(user(600), peak, DAY_MS + 16 * HOUR_MS);
-  expect((await fleet.check(file(user(80)), 0)).reasons).toEqual([
-    'shop user would have rejected 20% on Monday from 14:00 to 15:00 UTC, more than --max-rejected 10%',
-  ]);
-  expect((await fleet.check(file(user(96)), 0)).code).toBe(0);
+const reporting: TrafficSource = (atMs) => [
+  { atMs, descriptors: ['user=ann'], hits: 0, reported: 101 },
+];
+const mixed: TrafficSource = (ms) => [...steady(ms), ...paced(() => 20, ['user=pro'])(ms)];
+const PLANS = 'plans: { pro: 900 }';
+
+test.each<[string, string, string, TrafficSource, number, RegExp]>([
+  ['a limit of 0', '600/m', '0/m', steady, 1, /rejected 100% in/],
+  ['uncounted rejections', '33/m sliding', '32/m sliding', steady, 2, /% to /],
+  ['a leased limit', '600/m quota: leased', '6/m quota: leased', steady, 2, /cannot predict/],
+  ['a plan does not use the number', `600/m ${PLANS}`, `56/m ${PLANS}`, mixed, 0, /rejected 5% in/],
+  ['reported costs that reject already', '1100/m', '900/m', reporting, 0, /rejected [234]% in/],
+])('10 recorded minutes: %s', async (_, old, next, source, expectedCode, expected) => {
+  const { code, lines } = await record(limits(old), source, 10 * MINUTE_MS).check(limits(next), 0);
+  expect([code, lines[1]]).toEqual([expectedCode, expect.stringMatching(expected)]);
 });
 
 test.each([
-  ['a fixed window', '', /would have rejected 67% in the last 45 s/],
-  ['a token bucket', 'algorithm: token_bucket', /would have rejected at least [34]\d% /],
-])('%s was ten times as busy a moment ago', async (_, algorithm, reason) => {
-  const source: TrafficSource = (secondMs) =>
-    Array.from({ length: secondMs < MONDAY + 20_000 ? 60 : 6 }, (_call, n) => ({
-      atMs: secondMs + n,
-      descriptors: ['site=all'],
-    }));
-  const fleet = record(site(150, 'second', algorithm), source, 45_000);
-  const { code, reasons } = await fleet.check(file(site(15, 'second', algorithm)), 10_000);
-  expect([code, ...reasons]).toEqual([1, expect.stringMatching(reason)]);
-});
-
-const SLIDING = 'algorithm: sliding_window';
-const BUCKET = 'algorithm: token_bucket';
-const LOCKOUT = 'block_for: 1h';
-
-test.each<[string, string, string[], number, string]>([
-  ['just below the maximum', user(600), [user(56)], 0, 'rejected 7% in the last 10 minutes'],
-  ['above the maximum', user(600), [user(48)], 1, 'rejected 20% in'],
-  ['a limit of 0', user(600), [user(0)], 1, 'rejected 100% in'],
-  ['rejections that are not new', user(32), [user(28)], 0, 'rejected 7% in'],
-  [
-    'rejections that were not counted',
-    user(33, 'minute', SLIDING),
-    [user(32, 'minute', SLIDING)],
-    2,
-    '% to ',
-  ],
-  ['leaving shadow mode', `shadow_mode: true, ${user(48)}`, [user(48)], 1, 'rejected 20% in'],
-  ['a sliding window', user(600, 'minute', SLIDING), [user(20, 'minute', SLIDING)], 1, '% to 9'],
-  [
-    'a generous sliding window',
-    user(600, 'minute', SLIDING),
-    [user(70, 'minute', SLIDING)],
-    0,
-    'rejected 0%',
-  ],
-  [
-    'a token bucket',
-    user(600, 'minute', BUCKET),
-    [user(6, 'minute', BUCKET)],
-    2,
-    'its peak: 1 requests/s',
-  ],
-  ['a lockout', user(600, 'minute', LOCKOUT), [user(48, 'minute', LOCKOUT)], 1, 'at least 20%'],
-  ['a new lockout', user(600), [user(56, 'minute', LOCKOUT)], 2, 'at least 7%'],
-  ['another window', user(600), [user(600, 'hour')], 2, 'cannot predict this edit'],
-  ['another window on a shared counter', site(600), [site(100, 'hour')], 1, 'at least 8'],
-  [
-    'a window longer than the history',
-    user(9000, 'hour'),
-    [user(900, 'hour')],
-    2,
-    'cannot predict',
-  ],
-  [
-    'a leased limit',
-    site(600, 'minute', 'quota: leased'),
-    [site(6, 'minute', 'quota: leased')],
-    2,
-    'cannot predict',
-  ],
-  [
-    'a lower plan too',
-    user(600, 'minute', 'plans: { pro: 900 }'),
-    [user(99, 'minute', 'plans: { pro: 9 }')],
-    2,
-    'cannot predict',
-  ],
-  ['an exception for the client', user(600), [user(6), `value: ann, ${user(600)}`], 2, '--for 0'],
-  ['a new rule too', user(600), [user(99), site(6)], 2, '--for 0'],
-])('a request per second for 10 minutes: %s', async (_, old, next, expectedCode, text) => {
-  const { code, lines } = await record(old, steady, 10 * MINUTE_MS).check(file(...next), 0);
-  expect([code, lines.join('\n')]).toEqual([expectedCode, expect.stringContaining(text)]);
+  ['capped hits stay unknown', '20/m sliding', '600/m sliding', '70/m sliding', 2, / 0% to 3\d%/],
+  ["an earlier window's counts are ignored", '9000/h', '600/m', '64/m', 0, /0% .* \(120 requests/],
+  ['a new algorithm is followed', '600/m sliding', '600/m', '32/m', 1, /rejected 47% in/],
+])('after a reload, %s', async (_, first, second, next, expectedCode, expected) => {
+  const tallies = new Map();
+  const fleet = record(limits(first, tallies), steady, 2 * MINUTE_MS, MONDAY + 58 * MINUTE_MS);
+  fleet.reload(limits(second, tallies));
+  fleet.run(2 * MINUTE_MS);
+  const { code, lines } = await fleet.check(limits(next), 0);
+  expect([code, lines[1]]).toEqual([expectedCode, expect.stringMatching(expected)]);
 });
 
 test.each([
-  ['an hour with few requests does not fail', 2 * HOUR_MS, DAY_MS, 0],
-  ['a day with few requests passes', 12 * HOUR_MS, DAY_MS + HOUR_MS, 0],
-  ['an hour with few requests does not pass', 0, HOUR_MS, 2],
-])('%s', async (name, burstMs, lengthMs, expected) => {
-  const [burst, intervalMs] = name.includes('fail') ? [20, 5 * MINUTE_MS] : [1, HOUR_MS];
-  const source = paced((ms) => (ms === burstMs ? burst : Number(ms % intervalMs === 0)));
-  const { code } = await record(user(600), source, lengthMs).check(file(user(2)), 0);
+  ['a quiet observation does not overrule harm', 60, 0, '32/m', 1],
+  ['a conclusive history needs no traffic', 60, 0, '99/m', 0],
+  ['a busy observation does not overrule it', 60, 600, '99/m', 0],
+  ['the observation decides if it is not conclusive', 1, 600, '9/m', 1],
+])('%s', async (_, before, during, next, expected) => {
+  const source = paced((ms) => (ms < 2 * MINUTE_MS ? before : during));
+  const { code } = await record(limits('900/m'), source, 2 * MINUTE_MS).check(limits(next), 2000);
   expect(code).toBe(expected);
 });
 
-test('a monthly limit cannot pass before its counts have peaked', async () => {
-  const fleet = record(
-    user(90_000, 'month'),
-    paced(() => 1),
-    DAY_MS + HOUR_MS,
-  );
-  expect((await fleet.check(file(user(9000, 'month')), 0)).code).toBe(2);
-  expect((await fleet.check(file(user(900, 'month')), 0)).code).toBe(1);
-});
-
-test("a customer with a plan is not held to the limit's own number", async () => {
-  const plan = { domain: 'shop', descriptor: 'user=ann', record: { ...EMPTY_RECORD, plan: 'pro' } };
-  const source: TrafficSource = (ms) => [...steady(ms), ...paced(() => 20, ['user=bob'])(ms)];
-  const limit = (requests: number) => user(requests, 'minute', 'plans: { pro: 900 }');
-  const fleet = record(limit(600), source, 10 * MINUTE_MS, buildOverrides([], [plan]));
-  const { code, lines } = await fleet.check(file(limit(16)), 0);
-  expect([code, lines[1]]).toEqual([0, expect.stringContaining('rejected 5% in')]);
-});
-
-test('after a raise, the requests that the earlier limit did not count are unknown', async () => {
-  const fleet = record(user(20, 'minute', SLIDING), steady, 10 * MINUTE_MS);
-  fleet.reload(file(user(600, 'minute', SLIDING)));
-  const { code, reasons } = await fleet.check(file(user(30, 'minute', SLIDING)), 0);
-  expect([code, ...reasons]).toEqual([2, expect.stringMatching(/rejected 0% to 6\d%/)]);
-});
-
-test('the counts of an earlier window are ignored', async () => {
-  const fleet = record(user(9000, 'hour'), steady, HOUR_MS);
-  fleet.reload(file(user(600)));
-  fleet.run(10 * MINUTE_MS);
-  const { code, lines } = await fleet.check(file(user(64)), 0);
-  expect([code, ...lines]).toEqual([
-    0,
-    'History of shop user since 2026-06-01 01:00 UTC:',
-    '    would have rejected 0% in the last 10 minutes (600 requests)',
-    '    the history covers less than a day, so it may lack the daily peak',
-  ]);
-});
-
-test('the history follows an edit that changes only the algorithm', async () => {
-  const tallies = new Map();
-  const version = (more: string) =>
-    compile(`descriptors: [{ ${user(600, 'minute', more)} }]`, tallies);
-  const fleet = new SimulatedFleet(version(SLIDING), steady, buildOverrides([], []), MONDAY);
-  fleet.run(10 * MINUTE_MS);
-  fleet.reload(version(''));
-  fleet.run(10 * MINUTE_MS);
-  expect((await fleet.check(file(user(30)), 0)).code).toBe(1);
-});
-
-test('a conclusive history needs no traffic during an observation', async () => {
-  const source = paced((ms) => (ms < 5 * MINUTE_MS ? 60 : 0));
-  const { code, prediction } = await record(user(600), source, HOUR_MS).check(
-    file(user(99)),
-    10_000,
-  );
-  expect([code, prediction?.unpredicted.length]).toEqual([0, 1]);
-});
-
-test('requests that a reported cost already rejects are not new', async () => {
-  const source: TrafficSource = (atMs) => [
-    { atMs, descriptors: ['user=ann'], hits: 0, reported: 101 },
-  ];
-  const fleet = record(user(1100), source, 10 * MINUTE_MS);
-  expect((await fleet.check(file(user(900)), 0)).lines[1]).toMatch(/rejected [234]% in/);
-});
-
-test('every limit of a large edit is checked', async () => {
-  const keys = Array.from({ length: 25 }, (_, n) => `k${n}`);
-  const limits = (requests: number) =>
-    file(...keys.map((key) => `key: ${key}, ${rate(requests, 'minute', '')}`));
-  const source = paced(
-    () => 60,
-    keys.map((key) => `${key}=ann`),
-  );
-  const fleet = new SimulatedFleet(limits(600), source, buildOverrides([], []), MONDAY);
-  fleet.run(2 * MINUTE_MS);
-  const { code, history } = await fleet.check(limits(99), 0);
-  expect([code, history.limits.length]).toEqual([0, 25]);
+test.each([
+  ['is running', 0, 2, ['cannot check --max-rejected 10%: weir-3 sent no sample']],
+  ['has stopped', RUNNING_MS, 0, []],
+])('a replica that sends no sample and %s', async (_, silentMs, code, reasons) => {
+  const fleet = record(limits('9/s'), steady, 0);
+  fleet.otherReplicas.push({ id: '3', name: 'weir-3', silentMs });
+  expect(await fleet.check(limits('5/s'), 2000)).toMatchObject({ code, reasons });
 });

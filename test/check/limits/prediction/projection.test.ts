@@ -1,0 +1,73 @@
+/** Unless a row says otherwise, a counter gets a request per second throughout an observation of a minute. */
+import { expect, test } from 'vitest';
+import {
+  type Activity,
+  countRegulars,
+  projectRate,
+} from '../../../../src/check/limits/prediction/projection.ts';
+import type { Rule } from '../../../../src/core/rules/rule.ts';
+import { parseEdit } from './short-limits.ts';
+
+const STEADY = {
+  stored: undefined,
+  isShared: false,
+  firstMs: 0,
+  lastMs: 59_000,
+  requests: 60,
+  hits: 60,
+};
+const BURST = { firstMs: 1000, lastMs: 27_999 };
+const SHARED = { isShared: true };
+const stored = (used: number | undefined, minutesLeft: number, isLockedOut = false) => ({
+  stored: { rule: 'user', used, resetMs: 60_000 * minutesLeft, isLockedOut },
+});
+
+/** The last two numbers are the lasting rate at each end of the range, as a multiple of the observed rate. */
+test.each<[string, string, Partial<Activity> & { regulars?: number }, number, number]>([
+  ['a shared counter lasts', '9/h', { ...SHARED, lastMs: 27_000 }, 1, 1],
+  ['a burst on a shared counter may recur', '9/h', { ...SHARED, ...BURST }, 0, 1],
+  ['checks without hits use nothing', '9/h', { ...SHARED, hits: 0 }, 0, 0],
+  ['a client outlasts a minute', '9/m', {}, 1, 1],
+  ['a client may outlast a lockout', '9/m block_for: 1h', {}, 0, 1],
+  ['a client may last an hour', '9/h', {}, 0, 1],
+  ["a client's burst ends", '9/h', { ...BURST, regulars: 99 }, 0, 0],
+  ['10 regulars last an hour', '9/h', { regulars: 10 }, 1, 1],
+  ['9 regulars may not', '9/h', { regulars: 9 }, 0, 1],
+  ['regulars do not prove a day', '9/d', { regulars: 999 }, 0, 1],
+  ['10 active minutes prove an hour', '9/h', stored(540, 51), 1, 1],
+  ['9 active minutes do not', '9/h', stored(480, 51), 0, 0.9],
+  ['a large count is not a long time', '9/h', stored(1140, 56), 0, 4],
+  ['30 of 40 minutes make a regular', '9/h', stored(1740, 21), 1, 1],
+  ['28 of 40 minutes do not', '9/h', stored(1620, 21), 0, 0.7],
+  ['unless no client leaves', '9/h', { ...stored(1620, 21), regulars: 1 }, 1, 1],
+  ['a newcomer has no lasting rate', '9/h', stored(0, 21), 0, 0],
+  ['unless no client leaves', '9/h', { ...stored(0, 21), regulars: 1 }, 0, 1],
+  ['a day that was busier so far', '9/d', stored(28_740, 1201), 1, 2],
+  ['a day that was quieter so far', '9/d', { ...stored(7140, 1201), ...SHARED }, 0.5, 1],
+  ['a sliding count covers a whole window', '9/h sliding', stored(1770, 59), 0, 0.5],
+  ["a bucket's level shows no rate", '9/h bucket', stored(1770, 21), 0, 1],
+  ['a bucket remembers until it is full', '1/m bucket, burst: 60', {}, 0, 1],
+  ['a count during a lockout shows no rate', '9/h', stored(1740, 21, true), 0, 1],
+  ['an unread count shows no rate', '9/h', stored(undefined, 21), 0, 1],
+  ['the observation replaces a short count', '9/m', { ...stored(50, 0.5), ...BURST }, 0, 0],
+])('%s', (_, text, { regulars = 0, ...more }, low, high) => {
+  const [{ limit }] = parseEdit(`-> ${text}`).all.flatMap(({ next }) => next) as [Rule];
+  const activity = { ...STEADY, isEvenlyPaced: true, limit, ...more };
+  expect(projectRate(activity, regulars, 60_000, 'low')).toBeCloseTo(low);
+  expect(projectRate(activity, regulars, 60_000, 'high')).toBeCloseTo(high);
+});
+
+test.each([
+  ['is silent for 6 of its intervals', 12_000, 58_000, 24, 2],
+  ['arrives later than that', 12_001, 58_001, 24, 0],
+  ['leaves earlier than that', 1999, 47_999, 24, 0],
+  ['is fast, and silent for a tenth of the time', 6000, 59_000, 999, 2],
+  ['passes by with 2% of the requests', 0, 0, 2, 2],
+  ['passes by with 3% of the requests', 0, 0, 3, 0],
+])('the number of regulars, if the second client %s', (_, firstMs, lastMs, requests, expected) => {
+  const activities = [
+    { ...STEADY, requests: 98 },
+    { firstMs, lastMs, requests },
+  ] as Activity[];
+  expect(countRegulars(activities, 60_000)).toBe(expected);
+});
