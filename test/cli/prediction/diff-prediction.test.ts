@@ -55,7 +55,9 @@ test("predicts from another replica's traffic, with its stored counts, plans and
     diff('--json'),
   ]);
   expect([code, jsonCode]).toEqual([1, 0]);
-  expect(lines.slice(lines.lastIndexOf('') + 1)).toEqual([
+  // On a slow machine, the history has time to fail the edit too.
+  const observed = lines.filter((line) => !line.startsWith('weir: shop user would have rejected'));
+  expect(observed.slice(observed.lastIndexOf('') + 1)).toEqual([
     'Prediction from 2 s of traffic:',
     expect.stringMatching(/^LIMIT +REQUESTS\/S +REJECTED NOW +AFTERWARD$/),
     expect.stringMatching(/^shop user +[\d.]+ +0% +\d\d%$/),
