@@ -15,12 +15,13 @@ import {
   type TailRequestsResponse,
   TailRequestsResponseSchema,
 } from '../../../src/gen/weir/admin/v1/traffic_pb.ts';
-import { parseEdit } from '../../check/limits/prediction/short-limits.ts';
+import { parseEdit, rule } from '../../check/limits/prediction/short-limits.ts';
 
 interface Setup {
   /** The requests per second of `user=0`, `user=1` and so on. */
   readonly rates?: readonly number[];
-  readonly sent?: { hitsAddend?: number; limit?: { requestsPerUnit: number; unit: number } };
+  /** Further fields of each sampled descriptor. */
+  readonly sent?: object;
   readonly lateMs?: number;
   readonly page?: Partial<Omit<TailRequestsResponse, '$typeName' | '$unknown'>>;
   /** The requests that each poll drops, for each listener in turn. */
@@ -77,6 +78,9 @@ const set = (effect: NonNullable<NonNullable<Setup['override']>['effect']>, targ
   override: { target: { domain: 'shop', rule: 'user', ...target }, effect },
 });
 const FIRST = { rule: '', entries: [{ key: 'user', value: '0' }] };
+const NESTED = `-> customer_key: user; { key: user, descriptors: [${rule(60, 'key: path')}] }`;
+const PATH = { entries: [...FIRST.entries, { key: 'path', value: '/' }] };
+const SLOW = { requestsPerUnit: 1, unit: 1, unitMultiplier: 2 };
 const LIMITED = set({ case: 'limit', value: '1/second' }, FIRST);
 
 test.each<[string, string, Setup, number, string]>([
@@ -93,10 +97,12 @@ test.each<[string, string, Setup, number, string]>([
   ['SHADOW_MODE', HARM, { page: { isShadowMode: true } }, 1, 'SHADOW_MODE is set'],
   ['a cost', CUT, { sent: { hitsAddend: 2 } }, 1, 'user 2 0% 50%'],
   ['a supplied limit', CUT, { sent: { limit: { requestsPerUnit: 1, unit: 1 } } }, 0, '50% 50%'],
+  ['a supplied limit for 2 s', CUT, { sent: { limit: SLOW } }, 0, '75% 75%'],
   ['a scaled limit', HARM, set({ case: 'scale', value: 2 }), 2, 'user 2 0% 0%'],
   ['a forced mode', HARM, set({ case: 'mode', value: 'closed' }), 2, 'user 2 100% 100%'],
   ["one client's limit", CUT, { rates: [2, 2], ...LIMITED }, 0, 'user 4 25% 25%'],
   ['a blocked customer', CUT, { rates: [2, 2], blocked: 'user=0' }, 0, 'user 4 50% 50%'],
+  ['a customer key', NESTED, { sent: PATH, blocked: 'user=0' }, 1, 'path 2 0% 100%'],
   ['a server without customers', CUT, failing('failed_precondition'), 0, 'user 2 0% 0%'],
   ['unreadable customers', CUT, failing('unavailable'), 2, 'limits are not applied: no Redis'],
   ['a reload that may turn a raise into a cut', RAISE, { isCurrent: false }, 2, 'limits changed'],
@@ -109,6 +115,7 @@ test.each<[string, string, Setup, number, string]>([
   const text = prediction && formatPrediction(prediction).join().replaceAll(/ +/g, ' ');
   const { code } = checkMaxRejected(history, prediction, 0.1);
   expect([code, text]).toEqual([expectedCode, expect.stringContaining(expected)]);
+  expect(prediction?.clients.countUnknown).toEqual([]);
   expect(prediction?.isOnlyLoosened).toBe(edit === RAISE && setup.isCurrent !== false);
   expect(prediction?.isServerTooOld === true).toBe(setup === TOO_OLD);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { POOL, parseEdit, rule } from './short-limits.ts';
+import { POOL, pair, parseEdit, rule } from './short-limits.ts';
 
 const QUOTA = 'key: user, quota_mode: true';
 const VIP = 'vip 9/d replaces: [{ name: ip }]';
@@ -20,6 +20,7 @@ test.each([
   ['a raise that never counts them', `${ATOMIC}; 60/m -> ${ATOMIC}; 90/m`, 'loosened'],
   ['a raise that still replaces', `${IP}; ${VIP} -> ${IP}; ${VIP.replace('9', '99')}`, 'loosened'],
   ['a lower number', '60/m -> 59/m', 'resized'],
+  ["a cut of a rule's second limit", `${pair(60)} -> ${pair(30)}`, 'resized'],
   ['a raise and a cut', '60/m; ip 9/m -> 90/m; ip 8/m', 'resized'],
   ['a cut of a replaced limit', `${IP}; ${VIP} -> ${LOWER_IP}; ${VIP}`, 'resized'],
   ['a raise that leaves shadow mode', 'shadow 60/m -> 90/m', 'resized'],

@@ -38,7 +38,7 @@ test.each<[string, string, Partial<Activity> & { regulars?: number }, number, nu
   ['9 active minutes do not', '9/h', stored(480, 51), 0, 0.9],
   ['a large count is not a long time', '9/h', stored(1140, 56), 0, 4],
   ['30 of 40 minutes make a regular', '9/h', stored(1740, 21), 1, 1],
-  ['28 of 40 minutes do not', '9/h', stored(1620, 21), 0, 0.7],
+  ['29 of 40 minutes do not', '9/h', stored(1680, 21), 0, 0.725],
   ['unless no client leaves', '9/h', { ...stored(1620, 21), regulars: 1 }, 1, 1],
   ['a newcomer has no lasting rate', '9/h', stored(0, 21), 0, 0],
   ['unless no client leaves', '9/h', { ...stored(0, 21), regulars: 1 }, 0, 1],

@@ -9,7 +9,7 @@ import { parseDescriptor } from '../../../../src/core/rules/parse-descriptor.ts'
 import type { Descriptor } from '../../../../src/core/rules/request.ts';
 import type { Override } from '../../../../src/customers/overrides/override-set.ts';
 import { readCommands } from '../../../support/docs/commands.ts';
-import { POOL, parseEdit, rule } from './short-limits.ts';
+import { POOL, pair, parseEdit, rule } from './short-limits.ts';
 
 type Sampled = CallGroup['descriptors'][number];
 type Options = Partial<
@@ -69,8 +69,6 @@ const [ANN, BOB, SITE, ONCE] = [ann({}), send('user=bob'), send('site=all'), ann
 const [BOTH, OFFICE] = [send('site=all + user=ann'), send('ip=10.1.2.3')];
 const SUPPLIED = ann({ limit: { requestsPerUnit: 30, unit: 2, unitMultiplier: 1 } });
 const network = (requests: number) => rule(requests, 'key: ip, cidr: [10.0.0.0/8]');
-const pair = (fast: number, slow = 99_999) =>
-  `{ key: user, rate_limits: [{ name: slow, unit: day, requests_per_unit: ${slow} }, { name: fast, unit: minute, requests_per_unit: ${fast} }] }`;
 const SWAP = '30/m; user=bob 60/m -> 60/m; user=bob 30/m';
 const TYPO = 'user=ann 90/m -> user=anne 90/m';
 const ATOMIC = 'charge: all_or_nothing; site=all 30/m';

@@ -39,4 +39,9 @@ export function rule(requests: number, keys: string): string {
   return `{ ${keys}, rate_limit: { unit: minute, requests_per_unit: ${requests} } }`;
 }
 
+/** Returns a rule with the limits `slow`, per day, and `fast`, per minute. */
+export function pair(fast: number, slow = 99_999): string {
+  return `{ key: user, rate_limits: [{ name: slow, unit: day, requests_per_unit: ${slow} }, { name: fast, unit: minute, requests_per_unit: ${fast} }] }`;
+}
+
 export const POOL = 'key: user, value: a*, share_threshold: true';
