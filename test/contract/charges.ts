@@ -8,6 +8,7 @@ import {
   ChargePolicy,
   type CounterStore,
 } from '../../src/limiter/counter-store.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
 
 export type TestCharge = Partial<Omit<Charge, 'limit' | 'before' | 'after' | 'resetMs'>> &
   TestLimit & { key: string };
@@ -40,6 +41,9 @@ export function charge(fields: TestCharge): Charge {
     limit: buildLimit(fields),
   };
 }
+
+/** With a real clock, call this before a test charges the default limit, whose window ends on Thursdays at 00:00 UTC. */
+export const ensureTimeInWeek = (): Promise<void> => ensureTimeInWindow(7 * 86_400, 30);
 
 /** Builds a limit from the limit fields of a test charge. The default is 10 per week. */
 export function buildLimit({ limit = 10, unit = Unit.WEEK, ...fields }: TestLimit): Limit {

@@ -1,5 +1,5 @@
 /** The contract of CounterStore, which each adapter's tests run. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { UNIT_NAMES, UNIT_SECONDS, Unit } from '../../src/core/rules/unit.ts';
 import { Calendar, createRetentionWindow, LimitWindow } from '../../src/core/rules/window.ts';
 import type { WallMs } from '../../src/core/time.ts';
@@ -15,6 +15,7 @@ import {
   allOrNothingGroup,
   buildGroup,
   charge,
+  ensureTimeInWeek,
   group,
   Model,
   readings,
@@ -80,6 +81,7 @@ export function counterStoreContract(
       store = fixture.store;
     });
     afterAll(() => fixture.close());
+    beforeEach(ensureTimeInWeek);
 
     /**
      * Runs `send` on a new key, after `prepare`. If the clock shows that the window ended during `send`, the readings

@@ -7,6 +7,7 @@ import { freePort } from '../support/free-ports.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, type ServiceOptions, startService } from '../support/service.ts';
 import { NO_TERMINAL } from '../support/terminal.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
@@ -63,6 +64,7 @@ class AdminReplica {
 }
 
 test('applies an override on all replicas, including new ones and during a Redis outage', async () => {
+  await ensureTimeInWindow(86_400, 60);
   const redis = await startRedis();
   onTestFinished(() => redis[Symbol.asyncDispose]());
   const options = { redisPort: redis.port };

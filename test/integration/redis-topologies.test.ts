@@ -14,7 +14,7 @@ const FILES = {
   'shop.yaml': `
 domain: shop
 descriptors:
-  - { key: user, rate_limit: { unit: week, requests_per_unit: 3 } }
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 3 } }
   - { key: path, rate_limit: { unit: second, requests_per_unit: 1000 } }
 `,
 };

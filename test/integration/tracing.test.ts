@@ -20,8 +20,8 @@ const SPAN = 'b7ad6b7169203331';
 const FILES = {
   'shop.yaml': `domain: shop
 descriptors:
-  - { key: user, rate_limit: { unit: day, requests_per_unit: 1 } }
-  - { key: ip, rate_limit: { unit: day, requests_per_unit: 100 } }
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 1 } }
+  - { key: ip, rate_limit: { unit: year, requests_per_unit: 100 } }
 `,
 };
 const REQUEST = {

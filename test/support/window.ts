@@ -1,5 +1,5 @@
 /** Windows are aligned to the wall clock, so a test that counts requests must not span the end of a window. */
-import { pause } from './child.ts';
+import { pause } from './waiting.ts';
 
 /** Waits for the next window if the current one has less than `neededSeconds` left. */
 export async function ensureTimeInWindow(

@@ -4,6 +4,7 @@ import { vi } from 'vitest';
 import { ErrorCounts } from '../../../src/counters/redis/error-counts.ts';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { RedisEvent, RedisStoreOptions } from '../../../src/counters/redis/redis-options.ts';
+import { ensureTimeInWeek } from '../../contract/charges.ts';
 import {
   type RedisServer,
   type RedisServerOptions,
@@ -32,6 +33,7 @@ export async function startFixture(
   options: Partial<RedisStoreOptions> = {},
   serverOptions: RedisServerOptions = {},
 ): Promise<Fixture> {
+  await ensureTimeInWeek();
   const server = await startRedis(serverOptions);
   const events: RedisEvent[] = [];
   const store = new RedisCounterStore({

@@ -7,7 +7,7 @@ import { type RedisEvent, resolveRedisOptions } from '../../../src/counters/redi
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import { charge, group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { startFixture } from './fixture.ts';
+import { BUSY_TIMEOUTS, startFixture } from './fixture.ts';
 
 const throwing = {
   onComplete: () => {
@@ -91,7 +91,7 @@ test("logs an exception from a call's reply listener", async () => {
   const { promise, resolve } = Promise.withResolvers<string>();
   const address = { host: '127.0.0.1', port: fixture.server.port };
   const onEvent = ({ kind, text }: RedisEvent) => kind === 'error' && resolve(text);
-  const options = resolveRedisOptions({ address, keyFormat: 'exact', onEvent });
+  const options = resolveRedisOptions({ address, keyFormat: 'exact', ...BUSY_TIMEOUTS, onEvent });
   const connection = new RedisConnection(options, () => {});
   await connection.start();
   const onReply = () => {

@@ -53,13 +53,15 @@ test('reports a call that arrives after first deadline as not applied', async ()
 });
 
 test("uses the caller's deadline if it is earlier than the store's", async () => {
-  await using fixture = await startFixture({ timeoutMs: 20_000, silenceMaxMs: 60_000 });
+  await using fixture = await startManualClockFixture({ timeoutMs: 20_000, silenceMaxMs: 60_000 });
   expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
   fixture.server.freeze();
   const shortDeadline = sendGroups(fixture.store, [
-    buildGroup(group({ key: 'k' }).charges, { deadlineMs: performance.now() + 100 }),
+    buildGroup(group({ key: 'k' }).charges, { deadlineMs: 100 }),
   ]);
   const longDeadline = sendGroups(fixture.store, [group({ key: 'k', hits: 10 })]);
+  await waitForCalls(fixture.store, 2);
+  fixture.clock.now = 100;
   const timedOut = await shortDeadline;
   expect(readings(timedOut)).toEqual([['timeout']]);
   const outcome = waitForOutcome(timedOut);
@@ -71,21 +73,23 @@ test("uses the caller's deadline if it is earlier than the store's", async () =>
 });
 
 test('releases a concurrency slot that was granted after the deadline', async () => {
-  await using fixture = await startFixture({ timeoutMs: 20_000, silenceMaxMs: 60_000 });
+  await using fixture = await startManualClockFixture({ timeoutMs: 20_000, silenceMaxMs: 60_000 });
   const now = Date.now;
   const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
   const guard = new GuardedCounterStore({
     inner: fixture.store,
     local,
-    monotonic: () => performance.now(),
+    monotonic: () => fixture.clock.now,
   });
   const counter = { key: 'k', window: createConcurrencyWindow(600_000, 9), limit: 9 };
   expect(await sendCharge(guard, counter)).toBe('0>1');
   fixture.server.freeze();
   const shortDeadline = sendGroups(guard, [
-    buildGroup(group(counter, counter).charges, { deadlineMs: performance.now() + 100 }),
+    buildGroup(group(counter, counter).charges, { deadlineMs: 100 }),
   ]);
   const longDeadline = sendGroups(guard, [group(counter)]);
+  await waitForCalls(fixture.store, 2);
+  fixture.clock.now = 100;
   expect(readings(await shortDeadline)).toEqual([['timeout']]);
   fixture.server.thaw();
   expect(readings(await longDeadline)).toEqual([['3>4']]);

@@ -8,7 +8,7 @@ import { listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
 import { startForwarder } from '../../support/servers/forwarder.ts';
 import { until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { startDeployment } from './deployment.ts';
+import { LONG_REDIS_TIMEOUT, startDeployment } from './deployment.ts';
 import { hangUp } from './hang-up.ts';
 
 const formatLimits = (keys: string, limit = 1_000_000): string =>
@@ -56,7 +56,7 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
     const address = { socket_address: { address: '127.0.0.1', port_value: network.port } };
     const endpoints = [{ lb_endpoints: [{ endpoint: { address } }] }];
     const cluster = { load_assignment: { cluster_name: 'weir', endpoints } };
-    const deployment = await deploy(filter, {}, cluster, limit);
+    const deployment = await deploy(filter, LONG_REDIS_TIMEOUT, cluster, limit);
     network.target = deployment.replicas[0]?.ports.grpc ?? 0;
     /** Must be Envoy's first calls, because the network holds only new connections. */
     const sendDelayed = async (count: number): Promise<void> => {
@@ -90,7 +90,7 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
   });
 
   test('a client that hangs up is not billed, but counts toward the limit', async () => {
-    const { envoy, application, redis, list, admin } = await deploy({}, { REDIS_TIMEOUT: '1m' });
+    const { envoy, application, redis, list, admin } = await deploy({}, LONG_REDIS_TIMEOUT);
     await envoy.statuses(1, '/', ACME);
     redis.freeze();
     for (let client = 0; client < 5; client++) await hangUp(envoy, 'acme');
@@ -147,9 +147,8 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
   test('a retry with an idempotency key is billed once, and adds to the total once', async () => {
     const initial_metadata = [{ key: 'idempotency-key', value: 'always-the-same' }];
     const grpc_service = { envoy_grpc: { cluster_name: 'weir' }, initial_metadata };
-    const { envoy, list, redisPort } = await deploy({
-      rate_limit_service: { transport_api_version: 'V3', grpc_service },
-    });
+    const filter = { rate_limit_service: { transport_api_version: 'V3', grpc_service } };
+    const { envoy, list, redisPort } = await deploy(filter, LONG_REDIS_TIMEOUT);
     await envoy.statuses(6, '/', ACME);
     expect(await list()).toMatchObject({ code: 0, row: { allowed: 1 } });
     const redis = new Redis({ host: '127.0.0.1', port: redisPort });

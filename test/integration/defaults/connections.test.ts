@@ -13,7 +13,7 @@ import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { Service } from '../../support/service.ts';
-import { startDeployment } from './deployment.ts';
+import { LONG_REDIS_TIMEOUT, startDeployment } from './deployment.ts';
 
 const limits = `domain: shop
 descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 2 } }]
@@ -47,7 +47,8 @@ describeWithEnvoy('connections with default settings', (envoyPath) => {
   test('replicas share a limit, also after a restart', async () => {
     await using redis = await startRedis();
     const redisUrl = `127.0.0.1:${redis.port}`;
-    await using deployment = await startDeployment({ envoyPath, limits, redisUrl, replicas: 2 });
+    const options = { envoyPath, limits, redisUrl, env: LONG_REDIS_TIMEOUT };
+    await using deployment = await startDeployment({ ...options, replicas: 2 });
     expect(await deployment.envoy.statuses(6, '/', ANN)).toEqual(TWO_OF_SIX);
     await deployment.restart(0);
     expect(await deployment.envoy.statuses(2, '/', ANN)).toEqual([429, 429]);
@@ -98,6 +99,7 @@ describeWithEnvoy('connections with default settings', (envoyPath) => {
       replicas: 2,
       cluster: { transport_socket: MTLS },
       env: {
+        ...LONG_REDIS_TIMEOUT,
         REDIS_TLS: 'true',
         REDIS_TLS_CACERT: CA,
         GRPC_SERVER_USE_TLS: 'true',
@@ -125,6 +127,7 @@ describeWithEnvoy('connections with default settings', (envoyPath) => {
       limits: '',
       redisUrl: `redis://127.0.0.1:${redis.port}?db=3&password=pw`,
       env: {
+        ...LONG_REDIS_TIMEOUT,
         RUNTIME_ROOT: tmpdir(),
         RUNTIME_SUBDIRECTORY: basename(directory),
         RUNTIME_WATCH_ROOT: '',

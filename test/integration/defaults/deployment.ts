@@ -24,6 +24,9 @@ import {
 
 type Env = Readonly<Record<string, string>>;
 
+/** For tests of exact counts that are not about timeouts. By default, a Redis that stalls for 250 ms causes local counting. */
+export const LONG_REDIS_TIMEOUT = { REDIS_TIMEOUT: '1m' };
+
 export interface DeploymentOptions {
   readonly envoyPath: string;
   /** A limits file for the domain `shop`. The headers x-user and x-customer become the descriptors user and customer. */

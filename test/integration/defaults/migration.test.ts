@@ -8,7 +8,7 @@ import { Envoy } from '../../support/servers/envoy.ts';
 import { type Bootstrap, listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
 import { startStatsd } from '../../support/servers/statsd-server.ts';
 import { type Service, startService } from '../../support/service.ts';
-import { buildCluster, startDeployment } from './deployment.ts';
+import { buildCluster, LONG_REDIS_TIMEOUT, startDeployment } from './deployment.ts';
 
 const PAGE = 'getting-started/migrating.md';
 const limits = `domain: shop
@@ -43,6 +43,7 @@ describeWithEnvoy('the shadow cut-over', (envoyPath) => {
     await using redis = await startRedis();
     await using statsd = await startStatsd();
     const env = {
+      ...LONG_REDIS_TIMEOUT,
       LIMIT_RESPONSE_HEADERS_ENABLED: 'true',
       USE_PROMETHEUS: 'false',
       USE_STATSD: 'true',

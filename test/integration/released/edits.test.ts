@@ -27,6 +27,9 @@ describeWithReleased(PREVIOUS_RELEASE, 'the record of edits', (main) => {
 
     old.write('shop.yaml', buildLimits('shop', 20));
     await pod.load([buildLimits('shop', 20)]);
+    // The history may have the edit from the other replica before the old one has reloaded.
+    const listLoggedEdits = () => old.child.output.match(/msg="limits changed"/g);
+    await expect.poll(listLoggedEdits).toHaveLength(2);
     await expect.poll(readHistory).toContain('20/day (was 50/day)');
     const next = await startRecorder(port, [buildLimits('shop', 20)]);
     expect(next.recorded).toEqual([]);
@@ -35,6 +38,6 @@ describeWithReleased(PREVIOUS_RELEASE, 'the record of edits', (main) => {
       'shop went from 50/day to 20/day',
     ]);
     await old.stop();
-    expect(old.child.output.match(/msg="limits changed"/g)).toHaveLength(2);
+    expect(listLoggedEdits()).toHaveLength(2);
   });
 });

@@ -8,6 +8,7 @@ import { createClusterStore } from '../../../../src/counters/redis/cluster/clust
 import type { RedisClusterStore } from '../../../../src/counters/redis/cluster/redis-cluster-store.ts';
 import type { HostPort, RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import type { CounterStore } from '../../../../src/limiter/counter-store.ts';
+import { ensureTimeInWeek } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import type { ClusterFixture } from '../../../support/redis/cluster-fixture.ts';
 import { BUSY_TIMEOUTS } from '../fixture.ts';
@@ -32,6 +33,7 @@ export async function startStore(
   servers: ClusterFixture | readonly HostPort[],
   options: Partial<ClusterOptions> = {},
 ): Promise<StoreFixture> {
+  await ensureTimeInWeek();
   const events: RedisEvent[] = [];
   const transitions: string[] = [];
   const recordTransition =

@@ -12,6 +12,7 @@ import type {
   RedisEvent,
   RedisStoreOptions,
 } from '../../../../src/counters/redis/redis-options.ts';
+import { ensureTimeInWeek } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import type { RedisProxy } from '../../../support/redis/redis-proxies.ts';
@@ -39,6 +40,7 @@ export interface StartedStore {
 }
 
 export async function startProxyFixture(start: StartProxy): Promise<ProxyFixture> {
+  await ensureTimeInWeek();
   const servers = await Promise.all(Array.from({ length: SERVERS }, () => startRedis()));
   return createFixture(servers, await start(servers.map(({ port }) => port)));
 }

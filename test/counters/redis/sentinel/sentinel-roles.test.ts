@@ -5,6 +5,7 @@ import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts
 import { SentinelSource } from '../../../../src/counters/redis/sentinel/sentinel-source.ts';
 import { until } from '../../../support/child.ts';
 import { encodeRespArray, startFakeRedis } from '../fake-redis.ts';
+import { BUSY_TIMEOUTS, expireStartAfterError, openStore } from '../fixture.ts';
 
 /** Starts a fake Sentinel that reports the primary at `port` and the given replicas. */
 function startFakeSentinel(port: () => number, replicas: readonly number[] = []) {
@@ -24,17 +25,8 @@ function startServerWithRoles(roles: string[]) {
   });
 }
 
-async function open(port: number) {
-  const events: RedisEvent[] = [];
-  const store = new RedisCounterStore({
-    address: { primary: 'rl', sentinels: [{ host: '127.0.0.1', port }] },
-    keyFormat: 'exact',
-    startMaxMs: 10_000,
-    onEvent: (event) => events.push(event),
-  });
-  await store.start();
-  return { store, events, [Symbol.asyncDispose]: () => store.close() };
-}
+const toAddress = (port: number) => ({ primary: 'rl', sentinels: [{ host: '127.0.0.1', port }] });
+const open = (port: number) => openStore({ address: toAddress(port) });
 
 test('searches again if the server has become a replica by the time it is connected', async () => {
   await using redis = await startServerWithRoles(['master', 'slave', 'slave', 'master']);
@@ -51,12 +43,15 @@ test('reports the error of a server that denies ROLE', async () => {
     name === 'role' ? '-NOPERM no right to role\r\n' : undefined,
   );
   await using sentinel = await startFakeSentinel(() => redis.port);
+  const events: RedisEvent[] = [];
   const store = new RedisCounterStore({
-    address: { primary: 'rl', sentinels: [{ host: '127.0.0.1', port: sentinel.port }] },
+    address: toAddress(sentinel.port),
     keyFormat: 'exact',
+    ...BUSY_TIMEOUTS,
     startMaxMs: 2000,
+    onEvent: (event) => events.push(event),
   });
-  await expect(store.start()).rejects.toThrow(
+  await expect(expireStartAfterError(store, 2000, events)).rejects.toThrow(
     `127.0.0.1:${redis.port} is the reported primary; 127.0.0.1:${redis.port}: NOPERM no right to role`,
   );
   await store.close();

@@ -17,7 +17,7 @@ import {
   type SentinelFixture,
   startSentinelFixture,
 } from '../../../support/redis/sentinel-fixture.ts';
-import { BUSY_TIMEOUTS } from '../fixture.ts';
+import { BUSY_TIMEOUTS, expireStartAfterError } from '../fixture.ts';
 
 /** A failover takes about 1 s, but a Sentinel that stalls for 2 s enters TILT mode for 30 s. */
 const FAILOVER_MS_MAX = 60_000;
@@ -28,6 +28,7 @@ interface StartedStore extends AsyncDisposable {
   readonly started: Promise<void>;
 }
 
+/** With `startMaxMs`, the start times out after the first error. */
 function startStore(
   address: SentinelAddress,
   options: Partial<RedisStoreOptions> = {},
@@ -40,12 +41,9 @@ function startStore(
     onEvent: (event) => events.push(event),
     ...options,
   });
-  return {
-    store,
-    events,
-    started: store.start(),
-    [Symbol.asyncDispose]: () => store.close(),
-  };
+  const { startMaxMs } = options;
+  const started = startMaxMs ? expireStartAfterError(store, startMaxMs, events) : store.start();
+  return { store, events, started, [Symbol.asyncDispose]: () => store.close() };
 }
 
 function getAddress(fixture: SentinelFixture): SentinelAddress {
