@@ -1,17 +1,14 @@
 /** Two replicas without REDIS_TYPE behave behind a sharding proxy as they do with REDIS_TYPE=PROXY. */
 
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { freePort } from '../support/free-ports.ts';
 import { describeWithEnvoy, describeWithTwemproxy } from '../support/programs.ts';
+import { startOneNodeCluster } from '../support/redis/one-node-cluster.ts';
 import { type RedisProxy, startEnvoyProxy, Twemproxy } from '../support/redis/redis-proxies.ts';
-import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';
 import { until } from '../support/waiting.ts';
 
@@ -24,7 +21,6 @@ descriptors:
 };
 const BLOCK = ['customer', 'block', 'shop', 'user=bad', '--reason', 'x'];
 const REFUSAL = [1, expect.stringContaining('require a direct connection to Redis (no proxy)')];
-const TEST_MS_MAX = 180_000;
 
 type Replica = Awaited<ReturnType<typeof startAdminReplica>>;
 type StartProxy = (serverPorts: number[]) => Promise<RedisProxy>;
@@ -48,9 +44,7 @@ async function expectProxyBehavior(a: Replica, b: Replica): Promise<void> {
 }
 
 function defineTests(startProxy: StartProxy): void {
-  test('customer commands are refused, the status is healthy, and counts are shared', {
-    timeout: TEST_MS_MAX,
-  }, async () => {
+  test('customer commands are refused, the status is healthy, and counts are shared', async () => {
     const redisPort = await startShards(startProxy);
     const [a, b] = [
       await startAdminReplica({ files, redisPort }),
@@ -65,9 +59,7 @@ function defineTests(startProxy: StartProxy): void {
       expect(code, lines.join('\n')).toBe(0);
   });
 
-  test('a proxy that is unavailable at startup is detected later', {
-    timeout: TEST_MS_MAX,
-  }, async () => {
+  test('a proxy that is unavailable at startup is detected later', async () => {
     const [proxyPort, redisPort] = [await startShards(startProxy), await freePort()];
     const [a, b] = [
       await startAdminReplica({ files, redisPort }),
@@ -87,8 +79,6 @@ function defineTests(startProxy: StartProxy): void {
       await until(
         () => weir('customer', 'list', 'shop'),
         (lines) => lines.join().includes('no proxy'),
-        TEST_MS_MAX,
-        100,
       );
     await expectProxyBehavior(a, b);
     expect(await a.metrics()).not.toMatch(/^weir_replication_problem.* 1$/m);
@@ -97,8 +87,6 @@ function defineTests(startProxy: StartProxy): void {
     const [, ...effects] = await until(
       () => a.weir(...credit),
       ([code]) => code === 0,
-      TEST_MS_MAX,
-      100,
     );
     expect(effects.join('\n')).toContain('0 of 10 used');
     expect(effects.join('\n')).not.toContain('weir usage shows');
@@ -113,9 +101,7 @@ describeWithTwemproxy('behind twemproxy', (program) => {
   const startProxy: StartProxy = (ports) => Twemproxy.start(program, ports);
   defineTests(startProxy);
 
-  test('the supervisor of several workers detects the proxy too', {
-    timeout: TEST_MS_MAX,
-  }, async () => {
+  test('the supervisor of several workers detects the proxy too', async () => {
     const ADMIN_PORT = String(await freePort());
     const REDIS_URL = `127.0.0.1:${await startShards(startProxy)}`;
     await using service = await startService({
@@ -125,32 +111,14 @@ describeWithTwemproxy('behind twemproxy', (program) => {
     await until(
       () => service.child.output,
       (log) => log.includes('weir serves'),
-      TEST_MS_MAX,
     );
     expect(await runAdminCli({ ADMIN_PORT }, BLOCK)).toEqual(REFUSAL);
   });
 });
 
-test('behind a proxy that enforces hash slots, blocks reach both replicas, and events are written', {
-  timeout: TEST_MS_MAX,
-}, async () => {
-  // A cluster of one node serves every slot, and rejects keys of two slots.
-  const directory = mkdtempSync(join(tmpdir(), 'weir-hash-slots-'));
-  const cluster = ['--cluster-enabled', 'yes', '--cluster-port', String(await freePort())];
-  const server = await startRedis({ args: ['--dir', directory, ...cluster] });
-  const redis = new Redis(server.port, '127.0.0.1');
-  onTestFinished(async () => {
-    redis.disconnect();
-    await server[Symbol.asyncDispose]();
-    rmSync(directory, { recursive: true });
-  });
-  await redis.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383);
-  await until(
-    () => redis.cluster('INFO'),
-    (info) => info.includes('cluster_state:ok'),
-    TEST_MS_MAX,
-    100,
-  );
+test('behind a proxy that enforces hash slots, blocks reach both replicas, and events are written', async () => {
+  const server = await startOneNodeCluster();
+  onTestFinished(() => server[Symbol.asyncDispose]());
   const env = { EVENTS_STREAM: 'events', REDIS_URL: `127.0.0.1:${server.port}` };
   const options = { files, redisPort: server.port, env };
   const [a, b] = [await startAdminReplica(options), await startAdminReplica(options)];
@@ -158,8 +126,6 @@ test('behind a proxy that enforces hash slots, blocks reach both replicas, and e
   await until(
     () => b.check('user', 'bad', 0),
     (status) => status === 429,
-    TEST_MS_MAX,
-    100,
   );
   expect((await runAdminCli(env, ['events'])).join()).toContain('service-started');
 });

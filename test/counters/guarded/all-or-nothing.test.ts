@@ -1,14 +1,13 @@
 /** All-or-nothing groups during an outage. */
 import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import {
   allOrNothingGroup,
   readings,
   sendGroups,
   type TestCharge,
 } from '../../contract/charges.ts';
+import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
 const NOW = 100 * 3_600_000;
@@ -17,11 +16,7 @@ const LOCAL = { unit: Unit.HOUR, failureMode: 'local' } as const;
 function createFixture() {
   const inner = new FailingStore(() => NOW);
   inner.failure = { code: 'unavailable', text: 'gone' };
-  const guard = new GuardedCounterStore({
-    inner,
-    local: { store: new MemoryCounterStore({ now: () => NOW }), replicas: 1, now: () => NOW },
-    monotonic: () => 0,
-  });
+  const guard = createGuard(inner, () => NOW);
   const send = async (...fields: TestCharge[]): Promise<readonly string[]> =>
     readings(await sendGroups(guard, [allOrNothingGroup(...fields)]))[0] as readonly string[];
   return { guard, askWhole: send };

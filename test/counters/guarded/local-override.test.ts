@@ -1,7 +1,6 @@
 /** Groups of a domain that is forced `local`. */
 import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { ChargePolicy } from '../../../src/limiter/counter-store.ts';
 import {
@@ -11,14 +10,14 @@ import {
   sendGroups,
   type TestCharge,
 } from '../../contract/charges.ts';
+import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
 const NOW = 100 * 3_600_000;
 
 function createFixture(replicas = 1) {
   const inner = new FailingStore(() => NOW);
-  const local = { store: new MemoryCounterStore({ now: () => NOW }), replicas, now: () => NOW };
-  return { inner, guard: new GuardedCounterStore({ inner, local, monotonic: () => 0 }) };
+  return { inner, guard: createGuard(inner, () => NOW, { replicas }) };
 }
 
 const createCharge = (overrides: Partial<TestCharge> = {}) =>

@@ -1,10 +1,9 @@
 /** Hits must be replayed within the window in which they were allowed. */
 import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/waiting.ts';
+import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
 const HOUR_MS = 3_600_000;
@@ -17,9 +16,7 @@ test.each([
   let wall = 100 * HOUR_MS;
   const now = () => wall;
   const inner = new FailingStore(now);
-  const guard = new GuardedCounterStore({
-    inner,
-    local: { store: new MemoryCounterStore({ now }), replicas: 1, now },
+  const guard = createGuard(inner, now, {
     monotonic: () => 5000,
     ...(callMsMax === undefined ? {} : { callMsMax }),
   });
@@ -43,8 +40,7 @@ test.each([
 test('counts an entry as pending until its replay completes', async () => {
   const now = () => 100 * HOUR_MS;
   const inner = new FailingStore(now);
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  const guard = new GuardedCounterStore({ inner, local, monotonic: () => 5000 });
+  const guard = createGuard(inner, now, { monotonic: () => 5000 });
   inner.setFailure({ code: 'unavailable', text: 'gone' });
   await sendGroups(guard, [group({ key: 'k', unit: Unit.HOUR, failureMode: 'local' })]);
   inner.setFailure(null);

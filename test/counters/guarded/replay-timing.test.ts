@@ -1,18 +1,16 @@
 import { expect, test, vi } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeGroup, StoreFailure } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendGroups } from '../../contract/charges.ts';
+import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
 const UNAVAILABLE: StoreFailure = { code: 'unavailable', text: 'gone' };
 const now = () => 360_000_000;
 
-function startGuard(): { readonly inner: FailingStore; readonly guard: GuardedCounterStore } {
+function startGuard() {
   const inner = new FailingStore(now);
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  return { inner, guard: new GuardedCounterStore({ inner, local, monotonic: () => 0 }) };
+  return { inner, guard: createGuard(inner, now) };
 }
 
 function request(hits: number): ChargeGroup {

@@ -3,18 +3,16 @@ import { expect, test } from 'vitest';
 import { createConcurrencyWindow } from '../../../src/core/rules/window.ts';
 import { FAILURE_MODES } from '../../../src/core/verdict/failure-mode.ts';
 import { isOver } from '../../../src/core/verdict/reading.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { group, sendCharge, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/waiting.ts';
+import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
 test.each(FAILURE_MODES)('replays slot releases in failure mode %s', async (failureMode) => {
   let clock = 7_200_000;
   const now = (): number => clock;
   const inner = new FailingStore(now);
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  const guard = new GuardedCounterStore({ inner, local, monotonic: now });
+  const guard = createGuard(inner, now, { monotonic: now });
   const fields = { key: 'k', window: createConcurrencyWindow(60_000, 9), limit: 9, failureMode };
   const takeSlot = async (): Promise<number> => {
     const taken = group(fields);
@@ -41,8 +39,7 @@ test.each(FAILURE_MODES)('replays slot releases in failure mode %s', async (fail
 test('grants one slot for each release that a full store has rejected', async () => {
   const now = (): number => 7_200_000;
   const inner = new FailingStore(now);
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  const guard = new GuardedCounterStore({ inner, local, monotonic: now });
+  const guard = createGuard(inner, now, { monotonic: now });
   const fields = {
     key: 'k',
     window: createConcurrencyWindow(60_000, 3),

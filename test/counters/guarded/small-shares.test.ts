@@ -7,10 +7,9 @@ import {
   type LimitWindow,
 } from '../../../src/core/rules/window.ts';
 import { isOver } from '../../../src/core/verdict/reading.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { type ChargeGroup, ChargePolicy } from '../../../src/limiter/counter-store.ts';
 import { buildGroup, charge, type TestCharge } from '../../contract/charges.ts';
+import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
 const REPLICAS = 6;
@@ -29,8 +28,7 @@ function createFixture(limit: number, window: LimitWindow) {
   const clock = { now: 6_000_000 };
   const now = (): number => clock.now;
   const inner = new FailingStore(now);
-  const local = { store: new MemoryCounterStore({ now }), replicas: REPLICAS, now };
-  const guard = new GuardedCounterStore({ inner, local, monotonic: () => 0 });
+  const guard = createGuard(inner, now, { replicas: REPLICAS });
   const isAllowed = (fields: Partial<TestCharge> = {}, group: Partial<ChargeGroup> = {}) => {
     const sent = charge({ key: 'k', limit, window, failureMode: 'local', ...fields });
     guard.charge([buildGroup([sent], group)], { onComplete: () => {} });

@@ -1,10 +1,9 @@
 /** Unresolved outcomes are queried even if there is no traffic. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeOutcome } from '../../../src/limiter/counter-store.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
+import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }));
@@ -15,8 +14,7 @@ test.each(['applied', 'unknown'] as const)(
   async (outcome) => {
     const now = () => 0;
     const inner = new FailingStore(now);
-    const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-    const guard = new GuardedCounterStore({ inner, local, monotonic: now });
+    const guard = createGuard(inner, now);
     let reportOutcome: (outcome: ChargeOutcome) => void = () => {};
     inner.failure = {
       code: 'unavailable',

@@ -1,16 +1,17 @@
 /** A dedicated Redis server, a store connected to it, and a plain client to inspect its keys. */
 import { Redis } from 'ioredis';
-import { vi } from 'vitest';
+import { onTestFinished, vi } from 'vitest';
 import { ErrorCounts } from '../../../src/counters/redis/error-counts.ts';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { RedisEvent, RedisStoreOptions } from '../../../src/counters/redis/redis-options.ts';
+import type { ChargeGroup, ChargeOutcome } from '../../../src/limiter/counter-store.ts';
 import { ensureTimeInWeek } from '../../contract/charges.ts';
 import {
   type RedisServer,
   type RedisServerOptions,
   startRedis,
 } from '../../support/redis/redis-server.ts';
-import { until } from '../../support/waiting.ts';
+import { pause, until } from '../../support/waiting.ts';
 
 /**
  * Timeouts that outlast a stall. `timeoutMs` alone is not enough, because the store drops a connection that is silent
@@ -80,6 +81,39 @@ export async function waitForCalls(store: RedisCounterStore, count: number): Pro
     () => store.calls,
     (calls) => calls >= count,
   );
+}
+
+/** Resolves with the first group's outcome once it is known. */
+export function waitForOutcome([first]: readonly ChargeGroup[]): Promise<ChargeOutcome> {
+  const outcome = first?.failure?.outcome;
+  if (outcome === undefined) throw new Error('the group has no pending outcome');
+  return new Promise((resolve) => outcome.onKnown(resolve));
+}
+
+/** Returns the `now` and `reach` of a contract fixture whose windows follow the clock of this Redis. */
+export function followRedisClock(redis: Redis) {
+  const now = async (): Promise<number> => {
+    const [seconds, micros] = await redis.time();
+    return Number(seconds) * 1000 + Math.floor(Number(micros) / 1000);
+  };
+  const reach = async (time: number): Promise<void> => {
+    for (let left = time - (await now()); left > 0; left = time - (await now())) await pause(left);
+  };
+  return { now, reach };
+}
+
+/** Creates a store for a loopback port, without starting it. The store closes when the test finishes. */
+export function createStore(port: number, options: Partial<RedisStoreOptions> = {}) {
+  const events: RedisEvent[] = [];
+  const store = new RedisCounterStore({
+    address: { host: '127.0.0.1', port },
+    keyFormat: 'exact',
+    ...BUSY_TIMEOUTS,
+    onEvent: (event) => events.push(event),
+    ...options,
+  });
+  onTestFinished(() => store.close());
+  return { store, events };
 }
 
 export interface OpenOptions extends Partial<RedisStoreOptions> {

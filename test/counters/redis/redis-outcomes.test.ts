@@ -2,12 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { createConcurrencyWindow } from '../../../src/core/rules/window.ts';
 import { DeferredOutcome } from '../../../src/counters/deferred-outcome.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { CallOutcomes } from '../../../src/counters/redis/call-outcomes.ts';
 import { RedisClock } from '../../../src/counters/redis/redis-clock.ts';
-import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
-import type { ChargeGroup, ChargeOutcome } from '../../../src/limiter/counter-store.ts';
+import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import {
   allOrNothingGroup,
   buildGroup,
@@ -17,22 +14,17 @@ import {
   sendGroups,
 } from '../../contract/charges.ts';
 import { pause, until } from '../../support/child.ts';
+import { createGuard } from '../guarded/create-guard.ts';
 import { startFakeRedis } from './fake-redis.ts';
 import {
-  BUSY_TIMEOUTS,
+  createStore,
   listCounterKeys,
   startFixture,
   startManualClockFixture,
   waitForCalls,
   waitForHealth,
+  waitForOutcome,
 } from './fixture.ts';
-
-/** Resolves with the first group's outcome once it is known. */
-function waitForOutcome([first]: readonly ChargeGroup[]): Promise<ChargeOutcome> {
-  return new Promise((resolve) => {
-    first?.failure?.outcome?.onKnown(resolve);
-  });
-}
 
 test('reports a call that arrives after first deadline as not applied', async () => {
   await using fixture = await startManualClockFixture({ timeoutMs: 300, silenceMaxMs: 60_000 });
@@ -74,13 +66,7 @@ test("uses the caller's deadline if it is earlier than the store's", async () =>
 
 test('releases a concurrency slot that was granted after the deadline', async () => {
   await using fixture = await startManualClockFixture({ timeoutMs: 20_000, silenceMaxMs: 60_000 });
-  const now = Date.now;
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  const guard = new GuardedCounterStore({
-    inner: fixture.store,
-    local,
-    monotonic: () => fixture.clock.now,
-  });
+  const guard = createGuard(fixture.store, Date.now, { monotonic: () => fixture.clock.now });
   const counter = { key: 'k', window: createConcurrencyWindow(600_000, 9), limit: 9 };
   expect(await sendCharge(guard, counter)).toBe('0>1');
   fixture.server.freeze();
@@ -210,15 +196,13 @@ test.each([
   ['never started', 'ERR no such thing', undefined],
 ])('for a script that %s, the outcome is %s', async (_, error, expectedOutcome) => {
   await using fake = await startFakeRedis(`-${error}\r\n`);
-  const address = { host: '127.0.0.1', port: fake.port };
-  const store = new RedisCounterStore({ address, keyFormat: 'exact', ...BUSY_TIMEOUTS });
+  const { store } = createStore(fake.port);
   await store.start();
   const [first] = (await sendGroups(store, [group({ key: 'k' })])) as [ChargeGroup];
   expect(first.failure?.code).toBe('refused');
   expect(first.failure?.outcome === undefined ? undefined : await waitForOutcome([first])).toBe(
     expectedOutcome,
   );
-  await store.close();
 });
 
 test('resolves pending outcomes when the store closes', async () => {

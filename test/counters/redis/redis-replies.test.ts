@@ -1,13 +1,11 @@
 /** A malformed reply must neither produce counts nor crash the process. */
 import { describe, expect, test } from 'vitest';
 import { ErrorCounts } from '../../../src/counters/redis/error-counts.ts';
-import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
-import type { RedisEvent } from '../../../src/counters/redis/redis-options.ts';
 import { ScriptReply } from '../../../src/counters/redis/script-reply.ts';
 import type { ChargeOutcome } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendGroups, stopGroup } from '../../contract/charges.ts';
 import { encodeScriptReply, packIntegers, startFakeRedis } from './fake-redis.ts';
-import { BUSY_TIMEOUTS } from './fixture.ts';
+import { createStore } from './fixture.ts';
 
 const UNEXPECTED = { code: 'refused', text: 'redis: unexpected reply' };
 
@@ -90,8 +88,7 @@ const replies: [string, string][] = [
 
 async function chargeFake(reply: string, keyFormat: 'exact' | 'reference') {
   await using fake = await startFakeRedis(reply);
-  const address = { host: '127.0.0.1', port: fake.port };
-  const store = new RedisCounterStore({ address, keyFormat, ...BUSY_TIMEOUTS });
+  const { store } = createStore(fake.port, { keyFormat });
   await store.start();
   const first = sendGroups(store, [group({ key: 'a' })]);
   const second = sendGroups(store, [stopGroup({ key: 'b' }, { key: 'c' })]);
@@ -123,19 +120,8 @@ describe.each(['exact', 'reference'] as const)('with %s keys', (keyFormat) => {
 
 test('counts every malformed reply, and throttles its log lines', async () => {
   await using fake = await startFakeRedis('+OK\r\n');
-  const address = { host: '127.0.0.1', port: fake.port };
   const errors = new ErrorCounts();
-  const events: RedisEvent[] = [];
-  const onEvent = (event: RedisEvent) => events.push(event);
-  const monotonic = () => 0;
-  const store = new RedisCounterStore({
-    address,
-    keyFormat: 'exact',
-    ...BUSY_TIMEOUTS,
-    errors,
-    onEvent,
-    monotonic,
-  });
+  const { store, events } = createStore(fake.port, { errors, monotonic: () => 0 });
   await store.start();
   for (const hits of [1, 1, 0]) await sendGroups(store, [group({ key: 'a', hits })]);
   const errorEvents = events

@@ -1,10 +1,9 @@
 import { Redis } from 'ioredis';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import { type ContractFixture, counterStoreContract } from '../../contract/counter-store.ts';
-import { pause } from '../../support/child.ts';
 import { describeWithRedis, findRedisProgram } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { BUSY_TIMEOUTS } from './fixture.ts';
+import { BUSY_TIMEOUTS, followRedisClock } from './fixture.ts';
 
 async function createFixture(
   keyFormat: 'exact' | 'reference',
@@ -15,22 +14,10 @@ async function createFixture(
   const store = new RedisCounterStore({ address, keyFormat, ...BUSY_TIMEOUTS });
   const redis = new Redis(server.port);
   await store.start();
-  const now = async () => {
-    if (keyFormat === 'reference') return Date.now();
-    const [seconds, micros] = await redis.time();
-    return Number(seconds) * 1000 + Math.floor(Number(micros) / 1000);
-  };
   return {
     store,
-    now,
-    reach: async (time) => {
-      for (
-        let remainingMs = time - (await now());
-        remainingMs > 0;
-        remainingMs = time - (await now())
-      )
-        await pause(remainingMs);
-    },
+    // Reference keys follow the replica's clock, which on this host is the Redis clock.
+    ...followRedisClock(redis),
     atomicGroupsLast: true,
     close: async () => {
       await store.close();

@@ -2,10 +2,9 @@
 import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { ALGORITHMS, createMeteredWindow } from '../../../src/core/rules/window.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { group, sendGroups, type TestCharge } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
+import { createGuard } from '../guarded/create-guard.ts';
 import { startFixture } from './fixture.ts';
 
 const LIMIT = 100;
@@ -21,10 +20,7 @@ const limits: [string, TestCharge][] = [
 
 test.each(limits)('allows exactly the limit across short outages: %s', async (_, counter) => {
   await using fixture = await startFixture();
-  const now = Date.now;
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  const monotonic = () => performance.now();
-  const guard = new GuardedCounterStore({ inner: fixture.store, local, monotonic });
+  const guard = createGuard(fixture.store, Date.now, { monotonic: () => performance.now() });
   const allowed = { byRedis: 0, without: 0 };
   const hit = async (times: number): Promise<void> => {
     for (let sent = 0; sent < times; sent += 1) {

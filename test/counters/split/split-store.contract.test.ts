@@ -4,9 +4,8 @@ import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-sto
 import { SplitCounterStore } from '../../../src/counters/split/split-counter-store.ts';
 import type { Charge, CounterStore } from '../../../src/limiter/counter-store.ts';
 import { type ContractFixture, counterStoreContract } from '../../contract/counter-store.ts';
-import { pause } from '../../support/child.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { BUSY_TIMEOUTS } from '../redis/fixture.ts';
+import { BUSY_TIMEOUTS, followRedisClock } from '../redis/fixture.ts';
 
 /** Shards by the last character, so that most groups of the contract span both stores. */
 function selectShard({ key }: Charge): number {
@@ -50,17 +49,9 @@ async function createRedisFixture(): Promise<ContractFixture> {
   const store = createSplitStore(stores);
   const redis = new Redis(servers[0].port);
   await store.start();
-  const now = async () => {
-    const [seconds, micros] = await redis.time();
-    return Number(seconds) * 1000 + Math.floor(Number(micros) / 1000);
-  };
   return {
     store,
-    now,
-    reach: async (time) => {
-      for (let left = time - (await now()); left > 0; left = time - (await now()))
-        await pause(left);
-    },
+    ...followRedisClock(redis),
     atomicGroupsLast: true,
     isSplit: true,
     close: async () => {

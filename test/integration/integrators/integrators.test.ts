@@ -2,18 +2,14 @@
  * Starts Weir as third-party gateways, charts and operators start envoyproxy/ratelimit, with limits from a ConfigMap or
  * xDS.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { credentials, ServerCredentials } from '@grpc/grpc-js';
-import { Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import { ControlPlane, type Resource } from '../../config/xds/control-plane.ts';
-import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
-import { freePort } from '../../support/free-ports.ts';
+import { startOneNodeCluster } from '../../support/redis/one-node-cluster.ts';
 import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
 import { type StatsdServer, startStatsd } from '../../support/servers/statsd-server.ts';
 import { ENVOY_AI_GATEWAY, ENVOY_GATEWAY, WITH_FILES } from './environments.ts';
@@ -21,35 +17,21 @@ import { Pod } from './pod.ts';
 
 const pem = (name: string): Buffer =>
   readFileSync(fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url)));
-const SLOTS = 16_384;
 const TWO_A_YEAR = { unit: RateLimitUnit.YEAR, requestsPerUnit: 2 };
 const LIMITS = `domain: shop
 descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 2 } }]
 `;
 
 let redis: RedisServer;
-/** One node that owns all slots. */
-let cluster: RedisServer;
+let cluster: Awaited<ReturnType<typeof startOneNodeCluster>>;
 let statsd: StatsdServer;
-const home = mkdtempSync(join(tmpdir(), 'weir-integrators-'));
 beforeAll(async () => {
   redis = await startRedis();
   statsd = await startStatsd();
-  const bus = String(await freePort());
-  cluster = await startRedis({
-    args: ['--dir', home, '--cluster-enabled', 'yes', '--cluster-port', bus],
-  });
-  const admin = new Redis(cluster.port, { enableReadyCheck: false });
-  await admin.call('CLUSTER', 'ADDSLOTSRANGE', 0, SLOTS - 1);
-  await until(
-    () => admin.call('CLUSTER', 'INFO').then(String),
-    (text) => text.includes('cluster_state:ok'),
-  );
-  admin.disconnect();
+  cluster = await startOneNodeCluster();
 });
 afterAll(async () => {
   for (const server of [redis, cluster, statsd]) await server[Symbol.asyncDispose]();
-  rmSync(home, { recursive: true });
 });
 
 type Entry = { key: string; value: string };

@@ -1,8 +1,7 @@
 /** Assembles a store for a six-server cluster in the same way as the service. */
 import type { Transition } from '../../../../src/core/breaker/breaker.ts';
 import { CircuitBreakerStore } from '../../../../src/counters/guarded/circuit-breaker-store.ts';
-import { GuardedCounterStore } from '../../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../../src/counters/memory/memory-counter-store.ts';
+import type { GuardedCounterStore } from '../../../../src/counters/guarded/guarded-counter-store.ts';
 import type { ClusterOptions } from '../../../../src/counters/redis/cluster/cluster-options.ts';
 import { createClusterStore } from '../../../../src/counters/redis/cluster/cluster-store.ts';
 import type { RedisClusterStore } from '../../../../src/counters/redis/cluster/redis-cluster-store.ts';
@@ -11,6 +10,7 @@ import type { CounterStore } from '../../../../src/limiter/counter-store.ts';
 import { ensureTimeInWeek } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import type { ClusterFixture } from '../../../support/redis/cluster-fixture.ts';
+import { createGuard } from '../../guarded/create-guard.ts';
 import { BUSY_TIMEOUTS } from '../fixture.ts';
 
 const BREAKER_DEPS = {
@@ -62,13 +62,7 @@ export async function startStore(
     },
     { ...BREAKER_DEPS, onTransition: recordTransition('cluster') },
   );
-  const now = Date.now;
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  const guard = new GuardedCounterStore({
-    inner: breakerStore,
-    local,
-    monotonic: () => performance.now(),
-  });
+  const guard = createGuard(breakerStore, Date.now, { monotonic: () => performance.now() });
   const fixture = { cluster, breakerStore, guard, events, transitions };
   try {
     await guard.start();

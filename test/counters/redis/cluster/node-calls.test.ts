@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { Unit } from '../../../../src/core/rules/unit.ts';
 import { createConcurrencyWindow, createMeteredWindow } from '../../../../src/core/rules/window.ts';
 import { findObstacle } from '../../../../src/counters/redis/cluster/node-calls.ts';
-import type { ChargeGroup, ChargeOutcome } from '../../../../src/limiter/counter-store.ts';
+import type { ChargeGroup } from '../../../../src/limiter/counter-store.ts';
 import {
   allOrNothingGroup,
   charge,
@@ -22,6 +22,7 @@ import {
   startClusterFixture,
 } from '../../../support/redis/cluster-fixture.ts';
 import type { RedisNode } from '../../../support/redis/redis-node.ts';
+import { waitForOutcome } from '../fixture.ts';
 import { type StoreFixture, startStore, startStoreInMode } from './fixture.ts';
 
 const YEARLY = { unit: Unit.YEAR } as const;
@@ -73,10 +74,6 @@ async function findOwnBin(
   for (const [bin, slot] of cluster.bins.slots.entries())
     if ((await servers.findOwner(slot)) === node) return bin;
   throw new Error('the node has no bin');
-}
-
-function waitForOutcome({ failure }: ChargeGroup): Promise<ChargeOutcome> {
-  return new Promise((resolve) => (failure?.outcome ?? expect.unreachable()).onKnown(resolve));
 }
 
 function yearly(key: string): ChargeGroup {
@@ -189,7 +186,7 @@ function testNodeCalls(program: string): void {
     await sent;
     await servers.reshard([scene.getSlot(scene.anchor)], scene);
     try {
-      expect(await waitForOutcome(lost)).toBe(outcome);
+      expect(await waitForOutcome([lost])).toBe(outcome);
     } finally {
       proxy.restore();
     }
@@ -206,7 +203,10 @@ function testNodeCalls(program: string): void {
         proxy.loseNext('reply');
         const lost = [group({ key: stayed, ...limit }), group({ key: moved, ...limit })];
         await sendGroups(scene.cluster, lost);
-        expect(await Promise.all(lost.map(waitForOutcome))).toEqual(['unknown', 'unknown']);
+        expect(await Promise.all(lost.map((sent) => waitForOutcome([sent])))).toEqual([
+          'unknown',
+          'unknown',
+        ]);
       };
       await servers.reshard([scene.getSlot(scene.getBin(moved))], { ...scene, onStep });
     },

@@ -5,25 +5,21 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { ErrorCounts } from '../../../../src/counters/redis/error-counts.ts';
-import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
-import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import { group, readings, sendCharge, sendGroups } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { expectFasterThan } from '../../../support/timing.ts';
 import { startFakeRedis } from '../fake-redis.ts';
-import { BUSY_TIMEOUTS, expireStartAfterError, startFixture, waitForHealth } from '../fixture.ts';
-
-const EXACT = { keyFormat: 'exact', ...BUSY_TIMEOUTS } as const;
+import { createStore, expireStartAfterError, startFixture, waitForHealth } from '../fixture.ts';
 
 test('is unavailable before start and after close', async () => {
-  const address = { host: '127.0.0.1', port: await freePort() };
-  const store = new RedisCounterStore({ ...EXACT, address });
+  const port = await freePort();
+  const { store } = createStore(port);
   expect(store.isHealthy).toBe(false);
   expect(store.reconnects).toBe(0);
   const [result] = await sendGroups(store, [group({ key: 'k' })]);
-  const text = `redis 127.0.0.1:${address.port}: no connection`;
+  const text = `redis 127.0.0.1:${port}: no connection`;
   expect(result?.failure).toEqual({ code: 'unavailable', text });
   await store.close();
   expect(await sendCharge(store, { key: 'k' })).toBe('unavailable');
@@ -31,50 +27,27 @@ test('is unavailable before start and after close', async () => {
 
 test('rejects start after startMaxMs, and connects once Redis is up', async () => {
   const port = await freePort();
-  const address = { host: '127.0.0.1', port };
-  const events: RedisEvent[] = [];
-  const onEvent = (event: RedisEvent) => events.push(event);
-  const store = new RedisCounterStore({
-    ...EXACT,
-    address,
-    startMaxMs: 200,
-    retryMaxMs: 50,
-    onEvent,
-  });
+  const { store, events } = createStore(port, { startMaxMs: 200, retryMaxMs: 50 });
   await expect(expireStartAfterError(store, 200, events)).rejects.toThrow(
     new RegExp(`^redis 127.0.0.1:${port} was not ready in 200 ms: .*ECONNREFUSED`),
   );
   const ready = waitForHealth(store, true);
-  await using server = await startRedis({ port });
+  await using _ = await startRedis({ port });
   await ready;
   expect(await sendCharge(store, { key: 'k' })).toBe('0>1');
-  await store.close();
-  expect(server.port).toBe(port);
 });
 
 test('receives a reply that spans many socket reads intact', async () => {
-  await using server = await startRedis();
-  const store = new RedisCounterStore({
-    ...EXACT,
-    address: { host: '127.0.0.1', port: server.port },
-  });
-  await store.start();
+  await using fixture = await startFixture();
   const text = Array.from({ length: 50_000 }, (_, index) => index).join();
-  const reply = await store.evaluate('return ARGV[1]', 'k', [text]);
-  await store.close();
+  const reply = await fixture.store.evaluate('return ARGV[1]', 'k', [text]);
   expect(reply === text).toBe(true);
 });
 
 test('closes immediately between connection attempts', async () => {
-  const address = { host: '127.0.0.1', port: await freePort() };
-  const events: string[] = [];
-  const onEvent = ({ kind }: { kind: string }) => events.push(kind);
-  const store = new RedisCounterStore({ ...EXACT, address, onEvent });
+  const { store, events } = createStore(await freePort());
   const rejected = expect(store.start()).rejects.toThrow('closed before it was ready');
-  await until(
-    () => events,
-    (kinds) => kinds.includes('error'),
-  );
+  await expect.poll(() => events.map(({ kind }) => kind)).toContain('error');
   const startMs = performance.now();
   await store.close();
   await rejected;
@@ -82,8 +55,7 @@ test('closes immediately between connection attempts', async () => {
 });
 
 test('rejects start if the store is closed first', async () => {
-  const address = { host: '127.0.0.1', port: await freePort() };
-  const store = new RedisCounterStore({ ...EXACT, address });
+  const { store } = createStore(await freePort());
   const started = store.start();
   const rejected = expect(started).rejects.toThrow('closed before it was ready');
   await store.close();
@@ -92,36 +64,29 @@ test('rejects start if the store is closed first', async () => {
 
 test('reports a wrong password at start without revealing it', async () => {
   await using server = await startRedis({ args: ['--requirepass', 'right'], password: 'right' });
-  const address = { host: '127.0.0.1', port: server.port };
-  const events: RedisEvent[] = [];
-  const onEvent = (event: RedisEvent) => events.push(event);
-  const wrong = { ...EXACT, address, startMaxMs: 2000, password: 's3cret', onEvent };
-  const store = new RedisCounterStore(wrong);
+  const { store, events } = createStore(server.port, { startMaxMs: 2000, password: 's3cret' });
   await expect(expireStartAfterError(store, 2000, events)).rejects.toThrow(/WRONGPASS/);
   await store.close();
   const texts = events.map(({ text }) => text);
   expect(texts.length).toBeGreaterThan(0);
   expect(texts.join()).not.toContain('s3cret');
-  const right = new RedisCounterStore({ ...wrong, startMaxMs: 5000, password: 'right' });
+  const { store: right } = createStore(server.port, { password: 'right' });
   await right.start();
   expect(await sendCharge(right, { key: 'k' })).toBe('0>1');
-  await right.close();
 });
 
 const deniedCommands = [['-evalsha'], ['-eval', '-script']];
 test.each(deniedCommands)('returns the NOPERM error for a user with %s', async (...denied) => {
   await using server = await startRedis();
-  const address = { host: '127.0.0.1', port: server.port };
   const admin = new Redis(server.port);
   await admin.acl('SETUSER', 'rl', 'on', '>pw', '~*', '+@all', ...denied);
   admin.disconnect();
-  const store = new RedisCounterStore({ ...EXACT, address, username: 'rl', password: 'pw' });
+  const { store } = createStore(server.port, { username: 'rl', password: 'pw' });
   await store.start();
   const [result] = await sendGroups(store, [group({ key: 'k' })]);
   expect(result?.failure?.code).toBe('refused');
   expect(result?.failure?.text).toMatch(/^redis: NOPERM /);
   expect(store.isHealthy).toBe(true);
-  await store.close();
 });
 
 test('counts over a Unix socket in the configured database', async () => {
@@ -177,8 +142,7 @@ test('drops a peer that stays silent during the handshake', async () => {
   const silentServer: Server = createServer((socket) => sockets.push(socket.on('error', () => {})));
   const port = await freePort();
   await new Promise<void>((resolve) => silentServer.listen(port, '127.0.0.1', resolve));
-  const address = { host: '127.0.0.1', port };
-  const store = new RedisCounterStore({ ...EXACT, address, silenceMaxMs: 50, startMaxMs: 5000 });
+  const { store } = createStore(port, { silenceMaxMs: 50, startMaxMs: 5000 });
   const started = store.start().catch(() => {});
   await until(
     () => sockets.length,
@@ -191,15 +155,8 @@ test('drops a peer that stays silent during the handshake', async () => {
 
 test('drops the connection if a reply never completes', async () => {
   await using fake = await startFakeRedis('$1000000\r\n');
-  const address = { host: '127.0.0.1', port: fake.port };
   const errors = new ErrorCounts();
-  const store = new RedisCounterStore({
-    keyFormat: 'exact',
-    address,
-    errors,
-    timeoutMs: 100,
-    silenceMaxMs: 400,
-  });
+  const { store } = createStore(fake.port, { errors, timeoutMs: 100, silenceMaxMs: 400 });
   await store.start();
   const trickle = setInterval(() => fake.write('x'), 20);
   const lost = waitForHealth(store, false);
@@ -235,10 +192,7 @@ test('reports a server that is not Redis as a protocol error', async () => {
   });
   const port = await freePort();
   await new Promise<void>((resolve) => httpServer.listen(port, '127.0.0.1', resolve));
-  const events: RedisEvent[] = [];
-  const onEvent = (event: RedisEvent) => events.push(event);
-  const address = { host: '127.0.0.1', port };
-  const store = new RedisCounterStore({ ...EXACT, address, onEvent, startMaxMs: 2000 });
+  const { store, events } = createStore(port, { startMaxMs: 2000 });
   await expect(expireStartAfterError(store, 2000, events)).rejects.toThrow(/Unknown RESP type/);
   expect(events[0]).toMatchObject({
     kind: 'error',
@@ -252,11 +206,9 @@ test('reports a server that is not Redis as a protocol error', async () => {
 });
 
 test('reports an unresolvable host name', async () => {
-  const events: RedisEvent[] = [];
-  const onEvent = (event: RedisEvent) => events.push(event);
   // A malformed name fails without a DNS query, which could be slow.
   const address = { host: 'redis..invalid', port: 6379 };
-  const store = new RedisCounterStore({ ...EXACT, address, onEvent, startMaxMs: 4000 });
+  const { store, events } = createStore(0, { address, startMaxMs: 4000 });
   const started = expect(store.start()).rejects.toThrow(/redis..invalid:6379/);
   await until(
     () => events.map(({ row }) => row?.name),

@@ -1,7 +1,7 @@
 /** Checks that the ACL permissions in docs/guides/redis.md are both sufficient and necessary. */
 import { readFileSync } from 'node:fs';
 import { Redis } from 'ioredis';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { Unit } from '../../../../src/core/rules/unit.ts';
 import { createMeteredWindow } from '../../../../src/core/rules/window.ts';
 import { PoolCounts } from '../../../../src/counters/redis/connection/pool-counts.ts';
@@ -19,11 +19,12 @@ import {
   stopGroup,
 } from '../../../contract/charges.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
-import { BUSY_TIMEOUTS, expireStartAfterError, listCounterKeys } from '../fixture.ts';
+import { createStore, expireStartAfterError, listCounterKeys } from '../fixture.ts';
 
 const page = readFileSync(new URL('../../../../docs/guides/redis.md', import.meta.url), 'utf8');
 const [line = ''] = /^ACL SETUSER .*\+evalsha.*$/m.exec(page) ?? [];
 const [userName = '', ...rules] = line.split(' ').slice(2);
+const LOGIN = { username: userName, password: 'password' };
 const PREFIX = 'weir:';
 const BUCKET = createMeteredWindow(Unit.HOUR, 1, {
   algorithm: 'token_bucket',
@@ -34,20 +35,13 @@ const BUCKET = createMeteredWindow(Unit.HOUR, 1, {
 async function grant(server: RedisServer, permissions: readonly string[]): Promise<Redis> {
   const admin = new Redis(server.port, { retryStrategy: () => null });
   admin.on('error', () => {});
+  onTestFinished(() => admin.disconnect());
   await admin.acl('SETUSER', userName, 'reset', ...permissions);
   return admin;
 }
 
 async function open(server: RedisServer, options: Partial<RedisStoreOptions> = {}) {
-  const store = new RedisCounterStore({
-    address: { host: '127.0.0.1', port: server.port },
-    keyFormat: 'exact',
-    keyPrefix: PREFIX,
-    ...BUSY_TIMEOUTS,
-    username: userName,
-    password: 'password',
-    ...options,
-  });
+  const { store } = createStore(server.port, { keyPrefix: PREFIX, ...LOGIN, ...options });
   await store.start();
   return store;
 }
@@ -79,8 +73,6 @@ describe.each(['exact', 'reference'] as const)('with %s keys', (keyFormat) => {
     expect((await chargeAllKinds(store)).every((reading) => reading.includes('>'))).toBe(true);
     const log = (await admin.call('ACL', 'LOG')) as unknown[];
     expect(log).toEqual([]);
-    await store.close();
-    admin.disconnect();
   });
 });
 
@@ -89,8 +81,6 @@ test('the documented user cannot access keys with another prefix', async () => {
   const admin = await grant(server, rules);
   const store = await open(server);
   expect(await sendCharge(store, { key: 'other' })).toBe('refused');
-  await store.close();
-  admin.disconnect();
 });
 
 /** These are needed only at window boundaries, for TTL repair, or with reference-format keys. */
@@ -105,8 +95,6 @@ test.each(commands)('the ACL log shows a denial without %s', async (command) => 
   await chargeAllKinds(store);
   const log = JSON.stringify(await admin.call('ACL', 'LOG'));
   expect(log).toContain(command.slice(1));
-  await store.close();
-  admin.disconnect();
 });
 
 const REQUIRED_FOR_EXPIRY: [string, 'exact' | 'reference'][] = [
@@ -132,8 +120,6 @@ test.each(REQUIRED_FOR_EXPIRY)(
     expect(readings(groups)).toEqual([['refused'], ['refused'], ['refused']]);
     expect(seen).toContain('noperm');
     expect(await listCounterKeys(admin, PREFIX)).toEqual([]);
-    await store.close();
-    admin.disconnect();
   },
 );
 
@@ -144,8 +130,6 @@ test('without +set, refunds are not applied either', async () => {
   await admin.set(`${PREFIX}k`, 5, 'EX', 60);
   expect(await sendCharge(store, { key: `${PREFIX}k`, isRefund: true })).toBe('refused');
   expect(await admin.get(`${PREFIX}k`)).toBe('5');
-  await store.close();
-  admin.disconnect();
 });
 
 test('callRejectedAt is set by a denied charge and cleared by a successful one', async () => {
@@ -157,49 +141,28 @@ test('callRejectedAt is set by a denied charge and cleared by a successful one',
   expect(pool.callRejectedAt).toBeGreaterThan(0);
   expect(await sendCharge(store, { key: `${PREFIX}k` })).toBe('0>1');
   expect(pool.callRejectedAt).toBe(-Infinity);
-  await store.close();
-  admin.disconnect();
 });
 
 test('selecting a database requires +select', async () => {
   await using server = await startRedis();
   const admin = await grant(server, rules);
-  const events: RedisEvent[] = [];
-  const deniedStore = new RedisCounterStore({
-    address: { host: '127.0.0.1', port: server.port },
-    keyFormat: 'exact',
-    username: userName,
-    password: 'password',
-    db: 2,
-    ...BUSY_TIMEOUTS,
-    startMaxMs: 2000,
-    onEvent: (event) => events.push(event),
-  });
-  await expect(expireStartAfterError(deniedStore, 2000, events)).rejects.toThrow(/NOPERM .*select/);
-  await deniedStore.close();
+  const denied = createStore(server.port, { ...LOGIN, db: 2, startMaxMs: 2000 });
+  await expect(expireStartAfterError(denied.store, 2000, denied.events)).rejects.toThrow(
+    /NOPERM .*select/,
+  );
+  await denied.store.close();
   await admin.acl('SETUSER', userName, '+select');
   const store = await open(server, { db: 2 });
   expect(await sendCharge(store, { key: `${PREFIX}k` })).toBe('0>1');
   await admin.select(2);
   expect(await admin.get(`${PREFIX}k`)).toBe('1');
-  await store.close();
-  admin.disconnect();
 });
 
 test('a missing database fails the start instead of falling back to database 0', async () => {
   await using server = await startRedis({ args: ['--databases', '1'] });
-  const events: RedisEvent[] = [];
-  const store = new RedisCounterStore({
-    address: { host: '127.0.0.1', port: server.port },
-    keyFormat: 'exact',
-    db: 5,
-    ...BUSY_TIMEOUTS,
-    startMaxMs: 2000,
-    onEvent: (event) => events.push(event),
-  });
+  const { store, events } = createStore(server.port, { db: 5, startMaxMs: 2000 });
   await expect(expireStartAfterError(store, 2000, events)).rejects.toThrow(
     /DB index is out of range/,
   );
   expect(store.isHealthy).toBe(false);
-  await store.close();
 });

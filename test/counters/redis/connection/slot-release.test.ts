@@ -3,12 +3,12 @@ import type { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { Unit } from '../../../../src/core/rules/unit.ts';
 import { createConcurrencyWindow } from '../../../../src/core/rules/window.ts';
-import { GuardedCounterStore } from '../../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../../src/counters/memory/memory-counter-store.ts';
+import type { GuardedCounterStore } from '../../../../src/counters/guarded/guarded-counter-store.ts';
 import type { Charge, StoreFailure } from '../../../../src/limiter/counter-store.ts';
 import { allOrNothingGroup, sendGroups, type TestCharge } from '../../../contract/charges.ts';
 import { pause, until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
+import { createGuard } from '../../guarded/create-guard.ts';
 import { type Fixture, startFixture } from '../fixture.ts';
 
 const SLOTS = 20;
@@ -40,11 +40,8 @@ const causes = {
   },
 };
 
-function createGuard({ store }: Fixture): GuardedCounterStore {
-  const now = Date.now;
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  return new GuardedCounterStore({ inner: store, local, monotonic: () => performance.now() });
-}
+const guardStore = ({ store }: Fixture) =>
+  createGuard(store, Date.now, { monotonic: () => performance.now() });
 
 /** Acquires or releases a slot, which must be the first charge. */
 async function chargeSlot(
@@ -70,7 +67,7 @@ test.each(Object.entries(causes))(
   'when Redis %s, releases are replayed later and free each slot once',
   async (_, { begin, end }) => {
     await using fixture = await startFixture();
-    const guard = createGuard(fixture);
+    const guard = guardStore(fixture);
     const slots = await acquireAll(guard, SLOT_CHARGE, YEARLY);
     await begin(fixture.redis);
     // Stagger the releases, so that some are in flight if the store reconnects.
@@ -103,7 +100,7 @@ test.each(['open', 'local'] as const)(
   'while Redis is full, failure mode %s allows one request per released slot',
   async (failureMode) => {
     await using fixture = await startFixture();
-    const guard = createGuard(fixture);
+    const guard = guardStore(fixture);
     const slotCharge = { ...SLOT_CHARGE, failureMode };
     const [slot = 0] = await acquireAll(guard, slotCharge);
     await fixture.redis.config('SET', 'maxmemory', '1');

@@ -1,7 +1,4 @@
 /** Starts stores behind a real proxy with several real Redis servers. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import {
   createProxiedStore,
@@ -13,8 +10,7 @@ import type {
   RedisStoreOptions,
 } from '../../../../src/counters/redis/redis-options.ts';
 import { ensureTimeInWeek } from '../../../contract/charges.ts';
-import { until } from '../../../support/child.ts';
-import { freePort } from '../../../support/free-ports.ts';
+import { startOneNodeCluster } from '../../../support/redis/one-node-cluster.ts';
 import type { RedisProxy } from '../../../support/redis/redis-proxies.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
 
@@ -50,24 +46,9 @@ export async function startProxyFixture(start: StartProxy): Promise<ProxyFixture
  * CLUSTER commands are denied.
  */
 export async function startSlotsFixture(): Promise<ProxyFixture> {
-  const directory = mkdtempSync(join(tmpdir(), 'weir-slots-'));
-  const settings = {
-    dir: directory,
-    'cluster-enabled': 'yes',
-    'cluster-port': String(await freePort()),
-  };
-  const args = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
-  const server = await startRedis({ args });
-  const redis = new Redis(server.port);
-  await redis.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383);
-  await until(
-    () => redis.call('CLUSTER', 'INFO'),
-    (info) => String(info).includes('cluster_state:ok'),
-  );
-  await redis.call('ACL', 'SETUSER', 'default', '-cluster');
-  redis.disconnect();
-  const removeDirectory = async () => rmSync(directory, { recursive: true, force: true });
-  return createFixture([server], { port: server.port, [Symbol.asyncDispose]: removeDirectory });
+  const cluster = await startOneNodeCluster();
+  await cluster.admin.call('ACL', 'SETUSER', 'default', '-cluster');
+  return createFixture([cluster.server], cluster);
 }
 
 function createFixture(servers: readonly RedisServer[], proxy: RedisProxy): ProxyFixture {

@@ -5,7 +5,6 @@ import {
   createProxiedStore,
   type ProxiedStore,
 } from '../../../../src/counters/redis/proxy/proxied-store.ts';
-import type { ChargeGroup, ChargeOutcome } from '../../../../src/limiter/counter-store.ts';
 import {
   allOrNothingGroup,
   group,
@@ -22,6 +21,7 @@ import {
   startEnvoyProxy,
   Twemproxy,
 } from '../../../support/redis/redis-proxies.ts';
+import { waitForOutcome } from '../fixture.ts';
 import { type ProxyFixture, startProxyFixture, startSlotsFixture } from './fixture.ts';
 
 const KEYS = Array.from({ length: 24 }, (_, number) => `user-${number}`);
@@ -48,12 +48,6 @@ async function chargeAll(store: ProxiedStore): Promise<Map<string, string>> {
   return new Map(
     readings(groups).map(([reading], index) => [KEYS[index] as string, reading ?? '']),
   );
-}
-
-function waitForOutcome([first]: readonly ChargeGroup[]): Promise<ChargeOutcome> {
-  return new Promise((resolve) => {
-    first?.failure?.outcome?.onKnown(resolve);
-  });
 }
 
 async function expectSharedCounts(

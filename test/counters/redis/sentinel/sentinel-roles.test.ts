@@ -1,11 +1,9 @@
 /** Tests servers whose role changes between discovery and connection. */
 import { expect, test, vi } from 'vitest';
-import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
-import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import { SentinelSource } from '../../../../src/counters/redis/sentinel/sentinel-source.ts';
 import { until } from '../../../support/child.ts';
 import { encodeRespArray, startFakeRedis } from '../fake-redis.ts';
-import { BUSY_TIMEOUTS, expireStartAfterError, openStore } from '../fixture.ts';
+import { createStore, expireStartAfterError, openStore } from '../fixture.ts';
 
 /** Starts a fake Sentinel that reports the primary at `port` and the given replicas. */
 function startFakeSentinel(port: () => number, replicas: readonly number[] = []) {
@@ -43,18 +41,10 @@ test('reports the error of a server that denies ROLE', async () => {
     name === 'role' ? '-NOPERM no right to role\r\n' : undefined,
   );
   await using sentinel = await startFakeSentinel(() => redis.port);
-  const events: RedisEvent[] = [];
-  const store = new RedisCounterStore({
-    address: toAddress(sentinel.port),
-    keyFormat: 'exact',
-    ...BUSY_TIMEOUTS,
-    startMaxMs: 2000,
-    onEvent: (event) => events.push(event),
-  });
+  const { store, events } = createStore(0, { address: toAddress(sentinel.port), startMaxMs: 2000 });
   await expect(expireStartAfterError(store, 2000, events)).rejects.toThrow(
     `127.0.0.1:${redis.port} is the reported primary; 127.0.0.1:${redis.port}: NOPERM no right to role`,
   );
-  await store.close();
 });
 
 test('disconnects from servers that are no longer candidates', async () => {

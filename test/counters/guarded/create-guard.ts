@@ -1,0 +1,18 @@
+import {
+  GuardedCounterStore,
+  type GuardedStoreOptions,
+} from '../../../src/counters/guarded/guarded-counter-store.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import type { CounterStore } from '../../../src/limiter/counter-store.ts';
+
+type GuardOptions = Partial<GuardedStoreOptions> & { readonly replicas?: number };
+
+/** Guards `inner` with local counters that follow `now`. By default, the monotonic clock stands still. */
+export function createGuard(
+  inner: CounterStore,
+  now: () => number,
+  { replicas = 1, ...options }: GuardOptions = {},
+): GuardedCounterStore {
+  const local = { store: new MemoryCounterStore({ now }), replicas, now };
+  return new GuardedCounterStore({ inner, local, monotonic: () => 0, ...options });
+}
