@@ -22,7 +22,7 @@ descriptors:
 };
 const ID_BYTES_MAX = 128;
 
-/** `check` returns a summary such as `OK 1 99`, or the error code and message. */
+/** `check` returns a summary such as `OK 1 99`. */
 async function startFixture(env: Readonly<Record<string, string>>, onRedis: boolean) {
   await using resources = new AsyncDisposableStack();
   const redis = onRedis ? resources.use(await startRedis()) : null;
@@ -34,12 +34,7 @@ async function startFixture(env: Readonly<Record<string, string>>, onRedis: bool
       const [key = '', value = ''] = entry.split('=');
       return { entries: [{ key, value }] };
     });
-    const outcome = await client.shouldRateLimit({ domain, descriptors }, id);
-    if ('error' in outcome) return `${outcome.error.code} ${outcome.error.message}`;
-    const { overallCode, statuses } = outcome.response as {
-      overallCode: string;
-      statuses: { limitRemaining?: number }[];
-    };
+    const { overallCode, statuses } = await client.decide({ domain, descriptors }, id);
     return [overallCode, ...statuses.map(({ limitRemaining = 0 }) => limitRemaining)].join(' ');
   };
   return { service, ask: check, parts: resources.move() };

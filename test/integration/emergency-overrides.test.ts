@@ -1,15 +1,12 @@
 /** Tests emergency overrides in an in-process service, with gRPC, Redis, logs and metrics. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { compose } from '../../src/service/compose.ts';
-import { readSettings } from '../../src/settings/read-settings.ts';
 import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { Operator } from '../support/operator.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
-import { freeServicePorts } from '../support/service.ts';
+import { prepareService } from '../support/service.ts';
+import { parseTestSettings } from '../support/settings.ts';
 
 const LIMITS = `domain: shop
 descriptors:
@@ -18,56 +15,31 @@ descriptors:
 `;
 
 /** `check` returns the code, the remaining quota and the degradation reason. */
-async function startFixture(redisPort: number | null) {
-  const root = mkdtempSync(join(tmpdir(), 'weir-'));
-  const directory = join(root, 'config');
-  mkdirSync(directory);
-  writeFileSync(join(directory, 'shop.yaml'), LIMITS);
-  const ports = await freeServicePorts();
-  const result = readSettings({
-    ...(redisPort === null ? { BACKEND_TYPE: 'memory' } : { REDIS_URL: `127.0.0.1:${redisPort}` }),
-    ...(redisPort === null ? {} : { REDIS_SOCKET_TYPE: 'tcp', REDIS_TIMEOUT: '5s' }),
-    RUNTIME_ROOT: root,
-    RUNTIME_SUBDIRECTORY: '.',
-    RUNTIME_WATCH_ROOT: 'false',
-    HOST: '127.0.0.1',
-    PORT: String(ports.http),
-    GRPC_HOST: '127.0.0.1',
-    GRPC_PORT: String(ports.grpc),
-    DEBUG_HOST: '127.0.0.1',
-    DEBUG_PORT: String(ports.debug),
-    USE_PROMETHEUS: 'true',
-    USE_STATSD: 'false',
-    PROMETHEUS_ADDR: `127.0.0.1:${ports.metrics}`,
-    LIMIT_RESPONSE_HEADERS_ENABLED: 'true',
-    LOG_LEVEL: 'error',
+async function startFixture(redisPort?: number) {
+  const { ports, home, env } = await prepareService({
+    files: { 'shop.yaml': LIMITS },
+    redisPort,
+    env: { LIMIT_RESPONSE_HEADERS_ENABLED: 'true', LOG_LEVEL: 'error' },
   });
-  if ('problems' in result) throw new Error(result.problems.join('\n'));
   const log: string[] = [];
   const stderr = vi.spyOn(process.stderr, 'write').mockImplementation((line) => {
     log.push(String(line));
     return true;
   });
   onTestFinished(() => stderr.mockRestore());
-  const { service, overrideController } = await compose(result.settings);
+  const { service, overrideController } = await compose(parseTestSettings(env));
   const overrides = new Operator(overrideController);
   await service.start();
   const client = new RlsClient(ports.grpc);
   onTestFinished(async () => {
     client[Symbol.dispose]();
     await service.stop();
-    rmSync(root, { recursive: true, force: true });
+    home.remove();
   });
   const check = async (user: string): Promise<string> => {
     const descriptors = [{ entries: [{ key: 'user', value: user }] }];
-    const { response } = (await client.shouldRateLimit({ domain: 'shop', descriptors })) as {
-      response: {
-        overallCode: string;
-        statuses: { limitRemaining?: number }[];
-        responseHeadersToAdd: { key: string; value: string }[];
-      };
-    };
-    const degraded = response.responseHeadersToAdd.find(({ key }) => key.endsWith('-degraded'));
+    const response = await client.decide({ domain: 'shop', descriptors });
+    const degraded = response.responseHeadersToAdd?.find(({ key }) => key.endsWith('-degraded'));
     const remaining = response.statuses[0]?.limitRemaining ?? 0;
     return `${response.overallCode} ${remaining} ${degraded?.value ?? '-'}`;
   };
@@ -83,12 +55,12 @@ async function startFixture(redisPort: number | null) {
     by: 'ann',
     reason: 'redis\nis on fire',
   });
-  return { overrides, ask: check, degradedCharges, audit, terms };
+  return { overrides, check, degradedCharges, audit, terms };
 }
 
 test('applies open, closed, local and scale overrides with Redis', async () => {
   await using redis = await startRedis();
-  const { overrides, ask: check, degradedCharges, audit, terms } = await startFixture(redis.port);
+  const { overrides, check, degradedCharges, audit, terms } = await startFixture(redis.port);
   expect(await check('ann')).toBe('OK 1 -');
   overrides.force('shop', 'closed', terms());
   expect(await check('ann')).toBe('OVER_LIMIT 0 override');
@@ -116,13 +88,13 @@ test('applies open, closed, local and scale overrides with Redis', async () => {
 });
 
 test('expires an in-memory override and logs it without traffic', async () => {
-  const { overrides, ask: check, degradedCharges, audit, terms } = await startFixture(null);
+  const { overrides, check, degradedCharges, audit, terms } = await startFixture();
   overrides.force('shop', 'closed', terms());
   expect(await check('ann')).toBe('OVER_LIMIT 0 override');
   // The override is shortened only now, so that it cannot expire before the first check.
   expect(overrides.force('shop', 'closed', terms(300))).toBeNull();
   await until(
-    () => Promise.resolve(audit().at(-1) ?? ''),
+    () => audit().at(-1),
     (line) => line.includes('emergency override expired'),
   );
   expect(await check('ann')).toBe('OK 1 -');

@@ -35,9 +35,7 @@ test.each([
   const codes: unknown[] = [];
   for (let sent = 0; sent < 3; sent += 1) {
     const earliest = secondsLeft();
-    const { response } = (await client.shouldRateLimit(REQUEST)) as {
-      response: { overallCode: string; statuses: { durationUntilReset: string }[] };
-    };
+    const response = await client.decide(REQUEST);
     codes.push(response.overallCode);
     const left = Number.parseFloat(response.statuses[0]?.durationUntilReset ?? '');
     expect(left).toBeLessThanOrEqual(earliest + 1);

@@ -1,12 +1,10 @@
 /** Tests `weir override` against running replicas. */
 import { expect, onTestFinished, test } from 'vitest';
-import { runCli } from '../../src/cli/program.ts';
 import { createLimitsDirectory } from '../config/support.ts';
+import { runAdminCli, startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
-import { startRedis } from '../support/redis/redis-server.ts';
-import { type Service, type ServiceOptions, startService } from '../support/service.ts';
-import { NO_TERMINAL } from '../support/terminal.ts';
+import { type ServiceOptions, startService } from '../support/service.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 
 const FILES = {
@@ -19,64 +17,32 @@ const AUDIT_ARGS = ['--by', 'ann', '--reason', 'ticket 4711'];
 const EVERYWHERE = 'every replica applies it within a second';
 const ENDS = expect.stringMatching(/^until 20.+Z$/);
 
-class AdminReplica {
-  readonly service: Service;
-  readonly adminPort: number;
-
-  constructor(service: Service, adminPort: number) {
-    this.service = service;
-    this.adminPort = adminPort;
-  }
-
-  static async start(options: ServiceOptions): Promise<AdminReplica> {
-    const port = await freePort();
-    const env = { ADMIN_PORT: String(port), ...options.env };
-    const service = await startService({ files: FILES, ...options, env });
-    onTestFinished(() => service[Symbol.asyncDispose]());
-    return new AdminReplica(service, port);
-  }
-
-  /** Returns the exit code and output lines of `weir override`. */
-  override(...args: string[]): Promise<[number, ...string[]]> {
-    return this.weir('override', ...args);
-  }
-
-  async weir(...args: string[]): Promise<[number, ...string[]]> {
-    const lines: string[] = [];
-    const output = {
-      print: (line: string) => lines.push(line),
-      printError: (line: string) => lines.push(line),
-    };
-    const env = { ADMIN_PORT: String(this.adminPort) };
-    const code = await runCli(args, { env, user: 'bob', terminal: NO_TERMINAL, output });
-    return [code, ...lines];
-  }
-
-  /** Returns the status of one request: 200 or 429. */
-  async check(user: string): Promise<number> {
-    const body = JSON.stringify({
-      domain: 'shop',
-      descriptors: [{ entries: [{ key: 'user', value: user }] }],
-    });
-    const url = `http://127.0.0.1:${this.service.ports.http}/json`;
-    return (await fetch(url, { method: 'POST', body })).status;
-  }
+async function start(options: ServiceOptions) {
+  const admin = { ADMIN_PORT: String(await freePort()) };
+  const service = await startService({
+    files: FILES,
+    ...options,
+    env: { ...admin, ...options.env },
+  });
+  onTestFinished(() => service[Symbol.asyncDispose]());
+  return {
+    service,
+    weir: (...args: string[]) => runAdminCli(admin, args),
+    override: (...args: string[]) => runAdminCli(admin, ['override', ...args]),
+    check: (user: string) => service.check('shop', { user }),
+  };
 }
 
 test('applies an override on all replicas, including new ones and during a Redis outage', async () => {
   await ensureTimeInWindow(86_400, 60);
-  const redis = await startRedis();
-  onTestFinished(() => redis[Symbol.asyncDispose]());
+  const redis = await startOwnRedis();
   const options = { redisPort: redis.port };
-  const [first, second] = await Promise.all([
-    AdminReplica.start(options),
-    AdminReplica.start(options),
-  ]);
+  const [first, second] = await Promise.all([start(options), start(options)]);
   expect([await first.check('eve'), await second.check('eve')]).toEqual([200, 429]);
   expect(
     await first.override('set', 'shop', 'user=eve', '--limit', '3/day', ...AUDIT_ARGS),
   ).toEqual([0, 'user: 3/day instead of 1/day', EVERYWHERE, ENDS]);
-  const listed = (): Promise<[number, ...string[]]> => second.override('list', 'shop');
+  const listed = () => second.override('list', 'shop');
   const isThere = ([, line = '']: readonly unknown[]): boolean => String(line).includes('eve');
   expect(await until(listed, isThere)).toEqual([
     0,
@@ -90,7 +56,7 @@ test('applies an override on all replicas, including new ones and during a Redis
   );
 
   expect((await first.override('set', 'shop', '--mode', 'closed', ...AUDIT_ARGS))[0]).toBe(0);
-  const third = await AdminReplica.start(options);
+  const third = await start(options);
   expect(await third.check('new')).toBe(429);
   await expect.poll(async () => (await listed()).join()).toContain('closed');
   await redis.kill();
@@ -101,8 +67,7 @@ test('applies an override on all replicas, including new ones and during a Redis
     expect.stringContaining('weir: nothing was changed: redis '),
   ]);
 
-  const restarted = await startRedis({ port: redis.port });
-  onTestFinished(() => restarted[Symbol.asyncDispose]());
+  await startOwnRedis(redis.port);
   // The new Redis has lost the overrides, but the replicas still have them.
   await until(
     () => second.override('clear', 'shop', '--all', ...AUDIT_ARGS),
@@ -113,11 +78,10 @@ test('applies an override on all replicas, including new ones and during a Redis
 });
 
 test('applies overrides in all workers and on a single in-memory replica', async () => {
-  const redis = await startRedis();
-  onTestFinished(() => redis[Symbol.asyncDispose]());
+  const redis = await startOwnRedis();
   const [workers, alone] = await Promise.all([
-    AdminReplica.start({ redisPort: redis.port, env: { WORKERS: '2' } }),
-    AdminReplica.start({}),
+    start({ redisPort: redis.port, env: { WORKERS: '2' } }),
+    start({}),
   ]);
   for (const replica of [workers, alone]) {
     const set = await replica.override('set', 'shop', 'user', '--scale', '0', ...AUDIT_ARGS);

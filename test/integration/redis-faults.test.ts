@@ -1,7 +1,7 @@
 /** Tests what callers see during and after a Redis outage. */
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
-import { RlsClient } from '../support/clients/rls-client.ts';
+import { type Decision, RlsClient } from '../support/clients/rls-client.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, startService } from '../support/service.ts';
@@ -37,13 +37,7 @@ async function check(client: RlsClient, user = 'ann'): Promise<CheckResult> {
   if (!('response' in answer)) {
     return { code: JSON.stringify(answer), remaining: -1, degraded: null, tookMs };
   }
-  const { response } = answer as {
-    response: {
-      overallCode: string;
-      statuses: { limitRemaining?: number }[];
-      responseHeadersToAdd?: { key: string; value: string }[];
-    };
-  };
+  const response = answer.response as unknown as Decision;
   const header = response.responseHeadersToAdd?.find(({ key }) => key === 'x-ratelimit-degraded');
   return {
     code: response.overallCode,

@@ -34,15 +34,13 @@ function buildOptions(env: Environment): ServiceOptions {
 async function countAllowed(services: readonly BaseService[], times: number): Promise<number[]> {
   const clients = services.map(({ ports }) => new RlsClient(ports.grpc));
   const check = async (user: string, turn: number): Promise<boolean> => {
-    const answer = await (clients[turn % clients.length] as RlsClient).shouldRateLimit({
+    const response = await (clients[turn % clients.length] as RlsClient).decide({
       domain: 'shop',
       descriptors: [
         { entries: [{ key: 'user', value: user }] },
         { entries: [{ key: 'path', value: '/' }] },
       ],
     });
-    const { response } = answer as { response?: { overallCode: string } };
-    if (response === undefined) throw new Error(JSON.stringify(answer));
     return response.overallCode === 'OK';
   };
   const counts = USERS.map(async (user) => {

@@ -29,19 +29,11 @@ async function startWithRedis(env: Readonly<Record<string, string>>): Promise<Se
 /** Returns the codes of `times` requests by one user. */
 async function collectCodes(service: Service, user: string, times: number): Promise<string[]> {
   using client = new RlsClient(service.ports.grpc);
-  const seen: string[] = [];
-  for (let i = 0; i < times; i += 1) {
-    const answer = await client.shouldRateLimit({
-      domain: 'shop',
-      descriptors: [
-        { entries: [{ key: 'user', value: user }] },
-        { entries: [{ key: 'path', value: '/' }] },
-      ],
-    });
-    const { response } = answer as { response?: { overallCode: string } };
-    seen.push(response?.overallCode ?? JSON.stringify(answer));
-  }
-  return seen;
+  const descriptors = [
+    { entries: [{ key: 'user', value: user }] },
+    { entries: [{ key: 'path', value: '/' }] },
+  ];
+  return await client.collectCodes({ domain: 'shop', descriptors }, times);
 }
 
 const THREE_PASS = ['OK', 'OK', 'OK', 'OVER_LIMIT'];

@@ -23,14 +23,10 @@ const file = (mode: string): string =>
     '',
   ].join('\n');
 
-interface Answer {
-  readonly overallCode: string;
-}
-
 test.each([
-  ['open', 'OK'],
-  ['local', 'OK'],
-  ['closed', 'OVER_LIMIT'],
+  ['open', 200],
+  ['local', 200],
+  ['closed', 429],
 ])('applies failure mode %s to the first requests of unused limits: %s', async (mode, code) => {
   const directory = mkdtempSync(join(tmpdir(), 'weir-slow-'));
   await using service = await spawnService({
@@ -38,19 +34,9 @@ test.each([
     env: { QUOTA_DATA_DIR: join(directory, 'quota'), ...brokenBy('a disk takes long') },
   });
   await service.child.ready(async () => service.child.output.includes('weir serves'));
-  const check = async (tenant: string): Promise<string> => {
-    const response = await fetch(`http://127.0.0.1:${service.ports.http}/json`, {
-      method: 'POST',
-      body: JSON.stringify({
-        domain: 'shop',
-        descriptors: [{ entries: [{ key: 'tenant', value: tenant }] }],
-      }),
-    });
-    return ((await response.json()) as Answer).overallCode;
-  };
-  const metrics = async (): Promise<string> =>
-    (await fetch(`http://127.0.0.1:${service.ports.debug}/metrics`)).text();
-  const codes: string[] = [];
+  const check = (tenant: string): Promise<number> => service.check('shop', { tenant });
+  const metrics = (): Promise<string> => service.get('debug', '/metrics');
+  const codes: number[] = [];
   // The first batch arrives while the session opens, and the second with a lease.
   for (const tenant of OTHERS) codes.push(await check(tenant));
   await until(metrics, (text) => /^weir_quota_leased 1$/m.test(text), EVENT_MS_MAX, POLL_MS);

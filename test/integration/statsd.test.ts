@@ -11,7 +11,6 @@ descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: 5 } }
 `,
 };
-const REQUEST = { domain: 'shop', descriptors: [{ entries: [{ key: 'user', value: 'ann' }] }] };
 
 /** Sums the received counters by name. */
 function sumCounters(lines: readonly string[]): Record<string, number> {
@@ -39,12 +38,7 @@ test.each([1, 2])('sends each count once with WORKERS=%i', async (workers) => {
       EXTRA_TAGS: 'env:prod',
     },
   });
-  for (let call = 0; call < 7; call += 1) {
-    await fetch(`http://127.0.0.1:${service.ports.http}/json`, {
-      method: 'POST',
-      body: JSON.stringify(REQUEST),
-    });
-  }
+  for (let call = 0; call < 7; call += 1) await service.check('shop', { user: 'ann' });
   service.child.signal('SIGTERM');
   expect(await service.child.exited).toEqual({ code: 0, signal: null });
   const rule = 'ratelimit.service.rate_limit.shop.user';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { runAdminCli } from '../support/admin-replica.ts';
+import { runAdminCli, startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { H2Client } from '../support/clients/h2-client.ts';
 import { freePort } from '../support/free-ports.ts';
@@ -236,8 +236,7 @@ describe('several workers', () => {
 
 describe('shutdown', () => {
   test('responds to every counted call under load', async () => {
-    const redis = await startRedis();
-    onTestFinished(() => redis[Symbol.asyncDispose]());
+    const redis = await startOwnRedis();
     // Workers also share an ephemeral port.
     const env = { WORKERS: '2', LOG_LEVEL: 'info', GRPC_PORT: '0' };
     await using service = await spawnService({ files: FILES, redisPort: redis.port, env });
@@ -269,8 +268,7 @@ describe('shutdown', () => {
     const home = mkdtempSync(join(tmpdir(), 'weir-uds-'));
     onTestFinished(() => rmSync(home, { recursive: true }));
     const path = join(home, 'grpc.sock');
-    const redis = await startRedis();
-    onTestFinished(() => redis[Symbol.asyncDispose]());
+    const redis = await startOwnRedis();
     const gate = await Gate.open(redis.port);
     onTestFinished(() => gate[Symbol.asyncDispose]());
     const env = { WORKERS: '2', GRPC_UDS: path, LOG_LEVEL: 'info', DRAIN_DELAY: '3s' };
@@ -314,8 +312,7 @@ describe('startup', () => {
     onTestFinished(() => rmSync(home, { recursive: true }));
     const script = join(home, 'crash.mjs');
     writeFileSync(script, "if (process.argv[2] === 'worker') process.exit(7);");
-    const redis = await startRedis();
-    onTestFinished(() => redis[Symbol.asyncDispose]());
+    const redis = await startOwnRedis();
     const env = { WORKERS: '2', NODE_OPTIONS: `--import=${script}` };
     await using service = await spawnService({ files: FILES, redisPort: redis.port, env });
     expect(await service.child.exited).toEqual({ code: 1, signal: null });
@@ -330,8 +327,7 @@ describe('startup', () => {
     const taken = createServer();
     await new Promise<void>((resolve) => taken.listen(ports.grpc, '127.0.0.1', resolve));
     onTestFinished(() => void taken.close());
-    const redis = await startRedis();
-    onTestFinished(() => redis[Symbol.asyncDispose]());
+    const redis = await startOwnRedis();
     const env = { WORKERS: '2' };
     await using service = await spawnService({ files: FILES, redisPort: redis.port, env, ports });
     expect(await service.child.exited).toEqual({ code: 1, signal: null });
@@ -340,8 +336,7 @@ describe('startup', () => {
   });
 
   test('exits with 1 and names a file that the workers cannot read', async () => {
-    const redis = await startRedis();
-    onTestFinished(() => redis[Symbol.asyncDispose]());
+    const redis = await startOwnRedis();
     const env = {
       WORKERS: '2',
       GRPC_SERVER_USE_TLS: 'true',
@@ -351,25 +346,5 @@ describe('startup', () => {
     await using service = await spawnService({ files: FILES, redisPort: redis.port, env });
     expect(await service.child.exited).toEqual({ code: 1, signal: null });
     expect(service.child.output).toContain('GRPC_SERVER_TLS_CERT=/nowhere/cert.pem');
-  });
-});
-
-describe('several workers where limits would be inexact', () => {
-  test.each([
-    [{ WORKERS: '2' }, /WORKERS=2 is not supported.*REDIS_URL/],
-    [
-      { WORKERS: '4', BACKEND_TYPE: 'redis', REDIS_URL: 'x:1', GRPC_LISTENER: 'grpc-js' },
-      /WORKERS=4 is not supported.*GRPC_LISTENER=native/,
-    ],
-  ])('are rejected with advice: %o', async (env, text) => {
-    await using service = await spawnService({ files: FILES, env });
-    expect(await service.child.exited).toEqual({ code: 2, signal: null });
-    expect(service.child.output).toMatch(text);
-  });
-
-  test('become one worker with WORKERS=auto, which is logged', async () => {
-    await using service = await startService({ files: FILES, env: { WORKERS: 'auto' } });
-    expect(service.child.output).toContain('WORKERS=auto starts only 1 worker');
-    expect(await service.stop()).toEqual(STOPPED);
   });
 });

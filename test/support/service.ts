@@ -104,6 +104,18 @@ export abstract class BaseService {
     return (await fetch(`http://127.0.0.1:${this.ports[port]}${path}`)).text();
   }
 
+  /** Sends one descriptor, such as `{ user: 'ann' }`, to /json, and returns the HTTP status. */
+  async check(domain: string, descriptor: Record<string, string>, hitsAddend = 1): Promise<number> {
+    const entries = Object.entries(descriptor).map(([key, value]) => ({ key, value }));
+    const body = JSON.stringify({ domain, descriptors: [{ entries }], hitsAddend });
+    const response = await fetch(`http://127.0.0.1:${this.ports.http}/json`, {
+      method: 'POST',
+      body,
+    });
+    await response.arrayBuffer();
+    return response.status;
+  }
+
   /** Returns one Prometheus sample by its full name and labels, or 0 if it is absent. */
   async metric(sample: string): Promise<number> {
     const lines = (await this.get('metrics', '/metrics')).split('\n');

@@ -27,14 +27,8 @@ descriptors:
     concurrent: { requests: 10, expires: 10m }
 `;
 
-interface Response {
-  readonly overallCode: string;
-  readonly statuses: readonly [{ limitRemaining?: number; durationUntilReset: string }];
-  readonly dynamicMetadata?: { readonly weir_place: string };
-}
-
 /** Negative hits are a refund. */
-async function call(replica: Service, descriptor: string, hits: number): Promise<Response> {
+async function call(replica: Service, descriptor: string, hits: number) {
   using client = new RlsClient(replica.ports.grpc, 10_000);
   const entries = descriptor.split(',').map((entry) => {
     const [key = '', value = ''] = entry.split('=');
@@ -43,9 +37,7 @@ async function call(replica: Service, descriptor: string, hits: number): Promise
   const descriptors: JsonObject[] = [
     { entries, hitsAddend: Math.abs(hits), isNegativeHits: hits < 0 },
   ];
-  const outcome = await client.shouldRateLimit({ domain: 'shop', descriptors });
-  if ('error' in outcome) throw new Error(outcome.error.message);
-  return outcome.response as unknown as Response;
+  return await client.decide({ domain: 'shop', descriptors });
 }
 
 describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
@@ -108,7 +100,7 @@ describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
       statuses: [{ durationUntilReset: '5s' }],
     });
     expect(spent.overallCode).toBe('OVER_LIMIT');
-    expect(Number.parseInt(spent.statuses[0].durationUntilReset, 10)).toBeGreaterThan(5);
+    expect(Number.parseInt(spent.statuses[0]?.durationUntilReset ?? '', 10)).toBeGreaterThan(5);
   });
 
   test('stalls and a rolling restart under traffic lose no hit', async () => {
@@ -155,7 +147,7 @@ describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
     fixture.redis.thaw();
     expect(await stopped).toMatchObject({ code: 0 });
     expect(await fixture.readUsage()).toEqual({ counted: 21, billed: 21 });
-    expect((await call(fixture.b, 'tokens=acme', 0)).statuses[0].limitRemaining).toBe(9000);
+    expect((await call(fixture.b, 'tokens=acme', 0)).statuses[0]?.limitRemaining).toBe(9000);
   });
 
   test('during an outage, one request in flight is allowed wherever its release arrives', async () => {
@@ -166,7 +158,7 @@ describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
       expect(overallCode).toBe('OK');
       await call(
         request % 3 === 0 ? fixture.a : fixture.b,
-        `tenant=acme,weir_place=${dynamicMetadata?.weir_place}`,
+        `tenant=acme,weir_place=${dynamicMetadata?.['weir_place']}`,
         -1,
       );
     }

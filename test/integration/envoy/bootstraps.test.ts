@@ -119,7 +119,7 @@ describe('bootstraps and limits files', () => {
 
   test.each(FILES)('%s does not forward `idempotency-key`', (file) => {
     const documents = parseAllDocuments(readFileSync(file, 'utf8'));
-    expect(JSON.stringify(documents)).not.toContain('idempotency-key');
+    expect(JSON.stringify(documents).toLowerCase()).not.toContain('idempotency-key');
   });
 
   // The other gateways generate their own routes.

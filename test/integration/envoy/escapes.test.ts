@@ -2,14 +2,12 @@
  * Tests client input that could bypass limits through a real Envoy. Envoy allows a request whose call fails, so its
  * `error` count must stay 0.
  */
-import { readdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { parseAllDocuments } from 'yaml';
 import { pause } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { type Bootstrap, ENVOY_DIR } from '../../support/servers/envoy-bootstrap.ts';
+import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
 
@@ -71,17 +69,6 @@ async function collectStatuses(
     statuses.push(await requestStatus(fixture, { 'x-user-id': user }));
   return statuses;
 }
-
-test('no example Envoy configuration forwards an idempotency key', () => {
-  const files = readdirSync(ENVOY_DIR, { recursive: true, encoding: 'utf8' }).filter((name) =>
-    name.endsWith('.yaml'),
-  );
-  expect(files).toContain('basic.yaml');
-  for (const name of files) {
-    const documents = parseAllDocuments(readFileSync(ENVOY_DIR + name, 'utf8'));
-    expect(JSON.stringify(documents).toLowerCase()).not.toContain('idempotency-key');
-  }
-});
 
 describeWithEnvoy('a client of Envoy', (envoyPath) => {
   describe.each([

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { listRecipes } from '../../support/docs/limits-page.ts';
+import { findRecipe } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
@@ -18,12 +18,6 @@ import { startEnvoyFixture } from './fixture.ts';
 
 const CALLS = 'cluster.weir.upstream_rq_total';
 const USER = { 'x-user-id': 'ann' };
-
-function findRecipe(title: string) {
-  const recipe = listRecipes().find((candidate) => candidate.title === title);
-  if (recipe === undefined) throw new Error(`the guides have no recipe '${title}'`);
-  return recipe;
-}
 
 const repeat = (count: number, status: number): number[] => Array(count).fill(status);
 

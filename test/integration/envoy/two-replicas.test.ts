@@ -1,7 +1,7 @@
 /** Features in combination, through a real Envoy that balances its calls over two replicas with one Redis. */
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
-import { listRecipes } from '../../support/docs/limits-page.ts';
+import { findRecipe } from '../../support/docs/limits-page.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
@@ -31,12 +31,6 @@ function recipeWithKey(title: string, limits?: string) {
     envoy: recipe.envoy.replace('        rate_limits:', `        rate_limits:${KEY_DESCRIPTOR}`),
     limits: REQUIRED + (limits ?? recipe.limits),
   };
-}
-
-function findRecipe(title: string) {
-  const recipe = listRecipes().find((candidate) => candidate.title === title);
-  if (recipe === undefined) throw new Error(`the guides have no recipe '${title}'`);
-  return recipe;
 }
 
 const file = (rule: string): string => `domain: shop\ndescriptors:\n  - ${rule}\n`;

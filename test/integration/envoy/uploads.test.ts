@@ -6,7 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { until } from '../../support/child.ts';
-import { type Example, listRecipes } from '../../support/docs/limits-page.ts';
+import { findRecipe } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
@@ -46,12 +46,7 @@ class SlowApplication {
   }
 
   async waitForRequests(requests: number): Promise<void> {
-    expect(
-      await until(
-        async () => this.open.size,
-        (size) => size === requests,
-      ),
-    ).toBe(requests);
+    await expect.poll(() => this.open.size).toBe(requests);
   }
 
   answerOne(): void {
@@ -66,8 +61,7 @@ class SlowApplication {
 }
 
 test('the recipe matches envoy/uploads.yaml', () => {
-  const [recipe] = listRecipes().filter(({ title }) => title === 'Concurrency limit');
-  const { envoy, limits } = recipe as Example;
+  const { envoy, limits } = findRecipe('Concurrency limit');
   const bootstrap = JSON.stringify(readBootstrap('uploads.yaml'));
   const { routes, http_filters } = parse(envoy);
   expect(bootstrap).toContain(JSON.stringify({ routes }).slice(1, -1));
@@ -108,11 +102,8 @@ describeWithEnvoy('requests in flight through Envoy', (envoyPath) => {
     Array.from({ length: count }, () => upload(fixture));
 
   /** Waits for released slots, because Envoy does not. */
-  const waitForReleased = ({ service }: EnvoyFixture, count: number): Promise<number> =>
-    until(
-      () => service.metric(RELEASED),
-      (hits) => hits === count,
-    );
+  const waitForReleased = ({ service }: EnvoyFixture, count: number) =>
+    expect.poll(() => service.metric(RELEASED)).toBe(count);
 
   test('allows 20 concurrent requests, and another only when one of them ends', async () => {
     await using application = await new SlowApplication().listen();

@@ -37,21 +37,9 @@ afterAll(async () => {
 type Entry = { key: string; value: string };
 
 /** Returns the codes of three checks for one descriptor. */
-async function checkThreeTimes(
-  client: RlsClient,
-  domain: string,
-  entries: readonly Entry[],
-): Promise<unknown[]> {
-  const codes: unknown[] = [];
-  for (let time = 0; time < 3; time++) {
-    const outcome = await client.shouldRateLimit({
-      domain,
-      descriptors: [{ entries: [...entries] }],
-    });
-    codes.push('error' in outcome ? outcome.error.message : outcome.response['overallCode']);
-  }
-  client[Symbol.dispose]();
-  return codes;
+async function checkThreeTimes(client: RlsClient, domain: string, entries: Entry[]) {
+  using owned = client;
+  return await owned.collectCodes({ domain, descriptors: [{ entries }] }, 3);
 }
 const TWO_PASS = ['OK', 'OK', 'OVER_LIMIT'];
 

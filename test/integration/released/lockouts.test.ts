@@ -4,7 +4,7 @@ import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { formatRequest, startReplica } from '../../support/replica-pair.ts';
+import { startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
 
 const LIMITS = `domain: shop
@@ -23,10 +23,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'lockouts', (main) => {
       env,
     });
     const replica = await startReplica(LIMITS, { redisPort: redis.port });
-    const sendToOld = async (): Promise<number> => {
-      const request = { method: 'POST', body: formatRequest('shop', 'user=ann') };
-      return (await fetch(`http://127.0.0.1:${old.ports.http}/json`, request)).status;
-    };
+    const sendToOld = (): Promise<number> => old.check('shop', { user: 'ann' });
     expect([await sendToOld(), await sendToOld()]).toEqual([200, 429]);
     expect((await runAdminCli(env, ['lockout', 'list', 'shop'])).join()).toMatch(/^0,.*user=ann/);
     expect(

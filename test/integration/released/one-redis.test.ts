@@ -87,12 +87,7 @@ function buildRequest(domain: string, text: string, hits = 1): JsonObject {
 
 /** Returns the code and the first descriptor's remaining quota, such as `OK 3`. */
 async function check(client: RlsClient, request: JsonObject, id?: string): Promise<string> {
-  const outcome = await client.shouldRateLimit(request, id);
-  if ('error' in outcome) return `${outcome.error.code} ${outcome.error.message}`;
-  const { overallCode, statuses } = outcome.response as {
-    overallCode: string;
-    statuses: { limitRemaining?: number }[];
-  };
+  const { overallCode, statuses } = await client.decide(request, id);
   return `${overallCode} ${statuses[0]?.limitRemaining ?? 0}`;
 }
 

@@ -60,11 +60,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'usage', (main) => {
     ];
     const options = { files, redisPort: redis.port };
     await using old = await startService({ ...options, main, env: oldEnv });
-    const send = async ({ ports }: typeof old): Promise<void> => {
-      const descriptors = [{ entries: [{ key: 'customer', value: 'ann' }] }];
-      const body = JSON.stringify({ domain: 'shop', descriptors, hitsAddend: 3 });
-      await (await fetch(`http://127.0.0.1:${ports.http}/json`, { method: 'POST', body })).text();
-    };
+    const send = (service: typeof old) => service.check('shop', { customer: 'ann' }, 3);
     const list = ['usage', 'shop', '--limit', 'kept', '--format', 'csv'];
     await send(old);
     await until(

@@ -26,6 +26,14 @@ export type Outcome =
   | { readonly response: JsonObject }
   | { readonly error: { readonly code: number; readonly message: string } };
 
+/** The fields of a response that tests read most. */
+export interface Decision {
+  readonly overallCode: string;
+  readonly statuses: readonly { limitRemaining?: number; durationUntilReset?: string }[];
+  readonly responseHeadersToAdd?: readonly { key: string; value: string }[];
+  readonly dynamicMetadata?: Readonly<Record<string, unknown>>;
+}
+
 interface UnaryBytes {
   readonly bytes: Uint8Array;
 }
@@ -58,6 +66,20 @@ export class RlsClient {
     if ('error' in outcome) return outcome;
     const response = fromBinary(RateLimitResponseSchema, outcome.bytes);
     return { response: toJson(RateLimitResponseSchema, response) as JsonObject };
+  }
+
+  /** Like `shouldRateLimit`, but rejects if the call fails. */
+  async decide(request: JsonObject, id?: string): Promise<Decision> {
+    const outcome = await this.shouldRateLimit(request, id);
+    if ('error' in outcome) throw new Error(`the call failed: ${JSON.stringify(outcome.error)}`);
+    return outcome.response as unknown as Decision;
+  }
+
+  /** Sends a request `times` times in sequence, and returns the overall codes. */
+  async collectCodes(request: JsonObject, times: number): Promise<string[]> {
+    const codes: string[] = [];
+    while (codes.length < times) codes.push((await this.decide(request)).overallCode);
+    return codes;
   }
 
   /** Returns the name of the grpc.health.v1 status, or the gRPC error. */

@@ -58,6 +58,12 @@ export const listLlmRecipes = (): Example[] => parseExamples(LLM_PAGE);
 export const listRecipes = (): Example[] =>
   [RECIPES_PAGE, IP_PAGE, LLM_PAGE].flatMap(parseExamples);
 
+export function findRecipe(title: string): Example {
+  const recipe = listRecipes().find((candidate) => candidate.title === title);
+  if (recipe === undefined) throw new Error(`the guides have no recipe '${title}'`);
+  return recipe;
+}
+
 /** Returns the limits files on a page, ignoring its text blocks. */
 export const readLimitsFiles = (path: string): Pick<Example, 'title' | 'limits'>[] =>
   parseExamples(read(path).replaceAll(/^```text\n[^]*?^```$/gm, ''));
