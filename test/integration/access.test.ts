@@ -122,10 +122,7 @@ test('requires a client certificate for /json but not for probes', async () => {
   );
   expect(await service.metric('weir_http_refused_callers_total{cause="certificate"}')).toBe(2);
   files.put('ca', 'renewed/new-ca');
-  await until(
-    () => requestStatus(http, '/json', 'renewed/renewed', BODY),
-    (status) => status === 200,
-  );
+  await expect.poll(() => requestStatus(http, '/json', 'renewed/renewed', BODY)).toBe(200);
   expect(await requestStatus(http, '/json', 'renewed/kept', BODY)).toBe(403);
 });
 
@@ -177,10 +174,7 @@ test('keeps the CAs when their file is emptied, and closes old connections for a
   expect(await checkHealth(createCaller(service, 'renewed/kept'))).toBe(0);
   files.put('ca', 'renewed/new-ca');
   await waitForLogLine(service, 'client CA files were reloaded');
-  await until(
-    () => service.metric('weir_grpc_connections'),
-    (count) => count === 0,
-  );
+  await expect.poll(() => service.metric('weir_grpc_connections')).toBe(0);
   expect(await checkHealth(early)).toBe(14);
   expect(await checkHealth(createCaller(service, 'renewed/renewed'))).toBe(0);
 });

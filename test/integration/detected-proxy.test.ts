@@ -2,7 +2,6 @@
 
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
-import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { freePort } from '../support/free-ports.ts';
@@ -108,10 +107,7 @@ describeWithTwemproxy('behind twemproxy', (program) => {
       files,
       env: { BACKEND_TYPE: 'redis', REDIS_URL, ADMIN_PORT, WORKERS: '2' },
     });
-    await until(
-      () => service.child.output,
-      (log) => log.includes('weir serves'),
-    );
+    await expect.poll(() => service.child.output).toContain('weir serves');
     expect(await runAdminCli({ ADMIN_PORT }, BLOCK)).toEqual(REFUSAL);
   });
 });
@@ -123,9 +119,6 @@ test('behind a proxy that enforces hash slots, blocks reach both replicas, and e
   const options = { files, redisPort: server.port, env };
   const [a, b] = [await startAdminReplica(options), await startAdminReplica(options)];
   expect((await a.weir(...BLOCK))[0]).toBe(0);
-  await until(
-    () => b.check('user', 'bad', 0),
-    (status) => status === 429,
-  );
+  await expect.poll(() => b.check('user', 'bad', 0)).toBe(429);
   expect((await runAdminCli(env, ['events'])).join()).toContain('service-started');
 });

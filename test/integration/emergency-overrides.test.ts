@@ -1,7 +1,6 @@
 /** Tests emergency overrides in an in-process service, with gRPC, Redis, logs and metrics. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { compose } from '../../src/service/compose.ts';
-import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { Operator } from '../support/operator.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
@@ -93,10 +92,7 @@ test('expires an in-memory override and logs it without traffic', async () => {
   expect(await check('ann')).toBe('OVER_LIMIT 0 override');
   // The override is shortened only now, so that it cannot expire before the first check.
   expect(overrides.force('shop', 'closed', terms(300))).toBeNull();
-  await until(
-    () => audit().at(-1),
-    (line) => line.includes('emergency override expired'),
-  );
+  await expect.poll(() => audit().at(-1)).toContain('emergency override expired');
   expect(await check('ann')).toBe('OK 1 -');
   expect(await degradedCharges('closed')).toBe('1');
 });

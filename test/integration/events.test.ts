@@ -107,10 +107,7 @@ test('keeps responding and queues events while Redis hangs', async () => {
   // The local failure mode responds to every call within the deadline.
   expect(codes.slice(0, 2)).toEqual(['OK', 'OK']);
   expectFasterThan(performance.now() - startedAt, 10_000);
-  await until(
-    () => isClosed(service),
-    (isBreakerClosed) => !isBreakerClosed,
-  );
+  await expect.poll(() => isClosed(service)).toBe(false);
   expect(await service.metric('weir_events_queued{kind="audit"}')).toBeGreaterThan(0);
   await until(
     () => service.metric('weir_events_lag_seconds{kind="audit"}'),

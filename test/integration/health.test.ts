@@ -66,22 +66,13 @@ test('becomes ready with its first rules and unready when the last file is remov
   const service = await start({ files: { a: BAD } });
   expect(await readHealth(service)).toEqual(WITHOUT_RULES);
   service.write('a', GOOD);
-  await until(
-    () => service.get('http', '/ready'),
-    (text) => text === 'OK',
-  );
+  await expect.poll(() => service.get('http', '/ready')).toBe('OK');
   expect(await readHealth(service)).toEqual(HEALTHY);
   service.write('a', BAD);
-  await until(
-    () => service.metric('weir_limits_problems'),
-    (problems) => problems > 0,
-  );
+  await expect.poll(() => service.metric('weir_limits_problems')).toBeGreaterThan(0);
   expect(await readHealth(service)).toEqual(HEALTHY);
   service.write('a', null);
-  await until(
-    () => service.get('http', '/ready'),
-    (text) => text === NO_LIMITS,
-  );
+  await expect.poll(() => service.get('http', '/ready')).toBe(NO_LIMITS);
   expect(await readHealth(service)).toEqual(WITHOUT_FILES);
 });
 

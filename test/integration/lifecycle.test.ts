@@ -34,10 +34,7 @@ test('logs ephemeral ports, ignores SIGUSR1 and survives a closed log pipe', asy
     200,
   );
   expect(await waitForPort('debug')).not.toBe('0');
-  await until(
-    () => service.child.output,
-    (output) => output.includes('weir serves'),
-  );
+  await expect.poll(() => service.child.output).toContain('weir serves');
 
   // By default, Node would start its debugger and log that.
   service.child.signal('SIGUSR1');
@@ -90,10 +87,7 @@ test.each(LISTENERS)(
     const charged = gate.hold();
     const answer = client.shouldRateLimit(REQUEST);
     await charged;
-    await until(
-      () => isListening(service.ports.grpc),
-      (isOpen) => !isOpen,
-    );
+    await expect.poll(() => isListening(service.ports.grpc)).toBe(false);
     gate.release();
     expect(await answer).toHaveProperty('response.statuses.0.limitRemaining', 98);
     expect(await service.child.exited).toEqual(STOPPED);
@@ -157,10 +151,7 @@ test.each(['grpc', 'http', 'debug', 'metrics'] as const)(
 test('exits with 0 when stopped while waiting for Redis', async () => {
   const { grpc: closedPort } = await freeServicePorts();
   await using service = await spawnService({ files: FILES, redisPort: closedPort });
-  await until(
-    () => service.child.output,
-    (text) => text.includes('redis failed'),
-  );
+  await expect.poll(() => service.child.output).toContain('redis failed');
   service.child.signal('SIGTERM');
   expect(await service.child.exited).toEqual(STOPPED);
   expect(await isListening(service.ports.grpc)).toBe(false);

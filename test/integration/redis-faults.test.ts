@@ -49,10 +49,7 @@ async function check(client: RlsClient, user = 'ann'): Promise<CheckResult> {
 
 /** Waits until the breaker is closed. */
 async function waitForRecovery(service: Service): Promise<void> {
-  await until(
-    () => service.metricSum('weir_breaker_closed', 'class="check"'),
-    (closed) => closed === 1,
-  );
+  await expect.poll(() => service.metricSum('weir_breaker_closed', 'class="check"')).toBe(1);
 }
 
 /** Waits until this many hits are replayed or confirmed. */

@@ -62,10 +62,7 @@ async function isHealthy(service: Service): Promise<boolean> {
 }
 
 async function waitForHealthy(service: Service): Promise<void> {
-  await until(
-    () => isHealthy(service),
-    (isUp) => isUp,
-  );
+  await expect.poll(() => isHealthy(service)).toBe(true);
 }
 
 /**
@@ -124,10 +121,7 @@ test('workers balance connections and aggregate metrics, even when one is killed
   const [hitsBefore, calls] = await until(readTotals, ([total]) => total > hits);
   const [crashed, served] = [await countCrashes(), workerPids(service).length];
   process.kill(workerPids(service).at(-1) as number, 'SIGKILL');
-  await until(
-    () => clients.filter(({ isOpen }) => isOpen).length,
-    (open) => open === 4,
-  );
+  await expect.poll(() => clients.filter(({ isOpen }) => isOpen).length).toBe(4);
   await until(countCrashes, (now) => now === crashed + 1);
   expect(await readTotals()).toEqual([hitsBefore, calls]);
   await waitForHealthy(service);
@@ -188,35 +182,23 @@ describe('several workers', () => {
       LOADS.map((name) => getService().metric(name)),
     );
     getService().write('shop.yaml', limits(77));
-    await until(
-      () => getService().metric(LOADS[0]),
-      (now) => now === Number(version) + 1,
-    );
+    await expect.poll(() => getService().metric(LOADS[0])).toBe(Number(version) + 1);
     for (const client of clients) {
       expect(await client.call(REQUEST)).toHaveProperty(LIMIT, 77);
     }
     expect(await getService().metric(LOADS[1])).toBe(Number(loads) + 1);
 
     getService().write('shop.yaml', 'domain: shop\ndescriptors: 5\n');
-    await until(
-      () => getService().metric(LOADS[2]),
-      (now) => now === Number(errors) + 1,
-    );
+    await expect.poll(() => getService().metric(LOADS[2])).toBe(Number(errors) + 1);
     const served = workerPids(getService()).length;
     process.kill(workerPids(getService()).at(-1) as number, 'SIGKILL');
-    await until(
-      () => workerPids(getService()).length,
-      (count) => count === served + 1,
-    );
+    await expect.poll(() => workerPids(getService()).length).toBe(served + 1);
     await waitForHealthy(getService());
     for (const client of await openCallers(getService().ports.grpc, 6)) {
       expect(await client.call(REQUEST)).toHaveProperty(LIMIT, 77);
     }
     getService().write('shop.yaml', FILES['shop.yaml']);
-    await until(
-      () => getService().metric(LOADS[1]),
-      (now) => now > Number(loads) + 1,
-    );
+    await expect.poll(() => getService().metric(LOADS[1])).toBeGreaterThan(Number(loads) + 1);
   });
 
   test('replace a hung worker and report unhealthy until then', async () => {
@@ -251,10 +233,7 @@ describe('shutdown', () => {
         for (const answer of await Promise.all(batch)) answered += answer === null ? 0 : 1;
       }
     });
-    await until(
-      () => answered,
-      (count) => count > 1000,
-    );
+    await expect.poll(() => answered).toBeGreaterThan(1000);
     expect(await service.stop()).toEqual(STOPPED);
     await Promise.all(load);
     const admin = new Redis(redis.port);
@@ -286,19 +265,13 @@ describe('shutdown', () => {
     await expect(H2Client.open(path)).rejects.toThrow('ECONNREFUSED');
     gate.release();
     for (const answer of answers) expect(await answer).toHaveProperty('overallCode', 'OK');
-    await until(
-      () => workerPids(killed).filter(isAlive),
-      (alive) => alive.length === 0,
-    );
+    await expect.poll(() => workerPids(killed).filter(isAlive)).toHaveLength(0);
 
     // The next process removes the stale socket. It still serves new connections during its drain delay.
     await using next = await spawnService(options);
     await next.child.ready(() => isHealthy(next));
     const stopped = next.stop();
-    await until(
-      () => next.get('http', '/healthcheck'),
-      (text) => text === 'draining\n',
-    );
+    await expect.poll(() => next.get('http', '/healthcheck')).toBe('draining\n');
     for (const late of await openCallers(path, 2)) {
       expect(await late.call(REQUEST)).toHaveProperty('overallCode', 'OK');
     }

@@ -11,7 +11,6 @@ import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-count
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { Charge } from '../../../src/limiter/counter-store.ts';
 import { buildGroup, charge, group, sendGroups, type TestCharge } from '../../contract/charges.ts';
-import { until } from '../../support/waiting.ts';
 import { FailingStore } from './failing-store.ts';
 
 const UNAVAILABLE = { code: 'unavailable', text: 'gone' } as const;
@@ -53,10 +52,7 @@ class Fixture {
   async recover(): Promise<void> {
     this.inner.failure = null;
     this.guard.replay.schedule();
-    await until(
-      () => this.guard.replay.entries,
-      (remaining) => remaining === 0,
-    );
+    await expect.poll(() => this.guard.replay.entries).toBe(0);
   }
 }
 

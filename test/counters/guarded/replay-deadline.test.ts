@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
-import { until } from '../../support/waiting.ts';
 import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
@@ -30,10 +29,7 @@ test.each([
     inner.memory.charge(groups, listener);
   };
   guard.replay.schedule();
-  await until(
-    () => guard.replay.replayedHits + guard.replay.lostHits,
-    (hits) => hits === 1,
-  );
+  await expect.poll(() => guard.replay.replayedHits + guard.replay.lostHits).toBe(1);
   expect([seen, guard.replay.lostHits]).toEqual([deadlines, lost]);
 });
 
@@ -50,9 +46,6 @@ test('counts an entry as pending until its replay completes', async () => {
     inner.memory.charge(groups, listener);
   };
   guard.replay.schedule();
-  await until(
-    () => guard.replay.replayedHits,
-    (hits) => hits === 1,
-  );
+  await expect.poll(() => guard.replay.replayedHits).toBe(1);
   expect([pendingDuringReplay, guard.replay.entries]).toEqual([[1], 0]);
 });

@@ -4,7 +4,6 @@ import { createConcurrencyWindow } from '../../../src/core/rules/window.ts';
 import { FAILURE_MODES } from '../../../src/core/verdict/failure-mode.ts';
 import { isOver } from '../../../src/core/verdict/reading.ts';
 import { group, sendCharge, sendGroups } from '../../contract/charges.ts';
-import { until } from '../../support/waiting.ts';
 import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
@@ -28,10 +27,7 @@ test.each(FAILURE_MODES)('replays slot releases in failure mode %s', async (fail
   clock += 40_000;
   inner.failure = null;
   expect(await sendCharge(guard, fields)).toBe('1>2');
-  await until(
-    () => guard.replay.entries,
-    (left) => left === 0,
-  );
+  await expect.poll(() => guard.replay.entries).toBe(0);
   expect(await sendCharge(guard, { ...fields, hits: 0 })).toBe('1>1');
   expect([guard.replay.replayedHits, guard.replay.lostHits]).toEqual([1, 2]);
 });

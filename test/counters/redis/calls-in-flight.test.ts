@@ -4,8 +4,13 @@ import { CallsInFlight } from '../../../src/counters/redis/calls-in-flight.ts';
 import { ChargeCall } from '../../../src/counters/redis/charge-call.ts';
 import type { ChargeGroup, ChargeOutcome } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
-import { until } from '../../support/child.ts';
-import { type Fixture, startFixture, startManualClockFixture, waitForHealth } from './fixture.ts';
+import {
+  type Fixture,
+  startFixture,
+  startManualClockFixture,
+  waitForCalls,
+  waitForHealth,
+} from './fixture.ts';
 
 const FAILURE = { code: 'timeout', text: '' } as const;
 
@@ -54,10 +59,7 @@ async function chargeWhileFrozen({ store, server }: Fixture, groups: number, onS
   const pending: Promise<readonly ChargeGroup[]>[] = [];
   for (let number = 1; number <= groups; number += 1) {
     pending.push(sendGroups(store, [group({ key: 'k', hits: 10 ** number })]));
-    await until(
-      () => store.calls,
-      (count) => count === calls + number,
-    );
+    await waitForCalls(store, calls + number);
     onSent();
   }
   return pending;
@@ -80,10 +82,7 @@ describe('while a reply is slow', () => {
     await using fixture = await startFixture({ timeoutMs: 100, silenceMaxMs: 60_000 });
     fixture.server.freeze();
     const first = sendGroups(fixture.store, [group({ key: 'k' })]);
-    await until(
-      () => fixture.store.calls,
-      (calls) => calls === 1,
-    );
+    await waitForCalls(fixture.store, 1);
     const second = sendGroups(fixture.store, [group({ key: 'k' })]);
     expect(readings([...(await first), ...(await second)])).toEqual([['timeout'], ['timeout']]);
     expect(fixture.store.calls).toBe(1);

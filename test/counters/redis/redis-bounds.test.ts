@@ -4,16 +4,12 @@ import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-sto
 import type { RedisStoreOptions } from '../../../src/counters/redis/redis-options.ts';
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendCharge, sendGroups, stopGroup } from '../../contract/charges.ts';
-import { until } from '../../support/child.ts';
-import { startFixture } from './fixture.ts';
+import { startFixture, waitForCalls } from './fixture.ts';
 
 test('sends the charges of one event loop turn in one call', async () => {
   await using fixture = await startFixture();
   const first = Array.from({ length: 100 }, () => sendGroups(fixture.store, [group({ key: 'k' })]));
-  await until(
-    () => fixture.store.calls,
-    (calls) => calls === 1,
-  );
+  await waitForCalls(fixture.store, 1);
   await Promise.all(first);
   expect(fixture.store.calls).toBe(1);
   expect(fixture.store.charges).toBe(100);

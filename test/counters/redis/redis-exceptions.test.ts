@@ -6,7 +6,6 @@ import { RedisConnection } from '../../../src/counters/redis/connection/redis-co
 import { type RedisEvent, resolveRedisOptions } from '../../../src/counters/redis/redis-options.ts';
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import { charge, group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
-import { until } from '../../support/child.ts';
 import { BUSY_TIMEOUTS, startFixture } from './fixture.ts';
 
 const throwing = {
@@ -114,10 +113,7 @@ test('survives a throwing event listener', async () => {
     },
   });
   fixture.store.charge([group({ key: 'k' })], throwing);
-  await until(
-    () => logged,
-    (result) => result === 2,
-  );
+  await expect.poll(() => logged).toBe(2);
   expect(readings(await sendGroups(fixture.store, [group({ key: 'k' })]))).toEqual([['1>2']]);
 });
 

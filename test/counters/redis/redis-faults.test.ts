@@ -5,7 +5,7 @@ import { group, readings, sendCharge, sendGroups } from '../../contract/charges.
 import { until } from '../../support/child.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { expectFasterThan } from '../../support/timing.ts';
-import { startFixture, startManualClockFixture, waitForHealth } from './fixture.ts';
+import { startFixture, startManualClockFixture, waitForCalls, waitForHealth } from './fixture.ts';
 
 const TIMEOUT_MS = 100;
 /** For tests that expect no timeouts, because a busy machine can stall for over 100 ms. */
@@ -37,10 +37,7 @@ async function runLoad(store: CounterStore, perTurn: number, isStopped: () => bo
     }
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
-  await until(
-    () => outcomes.length,
-    (count) => count === sent,
-  );
+  await expect.poll(() => outcomes.length).toBe(sent);
   return outcomes;
 }
 
@@ -54,10 +51,7 @@ test('fails groups immediately when Redis is killed, and resumes after a restart
   await using fixture = await startFixture({ timeoutMs: LONG_TIMEOUT_MS });
   let isStopped = false;
   const loading = runLoad(fixture.store, 5, () => isStopped);
-  await until(
-    () => fixture.store.charges,
-    (count) => count > 100,
-  );
+  await expect.poll(() => fixture.store.charges).toBeGreaterThan(100);
   const lost = waitForHealth(fixture.store, false);
   await fixture.server.kill();
   await lost;
@@ -79,10 +73,7 @@ test('times out and reconnects when Redis hangs, then resumes', async () => {
   await using fixture = await startFixture({ timeoutMs: TIMEOUT_MS, silenceMaxMs: 600 });
   let isStopped = false;
   const loading = runLoad(fixture.store, 5, () => isStopped);
-  await until(
-    () => fixture.store.charges,
-    (count) => count > 100,
-  );
+  await expect.poll(() => fixture.store.charges).toBeGreaterThan(100);
   const lost = waitForHealth(fixture.store, false);
   fixture.server.freeze();
   await lost;
@@ -107,10 +98,7 @@ test('applies only the call that was in flight when Redis hung', async () => {
   });
   fixture.server.freeze();
   const first = sendGroups(fixture.store, [group({ key: 'k', hits: 1 }, { key: 'k', hits: 2 })]);
-  await until(
-    () => fixture.store.calls,
-    (calls) => calls === 1,
-  );
+  await waitForCalls(fixture.store, 1);
   const queued = sendGroups(fixture.store, [group({ key: 'k', hits: 100 })]);
   // The long round trip also makes the Redis clock uncertain, so Redis never considers the last call late.
   fixture.clock.now = 30_000;
@@ -118,10 +106,7 @@ test('applies only the call that was in flight when Redis hung', async () => {
   expect(readings(await queued)).toEqual([['timeout']]);
   expect(fixture.store.groupsQueued).toBe(0);
   fixture.server.thaw();
-  await until(
-    () => fixture.redis.get('k'),
-    (value) => value === '3',
-  );
+  await expect.poll(() => fixture.redis.get('k')).toBe('3');
   expect(await sendCharge(fixture.store, { key: 'k' })).toBe('3>4');
   expect(fixture.store.calls).toBe(2);
 });
@@ -157,10 +142,7 @@ test('loses no hits when scripts are flushed under load', async () => {
   for (let round = 0; round < 50; round += 1) {
     const calls = fixture.store.calls;
     await fixture.redis.script('FLUSH');
-    await until(
-      () => fixture.store.calls,
-      (count) => count > calls,
-    );
+    await waitForCalls(fixture.store, calls + 1);
   }
   isStopped = true;
   const outcomes = await loading;

@@ -8,8 +8,7 @@ import { KEY_CHARACTERS_MAX, shortenKey } from '../../../src/counters/redis/coun
 import { resolveRedisOptions } from '../../../src/counters/redis/redis-options.ts';
 import type { StoreFailure } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendCharge, sendGroups, stopGroup } from '../../contract/charges.ts';
-import { until } from '../../support/child.ts';
-import { listCounterKeys, startFixture } from './fixture.ts';
+import { listCounterKeys, startFixture, waitForCalls } from './fixture.ts';
 
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
 const longKey = (rest: string, length = 5000) => 'k'.repeat(length) + rest;
@@ -114,10 +113,7 @@ test("frees the queue's character budget when entries are sent or time out", asy
   });
   fixture.server.freeze();
   const sent = sendGroups(fixture.store, [group({ key: 'a' })]);
-  await until(
-    () => fixture.store.calls,
-    (calls) => calls === 1,
-  );
+  await waitForCalls(fixture.store, 1);
   const queued = [longKey('b', 9000), longKey('c', 9000)].map((key) =>
     sendGroups(fixture.store, [group({ key })]),
   );

@@ -13,7 +13,7 @@ import {
   sendCharge,
   sendGroups,
 } from '../../contract/charges.ts';
-import { pause, until } from '../../support/child.ts';
+import { pause } from '../../support/child.ts';
 import { createGuard } from '../guarded/create-guard.ts';
 import { startFakeRedis } from './fake-redis.ts';
 import {
@@ -147,10 +147,7 @@ test('reports no pending outcome for a group that was never sent', async () => {
   fixture.server.freeze();
   const calls = fixture.store.calls;
   const sent = sendGroups(fixture.store, [group({ key: 'k' })]);
-  await until(
-    () => fixture.store.calls,
-    (count) => count > calls,
-  );
+  await waitForCalls(fixture.store, calls + 1);
   const waiting = sendGroups(fixture.store, [group({ key: 'k' })]);
   fixture.clock.now += 100;
   expect(readings([...(await sent), ...(await waiting)])).toEqual([
@@ -167,10 +164,7 @@ test('writes no keys for a peek that timed out', async () => {
   const late = await sendGroups(fixture.store, [group({ key: 'k', hits: 0 })]);
   expect(readings(late)).toEqual([['timeout']]);
   fixture.server.thaw();
-  await until(
-    () => sendCharge(fixture.store, { key: 'k', hits: 0 }),
-    (reading) => reading === '0>0',
-  );
+  await expect.poll(() => sendCharge(fixture.store, { key: 'k', hits: 0 })).toBe('0>0');
   expect(await fixture.redis.keys('*')).toEqual([]);
 });
 

@@ -68,10 +68,7 @@ for (const version of REDIS_VERSIONS) {
       expect(fixture.events.find(({ kind }) => kind === 'error')?.row?.name).toBe(name);
       await runCommands(fixture.redis, undo);
       await waitForHealth(fixture.store, true);
-      await until(
-        () => sendCharge(fixture.store, { key: 'k' }),
-        (result) => result.includes('>'),
-      );
+      await expect.poll(() => sendCharge(fixture.store, { key: 'k' })).toContain('>');
     });
 
     test('misconf', async () => {

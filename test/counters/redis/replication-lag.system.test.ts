@@ -14,9 +14,6 @@ import {
 import { startToxiproxy, type Toxiproxy } from '../../support/servers/toxiproxy.ts';
 import { BUSY_TIMEOUTS } from './fixture.ts';
 
-/** A failover takes about 1 s, but a Sentinel that stalls for 2 s enters TILT mode for 30 s. */
-const FAILOVER_MS_MAX = 60_000;
-
 function startStore(fixture: SentinelFixture): RedisCounterStore {
   const sentinels = fixture.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }));
   return new RedisCounterStore({
@@ -58,11 +55,7 @@ describeWithToxiproxy('a replica that is behind', () => {
     await fixture.killPrimary();
     const { node } = await promoted;
     // Peeks have no sequence number, so they don't reveal the loss.
-    await until(
-      () => sendCharge(store, { key: 'k', hits: 0 }),
-      (reading) => reading === '10>10',
-      FAILOVER_MS_MAX,
-    );
+    await expect.poll(() => sendCharge(store, { key: 'k', hits: 0 })).toBe('10>10');
     expect(store.lost).toMatchObject({ lostHits: 0, historyLosses: 0 });
     expect(await sendCharge(store, { key: 'k', hits: 5 })).toBe('10>15');
     expect(store.lost).toMatchObject({ lostHits: 7, historyLosses: 0 });
@@ -81,11 +74,7 @@ test('counts a history loss when Redis restarts without its data', async () => {
   expect(await sendCharge(store, { key: 'k', hits: 3 })).toBe('0>3');
   await first.kill();
   await using _ = await startRedis({ port: first.port });
-  await until(
-    () => sendCharge(store, { key: 'k', hits: 2 }),
-    (reading) => reading === '0>2',
-    FAILOVER_MS_MAX,
-  );
+  await expect.poll(() => sendCharge(store, { key: 'k', hits: 2 })).toBe('0>2');
   expect(store.lost).toMatchObject({ lostHits: 0, historyLosses: 1 });
   await store.close();
 });

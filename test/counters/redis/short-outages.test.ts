@@ -3,7 +3,6 @@ import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { ALGORITHMS, createMeteredWindow } from '../../../src/core/rules/window.ts';
 import { group, sendGroups, type TestCharge } from '../../contract/charges.ts';
-import { until } from '../../support/child.ts';
 import { createGuard } from '../guarded/create-guard.ts';
 import { startFixture } from './fixture.ts';
 
@@ -35,10 +34,7 @@ test.each(limits)('allows exactly the limit across short outages: %s', async (_,
     await fixture.redis.config('SET', 'maxmemory', '1');
     await hit(15);
     await fixture.redis.config('SET', 'maxmemory', '0');
-    await until(
-      () => guard.replay.entries,
-      (remaining) => remaining === 0,
-    );
+    await expect.poll(() => guard.replay.entries).toBe(0);
   }
   await hit(10);
   expect(allowed).toEqual({ byRedis: 40, without: 60 });

@@ -19,7 +19,6 @@ import {
   sendGroups,
   type TestCharge,
 } from '../../contract/charges.ts';
-import { until } from '../../support/waiting.ts';
 import { FailingStore } from '../guarded/failing-store.ts';
 
 const HOUR_MS = 3_600_000;
@@ -153,10 +152,7 @@ describe('a failure of one of two stores', () => {
     await sendGroups(fixture.guard, [request]);
     fixture.a.setFailure(null);
     fixture.guard.replay.schedule();
-    await until(
-      () => fixture.guard.replay.replayedHits,
-      (hits) => hits === 1,
-    );
+    await expect.poll(() => fixture.guard.replay.replayedHits).toBe(1);
     expect(await fixture.counts('a1', 'b1')).toEqual(['1', '0']);
     expect(fixture.guard.replay.entries).toBe(1);
   });
@@ -341,10 +337,7 @@ describe('a rollback', () => {
     if (result !== null && result !== 'failed') outcome.resolve(result);
     fixture.b.setFailure(null);
     fixture.guard.replay.schedule();
-    await until(
-      () => fixture.guard.replay.entries,
-      (entries) => entries === 0,
-    );
+    await expect.poll(() => fixture.guard.replay.entries).toBe(0);
     expect(await fixture.counts('a1', 'b1')).toEqual(['3', '3']);
   });
 

@@ -122,10 +122,7 @@ describe('a client that disconnects during the handshake', () => {
     const scanner = connectTcp(port, LOCAL);
     await once(scanner, 'connect');
     scanner.resetAndDestroy();
-    await until(
-      () => server.counters.handshakesFailed,
-      (failed) => failed === 1,
-    );
+    await expect.poll(() => server.counters.handshakesFailed).toBe(1);
     expect(rejections).toEqual([]);
   });
 });
@@ -162,10 +159,7 @@ describe('reloading the CAs', () => {
     expect([await callForCode(oldClient), await callForCode(newClient)]).toEqual([0, 0]);
     expect(opened()).toBe(2);
     server.reloadTls({ ...MTLS, clientCa: pem('renewed/new-ca') });
-    await until(
-      () => server.connectionCount,
-      (count) => count === 1,
-    );
+    await expect.poll(() => server.connectionCount).toBe(1);
     expect([await callForCode(newClient), opened()]).toEqual([0, 2]);
     expect(await callForCode(oldClient)).toBe(14);
   });
@@ -179,10 +173,7 @@ describe('reloading the CAs', () => {
     const frames: Buffer[] = [];
     socket.on('data', (chunk: Buffer) => frames.push(chunk));
     socket.write(Buffer.concat([PREFACE, settings()]));
-    await until(
-      () => frames.length,
-      (count) => count > 0,
-    );
+    await expect.poll(() => frames.length).toBeGreaterThan(0);
     frames.length = 0;
     server.reloadTls({ ...MTLS, clientCa: pem('renewed/new-ca') });
     await until(
@@ -219,10 +210,7 @@ describe('a certificate revocation list', () => {
     const [kept, revoked] = [createClient(port, 'kept'), createClient(port, 'revoked')];
     expect([await callForCode(kept), await callForCode(revoked)]).toEqual([0, 0]);
     server.reloadTls({ ...MTLS, clientCrl: pem('renewed/one-revoked') });
-    await until(
-      () => server.connectionCount,
-      (count) => count === 1,
-    );
+    await expect.poll(() => server.connectionCount).toBe(1);
     expect([await callForCode(kept), await callForCode(revoked)]).toEqual([0, 14]);
   });
 

@@ -5,7 +5,6 @@ import { credentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { NativeServer } from '../../../src/protocol/native/native-server.ts';
 import type { UnaryCall } from '../../../src/protocol/rpc-server.ts';
-import { until } from '../../support/child.ts';
 import { ENDLESS_GRACE_MS } from '../../support/waiting.ts';
 import { RawClient } from '../grpc-js/raw-client.ts';
 import { bytes, echo, PATH, unary } from '../listener-fixture.ts';
@@ -45,10 +44,7 @@ test.each([
 test('evicts an idle connection for a new one at the connection limit', async () => {
   const { server, port } = await start({ tuning: { connectionsMax: 1 } });
   const first = await openRaw(port);
-  await until(
-    () => server.connectionCount,
-    (count) => count === 1,
-  );
+  await expect.poll(() => server.connectionCount).toBe(1);
   const second = await openRaw(port);
   onTestFinished(() => void second.destroy());
   await once(first.resume(), 'close');
@@ -67,10 +63,7 @@ test('finishes a drain after the last adopted socket has its response and closes
   const client = new RawClient(port);
   onTestFinished(() => client.close());
   const response = client.call(PATH, bytes(1));
-  await until(
-    () => calls.length,
-    (count) => count === 1,
-  );
+  await expect.poll(() => calls.length).toBe(1);
   let isDrained = false;
   const drained = server.drain(ENDLESS_GRACE_MS).then(() => {
     isDrained = true;

@@ -165,10 +165,7 @@ describe('with an unresponsive node', () => {
     expect(fixture.breakerStore.getBreakerState('check').kind).toBe('closed');
     node.thaw();
     // Without traffic, the breaker probes with clusterNode own counter in a bin that the node owns.
-    await until(
-      () => clusterNode?.breakerStore.getBreakerState('check').kind,
-      (kind) => kind === 'closed',
-    );
+    await expect.poll(() => clusterNode?.breakerStore.getBreakerState('check').kind).toBe('closed');
     expect(fixture.cluster.nodes()).toContain(clusterNode);
   });
 
@@ -282,10 +279,7 @@ describe('with nodes that disagree', () => {
     const chargeNine = () =>
       Array.from({ length: 9 }, () => sendGroups(fixture.cluster, [group({ key: 'k' })]));
     const first = chargeNine();
-    await until(
-      () => fixture.cluster.redirections.ask,
-      (count) => count === 9,
-    );
+    await expect.poll(() => fixture.cluster.redirections.ask).toBe(9);
     const second = chargeNine();
     await Promise.race(second);
     now = 400;
@@ -314,10 +308,7 @@ describe('with nodes that disagree', () => {
     epoch = 4;
     owner = other.port;
     fixture.cluster.requestRefresh();
-    await until(
-      () => fixture.cluster.pollCount,
-      (looks) => looks > views + 2,
-    );
+    await expect.poll(() => fixture.cluster.pollCount).toBeGreaterThan(views + 2);
     expect(fixture.cluster.nodes().map(({ address }) => address)).toEqual([`${HOST}:${node.port}`]);
     epoch = 6;
     fixture.cluster.requestRefresh();

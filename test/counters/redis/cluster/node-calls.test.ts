@@ -224,10 +224,7 @@ function testNodeCalls(program: string): void {
     await scene.from.call('SET', sequenceKey, replicated);
     proxy.cut();
     proxy.restore();
-    await until(
-      () => scene.cluster.lost.lostHits,
-      (hits) => hits === 5,
-    );
+    await expect.poll(() => scene.cluster.lost.lostHits).toBe(5);
   });
 }
 

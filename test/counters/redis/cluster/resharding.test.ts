@@ -90,10 +90,7 @@ test('enforces a limit during a migration, and rejected requests consume no quot
   let load: Load | null = null;
   const onStep = async () => {
     load ??= new Load(fixture.guard, makeGroup, countAllowed);
-    await until(
-      () => fixture.cluster.rollbacks.refundedHits,
-      (hits) => hits > 0,
-    );
+    await expect.poll(() => fixture.cluster.rollbacks.refundedHits).toBeGreaterThan(0);
     await pause(50);
   };
   await servers.reshard(slots, { from, to, onStep });

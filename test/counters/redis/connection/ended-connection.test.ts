@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest';
 import type { RedisStoreOptions } from '../../../../src/counters/redis/redis-options.ts';
 import { sendCharge } from '../../../contract/charges.ts';
-import { until } from '../../../support/child.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { type Fixture, startFixture, waitForHealth } from '../fixture.ts';
 
@@ -37,10 +36,7 @@ test('fails charges immediately if the server is down', async () => {
   const recovered = waitForHealth(fixture.store, true);
   await using _ = await startRedis({ port: fixture.server.port });
   await recovered;
-  await until(
-    () => sendCharge(fixture.store, { key: 'k' }),
-    (reading) => reading === '0>1',
-  );
+  await expect.poll(() => sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
 });
 
 test('fails charges immediately if the closed connection was new', async () => {

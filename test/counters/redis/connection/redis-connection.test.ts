@@ -6,12 +6,17 @@ import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { ErrorCounts } from '../../../../src/counters/redis/error-counts.ts';
 import { group, readings, sendCharge, sendGroups } from '../../../contract/charges.ts';
-import { until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { expectFasterThan } from '../../../support/timing.ts';
 import { startFakeRedis } from '../fake-redis.ts';
-import { createStore, expireStartAfterError, startFixture, waitForHealth } from '../fixture.ts';
+import {
+  createStore,
+  expireStartAfterError,
+  startFixture,
+  waitForCalls,
+  waitForHealth,
+} from '../fixture.ts';
 
 test('is unavailable before start and after close', async () => {
   const port = await freePort();
@@ -144,10 +149,7 @@ test('drops a peer that stays silent during the handshake', async () => {
   await new Promise<void>((resolve) => silentServer.listen(port, '127.0.0.1', resolve));
   const { store } = createStore(port, { silenceMaxMs: 50, startMaxMs: 5000 });
   const started = store.start().catch(() => {});
-  await until(
-    () => sockets.length,
-    (count) => count >= 3,
-  );
+  await expect.poll(() => sockets.length).toBeGreaterThanOrEqual(3);
   await store.close();
   await started;
   silentServer.close();
@@ -172,10 +174,7 @@ test('fails sent and queued charges when the connection is cut', async () => {
   await using fixture = await startFixture();
   fixture.server.freeze();
   const pending = sendGroups(fixture.store, [group({ key: 'k' })]);
-  await until(
-    () => fixture.store.calls,
-    (calls) => calls === 1,
-  );
+  await waitForCalls(fixture.store, 1);
   const queued = sendGroups(fixture.store, [group({ key: 'k' })]);
   const lost = waitForHealth(fixture.store, false);
   const killed = fixture.server.kill();
@@ -210,10 +209,7 @@ test('reports an unresolvable host name', async () => {
   const address = { host: 'redis..invalid', port: 6379 };
   const { store, events } = createStore(0, { address, startMaxMs: 4000 });
   const started = expect(store.start()).rejects.toThrow(/redis..invalid:6379/);
-  await until(
-    () => events.map(({ row }) => row?.name),
-    (names) => names.includes('name_not_found'),
-  );
+  await expect.poll(() => events.map(({ row }) => row?.name)).toContain('name_not_found');
   await store.close();
   await started;
 });

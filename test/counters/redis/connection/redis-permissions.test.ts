@@ -78,7 +78,7 @@ describe.each(['exact', 'reference'] as const)('with %s keys', (keyFormat) => {
 
 test('the documented user cannot access keys with another prefix', async () => {
   await using server = await startRedis();
-  const admin = await grant(server, rules);
+  await grant(server, rules);
   const store = await open(server);
   expect(await sendCharge(store, { key: 'other' })).toBe('refused');
 });
@@ -134,7 +134,7 @@ test('without +set, refunds are not applied either', async () => {
 
 test('callRejectedAt is set by a denied charge and cleared by a successful one', async () => {
   await using server = await startRedis();
-  const admin = await grant(server, rules);
+  await grant(server, rules);
   const pool = new PoolCounts();
   const store = await open(server, { pool });
   expect(await sendCharge(store, { key: 'elsewhere' })).toBe('refused');

@@ -154,10 +154,7 @@ describe('a credential file', () => {
     await admin.config('SET', 'requirepass', 'other');
     const before = store.reconnects;
     await admin.call('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
-    await until(
-      () => store.reconnects,
-      (count) => count > before,
-    );
+    await expect.poll(() => store.reconnects).toBeGreaterThan(before);
     expect(await sendCharge(store, { key: 'k' })).toBe('0>1');
     expect(await admin.client('LIST')).toContain('user=bob');
     admin.disconnect();
@@ -173,10 +170,7 @@ describe('a credential file', () => {
     expect(failure).toMatch(text);
     expect(getErrorClasses(events)).toEqual(['auth_file']);
     writeFileSync(path, 'p');
-    await until(
-      () => store.isHealthy,
-      (value) => value,
-    );
+    await expect.poll(() => store.isHealthy).toBe(true);
   });
 });
 

@@ -6,7 +6,7 @@ import { createConcurrencyWindow } from '../../../../src/core/rules/window.ts';
 import type { GuardedCounterStore } from '../../../../src/counters/guarded/guarded-counter-store.ts';
 import type { Charge, StoreFailure } from '../../../../src/limiter/counter-store.ts';
 import { allOrNothingGroup, sendGroups, type TestCharge } from '../../../contract/charges.ts';
-import { pause, until } from '../../../support/child.ts';
+import { pause } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import { createGuard } from '../../guarded/create-guard.ts';
 import { type Fixture, startFixture } from '../fixture.ts';
@@ -83,15 +83,9 @@ test.each(Object.entries(causes))(
     });
     await Promise.all(releases);
     await end(fixture.redis);
-    await until(
-      () => guard.replay.entries,
-      (remaining) => remaining === 0,
-    );
+    await expect.poll(() => guard.replay.entries).toBe(0);
     expect(guard.replay.unknownHits).toBe(0);
-    await until(
-      () => fixture.store.isHealthy,
-      (isHealthy) => isHealthy,
-    );
+    await expect.poll(() => fixture.store.isHealthy).toBe(true);
     await acquireAll(guard, SLOT_CHARGE, YEARLY);
   },
 );

@@ -128,10 +128,7 @@ describe('TLS to Redis', { skip }, () => {
       (texts) => texts.some((text) => text.includes(`${caPath}: cannot be read: ENOENT`)),
     );
     copyFileSync(pem('ca'), caPath);
-    await until(
-      () => opened.store.isHealthy,
-      (value) => value,
-    );
+    await expect.poll(() => opened.store.isHealthy).toBe(true);
     expect(await sendCharge(opened.store, { key: 'k' })).toBe('0>1');
   });
 

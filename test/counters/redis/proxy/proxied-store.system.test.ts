@@ -81,10 +81,7 @@ function defineProxyTests(start: Start): void {
     ]);
     const extra = { key: 'another', limit: 1 };
     await sendGroups(store, [allOrNothingGroup(extra, ...charges)]);
-    await until(
-      () => sendCharge(store, { ...extra, hits: 0 }),
-      (reading) => reading === '0>0',
-    );
+    await expect.poll(() => sendCharge(store, { ...extra, hits: 0 })).toBe('0>0');
   });
 
   test('fails only the counters of a server that is down', async () => {
@@ -117,10 +114,7 @@ function defineProxyTests(start: Start): void {
     await using fixture = await startProxyFixture(start);
     const { store, inner } = await fixture.store({ timeoutMs: 1000 });
     // A bin's first call has no deadline, because reading server's clock is still unknown.
-    await until(
-      () => sendCharge(store, { key: 'k' }),
-      (reading) => reading.includes('>'),
-    );
+    await expect.poll(() => sendCharge(store, { key: 'k' })).toContain('>');
     const [count] = (await sendCharge(store, { key: 'k', hits: 0 })).split('>');
     for (const server of fixture.servers) server.freeze();
     const late = await sendGroups(store, [group({ key: 'k', hits: 100 })]);
@@ -183,16 +177,10 @@ describeWithTwemproxy('behind twemproxy', (program) => {
 
     const proxy = fixture.proxy as Twemproxy;
     await proxy.kill();
-    await until(
-      () => sendCharge(breakerStore, { key }),
-      (reading) => reading === 'breaker',
-    );
+    await expect.poll(() => sendCharge(breakerStore, { key })).toBe('breaker');
     const ports = fixture.servers.map(({ port }) => port);
     await using _ = await Twemproxy.start(program, ports, { port: proxy.port });
-    await until(
-      () => states.at(-1),
-      (state) => state === 'closed',
-    );
+    await expect.poll(() => states.at(-1)).toBe('closed');
     expect(states).toEqual(['open', 'half-open', 'ramping', 'closed']);
   });
 });

@@ -15,7 +15,6 @@ import {
   sendCharge,
   sendGroups,
 } from '../../../contract/charges.ts';
-import { until } from '../../../support/child.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { BUSY_TIMEOUTS } from '../fixture.ts';
 
@@ -109,15 +108,9 @@ test('refunds an all-or-nothing group that exceeds a limit', async () => {
   ]);
   const counts = () =>
     sendGroups(store, [group({ key: 'one', hits: 0 }, { key: 'other', hits: 0 })]);
-  await until(
-    async () => String(readings(await counts())),
-    (value) => value === '1>1,1>1',
-  );
+  await expect.poll(async () => String(readings(await counts()))).toBe('1>1,1>1');
   expect(readings(await sendGroups(store, [allOrNothingGroup(second)]))).toEqual([['1>2']]);
-  await until(
-    async () => String(readings(await counts())),
-    (value) => value === '1>1,1>1',
-  );
+  await expect.poll(async () => String(readings(await counts()))).toBe('1>1,1>1');
 });
 
 test('fails a limit that needs scripts with a clear error, and counts the others', async () => {

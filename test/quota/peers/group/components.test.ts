@@ -138,10 +138,7 @@ describe('LoopLag', () => {
       () => lag.ms,
       (ms) => ms >= 100,
     );
-    await until(
-      () => lag.ms,
-      (ms) => ms < peak,
-    );
+    await expect.poll(() => lag.ms).toBeLessThan(peak);
     lag.stop();
   });
 });

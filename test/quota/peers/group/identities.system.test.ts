@@ -92,11 +92,7 @@ describe('a certificate from the peer CA without a peer name', () => {
       replica.id,
     ].flatMap((id) => [() => lease(id), () => spend(id)]);
     for (const call of calls) await expect(call()).rejects.toMatchObject(DENIED);
-    await until(
-      () => link.disconnects,
-      ({ length }) => length > 0,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => link.disconnects).not.toHaveLength(0);
     expect(link.link.isConnected).toBe(false);
     expect(listRejections(leader)).toContainEqual({
       kind: 'caller-refused',
@@ -137,11 +133,7 @@ describe.each([
     expect(outcome.case).toBe('refused');
     expect(leader.group.ledger?.sessions.has(Number(session))).toBe(true);
     const before = replica.group.counts.leases.granted;
-    await until(
-      () => replica.group.counts.leases.granted,
-      (count) => count > before,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => replica.group.counts.leases.granted).toBeGreaterThan(before);
     expect(replica.group.status.session).toBe(Number(session));
   });
 });

@@ -45,11 +45,7 @@ describe('two replicas with the same name', () => {
     fixture.members.push(older);
     await older.group.start();
     older.track('a');
-    await until(
-      () => older.eventKinds(),
-      (kinds) => kinds.includes('leaseless'),
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => older.eventKinds()).toContain('leaseless');
     expect(older.spend('a')).toBe(SpendResult.EXPIRED);
     await newer.group.stop();
     await older.waitUntilAllowed('a');

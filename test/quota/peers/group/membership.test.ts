@@ -63,11 +63,7 @@ describe('a voter that lost its disk', () => {
     expect(lost.group.status.raft?.term).toBe(1);
 
     await fixture.addVoter(a.id, { directory: fixture.getDirectory(a.id) });
-    await until(
-      () => lost.eventKinds(),
-      (kinds) => kinds.includes('voter-rejoined'),
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => lost.eventKinds()).toContain('voter-rejoined');
     expect([lost.group.whyNotVoting, lost.group.status.failure]).toEqual([null, null]);
     expect(lost.group.ledger?.accounts.has('r')).toBe(true);
   });
@@ -79,11 +75,7 @@ describe('a new group', () => {
     for (const id of ['a', 'b', 'c'])
       fixture.voters.push({ id, host: '127.0.0.1', port: await freePort() });
     const [a] = await Promise.all(['a', 'b'].map((id) => fixture.addVoter(id)));
-    await until(
-      () => a!.group.status.connectedPeers,
-      (count) => count === 1,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => a!.group.status.connectedPeers).toBe(1);
     expect(a!.group.status.raft).toMatchObject({ role: 'follower', term: 1 });
     await fixture.addVoter('c');
     await fixture.waitForLeader();

@@ -136,11 +136,7 @@ describe('a group of three voters', () => {
     const restarted = await fixture.addVoter(stopped.id, {
       directory: fixture.getDirectory(stopped.id),
     });
-    await until(
-      () => restarted.group.ledger?.accounts.has('a'),
-      (has) => has === true,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => restarted.group.ledger?.accounts.has('a')).toBe(true);
   });
 
   it('rejects replicas from another cluster', async () => {
@@ -148,11 +144,7 @@ describe('a group of three voters', () => {
     const leader = await fixture.waitForLeader();
     const stranger = await fixture.add({ nodeId: 'stranger', clusterId: 'other' });
     stranger.track('a');
-    await until(
-      () => stranger.group.counts.leases.no_leader,
-      (count) => count > 1,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => stranger.group.counts.leases.no_leader).toBeGreaterThan(1);
     expect(stranger.spend('a')).toBe(SpendResult.EXPIRED);
     expect(leader.group.ledger?.sessions.size).toBe(0);
     const refused = fixture.members.flatMap(({ events }) => events);
@@ -197,11 +189,7 @@ describe('a group without a majority', () => {
     fixture = await StallFreeFixture.start(3);
     const leader = await fixture.waitForLeader();
     for (const member of fixture.members) if (member !== leader) await member.group.stop();
-    await until(
-      () => leader.isLeader,
-      (isLeader) => !isLeader,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => leader.isLeader).toBe(false);
     leader.track('a', LARGE_QUOTA);
     expect(leader.spend('a')).toBe(SpendResult.EXPIRED);
     const query = { resource: 'a', quota: LARGE_QUOTA, hits: 1, least: 1 };
@@ -247,11 +235,7 @@ describe("a leader's clock that is an hour ahead", () => {
     await leader.waitUntilAllowed('a');
     const { time: timeBefore } = leader.group.ledger!;
     leader.wallShiftMs = 3_600_000;
-    await until(
-      () => leader.group.status.clock,
-      (state) => state === 'off',
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => leader.group.status.clock).toBe('off');
     leader.track('b');
     await leader.waitUntilAllowed('b');
     await leader.waitUntilAllowed('a');
@@ -322,11 +306,7 @@ describe('a follower', () => {
     unsubscribe();
     const { length } = outcomes;
     const before = lessee.group.counts.leases.granted;
-    await until(
-      () => lessee.group.counts.leases.granted,
-      (count) => count > before + 1,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => lessee.group.counts.leases.granted).toBeGreaterThan(before + 1);
     expect(outcomes).toHaveLength(length);
   });
 });

@@ -19,7 +19,6 @@ import { createSnapshot } from '../../../../src/quota/raft/snapshot.ts';
 import { until } from '../../../support/waiting.ts';
 import { CLOCKS } from '../support/exchange-fixture.ts';
 
-const SOON_MS = 60_000;
 const voters: Voter[] = [];
 afterEach(() => Promise.all(voters.splice(0).map((voter) => voter.close())));
 
@@ -65,11 +64,7 @@ const HEADER = { version: 1, clusterId: 'test', from: 'w', to: 'v', incarnation:
 /** Starts the voter and waits until it is a ready leader. */
 async function lead(voter: Voter): Promise<void> {
   voter.start();
-  await until(
-    () => voter.status.leading?.isReady ?? false,
-    (isReady) => isReady,
-    SOON_MS,
-  );
+  await expect.poll(() => voter.status.leading?.isReady ?? false).toBe(true);
 }
 
 const quota = { kind: 'count', limit: 9, unit: Unit.DAY } as const;
@@ -151,20 +146,12 @@ describe('a voter', () => {
     );
     expect(sent).toEqual([]);
     isAllowed = true;
-    await until(
-      () => sent.length,
-      (count) => count > 0,
-      SOON_MS,
-    );
+    await expect.poll(() => sent.length).toBeGreaterThan(0);
     expect(sent[0]).toBe('pre-vote');
     const successor = createVoter({ ids: ['v', 'w', 'x'] });
     successor.voter.start();
     successor.voter.receive({ ...HEADER, body: { kind: 'timeout-now' } });
-    await until(
-      () => successor.sent,
-      (kinds) => kinds.includes('vote'),
-      SOON_MS,
-    );
+    await expect.poll(() => successor.sent).toContain('vote');
   });
 
   it('emits an event for dropped messages', () => {
@@ -193,10 +180,7 @@ describe('a snapshot', () => {
       () => disk.persists.find(({ snapshot }) => snapshot !== null)?.snapshot ?? null,
       (snapshot) => snapshot !== null,
     );
-    await until(
-      () => disk.compacted.length,
-      (count) => count > 0,
-    );
+    await expect.poll(() => disk.compacted.length).toBeGreaterThan(0);
     const restored = { term: 1, vote: 'v', snapshot: stored, entries: [] };
     const restarted = createVoter({ restored }).voter;
     expect(restarted.ledger.accounts.has('a')).toBe(true);
@@ -224,10 +208,7 @@ describe('a snapshot', () => {
       ...HEADER,
       body: { kind: 'snapshot-chunk', snapshot: snapshot.meta, offset: 0, bytes, round: 1 },
     });
-    await until(
-      () => voter.ledger.accounts.has('from-afar'),
-      (has) => has,
-    );
+    await expect.poll(() => voter.ledger.accounts.has('from-afar')).toBe(true);
     expect(voter.checkpoint?.index).toBe(CHECKPOINT_ENTRIES);
     expect(sent).toContain('append-reply');
   });
@@ -279,10 +260,7 @@ describe('voter failures', () => {
     };
     const { voter, events } = createVoter({ restored });
     voter.start();
-    await until(
-      () => voter.failure?.message ?? '',
-      (text) => text.includes('version 2'),
-    );
+    await expect.poll(() => voter.failure?.message ?? '').toContain('version 2');
     expect(events.map(({ kind }) => kind)).toContain('voter-failed');
   });
 

@@ -67,11 +67,7 @@ describe('PeerLink', () => {
     await waitForConnection(client);
     for (let round = 1; round <= 3; round++)
       client.link.send(createMessage('a', { kind: 'vote-reply', isGranted: round === 2 }));
-    await until(
-      () => peer.messages.length,
-      (count) => count === 3,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => peer.messages.length).toBe(3);
     expect(peer.messages.map(({ body }) => 'isGranted' in body && body.isGranted)).toEqual([
       false,
       true,
@@ -178,11 +174,7 @@ describe('a peer that never reads', () => {
     expect(client.link.queued).toBe(LINK_QUEUE_MAX);
     expect([...queueGrowth]).toEqual([0]);
     expect(client.counts.getMessageCount('append', 'not_sent')).toBeGreaterThan(0);
-    await until(
-      () => client.link.queued,
-      (queued) => queued === 0,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => client.link.queued).toBe(0);
     expect(client.link.isConnected).toBe(false);
   });
 

@@ -183,11 +183,7 @@ describe('a group of replicas', () => {
       );
     await waitForPropagation(first, second);
     // Waits until wall time catches up with the clock.
-    await until(
-      () => isAhead(first.hybrid),
-      (isStillAhead) => !isStillAhead,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => isAhead(first.hybrid)).toBe(false);
     await waitForPropagation(second, first);
   });
 

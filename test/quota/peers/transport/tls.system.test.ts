@@ -20,7 +20,6 @@ const loadTls = (name: string): PeerTls => {
   };
 };
 const VALID_TLS = loadTls('server');
-const WAIT_TIMEOUT_MS = 60_000;
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -54,11 +53,7 @@ async function expectNoConnection({ client }: { client: TestLink }): Promise<voi
 describe('TLS between voters', () => {
   it('accepts a voter with a trusted certificate for its host', async () => {
     const { client } = await openPair(VALID_TLS, { tls: VALID_TLS });
-    await until(
-      () => client.link.isConnected,
-      (isConnected) => isConnected,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => client.link.isConnected).toBe(true);
   });
 
   it.each([
@@ -73,11 +68,7 @@ describe('TLS between voters', () => {
 
   it("rejects a voter with another host's certificate", async () => {
     const { peer, client } = await openPair(VALID_TLS, { tls: loadTls('envoy') });
-    await until(
-      () => client.disconnects,
-      ({ length }) => length > 0,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => client.disconnects).not.toHaveLength(0);
     expect(peer.rejections).toEqual([
       "a: the certificate is not valid for localhost, the host of voter 'a'",
     ]);
@@ -90,18 +81,10 @@ describe('TLS between voters', () => {
       { tls: VALID_TLS },
       new Map([['a', endpoint]]),
     );
-    await until(
-      () => peer.rejections,
-      ({ length }) => length > 0,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => peer.rejections).not.toHaveLength(0);
     expect(peer.rejections[0]).toBe("a: the SRV record for 'a' is not resolved yet");
     endpoint.serverName = 'localhost';
-    await until(
-      () => client.link.isConnected,
-      (isConnected) => isConnected,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => client.link.isConnected).toBe(true);
   });
 
   it('closes a connection that never starts the handshake', async () => {

@@ -81,11 +81,7 @@ describe('VoterChannel', () => {
     cleanups.push(() => client.close());
     await waitForConnection(client);
     proxy.freeze();
-    await until(
-      () => client.disconnects,
-      ({ length }) => length > 0,
-      WAIT_TIMEOUT_MS,
-    );
+    await expect.poll(() => client.disconnects).not.toHaveLength(0);
     await waitForConnection(client);
     expect(proxy.connections).toBe(2);
   });
