@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { Unit } from '../../../../src/core/rules/unit.ts';
 import { createMeteredWindow } from '../../../../src/core/rules/window.ts';
 import { PoolCounts } from '../../../../src/counters/redis/connection/pool-counts.ts';
-import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
+import type { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
 import type {
   RedisEvent,
   RedisStoreOptions,
