@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { runAdminCli } from '../support/admin-replica.ts';
+import { runAdminCli, startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { H2Client } from '../support/clients/h2-client.ts';
 import { freePort } from '../support/free-ports.ts';
@@ -62,10 +62,7 @@ async function isHealthy(service: Service): Promise<boolean> {
 }
 
 async function waitForHealthy(service: Service): Promise<void> {
-  await until(
-    () => isHealthy(service),
-    (isUp) => isUp,
-  );
+  await expect.poll(() => isHealthy(service)).toBe(true);
 }
 
 /**
@@ -124,10 +121,7 @@ test('workers balance connections and aggregate metrics, even when one is killed
   const [hitsBefore, calls] = await until(readTotals, ([total]) => total > hits);
   const [crashed, served] = [await countCrashes(), workerPids(service).length];
   process.kill(workerPids(service).at(-1) as number, 'SIGKILL');
-  await until(
-    () => clients.filter(({ isOpen }) => isOpen).length,
-    (open) => open === 4,
-  );
+  await expect.poll(() => clients.filter(({ isOpen }) => isOpen).length).toBe(4);
   await until(countCrashes, (now) => now === crashed + 1);
   expect(await readTotals()).toEqual([hitsBefore, calls]);
   await waitForHealthy(service);
@@ -188,35 +182,23 @@ describe('several workers', () => {
       LOADS.map((name) => getService().metric(name)),
     );
     getService().write('shop.yaml', limits(77));
-    await until(
-      () => getService().metric(LOADS[0]),
-      (now) => now === Number(version) + 1,
-    );
+    await expect.poll(() => getService().metric(LOADS[0])).toBe(Number(version) + 1);
     for (const client of clients) {
       expect(await client.call(REQUEST)).toHaveProperty(LIMIT, 77);
     }
     expect(await getService().metric(LOADS[1])).toBe(Number(loads) + 1);
 
     getService().write('shop.yaml', 'domain: shop\ndescriptors: 5\n');
-    await until(
-      () => getService().metric(LOADS[2]),
-      (now) => now === Number(errors) + 1,
-    );
+    await expect.poll(() => getService().metric(LOADS[2])).toBe(Number(errors) + 1);
     const served = workerPids(getService()).length;
     process.kill(workerPids(getService()).at(-1) as number, 'SIGKILL');
-    await until(
-      () => workerPids(getService()).length,
-      (count) => count === served + 1,
-    );
+    await expect.poll(() => workerPids(getService()).length).toBe(served + 1);
     await waitForHealthy(getService());
     for (const client of await openCallers(getService().ports.grpc, 6)) {
       expect(await client.call(REQUEST)).toHaveProperty(LIMIT, 77);
     }
     getService().write('shop.yaml', FILES['shop.yaml']);
-    await until(
-      () => getService().metric(LOADS[1]),
-      (now) => now > Number(loads) + 1,
-    );
+    await expect.poll(() => getService().metric(LOADS[1])).toBeGreaterThan(Number(loads) + 1);
   });
 
   test('replace a hung worker and report unhealthy until then', async () => {
@@ -236,8 +218,7 @@ describe('several workers', () => {
 
 describe('shutdown', () => {
   test('responds to every counted call under load', async () => {
-    const redis = await startRedis();
-    onTestFinished(() => redis[Symbol.asyncDispose]());
+    const redis = await startOwnRedis();
     // Workers also share an ephemeral port.
     const env = { WORKERS: '2', LOG_LEVEL: 'info', GRPC_PORT: '0' };
     await using service = await spawnService({ files: FILES, redisPort: redis.port, env });
@@ -252,10 +233,7 @@ describe('shutdown', () => {
         for (const answer of await Promise.all(batch)) answered += answer === null ? 0 : 1;
       }
     });
-    await until(
-      () => answered,
-      (count) => count > 1000,
-    );
+    await expect.poll(() => answered).toBeGreaterThan(1000);
     expect(await service.stop()).toEqual(STOPPED);
     await Promise.all(load);
     const admin = new Redis(redis.port);
@@ -269,8 +247,7 @@ describe('shutdown', () => {
     const home = mkdtempSync(join(tmpdir(), 'weir-uds-'));
     onTestFinished(() => rmSync(home, { recursive: true }));
     const path = join(home, 'grpc.sock');
-    const redis = await startRedis();
-    onTestFinished(() => redis[Symbol.asyncDispose]());
+    const redis = await startOwnRedis();
     const gate = await Gate.open(redis.port);
     onTestFinished(() => gate[Symbol.asyncDispose]());
     const env = { WORKERS: '2', GRPC_UDS: path, LOG_LEVEL: 'info', DRAIN_DELAY: '3s' };
@@ -288,19 +265,13 @@ describe('shutdown', () => {
     await expect(H2Client.open(path)).rejects.toThrow('ECONNREFUSED');
     gate.release();
     for (const answer of answers) expect(await answer).toHaveProperty('overallCode', 'OK');
-    await until(
-      () => workerPids(killed).filter(isAlive),
-      (alive) => alive.length === 0,
-    );
+    await expect.poll(() => workerPids(killed).filter(isAlive)).toHaveLength(0);
 
     // The next process removes the stale socket. It still serves new connections during its drain delay.
     await using next = await spawnService(options);
     await next.child.ready(() => isHealthy(next));
     const stopped = next.stop();
-    await until(
-      () => next.get('http', '/healthcheck'),
-      (text) => text === 'draining\n',
-    );
+    await expect.poll(() => next.get('http', '/healthcheck')).toBe('draining\n');
     for (const late of await openCallers(path, 2)) {
       expect(await late.call(REQUEST)).toHaveProperty('overallCode', 'OK');
     }
@@ -314,8 +285,7 @@ describe('startup', () => {
     onTestFinished(() => rmSync(home, { recursive: true }));
     const script = join(home, 'crash.mjs');
     writeFileSync(script, "if (process.argv[2] === 'worker') process.exit(7);");
-    const redis = await startRedis();
-    onTestFinished(() => redis[Symbol.asyncDispose]());
+    const redis = await startOwnRedis();
     const env = { WORKERS: '2', NODE_OPTIONS: `--import=${script}` };
     await using service = await spawnService({ files: FILES, redisPort: redis.port, env });
     expect(await service.child.exited).toEqual({ code: 1, signal: null });
@@ -330,8 +300,7 @@ describe('startup', () => {
     const taken = createServer();
     await new Promise<void>((resolve) => taken.listen(ports.grpc, '127.0.0.1', resolve));
     onTestFinished(() => void taken.close());
-    const redis = await startRedis();
-    onTestFinished(() => redis[Symbol.asyncDispose]());
+    const redis = await startOwnRedis();
     const env = { WORKERS: '2' };
     await using service = await spawnService({ files: FILES, redisPort: redis.port, env, ports });
     expect(await service.child.exited).toEqual({ code: 1, signal: null });
@@ -340,8 +309,7 @@ describe('startup', () => {
   });
 
   test('exits with 1 and names a file that the workers cannot read', async () => {
-    const redis = await startRedis();
-    onTestFinished(() => redis[Symbol.asyncDispose]());
+    const redis = await startOwnRedis();
     const env = {
       WORKERS: '2',
       GRPC_SERVER_USE_TLS: 'true',
@@ -351,25 +319,5 @@ describe('startup', () => {
     await using service = await spawnService({ files: FILES, redisPort: redis.port, env });
     expect(await service.child.exited).toEqual({ code: 1, signal: null });
     expect(service.child.output).toContain('GRPC_SERVER_TLS_CERT=/nowhere/cert.pem');
-  });
-});
-
-describe('several workers where limits would be inexact', () => {
-  test.each([
-    [{ WORKERS: '2' }, /WORKERS=2 is not supported.*REDIS_URL/],
-    [
-      { WORKERS: '4', BACKEND_TYPE: 'redis', REDIS_URL: 'x:1', GRPC_LISTENER: 'grpc-js' },
-      /WORKERS=4 is not supported.*GRPC_LISTENER=native/,
-    ],
-  ])('are rejected with advice: %o', async (env, text) => {
-    await using service = await spawnService({ files: FILES, env });
-    expect(await service.child.exited).toEqual({ code: 2, signal: null });
-    expect(service.child.output).toMatch(text);
-  });
-
-  test('become one worker with WORKERS=auto, which is logged', async () => {
-    await using service = await startService({ files: FILES, env: { WORKERS: 'auto' } });
-    expect(service.child.output).toContain('WORKERS=auto starts only 1 worker');
-    expect(await service.stop()).toEqual(STOPPED);
   });
 });

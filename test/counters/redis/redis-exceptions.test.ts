@@ -6,8 +6,7 @@ import { RedisConnection } from '../../../src/counters/redis/connection/redis-co
 import { type RedisEvent, resolveRedisOptions } from '../../../src/counters/redis/redis-options.ts';
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import { charge, group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
-import { until } from '../../support/child.ts';
-import { startFixture } from './fixture.ts';
+import { BUSY_TIMEOUTS, startFixture } from './fixture.ts';
 
 const throwing = {
   onComplete: () => {
@@ -91,7 +90,7 @@ test("logs an exception from a call's reply listener", async () => {
   const { promise, resolve } = Promise.withResolvers<string>();
   const address = { host: '127.0.0.1', port: fixture.server.port };
   const onEvent = ({ kind, text }: RedisEvent) => kind === 'error' && resolve(text);
-  const options = resolveRedisOptions({ address, keyFormat: 'exact', onEvent });
+  const options = resolveRedisOptions({ address, keyFormat: 'exact', ...BUSY_TIMEOUTS, onEvent });
   const connection = new RedisConnection(options, () => {});
   await connection.start();
   const onReply = () => {
@@ -114,10 +113,7 @@ test('survives a throwing event listener', async () => {
     },
   });
   fixture.store.charge([group({ key: 'k' })], throwing);
-  await until(
-    () => logged,
-    (result) => result === 2,
-  );
+  await expect.poll(() => logged).toBe(2);
   expect(readings(await sendGroups(fixture.store, [group({ key: 'k' })]))).toEqual([['1>2']]);
 });
 

@@ -1,10 +1,9 @@
 /** Tests servers whose role changes between discovery and connection. */
 import { expect, test, vi } from 'vitest';
-import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
-import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import { SentinelSource } from '../../../../src/counters/redis/sentinel/sentinel-source.ts';
 import { until } from '../../../support/child.ts';
 import { encodeRespArray, startFakeRedis } from '../fake-redis.ts';
+import { createStore, expireStartAfterError, openStore } from '../fixture.ts';
 
 /** Starts a fake Sentinel that reports the primary at `port` and the given replicas. */
 function startFakeSentinel(port: () => number, replicas: readonly number[] = []) {
@@ -24,17 +23,8 @@ function startServerWithRoles(roles: string[]) {
   });
 }
 
-async function open(port: number) {
-  const events: RedisEvent[] = [];
-  const store = new RedisCounterStore({
-    address: { primary: 'rl', sentinels: [{ host: '127.0.0.1', port }] },
-    keyFormat: 'exact',
-    startMaxMs: 10_000,
-    onEvent: (event) => events.push(event),
-  });
-  await store.start();
-  return { store, events, [Symbol.asyncDispose]: () => store.close() };
-}
+const toAddress = (port: number) => ({ primary: 'rl', sentinels: [{ host: '127.0.0.1', port }] });
+const open = (port: number) => openStore({ address: toAddress(port) });
 
 test('searches again if the server has become a replica by the time it is connected', async () => {
   await using redis = await startServerWithRoles(['master', 'slave', 'slave', 'master']);
@@ -51,15 +41,10 @@ test('reports the error of a server that denies ROLE', async () => {
     name === 'role' ? '-NOPERM no right to role\r\n' : undefined,
   );
   await using sentinel = await startFakeSentinel(() => redis.port);
-  const store = new RedisCounterStore({
-    address: { primary: 'rl', sentinels: [{ host: '127.0.0.1', port: sentinel.port }] },
-    keyFormat: 'exact',
-    startMaxMs: 2000,
-  });
-  await expect(store.start()).rejects.toThrow(
+  const { store, events } = createStore(0, { address: toAddress(sentinel.port), startMaxMs: 2000 });
+  await expect(expireStartAfterError(store, 2000, events)).rejects.toThrow(
     `127.0.0.1:${redis.port} is the reported primary; 127.0.0.1:${redis.port}: NOPERM no right to role`,
   );
-  await store.close();
 });
 
 test('disconnects from servers that are no longer candidates', async () => {
