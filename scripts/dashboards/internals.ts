@@ -14,7 +14,7 @@ const REPLICA_SELECTOR = `${JOB},instance=~"$instance"`;
 const RATE_INTERVAL = '[$__rate_interval]';
 const DAY_S = 86_400;
 const THIRD_WIDTH = { width: 8, height: 8 } as const;
-const QUARTER_WIDTH = { width: 6, height: 8 } as const;
+const HALF_WIDTH = { width: 12, height: 8 } as const;
 
 function buildRateQuery(metric: string, by: string, legend: string): Query {
   return {
@@ -74,8 +74,12 @@ const REDIS: Row = {
       thresholds: neutral('redis'),
       queries: [
         {
-          expr: `sum by (redis, node, class) (increase(weir_breaker_openings_total{${REPLICA_SELECTOR}}[5m]))`,
-          legend: '{{redis}} {{node}} {{class}}',
+          expr: `sum(increase(weir_breaker_openings_total{${REPLICA_SELECTOR}}[5m]))`,
+          legend: 'all',
+        },
+        {
+          expr: `sum by (node, class) (increase(weir_breaker_openings_total{${REPLICA_SELECTOR}}[5m])) > 0`,
+          legend: '{{node}} {{class}}',
         },
       ],
     },
@@ -134,7 +138,7 @@ const QUOTAS: Row = {
       kind: 'timeseries',
       title: 'Leaders',
       question: 'Is there exactly one leader? Without one, shares expire and failure modes apply.',
-      ...QUARTER_WIDTH,
+      ...HALF_WIDTH,
       unit: 'none',
       min: 0,
       thresholds: oneIsGood('quota-no-leader'),
@@ -144,7 +148,7 @@ const QUOTAS: Row = {
       kind: 'timeseries',
       title: 'Voters',
       question: 'Can the voters reach each other? The leader needs a majority to grant shares.',
-      ...QUARTER_WIDTH,
+      ...HALF_WIDTH,
       unit: 'none',
       min: 0,
       thresholds: neutral('quota-voter'),
@@ -162,7 +166,7 @@ const QUOTAS: Row = {
       title: 'Leased limit decisions',
       question:
         'How are leased limits decided? A replica that spends its own share does not wait for the leader.',
-      ...QUARTER_WIDTH,
+      ...HALF_WIDTH,
       unit: 'ops',
       thresholds: neutral('quota-lapsed'),
       isStacked: true,
@@ -172,7 +176,7 @@ const QUOTAS: Row = {
       kind: 'timeseries',
       title: 'Voter clock skew',
       question: 'How far apart are the voter clocks? The warning threshold is 50 ms.',
-      ...QUARTER_WIDTH,
+      ...HALF_WIDTH,
       unit: 's',
       thresholds: lowIsGood(0.05, 0.25, 'clock'),
       queries: [

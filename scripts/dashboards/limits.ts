@@ -8,6 +8,8 @@ const DOMAIN_SELECTOR = `${JOB},domain=~"$domain"`;
 const SMOOTHING_RANGE = '[5m]';
 const LIMIT_LABELS = 'domain, rule, limit';
 const LIMIT_LEGEND = '{{domain}} {{name}} {{limit}}';
+/** Leaves room for a legend of several lines. */
+const CHART_HEIGHT = 10;
 
 const buildHitsExpr = (extraSelector = ''): string =>
   `sum by (${LIMIT_LABELS}) (rate(weir_rule_hits_total{${DOMAIN_SELECTOR}${extraSelector}}${SMOOTHING_RANGE}))`;
@@ -77,7 +79,7 @@ const UTILIZATION: Row = {
       title: 'Peak utilization over time',
       question: 'Is high utilization a spike or a trend?',
       width: 12,
-      height: 8,
+      height: CHART_HEIGHT,
       unit: 'percentunit',
       min: 0,
       thresholds: utilizationThresholds,
@@ -89,7 +91,7 @@ const UTILIZATION: Row = {
       question:
         'Which limits reject the most requests? A request that exceeds several limits is counted under each limit.',
       width: 12,
-      height: 8,
+      height: CHART_HEIGHT,
       unit: 'reqps',
       min: 0,
       thresholds: neutral('much-turned-away'),
@@ -108,7 +110,7 @@ const CLIENTS: Row = {
       question:
         'How many distinct clients does each limit reject? A few suggest abuse, and many suggest a wrong limit.',
       width: 8,
-      height: 8,
+      height: CHART_HEIGHT,
       unit: 'none',
       min: 0,
       thresholds: neutral('wrong-limit'),
@@ -119,7 +121,7 @@ const CLIENTS: Row = {
       title: 'Locked-out clients',
       question: 'How many clients are sending requests during a block_for lockout?',
       width: 8,
-      height: 8,
+      height: CHART_HEIGHT,
       unit: 'none',
       min: 0,
       thresholds: neutral('lockouts'),
@@ -130,7 +132,7 @@ const CLIENTS: Row = {
       title: 'Clients over a shadow limit',
       question: 'How many clients would each limit in shadow mode reject?',
       width: 8,
-      height: 8,
+      height: CHART_HEIGHT,
       unit: 'none',
       min: 0,
       thresholds: neutral('enforce-a-shadow-limit'),
@@ -148,7 +150,7 @@ const REJECTIONS: Row = {
       question:
         'If a limit in shadow mode were enforced, what percentage of its hits would it reject?',
       width: 8,
-      height: 8,
+      height: CHART_HEIGHT,
       unit: 'percentunit',
       min: 0,
       thresholds: neutral(),
@@ -164,7 +166,7 @@ const REJECTIONS: Row = {
       title: 'Shadow mode rejections',
       question: 'How many requests would each limit in shadow mode reject if it were enforced?',
       width: 8,
-      height: 8,
+      height: CHART_HEIGHT,
       unit: 'reqps',
       min: 0,
       thresholds: neutral(),
@@ -175,7 +177,7 @@ const REJECTIONS: Row = {
       title: 'Most rejected keys',
       question: 'Do rejections affect a few keys or many? Requires METRICS_LIMITED_KEYS_MAX.',
       width: 8,
-      height: 8,
+      height: CHART_HEIGHT,
       unit: 'reqps',
       min: 0,
       thresholds: neutral('much-turned-away'),

@@ -319,26 +319,33 @@ const CAUSES: Row = {
       ],
     },
     {
-      kind: 'state-timeline',
+      kind: 'timeseries',
       title: 'Circuit breakers',
-      question: 'Which Redis servers have an open circuit breaker, and since when?',
+      question:
+        'On how many replicas is a circuit breaker open, for which Redis server, and since when?',
       width: 12,
-      height: 5,
+      height: 8,
       unit: 'none',
-      thresholds: highIsGood(1, 1, 'redis'),
-      zeroLabel: 'open',
-      oneLabel: 'closed',
-      query: {
-        expr: `min by (redis, node, class) (weir_breaker_closed{${JOB}})`,
-        legend: '{{redis}} {{node}} {{class}}',
-      },
+      decimals: 0,
+      min: 0,
+      thresholds: lowIsGood(1, 1, 'redis'),
+      queries: [
+        {
+          expr: `sum(1 - min by (job, instance) (weir_breaker_closed{${JOB}}))`,
+          legend: 'replicas with an open breaker',
+        },
+        {
+          expr: `sum by (node, class) (1 - weir_breaker_closed{${JOB}}) > 0`,
+          legend: '{{node}} {{class}}',
+        },
+      ],
     },
     {
       kind: 'table',
       title: 'Replicas',
       question: 'Does any replica differ from the others?',
       width: 12,
-      height: 5,
+      height: 8,
       unit: 'none',
       thresholds: neutral('rules-differ'),
       columns: [

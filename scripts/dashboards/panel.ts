@@ -115,14 +115,6 @@ export interface TimeSeriesPanel extends BasePanel {
   readonly isLogarithmic?: true;
 }
 
-/** A timeline of a binary state. */
-export interface StateTimelinePanel extends BasePanel {
-  readonly kind: 'state-timeline';
-  readonly query: Query;
-  readonly zeroLabel: string;
-  readonly oneLabel: string;
-}
-
 interface BaseColumn {
   /** The heading. */
   readonly name: string;
@@ -155,7 +147,7 @@ export interface TablePanel extends BasePanel {
   readonly sortedBy?: string;
 }
 
-export type Panel = StatPanel | BarGaugePanel | TimeSeriesPanel | StateTimelinePanel | TablePanel;
+export type Panel = StatPanel | BarGaugePanel | TimeSeriesPanel | TablePanel;
 
 export interface Row {
   readonly title: string;

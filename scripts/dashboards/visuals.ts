@@ -13,7 +13,6 @@ import {
 } from '@grafana/grafana-foundation-sdk/dashboard';
 import { DataqueryBuilder, PromQueryFormat } from '@grafana/grafana-foundation-sdk/prometheus';
 import { PanelBuilder as StatBuilder } from '@grafana/grafana-foundation-sdk/stat';
-import { PanelBuilder as StateTimelineBuilder } from '@grafana/grafana-foundation-sdk/statetimeline';
 import { PanelBuilder as TableBuilder } from '@grafana/grafana-foundation-sdk/table';
 import { PanelBuilder as TimeSeriesBuilder } from '@grafana/grafana-foundation-sdk/timeseries';
 import type {
@@ -22,7 +21,6 @@ import type {
   Panel,
   Query,
   State,
-  StateTimelinePanel,
   StatPanel,
   Step,
   TablePanel,
@@ -32,12 +30,7 @@ import type {
 } from './panel.ts';
 import { RUNBOOKS } from './panel.ts';
 
-export type VisualBuilder =
-  | BarGaugeBuilder
-  | StatBuilder
-  | TimeSeriesBuilder
-  | StateTimelineBuilder
-  | TableBuilder;
+export type VisualBuilder = BarGaugeBuilder | StatBuilder | TimeSeriesBuilder | TableBuilder;
 
 /** Builds the queries and options that are specific to the panel's kind. */
 export function buildVisual(panel: Panel): VisualBuilder {
@@ -48,8 +41,6 @@ export function buildVisual(panel: Panel): VisualBuilder {
       return buildBarGauge(panel);
     case 'timeseries':
       return buildTimeSeries(panel);
-    case 'state-timeline':
-      return buildStateTimeline(panel);
     case 'table':
       return buildTable(panel);
   }
@@ -175,22 +166,6 @@ function buildTimeSeries({
       { id: 'color', value: { mode: FieldColorModeId.Fixed, fixedColor: 'red' } },
       { id: 'custom.fillOpacity', value: 0 },
     ]);
-}
-
-function buildStateTimeline({
-  query,
-  zeroLabel,
-  oneLabel,
-}: StateTimelinePanel): StateTimelineBuilder {
-  const states = mapStates([
-    { value: 0, text: zeroLabel, color: 'red' },
-    { value: 1, text: oneLabel, color: 'green' },
-  ]);
-  // The color scheme is fixed, because coloring by thresholds would make Grafana ignore the labels in `states`.
-  return new StateTimelineBuilder()
-    .colorScheme(new FieldColorBuilder().mode(FieldColorModeId.Fixed).fixedColor('gray'))
-    .mappings([states])
-    .withTarget(buildRangeQuery(query));
 }
 
 function buildTable({ columns, sortedBy }: TablePanel): TableBuilder {

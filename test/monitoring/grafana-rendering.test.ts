@@ -66,14 +66,6 @@ function findPanels(types: readonly string[], matches = (_defaults: FieldConfig)
 const findTopThreshold = ({ thresholds }: FieldConfig) => thresholds?.steps.at(-1)?.value ?? null;
 const isLogarithmic = ({ custom }: FieldConfig) => custom?.scaleDistribution?.type === 'log';
 
-// prepareTimelineFields replaces the values with threshold labels such as "< 1", so no mapping matches.
-test('a state timeline with value mappings is not colored by thresholds', () => {
-  for (const { title, defaults } of findPanels(['state-timeline'])) {
-    expect(defaults.mappings, title).not.toHaveLength(0);
-    expect(defaults.color?.mode, title).toBe('fixed');
-  }
-});
-
 // createNoValuesFieldDisplay colors "No data" with the base threshold: green or red, though nothing is known.
 test('missing data has a neutral color', () => {
   for (const { title, defaults } of findPanels(['stat', 'bargauge'])) {

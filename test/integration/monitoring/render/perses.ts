@@ -112,7 +112,7 @@ function toThresholds({ thresholds }: FieldOptions): object {
   };
 }
 
-/** Returns the chart kind and spec. Perses has no bar gauge or state timeline. */
+/** Returns the chart kind and spec. Perses has no bar gauge. */
 function toChart(panel: GrafanaPanel): readonly [string, object] {
   const options = panel.fieldConfig?.defaults ?? {};
   const format = toFormat(options);
@@ -133,7 +133,7 @@ function toChart(panel: GrafanaPanel): readonly [string, object] {
     ];
   }
   if (panel.type === 'table') return ['Table', toTable(panel)];
-  const hasThresholds = panel.type === 'timeseries' && (options.thresholds?.steps.length ?? 0) > 1;
+  const hasThresholds = (options.thresholds?.steps.length ?? 0) > 1;
   return [
     'TimeSeriesChart',
     {
