@@ -60,40 +60,6 @@ test('bills finished work in full, and a rejected request never', async () => {
     .toEqual({ used: 100, allowed: 100, rejected: 25_000 });
 });
 
-test.each(['', 'charge: all_or_nothing'])(
-  'bills a payment although its replica has cached the limit and missed the zero-hit check (%s)',
-  async (keys) => {
-    const limits = formatFile(keys, `key: user, ${monthly(2)}`);
-    const { send, allowed, usage, redis } = await start(limits, {
-      LOCAL_CACHE_SIZE_IN_BYTES: '100000',
-    });
-    const other = await startReplica(limits, { redisPort: redis.port });
-    await other.send('user=ann@0');
-    expect(await allowed('user=ann', 3)).toBe(2);
-    const [before = 0] = await other.counts('user=ann');
-    await send('user=ann@1000');
-    await expect
-      .poll(usage('user', 'ann'))
-      .toEqual({ used: before + 1000, allowed: 1002, rejected: 1 });
-    await send('user=ann@-400');
-    expect(await other.counts('user=ann')).toEqual([before + 600]);
-  },
-);
-
-test("applies a blocked customer's reports and refunds to the request-supplied limit", async () => {
-  const { json, weir } = await start(formatFile('costs: reported', `key: user, ${monthly(5000)}`));
-  const send = (text: string) => json(formatRequest('shop', `${text}~1000/YEAR`));
-  await weir('customer', 'block', 'shop', 'user=ann', '--reason', 'unpaid');
-  await expect.poll(async () => (await send('user=ann@0')).status).toBe(429);
-  await send('user=ann,weir_cost=reported@400');
-  await send('user=ann@200');
-  await send('user=ann@-100');
-  await weir('customer', 'unblock', 'shop', 'user=ann', '--reason', 'paid');
-  await expect.poll(async () => (await send('user=ann@0')).status).toBe(200);
-  expect((await send('user=ann,weir_cost=upfront@500')).status).toBe(200);
-  expect((await send('user=ann')).status).toBe(429);
-});
-
 test('ignores the marker of an earlier recipe once the rule declares its costs', async () => {
   const replica = await start(formatFile('', `key: user, charge: all, ${DAILY}`));
   const { send, allowed, counts } = replica;

@@ -1,108 +1,145 @@
 /** What clients learn about limits from the standard headers and from problem details. */
 import { expect, test } from 'vitest';
-import { startAdminReplica } from '../support/admin-replica.ts';
-import { ensureTimeInWindow } from '../support/window.ts';
+import { Code } from '../../src/core/verdict/response.ts';
+import { runScenario } from './scenario.ts';
 
-const FILES = {
-  'shop.yaml': `domain: shop
-on_limit: { problem: true }
+const CLOSED = 'unit: day, requests_per_unit: 0';
+const FILE = `on_limit: { problem: true }
 descriptors:
-  - key: path
-    rate_limit: { name: checkout, unit: minute, requests_per_unit: 1 }
+  - { key: path, rate_limit: { name: checkout, unit: minute, requests_per_unit: 1 } }
+  - { key: tick, rate_limit: { unit: second, requests_per_unit: 1 } }
+  - { key: login, on_store_failure: local, rate_limit: { unit: hour, requests_per_unit: 1, block_for: 2h } }
   - key: search
     rate_limit: { unit: minute, unit_multiplier: 10, requests_per_unit: 1 }
-    on_limit: { body: 'You have {limit}. Go on in {seconds} seconds' }
+    on_limit: { body: 'You have {limit} for {seconds} s', headers: { retry-after: '7' } }
   - key: user
     rate_limits:
       - { name: burst, unit: second, requests_per_unit: 1000 }
       - { name: 'da"ily', unit: day, requests_per_unit: 10000 }
       - { name: next, unit: day, requests_per_unit: 1, shadow_mode: true }
-      - { name: flood, unit: week, requests_per_unit: 1, hidden: true }
-  - key: month
-    rate_limit: { unit: month, calendar: true, requests_per_unit: 9, algorithm: fixed_window }
-  - key: bucket
-    rate_limit: { unit: minute, requests_per_unit: 10, algorithm: token_bucket, burst: 3 }
-  - key: upload
-    concurrent: { requests: 20, expires: 5m }
+      - { name: flood, unit: hour, requests_per_unit: 1, hidden: true }
+  - key: secret
+    rate_limit: { unit: hour, requests_per_unit: 1, hidden: true }
+    on_limit: { problem: false, body: '{limit}', headers: { x-by: '{name}', x-wait: '{seconds}' } }
+  - { key: day, rate_limit: { name: checkout, unit: day, requests_per_unit: 2 } }
+  - { key: month, rate_limit: { unit: month, calendar: true, requests_per_unit: 9 } }
+  - { key: bucket, rate_limit: { unit: minute, requests_per_unit: 10, algorithm: token_bucket, burst: 3 } }
+  - { key: upload, concurrent: { requests: 20, expires: 5m } }
   - { key: most, rate_limit: { name: most, unit: day, requests_per_unit: 1000000000000000 } }
-  - { key: banned, rate_limit: { unit: day, requests_per_unit: 0 } }
+  - { key: banned, rate_limit: { ${CLOSED} } }
   - { key: free, rate_limit: { unlimited: true } }
+  - { key: text, rate_limit: { ${CLOSED} }, on_limit: { problem: false, body: 'Send {"a"}' } }
+  - { key: bare, rate_limit: { ${CLOSED} }, on_limit: { problem: false, headers: { x-a: b } } }
   - key: rpc
-    rate_limit: { name: 'a "call"', unit: day, requests_per_unit: 0 }
+    rate_limit: { name: 'a "call"', ${CLOSED} }
     on_limit:
       headers: { content-type: application/json, x-by: '{name}' }
-      body: '{"message":"{name} allows {limit}","data":{"after":{seconds},"at":"{time}"}}'
-`,
-};
-const descriptor = (key: string) => [[{ key, value: 'a' }]];
-/** Masks times, which differ between runs. */
-const maskTimes = (lines: readonly string[]) =>
-  lines.map((line) =>
-    line
-      .replaceAll(/(;t=|retry-after: |retry_after":| in )\d+/g, '$1N')
-      .replace(/second\b/, 'seconds'),
-  );
+      body: '{"message":"{name} allows {limit}","after":{seconds},"at":"{time}"}'`;
 
-test('lists exactly the enforced, visible limits in the policy headers', async () => {
-  const { getClientResponse } = await startAdminReplica({
-    files: FILES,
-    env: { LIMIT_POLICY_HEADERS: 'draft-10' },
-  });
-  const headers = async (...keys: string[]) =>
-    maskTimes(await getClientResponse(keys.flatMap(descriptor)));
-  expect(await headers('path', 'user')).toEqual([
-    'ratelimit-policy: "checkout";q=1;w=60, "burst";q=1000;w=1, "da\\"ily";q=10000;w=86400',
-    'ratelimit: "checkout";r=0;t=N, "burst";r=999;t=N, "da\\"ily";r=9999;t=N',
-  ]);
-  expect(await headers('bucket', 'upload')).toEqual([
-    'ratelimit-policy: "10/minute";q=10;w=60, "20 at once";q=20;qu="concurrent-requests"',
-    'ratelimit: "10/minute";r=2;t=N, "20 at once";r=19',
-  ]);
+test.each([
+  [
+    'path=a;user=a',
+    '"checkout";q=1;w=60, "burst";q=1000;w=1, "da\\"ily";q=10000;w=86400',
+    '"checkout";r=0;t=60, "burst";r=999;t=1, "da\\"ily";r=9999;t=79200',
+  ],
+  [
+    'bucket=a;upload=a',
+    '"10/minute";q=10;w=60, "20 at once";q=20;qu="concurrent-requests"',
+    '"10/minute";r=2;t=6, "20 at once";r=19',
+  ],
   // Structured header integers have at most 15 digits.
-  expect(await headers('most')).toEqual([
-    'ratelimit-policy: "most";q=999999999999999;w=86400',
-    'ratelimit: "most";r=999999999999999;t=N',
-  ]);
-  const [policy = ''] = await headers('month');
-  const days = Number(/w=(\d+)/.exec(policy)?.[1]) / 86_400;
-  expect([28, 29, 30, 31]).toContain(days);
-  expect(await headers('free')).toEqual([]);
+  ['most=a', '"most";q=999999999999999;w=86400', '"most";r=999999999999999;t=79200'],
+  ['month=a', '"9/month";q=9;w=2678400', '"9/month";r=8;t=1893600'],
+  // Limits with one name show the least remaining quota, and then the longest wait.
+  ['day=a;path=a', '"checkout";q=1;w=60', '"checkout";r=0;t=60'],
+  ['path=a;day=a', '"checkout";q=1;w=60', '"checkout";r=0;t=60'],
+  ['day=a@2;path=a', '"checkout";q=2;w=86400', '"checkout";r=0;t=79200'],
+  ['path=a;day=a@2', '"checkout";q=2;w=86400', '"checkout";r=0;t=79200'],
+  ['free=a;other=a;banned=a@0'],
+])('the policy headers of %s list the enforced, visible limits', (request, ...values) => {
+  const headers = { response: null, request: null, perUnit: false, policy: true };
+  const { responseHeaders } = runScenario(FILE, request, { headers }).response;
+  expect(responseHeaders ?? []).toEqual(
+    values.map((value, index) => ({ key: ['ratelimit-policy', 'ratelimit'][index], value })),
+  );
 });
 
-test('names the rejecting limit and the retry delay', async () => {
-  const { getClientResponse, weir } = await startAdminReplica({ files: FILES });
-  await ensureTimeInWindow(60, 4);
-  const rejection = async (key: string) => {
-    await getClientResponse(descriptor(key));
-    return maskTimes(await getClientResponse(descriptor(key)));
-  };
-  const head = ['content-type: application/problem+json', 'retry-after: N'];
-  const type = 'https://iana.org/assignments/http-problem-types#quota-exceeded';
-  const body = (detail: string, policies: readonly string[]) =>
-    `{"type":"${type}","title":"Too many requests","detail":"${detail}","violated-policies":${JSON.stringify(policies)},"retry_after":N}`;
-  expect(await rejection('path')).toEqual([
-    ...head,
-    body('checkout allows 1/minute. Retry in N seconds.', ['checkout']),
+const PROBLEM = 'content-type: application/problem+json';
+const IS_BLOCKED = 'x-ratelimit-blocked: true';
+const BLOCKED = 'This client is blocked. Retrying does not help.';
+const formatFinal = (detail: string) =>
+  `{"type":"about:blank","title":"Too many requests","detail":"${detail}"}`;
+const listProblem = (detail: string, seconds: number, ...policies: string[]) => [
+  PROBLEM,
+  `retry-after: ${seconds}`,
+  `{"type":"https://iana.org/assignments/http-problem-types#quota-exceeded","title":"Too many requests","detail":"${detail}","violated-policies":${JSON.stringify(policies)},"retry_after":${seconds}}`,
+];
+const block = (key: string) => `customer ${key}=a blocked, ${key}=a`;
+
+test.each([
+  [
+    'path=a@2;tick=a',
+    listProblem('checkout allows 1/minute. Retry in 60 seconds.', 60, 'checkout'),
+  ],
+  ['tick=a@2', listProblem('The limit is 1/second. Retry in 1 second.', 1, '1/second')],
+  ['search=a@2', listProblem('You have 1/10 minutes for 7 s', 7, '1/10 minutes')],
+  ['user=a, user=a', listProblem('Retry in 3600 seconds.', 3600)],
+  ['force closed, day=a', listProblem('Retry in 3600 seconds.', 3600)],
+  [
+    'login=a@2 rejected lockout, down, login=a',
+    listProblem('The limit is 1/hour. Retry in 7200 seconds.', 7200, '1/hour'),
+  ],
+  ['banned=a;path=a@2', [PROBLEM, formatFinal('Retrying does not help.')]],
+  ['secret=a@2', ['x-wait: 3600', 'retry-after: 3600', '']],
+  [
+    'rpc=a',
+    [
+      'content-type: application/json',
+      'x-by: a "call"',
+      'retry-after: 79200',
+      '{"message":"a \\"call\\" allows 0/day","after":79200,"at":"2030-01-11T00:00:00Z"}',
+    ],
+  ],
+  [block('path'), [PROBLEM, IS_BLOCKED, formatFinal(BLOCKED)]],
+  [block('text'), ['retry-after: 79200', IS_BLOCKED, BLOCKED]],
+  [block('bare'), ['x-a: b', 'retry-after: 79200', IS_BLOCKED, '']],
+  [block('secret'), ['x-wait: 3600', 'retry-after: 3600', '']],
+  [
+    block('rpc'),
+    [
+      'content-type: application/json',
+      'retry-after: 79200',
+      IS_BLOCKED,
+      `{"error":{"message":"${BLOCKED}","code":"blocked"}}`,
+    ],
+  ],
+])('the rejection after %s', (steps, expected) => {
+  const { responseHeaders, rawBody } = runScenario(FILE, `${steps} rejected`).response;
+  const lines = responseHeaders?.map(({ key, value }) => `${key}: ${value}`) ?? [];
+  expect([...lines.toSorted(), rawBody]).toEqual([
+    ...expected.slice(0, -1).toSorted(),
+    expected.at(-1),
   ]);
-  expect(await rejection('search')).toEqual([
-    ...head,
-    body('You have 1/10 minutes. Go on in N seconds', ['1/10 minutes']),
-  ]);
-  // Only the hidden limit is exhausted.
-  expect(await rejection('user')).toEqual([...head, body('Retry in N seconds.', [])]);
-  expect(await rejection('banned')).toEqual([
-    head[0],
-    '{"type":"about:blank","title":"Too many requests","detail":"Retrying does not help."}',
-  ]);
-  // A closed domain violates no policy, and reopens before the window ends.
-  await weir('override', 'set', 'shop', '--mode', 'closed', '--for', '10s', '--reason', 'rest');
-  const [, wait = '', closed = ''] = await getClientResponse(descriptor('search'));
-  expect(Number(wait.slice('retry-after: '.length))).toBeLessThanOrEqual(10);
-  expect(JSON.parse(closed)).toMatchObject({ 'violated-policies': [] });
-  await weir('override', 'clear', 'shop', '--reason', 'done');
-  const [, , text = ''] = await getClientResponse(descriptor('rpc'));
-  expect(JSON.parse(text)).toMatchObject({
-    message: 'a "call" allows 0/day',
-    data: { after: expect.any(Number), at: expect.stringMatching(/^\d{4}-.*T00:00:00Z$/) },
+});
+
+test.each([
+  ["{ body: No, headers: { x-a: b, x-wait: '{seconds}', retry-after: '7' } }", 'x-a: b', 'No'],
+  ["{ body: '{seconds}', headers: { x-a: b } }", 'x-a: b', ''],
+  ['{ problem: true, body: No }', PROBLEM, formatFinal('No')],
+  [
+    '{ problem: true }',
+    PROBLEM,
+    formatFinal('The request lacks a value that rate limiting requires. Retrying does not help.'),
+  ],
+])('a request without a required key gets no delay from on_limit: %s', (onLimit, header, body) => {
+  const file = `required_keys: [user]\non_limit: ${onLimit}\ndescriptors: [{ key: user }]`;
+  const [key, value] = header.split(': ');
+  expect(runScenario(file, 'site=a;site=b@-1 rejected keyless').response).toMatchObject({
+    responseHeaders: [{ key, value }],
+    rawBody: body,
+    statuses: [
+      { code: Code.OVER_LIMIT, rule: null },
+      { code: Code.OK, rule: null },
+    ],
   });
 });

@@ -252,15 +252,6 @@ describe('the over-limit cache', () => {
     expect(ask(5)).toBe('OVER | OVER 0');
   });
 
-  it('forgets a counter after a refund', () => {
-    const world = createTestWorld({ overLimitCache: new OverLimitCache(10_000) });
-    world.ask('one=a', { hitsAddend: 2 });
-    world.ask('', {
-      descriptors: [testDescriptor('one=a', { hitsAddend: 2, isNegativeHits: true })],
-    });
-    expect(summarize(world.ask('one=a'))).toBe('OK | OK 0');
-  });
-
   it('tracks the hits that it rejects while a refund is in flight', async () => {
     const memory = new MemoryCounterStore({ now: () => 7_200_000 });
     const answers: (() => void)[] = [];
@@ -387,13 +378,5 @@ describe('when the store fails', () => {
     expect(summarize(createTestWorld({ store: failingStore }).ask('two=a;one=a'))).toBe(
       'store: gone',
     );
-  });
-
-  it('still rejects a counter that is cached as over its limit', () => {
-    const overLimitCache = new OverLimitCache(10_000);
-    const world = createTestWorld({ overLimitCache });
-    world.ask('one=a', { hitsAddend: 2 });
-    const later = createTestWorld({ overLimitCache, store: failingStore });
-    expect(summarize(later.ask('one=a;two=a;two=b'))).toBe('OVER | OVER 0 | OK 1 | OK 0');
   });
 });

@@ -12,10 +12,10 @@ import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
 import { until } from '../support/waiting.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
+import { testScenarios } from './scenario.ts';
 import { createWorld, type World } from './world.ts';
 
-const LIMITS = `domain: near
-descriptors:
+const FILE = `descriptors:
   - key: customer
     rate_limit: { name: daily, unit: day, requests_per_unit: 10, warn_near: true }
   - key: tokens
@@ -35,18 +35,14 @@ descriptors:
     rate_limit: { unit: day, requests_per_unit: 10, warn_near: true, hidden: true }
   - key: ip
     rate_limit: { unit: day, requests_per_unit: 0 }
+  - { key: zero, rate_limit: { unit: day, requests_per_unit: 0, warn_near: true } }
 `;
+const LIMITS = `domain: near\n${FILE}`;
 
 /** Two limiters that share a store and a clock, and take turns in the given order. */
 function createReplicas(order: readonly number[]) {
-  const state = { now: 7_200_000, events: 0, headers: 0, storeCalls: 0 };
-  const shared = new MemoryCounterStore({ now: () => state.now });
-  const store: Pick<CounterStore, 'charge'> = {
-    charge: (groups, listener) => {
-      state.storeCalls += 1;
-      shared.charge(groups, listener);
-    },
-  };
+  const state = { now: 7_200_000, events: 0, headers: 0 };
+  const store = new MemoryCounterStore({ now: () => state.now });
   const options = { keyPrefix: '', wallNow: () => state.now, onNear: () => (state.events += 1) };
   const worlds = [0, 1].map(() =>
     createWorld(parseTestDescriptors(LIMITS), { store, nearWarnings: new NearWarnings(options) }),
@@ -114,18 +110,24 @@ describe.each([[[0]], [[0, 1]], [[0, 0, 1]], [[0, 1, 1, 0]]])(
   },
 );
 
-test('a hidden limit has the event but no header', () => {
-  const { state, request } = createReplicas([0]);
-  request('hidden', 8);
-  expect(state).toMatchObject({ events: 1, headers: 0 });
-});
-
-test('each replica makes one extra store call, and none below the threshold', () => {
-  const { state, request } = createReplicas([0, 1]);
-  for (let i = 0; i < 7; i += 1) request('customer');
-  expect(state.storeCalls).toBe(7);
-  for (let i = 0; i < 10; i += 1) request('customer');
-  expect(state.storeCalls).toBe(17 + 2);
+describe('a warning', () => {
+  testScenarios(FILE, {
+    'costs each replica one store call, and none below the threshold':
+      'customer=a@7 calls=1, customer=a near warned calls=2, b: customer=a calls=2, customer=a calls=1',
+    'of a hidden limit has no header': 'hidden=a@8 near',
+    'that a reported cost causes reaches the next request':
+      'customer=a,weir_cost=reported@8 near, b: customer=a,weir_cost=upfront warned, customer=a,weir_cost=upfront',
+    'that a rule with costs causes reaches the next request':
+      'with costs: reported, customer=a@8 near, customer=a warned',
+    "comes again for a customer's new limit":
+      'plan=a@80 near warned, customer plan=a 101/day, plan=a near warned',
+    'does not count the hits that a rejection has dropped': `with charge: all_or_nothing, customer=a@7,
+      customer=a@4 rejected dropped, customer=a,weir_cost=reported@4 rejected near`,
+    'does not count them in a sliding window either':
+      'sliding=a@10001 rejected dropped, one=a@2 rejected near warned',
+    'is never caused by a refund, a limit of 0, a failure or a forced mode': `add customer=a 9, customer=a@-1,
+      zero=a rejected, down, customer=a failed, up, force local, customer=b@9`,
+  });
 });
 
 test('if the store cannot serve a marker, the response is sent and the replica warns once', () => {

@@ -6,14 +6,13 @@ import { degrade } from '../../src/counters/guarded/degrade.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor, testLimit } from '../support/rules.ts';
+import { testScenarios } from './scenario.ts';
 import { createWorld, summarize, type World } from './world.ts';
 
 const createLabeledLimit = (label: string): LimitConfig => ({ ...testLimit(label), label });
 const RULES = [
   { key: 'one', limit: '1/hour' },
-  { key: 'many', limit: '1000/hour' },
   { key: 'vital', limit: '1/hour', isCritical: true },
   { key: 'bucket', limit: { requestsPerUnit: 1, algorithm: 'token_bucket' } },
   { key: 'sliding', limit: { requestsPerUnit: 1, algorithm: 'sliding_window' } },
@@ -35,24 +34,6 @@ function createOverloadedWorld(): { world: World; pressure: { isActive: boolean 
 type Repeatable = Exclude<RateLimitResponse['repeatPolicy'], 'priority' | undefined>;
 const getRepeatPlan = (answer: unknown): RateLimitResponse['repeatPolicy'] =>
   (answer as RateLimitResponse).repeatPolicy;
-
-it.each([
-  ['reads the payment marker for a billed cost', 'keep_periods: 1', 5, false, true],
-  ['makes no store call for a billed cost during overload', 'keep_periods: 1', 5, true, false],
-  ['makes no store call for the default cost', 'keep_periods: 1', 1, false, false],
-  ['makes no store call for a cost that is not billed', '', 5, false, false],
-])('a cached rejection %s', (_, keys, hitsAddend, isActive, callsStore) => {
-  const rule = `{ key: one, rate_limit: { unit: hour, requests_per_unit: 1, ${keys} } }`;
-  const world = createWorld(parseTestDescriptors(`domain: d\ndescriptors: [${rule}]`), {
-    pressure: { isActive },
-    overLimitCache: new OverLimitCache(1e6),
-    sharedKeyPrefix: '',
-  });
-  for (let i = 0; i < 2; i++) world.ask('one=a');
-  const before = world.charged();
-  expect(summarize(world.ask('one=a', { hitsAddend }))).toMatch(/^OVER/);
-  expect(world.charged() > before).toBe(callsStore);
-});
 
 describe('an exceeded counter', () => {
   it('is read once per second during overload, and on every request otherwise', () => {
@@ -142,32 +123,6 @@ describe('identical requests', () => {
     expect(world.stats.get('several.5/day')).toMatchObject({ totalHits: 1002, overLimit: 0 });
   });
 
-  it('get a replayed rejection only until the window ends', () => {
-    const { world } = createOverloadedWorld();
-    for (let i = 0; i < 2; i++) world.ask('one=a');
-    const first = getRepeatPlan(world.ask('one=a')) as { ttlMs: number };
-    world.clock += 50;
-    const later = getRepeatPlan(world.ask('one=a')) as { ttlMs: number };
-    expect(first.ttlMs).toBeGreaterThan(0);
-    expect(later.ttlMs).toBe(first.ttlMs - 50);
-  });
-
-  it.each([
-    ['one of several limits has quota', 'one=a;many=a'],
-    ['a descriptor has no limit', 'one=a;none=a'],
-  ])('are decided normally if %s', (_name, text) => {
-    const { world } = createOverloadedWorld();
-    for (let i = 0; i < 3; i++) expect(getRepeatPlan(world.ask(text))).toBeUndefined();
-  });
-
-  it('are decided normally if the request has an ID, or without overload', () => {
-    const { world, pressure } = createOverloadedWorld();
-    for (let i = 0; i < 3; i++) world.ask('one=a');
-    expect(getRepeatPlan(world.ask('one=a', { requestId: 'x' }))).toBeUndefined();
-    pressure.isActive = false;
-    expect(getRepeatPlan(world.ask('one=a'))).toBeUndefined();
-  });
-
   it('get priority if a rule is critical', () => {
     const { world } = createOverloadedWorld();
     expect(getRepeatPlan(world.ask('vital=a'))).toBe('priority');
@@ -177,5 +132,35 @@ describe('identical requests', () => {
     const { world } = createOverloadedWorld();
     world.ask('vital=a');
     expect(getRepeatPlan(world.ask('vital=a'))).toMatchObject({ onReused: expect.any(Function) });
+  });
+});
+
+const ONE = 'unit: minute, requests_per_unit: 1';
+const FILE = `descriptors:
+  - { key: one, rate_limit: { ${ONE} } }
+  - { key: kept, rate_limit: { ${ONE}, keep_periods: 1 } }
+  - { key: quota, quota_mode: true, rate_limit: { ${ONE} } }
+  - { key: ten, rate_limit: { unit: hour, requests_per_unit: 10 } }
+  - { key: slots, concurrent: { requests: 1, expires: 5m } }
+  - { key: free, rate_limit: { unlimited: true } }`;
+const STRICT = 'with overload, with charge: all_or_nothing, one=a';
+
+describe('a rejection', () => {
+  testScenarios(FILE, {
+    'by the cache reads the payment marker only for a billed cost': `with cache, one=a;kept=a, one=a;kept=a rejected,
+      kept=a addend=5 rejected calls=1, kept=a addend=1 rejected calls=0, one=a addend=5 rejected calls=0`,
+    'by the cache reads no marker during overload':
+      'with overload, kept=a, kept=a rejected, kept=a addend=5 rejected calls=0',
+    'is replayed until the first exhausted limit resets':
+      'with overload, one=a;ten=a@10, one=a;ten=a rejected ttl=60000, +50ms, one=a rejected ttl=59950',
+    'is not replayed without overload': 'one=a, one=a rejected ttl=0',
+    'is not replayed if it has an ID, a payment, or a descriptor with quota or without a limit': `with overload, one=a,
+      one=a id=1 rejected ttl=0, one=a,weir_cost=reported rejected ttl=0, one=a;ten=a rejected ttl=0, one=a;other=a rejected ttl=0`,
+    'is not replayed if it has used up the limit itself': 'with overload, ten=a@11 rejected ttl=0',
+    'is not replayed at a concurrency limit': 'with overload, slots=a, slots=a rejected ttl=0',
+    'of an all-or-nothing request is replayed for its binding limits, and cancels no refund': `${STRICT};ten=a@10;quota=a,
+      ten=a;quota=a;quota=b rejected ttl=3600000, replay 5, ten=a@-1, count ten=a 9`,
+    'of an all-or-nothing request is not replayed if it has other effects': `${STRICT}, one=a;ten=a@-1 rejected ttl=0,
+      one=a;free=a rejected ttl=0, one=a;other=a rejected ttl=0, down, one=a;ten=a rejected ttl=0`,
   });
 });

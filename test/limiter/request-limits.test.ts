@@ -1,34 +1,108 @@
 /** Request-supplied limits together with the limits file and with what an operator sets. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { Unit } from '../../src/core/rules/unit.ts';
+import type { Check } from '../../src/core/verdict/check.ts';
+import { RequestLimitLog } from '../../src/limiter/request-limits.ts';
 import { startReplica, startReplicaPair } from '../support/replica-pair.ts';
+import { compileDomain, testDescriptor } from '../support/rules.ts';
+import { runScenario, testScenarios } from './scenario.ts';
 
-const LIMITS = `domain: own
-on_limit: { problem: true }
+const FILE = `on_limit: { problem: true }
 descriptors:
   - { key: tenant, rate_limit: { unit: hour, requests_per_unit: 3, plans: { pro: 7 } } }
-  - { key: trial, shadow_mode: true, rate_limit: { unit: hour, requests_per_unit: 3 } }
+  - { key: trial, shadow_mode: true, rate_limit: { unit: hour, requests_per_unit: 3, block_for: 1h } }
+  - { key: login, quota_mode: true, rate_limit: { unit: hour, requests_per_unit: 3, block_for: 1h } }
+  - { key: pair, rate_limits: [{ name: h, unit: hour, requests_per_unit: 3 }, { unit: day, requests_per_unit: 4, shadow_mode: true }] }
   - { key: secret, rate_limit: { unit: hour, requests_per_unit: 3, hidden: true } }
   - { key: customer, rate_limit: { unit: month, starts_on: billing_day, requests_per_unit: 3 } }
 `;
+const LIMITS = `domain: own\n${FILE}`;
 const REASON = ['--reason', 'test'];
 
-test('an override of a descriptor or a rule takes precedence', async () => {
-  const { allowed, weir } = await startReplica(LIMITS);
-  await weir('override', 'set', 'own', 'tenant=eve', '--limit', '0', ...REASON);
-  expect(await allowed('tenant=eve~50/HOUR', 10)).toBe(0);
-  expect(await allowed('tenant=eve~50/DAY', 10)).toBe(0);
+describe('a request-supplied limit', () => {
+  testScenarios(FILE, {
+    'yields to an override of its descriptor, which keeps the counter': `limit tenant=a 0, tenant=a~50/day rejected,
+      tenant=b~5/hour x5, limit tenant=b 7, tenant=b~5/hour x2, tenant=b~5/hour rejected`,
+    'yields to an override of its rule': 'limit tenant 1, tenant=a@2~50/hour rejected',
+    'yields to a customer limit':
+      'customer tenant=a pro, tenant=a@7~2/hour, tenant=a~50/hour rejected',
+    'is multiplied by a scale': 'scale tenant 10, tenant=a@20~2/hour, tenant=a~2/hour rejected',
+    'ignores shadow mode, as does its replacement, which starts no lockout':
+      'trial=a@3~2/hour rejected, limit trial=b 1, trial=b@2~9/hour rejected',
+    'is replaced by a limit that ignores quota_mode, and keeps its lockout':
+      'limit login=a 1, login=a@2~9/hour;login=b rejected lockout',
+    'is replaced by all limits of its descriptor':
+      'limit h 9, pair=a@9~1/hour, count pair=a 9 9, pair=a~50/hour rejected',
+    'still gets the reports and refunds of a blocked customer': `with costs: reported, customer tenant=a blocked,
+      tenant=a@0~10/day rejected, tenant=a,weir_cost=reported@4~10/day, tenant=a@2~10/day, tenant=a@-1~10/day,
+      count tenant=a~10/day 5`,
+  });
+});
 
-  expect(await allowed('tenant=bob~5/HOUR', 6)).toBe(5);
-  await weir('override', 'set', 'own', 'tenant=bob', '--limit', '10/hour', ...REASON);
-  expect(await allowed('tenant=bob~5/HOUR', 6)).toBe(4);
+test('a billing day is reported as missing only where it applies', () => {
+  runScenario(FILE, 'customer=a,billing_day=5;tenant=a, customer=a;customer=b dayless');
+});
 
-  await weir('override', 'set', 'own', 'tenant', '--scale', '10', ...REASON);
-  expect(await allowed('tenant=cy~2/HOUR', 25)).toBe(20);
-  await weir('override', 'set', 'own', 'tenant', '--limit', '1', ...REASON);
-  expect(await allowed('tenant=dan~50/HOUR', 5)).toBe(1);
+describe('the record of a request-supplied limit', () => {
+  const rules = compileDomain('d', [{ key: 'k', limit: '1/hour' }]);
+
+  function setUp() {
+    const state = { now: 0, isDown: false, ttls: [] as number[] };
+    const put = async (_id: string, _limit: unknown, ttlMs: number) => {
+      state.ttls.push(ttlMs);
+      if (state.isDown) throw new Error('down');
+    };
+    const now = () => state.now;
+    const store = { put, get: async () => null, close: () => {} };
+    const log = new RequestLimitLog({ store, monotonicNow: now, wallNow: now });
+    /** Returns whether the limit was written. */
+    const record = (client: number, requestsPerUnit = 5): boolean => {
+      const limit = { requestsPerUnit, unit: Unit.MINUTE };
+      const descriptor = testDescriptor(`k=${client}`, { limit });
+      const writes = state.ttls.length;
+      log.record(rules, descriptor, rules.matchEach(descriptor)[0] as Check);
+      return state.ttls.length > writes;
+    };
+    return { state, record };
+  }
+
+  test.each([
+    ['is not rewritten within a second', 999, 5, false, [120_000]],
+    [
+      'is refreshed after a second, and outlives its window by a minute',
+      1000,
+      5,
+      false,
+      [120_000, 119_000],
+    ],
+    ['is rewritten at once if the limit changes', 0, 6, false, [120_000, 120_000]],
+    ['is rewritten at once after a failure', 0, 5, true, [120_000, 120_000]],
+  ])('%s', async (_, now, requests, isDown, ttls) => {
+    const { state, record } = setUp();
+    state.isDown = isDown;
+    record(0);
+    await Promise.resolve();
+    state.now = now;
+    record(0, requests);
+    expect(state.ttls).toEqual(ttls);
+  });
+
+  test('is among 2,000 writes a second, of which refreshes get 100 until their window ends', () => {
+    const { state, record } = setUp();
+    const countWrites = ([now, clients]: number[]): number => {
+      state.now = now as number;
+      return Array.from({ length: clients as number }, (_, at) => record(at)).filter(Boolean)
+        .length;
+    };
+    const bursts = [
+      [0, 2001],
+      [1000, 101],
+      [1999, 101],
+      [59_000, 101],
+      [60_000, 250],
+    ];
+    expect(bursts.map(countWrites)).toEqual([2000, 100, 0, 100, 250]);
+  });
 });
 
 test('override set reports its effect on a request-supplied limit', async () => {
@@ -43,23 +117,6 @@ test('override set reports its effect on a request-supplied limit', async () => 
     'requests supply their own limit of 5/day: the override replaces it',
   );
   expect(await set('tenant=ann', '--limit', '10')).not.toContain('requests supply');
-});
-
-test('shadow mode is ignored, also when an override replaces the limit', async () => {
-  const { allowed, weir } = await startReplica(LIMITS);
-  expect(await allowed('trial=a~2/HOUR', 5)).toBe(2);
-  await weir('override', 'set', 'own', 'trial=b', '--limit', '0', ...REASON);
-  expect(await allowed('trial=b~2/HOUR', 5)).toBe(0);
-});
-
-test('a customer limit takes precedence on every replica', async () => {
-  const { a, b } = await startReplicaPair(LIMITS);
-  const directory = mkdtempSync(join(tmpdir(), 'weir-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
-  writeFileSync(join(directory, 'plans.csv'), 'tenant=acme,pro\n');
-  await a.weir('override', 'import', 'own', join(directory, 'plans.csv'), ...REASON);
-  await expect.poll(async () => (await b.counters('tenant=acme'))[0]?.allows).toBe('7/hour');
-  expect(await b.allowed('tenant=acme~2/HOUR', 10)).toBe(7);
 });
 
 test('explain, counter get and counter reset on another replica find the counter', async () => {

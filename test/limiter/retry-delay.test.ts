@@ -1,13 +1,12 @@
 /** A client that waits as long as a header says is allowed. */
 import { describe, expect, test } from 'vitest';
 import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
+import { runScenario, testScenarios } from './scenario.ts';
 import { createWorld } from './world.ts';
 
-const RULES = parseTestDescriptors(`domain: d
-descriptors:
+const FILE = `descriptors:
   - key: user
     rate_limits:
       - { unit: minute, requests_per_unit: 2 }
@@ -39,7 +38,10 @@ descriptors:
       - { name: '%E6%AF%8E%E5%88%86', unit: hour, requests_per_unit: 1 }
       - { name: ${'x'.repeat(100)}a, unit: week, requests_per_unit: 1 }
       - { name: ${'x'.repeat(100)}b, unit: year, requests_per_unit: 1 }
-`);
+  - { key: slots, concurrent: { requests: 1, expires: 1h } }
+  - { key: local, on_store_failure: local, rate_limit: { unit: day, requests_per_unit: 1 } }
+`;
+const RULES = parseTestDescriptors(`domain: d\n${FILE}`);
 const response = { limit: 'limit', remaining: 'remaining', reset: 'reset' };
 const REFERENCE = { headers: { response, request: null, perUnit: false } };
 const RETRY_AFTER = { ...REFERENCE, addsRetryAfter: true };
@@ -86,21 +88,44 @@ describe('all headers of a rejection have the retry delay', () => {
       Code.OK,
     ]);
   });
+});
 
-  test('a limit in shadow mode does not delay a retry', () => {
-    expect(send('m=a;shadow=a', 5, RETRY_AFTER).headers.get('retry-after')).toBe('60');
+describe('the retry delay', () => {
+  testScenarios(FILE, {
+    'ignores shadow mode, refunds, unmatched descriptors and limits with enough quota':
+      'add five=a 5, m=a@3;shadow=a@4;five=a@-1;other=a;d=a rejected retry=60',
+    'ignores a limit without a reading':
+      'with cache, m=a@3 rejected, down, m=a;d=a@9 rejected retry=60',
+    'knows the cost of a request that the cache rejects':
+      'with cache, with stop-when-over, m=a@3 rejected, d=a@3, m=a rejected retry=60, m=a;d=a rejected retry=79200',
+    'adds up the costs of one counter, without its refunds':
+      'm=a@3;five=a;five=a;five=a@-0 rejected retry=60, m=a@3;five=b@1;five=b@2 rejected retry=79200',
+    'is the time until a bucket is full if the cost exceeds it':
+      'bucket=a, bucket=a@4 rejected dropped retry=600',
+    'lets a bucket drain a reported cost':
+      'bucket=a,weir_cost=reported@5 rejected, bucket=a@0 rejected retry=1800, bucket=a,weir_cost=upfront@2 rejected retry=2400',
+    'of a sliding window lasts only until enough hits expire':
+      'sliding=a, +30m, sliding=a@2, sliding=a rejected retry=1980',
+    'is 1 s for a concurrency limit, and only if it has rejected the request':
+      'slots=a, slots=a rejected retry=1, slots=b;m=a@3 rejected dropped retry=60',
+    'includes the fallback only if it has rejected the request':
+      'with cache, m=a@3 rejected, down, m=a;local=a rejected retry=60, m=a;local=a rejected retry=79200',
   });
+});
 
-  test('the cost is known when the over-limit cache rejects the request', () => {
-    const { world, ask } = send('m=a', 3, {
-      ...RETRY_AFTER,
-      overLimitCache: new OverLimitCache(1e6),
-    });
-    world.ask('d=a', { hitsAddend: 3 });
-    expect((ask().responseHeaders ?? []).at(-1)?.value).toBe('60');
-    const { responseHeaders } = world.ask('m=a;d=a') as RateLimitResponse;
-    expect(responseHeaders?.at(-1)).toEqual({ key: 'retry-after', value: String(REST_OF_DAY) });
-  });
+test.each([
+  ['only the keys of envoyproxy/ratelimit', '', '', 60],
+  ['costs', 'costs: upfront', '', REST_OF_DAY],
+  ['on_limit', 'on_limit: { body: No }', '', REST_OF_DAY],
+  ['charge: all', 'charge: all', '', REST_OF_DAY],
+  ['charge: all_or_nothing', 'charge: all_or_nothing', '', REST_OF_DAY],
+  ['a Weir-only key of a limit', '', 'hidden: true', REST_OF_DAY],
+])('with %s, the reset time of an exhausted limit', (_, line, key, seconds) => {
+  const file = `${line}\ndescriptors:
+  - { key: m, rate_limit: { unit: minute, requests_per_unit: 1 } }
+  - { key: d, rate_limit: { unit: day, requests_per_unit: 1, ${key} } }`;
+  const { response: last } = runScenario(file, 'm=a;d=a;other=a', { addsRetryAfter: false });
+  expect(last.statuses.map((status) => status.resetSeconds)).toEqual([seconds, REST_OF_DAY, 0]);
 });
 
 test('the last allowed request reports the limit that resets last', () => {
@@ -132,6 +157,14 @@ describe('policy headers', () => {
       '"2/minute";r=0;t=60, "2/hour";r=0;t=3600',
     );
   });
+
+  test.each(['quota=a@0;fallback=a@0', 'fallback=a@0;quota=a@0'])(
+    'list the quota group of %s that has the most quota left',
+    (request) => {
+      const { responseHeaders } = runScenario(FILE, `add quota=a 1, ${request}`, POLICY).response;
+      expect(responseHeaders?.[1]?.value).toBe('"2/day";r=2;t=79200');
+    },
+  );
 
   test('have distinct names that match violated-policies', () => {
     const { answer, headers } = send('named=a', 2, POLICY);

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
+import { runScenario } from './scenario.ts';
 import { createWorld, summarize, type World } from './world.ts';
 
 const FILE = `domain: d
@@ -54,21 +55,6 @@ describe('several limits on a descriptor', () => {
     ]);
   });
 
-  test('report the rejecting limit or the smallest remaining fraction, never a shadow limit', () => {
-    const world = createTestWorld();
-    const reportedLimit = (): string | undefined =>
-      (world.ask('user=a') as RateLimitResponse).statuses[0]?.rule?.name;
-    expect([reportedLimit(), reportedLimit(), reportedLimit()]).toEqual([
-      'burst',
-      'burst',
-      'burst',
-    ]);
-    world.clock += 1000;
-    expect([reportedLimit(), reportedLimit()]).toEqual(['steady', 'burst']);
-    world.clock += 1000;
-    expect([reportedLimit(), reportedLimit()]).toEqual(['steady', 'steady']);
-  });
-
   test('report that a shadow limit would have rejected the request', () => {
     const world = createTestWorld();
     const isOver = (): boolean | undefined =>
@@ -106,4 +92,30 @@ describe('several limits on a descriptor', () => {
     const descriptors = [testDescriptor('user=a', { limit })];
     expect(summarize(world.ask('', { descriptors }))).toBe('OK | OK 6');
   });
+});
+
+test.each([
+  [
+    'rejects the request',
+    'hour, requests_per_unit: 1, hidden: true',
+    'day, requests_per_unit: 2',
+    ' rejected dropped',
+  ],
+  ['is visible', 'hour, requests_per_unit: 9', 'day, requests_per_unit: 3, hidden: true', ''],
+  ['is enforced', 'hour, requests_per_unit: 9', 'day, requests_per_unit: 1, shadow_mode: true', ''],
+  ['has the smaller fraction left', 'hour, requests_per_unit: 3', 'day, requests_per_unit: 4', ''],
+  ['is exhausted', 'hour, requests_per_unit: 2', 'day, requests_per_unit: 3', ''],
+  [
+    'resets last, if both are exhausted',
+    'day, requests_per_unit: 2',
+    'hour, requests_per_unit: 2',
+    '',
+  ],
+])('a descriptor reports the limit that %s, in either order', (_, reported, other, outcome) => {
+  const limits = [`{ name: reported, unit: ${reported} }`, `{ name: other, unit: ${other} }`];
+  for (const list of [limits, limits.toReversed()]) {
+    const file = `descriptors: [{ key: user, rate_limits: [${list.join()}] }]`;
+    const { statuses } = runScenario(file, `other=a;user=a@2${outcome}`).response;
+    expect(statuses.map(({ rule }) => rule?.name)).toEqual([undefined, 'reported']);
+  }
 });

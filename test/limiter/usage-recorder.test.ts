@@ -1,68 +1,60 @@
-/** What `keep_periods` records for calls that test/combinations does not generate. */
+/** What `keep_periods` costs in store calls, and how it names its counters. */
 import { expect, test } from 'vitest';
+import { isValueWindow } from '../../src/core/rules/window.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeGroup, ChargeListener } from '../../src/limiter/counter-store.ts';
-import type { LimiterOptions } from '../../src/limiter/limiter.ts';
+import { MarkerCall } from '../../src/limiter/markers.ts';
+import {
+  createNonceGroup,
+  createWitnesses,
+  UsagePeriod,
+} from '../../src/limiter/usage/usage-counters.ts';
 import { UsageRecorder } from '../../src/limiter/usage/usage-recorder.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
-import { testDescriptor } from '../support/rules.ts';
+import { testRule } from '../support/rules.ts';
 import { createWorld } from './world.ts';
 
 const RULES = parseTestDescriptors(`
 domain: d
 descriptors:
   - { key: kept, rate_limit: { unit: hour, requests_per_unit: 2, keep_periods: 1 } }
-  - { key: locked, rate_limit: { unit: minute, requests_per_unit: 1, keep_periods: 1, block_for: 1h } }
-  - { key: plain, rate_limit: { unit: hour, requests_per_unit: 2 } }
 `);
 /** The world's clock starts at 7200 s. */
 const WORLD_START_MS = 7_200_000;
 
-function setUp(options: Partial<LimiterOptions> = {}, hostMs = WORLD_START_MS) {
-  const clock = { hostMs };
+function setUp(hostMs = WORLD_START_MS) {
   const memory = new MemoryCounterStore({ now: () => WORLD_START_MS });
   const counts: Record<string, number> = {};
-  const store = { termsCalls: 0, isDown: false, isRecovering: false };
+  const store = { termsCalls: 0, textCalls: 0, isDown: false, isReadOnly: false };
   const charge = (groups: readonly ChargeGroup[], listener: ChargeListener): void => {
     const terms = groups
       .flatMap(({ charges }) => charges)
       .filter(({ key }) => key.startsWith('usage,terms,'));
     if (terms.length > 0) store.termsCalls += 1;
-    if (store.isDown) {
+    const hasText = groups.some(({ charges }) => charges.some(({ key }) => key.includes(',text,')));
+    if (hasText) store.textCalls += 1;
+    if (store.isDown || (store.isReadOnly && terms.some(({ hits }) => hits > 0))) {
       for (const check of groups.flatMap(({ charges }) => charges)) check.degraded = 'unavailable';
       return listener.onComplete(groups);
     }
     memory.charge(groups, listener);
     for (const { key, after } of groups.flatMap(({ charges }) => charges))
-      if (/^usage,(?:allowed|rejected|refunded|late),/.test(key) && after > 0) counts[key] = after;
+      if (/^usage,(?:allowed|rejected|unrecorded),/.test(key) && after > 0) counts[key] = after;
   };
   const usageRecorder = new UsageRecorder({
     store: { charge },
     keyPrefix: '',
-    wallNow: () => clock.hostMs,
-    isRecovering: () => store.isRecovering,
+    wallNow: () => hostMs,
     wasStalledSince: () => false,
   });
-  return {
-    counts,
-    store,
-    clock,
-    usageRecorder,
-    world: createWorld(RULES, { usageRecorder, ...options }),
-  };
+  return { counts, store, usageRecorder, world: createWorld(RULES, { usageRecorder }) };
 }
-
-test('writes nothing for a limit without keep_periods', () => {
-  const { world, counts } = setUp();
-  world.ask('plain=a');
-  expect([counts, world.charged()]).toEqual([{}, 1]);
-});
 
 test("reads a customer's terms once per minute, and again after a failure", () => {
   const { world, store, usageRecorder } = setUp();
-  const countCalls = (): number => {
+  const countCalls = (client = 'a'): number => {
     store.termsCalls = 0;
-    for (let request = 0; request < 5; request++) world.ask('kept=a');
+    for (let request = 0; request < 5; request++) world.ask(`kept=${client}`);
     return store.termsCalls;
   };
   store.isDown = true;
@@ -75,39 +67,66 @@ test("reads a customer's terms once per minute, and again after a failure", () =
   expect(countCalls()).toBe(1);
   usageRecorder.poll();
   expect(countCalls()).toBe(0);
+  // A long value is not remembered.
+  expect([128, 129].map((length) => countCalls('x'.repeat(length)))).toEqual([2, 6]);
+});
+
+test('writes the text of shared terms once between polls, and again if that write has failed', () => {
+  const { world, store, usageRecorder } = setUp();
+  const countWrites = (client: string): number => {
+    store.textCalls = 0;
+    world.ask(`kept=${client}`);
+    return store.textCalls;
+  };
+  store.isReadOnly = true;
+  expect(countWrites('a')).toBe(1);
+  store.isReadOnly = false;
+  expect(['a', 'b'].map(countWrites)).toEqual([1, 0]);
+  usageRecorder.poll();
+  expect(countWrites('c')).toBe(1);
+});
+
+test('flags the period in which a reload has added keep_periods', () => {
+  const { world, counts, usageRecorder } = setUp(WORLD_START_MS + 1);
+  usageRecorder.onRulesLoaded(createWorld([{ key: 'kept', limit: '2/hour' }]).rules);
+  usageRecorder.onRulesLoaded(world.rules);
+  world.ask('kept=a');
+  usageRecorder.poll();
+  expect(counts).toHaveProperty(['usage,unrecorded,7200,h1:d,4:kept='], 1);
+});
+
+test('stores totals as payments, which are replayed, and terms as values, which are never added up', () => {
+  const { window } = testRule().limit;
+  const period = new UsagePeriod({
+    keyPrefix: 'p:',
+    scope: 'p:s=',
+    window,
+    start: 0,
+    keptPeriods: 1,
+  });
+  const charges = [
+    period.createCharge('allowed', 'a', 1),
+    period.createCharge('allowed', 'a', 0),
+    period.createCharge('terms', 'a', 1),
+    ...createNonceGroup(new MarkerCall('', [period.createCharge('late', 'a', 1)], 0), 7).charges,
+    ...createWitnesses('p:', 0).slice(-1),
+  ];
+  expect(charges.map((c) => [c.key, c.hits, c.isPayment, isValueWindow(c.limit.window)])).toEqual([
+    ['p:usage,allowed,0,s=a', 1, true, false],
+    ['p:usage,allowed,0,s=a', 0, false, false],
+    ['p:usage,terms,0,s=a', 1, false, true],
+    ['p:usage,text,0,s=nonce', 7, false, true],
+    ['p:weir:usage-witness:7', 1, true, true],
+  ]);
 });
 
 test("names the period by the store's clock if the host's clock is behind", () => {
-  const { world, counts } = setUp({}, WORLD_START_MS - 5000);
+  const { world, counts } = setUp(WORLD_START_MS - 5000);
   for (let request = 0; request < 3; request++) world.ask('kept=a');
   expect(counts).toEqual({
     'usage,allowed,7200,h1:d,4:kept=a': 2,
     'usage,rejected,7200,h1:d,4:kept=a': 1,
   });
-});
-
-test('records the attempts during a lockout in the current period, not in the one in which the lockout ends', () => {
-  const { world, counts } = setUp();
-  for (let request = 0; request < 4; request++) world.ask('locked=a');
-  expect(counts).toEqual({
-    'usage,allowed,7200,m1:d,6:locked=a': 1,
-    'usage,rejected,7200,m1:d,6:locked=a': 3,
-  });
-});
-
-test('records a retry with an idempotency key once', () => {
-  const { world, counts } = setUp();
-  for (const requestId of ['1', '1', '2', '3', '3']) world.ask('kept=a', { requestId });
-  expect(Object.values(counts)).toEqual([2, 1]);
-});
-
-test('records the rejections that the listener replays during overload', () => {
-  const { world, counts } = setUp({ pressure: { isActive: true } });
-  world.ask('kept=a', { hitsAddend: 2 });
-  const response = world.ask('kept=a');
-  const policy = 'kind' in response ? undefined : response.repeatPolicy;
-  if (typeof policy === 'object') policy.onReused(40);
-  expect(Object.values(counts)).toEqual([2, 41]);
 });
 
 test.each([
@@ -117,44 +136,4 @@ test.each([
 ])('a limits file cannot combine keep_periods with %s', (keys, other) => {
   const text = `domain: d\ndescriptors: [{ key: k, value: v, rate_limit: { ${keys}, keep_periods: 1 } }]`;
   expect(() => parseTestDescriptors(text)).toThrow(`keep_periods cannot be combined with ${other}`);
-});
-
-test.each([
-  { outcome: 'counts in its period once its charge arrives', hasCharge: true, start: 7200 },
-  { outcome: 'is late if no charge arrives', hasCharge: false, start: 3600 },
-])('a refund that finds no hits after an outage $outcome', ({ hasCharge, start }) => {
-  const { world, counts, store, clock, usageRecorder } = setUp();
-  const pollAfter = (ms: number): boolean => {
-    clock.hostMs += ms;
-    usageRecorder.poll();
-    return usageRecorder.hasPendingRefunds;
-  };
-  store.isRecovering = true;
-  world.ask('kept=a', { descriptors: [testDescriptor('kept=a', { isNegativeHits: true })] });
-  expect([pollAfter(3999), counts]).toEqual([true, {}]);
-  if (hasCharge) world.ask('kept=a');
-  expect(pollAfter(1)).toBe(false);
-  expect(Object.keys(counts).map((key) => key.split(',', 3).slice(1).join(' '))).toEqual(
-    hasCharge
-      ? ['allowed 7200', `refunded ${start}`]
-      : [`refunded ${start}`, 'late 7200', 'late 3600'],
-  );
-});
-
-test('a refund that finds no hits keeps waiting for its charge while the store is down again', () => {
-  const { world, counts, store, clock, usageRecorder } = setUp();
-  store.isRecovering = true;
-  world.ask('kept=a', { descriptors: [testDescriptor('kept=a', { isNegativeHits: true })] });
-  store.isDown = true;
-  clock.hostMs += 60_000;
-  usageRecorder.poll();
-  store.isDown = false;
-  // The wait starts again, because the other replica could not replay the charge either.
-  usageRecorder.poll();
-  world.ask('kept=a');
-  usageRecorder.poll();
-  expect(counts).toEqual({
-    'usage,allowed,7200,h1:d,4:kept=a': 1,
-    'usage,refunded,7200,h1:d,4:kept=a': 1,
-  });
 });

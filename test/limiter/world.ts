@@ -3,6 +3,7 @@
  * processes can use it too.
  */
 import { RuleStats, RuleTally } from '../../src/core/counting/rule-stats.ts';
+import type { DomainSettings } from '../../src/core/rules/limits-file.ts';
 import type { RateLimitRequest } from '../../src/core/rules/request.ts';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
 import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
@@ -49,6 +50,7 @@ export interface World {
 export function createWorld(
   descriptors: readonly TestDescriptor[],
   options: Partial<LimiterOptions> = {},
+  settings?: DomainSettings,
 ): World {
   const stats = new Map<string, RuleStats>();
   const observed = {
@@ -58,7 +60,7 @@ export function createWorld(
     shadows: 0,
   };
   const bindTally = (_domain: string, _path: string, limit: string) => new RuleTally(limit);
-  const domains = new Map([['d', compileDomain('d', descriptors, { stats, bindTally })]]);
+  const domains = new Map([['d', compileDomain('d', descriptors, { stats, bindTally, settings })]]);
   const current: RuleSet = { version: 1, domains, brokenDomains: new Set(['broken']) };
   const state: { clock: number } = { clock: 7_200_000 };
   const store = new MemoryCounterStore({ now: () => state.clock });

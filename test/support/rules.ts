@@ -8,6 +8,7 @@ import {
   DEFAULT_DESCRIPTOR,
   DEFAULT_DOMAIN_SETTINGS,
   type DescriptorConfig,
+  type DomainSettings,
   type LimitConfig,
   NO_LIMIT_OPTIONS,
 } from '../../src/core/rules/limits-file.ts';
@@ -64,6 +65,7 @@ export function compileDomain(
     bindTally?: CompileOptions['bindTally'];
     calendar?: Calendar;
     replacesMetricDots?: boolean;
+    settings?: DomainSettings | undefined;
   } = {},
 ): DomainRules {
   const { stats = new Map<string, RuleStats>(), keyFormat = createExactKeyFormat('') } = options;
@@ -84,7 +86,7 @@ export function compileDomain(
   }
   for (const descriptor of flatten(descriptors)) compiler.add(descriptor);
   const isAllOrNothing = descriptors.some((descriptor) => descriptor.isAllOrNothing);
-  return compiler.finish({ ...DEFAULT_DOMAIN_SETTINGS, isAllOrNothing });
+  return compiler.finish(options.settings ?? { ...DEFAULT_DOMAIN_SETTINGS, isAllOrNothing });
 }
 
 /** Parses a descriptor such as `a=1,b=2`. */

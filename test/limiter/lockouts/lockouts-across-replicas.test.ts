@@ -2,7 +2,7 @@
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
-import { formatRequest, startReplicaPair } from '../../support/replica-pair.ts';
+import { startReplicaPair } from '../../support/replica-pair.ts';
 
 const LIMITS = `domain: shop
 descriptors:
@@ -68,48 +68,4 @@ test('a reset fails if it cannot read or lift the lockout', async () => {
   await client.set('block,h,h4:shop,4:user=ann', 'text');
   expect(await reset()).toMatch(/^1\n.*cannot read the lockout/s);
   expect(await a.explain('user=ann')).toContain('cannot read the lockout');
-});
-
-test.each([
-  ['quota_mode', 'quota_mode: true', {}],
-  ['QUOTA_MODE', '', { QUOTA_MODE: 'true' }],
-])('with %s, every replica counts an inferred payment of 1 in a lockout', async (_, key, env) => {
-  const { a, b, redis } = await startReplicaPair(
-    `domain: shop
-charge: all_or_nothing
-descriptors:
-  - { key: user, rate_limit: { unit: day, requests_per_unit: 1, block_for: 1h, keep_periods: 1 }, ${key} }
-  - { key: tokens, rate_limit: { unit: day, requests_per_unit: 1, algorithm: token_bucket } }
-`,
-    env,
-  );
-  await a.send('user=ann@0 + tokens=ann@0');
-  await a.send('tokens=ann');
-  expect(await a.allowed('user=ann', 2)).toBe(1);
-  const before = await a.counts('user=ann');
-
-  const request = { ...JSON.parse(formatRequest('shop', 'user=ann + tokens=ann')), hitsAddend: 1 };
-  await a.json(JSON.stringify(request));
-  expect(await a.counts('tokens=ann')).toEqual([2]);
-  await b.json(JSON.stringify(request));
-  expect(await a.counts('tokens=ann')).toEqual([3]);
-  expect(await b.counts('user=ann')).toEqual(before);
-
-  const client = new Redis(redis.port);
-  onTestFinished(() => client.disconnect());
-  expect(await client.keys('usage,charged,*')).toEqual([]);
-});
-
-test('a lockout withholds the default cost from a marked counter in the cache', async () => {
-  const { a, b } = await startReplicaPair(
-    `${LIMITS}  - { key: tokens, rate_limit: { unit: day, requests_per_unit: 1 } }\n`,
-    { ...ENV, STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT: 'true' },
-  );
-  await a.send('tokens=ann@0');
-  expect([await b.allowed('tokens=ann', 2), await a.allowed('user=ann', 3)]).toEqual([1, 2]);
-  const before = await a.counts('tokens=ann');
-
-  const request = JSON.parse(formatRequest('shop', 'user=ann@0 + tokens=ann'));
-  for (const replica of [a, b]) await replica.json(JSON.stringify({ ...request, hitsAddend: 1 }));
-  expect(await a.counts('tokens=ann')).toEqual(before);
 });
