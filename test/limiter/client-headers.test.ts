@@ -1,6 +1,7 @@
 /** What clients learn about limits from the standard headers and from problem details. */
 import { expect, test } from 'vitest';
 import { Code } from '../../src/core/verdict/response.ts';
+import type { LimiterOptions } from '../../src/limiter/limiter.ts';
 import { runScenario } from './scenario.ts';
 
 const CLOSED = 'unit: day, requests_per_unit: 0';
@@ -33,8 +34,8 @@ descriptors:
   - key: rpc
     rate_limit: { name: 'a "call"', ${CLOSED} }
     on_limit:
-      headers: { content-type: application/json, x-by: '{name}' }
-      body: '{"message":"{name} allows {limit}","after":{seconds},"at":"{time}"}'`;
+      headers: { x-by: '{name}', content-type: application/json }
+      body: ' { "message":"{name} allows {limit}","after":{seconds},"at":"{time}"}'`;
 
 test.each([
   [
@@ -97,9 +98,11 @@ test.each([
       'content-type: application/json',
       'x-by: a "call"',
       'retry-after: 79200',
-      '{"message":"a \\"call\\" allows 0/day","after":79200,"at":"2030-01-11T00:00:00Z"}',
+      ' { "message":"a \\"call\\" allows 0/day","after":79200,"at":"2030-01-11T00:00:00Z"}',
     ],
   ],
+  [`${block('day')};path=a`, [PROBLEM, IS_BLOCKED, formatFinal(BLOCKED)]],
+  [`force closed, ${block('bare')}`, ['x-a: b', 'retry-after: 3600', '']],
   [block('path'), [PROBLEM, IS_BLOCKED, formatFinal(BLOCKED)]],
   [block('text'), ['retry-after: 79200', IS_BLOCKED, BLOCKED]],
   [block('bare'), ['x-a: b', 'retry-after: 79200', IS_BLOCKED, '']],
@@ -142,4 +145,47 @@ test.each([
       { code: Code.OK, rule: null },
     ],
   });
+});
+
+const NAMES = { limit: 'limit', remaining: 'remaining', reset: 'reset' };
+test.each<[string, string, Partial<LimiterOptions>, object]>([
+  [
+    'a block without on_limit',
+    `${block('k')} rejected`,
+    {},
+    { responseHeaders: [{ key: 'x-ratelimit-blocked' }], rawBody: '' },
+  ],
+  [
+    'a missing key',
+    'with required_keys: [u], k=a rejected keyless',
+    { addsMetadata: true },
+    { dynamicMetadata: { domain: 'd' }, rawBody: '' },
+  ],
+  [
+    'a missing key in shadow mode',
+    'with required_keys: [u], with on_limit: { body: No }, with SHADOW_MODE, k=a keyless',
+    {},
+    { dynamicMetadata: null, rawBody: '' },
+  ],
+  [
+    'an outage with metadata',
+    'down, k=a',
+    { addsMetadata: true },
+    { dynamicMetadata: { degraded: 'unavailable' }, responseHeaders: null },
+  ],
+  [
+    'an outage with headers',
+    'down, k=a',
+    { headers: { response: NAMES, request: NAMES, perUnit: false } },
+    {
+      responseHeaders: [{}, {}, {}, { value: 'unavailable' }],
+      requestHeaders: [{}, { value: '8' }, {}],
+    },
+  ],
+])('the response to %s has only the enabled parts', (_, steps, options, expected) => {
+  const file =
+    'descriptors: [{ key: k, on_store_failure: local, rate_limit: { unit: day, requests_per_unit: 9 } }]';
+  expect(runScenario(file, steps, { addsRetryAfter: false, ...options }).response).toMatchObject(
+    expected,
+  );
 });

@@ -1,7 +1,7 @@
 /** Concurrency limits. */
 import { describe, expect, test } from 'vitest';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { SLOT_KEY } from '../../src/core/verdict/slots.ts';
+import { findSlot, SLOT_KEY } from '../../src/core/verdict/slots.ts';
 import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { FailingStore } from '../counters/guarded/failing-store.ts';
@@ -28,6 +28,11 @@ function release({ ask }: World, text: string, token = ''): string {
   const named = token === '' ? entries : [...entries, { key: SLOT_KEY, value: token }];
   return summarize(ask('', { descriptors: [{ ...rest, entries: named }] }));
 }
+
+test('finds the slot of each counter in the token of an earlier release', () => {
+  const slots = ['ab', 'b', 'c'].map((key) => findSlot(key, '2e9:10,2q:-z'));
+  expect(slots).toEqual([36, -35, 0]);
+});
 
 describe('a concurrency limit', () => {
   test('gives a slot to an allowed request until it ends, and none to a rejected one', () => {

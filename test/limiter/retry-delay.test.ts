@@ -94,12 +94,14 @@ describe('the retry delay', () => {
   testScenarios(FILE, {
     'ignores shadow mode, refunds, unmatched descriptors and limits with enough quota':
       'add five=a 5, m=a@3;shadow=a@4;five=a@-1;other=a;d=a rejected retry=60',
+    'is that of the quota group that is available first':
+      'fallback=a;quota=a x2, fallback=a;quota=a rejected retry=3600',
     'ignores a limit without a reading':
       'with cache, m=a@3 rejected, down, m=a;d=a@9 rejected retry=60',
     'knows the cost of a request that the cache rejects':
       'with cache, with stop-when-over, m=a@3 rejected, d=a@3, m=a rejected retry=60, m=a;d=a rejected retry=79200',
     'adds up the costs of one counter, without its refunds':
-      'm=a@3;five=a;five=a;five=a@-0 rejected retry=60, m=a@3;five=b@1;five=b@2 rejected retry=79200',
+      'm=a@3;five=a;five=a;five=a@-2 rejected retry=60, m=a@3;five=b@1;five=b@2 rejected retry=79200',
     'is the time until a bucket is full if the cost exceeds it':
       'bucket=a, bucket=a@4 rejected dropped retry=600',
     'lets a bucket drain a reported cost':
@@ -141,15 +143,31 @@ test("without Weir's keys and settings, the values are those of envoyproxy/ratel
 
 describe('policy headers', () => {
   test.each([
-    [1, 0, 'r=2;t=600'],
-    [2, 0, 'r=1;t=600'],
-    [3, 0, 'r=0;t=600'],
-    [4, 0, 'r=0;t=600'],
-    [2, 3, 'r=0;t=1800'],
-  ])('after %i requests of cost %i, a bucket reports %s', (times, cost, state) => {
-    expect(send('bucket=a', times, POLICY, cost).headers.get('ratelimit')).toBe(
-      `"6/hour";${state}`,
-    );
+    ['bucket=a@0', 'r=3;t=1'],
+    ['bucket=a', 'r=2;t=600'],
+    ['bucket=a x2', 'r=1;t=600'],
+    ['bucket=a x3', 'r=0;t=600'],
+    ['bucket=a x3, bucket=a rejected', 'r=0;t=600'],
+    ['bucket=a@3', 'r=0;t=1800'],
+    ['bucket=a@3, bucket=a@3 rejected', 'r=0;t=1800'],
+    ['bucket=a,weir_cost=reported@2', 'r=1;t=600'],
+    ['bucket=a,weir_cost=reported@3', 'r=0;t=1800'],
+    ['strict=a@4', 'r=2;t=600'],
+    ['m=a@2, m=a@0', 'r=0;t=60'],
+  ])('after %s, the state is %s', (steps, state) => {
+    const { responseHeaders } = runScenario(FILE, steps, POLICY).response;
+    expect(responseHeaders?.[1]?.value.replace(/^".*";/, '')).toBe(state);
+  });
+
+  test('extend the reset time of an exhausted limit, and never shorten it', () => {
+    const listResets = (request: string) =>
+      send(request, 3, POLICY).answer.statuses.map((status) => status.resetSeconds);
+    expect(['m=a;d=a', 'bucket=a;five=a'].flatMap(listResets)).toEqual([
+      REST_OF_DAY,
+      REST_OF_DAY,
+      1800,
+      REST_OF_DAY,
+    ]);
   });
 
   test('list the quota group that is available first', () => {
@@ -169,7 +187,7 @@ describe('policy headers', () => {
   test('have distinct names that match violated-policies', () => {
     const { answer, headers } = send('named=a', 2, POLICY);
     const names = headers.get('ratelimit-policy')?.match(/(?<=")[^",;]+(?=";)/g) ?? [];
-    expect(names).toHaveLength(5);
+    expect(names.slice(3)).toEqual([expect.stringMatching(/^x{100}~\w+$/), expect.any(String)]);
     expect(names.slice(0, 3).map(decodeURIComponent)).toEqual([
       '毎分',
       '毎日',

@@ -78,7 +78,7 @@ class Fleet {
   readonly #replies: (() => void)[] = [];
   readonly #usage = new Map<string, number>();
   readonly #state = { isRecovering: false, evictions: 0, calls: 0, slot: '' };
-  #failingText: string | null = null;
+  #failingKeys: RegExp | null = null;
   #happened: string[] = [];
 
   constructor(file: string, createOptions: () => Partial<LimiterOptions>) {
@@ -90,9 +90,9 @@ class Fleet {
   }
 
   readonly #commands: Record<string, (...words: string[]) => unknown> = {
-    /** Fails the store, or only the keys that contain a text. */
-    down: (text = '') => (this.#failingText = text),
-    up: () => ([this.#failingText, this.#state.isRecovering] = [null, true]),
+    /** Fails the store, or only the keys that match a pattern. */
+    down: (pattern = '') => (this.#failingKeys = new RegExp(pattern)),
+    up: () => ([this.#failingKeys, this.#state.isRecovering] = [null, true]),
     /** The listener replays the last response during overload. */
     replay: (times) => this.#getReplay()?.onReused(Number(times)),
     evict: () => (this.#state.evictions += 1),
@@ -248,8 +248,7 @@ class Fleet {
     this.#memory.charge([group], { onComplete: () => {} });
   }
 
-  readonly #fails = ({ key }: Charge): boolean =>
-    this.#failingText !== null && key.includes(this.#failingText);
+  readonly #fails = ({ key }: Charge): boolean => this.#failingKeys?.test(key) === true;
 
   #getReplay() {
     const { repeatPolicy } = this.response;

@@ -55,6 +55,23 @@ describe('several limits on a descriptor', () => {
     ]);
   });
 
+  test('report the smallest remaining fraction, not the smallest number', () => {
+    const world = createTestWorld();
+    const names = [0, 0, 0, 1000, 0, 1000, 0].map((waitMs) => {
+      world.clock += waitMs;
+      return (world.ask('user=a') as RateLimitResponse).statuses[0]?.rule?.name;
+    });
+    expect(names.join(' ')).toBe('burst burst burst steady burst steady steady');
+  });
+
+  test.each(['burst', 'steady'])('never report %s if another limit replaces it', (name) => {
+    const other = `  - { key: other, rate_limit: { unlimited: true, replaces: [{ name: ${name} }] } }`;
+    const { statuses } = createWorld(parseTestDescriptors(FILE + other)).ask(
+      'user=a;other=a',
+    ) as RateLimitResponse;
+    expect(statuses[0]?.rule?.name).toBe(name === 'burst' ? 'steady' : 'burst');
+  });
+
   test('report that a shadow limit would have rejected the request', () => {
     const world = createTestWorld();
     const isOver = (): boolean | undefined =>

@@ -1,7 +1,9 @@
 /** What the history of traffic learns about each limit. */
 import { expect, test } from 'vitest';
 import type { Baseline } from '../../src/core/counting/recorded-traffic.ts';
+import { TrafficRecorder } from '../../src/limiter/traffic-recorder.ts';
 import { runScenario } from './scenario.ts';
+import { createWorld } from './world.ts';
 
 const DAILY = 'unit: day, requests_per_unit: 2';
 const FILE = `descriptors:
@@ -39,6 +41,12 @@ test.each<[string, string, string, Baseline?]>([
   ['what shadow mode allows', 'trial=a x3', 'allowed=3 histogram=0,1,1,1'],
   ['an exhausted quota beside another', 'quota=a@3;quota=b', 'allowed=2 histogram=0,1,0,1'],
   ['a limit that did not reject', 'user=a;locked=a@3 rejected lockout', 'allowed=1 histogram=0,1'],
+  ['a zero-hit check at the limit', 'user=a@2, user=a@0', 'allowed=2 histogram=0,0,2'],
+  [
+    'a rejected zero-hit check as uncounted',
+    'user=a@2, user=a rejected, user=a@0 rejected',
+    'allowed=1 rejected=2 quota=2 histogram=0,0,1,1 capped=1@2 rejections=2,0,0',
+  ],
   [
     'as new the rejections up to the previous limit',
     'user=a@3 rejected, user=a x2 rejected',
@@ -101,22 +109,46 @@ test.each<[string, string, string, Baseline?]>([
   expect(record(steps, baseline ? [baseline] : [])).toBe(expected);
 });
 
-test('returns each request once, with its window and clients, and keeps all rejections of a flood', () => {
-  const fleet = runScenario(FILE, 'sliding=a x2, sliding=b, sliding=a x300 rejected');
-  const hash = expect.any(Number);
-  const counts = { rejected: 300, clients: [[hash], [hash]], rejectedClients: [[hash, 300, 0, 0]] };
-  expect(fleet.traffic.drain()).toMatchObject([{ window: 'dsw sliding_window', counts }]);
+test('returns each request once, with its window and clients', () => {
+  const fleet = runScenario(FILE, 'sliding=a, sliding=b@3 rejected dropped');
+  const clients = [[expect.any(Number)], [expect.any(Number)]];
+  expect(fleet.traffic.drain()).toMatchObject([
+    { window: 'dsw sliding_window', counts: { clients } },
+  ]);
   expect(fleet.traffic.drain()).toEqual([]);
-  fleet.run('sliding=b');
-  expect(fleet.traffic.drain()).toMatchObject([{ counts: { allowed: 1, rejectedClients: [] } }]);
+});
+
+test('compares only the first 256 rejections with a baseline that arrives later, and loses none', () => {
+  const [limit] = runScenario(FILE, 'user=a x2, user=a x257 rejected').traffic.drain([
+    createBaseline(999),
+  ]);
+  expect(limit?.counts).toMatchObject({
+    newlyRejected: 256,
+    rejectedClients: [[expect.any(Number), 257, 256, 0]],
+  });
+});
+
+test('records 1,000 limits and more that reject, and frees a place after 60 idle collections', () => {
+  const traffic = new TrafficRecorder();
+  const rules = Array.from({ length: 1002 }, (_, index) => ({ key: `k${index}`, limit: '99/day' }));
+  const { ask } = createWorld(rules, { traffic });
+  for (const { key } of rules) ask(`${key}=a`);
+  ask('k1000=a', { hitsAddend: 100 });
+  expect(traffic.drain()).toHaveLength(1001);
+  const hasPlace = Array.from({ length: 62 }, () => {
+    ask('k1001=a');
+    return traffic.drain().length === 1;
+  });
+  expect(hasPlace.indexOf(true)).toBe(61);
 });
 
 test('also counts the requests that a removed limit matched under its name, against its size', () => {
-  const fleet = runScenario(FILE, 'user=c');
+  const fleet = runScenario(FILE, 'other=a');
   const predecessor = { rule: 'user_a', entries: [{ key: 'user', value: 'a' }] };
-  fleet.traffic.drain([createBaseline(3), { ...createBaseline(9), predecessor }]);
+  const baselines = [{ ...createBaseline(9), predecessor }, createBaseline(3)];
+  fleet.traffic.drain(baselines);
   for (const step of ['user=a@5 rejected', 'user=b@3 rejected']) fleet.run(step);
-  expect(fleet.traffic.drain([createBaseline(3)])).toMatchObject([
+  expect(fleet.traffic.drain(baselines)).toMatchObject([
     { rule: 'user', counts: { rejected: 2, newlyRejected: 1 } },
     { rule: 'user_a', counts: { rejected: 1, newlyRejected: 1 } },
   ]);

@@ -198,6 +198,15 @@ describe('a lockout', () => {
     sendMany(2);
     world.ask('user=ann', { deadlineMs: Date.now() + 8 });
     expect(shared.lastDeadlineMs).toBe(Date.now() + 4);
+    world.ask('user=bob', { hitsAddend: 3 });
+    expect(shared.lastDeadlineMs).toBe(0);
+  });
+
+  test.each([true, false])('is read with the priority of its limit (critical: %s)', (critical) => {
+    const shared = new SharedStore();
+    const charge = vi.spyOn(shared, 'charge');
+    createReplica(shared, LOGIN, `critical: ${critical}`).send();
+    expect(charge.mock.calls[0]?.[0][0]?.charges[0]?.limit.isCritical).toBe(critical);
   });
 
   test('costs one read per second during overload, and may be replayed', () => {
@@ -247,15 +256,6 @@ describe('overrides', () => {
     expect(send()).toBe('OK');
     world.overrides.clear('d', TERMS);
     expect(send()).toBe('900');
-  });
-
-  test('a local domain locks clients out without the shared store', () => {
-    const shared = new SharedStore();
-    const { world, send, sendMany } = createReplica(shared, LOGIN);
-    world.overrides.force('d', 'local', forMinute(world.clock));
-    expect(sendMany(3)).toEqual(['OK', 'OK', '900']);
-    vi.advanceTimersByTime(MINUTE);
-    expect([send(), shared.calls]).toEqual(['840', 0]);
   });
 });
 

@@ -33,13 +33,19 @@ describe('a lockout starts', () => {
     'beside a lockout in quota_mode or shadow mode': `${lockOut('quota')}, trial=a@3 lockout,
       quota=a;pool=a;trial=a;user=a@3 rejected lockout`,
     'at a rejected zero-hit check beside the payment of another counter': `add user=a 3,
-      user=a@0;site=a,${REPORTED}@1 rejected lockout`,
+      user=a@0;local=a,${REPORTED}@1 rejected lockout`,
     'at a rejected request beside a payment of its counter': `user=a,${REPORTED}@2;user=a rejected lockout`,
+    'only once in shadow mode, and costs other limits no store call':
+      'trial=a@3 lockout, trial=a calls=2, site=a calls=1',
+    'only in this process if its read or its counter has failed': `user=a@2, down ^block, user=a rejected lockout calls=2,
+      down ^m1, local=a x2, local=a rejected lockout calls=2, up, +1m, b: user=a;local=a`,
+    'during an outage, and is forgotten once the store shows none':
+      '+59s, down, local=a@3 rejected lockout, +1s, up, local=a, down, local=a',
     'not at a request without a required key': 'with required_keys: [site], all=a@3 rejected',
     'not at a failure mode or a failed call':
       '+1s, down, closed=a rejected, user=a@3 failed gap=3, up, closed=a;user=a',
     'in a forced local mode, whatever the failure mode': `+1s, force local,
-      user=a@3 rejected lockout gap=3, +2m, user=a rejected gap=1 retry=3480`,
+      user=a@3 rejected lockout gap=3 calls=1, +2m, user=a rejected gap=1 retry=3480 calls=1, count user=a 0`,
     'in the store of a forced local mode if that is the memory store': `with no Redis, ${lockOut('all')},
       force local, b: all=a rejected`,
   });
@@ -67,10 +73,10 @@ describe('during a lockout', () => {
     'everything is counted in shadow mode':
       'trial=a@3 lockout, +1m, trial=a;site=a, count trial=a 1, count site=a 1',
     'the client waits for a bucket to cover its cost':
-      'bucket=a@2, bucket=a rejected lockout retry=43200, bucket=a rejected retry=43200, bucket=a@2 rejected retry=86400',
+      'bucket=a@2, bucket=a rejected lockout retry=43200, bucket=a rejected retry=43200, bucket=a@2 rejected retry=86400, bucket=a@0 rejected retry=43200',
     'overload saves the store calls, and keeps the wait for the counter': `with overload, daily=a@3 rejected lockout,
-      +999ms, daily=a rejected calls=0 retry=79200, +1ms, daily=a rejected calls=2`,
-    'a replica remembers the end from a reading': `${lockOut('local')}, b: local=a rejected, down,
-      +3539999ms, b: local=a rejected retry=1, +1ms, b: local=a`,
+      +999ms, daily=a rejected calls=0 retry=79200, daily=a;site=a rejected calls=1, +1ms, daily=a rejected calls=2`,
+    'a replica remembers the end from a reading': `${lockOut('local')}, b: local=a rejected, +1s, b: local=b, down,
+      +3538999ms, b: local=a rejected retry=1, +1ms, b: local=a`,
   });
 });
