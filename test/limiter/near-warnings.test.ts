@@ -12,7 +12,7 @@ import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
 import { until } from '../support/waiting.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
-import { testScenarios } from './scenario.ts';
+import { runScenario, testScenarios } from './scenario.ts';
 import { createWorld, type World } from './world.ts';
 
 const FILE = `descriptors:
@@ -114,13 +114,15 @@ describe('a warning', () => {
   testScenarios(FILE, {
     'costs each replica one store call, and none below the threshold':
       'customer=a@7 calls=1, customer=a near warned calls=2, b: customer=a calls=2, customer=a calls=1',
+    'is never replayed during overload':
+      'with overload, add one=a 1, one=a rejected near warned ttl=0',
     'of a hidden limit has no header': 'hidden=a@8 near',
     'that a reported cost causes reaches the next request':
       'customer=a,weir_cost=reported@8 near, b: customer=a,weir_cost=upfront warned, customer=a,weir_cost=upfront',
     'that a rule with costs causes reaches the next request':
       'with costs: reported, customer=a@8 near, customer=a warned',
     "comes again for a customer's new limit":
-      'plan=a@80 near warned, customer plan=a 101/day, plan=a near warned',
+      'plan=a@80 near warned, customer plan=a 101/day, plan=a near warned, customer plan=a 102/day, plan=a near warned',
     'does not count the hits that a rejection has dropped': `with charge: all_or_nothing, customer=a@7,
       customer=a@4 rejected dropped, customer=a,weir_cost=reported@4 rejected near`,
     'does not count them in a sliding window either':
@@ -128,6 +130,21 @@ describe('a warning', () => {
     'is never caused by a refund, a limit of 0, a failure or a forced mode': `add customer=a 9, customer=a@-1,
       zero=a rejected, down, customer=a failed, up, force local, customer=b@9`,
   });
+});
+
+test.each([
+  ['customer', Date.UTC(2030, 0, 11)],
+  ['bucket', Date.UTC(2030, 0, 10, 2, 0, 8)],
+])('the event of a %s has its descriptor, count and reset time', (key, resetsAt) => {
+  const readings: unknown[] = [];
+  const wallNow = () => Date.UTC(2030, 0, 10, 2);
+  const nearWarnings = new NearWarnings({
+    keyPrefix: '',
+    wallNow,
+    onNear: (...args) => readings.push(args[2]),
+  });
+  runScenario(FILE, `other=a;ip=a@0;${key}=a@8 warned`, { nearWarnings });
+  expect(readings).toEqual([{ entries: [{ key, value: 'a' }], count: 8, resetsAt }]);
 });
 
 test('if the store cannot serve a marker, the response is sent and the replica warns once', () => {

@@ -8,6 +8,7 @@ import type { NewEvent } from '../../src/core/events/event.ts';
 import { GetTopResponseSchema } from '../../src/gen/weir/admin/v1/admin_pb.ts';
 import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/waiting.ts';
+import { runScenario } from './scenario.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
@@ -32,6 +33,20 @@ test('counts the keys that each candidate limit would have rejected', async () =
     return Number(page.split(`weir_limit_beyond_total{${labels}} `)[1]?.split('\n')[0]);
   };
   expect([0, 1, 2, 3, 5, 10, 15, 100].map(countBeyond)).toEqual([3, 2, 2, 1, 1, 1, 0, 0]);
+});
+
+test('suggest sees only the hits that the shared counter has counted', () => {
+  const file = `charge: all_or_nothing\ndescriptors:
+  - { key: user, rate_limit: { unit: day, requests_per_unit: 3, suggest: true } }
+  - { key: site, rate_limit: { unit: day, requests_per_unit: 9, warn_near: true } }`;
+  const steps =
+    'user=a@2;site=a;other=a, user=a@2 rejected dropped, user=a@0, user=a@-1, force local, user=a';
+  const counts: number[] = [];
+  const counted = (_: string, { after }: { after: number }) => counts.push(after);
+  runScenario(file, steps, {
+    thresholds: { counted, recordNearLimit: () => {}, listCandidateCounts: () => [] },
+  });
+  expect(counts).toEqual([2]);
 });
 
 test('GetTop adds up the candidate counts of all replicas', async () => {

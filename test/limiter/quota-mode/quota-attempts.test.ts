@@ -9,7 +9,8 @@ import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
 import { FailingStore } from '../../counters/guarded/failing-store.ts';
 import { BUSY_TIMEOUTS } from '../../counters/redis/fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { type TestDescriptor, testDescriptor } from '../../support/rules.ts';
+import type { TestDescriptor } from '../../support/rules.ts';
+import { testScenarios } from '../scenario.ts';
 import { createWorld, summarize, type World } from '../world.ts';
 
 const COMMON = { isAllOrNothing: true, failureMode: 'local' } as const;
@@ -17,7 +18,6 @@ const RULES: TestDescriptor[] = [
   { key: 'team', limit: '3/year', quotaMode: true, ...COMMON },
   { key: 'pool', limit: '7/year', quotaMode: true, ...COMMON },
   { key: 'model', limit: '10/year', ...COMMON },
-  { key: 'other', limit: '100/year', ...COMMON },
 ];
 const formatRequest = (team: string): string => `team=${team};pool=all;model=m`;
 
@@ -64,16 +64,6 @@ describe.each<[string, () => Promise<Partial<LimiterOptions>>]>([
   });
 });
 
-test('a request takes a second store call only to borrow', () => {
-  const world = createWorld(RULES);
-  const calls = Array.from({ length: 9 }, () => {
-    const before = world.charged();
-    world.ask(formatRequest('a'));
-    return (world.charged() - before) / 3;
-  });
-  expect(calls).toEqual([1, 1, 1, 2, 2, 2, 2, 1, 1]);
-});
-
 test('a retry of the last borrowed request is allowed again, and is not counted twice', () => {
   const world = createWorld(RULES);
   for (let request = 0; request < 6; request++) world.ask(formatRequest('a'));
@@ -84,10 +74,30 @@ test('a retry of the last borrowed request is allowed again, and is not counted 
   expect(summarize(world.ask('model=m'))).toBe('OK | OK 2');
 });
 
-test('a refund in a request that borrows applies once', () => {
-  const world = createWorld(RULES);
-  for (let request = 0; request < 3; request++) world.ask('team=a;other=x');
-  const refund = testDescriptor('other=x', { isNegativeHits: true });
-  world.ask('', { descriptors: [testDescriptor('team=a'), testDescriptor('pool=all'), refund] });
-  expect(summarize(world.ask('other=x'))).toBe('OK | OK 97');
+const DAILY = 'unit: day, requests_per_unit';
+const FILE = `charge: all_or_nothing
+descriptors:
+  - { key: team, quota_mode: true, rate_limit: { ${DAILY}: 1 } }
+  - { key: pool, quota_mode: true, rate_limit: { ${DAILY}: 2 } }
+  - { key: pair, quota_mode: true, rate_limits: [{ unit: hour, requests_per_unit: 1 }, { ${DAILY}: 9 }] }
+  - { key: all, quota_mode: true, charge: all, rate_limit: { ${DAILY}: 1 } }
+  - { key: model, rate_limit: { ${DAILY}: 3 } }`;
+
+describe('a request', () => {
+  testScenarios(FILE, {
+    'takes a second store call only to borrow':
+      'team=a;pool=a calls=1, team=a;pool=a calls=2, team=a;pool=a;model=a rejected calls=1, count model=a 0',
+    'skips the groups that its first call has found exhausted':
+      'team=a;team=b, team=a;team=b;pool=a calls=2',
+    'borrows if one limit of its group is exhausted':
+      'pair=a, pair=a;team=a calls=2, pair=a;team=a;model=a rejected, count model=a 0',
+    'does not borrow if another limit rejects it, in the store or the cache': `with cache, team=a;model=a@3,
+      team=a;pool=a;model=a x2 rejected calls=1, count pool=a 0`,
+    'applies its refund once when it borrows':
+      'team=a;model=a@3, team=a;pool=a;model=a@-1, count model=a 2',
+    'is charged to an exhausted group with charge: all, and to nothing else': `all=a, all=a;team=a;model=a,
+      all=a;team=a;model=a rejected, count all=a 3, count team=a 1, count model=a 1`,
+    'is charged everywhere with SHADOW_MODE':
+      'with SHADOW_MODE, team=a;model=a x2 calls=1, count model=a 2',
+  });
 });
