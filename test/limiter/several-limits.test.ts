@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
+import { runScenario } from './scenario.ts';
 import { createWorld, summarize, type World } from './world.ts';
 
 const FILE = `domain: d
@@ -54,19 +55,21 @@ describe('several limits on a descriptor', () => {
     ]);
   });
 
-  test('report the rejecting limit or the smallest remaining fraction, never a shadow limit', () => {
+  test('report the smallest remaining fraction, not the smallest number', () => {
     const world = createTestWorld();
-    const reportedLimit = (): string | undefined =>
-      (world.ask('user=a') as RateLimitResponse).statuses[0]?.rule?.name;
-    expect([reportedLimit(), reportedLimit(), reportedLimit()]).toEqual([
-      'burst',
-      'burst',
-      'burst',
-    ]);
-    world.clock += 1000;
-    expect([reportedLimit(), reportedLimit()]).toEqual(['steady', 'burst']);
-    world.clock += 1000;
-    expect([reportedLimit(), reportedLimit()]).toEqual(['steady', 'steady']);
+    const names = [0, 0, 0, 1000, 0, 1000, 0].map((waitMs) => {
+      world.clock += waitMs;
+      return (world.ask('user=a') as RateLimitResponse).statuses[0]?.rule?.name;
+    });
+    expect(names.join(' ')).toBe('burst burst burst steady burst steady steady');
+  });
+
+  test.each(['burst', 'steady'])('never report %s if another limit replaces it', (name) => {
+    const other = `  - { key: other, rate_limit: { unlimited: true, replaces: [{ name: ${name} }] } }`;
+    const { statuses } = createWorld(parseTestDescriptors(FILE + other)).ask(
+      'user=a;other=a',
+    ) as RateLimitResponse;
+    expect(statuses[0]?.rule?.name).toBe(name === 'burst' ? 'steady' : 'burst');
   });
 
   test('report that a shadow limit would have rejected the request', () => {
@@ -106,4 +109,30 @@ describe('several limits on a descriptor', () => {
     const descriptors = [testDescriptor('user=a', { limit })];
     expect(summarize(world.ask('', { descriptors }))).toBe('OK | OK 6');
   });
+});
+
+test.each([
+  [
+    'rejects the request',
+    'hour, requests_per_unit: 1, hidden: true',
+    'day, requests_per_unit: 2',
+    ' rejected dropped',
+  ],
+  ['is visible', 'hour, requests_per_unit: 9', 'day, requests_per_unit: 3, hidden: true', ''],
+  ['is enforced', 'hour, requests_per_unit: 9', 'day, requests_per_unit: 1, shadow_mode: true', ''],
+  ['has the smaller fraction left', 'hour, requests_per_unit: 3', 'day, requests_per_unit: 4', ''],
+  ['is exhausted', 'hour, requests_per_unit: 2', 'day, requests_per_unit: 3', ''],
+  [
+    'resets last, if both are exhausted',
+    'day, requests_per_unit: 2',
+    'hour, requests_per_unit: 2',
+    '',
+  ],
+])('a descriptor reports the limit that %s, in either order', (_, reported, other, outcome) => {
+  const limits = [`{ name: reported, unit: ${reported} }`, `{ name: other, unit: ${other} }`];
+  for (const list of [limits, limits.toReversed()]) {
+    const file = `descriptors: [{ key: user, rate_limits: [${list.join()}] }]`;
+    const { statuses } = runScenario(file, `other=a;user=a@2${outcome}`).response;
+    expect(statuses.map(({ rule }) => rule?.name)).toEqual([undefined, 'reported']);
+  }
 });
