@@ -34,48 +34,22 @@ it.each([
   ['shrinks', 'turns are too long for a quiet connection', { waitMs: 8 }],
   ['shrinks', 'a probe is not due yet', { ...SLOW, elapsedMs: 499 }],
   ['grows', 'a probe is due', { ...SLOW, elapsedMs: 500, shed: 1000 }],
-  [
-    'shrinks',
-    'most calls are shed, so that a probe is pointless',
-    { ...SLOW, elapsedMs: 500, shed: 1001 },
-  ],
+  ['shrinks', 'a probe is pointless, as most are shed', { ...SLOW, elapsedMs: 500, shed: 1001 }],
+  ['stays', 'a turn just meets the target', { waitMs: 5 }],
 ])('the budget %s if %s', (trend, _, turn) => {
   expect(findTrend(createAfterFailedProbe(), turn)).toBe(trend);
 });
 
 it.each([
-  ['grows', 'all calls have a long timeout', [[100, 0]], undefined],
-  ['shrinks', 'REDIS_TIMEOUT is short', [[100, 0]], 4],
-  [
-    'shrinks',
-    'a recent call had a short timeout',
-    [
-      [20, 0],
-      [100, 999],
-    ],
-    undefined,
-  ],
-  [
-    'grows',
-    'that call is a second old',
-    [
-      [20, 0],
-      [100, 1000],
-    ],
-    undefined,
-  ],
-  [
-    'shrinks',
-    'a call has no timeout',
-    [
-      [100, 0],
-      [0, 1],
-    ],
-    undefined,
-  ],
-])('in slow turns, the budget %s if %s', (trend, _, calls, timeoutMsMax) => {
+  ['grows', 'all calls have a long timeout', { 0: 100 }, undefined],
+  ['shrinks', 'REDIS_TIMEOUT is short', { 0: 100 }, 4],
+  ['shrinks', 'a recent call had a short timeout', { 5000: 20, 5999: 100 }, undefined],
+  ['grows', 'that call is a second old', { 5000: 20, 6000: 100 }, undefined],
+  ['shrinks', 'short timeouts recur', { 0: 20, 900: 20, 1000: 100 }, undefined],
+  ['shrinks', 'a call has no timeout', { 0: 100, 1: 0 }, undefined],
+])('in slow turns, the budget %s if %s', (trend, _, timeoutsByTime, timeoutMsMax) => {
   const budget = createAfterFailedProbe(timeoutMsMax);
-  for (const [timeoutMs = 0, atMs = 0] of calls) budget.recordTimeout(timeoutMs, atMs);
+  for (const [atMs, ms] of Object.entries(timeoutsByTime)) budget.recordTimeout(ms, Number(atMs));
   expect(findTrend(budget, SLOW)).toBe(trend);
 });
 
@@ -100,7 +74,48 @@ it('shrinks more gently if a call spans several turns', () => {
 it('starts each overload with a full budget', () => {
   const budget = createAfterFailedProbe();
   budget.reset();
-  expect(runTurn(budget, { calls: 500 })).toBe(500);
+  expect(runTurn(budget, { ...SLOW, calls: 500 })).toBe(500);
+  expect(runTurn(budget, {})).toBe(1000);
+});
+
+it.each([
+  ['follows the busiest connection', [50, 1], { waitMs: 10 }, 25],
+  [
+    'corrects all of a miss at once if the store is fast',
+    [100],
+    { waitMs: 6.25, serviceMs: 1 },
+    80,
+  ],
+])('%s', (_, connections, times, expected) => {
+  const budget = createAfterFailedProbe();
+  for (const calls of connections) budget.admits(calls - 1);
+  budget.endTurn({ elapsedMs: 12, serviceMs: 0, ...times }, 100, 0);
+  expect(runTurn(budget, {})).toBe(expected);
+});
+
+it.each([
+  ['grows', 18],
+  ['shrinks', 19],
+])('during a probe, the budget %s at a latency of %i ms', (trend, waitMs) => {
+  const budget = createAfterFailedProbe();
+  budget.startProbe();
+  expect(findTrend(budget, { waitMs })).toBe(trend);
+});
+
+it('timeouts between probes do not postpone the next one', () => {
+  const budget = createAfterFailedProbe();
+  runTurn(budget, { waitMs: 5, elapsedMs: 499 });
+  budget.endProbe();
+  expect(findTrend(budget, SLOW)).toBe('grows');
+});
+
+it('grows a small budget up to 80% of the timeout', () => {
+  const budget = createAfterFailedProbe();
+  const admitted = [1000, 17, 15].map((waitMs) => {
+    for (let turn = 0; turn < 60; turn++) runTurn(budget, { waitMs, elapsedMs: 1 });
+    return runTurn(budget, { waitMs, elapsedMs: 1 });
+  });
+  expect(admitted).toEqual([1, 1, 4]);
 });
 
 it('at most halves in one turn, and always admits a call', () => {

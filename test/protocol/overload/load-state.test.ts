@@ -6,6 +6,7 @@ const NOW = 10_000;
 /** 100 ms without idle time, in which half of the calls time out. */
 const FLOOD = { ...EMPTY_SAMPLE, atMs: 100, readMs: 80, calls: 1000, canceled: 500, late: 30 };
 const TIMELY = { canceled: 0, late: 0 };
+const SHEDDING = { readMs: 0, shed: 100, cacheHits: 800 };
 const TASK = { hasTask: true };
 const busyFor = (ms: number) => ({ kind: 'busy', sinceMs: NOW - ms }) as const;
 const calmFor = (ms: number) => ({ kind: 'overloaded', calmSinceMs: NOW - ms }) as const;
@@ -29,6 +30,11 @@ test.each([
   ['so do shed calls', calmFor(199), { ...TIMELY, shed: 1 }, OVERLOADED],
   ['and cached responses', calmFor(199), { ...TIMELY, cacheHits: 1 }, OVERLOADED],
   ['idle time from shedding', calmFor(199), { idleMs: 50, respondMs: 10, shed: 900 }, OVERLOADED],
+  ['idle time from the cache', OVERLOADED, { idleMs: 3.4, cacheHits: 500 }, OVERLOADED],
+  ['more idle time than the cache saves', OVERLOADED, { idleMs: 3.6, cacheHits: 500 }, calmFor(0)],
+  ['shed calls are work', OVERLOADED, { ...SHEDDING, respondMs: 10 }, OVERLOADED],
+  ['but no more than served calls', OVERLOADED, { ...SHEDDING, respondMs: 9 }, calmFor(0)],
+  ['shedding all calls saves no known time', OVERLOADED, { shed: 1000 }, OVERLOADED],
   ['timely calls start the calm', OVERLOADED, TIMELY, calmFor(0)],
   ['so does idle time', OVERLOADED, { idleMs: 50, shed: 1 }, calmFor(0)],
   ['a short calm may be a lull', calmFor(199), TIMELY, calmFor(199)],
