@@ -1,0 +1,217 @@
+import { expect, test } from 'vitest';
+import { compareLimits } from '../../../src/config/edits/compare-limits.ts';
+import { compileDomains } from '../../../src/config/edits/compile-descriptors.ts';
+import { formatChange, formatTotals } from '../../../src/config/edits/format-comparison.ts';
+import { parse } from './limits.ts';
+
+const compare = (before: string, after: string) =>
+  compareLimits(compileDomains([parse(before)]), compileDomains([parse(after)]));
+const diff = (before: string, after: string) =>
+  compare(before, after).changes.flatMap(formatChange);
+
+const CARRY = '. Counters carry over';
+const spent = (hits: number) =>
+  `${CARRY}, so clients that have already used ${hits} are rejected immediately`;
+const RESET = '. Counters reset, because';
+const slots = (count: number) => `concurrent: { requests: ${count}, expires: 1m }`;
+
+test.each([
+  ['100/day', '104/day', CARRY],
+  ['100/day', '105/day', `, 1.1 times higher${CARRY}`],
+  ['10/day', '104/day', `, 10 times higher${CARRY}`],
+  ['99/day', '10/day', `, 9.9 times lower${spent(10)}`],
+  ['0/day', '5/day', CARRY],
+  ['5/day', '0/day', spent(0)],
+  ['5/day', '4/day, shadow_mode: true', `, 1.3 times lower${CARRY}`],
+  ['5/day', '5/day + 1/hour', CARRY],
+  ['5/hour + 50/day', '25/day + 5/hour', `, a (25/day) is 2 times lower${CARRY}`],
+  ['5/hour + 50/day', '4/hour + 50/day', `, a (4/hour) is 1.3 times lower${spent(4)}`],
+  ['5/hour + 50/day', '50/day', CARRY],
+  ['50/day', '1/hour + 25/day', `, a (25/day) is 2 times lower${spent(25)}`],
+  ['24/day', '1/hour', `${RESET} the window changed`],
+  [slots(3), slots(6), `, 2 times higher${CARRY}`],
+  [slots(3), '6/day', `${RESET} the algorithm changed`],
+  ['6/day', slots(3), `${RESET} the algorithm changed`],
+  ['5/day', 'rate_limit: { unlimited: true }', ''],
+])("an edit from %s to %s has the effect '%s'", (before, after, effect) => {
+  const lines = diff(`{ a, ${before} }`, `{ a, ${after} }`);
+  expect(lines.map((line) => line.replace(/^.*\(was [^)]*\)/, ''))).toEqual([effect]);
+});
+
+const KEPT = '10/month(name: monthly, calendar: true, keep_periods: 3)';
+const trial = (more = '') => `5/month(name: trial, calendar: true${more})`;
+const inZone = (limits: string, zone = 'Calcutta') => `{ a, ${limits} }; timezone: Asia/${zone}`;
+
+test.each([
+  [inZone(`${KEPT} + ${trial(', shadow_mode: true')}`), /Counters carry over$/],
+  [inZone(`${KEPT} + ${trial()}`), /reset, because .* became the smallest.* separate row$/],
+  [inZone(KEPT, 'Kolkata'), /reset, because .* the same zone.* separate row$/],
+  [inZone(KEPT, 'Tokyo'), /reset, because the time zone changed\. Recorded usage/],
+  [`{ a, ${KEPT} }`, /reset, because the time zone changed\. Recorded usage/],
+  [inZone(KEPT.replace(', keep_periods: 3', '')), /new usage is not recorded$/],
+  [inZone(`${KEPT} + 1/day(keep_periods: 1)`), /over\. Usage is recorded from now on/],
+  ['', /Recorded usage stays listed, but new usage is not recorded$/],
+])('says why counters reset, and how usage is affected: %s', (after, expected) => {
+  expect(diff(inZone(KEPT), after)).toEqual([expect.stringMatching(expected)]);
+});
+
+const nest = (parent: string, child: string) => `{ ${parent}, descriptors: [{ ${child} }] }`;
+const nestLimit = (terms: string) => {
+  const [limit, ...topLevel] = terms.split('; ');
+  return [nest('a', `b, ${limit}`), ...topLevel].join('; ');
+};
+const bucket = (burst: number) => `5/day(algorithm: token_bucket, burst: ${burst})`;
+
+test.each([
+  ['block_for', '5/day', '5/day(block_for: 1h)'],
+  ['burst', bucket(4), bucket(1)],
+  ['charge', '5/day', '5/day; charge: all_or_nothing'],
+  ['charge', '5/day; charge: all_or_nothing', '5/day, charge: all; charge: all_or_nothing'],
+  ['costs', '5/day', '5/day, costs: reported'],
+  ['critical', '5/day', '5/day, critical: true'],
+  ['customer_key', '5/day', '5/day; customer_key: a'],
+  ['hidden, replaces', '5/day', '5/day(hidden: true, replaces: [{ name: x }])'],
+  ['on_limit', '5/day', '5/day, on_limit: { body: no more }'],
+  ['on_store_failure', '5/day', '5/day, on_store_failure: open'],
+  ['plans', '5/day', '5/day(plans: { pro: 6 })'],
+  ['quota', '5/day', '5/day(quota: leased)'],
+  ['quota_mode', '5/day', '5/day, quota_mode: true'],
+  ['required_keys', '5/day', '5/day; required_keys: [a]'],
+])('reports that only %s changed', (names, before, after) => {
+  const [change] = compare(nestLimit(before), nestLimit(after)).changes;
+  expect(change).toMatchObject({ change: 'changed', allows: change?.before, countersGoOn: true });
+  expect(change?.text).toMatch(new RegExp(`^still 5/day[ \\w]*, but ${names} changed$`));
+});
+
+const USER = '{ user, 9/day }';
+const UNDER_TENANT = nest('tenant', 'user, 9/day');
+const NESTED = `${UNDER_TENANT}, { t=a, descriptors: [${UNDER_TENANT}] }`;
+const ANN_OF_A = nest('tenant=a', 'user=ann, 9/day');
+const freeWith = (limit: string) => nest('plan, values: [free, trial]', `user, ${limit}`);
+const network = (cidr: string, limit: string) => `{ ip, cidr: ["${cidr}"], ${limit} }`;
+
+test.each([
+  [
+    'a value without a limit that takes requests away from the catch-all rule',
+    [USER, `${USER}, { user=ann }`],
+    ['! shop user=ann: no limit (was 9/day under rule user)'],
+  ],
+  [
+    'such a value in a parent descriptor',
+    [UNDER_TENANT, `${UNDER_TENANT}, ${nest('tenant=a', 'plan, 1/day')}`],
+    ['+ shop tenant=a,plan: 1/day (was no limit)', '! shop tenant=a,user: no limit (was 9/day)'],
+  ],
+  [
+    'the removal of such a value',
+    [`${UNDER_TENANT}, { tenant=a }`, UNDER_TENANT],
+    ['! shop tenant=a,user: 9/day (was no limit)'],
+  ],
+  [
+    'nothing for new values under other keys and parents',
+    [NESTED, `${NESTED}, { b=x }, ${nest('t=b', 'tenant=a')}`],
+    [],
+  ],
+  [
+    'a new value that does not affect other values',
+    [ANN_OF_A, `${ANN_OF_A}, ${nest('tenant=b', 'user, 1/day(keep_periods: 1)')}`],
+    ['+ shop tenant=b,user: 1/day (was no limit)'],
+  ],
+  [
+    'rules nested under value lists that share a key',
+    ['1/day', '2/day'].map((limit) => `${freeWith(limit)}, ${nest('plan', 'user, 9/day')}`),
+    ['free', 'trial'].map(
+      (p) => `! shop plan=${p},user: 2/day (was 1/day), 2 times higher${CARRY}`,
+    ),
+  ],
+  [
+    'a network that contains a smaller one',
+    ['2/day', '1/day'].map((its) => `${network('::/8', its)}, ${network('::/16', '2/day')}`),
+    [`! shop ip=::/8: 1/day (was 2/day), 2 times lower${spent(1)}`],
+  ],
+  [
+    'single addresses',
+    ['{ ip, cidr: [10.0.0.1/32, "::1/128", "1::/32"], 1/day }', ''],
+    ['10.0.0.1', '::1', '1::/32'].map((ip) => `! shop ip=${ip}: no limit (was 1/day)`),
+  ],
+  [
+    'wildcard keys',
+    ['', '{ api_v*_x, 1/day }, { us*=ann, 2/day }'],
+    ['+ shop api_v*_x: 1/day (was no limit)', '+ shop us*=ann: 2/day (was no limit)'],
+  ],
+  [
+    'a counter that becomes shared',
+    ['{ a=x*, 1/day }', '{ a=x*, share_threshold: true, 1/day }'],
+    [`! shop a=x*: 1/day (was 1/day)${RESET} requests are grouped differently`],
+  ],
+  [
+    'a removed rule with the same limit as the catch-all rule',
+    [`${USER}, { user=ann, 9/day(name: hers) }`, USER],
+    [`- shop hers: 9/day (now 9/day under rule user)${CARRY}`],
+  ],
+  [
+    'several named limits under their descriptor',
+    ['', '{ a, 1/hour(name: x) + 2/day(name: y, shadow_mode: true) }, { b }'],
+    ['+ shop a: 1/hour and 2/day in shadow mode (was no limit)'],
+  ],
+  [
+    'named limits that swap their windows',
+    ['{ a, 1/hour(name: x) + 24/day(name: y) }', '{ a, 1/hour(name: y) + 48/day(name: x) }'],
+    [`! shop a: 1/hour and 48/day (was 1/hour and 24/day), x is 2 times higher${CARRY}`],
+  ],
+  [
+    'an exemption from another limit',
+    ['', '{ a, rate_limit: { unlimited: true, replaces: [{ name: each }] } }'],
+    ['+ shop a: unlimited, replacing each (was no limit)'],
+  ],
+  [
+    'that a start day is no longer a part of the period',
+    ['{ a, 5/month(starts_on: since) }', '{ a, 5/month(calendar: true) }'],
+    ['! shop a: still 5/month, but starts_on changed', '! shop a,since=15: no limit (was 5/month)'],
+  ],
+  [
+    'that a start day becomes a part of the period',
+    ['{ a, 5/month(calendar: true) }', '{ a, 5/month(starts_on: since) }'],
+    ['! shop a: still 5/month, but starts_on changed', '! shop a,since=15: 5/month (was no limit)'],
+  ],
+  [
+    'no start day that stays, or that comes or goes with its limit',
+    ['a', 'b'].map((key) => `{ ${key}, 5/month(starts_on: x) }, { c, 5/month(starts_on: x) }`),
+    ['- shop a: 5/month (now no limit)', '+ shop b: 5/month (was no limit)'],
+  ],
+])('reports %s', (_, [before = '', after = ''], lines) => {
+  expect(diff(before, after)).toEqual(lines);
+});
+
+test.each([
+  ['5/day(plans: { pro: 6, free: 1, b: 9 })', ['pro: 60/day → 6/day', 'b: not defined → 9/day']],
+  ['5/hour(plans: { pro: 60 })', ['pro: 60/day → 60/hour', 'free: 1/day → not defined']],
+  ['5/day(name: x, plans: { pro: 60 })', ['free (x): 1/day → not defined']],
+  ['shadow_mode: false', ['pro: 60/day → not defined', 'free: 1/day → not defined']],
+])('reports the plans that change with %s', (after, lines) => {
+  const printed = diff('{ a, 5/day(plans: { pro: 60, free: 1 }) }', `{ a, ${after} }`);
+  expect(printed.slice(1)).toEqual(lines.map((line) => `    ${line}`));
+});
+
+test('counts the changes, and those rules that have a limit and stay as they are', () => {
+  const before = `${UNDER_TENANT}, { a, 1/day }, { b, 1/day }`;
+  const { changes, unchanged } = compare(before, `${UNDER_TENANT}, { b, 2/day }, { c, 1/day }`);
+  expect(changes.map(({ countersGoOn }) => countersGoOn)).toEqual([null, true, null]);
+  expect(formatTotals({ changes, unchanged })).toBe('1 new, 1 changed, 1 removed, 1 unchanged');
+  expect(changes.filter((change) => 'plans' in change)).toEqual([]);
+  expect(formatTotals({ changes: [] })).toBe('0 new, 0 changed, 0 removed');
+});
+
+test("a changed plan has its limit's old path, and can name its customers", () => {
+  const { changes } = compare('{ a, 5/day(plans: { pro: 6 }) }', '{ a, 5/day + 1/hour }');
+  const plans = changes.flatMap((change) => change.plans ?? []);
+  expect(plans).toEqual([{ plan: 'pro', limit: '', path: 'a', before: '6/day', allows: '' }]);
+  const lines = formatChange({ ...changes[0]!, plans: [{ ...plans[0]!, customers: 2 }] });
+  expect(lines[1]).toBe('    pro: 6/day → not defined; affects 2 customers');
+});
+
+test('merges the files of a domain, and passes each change with its sample to the caller', () => {
+  const keys: unknown[] = [];
+  const domains = compileDomains([parse('{ a, 1/day }'), parse('{ b, 1/day }')]);
+  compareLimits(new Map(), domains, ({ rule }, { entries }) => keys.push([rule, entries[0]?.key]));
+  expect(keys.join(' ')).toBe('a,a b,b');
+});

@@ -1,0 +1,228 @@
+import { expect, test } from 'vitest';
+import { selectChangedDescriptors } from '../../../src/config/edits/changed-descriptors.ts';
+import { captureVersion, type LimitsVersion } from '../../../src/config/edits/limits-version.ts';
+import { summarizeEdit } from '../../../src/config/edits/summarize-edit.ts';
+import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
+import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
+import { parse } from './limits.ts';
+
+async function toVersion(limits: string): Promise<LimitsVersion> {
+  const parsed = parse(limits);
+  const slice = encodeSlice(parsed.config?.descriptors ?? [], mergeDomainSettings([parsed]));
+  let version: LimitsVersion | undefined;
+  for await (const passed of captureVersion([slice], (captured) => (version = captured)))
+    expect(passed).toBe(slice);
+  return version as LimitsVersion;
+}
+
+const summarize = async (before: string, after: string) =>
+  summarizeEdit('shop', await toVersion(before), await toVersion(after));
+const select = async (before: string, after: string) =>
+  selectChangedDescriptors(await toVersion(before), await toVersion(after));
+const repeat = (count: number, format: (n: number) => string): string =>
+  Array.from({ length: count }, (_, n) => format(n)).join(', ');
+
+const ALL = '{ user, 9/day }';
+const ANN = '{ user=ann, 2/day }';
+const ALL_AND_ANN = `${ALL}, ${ANN}`;
+const list = (values: string) => `{ user, values: [${values}], 2/day }`;
+const [LIST_A, LIST_AB] = [`${ALL}, ${list('a')}`, `${ALL}, ${list('a, b')}`];
+const SHARED = '{ user=a*, share_threshold: true, 9/day }';
+const nest = (parent: string, child = ALL) => `{ ${parent}, descriptors: [${child}] }`;
+const plans = (text: string, requests = 10) => `{ user, ${requests}/day(plans: { ${text} }) }`;
+
+test.each([
+  ['a cut', ALL, '{ user, 1/day }', ''],
+  ['a cut of one value', ALL_AND_ANN, `${ALL}, { user=ann, 0/day }`, ''],
+  ['a cut that keeps the plans', plans('pro: 6'), plans('pro: 6', 1), 'hasSamePlans'],
+  ['an exception', ALL, ALL_AND_ANN, 'isException splitFrom isAdded'],
+  ['an exception in a list', LIST_A, LIST_AB, 'isException splitFrom'],
+  ['a ban', '', '{ user=eve, 0/day }', 'isException isAdded'],
+  ['a ban of everyone', '', '{ user, 0/day }', 'isAdded'],
+  ['a first limit for one value', '', ANN, 'isAdded'],
+  ['a limit for some clients', ALL, `${ALL}, { user=a*, 1/day }`, 'isAdded'],
+  ["a limit for a tenant's clients", nest('t'), `${nest('t')}, ${nest('t=a')}`, 'isAdded'],
+  ['a split from a shared counter', SHARED, `${SHARED}, ${ANN}`, 'isAdded'],
+  ['a removed exception', ALL_AND_ANN, ALL, 'predecessor inherited'],
+  ['a value that leaves its list', LIST_AB, LIST_A, 'predecessor inherited'],
+  ['a removed limit', ALL, '', 'unlimited narrowedTo'],
+  ['a limit that moves a level down', ALL, nest('user', '{ b }'), 'unlimited narrowedTo'],
+  ['a removed nested limit', nest('t'), '', 'unlimited narrowedTo'],
+  ['a lifted ban', '{ user=eve, 0/day }', '', ''],
+  ['a removed limit in shadow mode', '{ user, 9/day, shadow_mode: true }', '', ''],
+  ['a descriptor that stays without a limit', ALL, '{ user }', ''],
+  ['a declared lack of a limit', ALL, nest('user, rate_limit: { unlimited: true }', '{ b }'), ''],
+  ['the removal of one of two limits', '{ user, 9/day + 1/hour }', ALL, ''],
+])('marks %s for the judge of harm', async (_, before, after, marks) => {
+  const summary = await summarize(before, after);
+  const common = new Set(['rule', 'name', 'change', 'previous']);
+  const fields = summary?.limits.map((limit) => Object.keys(limit).filter((k) => !common.has(k)));
+  expect(fields?.map((names) => names.join(' '))).toEqual([marks]);
+});
+
+const BURST = '{ user, 9/day(algorithm: token_bucket, burst: 3) }';
+const [ONE_KEY, TWO_KEYS] = [`${ALL}; required_keys: [a]`, `${ALL}; required_keys: [a, b]`];
+
+test.each([
+  ['went from no limit to 9/day', '', ALL, null],
+  ['went from 9/day to no limit', ALL, '', 9],
+  ['went from 9/day to 9/day with a burst of 3', ALL, BURST, 9],
+  ['went from 9/day in shadow mode to 9/day', '{ user, 9/day, shadow_mode: true }', ALL, null],
+  ['went from 1/hour to 2/hour', '{ a, 9/day + 1/hour }', '{ a, 9/day + 2/hour }', 1],
+  ['had its settings changed', ALL, '{ user, 9/day(block_for: 1h) }', 9],
+  ['had its plans changed (a: 2/day → 1/day)', plans('a: 2'), plans('a: 1'), 10],
+  ["took over from the removed limit 'user=ann' (2/day to 9/day)", ALL_AND_ANN, ALL, 2],
+  ["took over a value from the limit 'user=a+more' (2/day to 9/day)", LIST_AB, LIST_A, 2],
+  ['went from none to a', ALL, ONE_KEY, null],
+  ['went from a to a, b', ONE_KEY, TWO_KEYS, null],
+  ['went from none to a', `${ONE_KEY}; on_missing_key: open`, ONE_KEY, null],
+  ['had its settings changed', TWO_KEYS, ONE_KEY, 9],
+])('says that a limit %s', async (change, before, after, requests) => {
+  const [limit] = (await summarize(before, after))?.limits ?? [];
+  expect([limit?.change, limit?.previous?.requests ?? null]).toEqual([change, requests]);
+});
+
+test.each([
+  ['the largest cut', plans('pro: 6, free: 10, ban: 0'), 100],
+  ['a raise', plans('pro: 601, free: 20, ban: 1'), undefined],
+  ['a cut to 0', plans('pro: 600, free: 0, ban: 0'), 0],
+  ["a removed plan, which gets the limit's number", plans('pro: 600, ban: 0'), 2],
+  ['the removal of all plans', '{ user, 10/day }', 60],
+])('the factor of the plans follows %s', async (_, after, factor) => {
+  const summary = await summarize(plans('pro: 600, free: 20, ban: 0'), after);
+  expect(summary?.limits.map(({ planFactor }) => planFactor)).toEqual([factor]);
+});
+
+const network = (cidr: string) => `{ user, cidr: [${cidr}], 2/day }`;
+
+test.each([
+  [ALL, ANN, { value: '' }, ['user_ann']],
+  [ALL, list('a, b'), { value: '' }, ['user_a+more']],
+  [`${ALL}, { b, 1/day }`, '{ b, 1/day }, { b=x, 2/day }', { value: '' }, []],
+  ['{ user=a*, 2/day }', '{ user=ab*, 2/day }', { value: 'a*' }, ['user_ab*']],
+  [network('::/8'), network('::/16'), { value: '::/8', isNetwork: true }, ['user_::/16']],
+  [network('1::/16, 2::/16'), network('11::/16, 2::/16'), { value: '1::/16', isNetwork: true }, []],
+  [ANN, '{ user=bob, 2/day }', { value: 'ann' }, []],
+  [list('a, b'), list('a, c'), { value: 'b' }, []],
+  // A value that moves out of a list does not hide a typo in another.
+  [list('a, b'), '{ user=aa, 2/day }, { user=b, 2/day }', { value: 'a' }, []],
+])('an edit from %s to %s unlimits %j, except for %j', async (before, after, pattern, rules) => {
+  const removed = (await summarize(before, after))?.limits.filter(({ unlimited }) => unlimited);
+  expect(removed?.map(({ unlimited }) => unlimited)).toEqual([[{ key: 'user', ...pattern }]]);
+  expect(removed?.[0]?.narrowedTo?.map(({ rule }) => rule)).toEqual(rules);
+});
+
+test('names the limit that an exception was split from, or that another replaces', async () => {
+  expect((await summarize(ALL, ALL_AND_ANN))?.limits).toMatchObject([
+    { rule: 'user_ann', name: 'user=ann', isException: true, splitFrom: 'user', isAdded: true },
+  ]);
+  expect((await summarize(ALL_AND_ANN, ALL))?.limits).toMatchObject([
+    { rule: 'user', predecessor: 'user_ann', inherited: [{ key: 'user', value: 'ann' }] },
+  ]);
+});
+
+const [WIDE, NARROW] = ['{ user=a*, 2/day }', '{ user=ax*, 1/day }'];
+const [NET_1, NET_2] = [network('1::/16'), network('2::/16')];
+
+test.each([
+  ['the order of literals', `${ANN}, { b }`, `{ b }, ${ANN}`, ''],
+  ['the order of networks', `${NET_1}, ${NET_2}`, `${NET_2}, ${NET_1}`, ''],
+  ['the order of wildcards', `${WIDE}, ${NARROW}`, `${NARROW}, ${WIDE}`, 'user=ax* user=a*'],
+  [
+    'the order of lists',
+    `${list('a*')}, ${list('b*')}`,
+    `${list('b*')}, ${list('a*')}`,
+    'user user',
+  ],
+  ['a literal', `${ANN}, { a=x }`, `${ANN}, { a=y }`, 'a=y'],
+  ['a sibling of a list', `${list('a')}, { a=x }`, `${list('a')}, { a=y }`, 'user a=y'],
+  ['a sibling of a subtree', `${nest('t', ANN)}, { b=x }`, nest('t', ANN), 't user=ann'],
+  ['a child', `${nest('t=a', ALL_AND_ANN)}, { b }`, `${nest('t=a')}, { b }`, 't=a user'],
+  ['a top-level key', `${ANN}, { b }`, `${ANN}, { b }; charge: all_or_nothing`, 'user=ann b'],
+])(
+  'a change of %s selects only the descriptors that it can affect',
+  async (_, before, after, names) => {
+    const selected = (await select(before, after))?.next.descriptors;
+    expect(selected?.map(({ key, value }) => (value ? `${key}=${value}` : key)).join(' ')).toBe(
+      names,
+    );
+  },
+);
+
+test('a long list is reduced to its first 20 values and its changes', async () => {
+  const values = repeat(30, (n) => `${n + 1}::/16`);
+  const selected = await select(network(values), network(`${values}, ff::/16`));
+  expect(selected?.next.descriptors[0]?.cidr?.slice(19)).toEqual(['20::/16', 'ff::/16']);
+});
+
+test.each([
+  [200, false],
+  [201, true],
+])('a selection of %i changed descriptors is partial: %s', async (count, isPartial) => {
+  const selected = await select(
+    '',
+    repeat(count, (n) => `{ a=${n} }`),
+  );
+  expect([selected?.isPartial, selected?.next.descriptors.length]).toEqual([isPartial, 200]);
+});
+
+test('compares up to 1,000 values, and says so if there are more', async () => {
+  const build = (count: number) => list(repeat(count, (n) => `u${n}`));
+  expect((await select('', build(1000)))?.next.descriptors).toHaveLength(1);
+  const totals = expect.stringContaining('too many rules');
+  expect(await summarize(build(1001), '')).toEqual({ totals, lines: [], limits: [] });
+});
+
+const many = (count: number, requests: number) =>
+  repeat(count, (n) => `{ user=u${n}, ${requests}/day }`);
+
+test('finds a change among more rules than can be compared, and no change in their order', async () => {
+  const rules = many(1001, 5);
+  const summary = await summarize(rules, rules.replace('u700, 5', 'u700, 50'));
+  expect(summary?.lines).toEqual([expect.stringContaining('user=u700: 50/day (was 5/day)')]);
+  expect(await summarize(ALL_AND_ANN, `${ANN}, ${ALL}`)).toBeNull();
+});
+
+test('an edit that is too large to compare in full says so, even if the rest has no effect', async () => {
+  const summary = await summarize(
+    '',
+    repeat(201, (n) => `{ a=${n} }`),
+  );
+  expect(summary?.totals).toBe('at least 0 new, 0 changed, 0 removed');
+});
+
+test.each([
+  [20, []],
+  [22, ['and 2 more lines']],
+])('a summary of %i changes has 20 lines and %j', async (count, rest) => {
+  const summary = await summarize('', list(repeat(count, (n) => `u${n}`)));
+  expect(summary?.totals).toBe(`0 new, ${count} changed, 0 removed`);
+  expect(summary?.lines.slice(19)).toEqual(['! shop user=u19: 2/day (was no limit)', ...rest]);
+});
+
+test.each([
+  [49, 'a new limit', '', '{ z, 1/day }', 49],
+  [50, 'a new limit', '', '{ z, 1/day }', 0],
+  [50, 'a removed limit', '{ z, 1/day }', '', 0],
+  [50, 'a limit that leaves shadow mode', '{ z, 1/day, shadow_mode: true }', '{ z, 1/day }', 0],
+  [50, 'lower plans', '{ z, 1/day(plans: { a: 2 }) }', '{ z, 1/day(plans: { a: 1 }) }', 0],
+  [50, 'another cut', '{ z, 2/day }', '{ z, 1/day }', -1],
+])(
+  'after %i cuts, lists 50 limits and finds a place for %s',
+  async (count, _, old, next, index) => {
+    const cut = list(repeat(count, (n) => `u${n}`));
+    const summary = await summarize(`${cut}, ${old}`, `${cut.replace('2/', '1/')}, ${next}`);
+    const rules = summary?.limits.map(({ rule }) => rule);
+    expect([rules?.length, rules?.indexOf('z')]).toEqual([50, index]);
+  },
+);
+
+test('a limit that is narrowed to many values names 50 of them', async () => {
+  expect((await summarize(ALL, many(51, 5)))?.limits[0]?.narrowedTo).toHaveLength(50);
+});
+
+test('a very long value is cut short in the diff, and is not shared as a limit', async () => {
+  const summary = await summarize(ALL, `{ user=${'x'.repeat(2000)}, 1/day }`);
+  expect(summary?.lines[1]).toHaveLength(301);
+  expect(summary?.limits).toMatchObject([{ rule: 'user', narrowedTo: [] }]);
+});
