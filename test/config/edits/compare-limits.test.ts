@@ -85,7 +85,8 @@ test.each([
 
 const USER = '{ user, 9/day }';
 const UNDER_TENANT = nest('tenant', 'user, 9/day');
-const NESTED = `${UNDER_TENANT}, { t=a, descriptors: [${UNDER_TENANT}] }`;
+const ANN_OF_ALL = nest('tenant', 'user=ann, 9/day');
+const OTHERS = `${nest('b=x', 'user, 1/day')}, { t=b, descriptors: [${nest('tenant=a', 'user, 1/day')}] }`;
 const ANN_OF_A = nest('tenant=a', 'user=ann, 9/day');
 const freeWith = (limit: string) => nest('plan, values: [free, trial]', `user, ${limit}`);
 const network = (cidr: string, limit: string) => `{ ip, cidr: ["${cidr}"], ${limit} }`;
@@ -107,9 +108,9 @@ test.each([
     ['! shop tenant=a,user: 9/day (was no limit)'],
   ],
   [
-    'nothing for new values under other keys and parents',
-    [NESTED, `${NESTED}, { b=x }, ${nest('t=b', 'tenant=a')}`],
-    [],
+    'new values under other keys and parents only once',
+    [ANN_OF_ALL, `${ANN_OF_ALL}, ${OTHERS}`],
+    ['b=x,user', 't=b,tenant=a,user'].map((name) => `+ shop ${name}: 1/day (was no limit)`),
   ],
   [
     'a new value that does not affect other values',
@@ -135,8 +136,10 @@ test.each([
   ],
   [
     'wildcard keys',
-    ['', '{ api_v*_x, 1/day }, { us*=ann, 2/day }'],
-    ['+ shop api_v*_x: 1/day (was no limit)', '+ shop us*=ann: 2/day (was no limit)'],
+    [USER, `${USER}, { us*=ann, 9/day }, { user_v*_x, 9/day }`],
+    ['us*=ann: 9/day (was no limit)', `user_v*_x: 9/day (was 9/day under rule user)${CARRY}`].map(
+      (line) => `+ shop ${line}`,
+    ),
   ],
   [
     'a counter that becomes shared',
@@ -155,8 +158,13 @@ test.each([
   ],
   [
     'named limits that swap their windows',
-    ['{ a, 1/hour(name: x) + 24/day(name: y) }', '{ a, 1/hour(name: y) + 48/day(name: x) }'],
-    [`! shop a: 1/hour and 48/day (was 1/hour and 24/day), x is 2 times higher${CARRY}`],
+    ['{ a, 1/hour(name: x) + 48/day(name: y) }', '{ a, 2/hour(name: y) + 48/day(name: x) }'],
+    [`! shop a: 2/hour and 48/day (was 1/hour and 48/day), x is 2 times higher${CARRY}`],
+  ],
+  [
+    'a concurrency limit',
+    ['', `{ a, ${slots(3)} }`],
+    ['+ shop a (concurrent): 3 at once (was no limit)'],
   ],
   [
     'an exemption from another limit',
@@ -174,9 +182,12 @@ test.each([
     ['! shop a: still 5/month, but starts_on changed', '! shop a,since=15: 5/month (was no limit)'],
   ],
   [
-    'no start day that stays, or that comes or goes with its limit',
-    ['a', 'b'].map((key) => `{ ${key}, 5/month(starts_on: x) }, { c, 5/month(starts_on: x) }`),
-    ['- shop a: 5/month (now no limit)', '+ shop b: 5/month (was no limit)'],
+    'no start day that stays, or that comes with its limit',
+    [
+      '{ a, 5/month(starts_on: x) }',
+      '{ a, 5/month(starts_on: x, hidden: true) }, { b, 5/month(starts_on: x) }',
+    ],
+    ['! shop a: still 5/month, but hidden changed', '+ shop b: 5/month (was no limit)'],
   ],
 ])('reports %s', (_, [before = '', after = ''], lines) => {
   expect(diff(before, after)).toEqual(lines);
@@ -201,12 +212,12 @@ test('counts the changes, and those rules that have a limit and stay as they are
   expect(formatTotals({ changes: [] })).toBe('0 new, 0 changed, 0 removed');
 });
 
-test("a changed plan has its limit's old path, and can name its customers", () => {
-  const { changes } = compare('{ a, 5/day(plans: { pro: 6 }) }', '{ a, 5/day + 1/hour }');
+test("a removed limit's plan has that limit's name and path, and can name its customers", () => {
+  const { changes } = compare('{ a, 5/day(name: x, plans: { pro: 6 }) }', '');
   const plans = changes.flatMap((change) => change.plans ?? []);
-  expect(plans).toEqual([{ plan: 'pro', limit: '', path: 'a', before: '6/day', allows: '' }]);
+  expect(plans).toEqual([{ plan: 'pro', limit: 'x', path: 'a', before: '6/day', allows: '' }]);
   const lines = formatChange({ ...changes[0]!, plans: [{ ...plans[0]!, customers: 2 }] });
-  expect(lines[1]).toBe('    pro: 6/day → not defined; affects 2 customers');
+  expect(lines[1]).toBe('    pro (x): 6/day → not defined; affects 2 customers');
 });
 
 test('merges the files of a domain, and passes each change with its sample to the caller', () => {

@@ -27,6 +27,8 @@ const ANN = '{ user=ann, 2/day }';
 const ALL_AND_ANN = `${ALL}, ${ANN}`;
 const list = (values: string) => `{ user, values: [${values}], 2/day }`;
 const [LIST_A, LIST_AB] = [`${ALL}, ${list('a')}`, `${ALL}, ${list('a, b')}`];
+const network = (cidr: string) => `{ user, cidr: [${cidr}], 2/day }`;
+const tiers = (low: string, high: string) => `${list(low)}, { user, values: [${high}], 5/day }`;
 const SHARED = '{ user=a*, share_threshold: true, 9/day }';
 const nest = (parent: string, child = ALL) => `{ ${parent}, descriptors: [${child}] }`;
 const plans = (text: string, requests = 10) => `{ user, ${requests}/day(plans: { ${text} }) }`;
@@ -45,6 +47,10 @@ test.each([
   ['a split from a shared counter', SHARED, `${SHARED}, ${ANN}`, 'isAdded'],
   ['a removed exception', ALL_AND_ANN, ALL, 'predecessor inherited'],
   ['a value that leaves its list', LIST_AB, LIST_A, 'predecessor inherited'],
+  ['a wildcard that leaves its list', `${ALL}, ${list('a, b*')}`, LIST_A, 'predecessor inherited'],
+  ['a removed network', `${ALL}, ${network('1::/16')}`, ALL, 'predecessor inherited'],
+  ['a value that changes lists', tiers('a, b', 'c'), tiers('a', 'c, b'), 'isException splitFrom'],
+  ['an exception to nested rules', nest('t'), nest('t', ALL_AND_ANN), 'isAdded'],
   ['a removed limit', ALL, '', 'unlimited narrowedTo'],
   ['a limit that moves a level down', ALL, nest('user', '{ b }'), 'unlimited narrowedTo'],
   ['a removed nested limit', nest('t'), '', 'unlimited narrowedTo'],
@@ -93,11 +99,10 @@ test.each([
   expect(summary?.limits.map(({ planFactor }) => planFactor)).toEqual([factor]);
 });
 
-const network = (cidr: string) => `{ user, cidr: [${cidr}], 2/day }`;
-
 test.each([
   [ALL, ANN, { value: '' }, ['user_ann']],
   [ALL, list('a, b'), { value: '' }, ['user_a+more']],
+  [`${ALL}, { user=b*, 1/day }`, '{ user=b*, 1/day }, { user=bo, 2/day }', { value: '' }, []],
   [`${ALL}, { b, 1/day }`, '{ b, 1/day }, { b=x, 2/day }', { value: '' }, []],
   ['{ user=a*, 2/day }', '{ user=ab*, 2/day }', { value: 'a*' }, ['user_ab*']],
   [network('::/8'), network('::/16'), { value: '::/8', isNetwork: true }, ['user_::/16']],
