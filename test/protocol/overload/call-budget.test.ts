@@ -40,7 +40,7 @@ it.each([
   expect(findTrend(createAfterFailedProbe(), turn)).toBe(trend);
 });
 
-it.each([
+it.each<[string, string, Record<number, number>, number | undefined]>([
   ['grows', 'all calls have a long timeout', { 0: 100 }, undefined],
   ['shrinks', 'REDIS_TIMEOUT is short', { 0: 100 }, 4],
   ['shrinks', 'a recent call had a short timeout', { 5000: 20, 5999: 100 }, undefined],
@@ -79,17 +79,12 @@ it('starts each overload with a full budget', () => {
 });
 
 it.each([
-  ['follows the busiest connection', [50, 1], { waitMs: 10 }, 25],
-  [
-    'corrects all of a miss at once if the store is fast',
-    [100],
-    { waitMs: 6.25, serviceMs: 1 },
-    80,
-  ],
+  ['follows the busiest connection', [50, 1], { waitMs: 10, serviceMs: 0 }, 25],
+  ['corrects a miss at once if the store is fast', [100], { waitMs: 6.25, serviceMs: 1 }, 80],
 ])('%s', (_, connections, times, expected) => {
   const budget = createAfterFailedProbe();
   for (const calls of connections) budget.admits(calls - 1);
-  budget.endTurn({ elapsedMs: 12, serviceMs: 0, ...times }, 100, 0);
+  budget.endTurn({ elapsedMs: 12, ...times }, 100, 0);
   expect(runTurn(budget, {})).toBe(expected);
 });
 

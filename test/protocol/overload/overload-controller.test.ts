@@ -31,7 +31,7 @@ function send(shedder: Shedder, call: Partial<typeof CALL> = {}) {
   return response === null ? 'served' : response === NO_RESPONSE ? 'dropped' : 'cached';
 }
 
-function cache(shedder: Shedder, text: string, ttlMs = 1000, onReused = (_: number): void => {}) {
+function cache(shedder: Shedder, text: string, ttlMs = 1000, onReused = (_times: number) => {}) {
   shedder.applyRepeatPolicy(Buffer.from(text), Buffer.from('no'), { ttlMs, onReused });
 }
 

@@ -21,9 +21,11 @@ const edit = (fingerprint: string, rules = ['user'], atMs = 0) => ({
   limits: rules.map((rule) => ({ rule, name: rule, change: 'changed', previous: null })),
 });
 /** Each letter is an edit that led to the version of that name. A capital letter is a later edit. */
-const record = (versions: string) => ({
+const record = (versions: string, atMs = 0) => ({
   fingerprint: versions.at(-1) ?? 'a',
-  edits: Array.from(versions, (version) => edit(version, ['user'], version < 'a' ? 1 : 0)),
+  edits: Array.from(versions, (version) =>
+    edit(version, ['user'], version < 'a' ? atMs + 1 : atMs),
+  ),
 });
 const join = (items: readonly { fingerprint: string }[]) =>
   items.map(({ fingerprint }) => fingerprint).join('');
@@ -31,6 +33,7 @@ const join = (items: readonly { fingerprint: string }[]) =>
 test.each([
   ['a first edit', '', 'b', '', 0, 'b'],
   ['an edit that another replica has recorded', 'b', 'b', '', 0, ''],
+  ['an edit beside a different one', 'c', 'b', '', 0, 'b'],
   ['an edit that the fleet has since replaced', 'bc', 'b', '', 14, ''],
   ['the same limits much later', 'bc', 'b', '', 15, 'b'],
   ['a return to limits that this replica had', 'bc', 'b', 'bc', 0, 'b'],
@@ -40,10 +43,10 @@ test.each([
   ['a version that comes back', 'b', 'bcb', '', 0, 'cb'],
 ])('%s', (_, recorded, pending, seen, minutes, expected) => {
   const transitions = Array.from(pending, (fingerprint) => ({
-    ...edit(fingerprint, [], minutes * MINUTE),
+    ...edit(fingerprint, [], WEEK + minutes * MINUTE),
     summary: null,
   }));
-  const { unrecorded } = selectUnrecorded(record(recorded), transitions, new Set(seen));
+  const { unrecorded } = selectUnrecorded(record(recorded, WEEK), transitions, new Set(seen));
   expect(join(unrecorded)).toBe(expected);
 });
 

@@ -280,14 +280,14 @@ test.each([
   const { logger, lines } = createTestLogger();
   const recorder = createEditRecorder(settings, logger);
   const task = createEditTask(settings, recorder);
-  onTestFinished(() => task.close());
+  onTestFinished(() => task.close(0));
   await recorder.activate(await compile(recorder, shop(5)));
   await task.listen();
   await recorder.sync();
   // Later releases look for this key.
   const name = 'weir:limits:copy:8d9001d32c6a703d95921a77{weir:overrides}';
   expect(await redis.get(name)).toMatch(copy);
-  await task.close();
+  await task.close(0);
   await recorder.activate(await compile(recorder, shop(4)));
   await recorder.sync();
   expect(lines).toEqual([expect.stringContaining('limits changed')]);
@@ -297,7 +297,7 @@ test.each([
 test('the service starts and stops without Redis', async () => {
   const settings = parseTestSettings({ BACKEND_TYPE: 'memory' });
   const task = createEditTask(settings, createEditRecorder(settings, createTestLogger().logger));
-  expect([await task.listen(), await task.close()]).toEqual([0, undefined]);
+  expect([await task.listen(), await task.close(0)]).toEqual([0, undefined]);
 });
 
 test.each([
