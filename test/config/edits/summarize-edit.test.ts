@@ -51,6 +51,7 @@ test.each([
   ['a removed network', `${ALL}, ${network('1::/16')}`, ALL, 'predecessor inherited'],
   ['a value that changes lists', tiers('a, b', 'c'), tiers('a', 'c, b'), 'isException splitFrom'],
   ['an exception to nested rules', nest('t'), nest('t', ALL_AND_ANN), 'isAdded'],
+  ['a nested list', nest('t=a', LIST_AB), nest('t=a', LIST_A), 'predecessor inherited'],
   ['a removed limit', ALL, '', 'unlimited narrowedTo'],
   ['a limit that moves a level down', ALL, nest('user', '{ b }'), 'unlimited narrowedTo'],
   ['a removed nested limit', nest('t'), '', 'unlimited narrowedTo'],
@@ -62,8 +63,9 @@ test.each([
 ])('marks %s for the judge of harm', async (_, before, after, marks) => {
   const summary = await summarize(before, after);
   const common = new Set(['rule', 'name', 'change', 'previous']);
-  const fields = summary?.limits.map((limit) => Object.keys(limit).filter((k) => !common.has(k)));
-  expect(fields?.map((names) => names.join(' '))).toEqual([marks]);
+  const listMarks = (limit: object) =>
+    Object.entries(limit).flatMap(([key, value]) => (value && !common.has(key) ? [key] : []));
+  expect(summary?.limits.map((limit) => listMarks(limit).join(' '))).toEqual([marks]);
 });
 
 const BURST = '{ user, 9/day(algorithm: token_bucket, burst: 3) }';
