@@ -73,8 +73,11 @@ export function* compareDomain(
   old: CompiledDomain | undefined,
   next: CompiledDomain | undefined,
 ): Generator<SampleComparison> {
+  // Renaming a limit detaches it from a `replaces` that the edit leaves as it is.
+  const wasReplaced = new Set(listReplaced(old));
+  const replaced = new Set(listReplaced(next).filter((name) => wasReplaced.has(name)));
   const matchBoth = (entries: Entries) =>
-    [matchSample(old, entries), matchSample(next, entries)] as const;
+    [matchSample(old, entries, replaced), matchSample(next, entries, replaced)] as const;
   for (const { rule, entries, isNew } of listSamples(old, next)) {
     const results = matchBoth(entries);
     const change = describeChange(rule === formatDescriptor(entries) ? null : rule, results);
@@ -94,6 +97,10 @@ export function* compareDomain(
     const isUnchanged = change === null && results[1].rule !== '';
     yield { entries, isNew, old: results[0].limits, next: results[1].limits, changes, isUnchanged };
   }
+}
+
+function listReplaced(domain: CompiledDomain | undefined): string[] {
+  return domain?.rules.hasReplaces ? domain.rules.rules.flatMap(({ replaces }) => replaces) : [];
 }
 
 function nameSample(entries: Entries): string {
@@ -129,7 +136,11 @@ interface MatchResult {
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
-function matchSample(domain: CompiledDomain | undefined, entries: Entries): MatchResult {
+function matchSample(
+  domain: CompiledDomain | undefined,
+  entries: Entries,
+  replaced: ReadonlySet<string>,
+): MatchResult {
   const found = (domain?.rules.matchEach(createDescriptor(entries)) ?? []).flatMap(
     ({ rule, key }) => (rule === null ? [] : [{ rule, key }]),
   );
@@ -147,6 +158,7 @@ function matchSample(domain: CompiledDomain | undefined, entries: Entries): Matc
     capacity: Math.min(...counted.map(({ rule }) => rule.limit.capacity)),
     settings: {
       ...collectSettings(domain, limits),
+      name: limits.map(({ name }) => (replaced.has(name) ? name : '')),
       customer_key: findCustomerEntry(entries, domain?.rules.customerKey ?? '')?.key,
     },
   };

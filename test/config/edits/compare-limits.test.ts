@@ -226,3 +226,13 @@ test('merges the files of a domain, and passes each change with its sample to th
   compareLimits(new Map(), domains, ({ rule }, { entries }) => keys.push([rule, entries[0]?.key]));
   expect(keys.join(' ')).toBe('a,a b,b');
 });
+
+test.each([
+  ['that another still replaces', 'each', 'each', ['! shop all: still 5/day, but name changed']],
+  ['together with its replacement', 'each', 'all', ['! shop b: still 9/day, but replaces changed']],
+  ['that nothing replaces', 'other', 'other', []],
+])('renaming a limit %s', (_, before, after, lines) => {
+  const format = (name: string, replaced: string) =>
+    `{ a, 5/day(name: ${name}) }, { b, 9/day(replaces: [{ name: ${replaced} }]) }`;
+  expect(diff(format('each', before), format('all', after))).toEqual(lines);
+});
