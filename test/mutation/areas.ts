@@ -7,14 +7,21 @@ export interface Area {
   readonly tests: readonly string[];
 }
 
-const LIMITER_TESTS = ['limiter/**/*', 'core/verdict/*'];
-const PREDICTION_TESTS = ['check/limits/prediction/*', 'cli/prediction/*'];
+const LIMITER_TESTS = [
+  'limiter/**/*',
+  'core/verdict/*',
+  'customers/usage/hang-ups',
+  'customers/overrides/{reset-follower,overridden}',
+  'admin/live/rejection-table',
+  'protocol/handlers/health',
+];
+const PREDICTION_TESTS = ['check/limits/prediction/*', 'cli/prediction/predict-edit'];
 
 export const AREAS: readonly Area[] = [
   { folder: 'limiter', tests: LIMITER_TESTS },
   { folder: 'core/verdict', tests: LIMITER_TESTS },
   { folder: 'admin/problems', tests: ['admin/problems/*', 'monitoring/{redis-memory,remedies}'] },
-  { folder: 'config/edits', tests: ['config/edits', 'cli/diff'] },
+  { folder: 'config/edits', tests: ['config/edits/*', 'cli/diff'] },
   { folder: 'service/edits', tests: ['service/edits/*'] },
   { folder: 'check/limits/prediction', tests: PREDICTION_TESTS },
   { folder: 'cli/prediction', tests: PREDICTION_TESTS },
