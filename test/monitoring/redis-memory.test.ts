@@ -1,12 +1,9 @@
 /** What `weir status` says about the eviction policy and the memory of Redis. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { findMemoryProblems } from '../../src/admin/problems/redis-memory.ts';
-import { startAdminReplica } from '../support/admin-replica.ts';
-import { startRedis } from '../support/redis/redis-server.ts';
-import { until } from '../support/waiting.ts';
+import { buildLimits, startFleet } from './real-fleet.ts';
 
 test.each([
   ['volatile-lru', 0, true, undefined],
@@ -27,12 +24,12 @@ test.each([
   expect(problems.map((problem) => problem.kind)).toEqual(kind ? [kind] : []);
 });
 
-/** Starts a Redis that knows INFO only as INFX, and a relay in front that can rename the INFO of a client. */
-async function startManagedRedis(allowsInfo: boolean) {
+/** The Redis knows INFO only as INFX, and a relay in front can rename the INFO of a client. */
+async function startOnManagedRedis(allowsInfo: boolean, limits: string) {
   const args = '--maxmemory 4mb --maxmemory-policy volatile-lru --rename-command INFO INFX';
-  const server = await startRedis({ args: args.split(' ') });
+  const fleet = await startFleet({ limits, redisArgs: args.split(' '), replicas: [] });
   const relay = createServer((client) => {
-    const upstream = connect(server.port, '127.0.0.1').on('error', () => {});
+    const upstream = connect(fleet.server.port, '127.0.0.1').on('error', () => {});
     upstream.pipe(client);
     client.on('error', () => {}).on('close', () => upstream.destroy());
     client.on('data', (chunk: Buffer) => {
@@ -40,48 +37,26 @@ async function startManagedRedis(allowsInfo: boolean) {
       upstream.write(allowsInfo ? text.replace(/\r\ninfo\r\n/gi, '\r\nINFX\r\n') : text, 'latin1');
     });
   });
+  onTestFinished(() => fleet[Symbol.asyncDispose]().finally(() => relay.close()));
   await once(relay.listen(0, '127.0.0.1'), 'listening');
-  const redis = new Redis({ host: '127.0.0.1', port: server.port, enableReadyCheck: false });
-  onTestFinished(async () => {
-    redis.disconnect();
-    relay.close();
-    await server.kill();
-  });
-  const start = async (keys = 'unit: month') => {
-    const { weir, metrics } = await startAdminReplica({
-      files: {
-        'shop.yaml': `domain: shop\ndescriptors: [{ key: user, rate_limit: { ${keys}, requests_per_unit: 2 } }]`,
-      },
-      redisPort: (relay.address() as AddressInfo).port,
-      env: { LOG_LEVEL: 'error' },
-    });
-    const readStatus = async (): Promise<string> => (await weir('status')).join('\n');
-    return {
-      awaitStatus: (pattern: RegExp) => until(readStatus, (text) => pattern.test(text)),
-      listKinds: async (): Promise<string[]> =>
-        (await metrics()).match(/(?<=^weir_problem\{.*kind=")\w+(?=.* 1$)/gm) ?? [],
-    };
-  };
-  return { redis, start };
+  const replica = await fleet.start({ redisPort: (relay.address() as AddressInfo).port });
+  return { redis: fleet.redis, ...replica };
 }
 
 test('where only clients may call INFO, a risky policy is a note until Redis fills up', async () => {
-  const { redis, start } = await startManagedRedis(true);
-  const { awaitStatus, listKinds } = await start('unit: hour, keep_periods: 1');
-  expect(await awaitStatus(/if Redis fills up.*volatile-lru/)).toMatch(/^0\n/);
-  expect(await listKinds()).toEqual([]);
+  const limits = buildLimits('2, keep_periods: 1').replace('year', 'hour');
+  const { redis, awaitStatus, awaitMetric, metrics } = await startOnManagedRedis(true, limits);
+  await awaitStatus(/^0\n.*if Redis fills up.*volatile-lru/s);
+  expect(await metrics()).not.toMatch(/^weir_problem\{.* 1$/m);
   for (let key = 0; key < 700; key++) await redis.set(`${key}`, 'x'.repeat(5000), 'EX', 600);
-  expect(await awaitStatus(/at least 85%.*volatile-lru/)).toMatch(/^1\n/);
-  await until(
-    listKinds,
-    (kinds) => kinds.includes('evictions') && kinds.includes('eviction_policy'),
-  );
+  await awaitStatus(/^1\n.*at least 85%.*volatile-lru/s);
+  await awaitMetric(/weir_problem\{kind="evictions"/);
+  await awaitMetric(/weir_problem\{kind="eviction_policy"/);
   await redis.config('SET', 'maxmemory-policy', 'noeviction');
   await awaitStatus(/at least 85%.*rejects writes/);
 });
 
 test('a policy that Weir cannot read is a note', async () => {
-  const { start } = await startManagedRedis(false);
-  const { awaitStatus } = await start();
-  expect(await awaitStatus(/cannot read the eviction policy/)).toMatch(/^0\n/);
+  const { awaitStatus } = await startOnManagedRedis(false, buildLimits(2));
+  await awaitStatus(/^0\n.*cannot read the eviction policy/s);
 });

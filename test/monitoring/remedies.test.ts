@@ -1,5 +1,5 @@
 /** Runs the commands that `weir status` prints for a wrong limit, and checks who is allowed afterward. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import {
   buildLiftCommand,
   buildRaiseCommand,
@@ -10,9 +10,7 @@ import type { EditedLimit } from '../../src/core/limits-edit.ts';
 import type { DomainRules } from '../../src/core/rules/domain-rules.ts';
 import type { Rule } from '../../src/core/rules/rule.ts';
 import { compile } from '../check/limits/prediction/simulated-fleet.ts';
-import { startOwnRedis } from '../support/admin-replica.ts';
-import { parseCommand } from '../support/docs/commands.ts';
-import { startReplica } from '../support/replica-pair.ts';
+import { startFleet } from './real-fleet.ts';
 
 const limit = (requests: number, more = ''): string =>
   `rate_limit: { unit: year, requests_per_unit: ${requests}, ${more} }`;
@@ -20,9 +18,8 @@ const limit = (requests: number, more = ''): string =>
 /** The edit has made the descriptor's first limit `factor` times lower. */
 async function start(descriptor: string, factor: number, more: Partial<EditedLimit> = {}) {
   const text = `descriptors: [{ ${descriptor} }]`;
-  const replica = await startReplica(`domain: shop\n${text}`, {
-    redisPort: (await startOwnRedis()).port,
-  });
+  const fleet = await startFleet({ limits: `domain: shop\n${text}` });
+  onTestFinished(fleet[Symbol.asyncDispose]);
   const rules = compile(text).get('shop')?.rules as DomainRules;
   const rule = rules.rules[0] as Rule;
   const target = selectTarget(rules, rule, false);
@@ -30,8 +27,8 @@ async function start(descriptor: string, factor: number, more: Partial<EditedLim
   const previous = { requests: requests * factor, capacity: capacity * factor, windowMs };
   const edit = { rule: rule.path, name: '', change: '', previous, ...more };
   const run = async (command: string): Promise<void> =>
-    expect((await replica.weir(...parseCommand(command).args)).join('\n')).toMatch(/^0\n/);
-  return { replica, target, run, raise: buildRaiseCommand(target, edit) };
+    expect(await fleet.a.run(command)).toMatch(/^0\n/);
+  return { send: fleet.a.send, target, run, raise: buildRaiseCommand(target, edit) };
 }
 
 test.each([
@@ -39,33 +36,30 @@ test.each([
   ['key: path, value: "/a b*"', 'path=/a bc'],
   ['key: -tier, value: a', '-tier=a'],
 ])('the commands raise the limit of { %s } and lift its lockouts', async (matcher, client) => {
-  const { replica, target, run, raise } = await start(
-    `${matcher}, ${limit(1, 'block_for: 1h')}`,
-    5,
-  );
-  expect(await replica.allowed(client, 3)).toBe(1);
+  const { send, target, run, raise } = await start(`${matcher}, ${limit(1, 'block_for: 1h')}`, 5);
+  expect(await send(client, 3)).toBe(1);
   await run(raise);
   await run(buildLiftCommand(target));
-  expect(await replica.allowed(client, 1)).toBe(1);
+  expect(await send(client, 1)).toBe(1);
 });
 
 test('the command restores a plan of a limit that allows nothing without a plan', async () => {
-  const { replica, run, raise } = await start(`key: user, ${limit(0, 'plans: { pro: 1 }')}`, 1, {
+  const { send, run, raise } = await start(`key: user, ${limit(0, 'plans: { pro: 1 }')}`, 1, {
     planFactor: 5,
   });
   await run('weir customer set shop user=ann --plan pro --reason test');
   await run(raise);
-  expect(await replica.allowed('user=ann', 9)).toBe(5);
-  expect(await replica.allowed('user=bob', 1)).toBe(0);
+  expect(await send('user=ann', 9)).toBe(5);
+  expect(await send('user=bob', 1)).toBe(0);
 });
 
 test.each([
   ['a new limit', limit(1), { previous: null }],
   ['a limit with plans that no factor restores', limit(1, 'plans: { pro: 2 }'), {}],
 ])('the command allows all earlier traffic of %s', async (_name, rateLimit, edit) => {
-  const { replica, run, raise } = await start(`key: user, ${rateLimit}`, 86_400, edit);
+  const { send, run, raise } = await start(`key: user, ${rateLimit}`, 86_400, edit);
   await run(raise);
-  expect(await replica.allowed('user=ann', 1100)).toBe(1100);
+  expect(await send('user=ann@1100')).toBe(1);
 });
 
 test.each([

@@ -1,8 +1,7 @@
 /** Evaluates the alerts that compare with the past on two weeks of traffic that follows a schedule. */
 import { expect, test } from 'vitest';
-import { runPromtool } from '../integration/monitoring/replay.ts';
 import { describeWithPrometheus } from '../support/programs.ts';
-import { readRules } from './shipped.ts';
+import { type Check, evaluate, GROUPS } from './promtool.ts';
 
 /** Hours count from Monday at 0:00. */
 type Schedule = (hour: number) => boolean;
@@ -20,82 +19,64 @@ const breaking =
   (hour) =>
     schedule(hour) && hour < SECOND_WEDNESDAY_NOON;
 
-function buildCounter(series: string, perSecond: number, schedule: Schedule) {
-  let total = 0;
-  const values = Array.from({ length: (END_HOUR * 60) / STEP_MINUTES + 1 }, (_, step) => {
-    if (step > 0 && schedule(((step - 1) * STEP_MINUTES) / 60))
-      total += perSecond * 60 * STEP_MINUTES;
-    return total;
-  });
-  return { series, values: values.join(' ') };
+const MIXED: Readonly<Record<string, Schedule>> = {
+  steady: always,
+  weekdays,
+  daytime,
+  office: (hour) => weekdays(hour) && daytime(hour),
+  nightly: (hour) => Math.floor(hour % 24) === 2,
+  hourly: (hour) => Math.round(60 * hour) % 60 < 10,
+  'broken-steady': breaking(always),
+  'broken-daytime': breaking(daytime),
+};
+
+/** The other deployments' whole traffic follows one schedule, and they always reject a fifth of it. */
+function buildScrapes(): Map<string, number>[] {
+  const scrapes = Array.from({ length: (END_HOUR * 60) / STEP_MINUTES + 1 }, () => new Map());
+  const addCounter = (series: string, perSecond: number, schedule: Schedule): void => {
+    let total = 0;
+    for (const [step, scrape] of scrapes.entries()) {
+      scrape.set(series, total);
+      if (schedule((step * STEP_MINUTES) / 60)) total += perSecond * 60 * STEP_MINUTES;
+    }
+  };
+  const addRule = (namespace: string, rule: string, schedule: Schedule): void => {
+    const labels = `job="weir",namespace="${namespace}",domain="shop",rule="${rule}"`;
+    addCounter(`weir_rule_hits_total{${labels},outcome="within"}`, 15, schedule);
+    for (const scrape of scrapes) scrape.set(`weir_rule_limit{${labels}}`, 1);
+  };
+  for (const [rule, schedule] of Object.entries(MIXED)) addRule('mixed', rule, schedule);
+  for (const [namespace, schedule] of Object.entries({ weekdays, daytime })) {
+    const answers = `weir_answers_total{job="weir",namespace="${namespace}"`;
+    addRule(namespace, 'user', schedule);
+    addCounter(`${answers},answer="ok"}`, 60, schedule);
+    addCounter(`${answers},answer="over_limit"}`, 15, schedule);
+  }
+  return scrapes;
 }
 
-function buildRule(namespace: string, rule: string, schedule: Schedule) {
-  const labels = `job="weir",namespace="${namespace}",domain="shop",rule="${rule}"`;
-  return [
-    buildCounter(`weir_rule_hits_total{${labels},outcome="within"}`, 15, schedule),
-    { series: `weir_rule_limit{${labels}}`, values: `1x${(END_HOUR * 60) / STEP_MINUTES}` },
-  ];
-}
-
-/** A deployment whose whole traffic follows the schedule, and which always rejects a fifth of it. */
-function buildDeployment(namespace: string, schedule: Schedule) {
-  const labels = `job="weir",namespace="${namespace}"`;
-  return [
-    ...buildRule(namespace, 'user', schedule),
-    buildCounter(`weir_answers_total{${labels},answer="ok"}`, 60, schedule),
-    buildCounter(`weir_answers_total{${labels},answer="over_limit"}`, 15, schedule),
-  ];
-}
+const fire = (fromHour: number, toHour: number, ...rules: string[]): Check => [
+  60 * toHour,
+  `group by (alertname, namespace, rule) (last_over_time(ALERTS{alertstate="firing"}[${60 * (toHour - fromHour)}m]))`,
+  ...rules.map((rule) => `alertname="WeirRuleQuiet",namespace="mixed",rule="${rule}"`),
+];
 
 describeWithPrometheus('with promtool', () => {
   test('weekends, office hours and scheduled jobs open no ticket, but a rule that stops off schedule does', async () => {
-    const rules = readRules()
-      .groups.flatMap((group) => group.rules)
-      .filter(({ expr }) => /offset \d+[hdw]/.test(expr));
-    const expectFiring = (fromHour: number, toHour: number, ...ruleNames: string[]) => ({
-      expr: `group by (alertname, namespace, rule) (last_over_time(ALERTS{alertstate="firing"}[${60 * (toHour - fromHour)}m]))`,
-      eval_time: `${60 * toHour}m`,
-      exp_samples: ruleNames.map((rule) => ({
-        labels: `{alertname="WeirRuleQuiet",namespace="mixed",rule="${rule}"}`,
-        value: 1,
-      })),
-    });
-    const complaints = await runPromtool(
-      {
-        interval: `${STEP_MINUTES}m`,
-        input_series: [
-          ...buildDeployment('weekdays', weekdays),
-          ...buildDeployment('daytime', daytime),
-          ...Object.entries<Schedule>({
-            steady: always,
-            weekdays,
-            daytime,
-            office: (hour) => weekdays(hour) && daytime(hour),
-            nightly: (hour) => Math.floor(hour % 24) === 2,
-            hourly: (hour) => Math.round(60 * hour) % 60 < 10,
-            'broken-steady': breaking(always),
-            'broken-daytime': breaking(daytime),
-          }).flatMap(([rule, schedule]) => buildRule('mixed', rule, schedule)),
-        ],
-        promql_expr_test: [
-          // Beside other traffic, the first pause of its kind looks like a fault.
-          expectFiring(0, 24, 'daytime', 'office', 'nightly', 'broken-daytime'),
-          expectFiring(34, 120),
-          expectFiring(120, WEEK_HOURS, 'weekdays'),
-          expectFiring(WEEK_HOURS + 1, SECOND_WEDNESDAY_NOON),
-          expectFiring(
-            SECOND_WEDNESDAY_NOON,
-            SECOND_WEDNESDAY_NOON + 0.5,
-            'broken-steady',
-            'broken-daytime',
-          ),
-          expectFiring(SECOND_WEDNESDAY_NOON, END_HOUR, 'broken-steady', 'broken-daytime'),
-        ],
-      },
-      [{ name: 'comparisons', rules }],
-      `${3 * STEP_MINUTES}m`,
+    const rules = GROUPS.flatMap((group) => group.rules).filter(({ expr }) =>
+      /offset \d+[hdw]/.test(expr),
     );
-    expect(complaints).toBe('');
+    const checks = [
+      // Beside other traffic, the first pause of its kind looks like a fault.
+      fire(0, 24, 'daytime', 'office', 'nightly', 'broken-daytime'),
+      fire(34, 120),
+      fire(120, WEEK_HOURS, 'weekdays'),
+      fire(WEEK_HOURS + 1, SECOND_WEDNESDAY_NOON),
+      fire(SECOND_WEDNESDAY_NOON, SECOND_WEDNESDAY_NOON + 0.5, 'broken-steady', 'broken-daytime'),
+      fire(SECOND_WEDNESDAY_NOON, END_HOUR, 'broken-steady', 'broken-daytime'),
+    ];
+    const steps = { scrapeSeconds: 60 * STEP_MINUTES, evaluationSeconds: 180 * STEP_MINUTES };
+    const groups = [{ name: 'comparisons', rules }];
+    expect(await evaluate(buildScrapes(), checks, { groups, ...steps })).toBe('');
   });
 });

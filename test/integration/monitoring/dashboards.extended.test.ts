@@ -6,7 +6,7 @@ import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy, describeWithPrometheus } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { spawnService } from '../../support/service.ts';
-import { type MonitoringFixture, startMonitoringFixture } from './fixture.ts';
+import { startMonitoringFixture } from './fixture.ts';
 import {
   listAnnotationAndVariableQueries,
   listPanelQueries,
@@ -23,9 +23,9 @@ const POLLING = { interval: 1000 };
 /** These selectors need an incident, or more than 5 minutes of history. */
 const STAGED_ELSEWHERE = [
   // In incidents.test.ts.
-  'alertname="WeirRuleQuiet"',
   'kind=~"evictions',
-  // In situations.system.test.ts.
+  // In the simulated situations.
+  'alertname="WeirRuleQuiet"',
   'alertname="WeirRejectsManyClients"',
   'weir:rule_lost:',
   'weir_rule_verdict',
@@ -50,7 +50,7 @@ const EXTRA_REPLICA_ENV = {
 describeWithEnvoy('with a real Envoy', (envoy) => {
   describeWithPrometheus('and a real Prometheus', (prometheus) => {
     const resources = new AsyncDisposableStack();
-    let fixture: MonitoringFixture;
+    let fixture: Awaited<ReturnType<typeof startMonitoringFixture>>;
     beforeAll(async () => {
       const { port: redisPort } = resources.use(await startRedis());
       const unreachable = `127.0.0.1:${await freePort()}`;

@@ -1,9 +1,12 @@
-/** Everything that the dashboards show: three voting replicas, Redis, Envoy, an application and Prometheus. */
+/** Gives every panel data: the real fleet as a quota group, behind the example Envoy, under load and scraped by Prometheus. */
+
+import { rmSync } from 'node:fs';
 import type { JsonObject } from '@bufbuild/protobuf';
-import { Fleet, redisEnv } from '../../faults/quota/fleet.ts';
-import { pause } from '../../support/child.ts';
+import { startFleet } from '../../monitoring/real-fleet.ts';
+import { createDataDirectory } from '../../quota/peers/support/data-directory.ts';
+import { pause, until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
-import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
+import { freePort } from '../../support/free-ports.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap, setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import { Prometheus } from '../../support/servers/prometheus.ts';
@@ -58,18 +61,7 @@ const PAUSE_MS = 16;
 /** Enough requests to exceed a limit of 20 per minute, even if a minute ends among them. */
 const OVER_LIMIT_TURNS = 41;
 
-export interface MonitoringFixture extends AsyncDisposable {
-  readonly redis: RedisServer;
-  readonly prometheus: Prometheus;
-  /** Sends traffic to the replicas and to Envoy. */
-  sendTraffic(durationMs: number): Promise<void>;
-  /** Replaces a text in a limits file on every replica. */
-  edit(file: keyof typeof FILES, text: string, replacement: string): void;
-  /** Freezes all replicas until Envoy fails open. */
-  hang(): Promise<void>;
-}
-
-export interface MonitoringFixtureOptions {
+interface MonitoringFixtureOptions {
   readonly envoy: string;
   readonly prometheus: string;
   /** The scrape interval. */
@@ -78,33 +70,38 @@ export interface MonitoringFixtureOptions {
   readonly others?: readonly string[];
 }
 
-export async function startMonitoringFixture(
-  options: MonitoringFixtureOptions,
-): Promise<MonitoringFixture> {
+export async function startMonitoringFixture(options: MonitoringFixtureOptions) {
   await using started = new AsyncDisposableStack();
-  const redis = started.use(await startRedis());
+  const data = started.adopt(createDataDirectory('weir-'), (path) =>
+    rmSync(path, { recursive: true }),
+  );
   const application = started.use(await Upstream.start());
+  const voters = [await freePort(), await freePort(), await freePort()];
   const env = {
-    ...redisEnv('127.0.0.1', redis.port),
+    ADMIN_PORT: '',
     REDIS_TIMEOUT: 'auto',
     EVENTS_STREAM: 'weir:events',
     METRICS_LIMITED_KEYS_MAX: '10',
+    QUOTA_PEERS: voters.map((port, n) => `voter-${n + 1}=127.0.0.1:${port}`).join(),
+    QUOTA_INSECURE: 'true',
   };
-  const fleet = started.use(
-    await Fleet.start({ voters: 3, lessees: 0, files: FILES, env: () => env }),
-  );
-  const clients = fleet.targets.map(({ port }) => started.use(new RlsClient(port)));
+  const fleet = started.use(await startFleet({ files: FILES, env, replicas: [] }));
+  const startVoter = (id: string) =>
+    fleet.start({ env: { QUOTA_NODE_ID: id, QUOTA_DATA_DIR: `${data}/${id}` } });
+  const replicas = await Promise.all(voters.map((_, n) => startVoter(`voter-${n + 1}`)));
+  const readLeaders = () =>
+    Promise.all(replicas.map(({ service }) => service.metricSum('weir_quota_leader')));
+  await until(readLeaders, (leaders) => leaders.includes(1));
+  const ports = replicas.map(({ service }) => service.ports);
+  const clients = ports.map(({ grpc }) => started.use(new RlsClient(grpc)));
   const bootstrap = createTestBootstrap('basic.yaml', {
-    weir: fleet.targets.map(({ port }) => port),
+    weir: ports.map(({ grpc }) => grpc),
     application: [application.port],
   });
   setCallTimeout(bootstrap, `${ENVOY_TIMEOUT_MS / 1000}s`);
   const envoy = started.use(await Envoy.start(options.envoy, bootstrap));
   const targets = {
-    weir: [
-      ...fleet.replicas.map(({ metricsAddress }) => metricsAddress),
-      ...(options.others ?? []),
-    ],
+    weir: [...ports.map(({ metrics }) => `127.0.0.1:${metrics}`), ...(options.others ?? [])],
     envoy: [new URL(envoy.admin).host],
   };
   const { interval } = options;
@@ -112,9 +109,9 @@ export async function startMonitoringFixture(
   const resources = started.move();
   let isFirstLoad = true;
   return {
-    redis,
+    redis: fleet.server,
     prometheus,
-    async sendTraffic(durationMs) {
+    async sendTraffic(durationMs: number): Promise<void> {
       let next = 0;
       const timer = setInterval(() => {
         for (const client of clients) {
@@ -135,14 +132,16 @@ export async function startMonitoringFixture(
       clearInterval(timer);
       isFirstLoad = false;
     },
-    edit(file, text, replacement) {
-      for (const replica of fleet.replicas)
-        replica.write(file, FILES[file].replace(text, replacement));
+    /** Replaces a text in a limits file on every replica. */
+    edit(file: keyof typeof FILES, text: string, replacement: string): void {
+      for (const { service } of replicas)
+        service.write(file, FILES[file].replace(text, replacement));
     },
-    async hang() {
-      for (const replica of fleet.replicas) replica.freeze();
+    /** Freezes all replicas until Envoy fails open. */
+    async hang(): Promise<void> {
+      for (const { child } of replicas) child?.signal('SIGSTOP');
       await envoy.get('/', { 'x-user-id': 'ann' });
-      for (const replica of fleet.replicas) replica.thaw();
+      for (const { child } of replicas) child?.signal('SIGCONT');
     },
     [Symbol.asyncDispose]: () => resources.disposeAsync(),
   };

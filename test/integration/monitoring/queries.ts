@@ -1,10 +1,8 @@
 /** Extracts the PromQL queries from the shipped dashboards and rules. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
-import { parse } from 'yaml';
+import { MONITORING, readRules } from '../../monitoring/shipped.ts';
 
-const MONITORING = fileURLToPath(new URL('../../../monitoring/', import.meta.url));
-const DASHBOARDS = `${MONITORING}grafana/dashboards/`;
+const DASHBOARDS = `${MONITORING}/grafana/dashboards/`;
 
 /** The dashboard fields that contain queries. */
 interface Panel {
@@ -25,15 +23,6 @@ export interface Board {
       readonly query: string;
     }[];
   };
-}
-interface Rules {
-  readonly groups: readonly {
-    readonly rules: readonly {
-      readonly record?: string;
-      readonly alert?: string;
-      readonly expr: string;
-    }[];
-  }[];
 }
 
 export interface Query {
@@ -87,13 +76,8 @@ function substituteVariables(expression: string, range: string): string {
 
 /** Returns the recording and alerting rule queries. */
 export function listRuleQueries(): Query[] {
-  const text = readFileSync(`${MONITORING}prometheus/weir.rules.yml`, 'utf8');
-  const { groups } = parse(text) as Rules;
-  return groups.flatMap(({ rules }) =>
-    rules.map((rule) => ({
-      source: (rule.alert ?? rule.record) as string,
-      expression: rule.expr,
-    })),
+  return readRules().groups.flatMap(({ rules }) =>
+    rules.map(({ alert, record = '', expr }) => ({ source: alert ?? record, expression: expr })),
   );
 }
 

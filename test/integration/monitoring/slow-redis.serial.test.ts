@@ -1,15 +1,20 @@
 /** This test runs alone, because on a busy machine the responses really are late, and an alert is then correct. */
 import { expect, test } from 'vitest';
 import { describeWithEnvoy, describeWithPrometheus } from '../../support/programs.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { DistantLink } from '../../support/servers/distant-link.ts';
 import { expectTiming } from '../../support/timing.ts';
-import { runIncident } from './incident-stage.ts';
+import { runIncident } from './incident.ts';
 
 describeWithEnvoy('with a real Envoy', (envoyPath) => {
   describeWithPrometheus('and promtool', () => {
     test('Redis is 22 ms slower under a 100 ms timeout', async () => {
+      await using redis = await startRedis();
+      await using link = await DistantLink.start(redis.port, 22);
       const complaints = await runIncident(envoyPath, {
-        options: () => ({ envoyTimeout: '0.1s', env: { REDIS_TIMEOUT: 'auto' } }),
-        redisDelayMs: 22,
+        redisPort: link.port,
+        env: { REDIS_TIMEOUT: 'auto' },
+        envoy: { envoyTimeout: '0.1s' },
         alerts: [],
         panel: ['Response latency', '> 0.02', ''],
       });

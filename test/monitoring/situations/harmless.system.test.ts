@@ -1,17 +1,15 @@
 /** Checks that harmless situations open at most a ticket. */
 import { expect, test } from 'vitest';
 import { describeWithPrometheus } from '../../support/programs.ts';
+import { everFired } from '../promtool.ts';
 import { HARMLESS } from './harmless.ts';
-import { EVER_PAGED, ONSET, useStage } from './stage.ts';
-
-const EVER_DOUBTED =
-  'group(last_over_time(ALERTS{kind="doubtful_rejections",alertstate="firing"}[1d]))';
+import { useSimulatedFleet } from './simulated-fleet.ts';
 
 describeWithPrometheus('with promtool', () => {
-  const stage = useStage();
+  const play = useSimulatedFleet();
 
   test.each(HARMLESS)('$name: no page', async (situation) => {
-    const { problems, evaluate } = await stage(situation);
+    const { end, problems, check } = await play(situation);
     expect.soft(problems.filter(({ kind }) => kind === 'mass_rejections').slice(0, 1)).toEqual([]);
     // A fresh edit is judged on seconds of traffic, which may leave a passing doubt.
     const doubts = problems.filter(
@@ -20,13 +18,12 @@ describeWithPrometheus('with promtool', () => {
     expect
       .soft(doubts[0]?.text)
       .toEqual(situation.ticket && expect.stringContaining(situation.ticket));
-    const end = situation.minutes?.[1] ?? ONSET + 25;
     const rejecting = 'group(max_over_time(weir_rule_rejections_total[1d]) > 1000)';
     expect(
-      await evaluate([
-        [end, EVER_PAGED],
+      await check([
+        [end, everFired('rule', 'severity="page"')],
         [end, rejecting, ''],
-        [end, EVER_DOUBTED, ...(situation.ticket ? [''] : [])],
+        [end, everFired('', 'kind="doubtful_rejections"'), ...(situation.ticket ? [''] : [])],
       ]),
     ).toBe('');
   });

@@ -1,4 +1,6 @@
 /** Situations that must not page. The expectations are model-labelled. */
+
+import { ONSET, type Situation, type Stream } from './simulated-fleet.ts';
 import {
   BUCKET,
   FREE_TIER,
@@ -16,7 +18,6 @@ import {
   SITE,
   TIERS,
 } from './situations.ts';
-import { ONSET, type Situation, type Stream } from './stage.ts';
 
 export interface Harmless extends Situation {
   /** Why the effect leaves a doubt, in the words of the ticket. Absent if nothing must be reported. */

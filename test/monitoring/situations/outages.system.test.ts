@@ -1,16 +1,16 @@
 /** Checks that each outage pages, and what `weir status` says about it. */
 import { expect, test } from 'vitest';
 import { describeWithPrometheus } from '../../support/programs.ts';
+import { everFired, PAGING } from '../promtool.ts';
+import { useSimulatedFleet } from './simulated-fleet.ts';
 import { OUTAGES } from './situations.ts';
-import { EVER_PAGED, ONSET, PAGING, useStage } from './stage.ts';
 
 describeWithPrometheus('with promtool', () => {
-  const stage = useStage();
+  const play = useSimulatedFleet();
 
   test.each(OUTAGES)('$name: a page, with the cause and the way back', async (outage) => {
-    const { minutes: [onset, end] = [ONSET, ONSET + 25], within: [seconds, minutes] = [60, 7] } =
-      outage;
-    const { problems, evaluate } = await stage(outage);
+    const [seconds, minutes] = outage.within ?? [60, 7];
+    const { onset, end, problems, check } = await play(outage);
     const harms = problems.filter(({ kind }) => kind === 'mass_rejections');
     expect.soft(harms[0]?.seconds).toBeGreaterThanOrEqual(0);
     expect.soft(harms[0]?.seconds).toBeLessThanOrEqual(seconds);
@@ -19,8 +19,8 @@ describeWithPrometheus('with promtool', () => {
       .soft(harms[0]?.commands?.join('\n'))
       .toContain(outage.command ?? 'weir override set shop');
     const label = `rule="${outage.rule}"`;
-    const complaints = await evaluate([
-      [onset, EVER_PAGED],
+    const complaints = await check([
+      [onset, everFired('rule', 'severity="page"')],
       [onset + minutes, PAGING, label],
       [end, PAGING, label],
       [end, 'group(changes(ALERTS_FOR_STATE{severity="page"}[1d]) > 0)'],

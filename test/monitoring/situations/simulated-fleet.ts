@@ -1,182 +1,133 @@
 /**
- * Replicas on a simulated clock, which run an hour of traffic in a second or two. Each has the real limiter, metrics,
- * record of edits and problem monitor. They share one counter store in memory, and their edits through a real Redis.
+ * The simulated harness: replicas on a simulated clock, which run an hour of traffic in a second or two. Use it to check
+ * a decision, and ../real-fleet.ts to check that the parts are connected. No timeout or real delay affects a result.
  */
-
-import { UnmatchedLog } from '../../../src/admin/live/unmatched-log.ts';
+import { Redis } from 'ioredis';
+import { afterAll, beforeAll } from 'vitest';
 import type { LastImport } from '../../../src/admin/problems/describe-verdict.ts';
-import { HistoryStore } from '../../../src/admin/problems/history-store.ts';
-import { ProblemMonitor } from '../../../src/admin/problems/problem-monitor.ts';
-import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
-import { parseLimits } from '../../../src/config/parse-limits.ts';
-import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
-import { isError } from '../../../src/config/problem.ts';
-import { compileDomain } from '../../../src/config/reload/compile-domain.ts';
-import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
-import type { DomainRules } from '../../../src/core/rules/domain-rules.ts';
+import { type HistoryIndex, HistoryStore } from '../../../src/admin/problems/history-store.ts';
+import { type LimitHistory, mergeHistories } from '../../../src/core/counting/limit-history.ts';
+import type { ServiceProblem } from '../../../src/core/problem-kinds.ts';
 import { parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
 import type { Descriptor } from '../../../src/core/rules/request.ts';
-import type { RuleSet } from '../../../src/core/rules/rule-set.ts';
-import { Code } from '../../../src/core/verdict/response.ts';
 import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
-import { ActiveOverrides } from '../../../src/customers/overrides/active-overrides.ts';
 import { NO_OVERRIDES, type Override } from '../../../src/customers/overrides/override-set.ts';
-import { BrokenDomains } from '../../../src/limiter/broken-domains.ts';
-import { Limiter } from '../../../src/limiter/limiter.ts';
-import { Lockouts } from '../../../src/limiter/lockouts/lockouts.ts';
-import { TrafficRecorder } from '../../../src/limiter/traffic-recorder.ts';
-import { EditRecorder } from '../../../src/service/edits/edit-recorder.ts';
 import { SharedEdits } from '../../../src/service/edits/shared-edits.ts';
-import { buildCompileOptions } from '../../../src/service/limits-source.ts';
-import { createDiagnose } from '../../../src/service/monitoring/diagnose.ts';
-import { registerProblemMetrics } from '../../../src/service/monitoring/problem-metrics.ts';
-import { RejectedClients } from '../../../src/service/monitoring/rejected-clients.ts';
 import { rotatePeaks } from '../../../src/service/monitoring/rule-metrics.ts';
-import { renderRuleMetrics } from '../../../src/service/monitoring/rule-page.ts';
-import { openSharedRedis, type SharedRedis } from '../../../src/service/stores/shared-redis.ts';
-import type { RedisSettings, Settings } from '../../../src/settings/settings.ts';
-import { Logger } from '../../../src/telemetry/logger.ts';
-import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { deriveSeed } from '../../support/seeded.ts';
+import { createSeededRandom } from '../../support/simulated-disk.ts';
+import {
+  type Check,
+  evaluate,
+  GROUPS,
+  parsePage,
+  SCRAPE_SECONDS,
+  type Scrape,
+} from '../promtool.ts';
+import { createReplica } from './simulated-replica.ts';
 
-const MODES = { isGlobalShadowMode: false, isGlobalQuotaMode: false };
+/** Requests that arrive at random. */
+export interface Stream {
+  /** Descriptors, joined by ` + `. `#` stands for the number of a random client. */
+  readonly send: string;
+  readonly clients?: number;
+  /** Requests per second, which may depend on the minute. */
+  readonly rate: number | ((minute: number) => number);
+  readonly from?: number;
+  readonly until?: number;
+  readonly domain?: string;
+  /** The descriptors' `hits_addend`. */
+  readonly cost?: number;
+  /** How often a client repeats a rejected request at once. */
+  readonly retries?: number;
+  /** How often a client repeats an allowed request at once. */
+  readonly repeats?: number;
+  /** The fraction of concurrency slots that are never released. The others are released at once. */
+  readonly leaks?: number;
+}
 
-class SimulatedReplica {
-  readonly telemetry = createTestTelemetry().telemetry;
-  readonly rules = { current: null as RuleSet | null, problem: null };
-  readonly overrides: ActiveOverrides;
-  readonly edits: EditRecorder;
-  readonly monitor: ProblemMonitor;
-  readonly limiter: Limiter;
-  readonly traffic: TrafficHistory;
-  readonly #redis: SharedRedis;
-  readonly #shared: SharedEdits;
-
+export interface Situation {
   readonly name: string;
-  readonly fleet: SimulatedFleet;
+  readonly limits: string;
+  readonly replicas?: number;
+  readonly traffic: readonly Stream[];
+  /** By the minute at which they happen. */
+  readonly events?: Readonly<Record<number, (fleet: SimulatedFleet) => unknown>>;
+  /** The minute at which the situation begins, and its last one. The defaults are ONSET and 25 minutes later. */
+  readonly minutes?: readonly [onset: number, end: number];
+}
 
-  constructor(name: string, fleet: SimulatedFleet) {
-    [this.name, this.fleet] = [name, fleet];
-    const { telemetry, rules } = this;
-    const { settings, now, store } = fleet;
-    const clocks = { wallNow: now, monotonicNow: now };
-    const write = (line: string) => void fleet.log.push(line);
-    const logger = new Logger({ level: 'WARN', format: 'text', write, now });
-    const overrides = new ActiveOverrides({ nearLimitRatio: 0.8, ...clocks });
-    const unmatched = new UnmatchedLog(now);
-    const rejectedClients = new RejectedClients(telemetry, now);
-    const recorder = new TrafficRecorder();
-    this.traffic = new TrafficHistory(clocks);
-    this.#redis = openSharedRedis(settings.redis as RedisSettings, settings);
-    const { keyPrefix } = settings.counters;
-    this.traffic.share(new HistoryStore({ ...this.#redis, keyPrefix, hashValue: null }));
-    this.overrides = overrides;
-    this.edits = new EditRecorder({ logger, replicaName: name, wallNow: now });
-    this.#shared = new SharedEdits(
-      openSharedRedis(settings.redis as RedisSettings, settings),
-      settings.counters.keyPrefix,
-    );
-    this.edits.share(this.#shared, true);
-    this.limiter = new Limiter({
-      rules,
-      store,
-      overrides,
-      unmatched,
-      rejectedClients,
-      traffic: recorder,
-      ...clocks,
-      ...MODES,
-      brokenDomains: new BrokenDomains('error'),
-      observer: telemetry,
-      lockoutCode: { Lockouts },
-      onKeyMissing: (domain) => telemetry.keyMissing(domain),
-      overLimitMonitor: null,
-      overLimitCache: null,
-      stopsIncrementWhenOver: false,
-      addsMetadata: false,
-      headers: null,
-    });
-    const health = { isDraining: false };
-    const diagnose = createDiagnose({ telemetry, unmatched, traffic: recorder, health });
-    this.monitor = new ProblemMonitor({
-      telemetry,
-      logger,
-      ...clocks,
-      ruleSource: rules,
-      overrides: {
-        active: overrides,
-        get set() {
-          return fleet.overrideSet;
-        },
-      },
-      replica: { diagnose, counters: async () => [], whyNotReady: () => null },
-      replication: { health: { messages: [] } },
-      isServedElsewhere: async () => false,
-      traffic: this.traffic,
-      findLastImport: async () => fleet.lastImport,
-      listEdits: () => this.edits.list(),
-    });
-    registerProblemMetrics(telemetry, this.monitor, now);
-    telemetry.addSection((tags) =>
-      renderRuleMetrics(rules.current, { rulesMax: 500, overrides, ...MODES }, tags),
-    );
+export const ONSET = 20;
+const TICK_MS = 100;
+const POLL_MS = 5000;
+/** The other rules look at Redis, Envoy, latency and the processes, which the simulation lacks. */
+const groups = GROUPS.map((group) => ({
+  ...group,
+  rules: group.rules.filter(
+    ({ record, expr }) =>
+      ['weir-harm', 'weir-problems', 'weir-quiet-rules'].includes(group.name) ||
+      `${record} ${expr}`.includes('own_quota_rejections'),
+  ),
+}));
+
+/** Stands in for Redis, whose calls would take half of a simulation's time, and time out on a busy machine. */
+class MemoryHistoryStore extends HistoryStore {
+  readonly #histories = new Map<string, string>();
+  #index: HistoryIndex | null = null;
+
+  override async readIndex(): Promise<HistoryIndex | null> {
+    return this.#index;
   }
 
-  /** `text` has one YAML document for each domain. */
-  async load(text: string): Promise<void> {
-    const domains = new Map<string, DomainRules>();
-    for (const document of text.split('\n---\n')) {
-      const parsed = parseLimits('limits.yaml', document);
-      const error = parsed.problems.find(isError);
-      if (error) throw new Error(error.message);
-      const domain = parsed.domain as string;
-      const slices = (async function* () {
-        yield encodeSlice(parsed.config?.descriptors ?? [], mergeDomainSettings([parsed]));
-      })();
-      const options = buildCompileOptions(this.fleet.settings, this.telemetry);
-      domains.set(domain, await compileDomain(domain, this.edits.tap(domain, slices), options));
-    }
-    const version = (this.rules.current?.version ?? 0) + 1;
-    this.rules.current = { version, domains, brokenDomains: new Set() };
-    await this.telemetry.rulesLoaded(this.rules.current);
-    await this.edits.activate(this.rules.current);
-    await this.edits.sync();
+  override async read(digest: string): Promise<LimitHistory | null> {
+    return JSON.parse(this.#histories.get(digest) ?? 'null');
   }
 
-  stop(): void {
-    this.edits.stop();
-    this.#redis.redis.close();
-    this.#shared.close();
+  override async add(...[digest, { known, added }, now]: Parameters<HistoryStore['add']>) {
+    const sum = mergeHistories((await this.read(digest)) ?? known, added, now);
+    this.#histories.set(digest, JSON.stringify(sum));
+    this.#index = {
+      sinceMs: now,
+      ...this.#index,
+      limits: { ...this.#index?.limits, [digest]: now },
+    };
+    return sum;
   }
 }
 
-export class SimulatedFleet {
+class SimulatedFleet {
   /** 13:00 UTC. */
   startMs = Date.UTC(2026, 2, 10, 13);
   elapsedMs = 0;
   readonly now = (): number => this.startMs + this.elapsedMs;
   readonly store = new MemoryCounterStore({ now: this.now });
   readonly log: string[] = [];
-  replicas: SimulatedReplica[] = [];
+  readonly replicas: ReturnType<typeof createReplica>[] = [];
+  readonly histories: HistoryStore;
+  readonly edits: SharedEdits;
   lastImport: LastImport | null = null;
+  overrideSet = NO_OVERRIDES;
   #limits: string;
   #started = 0;
-  overrideSet = NO_OVERRIDES;
 
-  readonly settings: Settings;
-
-  constructor(settings: Settings, limits: string) {
-    this.settings = settings;
+  constructor(client: Redis, keyPrefix: string, limits: string) {
+    const call = (command: string, args: readonly (string | number)[]) =>
+      client.call(command, ...args);
+    const shared = { key: 'weir:overrides', redis: { call, close: () => {} } };
+    this.histories = new MemoryHistoryStore({ ...shared, keyPrefix, hashValue: null });
+    this.edits = new SharedEdits(shared, keyPrefix);
     this.#limits = limits;
   }
 
   async addReplicas(count: number): Promise<void> {
     for (let n = 0; n < count; n++) {
-      const replica = new SimulatedReplica(`weir-${++this.#started}`, this);
+      const replica = createReplica(`weir-${++this.#started}`, this);
       await replica.load(this.#limits);
+      replica.overrides.put(this.overrideSet);
       this.replicas.push(replica);
     }
-    this.#syncOverrides();
   }
 
   async reload(from: string, to: string): Promise<void> {
@@ -187,22 +138,16 @@ export class SimulatedFleet {
   /** Replaces every replica with a new one, which may have other limits. */
   async rollOut(from = '', to = ''): Promise<void> {
     this.#edit(from, to);
-    const old = this.replicas.splice(0);
-    for (const replica of old) replica.stop();
-    await this.addReplicas(old.length);
+    this[Symbol.dispose]();
+    await this.addReplicas(this.replicas.splice(0).length);
   }
 
   override(what: Override['what']): void {
     const { version, overrides } = this.overrideSet;
-    const terms = {
-      untilMs: this.now() + 86_400_000,
-      lengthMs: 86_400_000,
-      by: 'ann',
-      reason: 'test',
-    };
-    const added = { domain: 'shop', what, ...terms };
+    const terms = { untilMs: this.now() + 86_400_000, lengthMs: 86_400_000 };
+    const added = { domain: 'shop', what, by: 'ann', reason: 'test', ...terms };
     this.overrideSet = { ...NO_OVERRIDES, version: version + 1, overrides: [...overrides, added] };
-    this.#syncOverrides();
+    for (const replica of this.replicas) replica.overrides.put(this.overrideSet);
   }
 
   /** `record` is as Weir stores it, such as a plan's name. It lasts until a replica is replaced. */
@@ -218,47 +163,98 @@ export class SimulatedFleet {
     this.lastImport = { atMs: this.now(), undoId: '1a2b' };
   }
 
-  /** Returns the response's `weir_place` value or '' if the request was allowed, and otherwise null. */
-  send(replica: SimulatedReplica, domain: string, descriptors: Descriptor[]): string | null {
-    let slotToken: string | null = '';
-    const fail = (cause: unknown) => {
-      throw new Error('the request failed', { cause });
-    };
-    replica.limiter.decide(
-      { domain, descriptors, hitsAddend: 0 },
-      {
-        deadlineMs: 0,
-        requestId: '',
-        decided: ({ overallCode, dynamicMetadata }) => {
-          slotToken =
-            overallCode === Code.OK ? ((dynamicMetadata?.[SLOT_KEY] as string) ?? '') : null;
-        },
-        failed: fail,
-        crashed: fail,
-      },
-    );
-    replica.telemetry.responseSent(slotToken === null ? 'over_limit' : 'ok', false);
-    return slotToken;
-  }
-
-  /** Does what the replicas' timers do every 5 seconds. */
-  async poll(): Promise<void> {
-    for (const { monitor, rules } of this.replicas) {
-      if (this.elapsedMs % 60_000 === 0) await rotatePeaks(rules.current);
-      await monitor.poll();
-    }
-  }
-
   [Symbol.dispose](): void {
-    for (const replica of this.replicas) replica.stop();
+    for (const { edits } of this.replicas) edits.stop();
   }
 
   #edit(from: string, to: string): void {
     if (!this.#limits.includes(from)) throw new Error(`the limits lack '${from}'`);
     this.#limits = this.#limits.replace(from, to);
   }
+}
 
-  #syncOverrides(): void {
-    for (const { overrides } of this.replicas) overrides.put(this.overrideSet);
+/** Starts a Redis for the enclosing suite's records of edits, and returns a function that plays a situation. */
+export function useSimulatedFleet() {
+  const resources = new AsyncDisposableStack();
+  let client: Redis;
+  let fleets = 0;
+  beforeAll(async () => {
+    const { port } = resources.use(await startRedis());
+    client = resources.adopt(new Redis(port, '127.0.0.1'), (redis) => redis.disconnect());
+  });
+  afterAll(() => resources.disposeAsync());
+  return async (situation: Situation) => {
+    using fleet = new SimulatedFleet(client, `${++fleets}:`, situation.limits);
+    return await play(fleet, situation);
+  };
+}
+
+async function play(fleet: SimulatedFleet, situation: Situation) {
+  const { replicas = 2, events = {}, minutes: [onset, end] = [ONSET, ONSET + 25] } = situation;
+  await fleet.addReplicas(replicas);
+  const random = createSeededRandom(deriveSeed(situation.name.length));
+  const scrapes: Scrape[] = [];
+  /** Every problem that a replica had, with the seconds since the onset. */
+  const problems: (ServiceProblem & { readonly seconds: number })[] = [];
+  for (; fleet.elapsedMs <= end * 60_000; fleet.elapsedMs += TICK_MS) {
+    const minute = fleet.elapsedMs / 60_000;
+    if (Object.hasOwn(events, minute)) await events[minute]?.(fleet);
+    for (const stream of situation.traffic) sendArrivals(fleet, stream, minute, random);
+    if (fleet.elapsedMs % POLL_MS !== 0) continue;
+    const seconds = fleet.elapsedMs / 1000 - 60 * onset;
+    for (const { monitor, rules, telemetry } of fleet.replicas) {
+      if (Number.isInteger(minute)) await rotatePeaks(rules.current);
+      await monitor.poll();
+      problems.push(...telemetry.findProblems().map((problem) => ({ ...problem, seconds })));
+    }
+    if (fleet.elapsedMs % (1000 * SCRAPE_SECONDS) === 0) scrapes.push(await scrape(fleet));
   }
+  const check = (checks: readonly Check[]) => evaluate(scrapes, checks, { groups });
+  return { onset, end, problems, log: fleet.log, check };
+}
+
+function sendArrivals(
+  { replicas }: SimulatedFleet,
+  stream: Stream,
+  minute: number,
+  random: (n: number) => number,
+): void {
+  const { send, clients = 1, rate, from = 0, until = Infinity } = stream;
+  const { domain = 'shop', cost, retries = 0, repeats = 0, leaks = 0 } = stream;
+  if (minute < from || minute >= until) return;
+  const mean = ((typeof rate === 'number' ? rate : rate(minute)) * TICK_MS) / 1000;
+  // Knuth's method draws the number of arrivals from a Poisson distribution.
+  for (let product = random(1e6) / 1e6; product > Math.exp(-mean); product *= random(1e6) / 1e6) {
+    const descriptors = send
+      .replaceAll('#', String(random(clients)))
+      .split(' + ')
+      .map((text) => ({
+        ...(parseDescriptor(text) as Descriptor),
+        ...(cost !== undefined && { hitsAddend: cost }),
+      }));
+    for (let attempt = 0; attempt <= Math.max(retries, repeats); attempt++) {
+      const replica = replicas[random(replicas.length)];
+      if (replica === undefined) break;
+      const slotToken = replica.send(domain, descriptors);
+      if (slotToken === null) continue;
+      if (slotToken !== '' && random(1e6) >= leaks * 1e6)
+        replica.send(
+          domain,
+          descriptors.map((held) => toRelease(held, slotToken)),
+        );
+      if (attempt >= repeats) break;
+    }
+  }
+}
+
+function toRelease(descriptor: Descriptor, slotToken: string): Descriptor {
+  const entries = [...descriptor.entries, { key: SLOT_KEY, value: slotToken }];
+  return { ...descriptor, entries, isNegativeHits: true };
+}
+
+async function scrape({ replicas }: SimulatedFleet): Promise<Scrape> {
+  const pages = replicas.map(async ({ name, telemetry }) =>
+    parsePage(await telemetry.page(), `job="weir",instance="${name}"`),
+  );
+  return new Map((await Promise.all(pages)).flat());
 }

@@ -1,16 +1,285 @@
-/** Checks how problems end and return, and the tickets for lost limits and leftover overrides. */
+/** Checks how problems start, end and return, which tickets they open, and what the panels show. */
 import { expect, test } from 'vitest';
+import type { ProblemKind } from '../../../src/core/problem-kinds.ts';
 import { describeWithPrometheus } from '../../support/programs.ts';
+import { type Check, everFired, PAGING, queryPanel } from '../promtool.ts';
+import { ONSET, type Situation, type Stream, useSimulatedFleet } from './simulated-fleet.ts';
 import { file, KEYS, limit, PER_KEY, reload } from './situations.ts';
-import { ONSET, PAGING, type Situation, useStage } from './stage.ts';
 
-const EVER_FIRED = 'group by (alertname, kind) (last_over_time(ALERTS{alertstate="firing"}[1d]))';
+/** The seconds since the onset between which a report falls, and what the replicas then say. */
+type Report = readonly [earliest: number, latest: number, text?: string | RegExp];
+
+interface Course extends Situation {
+  /** Limits `first` and `last` to one kind of problem. */
+  readonly kind?: ProblemKind;
+  /** Absent if nothing must be reported. */
+  readonly first?: Report;
+  readonly last?: Report;
+  /** The only line in each replica's log. */
+  readonly logs?: string;
+  readonly checks?: readonly Check[];
+}
+
+const FIRED = everFired('alertname, kind');
+const ticket = (minute: number, kind: ProblemKind): Check => [
+  minute,
+  FIRED,
+  `alertname="WeirProblem",kind="${kind}"`,
+];
+
+const PER_KEY_30 = `key: api_key, ${limit(30, 'minute')}`;
+const CHECKOUT = `{ key: route, value: checkout, descriptors: [{ ${PER_KEY_30} }] }, `;
+const ROUTES = {
+  limits: PER_KEY.replace('[', `[${CHECKOUT}`),
+  traffic: [
+    KEYS,
+    { send: 'route=checkout,api_key=k#', clients: 50, rate: 2 },
+    { send: 'route=other,api_key=k#', clients: 50, rate: 20 },
+  ],
+};
+const LOST =
+  "requests keep arriving for the limit 'route=checkout,api_key' in shop, which went from 30/minute to no limit at 13:20 UTC";
+
+const lose = (name: string, events: NonNullable<Course['events']>, text = LOST): Course => ({
+  ...ROUTES,
+  name: `${name} opens a ticket`,
+  events,
+  minutes: [ONSET, ONSET + 4],
+  kind: 'limit_lost',
+  first: [0, 60, text],
+  checks: [ticket(ONSET + 4, 'limit_lost')],
+});
+
+const relax = (name: string, from: string, to: string, logs: string): Course => ({
+  ...ROUTES,
+  name: `${name} is only logged`,
+  events: reload(from, to),
+  logs,
+  checks: [[ONSET + 25, FIRED]],
+});
+
+const narrow = (value: string) => `value: ${value}, ${PER_KEY_30}`;
+const CHECKOUTS: Stream = { send: 'route=checkout,api_key=k#', clients: 500, rate: 10 };
+const PARTNER = 'route=checkout,api_key=partner';
+const OWN = `{ key: api_key, value: k1, ${limit(1000, 'minute')} }, `;
+const FEW_KEYS: Stream = { ...KEYS, clients: 3, rate: 0.5 };
+
+const COURSES: readonly Course[] = [
+  {
+    name: 'the problem of a takeover ends when the removed limit returns',
+    limits: PER_KEY.replace('[', `[{ key: api_key, values: [a, b], ${limit(900, 'minute')} }, `),
+    traffic: [KEYS, { send: 'api_key=b', rate: 10 }],
+    events: {
+      1: (fleet) => fleet.reload('[a, b]', '[a, c]'),
+      3: (fleet) => fleet.reload('[a, c]', '[a, b]'),
+    },
+    minutes: [0, 5],
+    kind: 'mass_rejections',
+    first: [60, 85],
+    last: [150, 205],
+  },
+  {
+    name: 'one customer over a daily quota opens no ticket, and the panels show the customer',
+    limits: PER_KEY.replace('60, unit: minute', '200, unit: day'),
+    traffic: [
+      { ...KEYS, rate: 1 },
+      { send: 'api_key=heavy', rate: 0.5 },
+    ],
+    kind: 'mass_rejections',
+    checks: [
+      [45, 'group(weir:own_quota_rejections:rate15m > 0.4)', ''],
+      [45, queryPanel('Rejected clients', 'rule', '== 1'), 'rule="api_key"'],
+      [45, FIRED],
+    ],
+  },
+  {
+    name: 'a new rule that denies one of many clients opens no ticket',
+    limits: PER_KEY,
+    traffic: [{ ...KEYS, clients: 40, rate: 0.7 }],
+    events: { 5: (fleet) => fleet.reload('[', `[${OWN.replace('1000', '0')}`) },
+    minutes: [5, 25],
+    kind: 'mass_rejections',
+    checks: [
+      [25, queryPanel('Rejections by domain', 'domain', '> 0'), 'domain="shop"'],
+      [25, FIRED],
+    ],
+  },
+  {
+    name: 'a rule whose requests stop opens a ticket',
+    limits: PER_KEY.replace('[', `[${OWN}`),
+    traffic: [
+      { send: 'api_key=k1', rate: 1 },
+      { ...KEYS, send: 'api_key=u#', rate: 1, until: 40 },
+    ],
+    minutes: [40, 60],
+    checks: [
+      [60, FIRED, 'alertname="WeirRuleQuiet"'],
+      [60, queryPanel('Firing alerts', 'alertname', '== 1'), 'alertname="WeirRuleQuiet"'],
+    ],
+  },
+  {
+    name: 'a forgotten --mode open opens a ticket',
+    limits: PER_KEY,
+    traffic: [FEW_KEYS],
+    events: { 1: (fleet) => fleet.override({ kind: 'force', mode: 'open' }) },
+    minutes: [1, 20],
+    checks: [
+      ticket(20, 'mode_override'),
+      [20, queryPanel('Peak utilization by limit', 'mode', '== 60'), 'mode="open"'],
+    ],
+  },
+  {
+    name: 'a lowered limit has a command to undo the edit, unless it is in shadow mode',
+    limits: file(
+      `{ key: trial, shadow_mode: true, ${limit(30, 'day')} }, { key: user, ${limit(30, 'day')} }`,
+    ),
+    traffic: [{ send: 'trial=t# + user=u#', clients: 50, rate: 1 }],
+    events: { 1: (fleet) => fleet.reload('30', '15').then(() => fleet.reload('30', '15')) },
+    minutes: [1, 2],
+    checks: [
+      [
+        2,
+        'group by (rule) (weir_rule_change_timestamp_seconds{undo=~"weir override set shop .*"})',
+        'rule="user"',
+      ],
+    ],
+  },
+  {
+    name: 'the page and the problem end after the repair, although bots are still rejected',
+    limits: PER_KEY,
+    traffic: [KEYS, { send: 'api_key=bot', rate: 10 }],
+    events: { ...reload('60', '1'), [ONSET + 40]: (fleet) => fleet.reload(': 1,', ': 60,') },
+    minutes: [ONSET, ONSET + 50],
+    kind: 'mass_rejections',
+    first: [0, 60],
+    last: [40 * 60 - 5, 41 * 60],
+    checks: [
+      [ONSET + 40, PAGING, 'rule="api_key"'],
+      [ONSET + 46, PAGING],
+    ],
+  },
+  {
+    name: 'an override opens a ticket once the file is corrected, and holds a later raise back',
+    limits: PER_KEY.replace('60', '100'),
+    traffic: [{ ...FEW_KEYS, rate: 2 }],
+    events: {
+      ...reload('100', '20'),
+      [ONSET + 1]: (fleet) => fleet.override({ kind: 'limit', rule: 'api_key', requests: 100 }),
+      [ONSET + 3]: (fleet) => fleet.reload('20', '100'),
+      [ONSET + 5]: (fleet) => fleet.reload('100', '500'),
+    },
+    kind: 'leftover_override',
+    first: [180, 235],
+    last: [
+      1500,
+      1500,
+      /at 100\/minute instead of 500\/minute.*to 500\/minute at 13:25 UTC.*weir override clear shop api_key /,
+    ],
+    checks: [ticket(ONSET + 25, 'leftover_override')],
+  },
+  {
+    name: 'an override opens a ticket an hour after the costs are corrected, through a rollout',
+    limits: PER_KEY,
+    replicas: 3,
+    minutes: [0, 75],
+    traffic: [
+      { ...FEW_KEYS, cost: 40, until: 10 },
+      { ...FEW_KEYS, from: 10 },
+    ],
+    events: {
+      1: (fleet) => fleet.override({ kind: 'scale', rule: 'api_key', factor: 1000 }),
+      30: (fleet) => fleet.rollOut(),
+    },
+    kind: 'leftover_override',
+    first: [70 * 60, 72 * 60, 'at 60000/minute instead of 60/minute. For an hour'],
+    last: [75 * 60, 75 * 60, /(For an hour.*){3}/s],
+  },
+  {
+    name: 'zero-hit checks without costs open a ticket',
+    limits: PER_KEY,
+    traffic: [{ ...KEYS, rate: 4, cost: 0 }],
+    minutes: [0, 20],
+    kind: 'second_call_missing',
+    first: [120, 180, 'zero-hit checks but no costs'],
+    checks: [ticket(20, 'second_call_missing')],
+  },
+  {
+    name: 'slots that expire without a release are a problem',
+    limits: file('{ key: api_key, concurrent: { requests: 3, expires: 10s } }'),
+    traffic: [{ ...FEW_KEYS, rate: 3, leaks: 1 }],
+    minutes: [0, 1],
+    kind: 'second_call_missing',
+    first: [10, 30, 'slots but no releases'],
+  },
+  lose(
+    'a mistyped value',
+    reload('checkout', 'chekout'),
+    `${LOST}. The new limit 'route=chekout,api_key' has had no request`,
+  ),
+  lose('a mistyped value in new pods', {
+    [ONSET]: (fleet) => fleet.rollOut('checkout', 'chekout'),
+  }),
+  lose('a deleted rule', reload(CHECKOUT, '')),
+  lose('a renamed domain', reload('shop', 'store'), 'shop, which went from 30/minute to no limit'),
+  relax(
+    'an unlimited rule',
+    limit(30, 'minute'),
+    'rate_limit: { unlimited: true }',
+    'no limit (was 30/minute)',
+  ),
+  relax('a limit that is narrowed to clients with traffic', PER_KEY_30, narrow('k1*'), '1 new'),
+  relax(
+    'second for minute',
+    '60, unit: minute',
+    '60, unit: second',
+    '60/second (was 60/minute), 60 times higher',
+  ),
+  {
+    name: 'a limit that is narrowed to a client with 2% of the requests to 8 replicas is not lost',
+    limits: ROUTES.limits,
+    replicas: 8,
+    traffic: [CHECKOUTS, { send: PARTNER, rate: 0.2 }],
+    events: { 1: (fleet) => fleet.reload(PER_KEY_30, narrow('partner')) },
+    minutes: [1, 12],
+    kind: 'limit_lost',
+  },
+  {
+    name: 'a limit that is narrowed to a mistyped value is lost until the value is corrected',
+    limits: ROUTES.limits,
+    traffic: [CHECKOUTS, { send: PARTNER, rate: 4 }],
+    events: {
+      1: (fleet) => fleet.reload(PER_KEY_30, narrow('partnr')),
+      8: (fleet) => fleet.reload('partnr', 'partne'),
+      9: (fleet) => fleet.reload('partne', 'partner'),
+    },
+    minutes: [1, 12],
+    kind: 'limit_lost',
+    first: [270, 325, "'route=checkout,api_key=partnr' has had no request"],
+    last: [450, 505],
+  },
+];
 
 describeWithPrometheus('with promtool', () => {
-  const stage = useStage();
+  const play = useSimulatedFleet();
+
+  test.each(COURSES)('$name', async (course) => {
+    const { problems, log, check } = await play(course);
+    const found = problems.filter(({ kind }) => kind === (course.kind ?? kind));
+    const expectReport = (seconds = NaN, [earliest, latest, text = '']: Report): void => {
+      expect.soft(seconds).toBeGreaterThanOrEqual(earliest);
+      expect.soft(seconds).toBeLessThanOrEqual(latest);
+      const reports = found.filter((problem) => problem.seconds === seconds);
+      expect.soft(reports.map((problem) => problem.text).join('\n')).toMatch(text);
+    };
+    if (course.first) expectReport(found[0]?.seconds, course.first);
+    else expect.soft(found[0]).toBeUndefined();
+    if (course.last) expectReport(found.at(-1)?.seconds, course.last);
+    if (course.logs) expect.soft(log).toEqual(Array(2).fill(expect.stringContaining(course.logs)));
+    if (course.checks) expect(await check(course.checks)).toBe('');
+  });
 
   test('a page that ends in a lull returns days later, in new pods', async () => {
-    const { problems } = await stage({
+    const { problems } = await play({
       name: 'lull',
       limits: PER_KEY,
       traffic: [{ ...KEYS, rate: (minute) => (minute < 3 || minute > 20 ? 15 : 0.1) }],
@@ -30,257 +299,5 @@ describeWithPrometheus('with promtool', () => {
       undefined,
       expect.stringMatching(/at 13:01 UTC on 2026-03-10$/),
     ]);
-  });
-
-  test('the problem of a takeover ends when the removed limit returns', async () => {
-    const { problems } = await stage({
-      name: 'takeover',
-      limits: file(
-        `{ key: api_key, values: [a, b], ${limit(900, 'minute')} }, { key: api_key, ${limit(60, 'minute')} }`,
-      ),
-      traffic: [KEYS, { send: 'api_key=b', rate: 10 }],
-      events: {
-        1: (fleet) => fleet.reload('[a, b]', '[a, c]'),
-        3: (fleet) => fleet.reload('[a, c]', '[a, b]'),
-      },
-      minutes: [0, 5],
-    });
-    const harms = problems.filter(({ kind }) => kind === 'mass_rejections');
-    expect([harms[0], harms.at(-1)].map((harm) => Math.round(Number(harm?.seconds) / 60))).toEqual([
-      1, 3,
-    ]);
-  });
-
-  test('one customer over a daily quota opens no ticket', async () => {
-    const { evaluate } = await stage({
-      name: 'quota',
-      limits: PER_KEY.replace('60, unit: minute', '200, unit: day'),
-      traffic: [
-        { ...KEYS, rate: 1 },
-        { send: 'api_key=heavy', rate: 0.5 },
-      ],
-    });
-    const ignored = 'group(weir:own_quota_rejections:rate15m > 0.4)';
-    expect(
-      await evaluate([
-        [45, ignored, ''],
-        [45, EVER_FIRED],
-      ]),
-    ).toBe('');
-  });
-
-  test('the page and the problem end after the repair, although bots are still rejected', async () => {
-    const { problems, evaluate } = await stage({
-      name: 'repair',
-      limits: PER_KEY,
-      traffic: [KEYS, { send: 'api_key=bot', rate: 10 }],
-      events: { ...reload('60', '1'), [ONSET + 40]: (fleet) => fleet.reload(': 1,', ': 60,') },
-      minutes: [ONSET, ONSET + 50],
-    });
-    const last = problems.findLast(({ kind }) => kind === 'mass_rejections');
-    expect(last?.seconds).toBeGreaterThanOrEqual(40 * 60 - 5);
-    expect(last?.seconds).toBeLessThanOrEqual(41 * 60);
-    expect(
-      await evaluate([
-        [ONSET + 40, PAGING, 'rule="api_key"'],
-        [ONSET + 46, PAGING],
-      ]),
-    ).toBe('');
-  });
-
-  test('an override opens a ticket once the file is corrected, and holds a later raise back', async () => {
-    const { problems, evaluate } = await stage({
-      name: 'remedy left behind',
-      limits: PER_KEY.replace('60', '100'),
-      traffic: [{ ...KEYS, clients: 3, rate: 2 }],
-      events: {
-        ...reload('100', '20'),
-        [ONSET + 1]: (fleet) => fleet.override({ kind: 'limit', rule: 'api_key', requests: 100 }),
-        [ONSET + 3]: (fleet) => fleet.reload('20', '100'),
-        [ONSET + 5]: (fleet) => fleet.reload('100', '500'),
-      },
-    });
-    const leftovers = problems.filter(({ kind }) => kind === 'leftover_override');
-    expect(Math.floor((leftovers[0]?.seconds ?? 0) / 60)).toBe(3);
-    expect(leftovers.at(-1)?.text).toMatch(
-      /at 100\/minute instead of 500\/minute.*to 500\/minute at 13:25 UTC.*weir override clear shop api_key /,
-    );
-    const ticket = 'alertname="WeirProblem",kind="leftover_override"';
-    expect(await evaluate([[ONSET + 25, EVER_FIRED, ticket]])).toBe('');
-  });
-
-  test('an override opens a ticket an hour after the costs are corrected, through a rollout', async () => {
-    const costly = { ...KEYS, clients: 3, rate: 0.5 };
-    const { problems } = await stage({
-      name: 'corrected costs',
-      limits: PER_KEY,
-      replicas: 3,
-      minutes: [0, 75],
-      traffic: [
-        { ...costly, cost: 40, until: 10 },
-        { ...costly, from: 10 },
-      ],
-      events: {
-        1: (fleet) => fleet.override({ kind: 'scale', rule: 'api_key', factor: 1000 }),
-        30: (fleet) => fleet.rollOut(),
-      },
-    });
-    const leftovers = problems.filter(({ kind }) => kind === 'leftover_override');
-    expect(leftovers[0]?.text).toContain('at 60000/minute instead of 60/minute. For an hour');
-    expect(leftovers[0]?.seconds).toBeGreaterThanOrEqual(70 * 60);
-    expect(leftovers[0]?.seconds).toBeLessThanOrEqual(72 * 60);
-    expect(leftovers.filter(({ seconds }) => seconds === 75 * 60)).toHaveLength(3);
-  });
-
-  test("a removed limit's problem ends when another limit takes over its requests", async () => {
-    const own = `{ key: api_key, value: k1, ${limit(1000, 'minute')} }, `;
-    const { problems } = await stage({
-      name: 'removed limit',
-      limits: PER_KEY.replace('[', `[${own}`),
-      traffic: [{ send: 'api_key=k1', rate: 5, cost: 0 }],
-      events: { 5: (fleet) => fleet.reload(own, '') },
-      minutes: [5, 7],
-    });
-    const last = problems.findLast(({ text }) => text.includes("the limit 'api_key=k1'"));
-    expect(last).toMatchObject({ kind: 'second_call_missing', seconds: expect.closeTo(-5) });
-  });
-
-  const checkout = (value: string) =>
-    `{ key: route, value: ${value}, descriptors: [{ key: api_key, ${limit(30, 'minute')} }] }`;
-  const ROUTES = file(`${checkout('checkout')}, { key: api_key, ${limit(60, 'minute')} }`);
-  const ROUTE_TRAFFIC = [
-    KEYS,
-    { send: 'route=checkout,api_key=k#', clients: 50, rate: 2 },
-    { send: 'route=other,api_key=k#', clients: 50, rate: 20 },
-  ];
-  const LOST =
-    "requests keep arriving for the limit 'route=checkout,api_key' in shop, which went from 30/minute to no limit at 13:20 UTC";
-
-  test.each([
-    [
-      'a mistyped value',
-      reload('checkout', 'chekout'),
-      `${LOST}. The new limit 'route=chekout,api_key' has had no request`,
-    ],
-    [
-      'a mistyped value in new pods',
-      { [ONSET]: (fleet) => fleet.rollOut('checkout', 'chekout') },
-      LOST,
-    ],
-    ['a rule that is deleted', reload(`${checkout('checkout')}, `, ''), LOST],
-    ['a renamed domain', reload('shop', 'store'), 'in shop, which went from 30/minute to no limit'],
-  ] satisfies [string, Situation['events'], string][])(
-    '%s: a ticket',
-    async (name, events, text) => {
-      const { problems, evaluate } = await stage({
-        name,
-        limits: ROUTES,
-        traffic: ROUTE_TRAFFIC,
-        events,
-        minutes: [ONSET, ONSET + 4],
-      });
-      const early = problems.filter(({ kind, seconds }) => kind === 'limit_lost' && seconds <= 60);
-      expect(early.map((problem) => problem.text)).toContainEqual(expect.stringContaining(text));
-      expect(
-        await evaluate([[ONSET + 4, EVER_FIRED, 'alertname="WeirProblem",kind="limit_lost"']]),
-      ).toBe('');
-    },
-  );
-
-  test.each([
-    [
-      'a limit that becomes unlimited',
-      limit(30, 'minute'),
-      'rate_limit: { unlimited: true }',
-      'no limit (was 30/minute)',
-    ],
-    [
-      'a limit that is narrowed to clients with traffic',
-      `key: api_key, ${limit(30, 'minute')}`,
-      `key: api_key, value: k1*, ${limit(30, 'minute')}`,
-      '1 new',
-    ],
-    [
-      'second for minute',
-      '60, unit: minute',
-      '60, unit: second',
-      '60/second (was 60/minute), 60 times higher',
-    ],
-  ])('%s: no alert, and one line in each log', async (name, from, to, logged) => {
-    const { problems, log, evaluate } = await stage({
-      name,
-      limits: ROUTES,
-      traffic: ROUTE_TRAFFIC,
-      events: reload(from, to),
-    });
-    expect(problems).toEqual([]);
-    const line = expect.stringContaining(logged);
-    expect(log).toEqual([line, line]);
-    expect(await evaluate([[ONSET + 25, EVER_FIRED]])).toBe('');
-  });
-
-  const forKeys = (...values: string[]) =>
-    values.map((value) => `key: api_key, value: ${value}, ${limit(30, 'minute')}`).join(' }, { ');
-  const client = (rate: number) => ({ send: 'route=checkout,api_key=partner', rate });
-
-  /** Narrows the checkout limit at minute 1, and returns the reports of a lost limit. */
-  async function narrow(values: string[], situation: Partial<Situation>) {
-    const { problems } = await stage({
-      name: 'narrowed',
-      limits: ROUTES,
-      minutes: [1, 12],
-      ...situation,
-      traffic: [
-        { send: 'route=checkout,api_key=k#', clients: 500, rate: 10 },
-        ...(situation.traffic ?? []),
-      ],
-      events: {
-        1: (fleet) => fleet.reload(`key: api_key, ${limit(30, 'minute')}`, forKeys(...values)),
-        ...situation.events,
-      },
-    });
-    return problems.filter(({ kind }) => kind === 'limit_lost');
-  }
-
-  test.each([
-    ['sends 2% of the requests to 8 replicas', { traffic: [client(0.2)], replicas: 8 }],
-    ['pauses for 4 minutes', { traffic: [{ ...client(0.5), from: 5 }] }],
-    ['pauses for 700 requests per replica', { traffic: [{ ...client(2), from: 10 }], replicas: 8 }],
-    ['later goes idle', { traffic: [{ ...client(0.5), until: 3 }], minutes: [1, 36] }],
-    [
-      'gets another size in new pods',
-      { traffic: [client(0.5)], events: { 3: (fleet) => fleet.rollOut('30, unit', '40, unit') } },
-    ],
-  ] satisfies [string, Partial<Situation>][])(
-    'a limit that is narrowed to a client that %s is not lost',
-    async (_name, situation) => {
-      expect((await narrow(['partner'], situation))[0]).toBeUndefined();
-    },
-  );
-
-  test('a limit that is narrowed to an active and an idle client is not lost', async () => {
-    expect((await narrow(['partner', 'idle'], { traffic: [client(0.5)] }))[0]).toBeUndefined();
-  });
-
-  test("a client's new limit does not hide a mistyped key in the same edit", async () => {
-    const lost = await narrow([], {
-      traffic: [client(0.5)],
-      events: {
-        1: (fleet) => fleet.reload('key: api_key', `${forKeys('partner')} }, { key: apikey`),
-      },
-    });
-    expect(lost[0]?.text).toContain("'route=checkout,apikey' has had no request");
-  });
-
-  test('a limit that is narrowed to a mistyped value is lost until the value is corrected', async () => {
-    const lost = await narrow(['partnr'], {
-      traffic: [client(4)],
-      events: {
-        8: (fleet) => fleet.reload('partnr', 'partne'),
-        9: (fleet) => fleet.reload('partne', 'partner'),
-      },
-    });
-    expect(lost[0]?.text).toContain("'route=checkout,api_key=partnr' has had no request");
-    expect([lost[0], lost.at(-1)].map((p) => Math.round(Number(p?.seconds) / 60))).toEqual([5, 8]);
   });
 });

@@ -1,5 +1,5 @@
 /** Situations, each with the response that an operator expects. The expectations are model-labelled. */
-import { ONSET, type Situation, type Stream } from './stage.ts';
+import { ONSET, type Situation, type Stream } from './simulated-fleet.ts';
 
 export interface Outage extends Situation {
   /** The `rule` label of the page. */
@@ -55,52 +55,69 @@ export function listLimits(perRoute: number, perKey: number): string {
   return `${routes.join('')}{ key: api_key, ${limit(perKey, 'minute')} }`;
 }
 
+/** The limit per key and minute is cut. */
+const cut = (name: string, from: number, to: number, ...traffic: Stream[]): Outage => ({
+  name,
+  limits: PER_KEY.replace('60', `${from}`),
+  traffic,
+  events: reload(`${from}`, `${to}`),
+  rule: 'api_key',
+  says: `went from ${from}/minute to ${to}/minute`,
+  command: `--limit ${from}/minute`,
+});
+const LARGEST: Stream = { send: 'api_key=large#', clients: 5, rate: 20 };
+
+const ON_SITE = { limits: SHARED, traffic: [SITE], rule: 'site_all' } satisfies Partial<Outage>;
+const UNLISTED = {
+  limits: file(listLimits(10, 60)),
+  traffic: [{ ...KEYS, clients: 30, rate: (minute) => (minute < 6 ? 0.2 : 10) }],
+  minutes: [6, 13],
+  within: [120, 5],
+  rule: 'api_key',
+  command: 'weir override set shop api_key --limit 60/minute',
+} satisfies Partial<Outage>;
+const HIDDEN = {
+  limits: PER_ADDRESS,
+  traffic: HIDDEN_ADDRESSES,
+  rule: 'remote_address',
+  says: 'It has no recent edit',
+  within: [90, 7],
+} satisfies Partial<Outage>;
+const ON_KEYS = { limits: PER_KEY, traffic: [KEYS], rule: 'api_key' } satisfies Partial<Outage>;
+
 export const OUTAGES: readonly Outage[] = [
   {
     name: 'a shared limit gets hour for second',
-    limits: SHARED,
-    traffic: [SITE],
+    ...ON_SITE,
     events: reload('second', 'hour'),
-    rule: 'site_all',
     says: "the limit 'site=all' in shop rejects traffic that used to be allowed. It went from 100/second to 100/hour at 13:20 UTC",
     command: "weir override set shop --limit=site=all=360000/hour --for 24h --reason 'wrong limit'",
     minutes: [ONSET, ONSET + 70],
   },
   {
     name: 'a shared limit gets minute for second',
+    ...ON_SITE,
     limits: SHARED.replace('100', '500'),
-    traffic: [SITE],
     events: reload('second', 'minute'),
-    rule: 'site_all',
     says: 'went from 500/second to 500/minute',
   },
   {
     name: 'a cut at night is one of more changes than an edit lists',
-    limits: file(listLimits(10, 60)),
-    traffic: [{ ...KEYS, clients: 30, rate: (minute) => (minute < 6 ? 0.2 : 10) }],
+    ...UNLISTED,
     events: {
       2: (fleet) => fleet.reload(listLimits(10, 60), listLimits(20, 6)),
       4: (fleet) => fleet.rollOut(),
     },
-    minutes: [6, 13],
-    within: [120, 5],
-    rule: 'api_key',
     says: 'It went from 60/minute to 6/minute at 13:02 UTC',
-    command: 'weir override set shop api_key --limit 60/minute',
   },
   {
     name: 'a second edit follows a cut that its edit does not list',
-    limits: file(listLimits(10, 60)),
-    traffic: [{ ...KEYS, clients: 30, rate: (minute) => (minute < 6 ? 0.2 : 10) }],
+    ...UNLISTED,
     events: {
       2: (fleet) => fleet.reload(listLimits(10, 60), listLimits(20, 6)),
       4: (fleet) => fleet.reload(listLimits(20, 6), listLimits(20, 7)),
     },
-    minutes: [6, 13],
-    within: [120, 5],
-    rule: 'api_key',
     says: 'It went from 6/minute to 7/minute at 13:04 UTC',
-    command: 'weir override set shop api_key --limit 60/minute',
   },
   {
     name: 'a cut that rejects every client at once is one of more changes than an edit lists',
@@ -117,90 +134,42 @@ export const OUTAGES: readonly Outage[] = [
   },
   {
     name: 'a shared limit is too low',
-    limits: SHARED,
-    traffic: [SITE],
+    ...ON_SITE,
     events: reload('100', '7'),
-    rule: 'site_all',
     says: 'went from 100/second to 7/second',
     command: '--limit=site=all=100/second',
   },
-  {
-    name: 'a per-key limit becomes 0',
-    limits: PER_KEY,
-    traffic: [KEYS],
-    events: reload('60', '0'),
-    rule: 'api_key',
-    says: 'went from 60/minute to 0/minute',
-    command: '--limit 60/minute',
-  },
-  {
-    name: 'a per-key limit is 20 times too low',
-    limits: PER_KEY,
-    traffic: [KEYS],
-    events: reload('60', '3'),
-    rule: 'api_key',
-    says: 'went from 60/minute to 3/minute',
-  },
-  {
-    name: 'a per-key limit is 10 times too low',
-    limits: PER_KEY,
-    traffic: [{ ...KEYS, clients: 115 }],
-    events: reload('60', '6'),
-    rule: 'api_key',
-    says: 'went from 60/minute to 6/minute',
-  },
-  {
-    name: 'a wrong limit on a service with few customers',
-    limits: PER_KEY.replace('60', '600'),
-    traffic: [{ ...KEYS, clients: 4 }],
-    events: reload('600', '2'),
-    rule: 'api_key',
-    says: 'went from 600/minute to 2/minute',
-  },
-  {
-    name: 'a limit is 100 times too low for many clients',
-    limits: PER_KEY.replace('60', '100'),
-    traffic: [KEYS],
-    events: reload('100', '1'),
-    rule: 'api_key',
-    says: 'went from 100/minute to 1/minute',
-  },
+  cut('a per-key limit becomes 0', 60, 0, KEYS),
+  cut('a per-key limit is 20 times too low', 60, 3, KEYS),
+  cut('a per-key limit is 10 times too low', 60, 6, { ...KEYS, clients: 115 }),
+  cut('a wrong limit on a service with few customers', 600, 2, { ...KEYS, clients: 4 }),
+  cut('a limit is 100 times too low for many clients', 100, 1, KEYS),
+  cut('a reduction hits only the five largest customers', 600, 20, KEYS, LARGEST),
   {
     name: 'an edit locks out most clients',
-    limits: PER_KEY,
-    traffic: [KEYS],
+    ...ON_KEYS,
     events: reload('60, unit: minute', '2, unit: minute, block_for: 1h'),
-    rule: 'api_key',
     says: 'went from 60/minute to 2/minute',
     command: "weir lockout lift shop --all --limit=api_key --reset --reason 'wrong limit'",
   },
   {
     name: "a new load balancer hides the clients' addresses",
-    limits: PER_ADDRESS,
-    traffic: HIDDEN_ADDRESSES,
-    rule: 'remote_address',
-    says: 'It has no recent edit',
+    ...HIDDEN,
     command: '--scale 1000',
-    within: [90, 7],
     minutes: [ONSET, ONSET + 70],
   },
   {
     name: 'the addresses are hidden from an hourly limit, and the replicas restart',
+    ...HIDDEN,
     limits: PER_ADDRESS.replace('300, unit: minute', '1000, unit: hour'),
-    traffic: HIDDEN_ADDRESSES,
     events: { [ONSET + 10]: (fleet) => fleet.rollOut() },
-    rule: 'remote_address',
-    says: 'It has no recent edit',
     within: [150, 7],
   },
   {
     name: 'hidden addresses follow a harmless reduction',
-    limits: PER_ADDRESS,
-    traffic: HIDDEN_ADDRESSES,
+    ...HIDDEN,
     events: { 1: (fleet) => fleet.reload('300', '100') },
-    rule: 'remote_address',
     says: 'rejects traffic that used to be allowed',
-    within: [90, 7],
   },
   {
     name: 'a small route gets a wrong limit',
@@ -227,21 +196,19 @@ export const OUTAGES: readonly Outage[] = [
   },
   {
     name: 'three new pods bring a wrong limit at night',
-    limits: SHARED,
+    ...ON_SITE,
     replicas: 3,
     traffic: [{ ...SITE, rate: 0.2 }],
     events: { [ONSET]: (fleet) => fleet.rollOut('100, unit: second', '1, unit: hour') },
-    rule: 'site_all',
     says: 'went from 100/second to 1/hour at 13:20 UTC',
     within: [300, 7],
   },
   {
     name: 'a wrong limit from the night meets the first traffic',
-    limits: SHARED,
+    ...ON_SITE,
     traffic: [{ ...SITE, from: 80 }],
     events: reload('second', 'hour'),
     minutes: [80, 95],
-    rule: 'site_all',
     says: 'at 13:20 UTC',
   },
   {
@@ -298,17 +265,8 @@ export const OUTAGES: readonly Outage[] = [
     command: '--limit=path=checkout=360000/hour',
   },
   {
-    name: 'a reduction hits only the five largest customers',
-    limits: PER_KEY.replace('60', '600'),
-    traffic: [KEYS, { send: 'api_key=large#', clients: 5, rate: 20 }],
-    events: reload('600', '20'),
-    rule: 'api_key',
-    says: 'went from 600/minute to 20/minute',
-  },
-  {
     name: 'a misspelled key is required',
-    limits: PER_KEY,
-    traffic: [KEYS],
+    ...ON_KEYS,
     events: reload('descriptors', 'required_keys: [apikey]\ndescriptors'),
     rule: 'required_keys',
     says: 'went from none to apikey at 13:20 UTC. The command suspends all limits in shop',
@@ -316,12 +274,10 @@ export const OUTAGES: readonly Outage[] = [
   },
   {
     name: 'an override has a wrong factor',
-    limits: SHARED,
-    traffic: [SITE],
+    ...ON_SITE,
     events: {
       [ONSET]: (fleet) => fleet.override({ kind: 'scale', rule: 'site_all', factor: 0.02 }),
     },
-    rule: 'site_all',
     says: 'An override has lowered it to 2/second',
     command: '--scale 1 ',
   },
@@ -365,25 +321,22 @@ export const OUTAGES: readonly Outage[] = [
   },
   {
     name: 'the addresses are hidden during an attack, and clients retry',
+    ...HIDDEN,
     limits: PER_ADDRESS.replace('300', '120'),
     traffic: [
       ...HIDDEN_ADDRESSES.map((stream) => ({ ...stream, retries: 2 })),
       { send: 'remote_address=198.51.100.#', clients: 6, rate: 24, from: 5 },
     ],
-    rule: 'remote_address',
-    says: 'It has no recent edit',
     within: [120, 7],
   },
   {
     name: 'the addresses are hidden after an attack has ended',
+    ...HIDDEN,
     limits: PER_ADDRESS.replace('300', '60'),
     traffic: [
       ...HIDDEN_ADDRESSES,
       { send: 'remote_address=198.51.100.1', rate: 30, from: 12, until: 16 },
     ],
-    rule: 'remote_address',
-    says: 'It has no recent edit',
-    within: [90, 7],
   },
   {
     name: '20 replicas see one request a minute each',
