@@ -136,7 +136,7 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
     if (next === undefined) return [describeRemoved(old as Rule, sample, rules)];
     const isAdded = old?.descriptorPath !== next.descriptorPath;
     const isGone = change.change === 'gone';
-    const removed = isAdded && (isGone || fallsToDefault(old, next)) ? old : undefined;
+    const removed = isAdded && (isGone || fallsToDefault(sample, old, next)) ? old : undefined;
     const isException = isAdded && !removed && singlesOut(sample, old, next);
     const text = removed
       ? describeTakeover(removed, next, isGone)
@@ -162,8 +162,8 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
 }
 
 /** Whether a value, wildcard or network that the file used to list now matches the rule for all values. */
-function fallsToDefault(old: Rule | undefined, next: Rule): boolean {
-  if (old?.position === undefined || next.position === undefined) return false;
+function fallsToDefault({ isNew }: SampleComparison, old: Rule | undefined, next: Rule): boolean {
+  if (isNew || old?.position === undefined || next.position === undefined) return false;
   const [before, after] = [listLevels(old.position), listLevels(next.position)];
   return after.some(({ spec }, depth) => spec.value === '' && before[depth]?.spec.value !== '');
 }

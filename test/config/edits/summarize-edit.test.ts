@@ -4,6 +4,7 @@ import { captureVersion, type LimitsVersion } from '../../../src/config/edits/li
 import { summarizeEdit } from '../../../src/config/edits/summarize-edit.ts';
 import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
 import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
+import { compilePatterns } from '../../../src/core/rules/entry-patterns.ts';
 import { parse } from './limits.ts';
 
 async function toVersion(limits: string): Promise<LimitsVersion> {
@@ -125,6 +126,21 @@ test('names the limit that an exception was split from, or that another replaces
   ]);
   expect((await summarize(ALL_AND_ANN, ALL))?.limits).toMatchObject([
     { rule: 'user', predecessor: 'user_ann', inherited: [{ key: 'user', value: 'ann' }] },
+  ]);
+});
+
+test('the takeover of a single address matches only that address', async () => {
+  const [limit] = (await summarize(`${ALL}, ${network('1.2.3.4/32')}`, ALL))?.limits ?? [];
+  const matches = compilePatterns(limit?.inherited ?? []);
+  const addresses = ['1.2.3.4', '1.2.3.5'];
+  expect(addresses.filter((value) => matches([{ key: 'user', value }]))).toEqual(['1.2.3.4']);
+});
+
+test('a new rule for all values has a change of its own, even if a wildcard matched them', async () => {
+  const before = nest('t', '{ user=*, 99/day }');
+  const summary = await summarize(before, `${before}, ${nest('t=a')}`);
+  expect(summary?.limits.filter(({ inherited }) => inherited === undefined)).toMatchObject([
+    { rule: 't_a.user', change: 'went from 99/day to 9/day', isAdded: true },
   ]);
 });
 
