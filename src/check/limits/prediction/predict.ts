@@ -2,8 +2,10 @@
 
 import { requiresMoreKeys } from '../../../config/edits/compare-limits.ts';
 import { hasSharedCounter } from '../../../core/counting/shared-counter.ts';
+import { computeShortfall, measureLimit } from '../../../core/limit-size.ts';
 import { formatLimitName } from '../../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import type { Rule } from '../../../core/rules/rule.ts';
 import type { ActiveOverrides } from '../../../customers/overrides/active-overrides.ts';
 import { isConcurrencyCheck } from '../../../limiter/in-flight.ts';
 import { AppliedLimits } from './applied-limits.ts';
@@ -185,11 +187,14 @@ function findLimitGaps(
   const isForced = Boolean(overrides.find(domain)?.forced);
   const isHidden = (checks: typeof after): boolean =>
     checks.length > 0 && (isForced || checks.every(({ rule }) => rule.changedBy === 'override'));
-  // An override can select one of a rule's limits.
-  const stricter = (change?.stricter ?? []).map(({ path }) =>
-    after.filter(({ rule }) => rule.path === path),
-  );
-  if ([after, ...stricter].some(isHidden))
+  // An override can select one of a rule's limits. It hides a cut only if it allows more than the new limit.
+  const isCutHidden = (cut: Rule): boolean => {
+    const checks = after.filter(({ rule }) => rule.path === cut.path);
+    const allowsMore = ({ rule }: (typeof checks)[number]): boolean =>
+      rule.shadowMode || computeShortfall(measureLimit(rule), measureLimit(cut)) > 1;
+    return isHidden(checks) && checks.some(allowsMore);
+  };
+  if (isHidden(after) || change?.stricter.some(isCutHidden))
     return [`an override hides what ${domain} ${name} will reject once the override expires`];
   if (before.some(({ limit }) => limit.isLeased && computeMemoryMs(limit) > durationMs))
     return [`${domain} ${name} is leased, so its count from before the observation is unknown`];

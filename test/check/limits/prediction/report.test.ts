@@ -212,6 +212,7 @@ test.each<Row>([
 ])('%s', check);
 
 const scale = (name: string) => ({ kind: 'scale', rule: name, factor: 100 }) as const;
+const setFast = (requests: number) => ({ kind: 'limit', rule: 'fast', requests }) as const;
 const OPEN = { kind: 'force', mode: 'open' } as const;
 const FOR_BOB = { ...scale(''), descriptor: [{ key: 'user', value: 'bob' }] };
 
@@ -220,6 +221,8 @@ test.each<[string, string, Override['what'], number]>([
   ['of the rule hides a cut', '60/m -> 6/m', scale('user'), 2],
   ['of one limit hides its cut', `${pair(60)} -> ${pair(30)}`, scale('fast'), 2],
   ['of another limit hides nothing', `${pair(60, 9e6)} -> ${pair(60, 8e6)}`, scale('fast'), 0],
+  ['above the cut hides it', `${pair(900)} -> ${pair(600)}`, setFast(601), 2],
+  ['that the edit adopts hides nothing', `${pair(900)} -> ${pair(600)}`, setFast(600), 0],
   ['of one client hides nothing', '90/m -> 60/m', FOR_BOB, 0],
   ['does not hold up a raise', '6/m -> 60/m', OPEN, 0],
 ])('an override %s', (_, edit, override, expected) => {
