@@ -65,6 +65,16 @@ test.each([
   );
 });
 
+test.each([
+  ['day=a;most=a', '2', '1'],
+  ['most=a;day=a', '2', '1'],
+  ['day=a@2;banned=a@0', '2', '0'],
+])('the per-unit headers of %s show the first of the tightest limits', (request, ...values) => {
+  const headers = { response: null, request: null, perUnit: true };
+  const { responseHeaders } = runScenario(FILE, request, { headers }).response;
+  expect(responseHeaders?.map(({ value }) => value)).toEqual(values);
+});
+
 const PROBLEM = 'content-type: application/problem+json';
 const IS_BLOCKED = 'x-ratelimit-blocked: true';
 const BLOCKED = 'This client is blocked. Retrying does not help.';

@@ -96,6 +96,9 @@ describe('the retry delay', () => {
       'add five=a 5, m=a@3;shadow=a@4;five=a@-1;other=a;d=a rejected retry=60',
     'is that of the quota group that is available first':
       'fallback=a;quota=a x2, fallback=a;quota=a rejected retry=3600',
+    'compares quota groups by their slowest limit':
+      'quota=a;spare=a x2, quota=a;spare=a rejected retry=1800, spare=a;quota=a rejected retry=1800',
+    'ignores a full limit that allows a zero-hit check': 'd=a@3, m=a@3;d=a@0 rejected retry=60',
     'ignores a limit without a reading':
       'with cache, m=a@3 rejected, down, m=a;d=a@9 rejected retry=60',
     'knows the cost of a request that the cache rejects':
@@ -128,6 +131,11 @@ test.each([
   - { key: d, rate_limit: { unit: day, requests_per_unit: 1, ${key} } }`;
   const { response: last } = runScenario(file, 'm=a;d=a;other=a', { addsRetryAfter: false });
   expect(last.statuses.map((status) => status.resetSeconds)).toEqual([seconds, REST_OF_DAY, 0]);
+});
+
+test('in quota mode, the reported limit may reset after the retry delay', () => {
+  const { headers } = send('fallback=a;quota=a', 3, RETRY_AFTER);
+  expect([headers.get('retry-after'), headers.get('reset')]).toEqual(['3600', '79200']);
 });
 
 test('the last allowed request reports the limit that resets last', () => {

@@ -25,6 +25,7 @@ describe('buildDynamicMetadata', () => {
       testDescriptor('a=1,b='),
       testDescriptor('c=2', { limit: { requestsPerUnit: 3, unit: Unit.HOUR }, hitsAddend: 0 }),
       testDescriptor('z=0', { limit: { requestsPerUnit: 0, unit: 99 } }),
+      testDescriptor('m=1', { limit: { requestsPerUnit: 1, unit: 0, unitMultiplier: 5 } }),
     ];
     expect(buildDynamicMetadata({ domain: 'd', descriptors, hitsAddend: 2 }, [], false)).toEqual({
       domain: 'd',
@@ -32,6 +33,7 @@ describe('buildDynamicMetadata', () => {
         { entries: ['a=1', 'b='] },
         { entries: ['c=2'], limit: 'requests_per_unit:3  unit:HOUR', hitsAddend: 0 },
         { entries: ['z=0'], limit: 'unit:99' },
+        { entries: ['m=1'], limit: 'requests_per_unit:1  unit_multiplier:{value:5}' },
       ],
       hitsAddend: 2,
     });

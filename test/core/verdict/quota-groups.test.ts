@@ -35,6 +35,7 @@ describe('a request with quotas', () => {
     ['b=x,m=1 b=x,m=1,t=a!', Code.OVER_LIMIT],
     ['b=x,m=1 b=x,m=1,t=a! b=y,m=1', Code.OK],
     ['b=x,m=1! b=y,m=1 b=y,t=a,m=1!', Code.OVER_LIMIT],
+    ['b=x,t=a! b=x,t=b', Code.OVER_LIMIT],
     ['b=x! m=x', Code.OK],
     ['b=x! b=x,m=!', Code.OVER_LIMIT],
     ['b=x,b=y! b=y', Code.OVER_LIMIT],

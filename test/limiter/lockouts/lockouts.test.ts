@@ -10,6 +10,7 @@ import {
 } from '../../../src/customers/records/customer-record.ts';
 import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
 import { KNOWN_LOCKOUTS_MAX, KnownLockouts } from '../../../src/limiter/lockouts/known-lockouts.ts';
+import { LockoutLoader } from '../../../src/limiter/lockouts/lockout-loader.ts';
 import { buildLockoutKey } from '../../../src/limiter/lockouts/lockout-marker.ts';
 import { NearWarnings } from '../../../src/limiter/warnings/near-warnings.ts';
 import { compileDomain, testDescriptor } from '../../support/rules.ts';
@@ -230,6 +231,19 @@ test('a limiter without the code for lockouts fails instead of ignoring the key'
   expect(() => send()).toThrow('before its code was loaded');
 });
 
+test.each([
+  ['no limit has block_for', [false], false],
+  ['one domain has block_for', [false, true], true],
+])('whether the code for lockouts is loaded if %s', async (_, flags, isLoaded) => {
+  const limits = flags.map((locks) => (locks ? LOGIN : 'unit: day, requests_per_unit: 1'));
+  const sets = limits.map((limit) => createReplica(new SharedStore(), limit).world.rules);
+  const all = sets.flatMap(({ domains }) => [...domains.values()]);
+  const domains = new Map(all.map((domain, index) => [String(index), domain]));
+  const loader = new LockoutLoader();
+  await loader.prepare({ version: 1, domains, brokenDomains: new Set() });
+  expect(loader.Lockouts?.name).toBe(isLoaded ? 'Lockouts' : undefined);
+});
+
 describe('overrides', () => {
   const forMinute = (clock: number) => ({ ...TERMS, untilMs: clock + MINUTE });
 
@@ -342,6 +356,15 @@ describe('KnownLockouts', () => {
       known.remember(formatKey(index), createLockout());
     const isKnown = (index: number): boolean => known.find(formatKey(index), Date.now()) !== null;
     expect([0, forgotten - 1, forgotten].map(isKnown)).toEqual([false, false, true]);
+  });
+
+  test('counts the characters of a key once, and only until its lockout has ended', () => {
+    const known = new KnownLockouts();
+    const [a = '', b = '', c = ''] = ['a', 'b', 'c'].map((letter) => letter.repeat(2_000_000));
+    for (const key of [a, a, b]) known.remember(key, createLockout());
+    known.find(b, Date.now() + MINUTE);
+    known.remember(c, createLockout());
+    expect(known.listKeys().map((key) => key[0])).toEqual(['c', 'a']);
   });
 });
 

@@ -12,7 +12,7 @@ const FILE = `descriptors:
   - { key: local, on_store_failure: local, rate_limit: { ${LOCKS} } }
   - { key: closed, on_store_failure: closed, rate_limit: { ${LOCKS} } }
   - { key: bucket, rate_limit: { ${DAILY}: 2, algorithm: token_bucket, block_for: 1m } }
-  - { key: daily, rate_limit: { ${DAILY}: 2, block_for: 1m } }
+  - { key: daily, on_store_failure: local, rate_limit: { ${DAILY}: 2, block_for: 1m } }
   - { key: site, rate_limit: { ${DAILY}: 9 } }
   - { key: pool, quota_mode: true, rate_limit: { ${DAILY}: 9 } }
   - { key: tokens, rate_limit: { ${DAILY}: 1, algorithm: token_bucket } }
@@ -74,6 +74,10 @@ describe('during a lockout', () => {
       'trial=a@3 lockout, +1m, trial=a;site=a, count trial=a 1, count site=a 1',
     'the client waits for a bucket to cover its cost':
       'bucket=a@2, bucket=a rejected lockout retry=43200, bucket=a rejected retry=43200, bucket=a@2 rejected retry=86400, bucket=a@0 rejected retry=43200',
+    'the client waits for a counter only if its cost does not fit': `with charge: all_or_nothing, daily=a,
+      daily=a,weir_cost=upfront@2 rejected lockout retry=79200, daily=a rejected retry=60`,
+    'the client waits for the fallback only if its count is over the limit':
+      'daily=a@3 rejected lockout, down, daily=a rejected retry=60, daily=b@3 rejected lockout retry=79200',
     'overload saves the store calls, and keeps the wait for the counter': `with overload, daily=a@3 rejected lockout,
       +999ms, daily=a rejected calls=0 retry=79200, daily=a;site=a rejected calls=1, +1ms, daily=a rejected calls=2`,
     'a replica remembers the end from a reading': `${lockOut('local')}, b: local=a rejected, +1s, b: local=b, down,
