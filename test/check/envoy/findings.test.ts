@@ -64,6 +64,8 @@ testRows('filters', [
   ["Istio's cluster", { ...setting(callCluster(ISTIO)), cluster: { name: ISTIO } }, 'appProtocol'],
   ['another service', setting({}, OTHER), '^cluster', '^no-rule: .*calls another service'],
   ['another domain', setting({}, { domain: 'a/b' }), "^unknown-domain: .*'a/b'"],
+  ['a mistyped domain', setting({ domain: 'shopp' }), "^unknown-domain: .*or use 'shop'$"],
+  ['one domain in two services', setting({}, GOOGLE)],
   ['two unknown domains', setting({ domain: 'a' }, { domain: 'b' }), "domain 'a'", "domain 'b'"],
   ["a route's domain", { host: override(perRoute({ domain: 'a' })) }, '^unknown-domain'],
   ['scoped routes', { manager: { scoped_routes: {} } }, '^unverified: .*scoped'],
@@ -151,6 +153,10 @@ testRows('items', [
   ['no header', sending(USER, item(readHeader(''))), '^invalid: .*Set its header_name'],
   ['a stage in an override', sending({ ...USER, stage: 1 }), '^invalid: .*Remove stage'],
   ['a misplaced list', { routes: [{ ...typedList(USER), rateLimits: [TENANT] }] }, 'no listener'],
+  ['an unused stage', plain(USER, { ...TENANT, ...STAGE }), '^never-sent: .*no filter has stage 1'],
+  ['a list for another name', { host: override(perRoute(HOST), 'a') }, "no filter is named 'a'"],
+  ['a disabled filter', DISABLED, '^never-sent: .*the filter is disabled', '^unreached'],
+  ['a shadowed route', { routes: [typedList(USER), typedList(TENANT)] }, 'first. Merge or reorder'],
   ['a list in metadata', { host: { metadata: HOST } }],
   ['a text for a list', { host: { rate_limits: 'user' } }, 'must be a list of maps'],
   ["the local filter's item", { ...using(LOCAL, LIMITER), routes: [plainList(USER, TENANT)] }],
@@ -235,6 +241,8 @@ testRows('rules', [
   ['any source_cluster', listed(SOURCE, 'source_cluster', {})],
   ['one source_cluster', listed(SOURCE, 'source_cluster', { value: 'a' }), '--service-cluster'],
   ['a shadow limit without a check', limiting(sending(COST), rule('user', { shadow_mode: true }))],
+  ['a cost on another route', { routes: [at('/a', typedList(CHECK)), typedList(COST)] }],
+  ['a check that another filter charges', setting({}, { rate_limits: [CHECK] })],
   ['an exemption without a cost', limiting(sending(CHECK), rule('user', UNLIMITED))],
   ['a refund instead of a cost', sending(CHECK, { ...COST, ...REFUND }), 'only with a cost of 0'],
   ['a release from another key', releasing(release(FILTER, 'a')), '^unpaired: .*Set metadata_key'],
@@ -318,6 +326,33 @@ testRows('inputs', [
   ['a doubtful path and a new key', withKey({ ...PREFIX, ...NEW_KEY }), '^missing-input: .*key'],
 ]);
 
+const inBlog = (...rate_limits: object[]) => buildFilter({ domain: 'blog', rate_limits }, 'blog');
+const inShop = (...rate_limits: object[]) => buildFilter({ rate_limits });
+const withBlog = (variant: Variant, blog = shop(rule('user'))): Variant => ({
+  routes: [{}],
+  ...variant,
+  limits: [cases.getLimits(variant), { ...blog, domain: 'blog' }],
+});
+const [UNPAID, UNCHECKED] = ['^unpaired: .*a cost of 0', '^unpaired: .*only after the response'];
+const BLOG = buildFilter({ domain: 'blog' });
+const BOTH_DOMAINS = using(LIMITER, BLOG);
+const PAYER = buildFilter({ rate_limits: [COST] }, 'payer');
+const FAR_RELEASE = { ...SLOTS, ...using(inShop(TENANT), inBlog(release(FILTER))) };
+const FAR_KEY = requiring('tenant', using(inShop(USER), inBlog(TENANT)));
+const FAR_CALL = later(KEY, inBlog(item(KEY)), LIMITER, mutate({ append: KEY_VALUE }));
+
+testRows('two domains', [
+  ['one descriptor in each', withBlog({ ...BOTH_DOMAINS, ...plain(USER) })],
+  ['an item for each', withBlog({ ...BOTH_DOMAINS, ...plain(USER, TENANT) }, shop(rule('tenant')))],
+  ['an unused one', withBlog(plain(USER)), "^unreached: .* for the domain 'blog'"],
+  ['a pair in each', withBlog(using(inShop(CHECK, COST), inBlog(CHECK, COST)))],
+  ['half a pair in each', withBlog(using(inShop(CHECK), inBlog(COST))), UNPAID, UNCHECKED],
+  ['a cost in only one', withBlog({ ...sending(CHECK), filters: [LIMITER, BLOG, PAYER] }), UNPAID],
+  ['a release in the other', withBlog(FAR_RELEASE, SLOTS.limits), '^unpaired: .*no item releases'],
+  ['a required key in the other', withBlog(FAR_KEY, shop(rule('tenant'))), '^required-key'],
+  ['a changed header that only the other reads first', withBlog(FAR_CALL)],
+]);
+
 const ADDRESS = { remote_address: {} };
 const byAddress = (...filters: object[]): Variant =>
   limiting(send(ADDRESS, ...filters), rule('remote_address'));
@@ -332,6 +367,7 @@ const afterKeys = (action: object, key: string): Variant =>
   );
 const KEYS_LAST = using(LIMITER, apiKeys(false));
 const OLD_REGEX = { name: ':path', safe_regex_match: { regex: '/a' } };
+const pathLike = (regex: string): object => under({ safe_regex: { regex } });
 const OMIT = 'omit or change x-.* Set the header during authentication';
 const EXACT = { name: ':path', exact_match: '/a' };
 
@@ -370,6 +406,11 @@ test.each<Row>([
   ['a cost in KiB', costing("%CEL(int(request.headers['content-length']) / 1024 + 1)%")],
   ['an old exact matcher', sending(matching([A, { name: ':path' }, EXACT])), 'evades this matcher'],
   ['an old expression', sending(matching([OLD_REGEX])), 'evades this matcher'],
+  ['a suffix', sending(under({ suffix: '.json' })), 'evades this matcher'],
+  ['an expression for one segment', sending(pathLike('/a/[^/?]+')), 'evades this matcher'],
+  ['an expression with a fixed end', sending(pathLike('/a/.*/b')), 'evades this matcher'],
+  ['an expression with an open end', sending(pathLike('^/a(/[^/#]+)?$'))],
+  ['an expression that lists ?', sending(pathLike('/a[/#?]b'))],
   ['an inverted matcher', sending(matching([{ ...EXACT, invert_match: true }]))],
   ['a negated matcher', sending(matching([EXACT], false))],
   ['a matcher for another header', sending(matching([{ ...EXACT, ...A }]))],

@@ -21,6 +21,7 @@ import {
   mentioning,
   plainList,
   rule,
+  type Setup,
   shop,
   TENANT,
   toMessage,
@@ -100,6 +101,10 @@ const gateway = (kind: string, apiVersion = 'gloo.solo.io/v1'): object => ({
 });
 const withRoutes = (fields: object): object[] => [{ resources: [listener, fields, ...clusters] }];
 const NO_CLUSTER = 'unverified: cannot verify the cluster';
+const beside = (setup: Setup): object[] => [bootstrap, buildBootstrap(setup)];
+const UNKNOWN = { routes: [plainList(item({ cookie: {} })), {}] };
+const INACTIVE = ['bootstrap', 'static_route_configs', 'warmingState', 'dynamic_warming_clusters'];
+const STALE = INACTIVE.map((name) => ({ [name]: buildListener({ filters: [] }) }));
 
 test.each<[string, unknown[], ...string[]]>([
   ['xDS files without the static clusters', [xds], NO_CLUSTER],
@@ -122,9 +127,25 @@ test.each<[string, unknown[], ...string[]]>([
   ['a policy without limits', [bootstrap, gateway('BackendTrafficPolicy')]],
   ['only other objects', [gateway('Service')], 'unreadable: .* the input has no Envoy listener'],
   ['a second listener', [bootstrap, buildListener({ filters: [] })], '^evasion: this listener has'],
+  ['the inactive parts of a dump', [[bootstrap, ...STALE]]],
+  ['a copy that sends nothing', beside({}), "^assumed: these routes do not send 'user="],
+  ['such a copy in the same file', [beside({})]],
+  ['such a copy for another domain', beside({ filters: [buildFilter({ domain: 'a' })] })],
+  ['such a copy under another name', [bootstrap, [buildListener({}, 'a'), ...clusters]]],
+  ['a copy without routes', beside({ routes: [] })],
+  ['a copy with an unknown action', beside(UNKNOWN), '^unverified: .*unknown action'],
   ['only a cluster', [clusters], '^no-filter'],
 ])('the findings on %s', (_, configs, ...texts) => {
   expectFindings(analyze(LIMITS, ...configs), texts);
+});
+
+test.each([
+  [{ address: { socket_address: { port_value: 80 } } }, 'port 80'],
+  [{}, 'port unknown'],
+])('names a listener with only %j and a default chain', (fields, name) => {
+  const [default_filter_chain] = bootstrap.static_resources.listeners[0].filter_chains;
+  const report = analyze({ domain: 'blog' }, { ...fields, default_filter_chain });
+  expect(report.routes).toMatchObject([{ listener: name, descriptors: [{ knownDomain: false }] }]);
 });
 
 test('reports the ConfigMaps of a manifest that is too large to read them', () => {

@@ -92,6 +92,19 @@ describe('--allow', () => {
     expect([code, text]).toEqual([1, expect.stringMatching(/1 warning, 1 allowed$/)]);
   });
 
+  const UNUSED = { limits: LIMITS, envoy: buildBootstrap({}) };
+  const UNKEYED = { limits: { ...LIMITS, required_keys: ['org'] }, envoy: CORRECT };
+
+  test.each([
+    ['unreached:shop', 0, UNUSED],
+    ['unreached:blog', 1, UNUSED],
+    ['required-key:/', 0, UNKEYED],
+    ['required-key:shop', 1, UNKEYED],
+  ])('%s exits with %i for a whole domain or route', async (text, expected, own) => {
+    const { code } = await run(own, `DIR/limits --envoy DIR/envoy --strict --allow ${text}`);
+    expect(code).toBe(expected);
+  });
+
   test("accepts a limits file's warnings, but not its errors", async () => {
     const line = 'DIR/limits --strict --allow limits-file:DIR/limits';
     const limits = `${stringify(LIMITS)}---\ndomain: ignored\n`;

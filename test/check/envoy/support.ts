@@ -148,12 +148,13 @@ export const toMessage = (input: unknown): Message =>
 
 const parsedLimits = new Map<string, CheckedLimits>();
 
-/** Runs the check without the CLI and the disk. An input that is not a string becomes JSON, which parses fastest. */
+/** Runs the check without the CLI and the disk. An input that is not a string becomes JSON, which parses fastest. `limits` may list files. */
 export function analyze(limits: unknown, ...configs: unknown[]): Report {
   const text = toText(limits);
-  const checked = parsedLimits.get(text) ?? new CheckedLimits([{ file: 'limits', text }], false);
+  const texts = [limits].flat().map((own, i) => ({ file: `limits${i}`, text: toText(own) }));
+  const checked = parsedLimits.get(text) ?? new CheckedLimits(texts, false);
   parsedLimits.set(text, checked);
-  expect(checked.outcomes[0]?.problems).toEqual([]);
+  expect(checked.outcomes.flatMap(({ problems }) => problems)).toEqual([]);
   const files = configs.map((config, index) => ({ file: String(index), text: toText(config) }));
   const { routes, findings } = checkEnvoy(files, checked, () => false);
   const problems = findings.filter(({ severity }) => severity !== 'note');

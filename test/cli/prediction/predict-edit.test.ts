@@ -116,6 +116,7 @@ test.each<[string, string, Setup, number, string]>([
   const { code } = checkMaxRejected(history, prediction, 0.1);
   expect([code, text]).toEqual([expectedCode, expect.stringContaining(expected)]);
   expect(prediction?.clients.countUnknown).toEqual([]);
+  expect(prediction?.isShadowMode).toBe(setup.page?.isShadowMode === true);
   expect(prediction?.isOnlyLoosened).toBe(edit === RAISE && setup.isCurrent !== false);
   expect(prediction?.isServerTooOld === true).toBe(setup === TOO_OLD);
 });
@@ -157,4 +158,25 @@ test.each<[string, number[], number[], number, number]>([
   const weights = [...repeat(whole, 1), ...repeat(rates.length - whole, oneIn)];
   expect(oneIn).toBe(expectedOneIn);
   expect(busiest.map(({ descriptor }) => descriptor.weight)).toEqual(weights);
+});
+
+test.each<[string, Setup, number]>([
+  ['a sample that is 5 s late', { lateMs: 5000 }, 9000],
+  ['a last attempt that loses 2%', { rates: [49], dropped: [9, 9, 9, 1] }, 9000],
+  ['300,000 calls in 4 polls', { rates: [75_000] }, 3000],
+  ['more calls than that', { rates: [75_001] }, 2000],
+])('%s leaves no gap in an observation of up to 9 s', async (_, setup, expectedMs) => {
+  const server = createServer(setup);
+  const options = { ...server, domains: ['shop'], durationMs: 9000 };
+  const { gaps, traffic } = await observeTraffic(server, options);
+  expect([gaps, traffic.durationMs]).toEqual([[], expectedMs]);
+});
+
+test('counts down to the end, and keeps the time of each request', async () => {
+  const [server, shown] = [createServer({}), [] as string[]];
+  const report = (text: string) => void shown.push(text);
+  const options = { ...server, report, domains: ['shop'], durationMs: 2000 };
+  const { traffic } = await observeTraffic(server, options);
+  expect(traffic.requests.map(({ atMs }) => atMs)).toEqual([0, 1, 1000, 1001]);
+  expect(shown).toEqual([6, 5, 4, 3, 2, 1].map((left) => `observing traffic: ${left} s left`));
 });

@@ -5,6 +5,8 @@ const QUOTA = 'key: user, quota_mode: true';
 const VIP = 'vip 9/d replaces: [{ name: ip }]';
 const [IP, LOWER_IP] = ['ip 5/d name: ip', 'ip 1/d name: ip'];
 const ATOMIC = 'charge: all_or_nothing';
+const poolBy = (requests: number, isOuter: boolean) =>
+  `{ key: org, value: a*, share_threshold: ${isOuter}, descriptors: [${rule(requests, `key: user, value: a*, share_threshold: ${!isOuter}`)}] }`;
 
 /** A `loosened` edit passes unchecked. The history can pass a `resized` limit, and can only fail an `altered` one. */
 test.each([
@@ -30,6 +32,7 @@ test.each([
   ['a raise with another algorithm', '60/m -> 90/m sliding', 'altered'],
   ['a raise with a lower plan', '60/m plans: { pro: 900 } -> 90/m plans: { pro: 99 }', 'altered'],
   ['a raise that pools the clients', `user=a* 60/m -> ${rule(90, POOL)}`, 'altered'],
+  ['a raise that pools another level', `${poolBy(60, true)} -> ${poolBy(90, false)}`, 'altered'],
   ['a cut with a required key', '60/m -> required_keys: [org]; 59/m', 'altered'],
   ['a raise with a required key', '60/m -> required_keys: [org]; 90/m', 'observed'],
   ['a raise that counts rejections', `${ATOMIC}; 60/m -> 90/m`, 'observed'],

@@ -13,7 +13,7 @@ import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../src/core/counting/limit-
 import { EMPTY_RECORD } from '../../../../src/customers/records/customer-record.ts';
 import { GetTrafficHistoryResponseSchema } from '../../../../src/gen/weir/admin/v1/traffic_pb.ts';
 import { readCommands } from '../../../support/docs/commands.ts';
-import { limits, parseEdit } from './short-limits.ts';
+import { limits, pair, parseEdit } from './short-limits.ts';
 import { SimulatedFleet, type TrafficSource } from './simulated-fleet.ts';
 
 const MONDAY = Date.UTC(2026, 5, 1);
@@ -86,6 +86,7 @@ test.each<[string, string, number, Hour[], number, string]>([
   ['another window', '600/m -> 32/h', 1, BUSY, 2, 'cannot predict this edit'],
   ['a shared counter', 'a=b 32/m -> a=b 100/h', 1, [hour(0, 1000, 300)], 1, 'at least 50%'],
   ['no history', 'ip 600/m -> ip 32/m', 1, QUIET, 2, '--for 0 skips the observation|'],
+  ['a longer limit of the rule too', `${pair(60)} -> ${pair(30, 999)}`, 1, QUIET, 2, '--for 0'],
   ['a new rule too', `${CUT}; ip 6/m`, 1, QUIET, 2, '--for 0 skips'],
   ['a raise too', 'ip 6/m; 600/m -> ip 9/m; 32/m', 1, QUIET, 0, 'History of shop user since'],
   ['a new required key', '-> required_keys: [org]', 1, QUIET, 2, '--for 0 skips'],

@@ -3,7 +3,9 @@ import { expect, test } from 'vitest';
 import {
   type Activity,
   countRegulars,
+  isClearlyOver,
   projectRate,
+  startsFromStoredCount,
 } from '../../../../src/check/limits/prediction/projection.ts';
 import type { Rule } from '../../../../src/core/rules/rule.ts';
 import { parseEdit } from './short-limits.ts';
@@ -21,6 +23,11 @@ const SHARED = { isShared: true };
 const stored = (used: number | undefined, minutesLeft: number, isLockedOut = false) => ({
   stored: { rule: 'user', used, resetMs: 60_000 * minutesLeft, isLockedOut },
 });
+
+function createActivity(text: string, more: Partial<Activity>): Activity {
+  const [{ limit }] = parseEdit(`-> ${text}`).all.flatMap(({ next }) => next) as [Rule];
+  return { ...STEADY, isEvenlyPaced: true, limit, ...more };
+}
 
 /** The last two numbers are the lasting rate at each end of the range, as a multiple of the observed rate. */
 test.each<[string, string, Partial<Activity> & { regulars?: number }, number, number]>([
@@ -51,8 +58,7 @@ test.each<[string, string, Partial<Activity> & { regulars?: number }, number, nu
   ['an unread count shows no rate', '9/h', stored(undefined, 21), 0, 1],
   ['the observation replaces a short count', '9/m', { ...stored(50, 0.5), ...BURST }, 0, 0],
 ])('%s', (_, text, { regulars = 0, ...more }, low, high) => {
-  const [{ limit }] = parseEdit(`-> ${text}`).all.flatMap(({ next }) => next) as [Rule];
-  const activity = { ...STEADY, isEvenlyPaced: true, limit, ...more };
+  const activity = createActivity(text, more);
   expect(projectRate(activity, regulars, 60_000, 'low')).toBeCloseTo(low);
   expect(projectRate(activity, regulars, 60_000, 'high')).toBeCloseTo(high);
 });
@@ -70,4 +76,23 @@ test.each([
     { firstMs, lastMs, requests },
   ] as Activity[];
   expect(countRegulars(activities, 60_000)).toBe(expected);
+});
+
+test.each([
+  ['an even pace', true, 64],
+  ['an uneven pace, which gets two standard deviations', false, 80],
+])('the most requests that do not clearly exceed 64 at %s', (_, isEvenlyPaced, most) => {
+  const isOver = (requests: number) =>
+    isClearlyOver(createActivity('128/m', { requests, hits: 2 * requests, isEvenlyPaced }), 60_000);
+  expect([isOver(most), isOver(most + 1)]).toEqual([false, true]);
+});
+
+test.each([
+  ['a passing client of an hourly limit', '9/h', false, true],
+  ['a lasting client of an hourly limit', '9/h', true, false],
+  ['a passing client of a sliding window', '9/d sliding', false, true],
+  ['a lasting client of a daily limit', '9/d', true, true],
+])('whether the stored count applies to %s', (_, text, isLasting, expected) => {
+  const activity = createActivity(text, stored(5, 30));
+  expect(startsFromStoredCount(activity, isLasting, 60_000)).toBe(expected);
 });

@@ -72,6 +72,11 @@ const network = (requests: number) => rule(requests, 'key: ip, cidr: [10.0.0.0/8
 const SWAP = '30/m; user=bob 60/m -> 60/m; user=bob 30/m';
 const TYPO = 'user=ann 90/m -> user=anne 90/m';
 const ATOMIC = 'charge: all_or_nothing; site=all 30/m';
+const unblock = (site: number) =>
+  `charge: all_or_nothing; site=all ${site}/m; 15/m -> charge: all_or_nothing; site=all ${site}/m; 999/m`;
+const FAST = [send('site=all + user=ann', { rate: 5 })];
+const REPORT = send('site=all', { kind: 'reported' }).descriptors;
+const MIXED = { ...ANN, descriptors: [...REPORT, ...ANN.descriptors] };
 
 test.each<Row>([
   ['exactly the maximum', '60/m -> 54/m', [ANN], 0, 'AFTERWARD|shop user 1 0% 10%|'],
@@ -80,6 +85,8 @@ test.each<Row>([
   ['a gain offsets no loss', SWAP, [ANN, BOB], 1, 'bob 1 0% 50%|shop user 1 50% 0%|'],
   ['calls outside the observation', '60/m -> 30/m', [ann({ from: -9, to: 69 })], 1, ' 1 0% 50%|'],
   ['a rare request', '60/m -> 0/m', [ONCE], 1, 'user <0.1 0% 100%|'],
+  ['a request every 10 s', '60/m -> 0/m', [ann({ to: 6 })], 1, 'user 0.1 0% 100%|'],
+  ['a request beside a reported cost', '60/m -> 30/m', [MIXED], 1, 'user 1 0% 50%|'],
   ['a share of 1%', '999/m -> 297/m', [ann({ rate: 5 })], 0, '5 0% 1%| most affected: user=ann'],
   ['a share below 1%', '999/m -> 298/m', [ann({ rate: 5 })], 0, 'user 5 0% <1%|'],
   ['a share of 99%', '999/m -> 3/m', [ann({ rate: 5 })], 1, 'user 5 0% 99%|'],
@@ -87,7 +94,7 @@ test.each<Row>([
   ['a cut without traffic', '60/m -> 6/m', [], 2, '10%: no prediction for shop user|'],
   ['a cut with only refunds', '60/m -> 6/m', [ann({ kind: 'refund' })], 2, 'no requests were'],
   ['a raise without traffic', '60/m -> 60/s', [], 0, ':|Not predicted, because no requests were'],
-  ['a mistyped value frees a client', TYPO, [ANN], 2, 'user=ann 1 0% no limit|Not predicted'],
+  ['a mistyped value frees a client', TYPO, [ANN], 2, 'D|shop user=ann 1 0% no limit|Not pred'],
   ['a mistyped value has no traffic', TYPO, [ANN], 2, 'no requests were seen: shop user=anne|'],
   ['a removed exception', '6/m; user=ann 90/m -> 6/m', [ANN], 1, 'shop user=ann 1 0% 90%|'],
   ['a new exception', '90/m -> 90/m; user=ann 6/m', [ANN, BOB], 1, 'user=ann 1 0% 90%|weir'],
@@ -100,6 +107,8 @@ test.each<Row>([
   ['two of several limits', `${pair(60)} -> ${pair(30, 99_998)}`, [ANN], 1, 'shop user 1 0% 50%|'],
   ['two descriptors', '60/m; site 6/m -> 59/m; site 6/m', [BOTH], 0, 'user 1 0% 2%|'],
   ['a side effect', `${ATOMIC}; 15/m -> ${ATOMIC}; 60/m`, [BOTH], 1, 'site=all 1 0% 50%|shop user'],
+  ['a side effect of 1%', unblock(297), FAST, 0, 'AFTERWARD|shop site=all 5 0% 1%|shop user'],
+  ['a smaller side effect', unblock(298), FAST, 0, 'AFTERWARD|shop user 5 95% 0%|'],
   ['supplied limits in a new domain', 'none ->', [ANN, SUPPLIED], 1, 'shop user 2 0% 25%|'],
   ['supplied limits in a removed domain', '-> none', [SUPPLIED], 0, 'shop user 1 50% no limit|'],
   ['some supplied limits', '60/m ->', [BOB, SUPPLIED], 0, '2 25% 25%| 1 requests/s lose their'],
@@ -124,9 +133,12 @@ const lasting = (user: string, from: number, inFlight = 0) => [
   send(`user=${user}`, { kind: 'release', from, inFlight: inFlight + Math.floor(from) + 1 }),
 ];
 const SLOW_AND_FAST = [...lasting('ann', 2, 3), ...lasting('bob', 0.5)];
+const LATE = [ann({ from: 30, inFlight: 2 }), ann({ from: 30, kind: 'release' })];
 
 test.each<Row>([
   ['is new', '-> 1 slots', [ANN], 2, 'how long requests last: shop user (concurrent)|'],
+  ['knows the duration of only one client', '-> 1 slots', [...LATE, BOB], 2, 'how long requests'],
+  ['has a late client', '9 slots -> 1 slots', LATE, 1, ' 0.5 0% 50%|'],
   ['is cut', '9 slots -> 1 slots', lasting('ann', 2), 1, ' 1 0% 50%|'],
   ['is raised', '1 slots -> 2 slots', lasting('ann', 2), 0, ' 1 50% 0%|'],
   ['has slow requests', '9 slots -> 1 slots', SLOW_AND_FAST, 1, 'most affected: user=ann (80%)|'],
@@ -170,6 +182,7 @@ test.each<Row>([
   ],
   ['a visitor that may return', '-> 1439/d', [ONCE], 2, 'shop user has no stored counts yet'],
   ['a visitor that could return each minute', '-> 1440/d', [ONCE], 0, ' 0% 0%|'],
+  ['one of two visitors', '-> 1440/d', [ONCE, send('user=bob', { to: 2 })], 2, 'no stored counts'],
   ['a visitor in shadow mode', '-> shadow 20/d', [ONCE], 0, 'return after more than 60 s are not'],
   ['a visitor of a short window', '-> 1/m', [ONCE], 0, ' 0% 0%|'],
 ])('beyond the observation: %s', check);
@@ -182,6 +195,7 @@ test.each<Row>([
   ['follows 30 s of requests', '-> 30/m block_for: 1m', [ANN], 1, ' 0% 67%|'],
   ['follows 30 minutes of requests', `-> site=all 1800/h ${LOCKOUT}`, [SITE], 1, ' 0% 67%|'],
   ['the client may not outlast', `-> 30/m ${LOCKOUT}`, [ANN], 1, ' 0% 50% to >99%|'],
+  ['one request starts', '-> site=all 59/m block_for: 1m', UNEVEN, 1, ' 1 0% 50%|'],
   ['repeats often', '-> 1/s block_for: 4s', [ann({ rate: 2 })], 1, ' 2 0% 80%|'],
   ['keeps running', `60/m ${LOCKOUT} -> 90/m ${LOCKOUT}`, lockedOut(60_001), 0, ' 100% 100%|'],
   ['ends', `60/m ${LOCKOUT} -> 90/m ${LOCKOUT}`, lockedOut(60_000), 0, ' 0% 0%|'],
@@ -190,6 +204,7 @@ test.each<Row>([
 
 const crowd = (kind: string) => ['a1', 'a2'].map((id) => send(`user=${id}`, { kind, weight: 10 }));
 const [CROWD, SAMPLED] = [crowd('request'), [SITE, ann({ weight: 2 })]];
+const [NESTED, FOREIGN] = [send('id=1,user=a', { weight: 2 }), ann({ weight: 2, domain: 'blog' })];
 const POOL_CUT = `${rule(9000, POOL)} -> ${rule(600, POOL)}`;
 const KEYED = 'required_keys: [user]';
 
@@ -208,6 +223,8 @@ test.each<Row>([
   ],
   ['a key that sampling hides', `-> ${KEYED}`, SAMPLED, 2, 'which requests lack a required key'],
   ['a key that no sample has', '-> required_keys: [usr]', SAMPLED, 1, ' 1 0% 100%|'],
+  ['a key in a longer sampled descriptor', `-> ${KEYED}`, [SITE, NESTED], 2, 'lack a required key'],
+  ['a key that another domain samples', `-> ${KEYED}`, [SITE, FOREIGN], 1, 'site 1 0% 100%|'],
   ['a key that stays required', `${KEYED} -> ${KEYED}; site=all 54/m`, SAMPLED, 0, ' 1 0% 10%|'],
 ])('%s', check);
 
@@ -244,6 +261,36 @@ test('lists the clients whose outcome changes, the busiest first', () => {
     { rule: 'site_all', clientsAffected: 0 },
     { rule: 'ip', newlyRejected: { low: 0, high: 0 }, isOnlyLoosened: true },
   ]);
+});
+
+test.each<[string, string, CallGroup, object]>([
+  ['loses 1%', '999/m -> 297/m', ann({ rate: 5 }), { wouldBeRefused: ['shop user=ann'] }],
+  ['loses less', '999/m -> 298/m', ann({ rate: 5 }), { wouldBeRefused: [] }],
+  ['has a known count', '99/d -> 98/d', ONCE, { countUnknown: [] }],
+  ['has no count', 'ip 99/d -> ip 98/d', OFFICE, { countUnknown: [] }],
+])('the lists for a client that %s', (_, edit, calls, lists) => {
+  expect(diff(edit, [calls]).prediction.clients).toMatchObject(lists);
+});
+
+test('a limit that is not edited has its own path, and its name may recur in another domain', () => {
+  const { prediction } = diff(unblock(30), [BOTH]);
+  expect(prediction.limits).toMatchObject([{ rule: 'site_all' }, { rule: 'user' }]);
+  const limits = prediction.limits.flatMap((limit) => [limit, { ...limit, domain: 'blog' }]);
+  expect(formatPrediction({ ...prediction, limits }).join()).not.toContain('(site_all)');
+});
+
+test.each([
+  ['has no stored counts', '', '1439/d', 5],
+  ['has no stored counts', '', '0/d', 0],
+  ['was not compared', '99/d', '98/d', 5],
+  ['prediction is incomplete', `99/d ${LEASED}`, `98/d ${LEASED}`, 5],
+])('the lines with "%s" for 6 limits from "%s" to %s', (text, old, next, count) => {
+  const keys = 'abcdef'.split('');
+  const list = (limit: string) => keys.map((key) => limit && `${key} ${limit}`).join(';');
+  const counts = keys.map((key) => ({ rule: key, resetMs: 1, isLockedOut: false }));
+  const calls = keys.map((key) => send(`${key}=1`, { to: 1, counts }));
+  const { lines } = diff(`${list(old)} -> ${list(next)}`, calls);
+  expect(lines.filter((line) => line.includes(text))).toHaveLength(count);
 });
 
 test('long lists are cut short', () => {
