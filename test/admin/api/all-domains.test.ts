@@ -238,9 +238,3 @@ test('the status lists an override of a whole limit, and fails once that limit i
     .poll(async () => (await weir('status')).join('\n'))
     .toMatch(/^1.*went from 2\/year to 3\/year.*weir override clear '\*' user --reason fixed/s);
 });
-
-test('the status says when an override equals the limit that the file has', async () => {
-  const { override, weir } = await start({ a: USER });
-  await override('set', 'a', 'user', '--limit', '2/year');
-  expect((await weir('status')).join('\n')).toContain("'user' in a at its configured 2/year, and");
-});

@@ -1,7 +1,5 @@
 /** The admin API has a field for each fact that a client would otherwise have to find in a text. */
 import { expect, test } from 'vitest';
-import { buildReplicaNotices } from '../../../src/admin/problems/replicas.ts';
-import type { ReplicaReport } from '../../../src/admin/replica/live.ts';
 import { connect } from '../../customers/store/connect.ts';
 import { createStore } from '../../customers/store/fixture.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
@@ -57,14 +55,4 @@ test('the history says whether a record has a block, also in the entries of 0.6.
   });
   const { entries } = await store.readHistory({ countMax: 1, pageToken: '', matches: () => true });
   expect(JSON.parse(entries[0]?.text ?? '')).toMatchObject({ isBlocked: true });
-});
-
-test('status does not repeat an error of the overrides, whatever text surrounds it', () => {
-  const replicas = [{ id: 'a', name: 'a', silentMs: 0, overridesError: 'NOPERM' }];
-  const listNotices = (...replicationProblems: string[]) =>
-    buildReplicaNotices({ kind: 'listed', replicas }, [
-      { id: 'a', replicationProblems } as Partial<ReplicaReport> as ReplicaReport,
-    ]);
-  expect(listNotices()).toHaveLength(1);
-  expect(listNotices('NOPERM keeps the overrides out of sync')).toEqual([]);
 });

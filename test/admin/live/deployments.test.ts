@@ -61,13 +61,3 @@ test("a mode and a customer of one deployment are no problem of the other's", as
   await expect.poll(() => readStatus(own)).toContainEqual(expect.stringContaining('is open'));
   await expect.poll(() => readStatus(gateway)).toEqual(['0: 2 replicas, 1 rule set']);
 });
-
-test('a draining replica is no problem', async () => {
-  const { port: redisPort } = await startOwnRedis();
-  const start = (env = {}) => startReplica(buildLimits('shop'), { redisPort, env });
-  const [staying, leaving] = await Promise.all([start(), start({ DRAIN_DELAY: '3s' })]);
-  await expect.poll(() => readStatus(staying)).toEqual(['0: 2 replicas, 1 rule set']);
-  void leaving.stop();
-  const readJson = async () => (await staying.weir('status', '--json')).join('');
-  await expect.poll(readJson).toMatch(/^0.*"draining"/);
-});

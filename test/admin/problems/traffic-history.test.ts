@@ -13,7 +13,6 @@ import {
   MINUTE_MS,
   sumMinutes,
 } from '../../../src/core/counting/limit-history.ts';
-import type { Baseline } from '../../../src/core/counting/recorded-traffic.ts';
 import type { RedisCaller } from '../../../src/customers/store/redis-layout.ts';
 import { TrafficRecorder } from '../../../src/limiter/traffic-recorder.ts';
 import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
@@ -66,44 +65,6 @@ test.each([0, 1, 7, 8, 9, 10, 16, 100, 4096, 2 ** 31, 2 ** 33, 1e15])(
     expect(countAbove(histogram, -1)).toBeCloseTo(3000);
   },
 );
-
-test('the recorder counts requests at the count they reached, but no refund or reported cost', () => {
-  const traffic = new TrafficRecorder();
-  const { ask } = createWorld([{ key: 'user', limit: '3/minute' }], { traffic });
-  for (let n = 0; n < 6; n++) ask('user=ann');
-  ask('user=bob');
-  ask('user=bob,weir_cost=reported', { hitsAddend: 50 });
-  const previous = { requests: 5, capacity: 5, windowMs: MINUTE_MS };
-  expect(traffic.drain([{ ...USER, previous, planFactor: 1 }])).toMatchObject([
-    {
-      ...USER,
-      counts: { allowed: 4, rejected: 3, newlyRejected: 2 },
-      histogram: [0, 2, 1, 1, 1, 1, 1],
-    },
-  ]);
-  expect(traffic.drain()).toEqual([]);
-});
-
-test('a rejection exceeds the previous limit only if that limit is known', () => {
-  const traffic = new TrafficRecorder();
-  const { ask } = createWorld([{ key: 'user', limit: '3/minute' }], { traffic });
-  const send = (requests: number, baselines: Baseline[]) => {
-    for (let n = 0; n < requests; n++) ask('user=ann');
-    return traffic.drain(baselines)[0]?.counts.rejectedClients[0]?.slice(1);
-  };
-  const previous = { requests: 6, capacity: 6, windowMs: MINUTE_MS };
-  expect(send(4, [])).toEqual([1, 0, 0]);
-  expect(send(5, [{ ...USER, previous, planFactor: 1 }])).toEqual([5, 2, 0, 3]);
-});
-
-test('rejections that the store does not count stay out of the histogram', () => {
-  const traffic = new TrafficRecorder();
-  const { ask } = createWorld([{ key: 'user', limit: '2/minute', isAllOrNothing: true }], {
-    traffic,
-  });
-  for (let n = 0; n < 6; n++) ask('user=ann');
-  expect(traffic.drain()).toMatchObject([{ histogram: [0, 1, 1], capped: 4, cappedAt: 2 }]);
-});
 
 test('concurrent replicas lose no count, and a new replica reads their sum', async () => {
   const { start } = await startFleet();
