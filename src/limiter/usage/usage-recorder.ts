@@ -11,7 +11,6 @@ import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import { type Check, isWorkDone } from '../../core/verdict/check.ts';
 import { Code } from '../../core/verdict/response.ts';
-import { isCustomerBlocked } from '../blocked-customers.ts';
 import { getRequestedHits } from '../costs.ts';
 import type { Decision } from '../decision.ts';
 import { isSlotRelease } from '../in-flight.ts';
@@ -326,7 +325,5 @@ function classifyHits(
   }
   // A zero-hit check stands for one request.
   if (hits === 0) return isEndOfStream ? null : ['rejected', 1, null];
-  // A blocked customer's request is all-or-nothing, even if separating its payments has changed the policy since.
-  const isFree = isAllOrNothing || isCustomerBlocked(check);
-  return ['rejected', hits, !isFree || check.rule?.countsRejected ? 'charged' : null];
+  return ['rejected', hits, !isAllOrNothing || check.rule?.countsRejected ? 'charged' : null];
 }
