@@ -158,7 +158,9 @@ function matchSample(
     capacity: Math.min(...counted.map(({ rule }) => rule.limit.capacity)),
     settings: {
       ...collectSettings(domain, limits),
-      name: limits.map(({ name }) => (replaced.has(name) ? name : '')),
+      'the name by which another limit replaces it': limits.map(({ name }) =>
+        replaced.has(name) ? name : '',
+      ),
       customer_key: findCustomerEntry(entries, domain?.rules.customerKey ?? '')?.key,
     },
   };

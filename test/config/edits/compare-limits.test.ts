@@ -228,7 +228,12 @@ test('merges the files of a domain, and passes each change with its sample to th
 });
 
 test.each([
-  ['that another still replaces', 'each', 'each', ['! shop all: still 5/day, but name changed']],
+  [
+    'that another still replaces',
+    'each',
+    'each',
+    ['! shop all: still 5/day, but the name by which another limit replaces it changed'],
+  ],
   ['together with its replacement', 'each', 'all', ['! shop b: still 9/day, but replaces changed']],
   ['that nothing replaces', 'other', 'other', []],
 ])('renaming a limit %s', (_, before, after, lines) => {
