@@ -50,7 +50,7 @@ test.each([
   let clients = 0;
   const options = { rejectedClients: { record: () => (clients += 1) } };
   const { stats, rule } = runScenario(FILE, steps, options).response.statuses[0] as Check;
-  expect({ ...rule?.tally, ...stats, clients }).toMatchObject(expected);
+  expect(Object.assign({ clients }, rule?.tally, stats)).toMatchObject(expected);
 });
 
 test('a descriptor reports the limit with the smallest fraction left', () => {

@@ -52,8 +52,9 @@ describe('a cost beyond the limit', () => {
     'waits for no marker during an outage':
       'down, local=a@11;free=a rejected calls=1, list=a@11 failed calls=1',
     'waits for no marker in a forced mode': 'force local, sliding=a@11 id=1 rejected calls=1',
+    // `charged` only adds a note if the row has refunds.
     'of a blocked customer is neither counted nor billed':
-      'kept=b@0, customer kept=a blocked, kept=a@5 rejected, b: kept=a@5 rejected, count kept=a 0, usage rejected=10',
+      'kept=b@0, customer kept=a blocked, kept=a@5 rejected, b: kept=a@5 rejected, count kept=a 0, usage rejected=10 charged=5',
   });
 });
 

@@ -56,7 +56,7 @@ test.each(['before', 'after'])(
     await fleet.server.kill();
     if (when === 'before') fleet.replicas.push(await fleet.start(), await fleet.start());
     for (const requests of [50, 20]) await fleet.edit(buildLimits(requests));
-    await using _restarted = await startRedis({ port: fleet.server.port });
+    await using _ = await startRedis({ port: fleet.server.port });
     expect(await readSettledEdits(fleet)).toEqual(EDITS);
   },
 );

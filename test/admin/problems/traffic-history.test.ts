@@ -269,7 +269,7 @@ test('counts on their way to Redis are read once, and conflicts end after 5 atte
   const { traffic, add, countAllowed } = start();
   add(5, 1);
   await traffic.sync();
-  const [[key = '', text = ''] = []] = [...redis.values].slice(-1);
+  const [key, text] = [...redis.values].at(-1) as [string, string];
   const seen: number[] = [];
   redis.onCall = async (isWrite) => {
     if (!isWrite) return;
@@ -283,7 +283,7 @@ test('counts on their way to Redis are read once, and conflicts end after 5 atte
 
 test.each([
   ['refused', refuse],
-  ['Redis timed out', () => new Promise(() => vi.advanceTimersByTimeAsync(1000))],
+  ['Redis timed out', () => new Promise(() => void vi.advanceTimersByTimeAsync(1000))],
 ])('after the error "%s", a reading has what the replica remembers', async (error, onCall) => {
   const { fleet, redis, start } = createFleet(new MemoryRedis());
   const { traffic, add } = start();
