@@ -15,7 +15,7 @@ const REPORTS = join(ROOT, '.cache/mutation');
 const LINES_PER_AREA = Number(process.env['MUTATED_LINES'] ?? 250);
 const AREA_MS_MAX = 3_600_000;
 /** Some mutants change no behavior, so no area can reach 100%. */
-const KILLED_RATIO_MIN = 0.5;
+const KILLED_RATIO_MIN = 0.7;
 const KILLED = new Set(['Killed', 'Timeout']);
 
 interface Mutant {
