@@ -26,6 +26,8 @@ descriptors:
   - { key: month, rate_limit: { unit: month, calendar: true, requests_per_unit: 9 } }
   - { key: bucket, rate_limit: { unit: minute, requests_per_unit: 10, algorithm: token_bucket, burst: 3 } }
   - { key: upload, concurrent: { requests: 20, expires: 5m } }
+  - { key: main, quota_mode: true, rate_limits: [{ unit: day, requests_per_unit: 9 }, { unit: hour, requests_per_unit: 2, shadow_mode: true }] }
+  - { key: spare, quota_mode: true, rate_limit: { unit: day, requests_per_unit: 5 } }
   - { key: most, rate_limit: { name: most, unit: day, requests_per_unit: 1000000000000000 } }
   - { key: banned, rate_limit: { ${CLOSED} } }
   - { key: free, rate_limit: { unlimited: true } }
@@ -56,6 +58,8 @@ test.each([
   ['path=a;day=a', '"checkout";q=1;w=60', '"checkout";r=0;t=60'],
   ['day=a@2;path=a', '"checkout";q=2;w=86400', '"checkout";r=0;t=79200'],
   ['path=a;day=a@2', '"checkout";q=2;w=86400', '"checkout";r=0;t=79200'],
+  // A limit in shadow mode does not make its quota group look fuller.
+  ['main=a;spare=a', '"9/day";q=9;w=86400', '"9/day";r=8;t=79200'],
   ['free=a;other=a;banned=a@0'],
 ])('the policy headers of %s list the enforced, visible limits', (request, ...values) => {
   const headers = { response: null, request: null, perUnit: false, policy: true };
@@ -68,6 +72,7 @@ test.each([
 test.each([
   ['day=a;most=a', '2', '1'],
   ['most=a;day=a', '2', '1'],
+  ['upload=a;day=a', '2', '1'],
   ['day=a@2;banned=a@0', '2', '0'],
 ])('the per-unit headers of %s show the first of the tightest limits', (request, ...values) => {
   const headers = { response: null, request: null, perUnit: true };

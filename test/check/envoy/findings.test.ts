@@ -162,6 +162,7 @@ testRows('items', [
   ["the local filter's item", { ...using(LOCAL, LIMITER), routes: [plainList(USER, TENANT)] }],
   ["the local filter's unsent item", { ...using(LOCAL, LIMITER), host: HOST }],
   ['a host without routes', { host: { ...typedList(USER), routes: [] } }, ...NO_ROUTE],
+  ['a route action on a host', { host: plainList(TENANT) }, "no listener's route reads"],
   ['a copy on a redirect', { routes: [{ ...REDIRECT, ...typedList(USER) }, typedList(USER)] }],
   ['a later redirect', { host: HOST, routes: [at('/b', plainList(USER)), REDIRECT] }, 'replaces'],
   ['a list that another route sends', { routes: [TWO_LISTS, typedList(USER)] }, '^never-sent'],

@@ -202,6 +202,7 @@ test.each([
   ['a recursive map', 'a: &a { b: *a }', 'too deeply'],
   ['an alias bomb', `a0: &a0 x\n${aliasBomb}`, 'aliases expand'],
   ['200 empty levels', '['.repeat(200) + ']'.repeat(200), 'the file has no Envoy'],
+  ['200 YAML levels', `${'- '.repeat(200)}a`, 'the file has no Envoy'],
   ['201 levels', '['.repeat(201) + ']'.repeat(201), 'too deeply'],
   ['deep nesting', '['.repeat(100_000), 'too deeply'],
   ['deep YAML nesting', `${'- '.repeat(20_000)}a\n- b`, 'cannot check'],

@@ -120,6 +120,12 @@ test.each([
   expect(removed?.[0]?.narrowedTo?.map(({ rule }) => rule)).toEqual(rules);
 });
 
+test('a billing day that becomes a nested descriptor takes over its limit', async () => {
+  const before = '{ user=ann, 2/month(starts_on: day) }';
+  const summary = await summarize(before, '{ user, descriptors: [{ day, 1/month }] }');
+  expect(summary?.limits).toContainEqual(expect.objectContaining({ predecessor: 'user_ann' }));
+});
+
 test('names the limit that an exception was split from, or that another replaces', async () => {
   expect((await summarize(ALL, ALL_AND_ANN))?.limits).toMatchObject([
     { rule: 'user_ann', name: 'user=ann', isException: true, splitFrom: 'user', isAdded: true },

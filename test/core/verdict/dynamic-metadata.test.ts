@@ -45,7 +45,7 @@ describe('buildDynamicMetadata', () => {
 
   it('keeps the first value of a key and deep-merges objects', () => {
     const first = { team: 'edge', owner: { name: 'ann', level: 3 } };
-    const second = { team: 'core', owner: { name: 'bob', onCall: true }, list: [1, 'two'] };
+    const second = { team: { id: 'core' }, owner: { name: 'bob', onCall: true }, list: [1, 'two'] };
     expect(buildMetadata([first, second])['metadata']).toEqual({
       team: 'edge',
       owner: { name: 'ann', level: 3, onCall: true },

@@ -61,6 +61,16 @@ describe('a request with quotas', () => {
       false,
     ]);
   });
+
+  it.each([
+    ['global shadow mode', true, testRule(), true],
+    ['a rule in shadow mode', false, testRule({ shadowMode: true }), true],
+    ['no rule', false, null, false],
+  ])('whether %s allows it over a limit', (_, isGlobalShadowMode, rule, expected) => {
+    const check = Object.assign(new Check(), { rule });
+    const modes = { isGlobalShadowMode, isGlobalQuotaMode: false };
+    expect(isAllowedOverLimit(check, [check], [testDescriptor('k=v')], modes)).toBe(expected);
+  });
 });
 
 describe('dynamic metadata with quotas', () => {

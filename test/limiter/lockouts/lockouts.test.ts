@@ -193,6 +193,14 @@ describe('a lockout', () => {
     expect(warnings).toBe(1);
   });
 
+  test("that does not start leaves all of the caller's time to a warning", () => {
+    const shared = new SharedStore();
+    const nearWarnings = new NearWarnings({ keyPrefix: '', wallNow: Date.now, onNear: () => {} });
+    const { world } = createReplica(shared, `${LOGIN}, warn_near: true`, '', { nearWarnings });
+    world.ask('user=ann', { hitsAddend: 2, deadlineMs: Date.now() + 8 });
+    expect(shared.lastDeadlineMs).toBe(Date.now() + 8);
+  });
+
   test("is stored within half of the caller's remaining time", () => {
     const shared = new SharedStore();
     const { world, sendMany } = createReplica(shared, LOGIN);

@@ -207,6 +207,31 @@ test('an outage warns once if edits wait, is retried every 2 s, and delays the l
   expect(vi.getTimerCount()).toBe(0);
 });
 
+test('an outage that loses the record delays 20 edits, although the first of them is a revert', async () => {
+  const { port, redis } = await startStore();
+  vi.useFakeTimers({ toFake: ['Date'] });
+  const { recorder, load, recorded, connection } = await startRecorder(port, shop(20));
+  const { call } = connection;
+  connection.call = () => Promise.reject(new Error('Redis is down'));
+  for (let requests = 21; requests > 0; requests--) await load(shop(requests));
+  await redis.flushall();
+  connection.call = call;
+  await recorder.sync();
+  expect(recorded).toHaveLength(20);
+});
+
+test('an edit that precedes the connection to Redis warns of an outage', async () => {
+  const { logger, lines } = createTestLogger();
+  const recorder = new EditRecorder({ logger, replicaName: 'pod', wallNow: () => 0 });
+  onTestFinished(() => recorder.stop());
+  for (const requests of [5, 4]) await recorder.activate(await compile(recorder, shop(requests)));
+  await recorder.sync();
+  const redis = { call: () => Promise.reject(new Error('Redis is down')), close: () => {} };
+  recorder.share(new SharedEdits({ key: 'weir:overrides', redis }, ''), true);
+  await recorder.sync();
+  expect(lines.filter((line) => line.includes('Redis is down'))).toHaveLength(1);
+});
+
 test('an edit during the publication of another is published too', async () => {
   const { port } = await startStore();
   const { recorder, load, recorded, connection } = await startRecorder(port, shop(5));
@@ -304,10 +329,11 @@ test.each([
   [1_500_000, true],
   [1_500_001, false],
 ])('a copy of %i bytes is stored: %s, and is not sent again', async (length, isStored) => {
-  const { shared, countCalls } = await startStore();
+  const { redis, shared, countCalls } = await startStore();
   const version = { fingerprint: 'f', slices: ['a', 'b'.repeat(length - 'f a '.length)] };
   await shared.keepVersion('shop', version);
   expect(await countCalls(() => shared.keepVersion('shop', version))).toBe(1);
+  expect(await redis.info('commandstats')).not.toContain('cmdstat_set:');
   expect(await shared.readVersion('shop', 'f')).toEqual(isStored ? version : null);
   expect(await shared.readVersion('shop', 'other')).toBeNull();
 });

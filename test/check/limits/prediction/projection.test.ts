@@ -7,6 +7,7 @@ import {
   projectRate,
   startsFromStoredCount,
 } from '../../../../src/check/limits/prediction/projection.ts';
+import * as traffic from '../../../../src/check/limits/prediction/traffic.ts';
 import type { Rule } from '../../../../src/core/rules/rule.ts';
 import { parseEdit } from './short-limits.ts';
 
@@ -85,6 +86,18 @@ test.each([
   const isOver = (requests: number) =>
     isClearlyOver(createActivity('128/m', { requests, hits: 2 * requests, isEvenlyPaced }), 60_000);
   expect([isOver(most), isOver(most + 1)]).toEqual([false, true]);
+});
+
+test.each([
+  ['one gap, which shows no pace', [100], false],
+  ['gaps within a third of their mean', [67, 133], true],
+  ['gaps beyond a third of their mean', [66, 134], false],
+  ['simultaneous requests', [0, 0], false],
+])('whether a client is evenly paced with %s', (_, gaps, expected) => {
+  const squaredGaps = gaps.reduce((sum, gap) => sum + gap ** 2, 0);
+  const lastMs = gaps.reduce((sum, gap) => sum + gap, 1000);
+  const client = { squaredGaps, requests: gaps.length + 1, firstMs: 1000, lastMs };
+  expect(traffic.isEvenlyPaced(client as traffic.Client)).toBe(expected);
 });
 
 test.each([
