@@ -7,7 +7,7 @@ import { MetricRegistry } from '../../src/telemetry/metric-registry.ts';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
 import { REFERENCE_METRICS } from '../../src/telemetry/reference-metrics.ts';
 import { Telemetry } from '../../src/telemetry/telemetry.ts';
-import { countTurns } from '../support/turn-counter.ts';
+import { countTurns } from '../support/runner/turn-counter.ts';
 import { createTestTelemetry, joinChunks, WIDE_BOUNDS } from './test-telemetry.ts';
 
 describe('the metrics page', () => {

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createDebugServer } from '../../../src/admin/http/debug-server.ts';
 import type { HttpListener } from '../../../src/admin/http/http-listener.ts';
 import { CHUNK_LENGTH } from '../../../src/admin/http/text-stream.ts';
-import { countTurns } from '../../support/turn-counter.ts';
+import { countTurns } from '../../support/runner/turn-counter.ts';
 
 let listener: HttpListener;
 let base: string;

@@ -3,7 +3,7 @@ import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { compileDomain } from '../../../src/config/reload/compile-domain.ts';
 import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
 import { RuleStats } from '../../../src/core/counting/rule-stats.ts';
-import { countTurns } from '../../support/turn-counter.ts';
+import { countTurns } from '../../support/runner/turn-counter.ts';
 import { buildLimitsFile } from '../build-limits-file.ts';
 import { compileOptions } from '../support.ts';
 

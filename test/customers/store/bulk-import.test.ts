@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { createStandingLimitService } from '../../../src/admin/api/customers/standing-limit-service.ts';
 import { mapErrors } from '../../../src/admin/api/errors.ts';
 import { AdminService } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
-import { countTurns } from '../../support/turn-counter.ts';
+import { countTurns } from '../../support/runner/turn-counter.ts';
 import { createStore } from './fixture.ts';
 
 /** Calls the service in memory, so no event loop turn is spent on I/O. Invalid limits never reach Redis. */

@@ -3,17 +3,17 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import type { CounterStore } from '../../src/limiter/counter-store.ts';
-import { NearWarnings } from '../../src/limiter/warnings/near-warnings.ts';
-import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
-import { parseTestDescriptors } from '../support/limits-text.ts';
-import { testDescriptor } from '../support/rules.ts';
-import { until } from '../support/waiting.ts';
-import { ensureTimeInWindow } from '../support/window.ts';
-import { runScenario, testScenarios } from './scenario.ts';
-import { createWorld, type World } from './world.ts';
+import type { RateLimitResponse } from '../../../src/core/verdict/response.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import type { CounterStore } from '../../../src/limiter/counter-store.ts';
+import { NearWarnings } from '../../../src/limiter/warnings/near-warnings.ts';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { parseTestDescriptors } from '../../support/limits-text.ts';
+import { testDescriptor } from '../../support/rules.ts';
+import { until } from '../../support/waiting.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+import { runScenario, testScenarios } from '../scenario.ts';
+import { createWorld, type World } from '../world.ts';
 
 const FILE = `descriptors:
   - key: customer

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { PaymentMarkers } from '../../src/limiter/inference/payment-markers.ts';
-import { testDescriptor, testRule } from '../support/rules.ts';
-import { createWorld } from './world.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import { PaymentMarkers } from '../../../src/limiter/inference/payment-markers.ts';
+import { testDescriptor, testRule } from '../../support/rules.ts';
+import { createWorld } from '../world.ts';
 
 const RULE = { descriptorPath: 'tokens' };
 const CALLER = { request: { domain: 'pay' }, deadlineMs: 0 };

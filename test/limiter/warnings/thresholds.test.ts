@@ -3,12 +3,12 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fromJsonString } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
-import { AbuseMonitor } from '../../src/core/events/abuse-monitor.ts';
-import type { NewEvent } from '../../src/core/events/event.ts';
-import { GetTopResponseSchema } from '../../src/gen/weir/admin/v1/admin_pb.ts';
-import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
-import { until } from '../support/waiting.ts';
-import { runScenario } from './scenario.ts';
+import { AbuseMonitor } from '../../../src/core/events/abuse-monitor.ts';
+import type { NewEvent } from '../../../src/core/events/event.ts';
+import { GetTopResponseSchema } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { until } from '../../support/waiting.ts';
+import { runScenario } from '../scenario.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop

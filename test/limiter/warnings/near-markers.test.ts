@@ -1,8 +1,8 @@
 /** Which claims of a `warn_near` marker a process spares the store. */
 import { expect, test } from 'vitest';
-import { Check } from '../../src/core/verdict/check.ts';
-import { NearMarkers } from '../../src/limiter/warnings/near-markers.ts';
-import { testRule } from '../support/rules.ts';
+import { Check } from '../../../src/core/verdict/check.ts';
+import { NearMarkers } from '../../../src/limiter/warnings/near-markers.ts';
+import { testRule } from '../../support/rules.ts';
 
 const { limit } = testRule();
 const counter = Object.assign(new Check(), { limit, resetMs: limit.window.lengthMs });

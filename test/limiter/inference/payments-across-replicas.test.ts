@@ -1,7 +1,7 @@
 /** Inferred payments on real replicas. inferred-costs.test.ts has the single decisions. */
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { startReplica, startReplicaPair } from '../support/replica-pair.ts';
+import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
 
 const BUDGET = 'unit: day, requests_per_unit: 5500';
 const LIMITS = `domain: pay

@@ -1,6 +1,6 @@
 /** A payment is counted in full whichever replica received its zero-hit check, and with or without the required keys. */
 import { describe } from 'vitest';
-import { testScenarios } from './scenario.ts';
+import { testScenarios } from '../scenario.ts';
 
 const DAILY = 'unit: day, requests_per_unit: 10';
 const FILE = `descriptors:

@@ -1,18 +1,18 @@
 /** What `keep_periods` costs in store calls, and how it names its counters. */
 import { expect, test } from 'vitest';
-import { isValueWindow } from '../../src/core/rules/window.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import type { ChargeGroup, ChargeListener } from '../../src/limiter/counter-store.ts';
-import { MarkerCall } from '../../src/limiter/markers.ts';
+import { isValueWindow } from '../../../src/core/rules/window.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import type { ChargeGroup, ChargeListener } from '../../../src/limiter/counter-store.ts';
+import { MarkerCall } from '../../../src/limiter/markers.ts';
 import {
   createNonceGroup,
   createWitnesses,
   UsagePeriod,
-} from '../../src/limiter/usage/usage-counters.ts';
-import { UsageRecorder } from '../../src/limiter/usage/usage-recorder.ts';
-import { parseTestDescriptors } from '../support/limits-text.ts';
-import { testRule } from '../support/rules.ts';
-import { createWorld } from './world.ts';
+} from '../../../src/limiter/usage/usage-counters.ts';
+import { UsageRecorder } from '../../../src/limiter/usage/usage-recorder.ts';
+import { parseTestDescriptors } from '../../support/limits-text.ts';
+import { testRule } from '../../support/rules.ts';
+import { createWorld } from '../world.ts';
 
 const RULES = parseTestDescriptors(`
 domain: d

@@ -1,7 +1,7 @@
 /** What is counted and billed for requests with costs, on a replica with Redis. */
 import { expect, test } from 'vitest';
-import { startOwnRedis } from '../support/admin-replica.ts';
-import { formatRequest, startReplica } from '../support/replica-pair.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
+import { formatRequest, startReplica } from '../../support/replica-pair.ts';
 
 const monthly = (requests: number): string =>
   `rate_limit: { unit: month, starts_on: 1, requests_per_unit: ${requests}, keep_periods: 3 }`;
