@@ -53,6 +53,7 @@ const PRIMARY_FAULTS: ReadonlySet<string> = new Set(['oom', 'misconf', 'noreplic
 
 const RETRY_INTERVAL_MS: DurationMs = 500;
 const WRITE_MS_MAX: DurationMs = 2000;
+const FIRST_WRITES_MAX = 5;
 /** With this many keys, a write is unlikely to reach only one server of a cluster or proxy. */
 const SHARDED_KEYS = 16;
 const DESCRIPTOR_KEY = 'weir:ready';
@@ -87,7 +88,13 @@ export class StartupRefusal {
   /** Resolves after the first write, whatever its result. Further writes follow until Redis accepts one. */
   async start(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<void> {
     if (this.#options.redis.iam !== null) this.#setReason(this.#reason ?? NO_CREDENTIALS);
-    await this.#write(backend, rules);
+    const startMs = monotonicNow();
+    for (let attempt = 0; attempt < FIRST_WRITES_MAX; attempt++) {
+      const classes = await this.#write(backend, rules);
+      // Redis disconnects a proxy that has not logged in, and the proxy may report that instead of the reason.
+      const isUnexplained = classes.includes('behind_proxy') && this.#reason === null;
+      if (!isUnexplained || monotonicNow() - startMs > RETRY_INTERVAL_MS) break;
+    }
     void this.#retry(backend, rules);
   }
 
@@ -123,14 +130,15 @@ export class StartupRefusal {
     }
   }
 
-  async #write(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<void> {
-    if (!backend.store.isHealthy || this.#done.signal.aborted) return;
+  /** Returns the error classes of the keys that failed. */
+  async #write(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<string[]> {
+    if (!backend.store.isHealthy || this.#done.signal.aborted) return [];
     const keys = backend.isSharded() ? SHARDED_KEYS : 1;
     const groups = createWrites(keys, rules, this.#options.keyFormat);
     await new Promise((onComplete) => backend.store.charge(groups, { onComplete }));
     const failures = groups.flatMap(({ failure }) => failure ?? []);
-    if (failures.some((failure) => PRIMARY_FAULTS.has(classifyFailure(failure).name)))
-      this.#hasReachedPrimary = true;
+    const classes = failures.map((failure) => classifyFailure(failure).name);
+    if (classes.some((name) => PRIMARY_FAULTS.has(name))) this.#hasReachedPrimary = true;
     const wrong = failures.find((failure) => this.#isWrongSetting(classifyFailure(failure)));
     if (failures.length < groups.length) {
       this.#setReason(null);
@@ -138,6 +146,7 @@ export class StartupRefusal {
     } else if (wrong !== undefined) this.observe({ row: classifyFailure(wrong), text: wrong.text });
     // Another error reply, as from a full Redis, shows that an earlier refusal is over.
     else if (failures.some(({ code }) => code === 'refused')) this.#setReason(null);
+    return classes;
   }
 
   #isWrongSetting({ name }: RedisErrorRow): boolean {
