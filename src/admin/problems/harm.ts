@@ -18,7 +18,7 @@ import {
 import { countClients, type SampledClient } from '../../core/counting/lowest-hashes.ts';
 import { convertRequests } from '../../core/limit-size.ts';
 import type { LimitSize } from '../../core/limits-edit.ts';
-import type { WallMs } from '../../core/time.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
 
 /** Harm affects more than this fraction of a limit's requests. */
 export const HARM_RATIO = 0.2;
@@ -28,6 +28,8 @@ export const REQUESTS_MIN = 30;
 export const FEW_CLIENTS = 3;
 /** What "most" means, for clients and for requests. */
 export const MOST_RATIO = 0.5;
+/** In a new limit's first seconds, it has seen its heavy clients, but few of the others. */
+const CLIENTS_SEEN_MS: DurationMs = 30_000;
 
 /** Why the rejections may be harmless, which lowers a page to a ticket. */
 export type Doubt = 'exception' | 'few' | 'attack' | 'coincidence' | 'used_up';
@@ -80,8 +82,9 @@ export function judgeChange(facts: LimitFacts, now: WallMs): Verdict | null {
   const verdict = { cause: 'change', ratio, doubt: undefined } as const;
   if (reduction.isException) return { ...verdict, doubt: 'exception' };
   const clients = countClients(recent.clients);
-  if (counters !== 'perClient' || victims > Math.max(FEW_CLIENTS, HARM_RATIO * clients))
-    return verdict;
+  const isEarly = reduction.previous === null && now - reduction.atMs < CLIENTS_SEEN_MS;
+  const isMany = !isEarly && victims > Math.max(FEW_CLIENTS, HARM_RATIO * clients);
+  if (counters !== 'perClient' || isMany) return verdict;
   const isMost = victims > MOST_RATIO * clients;
   if (victims <= FEW_CLIENTS && !isMost) return { ...verdict, doubt: 'few' };
   // A new limit has no history that could show whether its few heavy clients are new too.

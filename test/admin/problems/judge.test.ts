@@ -56,6 +56,7 @@ const check =
 const cut = (minutesAgo: number, more = {}) => ({
   reduction: { atMs: ago(minutesAgo), previous: perMinute(60), isException: false, ...more },
 });
+const newSince = (seconds: number) => cut(0, { previous: null, atMs: NOW + (20 - seconds) * 1000 });
 const losing = (newly: number, hit: number, more = {}) => ({
   allowed: 100,
   rejected: newly,
@@ -132,6 +133,8 @@ test.each<Case>([
   ['a rule for one value', HARM, cut(5, { isException: true }), 'exception'],
   ['a new limit', HARM, NEW, 'page'],
   ['a new limit harms a fifth of the clients', harm(4, 20), NEW, 'attack'],
+  ['a new limit has seen few clients after 29 s', HARM.slice(-1), newSince(29), 'attack'],
+  ['it has seen them after 30 s', HARM.slice(-1), newSince(30), 'page'],
   ['a new limit harms its only 3 clients', ALL_THREE, NEW, 'page'],
   ['a cut six days ago', HARM, cut(6 * 1440), 'page'],
   ['the harm ended 14 minutes ago', [...HARM, ...idle(14)], cut(60), 'page'],
