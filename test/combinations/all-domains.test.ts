@@ -11,6 +11,8 @@ import { AUTHOR } from './pair.ts';
 const FILES = 8;
 const DRAWS_PER_FILE = 8;
 
+const isUnmatched = ({ value }: { value: string }): boolean => value === 'eve';
+
 test.each(Array.from({ length: FILES }, (_, n) => n + 1))(
   "in generated file %i, overrides of '*' give the same limits as overrides of the domain",
   async (number) => {
@@ -30,7 +32,10 @@ test.each(Array.from({ length: FILES }, (_, n) => n + 1))(
       limited.flatMap((route) =>
         generateOverrides(random, { ...route, clients: [generateEntries(random, route)] }),
       ),
-    ).flat();
+    )
+      .flat()
+      // A rule for one value also has clients that match no rule, and the API refuses an override of those.
+      .filter(({ target }) => !('entries' in target && target.entries?.some(isUnmatched)));
     const clients = routes.flatMap((route) => route.clients);
     const listLimits = async (pickDomain: () => string): Promise<string[]> => {
       const steps: string[] = [];

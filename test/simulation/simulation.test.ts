@@ -100,7 +100,8 @@ describe('detects the planted bug', () => {
     SEED === 1
       ? ['vote-twice', 'vote-while-rejoining', 'granted-twice', 'no-sync']
       : Object.keys(BUGS);
-  const FOUND = /^seed \d+: /;
+  /** A slow run prints its progress first. */
+  const FOUND = /^seed \d+: /m;
 
   function run(bug: string, options: string): string {
     const args = [MAIN, '--quick', '--bug', bug, ...options.split(' ')];

@@ -170,6 +170,7 @@ export function findDisagreements(
 ): { confirmed: number; disagreements: string[] } {
   const result = { confirmed: 0, disagreements: [] as string[] };
   const isWarned = report.codes.includes('missing-input');
+  const isAssumed = report.notes.some(({ message }) => message.startsWith('unless both calls'));
   for (const { request, route } of observations) {
     const rows = report.routes.filter((row) => matchers.get(row.route)?.(request));
     const own = rows.find((row) => row.route === route)?.descriptors ?? [];
@@ -193,7 +194,9 @@ export function findDisagreements(
         if (hasLimit(rules, matched)) result.confirmed++;
         else if (!isNamed(row, entries)) fault('no rule');
       } else if (row.afterResponse && own.some((other) => other.descriptor === row.descriptor)) {
-        if (!isWarned) fault('changed request');
+        // A matcher may survive a rewrite, so the check only notes that it assumes so.
+        const isNoted = row.descriptor.startsWith('under') && isAssumed;
+        if (!isWarned && !isNoted) fault('changed request');
       } else if (!row.earlierRoutes.includes(route)) fault('earlier route');
     }
   }
