@@ -131,6 +131,7 @@ export class Sinks {
 /** Matches the first sentence of each summary, because Opsgenie shortens long titles. */
 const SUMMARIES = readAlerts().flatMap(({ alert, annotations }) => {
   const [sentence = ''] = (annotations?.['summary'] ?? '')
+    .replaceAll(/-\}\}\s+/g, '}}')
     .replaceAll(/\{\{.*?\}\}/g, '@')
     .split('. ');
   const pattern = sentence.replaceAll(/[()]/g, '.').replaceAll(/@( ?@)*/g, '(.*)');
