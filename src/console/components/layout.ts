@@ -81,7 +81,7 @@ export function renderPager({ pageNumber, showPrevious, showNext }: Paged<unknow
   );
 }
 
-/** `fraction` can exceed 1, because counters may include rejected hits. The meter then shows 100%. */
+/** `fraction` can exceed 1, because counters may include rejected hits. The bar is then full. */
 export function renderMeter(fraction: number): JSX.Element {
   const tone = fraction >= 1 ? 'bad' : fraction >= NEAR_LIMIT_RATIO ? 'warning' : 'accent';
   return renderBar(fraction, tone);
