@@ -1,4 +1,5 @@
 /** Limits, overrides, traffic and a Redis in memory, on a clock that the test moves. */
+
 import { expect } from 'vitest';
 import { HistoryStore } from '../../../src/admin/problems/history-store.ts';
 import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
@@ -7,16 +8,15 @@ import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
 import { isError } from '../../../src/config/problem.ts';
 import { createCounts, HOUR_MS, MINUTE_MS } from '../../../src/core/counting/limit-history.ts';
 import type { SampledClient } from '../../../src/core/counting/lowest-hashes.ts';
-import { RuleStats, RuleTally } from '../../../src/core/counting/rule-stats.ts';
+import { RuleTally } from '../../../src/core/counting/rule-stats.ts';
 import { formatScope } from '../../../src/core/domain-scope.ts';
 import type { EditedLimit, LimitsEdit } from '../../../src/core/limits-edit.ts';
 import type { ServiceProblem } from '../../../src/core/problem-kinds.ts';
 import { DomainCompiler, type DomainRules } from '../../../src/core/rules/domain-rules.ts';
-import { createExactKeyFormat } from '../../../src/core/rules/key-format.ts';
 import type { RuleSet } from '../../../src/core/rules/rule-set.ts';
-import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
 import { ActiveOverrides } from '../../../src/customers/overrides/active-overrides.ts';
 import { NO_OVERRIDES, type Override } from '../../../src/customers/overrides/override-set.ts';
+import { compileOptions } from '../../config/build-limits-file.ts';
 
 export const NOW = Date.UTC(2026, 2, 10, 13);
 export const ago = (minutes: number): number => NOW - minutes * MINUTE_MS;
@@ -54,12 +54,7 @@ export function compile(text: string, domain = 'shop'): DomainRules {
   if (parsed.config === null || parsed.problems.some(isError))
     throw new Error(JSON.stringify(parsed.problems));
   const compiler = new DomainCompiler(domain, {
-    keyFormat: createExactKeyFormat(''),
-    calendar: EPOCH_CALENDAR,
-    nearLimitRatio: 0.8,
-    failureMode: 'local',
-    bindStats: () => new RuleStats(),
-    bindCallerSuppliedStats: () => new RuleStats(),
+    ...compileOptions,
     bindTally: (_domain, _path, label) => new RuleTally(label),
   });
   for (const descriptor of parsed.config.descriptors) compiler.add(descriptor);
