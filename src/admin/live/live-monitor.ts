@@ -6,7 +6,7 @@
  * half second, and publishes its data while one is active. Without Redis, a replica reports only its own data.
  */
 
-import { createInvalidError } from '../../core/operation-error.ts';
+import { createInvalidError, OperationError } from '../../core/operation-error.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
@@ -100,18 +100,12 @@ export class LiveMonitor {
 
   /** Returns the reports of all replicas. The first call takes about 2 s, to measure rates. */
   async collectReports(): Promise<FleetReports> {
-    const { monotonicNow, reporter } = this.#deps;
-    this.#reportsRequestedAt = monotonicNow();
-    this.#startWatching();
-    const waitMs = this.#watchedSince + FIRST_REPORT_WAIT_MS - monotonicNow();
-    if (waitMs > 0) {
-      await sleep(waitMs);
-      // An unresponsive Redis can delay this replica's own report, so wait for two more polls.
-      if (!this.#reports.has(reporter.id)) await sleep(2 * POLL_INTERVAL_MS);
+    // A stall of this process or an unresponsive Redis can leave even this replica without a current report.
+    if (!(await this.#awaitReports())) {
+      this.#watchedSince = Infinity;
+      if (!(await this.#awaitReports()) && this.#channelError === null)
+        throw new OperationError('unavailable', 'this replica is too busy to report. Try again');
     }
-    const now = monotonicNow();
-    for (const [id, { receivedAt }] of this.#reports)
-      if (now - receivedAt > REPORT_TTL_MS) this.#reports.delete(id);
     const reports = [...this.#reports.values()].map(({ report }) => report);
     const channelError = this.#channelError;
     return {
@@ -119,6 +113,19 @@ export class LiveMonitor {
       channelError,
       isComplete: this.#deps.channel !== null && channelError === null,
     };
+  }
+
+  /** Returns whether the current reports include this replica's own. */
+  async #awaitReports(): Promise<boolean> {
+    const { monotonicNow, reporter } = this.#deps;
+    this.#reportsRequestedAt = monotonicNow();
+    this.#startWatching();
+    const waitMs = this.#watchedSince + FIRST_REPORT_WAIT_MS - monotonicNow();
+    if (waitMs > 0) await sleep(waitMs);
+    const now = monotonicNow();
+    for (const [id, { receivedAt }] of this.#reports)
+      if (now - receivedAt > REPORT_TTL_MS) this.#reports.delete(id);
+    return this.#reports.has(reporter.id);
   }
 
   /** Returns the decisions since the listener's previous call, or null if there are too many listeners. */

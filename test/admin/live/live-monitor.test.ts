@@ -1,26 +1,42 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { LiveMonitor } from '../../../src/admin/live/live-monitor.ts';
+import { LiveMonitor, type LiveMonitorDependencies } from '../../../src/admin/live/live-monitor.ts';
 import type { ReplicaReport } from '../../../src/admin/replica/live.ts';
 
-test('reports the local replica regardless of when a hanging Redis call fails', async () => {
+function useFakeTimers(): void {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
+}
+
+function createMonitor(deps: Partial<LiveMonitorDependencies>): LiveMonitor {
+  let hasBaseline = false;
+  const live = new LiveMonitor({
+    monotonicNow: () => Date.now(),
+    replica: {
+      rejections: () => Promise.reject(new Error('not expected')),
+      live: async () => ({ refused: [], decisions: {}, leftOut: {} }),
+    },
+    reporter: {
+      id: 'a',
+      name: 'a',
+      resetBaseline: () => (hasBaseline = false),
+      report: async () => {
+        const report = hasBaseline ? ({ id: 'a' } as ReplicaReport) : null;
+        hasBaseline = true;
+        return report;
+      },
+    },
+    channel: null,
+    ...deps,
+  });
+  onTestFinished(() => live.close());
+  return live;
+}
+
+test('reports the local replica regardless of when a hanging Redis call fails', async () => {
+  useFakeTimers();
   const results = Array.from({ length: 22 }, (_, step) => {
     const failsAt = Date.now() + 100 * step + 50;
-    let reports = 0;
-    const live = new LiveMonitor({
-      monotonicNow: () => Date.now(),
-      replica: {
-        rejections: () => Promise.reject(new Error('not expected')),
-        live: async () => ({ refused: [], decisions: {}, leftOut: {} }),
-      },
-      reporter: {
-        id: 'a',
-        name: 'a',
-        resetBaseline: () => {},
-        // The first report only sets the baseline.
-        report: async () => ((reports += 1) === 1 ? null : ({ id: 'a' } as ReplicaReport)),
-      },
+    const live = createMonitor({
       channel: {
         listQueries: () => [],
         syncSubscriptions: (own) =>
@@ -34,7 +50,6 @@ test('reports the local replica regardless of when a hanging Redis call fails', 
         receive: async () => [],
       },
     });
-    onTestFinished(() => live.close());
     return vi.advanceTimersByTimeAsync(0).then(() => live.collectReports());
   });
   await vi.advanceTimersByTimeAsync(0);
@@ -43,4 +58,24 @@ test('reports the local replica regardless of when a hanging Redis call fails', 
     expect(reports).toEqual([{ id: 'a' }]);
     expect(channelError).toMatch(/./);
   }
+});
+
+test.each([
+  ['measures again after a stall', [1200], [{ id: 'a' }]],
+  ['measures again after a stall at the end of the wait', [2100], [{ id: 'a' }]],
+  ['fails after a second stall', [1200, 2200], 'unavailable'],
+])('%s, instead of listing no replica', async (_, stallsAfterMs, expected) => {
+  useFakeTimers();
+  const result = createMonitor({})
+    .collectReports()
+    .then(
+      ({ reports }) => reports,
+      ({ code }) => code,
+    );
+  for (const ms of stallsAfterMs) {
+    await vi.advanceTimersByTimeAsync(ms);
+    vi.setSystemTime(Date.now() + 6000);
+  }
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(await result).toEqual(expected);
 });
