@@ -24,6 +24,8 @@ const LISTED_VALUES_MAX = 20;
 export interface Selection {
   readonly descriptors: readonly DescriptorConfig[];
   readonly settings: DomainSettings;
+  /** The names in all `replaces` of the version, including those of descriptors that are not selected. */
+  readonly replaced: ReadonlySet<string>;
 }
 
 export interface ChangedDescriptors {
@@ -125,14 +127,17 @@ async function select(
   other: ReadonlySet<number>,
 ): Promise<Selection | null> {
   const descriptors: DescriptorConfig[] = [];
+  const replaced = new Set<string>();
   let settings = DEFAULT_DOMAIN_SETTINGS;
   let size = 0;
   /** The depth of the descriptor whose whole subtree is being selected. */
   let subtreeDepth = Infinity;
   await walk((visited) => {
     const { descriptor, paths, sign } = visited;
-    const { depth, values, cidr } = descriptor;
+    const { depth, values, cidr, limit, additionalLimits = [] } = descriptor;
     settings = visited.settings;
+    for (const each of [limit, ...additionalLimits])
+      for (const name of each?.replaces ?? []) replaced.add(name);
     if (depth <= subtreeDepth) {
       const isBroad = values !== undefined || matchesManyValues(descriptor);
       subtreeDepth = isBroad && changed.parents.has(paths.at(-2) as string) ? depth : Infinity;
@@ -145,5 +150,5 @@ async function select(
     if (size > SELECTED_MAX) return;
     descriptors.push({ ...descriptor, ...(listed && { [values ? 'values' : 'cidr']: listed }) });
   });
-  return size > SELECTED_MAX ? null : { descriptors, settings };
+  return size > SELECTED_MAX ? null : { descriptors, settings, replaced };
 }

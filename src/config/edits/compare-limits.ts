@@ -68,14 +68,18 @@ export function compareLimits(
   return { changes, unchanged };
 }
 
+/** The names in all `replaces` of each whole version, which may have more descriptors than are compared. */
+type ReplacedNames = readonly [old: Iterable<string>, next: Iterable<string>];
+
 export function* compareDomain(
   domain: string,
   old: CompiledDomain | undefined,
   next: CompiledDomain | undefined,
+  [oldReplaced, nextReplaced]: ReplacedNames = [listReplaced(old), listReplaced(next)],
 ): Generator<SampleComparison> {
   // Renaming a limit detaches it from a `replaces` that the edit leaves as it is.
-  const wasReplaced = new Set(listReplaced(old));
-  const replaced = new Set(listReplaced(next).filter((name) => wasReplaced.has(name)));
+  const wasReplaced = new Set(oldReplaced);
+  const replaced = new Set([...nextReplaced].filter((name) => wasReplaced.has(name)));
   const matchBoth = (entries: Entries) =>
     [matchSample(old, entries, replaced), matchSample(next, entries, replaced)] as const;
   for (const { rule, entries, isNew } of listSamples(old, next)) {

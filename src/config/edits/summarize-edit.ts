@@ -63,7 +63,8 @@ export async function summarizeEdit(
   const keys = listAddedKeys(old.rules, next.rules);
   const limits = [...keys];
   const newSamples: SampleComparison[] = [];
-  for (const sample of compareDomain(domain, old, next)) {
+  const replaced = [selected.old.replaced, selected.next.replaced] as const;
+  for (const sample of compareDomain(domain, old, next, replaced)) {
     changes.push(...sample.changes);
     limits.push(...listEditedLimits(sample, next.rules));
     if (sample.isNew) newSamples.push(sample);

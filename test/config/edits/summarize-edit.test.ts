@@ -71,6 +71,8 @@ test.each([
 
 const BURST = '{ user, 9/day(algorithm: token_bucket, burst: 3) }';
 const [ONE_KEY, TWO_KEYS] = [`${ALL}; required_keys: [a]`, `${ALL}; required_keys: [a, b]`];
+const replacing = (name: string) =>
+  `{ user, 9/day(name: ${name}) }, { tier=pro, 5/day(replaces: [{ name: each }]) }`;
 
 test.each([
   ['went from no limit to 9/day', '', ALL, null],
@@ -79,6 +81,7 @@ test.each([
   ['went from 9/day in shadow mode to 9/day', '{ user, 9/day, shadow_mode: true }', ALL, null],
   ['went from 1/hour to 2/hour', '{ a, 9/day + 1/hour }', '{ a, 9/day + 2/hour }', 1],
   ['had its settings changed', ALL, '{ user, 9/day(block_for: 1h) }', 9],
+  ['had its settings changed', replacing('each'), replacing('renamed'), 9],
   ['had its plans changed (a: 2/day → 1/day)', plans('a: 2'), plans('a: 1'), 10],
   ["took over from the removed limit 'user=ann' (2/day to 9/day)", ALL_AND_ANN, ALL, 2],
   ["took over a value from the limit 'user=a+more' (2/day to 9/day)", LIST_AB, LIST_A, 2],
