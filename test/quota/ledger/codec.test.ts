@@ -59,36 +59,28 @@ describe('corrupt snapshots', () => {
     corrupt(bench);
     return encodeLedger(bench.ledger);
   };
+  const changeShare = <Share>(shares: Map<number, Share>, change: Partial<Share>) =>
+    shares.set(1, { ...shares.get(1)!, ...change });
 
   test.each<[string, (bench: LedgerBench) => void]>([
     ['inconsistent totals', ({ count }) => (count.totals = { ...count.totals, used: 1 })],
     ['fewer hits taken than shares hold', ({ count }) => (count.taken = 9)],
-    [
-      'an overspent share',
-      ({ count }) => count.shares.set(1, { ...count.shares.get(1)!, used: 11 }),
-    ],
-    [
-      'a share in a future window',
-      ({ count }) => count.shares.set(1, { ...count.shares.get(1)!, window: 11_000 }),
-    ],
+    ['an overspent share', ({ count }) => changeShare(count.shares, { used: 11 })],
+    ['a share in a future window', ({ count }) => changeShare(count.shares, { window: 11_000 })],
     ['a misaligned window', ({ count }) => (count.window = 10_001)],
     [
       'a share with a future generation',
-      ({ count }) => count.shares.set(1, { ...count.shares.get(1)!, generation: 99 }),
+      ({ count }) => changeShare(count.shares, { generation: 99 }),
     ],
     ['a share of an unknown session', ({ rate }) => rate.shares.set(7, rate.shares.get(1)!)],
     [
       'a target above the held size',
-      ({ rate }) => rate.shares.set(1, { ...rate.shares.get(1)!, target: { rate: 11, burst: 1 } }),
+      ({ rate }) => changeShare(rate.shares, { target: { rate: 11, burst: 1 } }),
     ],
     [
       'an empty share',
       ({ rate }) =>
-        rate.shares.set(1, {
-          ...rate.shares.get(1)!,
-          held: { rate: 0, burst: 0 },
-          target: { rate: 0, burst: 0 },
-        }),
+        changeShare(rate.shares, { held: { rate: 0, burst: 0 }, target: { rate: 0, burst: 0 } }),
     ],
   ])('rejects a snapshot with %s', (_name, corrupt) => {
     expect(() => decodeLedger(encodeCorrupted(corrupt))).toThrow(MalformedBytes);

@@ -7,6 +7,7 @@ import type { HeldRate } from '../../../src/quota/ledger/held-rate.ts';
 import type { CountGrant, RateGrant } from '../../../src/quota/ledger/message.ts';
 import { QUOTA_DEFAULTS } from '../../../src/quota/ledger/options.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
+import { createFleet, getRateAccount } from './support/count-and-rate.ts';
 import { Fleet } from './support/fleet.ts';
 
 const { SPENT, OVER, INSUFFICIENT, AT_LEADER } = SpendResult;
@@ -18,10 +19,14 @@ const getRateShare = (fleet: Fleet, name: string): HeldRate =>
 const getCountShare = (fleet: Fleet, name: string): HeldCount =>
   fleet.holder(name).find('c')?.share as HeldCount;
 
+function leave(fleet: Fleet, name: string): void {
+  fleet.holder(name).leave();
+  for (let round = 0; round < 4 && !fleet.holder(name).hasLeft; round += 1) fleet.renew(name);
+}
+
 describe('an idle rate', () => {
   test('gives its whole burst to a lone holder', () => {
-    const fleet = new Fleet('a');
-    fleet.track('r', RATE, 'a');
+    const fleet = createFleet('r', RATE, 'a');
     fleet.spend('a', 'r', 1);
     const [grant] = fleet.renew('a') as RateGrant[];
     expect(grant).toMatchObject({ rate: 100, burst: 10, tokens: 10 });
@@ -29,8 +34,7 @@ describe('an idle rate', () => {
   });
 
   test('grants the full bucket in only one response', () => {
-    const fleet = new Fleet('a', 'b');
-    fleet.track('r', RATE, 'a', 'b');
+    const fleet = createFleet('r', RATE, 'a', 'b');
     fleet.spend('a', 'r', 1);
     fleet.spend('b', 'r', 1);
     const first = fleet.renew('a')[0] as RateGrant;
@@ -43,8 +47,7 @@ describe('an idle rate', () => {
   });
 
   test('starts empty if the response with the full bucket is lost', () => {
-    const fleet = new Fleet('a');
-    fleet.track('r', RATE, 'a');
+    const fleet = createFleet('r', RATE, 'a');
     fleet.respond(fleet.request('a'));
     fleet.renew('a');
     expect(getRateShare(fleet, 'a').size.rate).toBe(100);
@@ -59,14 +62,12 @@ describe('an idle rate', () => {
     const fleet = new Fleet('lead', 'a', 'b');
     fleet.track('r', RATE, 'a');
     fleet.advance(1000, () => fleet.spend('a', 'r', 1));
-    fleet.holder('a').leave();
-    for (let round = 0; round < 4 && !fleet.holder('a').hasLeft; round += 1) fleet.renew('a');
+    leave(fleet, 'a');
     expect(fleet.ledger.accounts.get('r')?.shares.size).toBe(0);
     fleet.track('r', RATE, 'b');
     fleet.tick();
     expect(fleet.renew('b')[0]).toMatchObject({ tokens: 0 });
-    fleet.holder('b').leave();
-    for (let round = 0; round < 4 && !fleet.holder('b').hasLeft; round += 1) fleet.renew('b');
+    leave(fleet, 'b');
     fleet.now += 250;
     fleet.tick();
     fleet.now += 300;
@@ -106,13 +107,11 @@ describe('a rate with spare capacity', () => {
     expect(getRateShare(fleet, 'a').size.rate).toBeGreaterThan(200);
     expect(getRateShare(fleet, 'b').size.rate).toBeGreaterThan(150);
     expect(fleet.ledger.accounts.get('r')).toMatchObject({ kind: 'rate' });
-    const { free } = fleet.ledger.accounts.get('r') as unknown as { free: { rate: number } };
-    expect(free.rate).toBeGreaterThan(100);
+    expect(getRateAccount(fleet).free.rate).toBeGreaterThan(100);
   });
 
   test('sends overflow to the leader until demand reaches the limit', () => {
-    const fleet = new Fleet('lead', 'a', 'b');
-    fleet.track('r', RATE, 'lead', 'a', 'b');
+    const fleet = createFleet('r', RATE, 'lead', 'a', 'b');
     fleet.advance(3000, () => fleet.spend('a', 'r', 1));
     fleet.spendEach('a', 'r', 20);
     expect(fleet.spend('a', 'r', 1)).toBe(AT_LEADER);
@@ -138,13 +137,12 @@ describe('a charge larger than the share', () => {
     expect(request.wants[0]).toMatchObject({ need: 900 });
     expect(fleet.request('a').wants[0]).toMatchObject({ need: 0 });
     const response = fleet.respond(request);
-    fleet.holder('a').receive(response, fleet.now, fleet.moment.wall);
+    fleet.receive('a', response);
     expect(fleet.spend('a', 'c', 900)).toBe(SPENT);
   });
 
   test('gets only a normal chunk if too few hits are free', () => {
-    const fleet = new Fleet('lead', 'a');
-    fleet.track('c', COUNT, 'lead', 'a');
+    const fleet = createFleet('c', COUNT, 'lead', 'a');
     fleet.spend('lead', 'c', 600);
     fleet.renew('lead');
     fleet.spend('lead', 'c', 600);
@@ -155,8 +153,7 @@ describe('a charge larger than the share', () => {
   });
 
   test("is requested sooner by the leader's own holder", () => {
-    const fleet = new Fleet('a');
-    fleet.track('c', COUNT, 'a');
+    const fleet = createFleet('c', COUNT, 'a');
     fleet.renew('a');
     fleet.holder('a').isOnLeader = true;
     expect(fleet.spend('a', 'c', 900)).toBe(INSUFFICIENT);
@@ -166,8 +163,7 @@ describe('a charge larger than the share', () => {
 
 describe('refunds', () => {
   test('of a count can be spent again, even after the usage was reported', () => {
-    const fleet = new Fleet('a');
-    fleet.track('c', COUNT, 'a');
+    const fleet = createFleet('c', COUNT, 'a');
     fleet.spend('a', 'c', 1000);
     fleet.renew('a');
     expect(fleet.spend('a', 'c', 1000)).toBe(SPENT);
@@ -177,16 +173,14 @@ describe('refunds', () => {
     expect(share.refund(2000, fleet.now)).toBe(1000);
     expect([share.left, share.returnable]).toEqual([1000, 0]);
     expect(fleet.spend('a', 'c', 400)).toBe(SPENT);
-    fleet.holder('a').leave();
-    for (let round = 0; round < 4 && !fleet.holder('a').hasLeft; round += 1) fleet.renew('a');
+    leave(fleet, 'a');
     expect(fleet.ledger.findViolation()).toBe(null);
     const outcomes = fleet.outcomes.filter(({ outcome }) => outcome.kind === 'reported');
     expect(outcomes.map(({ outcome }) => outcome)).toEqual([{ kind: 'reported', excess: 0 }]);
   });
 
   test('have no effect after the window ends', () => {
-    const fleet = new Fleet('a');
-    fleet.track('c', COUNT, 'a');
+    const fleet = createFleet('c', COUNT, 'a');
     fleet.spend('a', 'c', 5);
     fleet.renew('a');
     fleet.spend('a', 'c', 5);
@@ -196,8 +190,7 @@ describe('refunds', () => {
   });
 
   test('of a rate are limited to the current second and the burst', () => {
-    const fleet = new Fleet('a');
-    fleet.track('r', RATE, 'a');
+    const fleet = createFleet('r', RATE, 'a');
     fleet.renew('a');
     const share = getRateShare(fleet, 'a');
     expect(share.refund(3, fleet.now)).toBe(0);
@@ -215,8 +208,7 @@ describe('a limit change', () => {
   const getLimit = (fleet: Fleet) => fleet.ledger.accounts.get('c')?.quota.limit;
 
   test('is applied once, when most replicas report it', () => {
-    const fleet = new Fleet('a', 'b', 'c');
-    fleet.track('c', COUNT, 'a', 'b', 'c');
+    const fleet = createFleet('c', COUNT, 'a', 'b', 'c');
     fleet.advance(3000);
     fleet.track('c', { ...COUNT, limit: 2000 }, 'a');
     fleet.advance(3000);
@@ -230,8 +222,7 @@ describe('a limit change', () => {
   });
 
   test('is not applied by a new leader that has heard from only some replicas', () => {
-    const fleet = new Fleet('a', 'b', 'c');
-    fleet.track('c', COUNT, 'a', 'b', 'c');
+    const fleet = createFleet('c', COUNT, 'a', 'b', 'c');
     fleet.advance(3000);
     fleet.term = 2;
     fleet.lead('a');
@@ -245,8 +236,7 @@ describe('a limit change', () => {
   });
 
   test('triggers an early lease request', () => {
-    const fleet = new Fleet('a');
-    fleet.track('c', COUNT, 'a');
+    const fleet = createFleet('c', COUNT, 'a');
     fleet.renew('a');
     fleet.track('c', COUNT, 'a');
     expect(fleet.holder('a').nextRequestAt).toBe(QUOTA_DEFAULTS.renewMs);
@@ -255,8 +245,7 @@ describe('a limit change', () => {
   });
 
   test('is ignored without a majority, or if the quota has another kind or is invalid', () => {
-    const fleet = new Fleet('a', 'b', 'c');
-    fleet.track('c', COUNT, 'a', 'b', 'c');
+    const fleet = createFleet('c', COUNT, 'a', 'b', 'c');
     fleet.advance(3000);
     for (const [name, limit] of Object.entries({ a: 1, b: 2, c: 3 })) {
       fleet.track('c', { ...COUNT, limit }, name);

@@ -2,30 +2,22 @@
 import { describe, expect, test } from 'vitest';
 import type { Quota } from '../../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import type { CountAccount } from '../../../src/quota/ledger/count-account.ts';
 import type { HeldCount } from '../../../src/quota/ledger/held-count.ts';
-import type { HeldRate } from '../../../src/quota/ledger/held-rate.ts';
 import { QUOTA_DEFAULTS } from '../../../src/quota/ledger/options.ts';
-import type { RateAccount } from '../../../src/quota/ledger/rate-account.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
+import {
+  COUNT,
+  createCountFleet,
+  createFleet,
+  getCountAccount,
+  getRateAccount,
+  getShareSize,
+  RATE,
+} from './support/count-and-rate.ts';
 import { Fleet } from './support/fleet.ts';
 
 const { SPENT, OVER, INSUFFICIENT, AT_LEADER, EXPIRED, UNKNOWN } = SpendResult;
-const COUNT: Quota = { kind: 'count', limit: 1000, unit: Unit.MINUTE };
 const RENEW_MS = QUOTA_DEFAULTS.renewMs;
-const RATE: Quota = { kind: 'rate', limit: 100, unit: Unit.SECOND, burst: 20 };
-
-function createCountFleet(limit = 1000): Fleet {
-  const fleet = new Fleet('a', 'b');
-  fleet.track('c', { ...COUNT, limit }, 'a', 'b');
-  return fleet;
-}
-const getCountAccount = (fleet: Fleet) => fleet.ledger.accounts.get('c') as CountAccount;
-const getRateAccount = (fleet: Fleet) => fleet.ledger.accounts.get('r') as RateAccount;
-const getShareSize = (fleet: Fleet, name: string) => {
-  const { at, wall } = fleet.moment;
-  return (fleet.holder(name).findSpendableShare('r', at, wall) as HeldRate | null)?.size ?? null;
-};
 
 describe('a count quota', () => {
   test('allows exactly the limit and reports the usage to the ledger', () => {
@@ -49,8 +41,7 @@ describe('a count quota', () => {
     expect(fleet.holder('a').nextRequestAt).toBe(5);
     fleet.advance(100);
     expect(fleet.spend('a', 'c', 10)).toBe(SPENT);
-    const { at, wall } = fleet.moment;
-    const share = fleet.holder('a').findSpendableShare('c', at, wall) as HeldCount;
+    const share = fleet.findSpendableShare('a', 'c') as HeldCount;
     expect(share.left).toBeGreaterThan(10);
     expect(share.left).toBeLessThan(200);
   });
@@ -72,8 +63,7 @@ describe('a count quota', () => {
   test('takes back hits that a replica no longer needs', () => {
     const fleet = createCountFleet(1000);
     fleet.advance(3000, () => fleet.spendEach('a', 'c', 4));
-    const { at, wall } = fleet.moment;
-    const share = fleet.holder('a').findSpendableShare('c', at, wall) as HeldCount;
+    const share = fleet.findSpendableShare('a', 'c') as HeldCount;
     expect(share.left).toBeGreaterThan(5);
     fleet.advance(10_000);
     expect(share.left).toBeLessThanOrEqual(3);
@@ -107,11 +97,8 @@ describe('a count quota', () => {
     expect(fleet.ledger.sessions.size).toBe(1);
     let admitted = 0;
     fleet.advance(20_000, () => (admitted += fleet.spendEach('a', 'c', 5)));
-    expect(admitted).toBe(
-      1000 -
-        getCountAccount(fleet).totals.stranded -
-        (getCountAccount(fleet).totals.used - admitted),
-    );
+    const { stranded, used } = getCountAccount(fleet).totals;
+    expect(admitted).toBe(1000 - stranded - (used - admitted));
   });
 
   test('restores usage from the ledger after the holder dropped the resource', () => {
@@ -130,11 +117,7 @@ describe('a count quota', () => {
 });
 
 describe('a rate quota', () => {
-  function createRateFleet(quota: Quota = RATE): Fleet {
-    const fleet = new Fleet('a', 'b');
-    fleet.track('r', quota, 'a', 'b');
-    return fleet;
-  }
+  const createRateFleet = (quota: Quota = RATE): Fleet => createFleet('r', quota, 'a', 'b');
 
   test('is divided by demand, with a floor for idle replicas', () => {
     const fleet = createRateFleet();

@@ -11,6 +11,10 @@ import { type RawCommand, rawCommand, resolveCommand } from './support/commands.
 
 const rawCommands = fc.array(rawCommand, { minLength: 1, maxLength: 150, size: 'max' });
 
+function forAnyCommands(numRuns: number, check: (list: RawCommand[]) => void): void {
+  fc.assert(fc.property(rawCommands, check), { numRuns });
+}
+
 interface Step {
   readonly command: Command;
   readonly outcome: CommandOutcome;
@@ -59,83 +63,71 @@ function expectConserved(ledger: Ledger): void {
 
 describe('after any commands', () => {
   test('granted = used + returned + stranded + outstanding', () => {
-    fc.assert(
-      fc.property(rawCommands, (list) => {
-        const ledger = new Ledger();
-        play(list, ledger, () => expectConserved(ledger));
-      }),
-      { numRuns: 300 },
-    );
+    forAnyCommands(300, (list) => {
+      const ledger = new Ledger();
+      play(list, ledger, () => expectConserved(ledger));
+    });
   });
 
   test('no grant exceeds a limit', () => {
     let grants = 0;
-    fc.assert(
-      fc.property(rawCommands, (list) => {
-        const ledger = new Ledger();
-        let ts = 1_000_000;
-        for (const raw of list) {
-          const command = resolveCommand(raw, ledger, (ts += raw.pause));
-          const before = getHeldRate(ledger, command);
-          if (ledger.apply(command, 1).kind !== 'shared' || command.kind !== 'allocate') continue;
-          grants += 1;
-          const account = ledger.accounts.get(command.resource)!;
-          const held = getHeldRate(ledger, command);
-          if (account.kind === 'count')
-            expect(account.taken).toBeLessThanOrEqual(account.quota.limit);
-          else {
-            if (held.rate > before.rate) expect(held.rate).toBeLessThanOrEqual(account.quota.limit);
-            if (held.burst > before.burst)
-              expect(held.burst).toBeLessThanOrEqual(account.quota.burst);
-            expect(held.rate + held.burst).toBeGreaterThan(before.rate + before.burst);
-          }
+    forAnyCommands(300, (list) => {
+      const ledger = new Ledger();
+      let ts = 1_000_000;
+      for (const raw of list) {
+        const command = resolveCommand(raw, ledger, (ts += raw.pause));
+        const before = getHeldRate(ledger, command);
+        if (ledger.apply(command, 1).kind !== 'shared' || command.kind !== 'allocate') continue;
+        grants += 1;
+        const account = ledger.accounts.get(command.resource)!;
+        const held = getHeldRate(ledger, command);
+        if (account.kind === 'count')
+          expect(account.taken).toBeLessThanOrEqual(account.quota.limit);
+        else {
+          if (held.rate > before.rate) expect(held.rate).toBeLessThanOrEqual(account.quota.limit);
+          if (held.burst > before.burst)
+            expect(held.burst).toBeLessThanOrEqual(account.quota.burst);
+          expect(held.rate + held.burst).toBeGreaterThan(before.rate + before.burst);
         }
-      }),
-      { numRuns: 300 },
-    );
+      }
+    });
     expect(grants).toBeGreaterThan(1000);
   });
 
   test('total rates and bursts stay within limits that are never lowered', () => {
-    fc.assert(
-      fc.property(rawCommands, (list) => {
-        const ledger = new Ledger();
-        const limits = new Map<string, { limit: number; burst: number }>();
-        const steady = list.filter(({ pick }) => pick !== 3 && pick !== 4);
-        let ts = 1_000_000;
-        for (const raw of steady) {
-          const command = resolveCommand(raw, ledger, (ts += Math.abs(raw.pause)));
-          if (command.kind === 'set-quota' && ledger.accounts.has(command.resource)) continue;
-          ledger.apply(command, 1);
-          for (const [name, account] of ledger.accounts) {
-            if (account.kind !== 'rate') continue;
-            const { limit, burst } = limits.get(name) ?? account.quota;
-            limits.set(name, { limit, burst });
-            expect(account.held.rate).toBeLessThanOrEqual(limit);
-            expect(account.held.burst).toBeLessThanOrEqual(burst);
-          }
+    forAnyCommands(300, (list) => {
+      const ledger = new Ledger();
+      const limits = new Map<string, { limit: number; burst: number }>();
+      const steady = list.filter(({ pick }) => pick !== 3 && pick !== 4);
+      let ts = 1_000_000;
+      for (const raw of steady) {
+        const command = resolveCommand(raw, ledger, (ts += Math.abs(raw.pause)));
+        if (command.kind === 'set-quota' && ledger.accounts.has(command.resource)) continue;
+        ledger.apply(command, 1);
+        for (const [name, account] of ledger.accounts) {
+          if (account.kind !== 'rate') continue;
+          const { limit, burst } = limits.get(name) ?? account.quota;
+          limits.set(name, { limit, burst });
+          expect(account.held.rate).toBeLessThanOrEqual(limit);
+          expect(account.held.burst).toBeLessThanOrEqual(burst);
         }
-      }),
-      { numRuns: 300 },
-    );
+      }
+    });
   });
 
   test('replaying the encoded commands yields the same bytes', () => {
-    fc.assert(
-      fc.property(rawCommands, (list) => {
-        const original = new Ledger();
-        const commands = play(list, original);
-        const other = new Ledger();
-        for (const command of commands) {
-          const decoded = decodeCommand(encodeCommand(command));
-          expect(decoded).toEqual(command);
-          other.apply(decoded, 1);
-        }
-        expect(encodeToHex(other)).toBe(encodeToHex(original));
-        expect(hashLedger(other)).toBe(hashLedger(original));
-      }),
-      { numRuns: 300 },
-    );
+    forAnyCommands(300, (list) => {
+      const original = new Ledger();
+      const commands = play(list, original);
+      const other = new Ledger();
+      for (const command of commands) {
+        const decoded = decodeCommand(encodeCommand(command));
+        expect(decoded).toEqual(command);
+        other.apply(decoded, 1);
+      }
+      expect(encodeToHex(other)).toBe(encodeToHex(original));
+      expect(hashLedger(other)).toBe(hashLedger(original));
+    });
   });
 
   test('a snapshot plus the later commands equals a full replay', () => {
@@ -157,20 +149,17 @@ describe('after any commands', () => {
   });
 
   test('time moves back only on set-time, and the generation never decreases', () => {
-    fc.assert(
-      fc.property(rawCommands, (list) => {
-        const ledger = new Ledger();
-        let [time, generation] = [0, 0];
-        play(list, ledger, ({ command }) => {
-          const isSet = command.kind === 'set-time';
-          expect(ledger.time).toBe(isSet ? command.ts : Math.max(time, command.ts));
-          expect(ledger.generation).toBeGreaterThanOrEqual(generation);
-          time = ledger.time;
-          generation = ledger.generation;
-        });
-      }),
-      { numRuns: 100 },
-    );
+    forAnyCommands(100, (list) => {
+      const ledger = new Ledger();
+      let [time, generation] = [0, 0];
+      play(list, ledger, ({ command }) => {
+        const isSet = command.kind === 'set-time';
+        expect(ledger.time).toBe(isSet ? command.ts : Math.max(time, command.ts));
+        expect(ledger.generation).toBeGreaterThanOrEqual(generation);
+        time = ledger.time;
+        generation = ledger.generation;
+      });
+    });
   });
 });
 

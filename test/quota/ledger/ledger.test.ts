@@ -4,42 +4,32 @@ import {
   SESSIONS_MAX,
   SHARES_PER_SESSION_MAX,
 } from '../../../src/core/rules/leased/bounds.ts';
+import type { Quota } from '../../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
+import type { ReportItem } from '../../../src/quota/ledger/command.ts';
 import { decodeLedger, encodeLedger } from '../../../src/quota/ledger/ledger-codec.ts';
 import { COUNT, LedgerBench, RATE, type UntimedCommand } from './support/ledger-bench.ts';
 
+function openSession(instance: string, incarnation: number): UntimedCommand {
+  return { kind: 'open-session', instance, incarnation };
+}
+
+function setQuota(resource: string, quota: Quota | null): UntimedCommand {
+  return { kind: 'set-quota', resource, quota };
+}
+
+function report(session: number, sequence: number, items: ReportItem[] = []): UntimedCommand {
+  return { kind: 'report', session, sequence, items };
+}
+
 describe('sessions', () => {
   test.each<[string, UntimedCommand, string]>([
-    [
-      'reopening returns the same session',
-      { kind: 'open-session', instance: 'a', incarnation: 5 },
-      'opened 1',
-    ],
-    [
-      'a later incarnation gets a new session',
-      { kind: 'open-session', instance: 'a', incarnation: 6 },
-      'opened 3',
-    ],
-    [
-      'an earlier incarnation is rejected',
-      { kind: 'open-session', instance: 'a', incarnation: 4 },
-      'old-incarnation',
-    ],
-    [
-      'an empty name is rejected',
-      { kind: 'open-session', instance: '', incarnation: 4 },
-      'bad-name',
-    ],
-    [
-      'a name with a lone surrogate is rejected',
-      { kind: 'open-session', instance: '\ud800', incarnation: 4 },
-      'bad-name',
-    ],
-    [
-      'an oversized name is rejected',
-      { kind: 'open-session', instance: 'é'.repeat(257), incarnation: 4 },
-      'bad-name',
-    ],
+    ['reopening returns the same session', openSession('a', 5), 'opened 1'],
+    ['a later incarnation gets a new session', openSession('a', 6), 'opened 3'],
+    ['an earlier incarnation is rejected', openSession('a', 4), 'old-incarnation'],
+    ['an empty name is rejected', openSession('', 4), 'bad-name'],
+    ['a name with a lone surrogate is rejected', openSession('\ud800', 4), 'bad-name'],
+    ['an oversized name is rejected', openSession('é'.repeat(257), 4), 'bad-name'],
     [
       'expiring an unknown session is rejected',
       { kind: 'expire-session', session: 9 },
@@ -59,9 +49,9 @@ describe('sessions', () => {
   test('are limited to SESSIONS_MAX', () => {
     const bench = new LedgerBench();
     for (let index = 3; index <= SESSIONS_MAX; index += 1) {
-      bench.apply({ kind: 'open-session', instance: `x${index}`, incarnation: 1 });
+      bench.apply(openSession(`x${index}`, 1));
     }
-    const more = { kind: 'open-session', instance: 'more', incarnation: 1 } as const;
+    const more = openSession('more', 1);
     expect(bench.apply(more)).toBe('sessions-full');
     expect(bench.apply({ kind: 'close-session', session: 1 })).toBe('done');
     expect(bench.apply(more)).toMatch(/opened/);
@@ -140,7 +130,7 @@ describe('a count quota', () => {
   test('grants nothing after the limit is lowered until enough hits are returned', () => {
     const bench = new LedgerBench();
     bench.allocate('c', 1, 80);
-    bench.apply({ kind: 'set-quota', resource: 'c', quota: { ...COUNT, limit: 50 } });
+    bench.apply(setQuota('c', { ...COUNT, limit: 50 }));
     expect(bench.count.isOvercommitted(bench.ts)).toBe(true);
     expect(bench.count.isOvercommitted(11_000)).toBe(false);
     expect(bench.allocate('c', 2, 1)).toBe('nothing-left');
@@ -160,7 +150,7 @@ describe('a count quota', () => {
 
   test('stays exact when its totals would exceed the safe integer range', () => {
     const bench = new LedgerBench();
-    bench.apply({ kind: 'set-quota', resource: 'c', quota: { ...COUNT, limit: 2 ** 32 - 1 } });
+    bench.apply(setQuota('c', { ...COUNT, limit: 2 ** 32 - 1 }));
     bench.allocate('c', 2, 7);
     const share = { ...bench.count.shares.get(2)!, granted: 2 ** 53 - 10, returned: 2 ** 53 - 17 };
     bench.count.shares.set(2, share);
@@ -218,13 +208,7 @@ describe('a rate quota', () => {
     ['rejects an unknown resource', (b) => b.allocate('x', 1, 1, 1), 'no-resource'],
     [
       'ignores reported usage',
-      (b) =>
-        b.apply({
-          kind: 'report',
-          session: 1,
-          sequence: 1,
-          items: [{ resource: 'r', window: 0, used: 3, returned: 3 }],
-        }),
+      (b) => b.apply(report(1, 1, [{ resource: 'r', window: 0, used: 3, returned: 3 }])),
       'reported 0',
     ],
   ])('%s', (_name, act, outcome) => {
@@ -243,57 +227,20 @@ describe('a rate quota', () => {
 
 describe('quotas and reports', () => {
   test.each<[string, UntimedCommand, string]>([
-    [
-      'rejects an invalid quota',
-      { kind: 'set-quota', resource: 'c', quota: { ...COUNT, limit: -1 } },
-      'bad-quota',
-    ],
-    ['rejects a change of kind', { kind: 'set-quota', resource: 'c', quota: RATE }, 'other-kind'],
-    [
-      'rejects a change of unit',
-      { kind: 'set-quota', resource: 'c', quota: { ...COUNT, unit: Unit.DAY } },
-      'other-kind',
-    ],
-    [
-      'rejects an empty resource name',
-      { kind: 'set-quota', resource: '', quota: COUNT },
-      'bad-name',
-    ],
-    [
-      'rejects removing an unknown resource',
-      { kind: 'set-quota', resource: 'x', quota: null },
-      'no-resource',
-    ],
-    ['removes an idle count', { kind: 'set-quota', resource: 'c', quota: null }, 'done'],
-    ['removes a rate without shares', { kind: 'set-quota', resource: 'r', quota: null }, 'done'],
-    [
-      'rejects a report from an unknown session',
-      { kind: 'report', session: 9, sequence: 1, items: [] },
-      'no-session',
-    ],
-    [
-      'applies a first report',
-      { kind: 'report', session: 1, sequence: 1, items: [] },
-      'reported 0',
-    ],
-    [
-      'rejects a duplicate report',
-      { kind: 'report', session: 1, sequence: 0, items: [] },
-      'duplicate',
-    ],
-    [
-      'rejects a report after a sequence gap',
-      { kind: 'report', session: 1, sequence: 2, items: [] },
-      'gap',
-    ],
+    ['rejects an invalid quota', setQuota('c', { ...COUNT, limit: -1 }), 'bad-quota'],
+    ['rejects a change of kind', setQuota('c', RATE), 'other-kind'],
+    ['rejects a change of unit', setQuota('c', { ...COUNT, unit: Unit.DAY }), 'other-kind'],
+    ['rejects an empty resource name', setQuota('', COUNT), 'bad-name'],
+    ['rejects removing an unknown resource', setQuota('x', null), 'no-resource'],
+    ['removes an idle count', setQuota('c', null), 'done'],
+    ['removes a rate without shares', setQuota('r', null), 'done'],
+    ['rejects a report from an unknown session', report(9, 1), 'no-session'],
+    ['applies a first report', report(1, 1), 'reported 0'],
+    ['rejects a duplicate report', report(1, 0), 'duplicate'],
+    ['rejects a report after a sequence gap', report(1, 2), 'gap'],
     [
       'ignores usage of an unknown resource',
-      {
-        kind: 'report',
-        session: 1,
-        sequence: 1,
-        items: [{ resource: 'x', window: 0, used: 1, returned: 0 }],
-      },
+      report(1, 1, [{ resource: 'x', window: 0, used: 1, returned: 0 }]),
       'reported 0',
     ],
   ])('%s', (_name, command, outcome) => {
@@ -302,7 +249,7 @@ describe('quotas and reports', () => {
 
   test('keeps a resource that has hits taken in the current window', () => {
     const bench = new LedgerBench();
-    const forget = { kind: 'set-quota', resource: 'c', quota: null } as const;
+    const forget = setQuota('c', null);
     bench.allocate('c', 1, 10);
     expect(bench.apply(forget)).toBe('in-use');
     bench.apply({ kind: 'expire-session', session: 1 });
@@ -314,11 +261,9 @@ describe('quotas and reports', () => {
   test('limits the number of resources and of shares per session', () => {
     const bench = new LedgerBench();
     for (let index = 2; index < RESOURCES_MAX; index += 1) {
-      bench.apply({ kind: 'set-quota', resource: `x${index}`, quota: COUNT });
+      bench.apply(setQuota(`x${index}`, COUNT));
     }
-    expect(bench.apply({ kind: 'set-quota', resource: 'more', quota: COUNT })).toBe(
-      'resources-full',
-    );
+    expect(bench.apply(setQuota('more', COUNT))).toBe('resources-full');
     for (let index = 2; index < SHARES_PER_SESSION_MAX + 2; index += 1)
       bench.allocate(`x${index}`, 1, 1);
     expect(bench.allocate('c', 1, 1)).toBe('shares-full');

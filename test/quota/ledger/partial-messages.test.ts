@@ -4,7 +4,6 @@ import { SHARES_PER_SESSION_MAX } from '../../../src/core/rules/leased/bounds.ts
 import type { Quota } from '../../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { HeldRate } from '../../../src/quota/ledger/held-rate.ts';
-import type { GrantedLease } from '../../../src/quota/ledger/message.ts';
 import { QUOTA_DEFAULTS } from '../../../src/quota/ledger/options.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
 import { Fleet } from './support/fleet.ts';
@@ -14,14 +13,6 @@ const RATE: Quota = { kind: 'rate', limit: 100, unit: Unit.SECOND, burst: 10 };
 
 const getRate = (fleet: Fleet, name: string): number =>
   (fleet.holder(name).find('r')?.share as HeldRate | undefined)?.size.rate ?? 0;
-
-/** Runs one exchange and returns both messages. */
-function exchange(fleet: Fleet, name: string) {
-  const request = fleet.request(name);
-  const response = fleet.respond(request) as GrantedLease;
-  fleet.holder(name).receive(response, fleet.now, fleet.moment.wall);
-  return { request, response };
-}
 
 /** Replica `a` holds the rate `r` and has no demand for it. */
 function createSettledFleet(): Fleet {
@@ -38,12 +29,11 @@ function createFleetWithCount(): Fleet {
   fleet.spend('a', 'c', 1);
   fleet.advance(11_000);
   fleet.now += 250;
-  exchange(fleet, 'a');
+  fleet.exchange('a');
   return fleet;
 }
 
-const listGranted = (fleet: Fleet): string[] =>
-  exchange(fleet, 'a').response.grants.map(({ resource }) => resource);
+const listGranted = (fleet: Fleet): string[] => fleet.renew('a').map(({ resource }) => resource);
 
 describe.each([COUNT, RATE])('with 1,000 keys of a $kind quota', (quota) => {
   test('messages carry only the key that changed, and every key stays spendable', () => {
@@ -55,13 +45,13 @@ describe.each([COUNT, RATE])('with 1,000 keys of a $kind quota', (quota) => {
     }
     fleet.advance(11_000);
     fleet.now += QUOTA_DEFAULTS.renewMs;
-    expect(exchange(fleet, 'a')).toMatchObject({
+    expect(fleet.exchange('a')).toMatchObject({
       request: { wants: [], report: null },
       response: { grants: [] },
     });
     fleet.track('new', quota, 'a');
     fleet.spend('a', 'new', 1);
-    expect(exchange(fleet, 'a')).toMatchObject({
+    expect(fleet.exchange('a')).toMatchObject({
       request: { wants: [{ resource: 'new' }] },
       response: { grants: [{ resource: 'new' }] },
     });
@@ -74,8 +64,8 @@ describe('a lost message', () => {
     const fleet = createSettledFleet();
     fleet.track('other', RATE, 'a');
     fleet.request('a');
-    expect(exchange(fleet, 'a').request.wants).toMatchObject([{ resource: 'other' }]);
-    expect(exchange(fleet, 'a').request.wants).toEqual([]);
+    expect(fleet.exchange('a').request.wants).toMatchObject([{ resource: 'other' }]);
+    expect(fleet.exchange('a').request.wants).toEqual([]);
   });
 
   test('does not lose a lowered share', () => {
@@ -115,7 +105,7 @@ describe('a response that follows another one immediately', () => {
     fleet.apply([
       { kind: 'revoke', ts: 0, resource: 'r', session, generation, amount: 1, burst: 1 },
     ]);
-    exchange(fleet, 'a');
+    fleet.exchange('a');
     expect(getRate(fleet, 'a')).toBe(1);
   });
 });
@@ -134,7 +124,7 @@ test('a dropped resource leaves the ledger and then the responses', () => {
   const fleet = createSettledFleet();
   fleet.advance(65_000);
   expect(fleet.ledger.accounts.size).toBe(0);
-  expect(exchange(fleet, 'a')).toMatchObject({
+  expect(fleet.exchange('a')).toMatchObject({
     request: { dropped: [] },
     response: { grants: [] },
   });
@@ -145,10 +135,10 @@ test('a new leader keeps the shares and gets a full request next', () => {
   const rate = getRate(fleet, 'a');
   fleet.term = 2;
   fleet.lead('lead');
-  expect(exchange(fleet, 'a').response).toMatchObject({ serial: 0, isPartial: false });
+  expect(fleet.exchange('a').response).toMatchObject({ serial: 0, isPartial: false });
   expect(fleet.tick()).toEqual([]);
   expect(fleet.holder('a').nextRequestAt).toBe(fleet.now + QUOTA_DEFAULTS.urgentMs);
-  expect(exchange(fleet, 'a').request).toMatchObject({ base: 0, wants: [{ resource: 'r' }] });
+  expect(fleet.exchange('a').request).toMatchObject({ base: 0, wants: [{ resource: 'r' }] });
   expect(getRate(fleet, 'a')).toBe(rate);
 });
 
@@ -167,7 +157,7 @@ test('polling for a contended rate adds no usage reports to the log', () => {
   const reports = fleet.outcomes.slice(before).filter(({ command }) => command.kind === 'report');
   expect(reports).toHaveLength(4);
   fleet.advance(10_000);
-  expect(exchange(fleet, 'a').response.pollMs).toBe(0);
+  expect(fleet.exchange('a').response).toMatchObject({ pollMs: 0 });
 });
 
 test("the leader's own resources displace the rates that it tracks for other replicas", () => {

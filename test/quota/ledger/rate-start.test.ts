@@ -23,11 +23,7 @@ function addDemand(fleet: Fleet, hits: number): void {
   fleet.now += 50;
 }
 
-function exchange(fleet: Fleet, name: string): GrantedLease {
-  const response = fleet.respond(fleet.request(name));
-  fleet.holder(name).receive(response, fleet.now, fleet.moment.wall);
-  return response as GrantedLease;
-}
+const exchange = (fleet: Fleet, name: string) => fleet.exchange(name).response as GrantedLease;
 
 test('raises an outgrown share in the same response, and asks the holder to poll', () => {
   const fleet = startRate();

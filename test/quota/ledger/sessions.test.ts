@@ -6,35 +6,26 @@ import {
   REPORT_ITEMS_MAX,
   SHARES_PER_SESSION_MAX,
 } from '../../../src/core/rules/leased/bounds.ts';
-import type { Quota } from '../../../src/core/rules/leased/quota.ts';
-import { Unit } from '../../../src/core/rules/unit.ts';
 import { decodeCommand, encodeCommand } from '../../../src/quota/ledger/command-codec.ts';
-import type { CountAccount } from '../../../src/quota/ledger/count-account.ts';
 import type { LeaderMoment } from '../../../src/quota/ledger/grantor.ts';
 import type { HeldCount } from '../../../src/quota/ledger/held-count.ts';
 import type { HeldRate } from '../../../src/quota/ledger/held-rate.ts';
 import { Holder } from '../../../src/quota/ledger/holder.ts';
 import type { CountGrant, GrantedLease } from '../../../src/quota/ledger/message.ts';
 import { QUOTA_DEFAULTS } from '../../../src/quota/ledger/options.ts';
-import type { RateAccount } from '../../../src/quota/ledger/rate-account.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
+import {
+  COUNT,
+  createCountFleet,
+  createFleet,
+  getCountAccount,
+  getRateAccount,
+  getShareSize,
+  RATE,
+} from './support/count-and-rate.ts';
 import { Fleet } from './support/fleet.ts';
 
 const { SPENT, INSUFFICIENT, EXPIRED } = SpendResult;
-const COUNT: Quota = { kind: 'count', limit: 1000, unit: Unit.MINUTE };
-const RATE: Quota = { kind: 'rate', limit: 100, unit: Unit.SECOND, burst: 20 };
-
-function createCountFleet(limit = 1000): Fleet {
-  const fleet = new Fleet('a', 'b');
-  fleet.track('c', { ...COUNT, limit }, 'a', 'b');
-  return fleet;
-}
-const getCountAccount = (fleet: Fleet) => fleet.ledger.accounts.get('c') as CountAccount;
-const getRateAccount = (fleet: Fleet) => fleet.ledger.accounts.get('r') as RateAccount;
-const getShareSize = (fleet: Fleet, name: string) => {
-  const { at, wall } = fleet.moment;
-  return (fleet.holder(name).findSpendableShare('r', at, wall) as HeldRate | null)?.size ?? null;
-};
 
 const createMoment = (at: number, wall: number): LeaderMoment => ({ at, wall, time: wall });
 
@@ -55,9 +46,8 @@ describe('sessions', () => {
   test('renew early after a response without lease time', () => {
     const fleet = createCountFleet();
     const response = fleet.respond(fleet.request('a'), null);
-    const { at, wall } = fleet.moment;
-    fleet.holder('a').receive(response, at, wall);
-    expect(fleet.holder('a').nextRequestAt - at).toBe(QUOTA_DEFAULTS.urgentMs);
+    fleet.receive('a', response);
+    expect(fleet.holder('a').nextRequestAt - fleet.now).toBe(QUOTA_DEFAULTS.urgentMs);
   });
 
   test('cannot produce undecodable commands with oversized requests', () => {
@@ -143,8 +133,7 @@ describe('sessions', () => {
   });
 
   test('get the ungranted remainder from a new leader without waiting', () => {
-    const fleet = new Fleet('a', 'b');
-    fleet.track('r', RATE, 'a', 'b');
+    const fleet = createFleet('r', RATE, 'a', 'b');
     fleet.advance(5000, () => fleet.spendEach('a', 'r', 2));
     const { rate } = getRateAccount(fleet).shares.get(fleet.holder('a').session)!.held;
     expect(rate).toBeLessThan(100);
@@ -216,8 +205,7 @@ describe('a leader', () => {
   });
 
   test('ignores invalid quotas and removes unclaimed ones', () => {
-    const fleet = new Fleet('a');
-    fleet.track('bad', { ...COUNT, limit: -1 }, 'a');
+    const fleet = createFleet('bad', { ...COUNT, limit: -1 }, 'a');
     fleet.spend('a', 'bad', 1);
     fleet.advance(1000);
     expect(fleet.ledger.accounts.size).toBe(0);
@@ -229,8 +217,7 @@ describe('a leader', () => {
   });
 
   test.each([-1, 7, Number.NaN])('clamps a health score of %d', (health) => {
-    const fleet = new Fleet('a');
-    fleet.track('r', RATE, 'a');
+    const fleet = createFleet('r', RATE, 'a');
     fleet.advance(3000, () => {
       fleet.spendEach('a', 'r', 10);
       fleet.respond({ ...fleet.request('a'), health });
@@ -261,8 +248,7 @@ describe('a holder', () => {
     expect(fleet.spend('b', 'c', 1)).toBe(SPENT);
     fleet.now += 1;
     expect(fleet.spend('b', 'c', 1)).toBe(EXPIRED);
-    const { at, wall } = fleet.moment;
-    expect(fleet.holder('b').findSpendableShare('c', at, wall)).toBeNull();
+    expect(fleet.findSpendableShare('b', 'c')).toBeNull();
     fleet.renew('b');
     expect(fleet.spend('b', 'c', 1)).toBe(SPENT);
   });
@@ -273,28 +259,23 @@ describe('a holder', () => {
     const first = fleet.request('a');
     expect(holder.nextRequestAt).toBe(500);
     for (let index = 0; index < 8; index += 1) fleet.request('a');
-    const { at, wall } = fleet.moment;
-    expect(holder.receive(fleet.respond(first), at, wall)).toBe('stale');
+    expect(fleet.receive('a', fleet.respond(first))).toBe('stale');
   });
 
   test('ignores duplicate and out-of-order responses', () => {
     const fleet = createCountFleet();
-    const { at, wall } = fleet.moment;
-    const holder = fleet.holder('a');
     const [early, late] = [fleet.request('a'), fleet.request('a')];
     const responses = [fleet.respond(early), fleet.respond(late)];
-    expect(holder.receive(responses[1]!, at, wall)).toBe('accepted');
-    expect(holder.receive(responses[1]!, at, wall)).toBe('stale');
-    expect(holder.receive(responses[0]!, at, wall)).toBe('stale');
+    expect(fleet.receive('a', responses[1]!)).toBe('accepted');
+    expect(fleet.receive('a', responses[1]!)).toBe('stale');
+    expect(fleet.receive('a', responses[0]!)).toBe('stale');
     const next = fleet.respond(fleet.request('a'));
     const lower = { ...next, version: { term: 0, generation: 99 } };
-    expect(holder.receive(lower, at, wall)).toBe('stale');
-    expect(holder.receive({ ...next, version: { term: 1, generation: 0 } }, at, wall)).toBe(
-      'stale',
-    );
+    expect(fleet.receive('a', lower)).toBe('stale');
+    expect(fleet.receive('a', { ...next, version: { term: 1, generation: 0 } })).toBe('stale');
     const other = { ...next, session: 77 } as typeof next;
-    expect(holder.receive(other, at, wall)).toBe('stale');
-    expect(holder.receive(next, at, wall)).toBe('accepted');
+    expect(fleet.receive('a', other)).toBe('stale');
+    expect(fleet.receive('a', next)).toBe('accepted');
   });
 
   test('keeps its session when a rejection refers to another session', () => {
@@ -302,40 +283,36 @@ describe('a holder', () => {
     const holder = new Holder(QUOTA_DEFAULTS, 'b', 1);
     fleet.holders.set('b', holder);
     const [first, second] = [fleet.request('b'), fleet.request('b')];
-    const { at, wall } = fleet.moment;
     fleet.respond(first);
-    expect(holder.receive(fleet.respond(first), at, wall)).toBe('accepted');
+    expect(fleet.receive('b', fleet.respond(first))).toBe('accepted');
     const rejection = {
       kind: 'refused',
       id: second.id,
       version: holder.seen,
       reason: 'no-session',
     } as const;
-    expect(holder.receive(rejection, at, wall)).toBe('stale');
+    expect(fleet.receive('b', rejection)).toBe('stale');
     expect(holder.session).toBeGreaterThan(0);
   });
 
   test('ignores a grant for an earlier window', () => {
     const fleet = createCountFleet();
     fleet.advance(1000, () => fleet.spendEach('a', 'c', 4));
-    const { at, wall } = fleet.moment;
-    const share = fleet.holder('a').findSpendableShare('c', at, wall) as HeldCount;
+    const share = fleet.findSpendableShare('a', 'c') as HeldCount;
     const [grant] = fleet.renew('a') as CountGrant[];
     const { window, left } = share;
-    share.applyGrant({ ...grant!, window: window - 60_000, granted: 999 }, at, 60_000);
+    share.applyGrant({ ...grant!, window: window - 60_000, granted: 999 }, fleet.now, 60_000);
     expect(share.window).toBe(window);
     expect(share.left).toBe(left);
   });
 
   test('accrues no tokens without a valid lease', () => {
-    const fleet = new Fleet('a');
-    fleet.track('r', RATE, 'a');
+    const fleet = createFleet('r', RATE, 'a');
     fleet.advance(3000, () => fleet.spendEach('a', 'r', 10));
     fleet.now += 9950;
     fleet.renew('a');
     expect(fleet.spend('a', 'r', 1)).toBe(INSUFFICIENT);
-    const { at, wall } = fleet.moment;
-    const share = fleet.holder('a').findSpendableShare('r', at, wall) as HeldRate;
+    const share = fleet.findSpendableShare('a', 'r') as HeldRate;
     expect(share.left).toBe(0);
     expect(share.computeWaitMs(1)).toBeLessThanOrEqual(11);
   });

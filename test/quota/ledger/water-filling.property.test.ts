@@ -11,115 +11,31 @@ const claims = fc.array(fc.record({ wants: amount, weight }), { maxLength: 40 })
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
 
+type Row = [
+  name: string,
+  capacity: number,
+  wants: number[],
+  weights: number[],
+  floor: number,
+  shares: number[],
+];
+
 describe('water-filling', () => {
-  test.each([
-    ['no claims', 10, [], 0, []],
-    [
-      'enough capacity for all claims',
-      10,
-      [
-        [3, 1],
-        [4, 1],
-      ],
-      0,
-      [3, 4],
-    ],
-    [
-      'too little capacity and equal weights',
-      10,
-      [
-        [3, 1],
-        [8, 1],
-        [9, 1],
-      ],
-      0,
-      [3, 4, 3],
-    ],
-    [
-      'unequal weights',
-      12,
-      [
-        [99, 1],
-        [99, 0.5],
-      ],
-      0,
-      [8, 4],
-    ],
-    [
-      'a heavy claim with little demand',
-      12,
-      [
-        [2, 1],
-        [99, 0.5],
-        [99, 0.5],
-      ],
-      0,
-      [2, 5, 5],
-    ],
-    [
-      'a floor for an idle claim',
-      10,
-      [
-        [0, 1],
-        [99, 1],
-      ],
-      2,
-      [2, 8],
-    ],
-    [
-      'a floor when another claim wants the whole capacity',
-      10,
-      [
-        [0, 1],
-        [10, 1],
-      ],
-      2,
-      [2, 8],
-    ],
-    [
-      'floors that exceed the capacity',
-      3,
-      [
-        [0, 1],
-        [0, 1],
-      ],
-      5,
-      [1, 1],
-    ],
-    [
-      'zero capacity',
-      0,
-      [
-        [5, 1],
-        [5, 1],
-      ],
-      3,
-      [0, 0],
-    ],
-    [
-      'less capacity than claims',
-      2,
-      [
-        [5, 1],
-        [5, 1],
-        [5, 1],
-      ],
-      1,
-      [1, 1, 0],
-    ],
-    [
-      'an unhealthy claim next to a healthy one',
-      101,
-      [
-        [999, 0],
-        [999, 1],
-      ],
-      0,
-      [1, 100],
-    ],
-    ['a lone unhealthy claim', 10, [[99, 0]], 0, [10]],
-  ] as const)('handles %s', (_name, capacity, pairs, floor, shares) => {
-    const allClaims = pairs.map(([wants, claimWeight]) => ({ wants, weight: claimWeight }));
+  test.each<Row>([
+    ['no claims', 10, [], [], 0, []],
+    ['enough capacity for all claims', 10, [3, 4], [1, 1], 0, [3, 4]],
+    ['too little capacity and equal weights', 10, [3, 8, 9], [1, 1, 1], 0, [3, 4, 3]],
+    ['unequal weights', 12, [99, 99], [1, 0.5], 0, [8, 4]],
+    ['a heavy claim with little demand', 12, [2, 99, 99], [1, 0.5, 0.5], 0, [2, 5, 5]],
+    ['a floor for an idle claim', 10, [0, 99], [1, 1], 2, [2, 8]],
+    ['a floor when another claim wants the whole capacity', 10, [0, 10], [1, 1], 2, [2, 8]],
+    ['floors that exceed the capacity', 3, [0, 0], [1, 1], 5, [1, 1]],
+    ['zero capacity', 0, [5, 5], [1, 1], 3, [0, 0]],
+    ['less capacity than claims', 2, [5, 5, 5], [1, 1, 1], 1, [1, 1, 0]],
+    ['an unhealthy claim next to a healthy one', 101, [999, 999], [0, 1], 0, [1, 100]],
+    ['a lone unhealthy claim', 10, [99], [0], 0, [10]],
+  ])('handles %s', (_name, capacity, demands, weights, floor, shares) => {
+    const allClaims = demands.map((wants, index) => ({ wants, weight: weights[index]! }));
     expect(divideFairly(capacity, allClaims, floor)).toEqual(shares);
   });
 

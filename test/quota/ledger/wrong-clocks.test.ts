@@ -2,10 +2,10 @@
 import { describe, expect, test } from 'vitest';
 import type { Quota } from '../../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import type { CountAccount } from '../../../src/quota/ledger/count-account.ts';
 import { Ledger } from '../../../src/quota/ledger/ledger.ts';
 import { decodeLedger, encodeLedger } from '../../../src/quota/ledger/ledger-codec.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
+import { getCountAccount } from './support/count-and-rate.ts';
 import { Fleet } from './support/fleet.ts';
 
 const HOUR_MS = 3_600_000;
@@ -55,8 +55,7 @@ describe("after the leader's clock was an hour ahead for 30 s", () => {
     let after = 0;
     fleet.advance(HOUR_MS, () => (after += fleet.spendEach('b', 'c', 1)));
     expect(before).toBeGreaterThan(150);
-    const { taken } = fleet.ledger.accounts.get('c') as CountAccount;
-    expect(taken).toBe(LIMIT);
+    expect(getCountAccount(fleet).taken).toBe(LIMIT);
     expect(after).toBeLessThan(LIMIT - before);
   });
 

@@ -3,7 +3,7 @@
 import type { Quota } from '../../../../src/core/rules/leased/quota.ts';
 import type { Command, CommandOutcome } from '../../../../src/quota/ledger/command.ts';
 import { Grantor, type LeaderMoment } from '../../../../src/quota/ledger/grantor.ts';
-import { Holder } from '../../../../src/quota/ledger/holder.ts';
+import { Holder, type ResponseOutcome } from '../../../../src/quota/ledger/holder.ts';
 import { Ledger } from '../../../../src/quota/ledger/ledger.ts';
 import type {
   Grant,
@@ -81,12 +81,26 @@ export class Fleet {
     this.apply(this.grantor.receive(request, this.moment));
     return this.grantor.respond(request, this.moment, confirmedAt);
   }
-  /** Runs one lease request and response. Returns the grants. */
-  renew(name: string): readonly Grant[] {
-    const response = this.respond(this.request(name));
+  /** Delivers a response to the holder. */
+  receive(name: string, response: GrantedLease | LeaseRejection): ResponseOutcome {
     const { at, wall } = this.moment;
-    this.holder(name).receive(response, at, wall);
+    return this.holder(name).receive(response, at, wall);
+  }
+  /** Runs one lease request and response, and returns both. */
+  exchange(name: string) {
+    const request = this.request(name);
+    const response = this.respond(request);
+    this.receive(name, response);
+    return { request, response };
+  }
+  /** Runs one exchange and returns the grants. */
+  renew(name: string): readonly Grant[] {
+    const { response } = this.exchange(name);
     return response.kind === 'granted' ? response.grants : [];
+  }
+  findSpendableShare(name: string, resource: string) {
+    const { at, wall } = this.moment;
+    return this.holder(name).findSpendableShare(resource, at, wall);
   }
   tick(): Command[] {
     const commands = this.grantor.tick(this.moment);
