@@ -1,14 +1,19 @@
 /** Fsync before send (Raft thesis, 3.8): which messages wait for a persist. */
 import { describe, expect, test } from 'vitest';
-import { entries, entry, Fixture, type FixtureOptions, filterBodies } from './support/fixture.ts';
+import {
+  createLeader,
+  entries,
+  entry,
+  Fixture,
+  type FixtureOptions,
+  filterBodies,
+} from './support/fixture.ts';
 
 function createSlowDiskFixture(options: FixtureOptions = {}): Fixture {
   const fixture = new Fixture(options);
   fixture.cluster.host('1').isDiskFast = false;
   return fixture;
 }
-
-const persist = (fixture: Fixture) => fixture.capture(() => fixture.cluster.persist('1'));
 
 describe('waiting for a persist', () => {
   test.each([
@@ -26,7 +31,7 @@ describe('waiting for a persist', () => {
     const fixture = createSlowDiskFixture();
     expect(receive(fixture)).toEqual([]);
     expect(fixture.node.durability.heldCount).toBe(1);
-    expect(persist(fixture)).toHaveLength(1);
+    expect(fixture.persist()).toHaveLength(1);
     expect(fixture.node.durability.heldCount).toBe(0);
   });
 
@@ -34,28 +39,21 @@ describe('waiting for a persist', () => {
     const fixture = createSlowDiskFixture();
     fixture.append('2', 1, { entries: entries(1) });
     expect(fixture.append('2', 1, { entries: entries(1) })).toEqual([]);
-    expect(filterBodies(persist(fixture), 'append-reply')).toHaveLength(2);
+    expect(filterBodies(fixture.persist(), 'append-reply')).toHaveLength(2);
   });
 
   test("does not hold a leader's appends (10.2.1)", () => {
-    const fixture = new Fixture();
-    fixture.elect();
+    const fixture = createLeader();
     fixture.match('2', 1);
     fixture.cluster.host('1').isDiskFast = false;
-    expect(
-      filterBodies(
-        fixture.capture(() => fixture.cluster.propose('1', 'a')),
-        'append',
-        '2',
-      ),
-    ).toHaveLength(1);
+    expect(filterBodies(fixture.propose('a'), 'append', '2')).toHaveLength(1);
   });
 
   test('applies entries only once they are durable', () => {
     const fixture = createSlowDiskFixture();
     fixture.append('2', 1, { entries: entries(1, 1), commit: 2 });
     expect(fixture.effects('apply')).toEqual([]);
-    persist(fixture);
+    fixture.persist();
     expect(fixture.effects('apply')).toMatchObject([{ entries: [{ index: 1 }, { index: 2 }] }]);
   });
 });
@@ -68,28 +66,25 @@ describe('group commit', () => {
     fixture.append('2', 1, { prev: { index: 1, term: 1 }, entries: [entry(2, 1)] });
     expect(fixture.effects('persist')).toEqual([]);
     fixture.append('2', 1, { prev: { index: 2, term: 1 }, entries: [entry(3, 1)] });
-    const [first] = filterBodies(persist(fixture), 'append-reply');
+    const [first] = filterBodies(fixture.persist(), 'append-reply');
     expect(first).toMatchObject({ match: 1 });
     expect(fixture.effects('persist')).toMatchObject([
       { sequence: 2, entries: [{ index: 2 }, { index: 3 }] },
     ]);
-    expect(
-      filterBodies(persist(fixture), 'append-reply').map(
-        (reply) => 'match' in reply && reply.match,
-      ),
-    ).toEqual([2, 3]);
+    const replies = filterBodies(fixture.persist(), 'append-reply');
+    expect(replies.map((reply) => 'match' in reply && reply.match)).toEqual([2, 3]);
   });
 
   test('does not count entries as durable if they were truncated during their persist', () => {
     const fixture = createSlowDiskFixture();
     fixture.append('2', 1, { entries: entries(1, 1, 1) });
     fixture.append('3', 2, { prev: { index: 1, term: 1 }, entries: [entry(2, 2)] });
-    persist(fixture);
+    fixture.persist();
     expect(fixture.node.durability.durableIndex).toBe(1);
     expect(fixture.effects('persist')).toMatchObject([
       { truncateFrom: 2, entries: [{ index: 2, term: 2 }] },
     ]);
-    persist(fixture);
+    fixture.persist();
     expect(fixture.node.durability.durableIndex).toBe(2);
     expect(fixture.cluster.host('1').disk.entries.map(({ term }) => term)).toEqual([1, 2]);
   });
@@ -100,8 +95,8 @@ describe('group commit', () => {
     fixture.append('2', 1, { entries: entries(1, 1, 1) });
     fixture.append('3', 2, { prev: { index: 2, term: 1 }, entries: [entry(3, 2)] });
     fixture.append('2', 3, { prev: { index: 1, term: 1 }, entries: [entry(2, 3)] });
-    persist(fixture);
-    persist(fixture);
+    fixture.persist();
+    fixture.persist();
     expect(fixture.cluster.host('1').disk.entries.map(({ term }) => term)).toEqual([1, 3]);
     expect(fixture.node.durability.durableIndex).toBe(2);
   });
@@ -112,8 +107,8 @@ describe('a new term', () => {
     const fixture = createSlowDiskFixture();
     fixture.append('2', 1, { entries: entries(1, 1) });
     fixture.append('3', 2, { entries: entries(2) });
-    expect(persist(fixture)).toEqual([]);
-    expect(persist(fixture)).toMatchObject([{ to: '3', term: 2, body: { match: 1 } }]);
+    expect(fixture.persist()).toEqual([]);
+    expect(fixture.persist()).toMatchObject([{ to: '3', term: 2, body: { match: 1 } }]);
   });
 });
 
@@ -123,7 +118,7 @@ describe('a persisted input', () => {
     fixture.append('2', 1, { entries: entries(1) });
     for (const sequence of [0, 2, 99]) fixture.cluster.input('1', { kind: 'persisted', sequence });
     expect(fixture.node.durability.durableIndex).toBe(0);
-    persist(fixture);
+    fixture.persist();
     fixture.cluster.input('1', { kind: 'persisted', sequence: 1 });
     expect(fixture.node.durability.durableIndex).toBe(1);
   });
@@ -133,6 +128,6 @@ describe('held messages', () => {
   test('are dropped beyond heldMax', () => {
     const fixture = createSlowDiskFixture({ limits: { heldMax: 2 } });
     for (let i = 0; i < 5; i++) fixture.append('2', 1);
-    expect(persist(fixture)).toHaveLength(2);
+    expect(fixture.persist()).toHaveLength(2);
   });
 });

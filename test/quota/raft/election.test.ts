@@ -1,7 +1,7 @@
 /** Election rules: Raft thesis, 3.3, 3.4, 3.6.1, 3.10, 4.2.3 and 9.6. */
 import { describe, expect, test } from 'vitest';
 import { fc } from '../../support/seeded.ts';
-import { entries, entry, Fixture, filterBodies, T } from './support/fixture.ts';
+import { createLeader, entries, entry, Fixture, filterBodies, T } from './support/fixture.ts';
 
 describe('election timer (3.4)', () => {
   test('starts the node as a follower', () => {
@@ -132,11 +132,8 @@ describe('voting (3.4, 3.6.1)', () => {
 
   test('rejects a request from a stale term and returns the current term', () => {
     const fixture = new Fixture({ disk: { term: 5 } });
-    const [reply] = fixture.receive('2', 4, {
-      kind: 'vote',
-      last: { index: 0, term: 0 },
-      isTransfer: false,
-    });
+    const last = { index: 0, term: 0 };
+    const [reply] = fixture.receive('2', 4, { kind: 'vote', last, isTransfer: false });
     expect(reply).toMatchObject({ term: 5, body: { kind: 'vote-reply', isGranted: false } });
   });
 
@@ -149,8 +146,7 @@ describe('voting (3.4, 3.6.1)', () => {
   });
 
   test('grants no vote or pre-vote while it is the leader', () => {
-    const fixture = new Fixture();
-    fixture.elect();
+    const fixture = createLeader();
     expect(fixture.vote('3', 9, { index: 9, term: 8 })).toBeNull();
     expect(fixture.preVote('3', 2, { index: 9, term: 1 })).toBe(false);
     expect(fixture.node.role.kind).toBe('leader');
@@ -241,15 +237,9 @@ describe('a higher term (3.3)', () => {
   });
 
   test('causes replies from the previous term to be ignored', () => {
-    const fixture = new Fixture();
-    fixture.elect();
-    fixture.receive('2', 0, {
-      kind: 'append-reply',
-      isMatch: true,
-      match: 1,
-      isFull: false,
-      round: 1,
-    });
+    const fixture = createLeader();
+    const reply = { kind: 'append-reply', isMatch: true, match: 1, isFull: false } as const;
+    fixture.receive('2', 0, { ...reply, round: 1 });
     expect(fixture.node.commit).toBe(0);
   });
 });

@@ -1,7 +1,7 @@
 /** Follower log rules: Raft thesis, 3.5, 3.6.3 and 5.1. */
 import { describe, expect, test } from 'vitest';
 import { computeEntryBytes } from '../../../src/quota/raft/log-entry.ts';
-import { entries, entry, Fixture } from './support/fixture.ts';
+import { createLeader, entries, entry, Fixture } from './support/fixture.ts';
 import { formatLog } from './support/test-cluster.ts';
 
 const formatNodeLog = (fixture: Fixture): string => formatLog(fixture.node);
@@ -122,8 +122,7 @@ describe('a second leader in the same term', () => {
   });
 
   test('is ignored by the leader', () => {
-    const fixture = new Fixture();
-    fixture.elect();
+    const fixture = createLeader();
     fixture.append('3', 1);
     expect(fixture.effects('dropped')).toMatchObject([{ reason: 'second-leader' }]);
   });

@@ -2,13 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { HeartbeatRounds } from '../../../src/quota/raft/heartbeat-rounds.ts';
 import { getRaftStatus } from '../../../src/quota/raft/status.ts';
-import { Fixture, filterBodies, T } from './support/fixture.ts';
-
-function createLeader(voters = 3): Fixture {
-  const fixture = new Fixture({ voters });
-  fixture.elect();
-  return fixture;
-}
+import { createLeader, Fixture, filterBodies, T } from './support/fixture.ts';
 
 describe('heartbeats', () => {
   test('are sent to all followers every T/10', () => {
@@ -46,7 +40,7 @@ describe('a leader without a quorum (6.2)', () => {
   });
 
   test('steps down if only one of four followers replies', () => {
-    const fixture = createLeader(5);
+    const fixture = createLeader({ voters: 5 });
     fixture.wait(T / 10);
     fixture.match('2', 1, 2);
     fixture.wait((9 * T) / 10);
@@ -61,7 +55,7 @@ describe('a leader without a quorum (6.2)', () => {
   });
 
   test('keeps leading if it is the only voter', () => {
-    const fixture = createLeader(1);
+    const fixture = createLeader({ voters: 1 });
     fixture.wait(100 * T);
     expect(fixture.node.role.kind).toBe('leader');
   });
@@ -108,14 +102,7 @@ describe('confirmedAt', () => {
 
   test('is also set by a rejected append', () => {
     const fixture = createLeader();
-    const conflict = { index: 1, term: null };
-    fixture.receive('2', 1, {
-      kind: 'append-reply',
-      isMatch: false,
-      prevIndex: 0,
-      conflict,
-      round: 1,
-    });
+    fixture.reject('2', 0, { index: 1, term: null }, 1);
     expect(getRaftStatus(fixture.node).leading?.confirmedAt).toBe(fixture.cluster.now);
   });
 

@@ -13,6 +13,8 @@ const chunk = {
   bytes: new Uint8Array(2),
   round: 1,
 } as const;
+const chunkReply = { kind: 'snapshot-reply', snapshot: meta, received: 1, round: 1 } as const;
+const conflictReply = createConflictReply({ index: 1, term: null });
 
 function receive(message: Partial<Message>): Fixture {
   const fixture = new Fixture();
@@ -81,14 +83,8 @@ describe('body validation', () => {
     ],
     ['a conflict with an invalid index', createConflictReply({ index: NaN, term: null })],
     ['a conflict with an invalid term', createConflictReply({ index: 1, term: 0.5 })],
-    [
-      'a conflict with an invalid previous index',
-      { ...createConflictReply({ index: 1, term: null }), prevIndex: -1 },
-    ],
-    [
-      'a conflict with an invalid round',
-      { ...createConflictReply({ index: 1, term: null }), round: -1 },
-    ],
+    ['a conflict with an invalid previous index', { ...conflictReply, prevIndex: -1 }],
+    ['a conflict with an invalid round', { ...conflictReply, round: -1 }],
     ['a chunk past the end of the snapshot', { ...chunk, offset: 3 }],
     ['a chunk with a negative offset', { ...chunk, offset: -1 }],
     ['a chunk with an invalid round', { ...chunk, round: NaN }],
@@ -96,18 +92,9 @@ describe('body validation', () => {
     ['a snapshot with an invalid size', { ...chunk, snapshot: { ...meta, size: 0.5 } }],
     ['a snapshot from a future term', { ...chunk, snapshot: { ...meta, term: 2 } }],
     ['a snapshot with an invalid checksum', { ...chunk, snapshot: { ...meta, checksum: NaN } }],
-    [
-      'a snapshot reply past the end of the snapshot',
-      { kind: 'snapshot-reply', snapshot: meta, received: 5, round: 1 },
-    ],
-    [
-      'a snapshot reply with an invalid byte count',
-      { kind: 'snapshot-reply', snapshot: meta, received: NaN, round: 1 },
-    ],
-    [
-      'a snapshot reply with an invalid round',
-      { kind: 'snapshot-reply', snapshot: meta, received: 1, round: NaN },
-    ],
+    ['a snapshot reply past the end of the snapshot', { ...chunkReply, received: 5 }],
+    ['a snapshot reply with an invalid byte count', { ...chunkReply, received: NaN }],
+    ['a snapshot reply with an invalid round', { ...chunkReply, round: NaN }],
   ];
   test.each(invalidBodies)('drops %s', (_name, body) => {
     // The MessageBody type forbids these bodies, but they can still arrive over the network.
@@ -128,7 +115,7 @@ test('ignores unsolicited replies', () => {
     { kind: 'vote-reply', isGranted: true },
     { kind: 'pre-vote-reply', campaignTerm: 1, isGranted: true },
     { kind: 'append-reply', isMatch: true, match: 1, isFull: false, round: 1 },
-    { kind: 'snapshot-reply', snapshot: meta, received: 1, round: 1 },
+    chunkReply,
   ];
   for (const body of replies) {
     const fixture = receive({ body });

@@ -1,6 +1,7 @@
 /** Leader replication and commit rules: Raft thesis, 3.5, 3.6.2, 5.1 and 10.2. */
 import { describe, expect, test } from 'vitest';
 import { computeEntryBytes } from '../../../src/quota/raft/log-entry.ts';
+import type { ConflictHint } from '../../../src/quota/raft/message.ts';
 import {
   entries,
   entry,
@@ -17,14 +18,9 @@ function createLeader(terms: readonly number[] = [], options: FixtureOptions = {
   return fixture;
 }
 
-function rejectAppend(
-  fixture: Fixture,
-  from: string,
-  prevIndex: number,
-  conflict: { index: number; term: number | null },
-) {
-  const body = { kind: 'append-reply', isMatch: false, prevIndex, conflict, round: 0 } as const;
-  return filterBodies(fixture.receive(from, fixture.node.term, body), 'append', from);
+/** Rejects an append as node 2, and returns the appends that node 2 gets in response. */
+function rejectAppend(fixture: Fixture, prevIndex: number, conflict: ConflictHint) {
+  return filterBodies(fixture.reject('2', prevIndex, conflict), 'append', '2');
 }
 
 const size = computeEntryBytes(entry(1, 1));
@@ -36,42 +32,37 @@ describe('finding where the logs match (3.5)', () => {
     ['resumes at the start of a conflicting term that the leader lacks', { index: 2, term: 3 }, 1],
   ])('%s', (_name, conflict, prevIndex) => {
     const fixture = createLeader([1, 1, 4, 4]);
-    const [append] = rejectAppend(fixture, '2', 4, conflict);
+    const [append] = rejectAppend(fixture, 4, conflict);
     expect(append?.prev.index).toBe(prevIndex);
     expect(append?.entries.at(-1)).toMatchObject({ index: 5, payload: null });
   });
 
   test('backs up on every rejection, even if the hint points forward', () => {
     const fixture = createLeader([1, 1, 4, 4]);
-    expect(rejectAppend(fixture, '2', 4, { index: 99, term: null })[0]?.prev.index).toBe(3);
+    expect(rejectAppend(fixture, 4, { index: 99, term: null })[0]?.prev.index).toBe(3);
   });
 
   test('ignores stale rejections', () => {
     const fixture = createLeader([1, 1, 4, 4]);
-    rejectAppend(fixture, '2', 4, { index: 2, term: null });
-    expect(rejectAppend(fixture, '2', 4, { index: 2, term: null })).toEqual([]);
+    rejectAppend(fixture, 4, { index: 2, term: null });
+    expect(rejectAppend(fixture, 4, { index: 2, term: null })).toEqual([]);
     fixture.match('2', 5);
-    expect(rejectAppend(fixture, '2', 5, { index: 2, term: null })).toEqual([]);
-    expect(rejectAppend(fixture, '2', 77, { index: 60, term: null })).toEqual([]);
+    expect(rejectAppend(fixture, 5, { index: 2, term: null })).toEqual([]);
+    expect(rejectAppend(fixture, 77, { index: 60, term: null })).toEqual([]);
   });
 
   test('never resends acknowledged entries, even if the follower lost them', () => {
     const fixture = createLeader();
     fixture.match('2', 1);
     fixture.cluster.propose('1', 'a');
-    rejectAppend(fixture, '2', 0, { index: 0, term: null });
+    rejectAppend(fixture, 0, { index: 0, term: null });
     const appends = filterBodies(fixture.wait(T / 10), 'append', '2');
     expect(appends.map(({ prev }) => prev.index)).toEqual([2]);
   });
 
   test('sends one probe at a time, and the next after a heartbeat reply', () => {
     const fixture = createLeader();
-    expect(
-      filterBodies(
-        fixture.capture(() => fixture.cluster.propose('1', 'a')),
-        'append',
-      ),
-    ).toEqual([]);
+    expect(filterBodies(fixture.propose('a'), 'append')).toEqual([]);
     expect(filterBodies(fixture.wait(T / 10), 'append', '2')).toMatchObject([{ entries: [] }]);
     expect(filterBodies(fixture.match('2', 0), 'append', '2')).toMatchObject([
       { entries: { length: 2 } },
@@ -85,11 +76,7 @@ describe('pipelining (10.2.2)', () => {
   test('sends appends up to the in-flight and size limits', () => {
     const fixture = createLeader([], { limits });
     fixture.match('2', 1);
-    const sent = filterBodies(
-      fixture.capture(() => fixture.cluster.propose('1', 'a', 'b', 'c', 'd', 'e')),
-      'append',
-      '2',
-    );
+    const sent = filterBodies(fixture.propose('a', 'b', 'c', 'd', 'e'), 'append', '2');
     expect(sent.map((append) => append.entries.map(({ index }) => index))).toEqual([
       [2, 3],
       [4, 5],
@@ -105,18 +92,14 @@ describe('pipelining (10.2.2)', () => {
     expect(filterBodies(fixture.wait(T / 10), 'append', '2')).toMatchObject([
       { prev: { index: 5 }, entries: [] },
     ]);
-    const resent = rejectAppend(fixture, '2', 5, { index: 2, term: null });
+    const resent = rejectAppend(fixture, 5, { index: 2, term: null });
     expect(resent).toMatchObject([{ prev: { index: 1 }, entries: [{ index: 2 }, { index: 3 }] }]);
   });
 
   test('sends an entry larger than appendBytesMax alone', () => {
     const fixture = createLeader([], { limits: { appendBytesMax: 1 } });
     fixture.match('2', 1);
-    const sent = filterBodies(
-      fixture.capture(() => fixture.cluster.propose('1', 'a', 'b')),
-      'append',
-      '2',
-    );
+    const sent = filterBodies(fixture.propose('a', 'b'), 'append', '2');
     expect(sent.map((append) => append.entries.length)).toEqual([1, 1]);
   });
 

@@ -1,25 +1,17 @@
 /** Proposals and leadership transfers, and the reasons they are rejected. */
 import { describe, expect, test } from 'vitest';
 import { computeEntryBytes } from '../../../src/quota/raft/log-entry.ts';
-import { entry, Fixture, type FixtureOptions, filterBodies, T } from './support/fixture.ts';
-
-function createLeader(options: FixtureOptions = {}): Fixture {
-  const fixture = new Fixture(options);
-  fixture.elect();
-  return fixture;
-}
+import { createLeader, entry, Fixture, filterBodies, T } from './support/fixture.ts';
 
 const size = computeEntryBytes(entry(1, 1, 'a'));
 const noopSize = computeEntryBytes(entry(1, 1, null));
-const propose = (fixture: Fixture, ...commands: string[]) =>
-  fixture.capture(() => fixture.cluster.propose('1', ...commands));
 const transfer = (fixture: Fixture, to: string | null, id = 9) =>
   fixture.capture(() => fixture.cluster.input('1', { kind: 'transfer', id, to }));
 
 describe('proposals', () => {
   test('are appended in order and report their first index', () => {
     const fixture = createLeader();
-    propose(fixture, 'a', 'b');
+    fixture.propose('a', 'b');
     expect(fixture.effects('accepted')).toEqual([{ kind: 'accepted', id: 1, index: 2, term: 1 }]);
     expect(fixture.effects('persist')).toMatchObject([{ entries: [{ index: 2 }, { index: 3 }] }]);
   });
@@ -31,7 +23,7 @@ describe('proposals', () => {
     ['more than the remaining uncommitted budget', ['a', 'a', 'a'], 'uncommitted-full'],
   ])('are rejected if they contain %s', (_name, commands, reason) => {
     const fixture = createLeader({ limits: { payloadBytesMax: 4, uncommittedBytesMax: 3 * size } });
-    propose(fixture, ...commands);
+    fixture.propose(...commands);
     expect(fixture.effects('refused')).toMatchObject([
       { request: 'propose', id: 1, reason, leader: '1' },
     ]);
@@ -40,29 +32,29 @@ describe('proposals', () => {
 
   test('are accepted again once earlier entries commit', () => {
     const fixture = createLeader({ limits: { uncommittedBytesMax: noopSize + size } });
-    propose(fixture, 'a');
-    propose(fixture, 'b');
+    fixture.propose('a');
+    fixture.propose('b');
     expect(fixture.effects('refused')).toMatchObject([{ reason: 'uncommitted-full' }]);
     fixture.match('2', 2);
-    propose(fixture, 'b');
+    fixture.propose('b');
     expect(fixture.effects('accepted')).toHaveLength(1);
   });
 
   test('are rejected while the log is full, until a snapshot is taken', () => {
     const fixture = createLeader({ limits: { logBytesMax: noopSize + size } });
-    propose(fixture, 'a');
+    fixture.propose('a');
     fixture.match('2', 2);
-    propose(fixture, 'b');
+    fixture.propose('b');
     expect(fixture.effects('refused')).toMatchObject([{ reason: 'log-full' }]);
     fixture.cluster.snapshot('1');
-    propose(fixture, 'b');
+    fixture.propose('b');
     expect(fixture.effects('accepted')).toHaveLength(1);
   });
 
   test('are rejected by a follower, which names the leader', () => {
     const fixture = new Fixture();
     fixture.append('3', 1);
-    propose(fixture, 'a');
+    fixture.propose('a');
     expect(fixture.effects('refused')).toMatchObject([{ reason: 'not-leader', leader: '3' }]);
   });
 
@@ -71,7 +63,7 @@ describe('proposals', () => {
       disk: { term: 1, entries: [entry(1, 1, 'a')] },
       limits: { uncommittedBytesMax: noopSize + size },
     });
-    propose(fixture, 'b');
+    fixture.propose('b');
     expect(fixture.effects('refused')).toMatchObject([{ reason: 'uncommitted-full' }]);
   });
 });
@@ -86,7 +78,7 @@ describe('transfers (3.10)', () => {
   test('replicate missing entries to the successor first', () => {
     const fixture = createLeader();
     fixture.match('2', 1);
-    propose(fixture, 'a');
+    fixture.propose('a');
     expect(filterBodies(transfer(fixture, '2'), 'timeout-now')).toEqual([]);
     expect(filterBodies(fixture.match('3', 2), 'timeout-now')).toEqual([]);
     expect(filterBodies(fixture.match('2', 2), 'timeout-now', '2')).toHaveLength(1);
@@ -98,13 +90,13 @@ describe('transfers (3.10)', () => {
     transfer(fixture, '2');
     expect(filterBodies(fixture.wait(T / 10), 'timeout-now')).toHaveLength(1);
     fixture.match('2', 1, 2);
-    propose(fixture, 'a');
+    fixture.propose('a');
     expect(fixture.effects('refused')).toMatchObject([{ reason: 'transferring' }]);
     expect(filterBodies(fixture.wait(T - T / 10), 'timeout-now')).toEqual([]);
     expect(fixture.effects('refused')).toMatchObject([
       { request: 'transfer', id: 9, reason: 'transfer-timed-out' },
     ]);
-    propose(fixture, 'a');
+    fixture.propose('a');
     expect(fixture.effects('accepted')).toHaveLength(1);
   });
 

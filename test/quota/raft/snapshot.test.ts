@@ -5,6 +5,7 @@ import type { SnapshotChunk } from '../../../src/quota/raft/message.ts';
 import type { RaftLimits } from '../../../src/quota/raft/options.ts';
 import { createSnapshot, type Snapshot } from '../../../src/quota/raft/snapshot.ts';
 import {
+  createLeader,
   entries,
   entry,
   Fixture,
@@ -53,7 +54,7 @@ describe('receiving a snapshot', () => {
     ]);
     expect(fixture.effects('install-snapshot')).toEqual([]);
     expect(fixture.node).toMatchObject({ commit: 5, applied: 0 });
-    fixture.capture(() => fixture.cluster.persist('1'));
+    fixture.persist();
     expect(fixture.effects('install-snapshot')).toMatchObject([
       { snapshot: { meta: { index: 5 } } },
     ]);
@@ -68,8 +69,8 @@ describe('receiving a snapshot', () => {
     fixture.cluster.host('1').isDiskFast = false;
     fixture.receive('2', 2, chunk(0, 13));
     fixture.append('2', 2, { prev: { index: 5, term: 2 }, entries: [entry(6, 2, 'd')], commit: 6 });
-    fixture.capture(() => fixture.cluster.persist('1'));
-    fixture.capture(() => fixture.cluster.persist('1'));
+    fixture.persist();
+    fixture.persist();
     expect(fixture.cluster.host('1').stateMachine).toEqual(['a', 'b', 'c', 'd']);
   });
 
@@ -136,7 +137,7 @@ describe('creating a snapshot', () => {
       { snapshot: { meta: { index: 3, term: 1 } } },
     ]);
     expect(fixture.node.log.base.index).toBe(0);
-    fixture.capture(() => fixture.cluster.persist('1'));
+    fixture.persist();
     expect(fixture.effects('compact')).toEqual([{ kind: 'compact', through: 3 }]);
     expect(formatLog(fixture.node)).toBe('(3/1) 4/14');
     expect(fixture.effects('install-snapshot')).toEqual([]);
@@ -172,7 +173,7 @@ describe('creating a snapshot while receiving another', () => {
     fixture.cluster.host('1').isDiskFast = false;
     fixture.cluster.snapshot('1');
     fixture.receive('2', 2, chunk(0, 13));
-    fixture.capture(() => fixture.cluster.persist('1'));
+    fixture.persist();
     expect(fixture.effects('compact')).toEqual([{ kind: 'compact', through: 3 }]);
     fixture.cluster.crash('1');
     fixture.cluster.restart('1');
@@ -184,19 +185,11 @@ describe('sending a snapshot', () => {
   const limits = { chunkBytesMax: 8 };
   /** Creates a leader whose whole log is in a 13-byte snapshot, and a follower with an empty log. */
   const createSendingLeader = (overrides: Partial<RaftLimits> = {}): Fixture => {
-    const fixture = new Fixture({
+    const fixture = createLeader({
       limits: { ...limits, ...overrides },
       disk: { term: 2, snapshot },
     });
-    fixture.elect();
-    const conflict = { index: 1, term: null };
-    fixture.receive('2', 3, {
-      kind: 'append-reply',
-      isMatch: false,
-      prevIndex: 5,
-      conflict,
-      round: 1,
-    });
+    fixture.reject('2', 5, { index: 1, term: null }, 1);
     return fixture;
   };
   const ackChunk = (fixture: Fixture, received: number, meta = snapshot.meta) =>
@@ -241,26 +234,12 @@ describe('sending a snapshot', () => {
 
   test('ignores the rejection of an earlier append', () => {
     const fixture = createSendingLeader();
-    const conflict = { index: 1, term: null };
-    const body = {
-      kind: 'append-reply',
-      isMatch: false,
-      prevIndex: 5,
-      conflict,
-      round: 1,
-    } as const;
-    expect(fixture.receive('2', 3, body)).toEqual([]);
+    expect(fixture.reject('2', 5, { index: 1, term: null }, 1)).toEqual([]);
   });
 
   test('does not send newly proposed entries meanwhile', () => {
     const fixture = createSendingLeader();
-    expect(
-      filterBodies(
-        fixture.capture(() => fixture.cluster.propose('1', 'a')),
-        'append',
-        '2',
-      ),
-    ).toEqual([]);
+    expect(filterBodies(fixture.propose('a'), 'append', '2')).toEqual([]);
   });
 
   test('finishes the current snapshot even if a newer one exists', () => {

@@ -1,7 +1,12 @@
 /** A harness that drives one node with forged messages from its peers. */
 import type { Effect } from '../../../../src/quota/raft/effect.ts';
 import type { NodeId, RaftEntry, Term } from '../../../../src/quota/raft/log-entry.ts';
-import type { Append, Message, MessageBody } from '../../../../src/quota/raft/message.ts';
+import type {
+  Append,
+  ConflictHint,
+  Message,
+  MessageBody,
+} from '../../../../src/quota/raft/message.ts';
 import type { RaftNode } from '../../../../src/quota/raft/raft-node.ts';
 import type { RestoredState } from '../../../../src/quota/raft/restored-state.ts';
 import { type ClusterOptions, ELECTION_MS, TestCluster } from './test-cluster.ts';
@@ -57,13 +62,23 @@ export class Fixture {
   }
 
   match(from: NodeId, match: number, round = 0): Message[] {
-    return this.receive(from, this.node.term, {
-      kind: 'append-reply',
-      isMatch: true,
-      match,
-      isFull: false,
-      round,
-    });
+    const reply = { kind: 'append-reply', isMatch: true, match, isFull: false, round } as const;
+    return this.receive(from, this.node.term, reply);
+  }
+
+  /** Rejects the append that follows `prevIndex`. */
+  reject(from: NodeId, prevIndex: number, conflict: ConflictHint, round = 0): Message[] {
+    const reply = { kind: 'append-reply', isMatch: false, prevIndex, conflict, round } as const;
+    return this.receive(from, this.node.term, reply);
+  }
+
+  propose(...commands: string[]): Message[] {
+    return this.capture(() => this.cluster.propose('1', ...commands));
+  }
+
+  /** Completes node 1's in-flight persist. */
+  persist(): Message[] {
+    return this.capture(() => this.cluster.persist('1'));
   }
 
   vote(from: NodeId, term: Term, last = { index: 0, term: 0 }, isTransfer = false): boolean | null {
@@ -108,6 +123,12 @@ export class Fixture {
   effects<K extends Effect['kind']>(kind: K): EffectOf<K>[] {
     return this.#lastEffects.filter((effect): effect is EffectOf<K> => effect.kind === kind);
   }
+}
+
+export function createLeader(options: FixtureOptions = {}): Fixture {
+  const fixture = new Fixture(options);
+  fixture.elect();
+  return fixture;
 }
 
 /** Returns the bodies of this kind, optionally only those sent to `to`. */
