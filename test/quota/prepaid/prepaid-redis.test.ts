@@ -12,6 +12,18 @@ const HOT = { key: 'hot', unit: Unit.WEEK, limit: LIMIT } as const;
 /** Concurrent requests per replica. */
 const CONCURRENCY = 50;
 
+async function connect(port: number): Promise<RedisCounterStore> {
+  const address = { host: '127.0.0.1', port };
+  const store = new RedisCounterStore({
+    address,
+    keyFormat: 'exact',
+    ...BUSY_TIMEOUTS,
+    onEvent: () => {},
+  });
+  await store.start();
+  return store;
+}
+
 function createPrepaidStore(inner: CounterStore): PrepaidCounterStore {
   const monotonic = (): number => performance.now();
   return new PrepaidCounterStore({ inner, monotonic, hitsPerSecond: 100, keysMax: 10 });
@@ -51,13 +63,7 @@ async function exhaust(store: PrepaidCounterStore): Promise<number> {
 
 test('two replicas allow nearly the whole limit and never more, partly from memory', async () => {
   await using fixture = await startFixture();
-  const other = new RedisCounterStore({
-    address: { host: '127.0.0.1', port: fixture.server.port },
-    keyFormat: 'exact',
-    ...BUSY_TIMEOUTS,
-    onEvent: () => {},
-  });
-  await other.start();
+  const other = await connect(fixture.server.port);
   const stores = [createPrepaidStore(fixture.store), createPrepaidStore(other)];
   for (const store of stores) await store.start();
   const admitted = await Promise.all(stores.map((store) => exhaust(store)));
@@ -84,13 +90,7 @@ test('closing refunds the unspent hits and leaves the exact count', async () => 
   }
   const key = { ...HOT, hits: 0 };
   expect(await sendCharge(fixture.store, key)).not.toBe(`${requested}>${requested}`);
-  const observer = new RedisCounterStore({
-    address: { host: '127.0.0.1', port: fixture.server.port },
-    keyFormat: 'exact',
-    ...BUSY_TIMEOUTS,
-    onEvent: () => {},
-  });
-  await observer.start();
+  const observer = await connect(fixture.server.port);
   await store.close();
   expect(await sendCharge(observer, key)).toBe(`${requested}>${requested}`);
   await observer.close();

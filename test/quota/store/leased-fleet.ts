@@ -41,8 +41,7 @@ export class LeasedFleet extends Fleet {
 
   override renew(name: string): readonly Grant[] {
     if (this.cutOff?.has(name)) {
-      const { at, wall } = this.moment;
-      this.holder(name).request(at, wall, 1);
+      this.request(name);
       return [];
     }
     const grants = super.renew(name);
@@ -78,6 +77,16 @@ export class LeasedFleet extends Fleet {
     return new LeasedReplica(this, { shares: this.getShares(name), ...options });
   }
 
+  /** Makes the leader withhold this decision until the returned function is called. */
+  delayDecision(decision: LeaderDecision): () => void {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.decideOverride = async () => {
+      await promise;
+      return decision;
+    };
+    return resolve;
+  }
+
   async #decide(name: string, query: LeaderQuery): Promise<LeaderDecision | null> {
     this.queries.push(query);
     if (this.decideOverride !== null) return await this.decideOverride();
@@ -95,6 +104,17 @@ export class LeasedFleet extends Fleet {
     const result = this.spend(this.own, resource, hits);
     return result === SpendResult.SPENT ? { result, admitted: hits } : null;
   }
+}
+
+export function createStandalone(): { fleet: LeasedFleet; lead: LeasedReplica } {
+  const fleet = new LeasedFleet('lead');
+  return { fleet, lead: fleet.replica('lead') };
+}
+
+/** Creates replica `b` of a fleet whose leader is `lead`. */
+export function createLessee(): { fleet: LeasedFleet; b: LeasedReplica } {
+  const fleet = new LeasedFleet('lead', 'b');
+  return { fleet, b: fleet.replica('b') };
 }
 
 export interface LeasedReplicaOptions {

@@ -12,7 +12,7 @@ import {
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
 import { buildGroup, charge, type TestCharge } from '../../contract/charges.ts';
 import { fc } from '../../support/seeded.ts';
-import { LeasedFleet, type LeasedReplica } from './leased-fleet.ts';
+import { createLessee, LeasedFleet, type LeasedReplica } from './leased-fleet.ts';
 
 const { ALL, STOP_WHEN_OVER, ALL_OR_NOTHING } = ChargePolicy;
 const unit = Unit.HOUR;
@@ -208,19 +208,14 @@ describe('a request with an ID', () => {
   });
 
   test('is decided locally without a debt while the original is waiting', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
-    const { promise, resolve } = Promise.withResolvers<void>();
-    fleet.decideOverride = async () => {
-      await promise;
-      return { result: SpendResult.SPENT, admitted: 1 };
-    };
-    const b = fleet.replica('b');
+    const { fleet, b } = createLessee();
+    const respond = fleet.delayDecision({ result: SpendResult.SPENT, admitted: 1 });
     const local = (): ChargeGroup =>
       buildGroup([leased('a', 5, { failureMode: 'local' })], { requestId: 'r' });
     const first = decide(b, local());
     const second = await decide(b, local());
     expect(second.charges.map(({ degraded }) => degraded)).toEqual(['lease']);
-    resolve();
+    respond();
     expect((await first).charges.map(({ degraded }) => degraded)).toEqual([null]);
     fleet.now += 60 * 60_000;
     fleet.renew('b');
@@ -228,26 +223,20 @@ describe('a request with an ID', () => {
   });
 
   test('is neither charged nor queued while the original is waiting', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
-    const { promise, resolve } = Promise.withResolvers<void>();
-    fleet.decideOverride = async () => {
-      await promise;
-      return { result: SpendResult.SPENT, admitted: 1 };
-    };
-    const b = fleet.replica('b');
+    const { fleet, b } = createLessee();
+    const respond = fleet.delayDecision({ result: SpendResult.SPENT, admitted: 1 });
     const first = decide(b, once());
     const second = await decide(b, once());
     expect(second.failure?.code).toBe('lease');
-    resolve();
+    respond();
     expect((await first).failure).toBe(null);
     expect((await decide(b, once())).failure).toBe(null);
     expect(fleet.queries).toHaveLength(1);
   });
 
   test('is decided again if a failure mode decided the original', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
+    const { fleet, b } = createLessee();
     fleet.decideOverride = async () => null;
-    const b = fleet.replica('b');
     expect((await decide(b, once())).failure?.code).toBe('lease');
     fleet.now += 300;
     fleet.decideOverride = null;

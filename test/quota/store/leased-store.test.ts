@@ -6,15 +6,14 @@ import type { Charge } from '../../../src/limiter/counter-store.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
 import { buildGroup, charge, group, type TestCharge } from '../../contract/charges.ts';
 import { chargeOne, isOver, perMinute } from './leased-charges.ts';
-import { DECIDE_MS, LeasedFleet } from './leased-fleet.ts';
+import { createLessee, createStandalone, DECIDE_MS, LeasedFleet } from './leased-fleet.ts';
 
 const perSecond = (overrides: Partial<TestCharge> = {}): TestCharge =>
   perMinute({ key: 'r', unit: Unit.SECOND, limit: 100, ...overrides });
 
 describe('a count', () => {
   test('is decided by the leader first, then by the share, without using the inner store', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
-    const b = fleet.replica('b');
+    const { fleet, b } = createLessee();
     expect(isOver(await chargeOne(b, perMinute()))).toBe(false);
     fleet.advance(100);
     expect(isOver(await chargeOne(b, perMinute()))).toBe(false);
@@ -24,8 +23,7 @@ describe('a count', () => {
   });
 
   test('is exhausted by usage reported after the fact, even beyond the share', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
-    const b = fleet.replica('b');
+    const { fleet, b } = createLessee();
     const request = perMinute({ hits: 0, requiresQuota: true });
     expect(isOver(await chargeOne(b, request))).toBe(false);
     // No share has arrived yet.
@@ -48,8 +46,7 @@ describe('a count', () => {
   });
 
   test('completes synchronously when the share covers the charge', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
-    const b = fleet.replica('b');
+    const { fleet, b } = createLessee();
     await chargeOne(b, perMinute());
     fleet.advance(100);
     const chargeGroup = group(perMinute());
@@ -61,22 +58,20 @@ describe('a count', () => {
   });
 
   test('reads the local share and the ungranted hits as remaining', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { fleet, lead } = createStandalone();
     await chargeOne(lead, perMinute());
     fleet.advance(100);
     const reading = await chargeOne(lead, perMinute({ hits: 2 }));
     expect(reading).toMatchObject({ before: 1, after: 3 });
-    const { at, wall } = fleet.moment;
+    const { wall } = fleet.moment;
     expect(reading.resetMs).toBe(60_000 - (wall % 60_000));
-    const held = fleet.holder('lead').findSpendableShare('a', at, wall);
+    const held = fleet.findSpendableShare('lead', 'a');
     expect(held?.left).toBeGreaterThan(0);
     expect(held?.left).toBeLessThan(997);
   });
 
   test("reads other replicas' shares as spent", async () => {
-    const fleet = new LeasedFleet('lead', 'b');
-    const b = fleet.replica('b');
+    const { fleet, b } = createLessee();
     fleet.track('a', { kind: 'count', limit: 1000, unit: Unit.MINUTE }, 'lead');
     fleet.advance(200, () => fleet.spendEach('lead', 'a', 20));
     await chargeOne(b, perMinute());
@@ -88,8 +83,7 @@ describe('a count', () => {
   });
 
   test("reads as the limit plus the charge's hits when exhausted, and spends nothing", async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { fleet, lead } = createStandalone();
     let admitted = 0;
     for (let index = 0; index < 30; index += 1) {
       if (!isOver(await chargeOne(lead, perMinute({ limit: 20 })))) admitted += 1;
@@ -102,16 +96,14 @@ describe('a count', () => {
   });
 
   test('rejects a charge larger than the limit without a query', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { fleet, lead } = createStandalone();
     expect(isOver(await chargeOne(lead, perMinute({ limit: 20, hits: 21 })))).toBe(true);
     expect(isOver(await chargeOne(lead, perMinute({ key: 'b', limit: 0 })))).toBe(true);
     expect(fleet.queries).toHaveLength(0);
   });
 
   test('is not changed by a zero-hit check', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { fleet, lead } = createStandalone();
     await chargeOne(lead, perMinute({ hits: 5 }));
     fleet.advance(100);
     expect(await chargeOne(lead, perMinute({ hits: 0 }))).toMatchObject({ before: 5, after: 5 });
@@ -120,8 +112,7 @@ describe('a count', () => {
   });
 
   test('refunds at most the hits spent on this replica', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { fleet, lead } = createStandalone();
     await chargeOne(lead, perMinute({ limit: 10, hits: 6 }));
     fleet.advance(100);
     expect(isOver(await chargeOne(lead, perMinute({ limit: 10, hits: 4 })))).toBe(false);
@@ -130,19 +121,13 @@ describe('a count', () => {
     expect(await chargeOne(lead, refund)).toMatchObject({ before: 10, after: 7 });
     expect(isOver(await chargeOne(lead, perMinute({ limit: 10, hits: 3 })))).toBe(false);
     expect(isOver(await chargeOne(lead, perMinute({ limit: 10 })))).toBe(true);
-    expect(await chargeOne(lead, perMinute({ limit: 10, hits: 90, isRefund: true }))).toMatchObject(
-      {
-        before: 10,
-        after: 0,
-      },
-    );
+    expect(await chargeOne(lead, { ...refund, hits: 90 })).toMatchObject({ before: 10, after: 0 });
     expect(isOver(await chargeOne(lead, perMinute({ limit: 10, hits: 10 })))).toBe(false);
     expect(isOver(await chargeOne(lead, perMinute({ limit: 10 })))).toBe(true);
   });
 
   test('resets with its window', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { fleet, lead } = createStandalone();
     fleet.now = 1000;
     for (let index = 0; index < 20; index += 1) await chargeOne(lead, perMinute({ limit: 10 }));
     expect(isOver(await chargeOne(lead, perMinute({ limit: 10 })))).toBe(true);
@@ -168,8 +153,7 @@ describe('a rate', () => {
   });
 
   test('allows a full burst when idle, reports the remainder, then rejects', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { lead } = createStandalone();
     const readings: Charge[] = [];
     for (let index = 0; index < 12; index += 1) readings.push(await chargeOne(lead, perSecond()));
     expect(readings.map(isOver)).toEqual([...Array(10).fill(false), true, true]);
@@ -179,15 +163,13 @@ describe('a rate', () => {
   });
 
   test('rejects a charge larger than the burst', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { lead } = createStandalone();
     expect(isOver(await chargeOne(lead, perSecond({ hits: 11 })))).toBe(true);
     expect(isOver(await chargeOne(lead, perSecond({ hits: 10 })))).toBe(false);
   });
 
   test('refunds hits spent in the current second', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { lead } = createStandalone();
     await chargeOne(lead, perSecond({ hits: 10 }));
     expect(isOver(await chargeOne(lead, perSecond()))).toBe(true);
     await chargeOne(lead, perSecond({ hits: 4, isRefund: true }));
@@ -196,8 +178,7 @@ describe('a rate', () => {
   });
 
   test('lets the leader grant spare capacity to a replica whose share is too small', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
-    const b = fleet.replica('b');
+    const { fleet, b } = createLessee();
     await chargeOne(b, perSecond({ limit: 1000 }));
     fleet.advance(3000);
     let admitted = 0;
@@ -213,9 +194,8 @@ describe('a rate', () => {
 
 describe('a charge that the leader does not decide in time', () => {
   test.each(FAILURE_MODES)('is decided by failure mode %s and marked as degraded', async (mode) => {
-    const fleet = new LeasedFleet('lead', 'b');
+    const { fleet, b } = createLessee();
     fleet.cutOff.add('b');
-    const b = fleet.replica('b');
     const [settled] = await b.charge(group(perMinute({ failureMode: mode, limit: 3 })));
     const result = settled?.charges[0] as Charge;
     if (mode === 'error') {
@@ -231,9 +211,8 @@ describe('a charge that the leader does not decide in time', () => {
   });
 
   test('suppresses further queries until a backoff ends or a lease response arrives', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
+    const { fleet, b } = createLessee();
     fleet.cutOff.add('b');
-    const b = fleet.replica('b');
     for (let index = 0; index < 5; index += 1)
       await b.charge(group(perMinute({ failureMode: 'open' })));
     expect(fleet.queries).toHaveLength(1);
@@ -247,9 +226,8 @@ describe('a charge that the leader does not decide in time', () => {
   });
 
   test('completes at its deadline, however slow the leader is', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
+    const { fleet, b } = createLessee();
     fleet.decideOverride = () => new Promise(() => {});
-    const b = fleet.replica('b');
     const late = group(perMinute({ failureMode: 'closed' }));
     const due = buildGroup([charge(perMinute({ key: 'b', failureMode: 'closed' }))], {
       deadlineMs: 1,
@@ -265,9 +243,8 @@ describe('a charge that the leader does not decide in time', () => {
   });
 
   test('completes when the store closes', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
+    const { fleet, b } = createLessee();
     fleet.decideOverride = () => new Promise(() => {});
-    const b = fleet.replica('b');
     const result = b.charge(group(perMinute({ failureMode: 'closed' })));
     expect(b.store.waitingCount).toBe(1);
     await b.store.close();
@@ -277,8 +254,7 @@ describe('a charge that the leader does not decide in time', () => {
   });
 
   test('uses the share until the lease expires, and the failure mode afterward', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
-    const b = fleet.replica('b');
+    const { fleet, b } = createLessee();
     await chargeOne(b, perMinute());
     fleet.advance(3000, () => fleet.spendEach('b', 'a', 1));
     fleet.cutOff.add('b');
@@ -297,8 +273,7 @@ describe('an exhausted share', () => {
     const b = fleet.replica('b');
     await chargeOne(b, perMinute());
     fleet.advance(100);
-    const { at, wall } = fleet.moment;
-    const left = fleet.holder('b').findSpendableShare('a', at, wall)?.left ?? 0;
+    const left = fleet.findSpendableShare('b', 'a')?.left ?? 0;
     await chargeOne(b, perMinute({ hits: left }));
     return { fleet, b };
   }
@@ -320,16 +295,12 @@ describe('an exhausted share', () => {
 
   test('passes hits granted too late to later charges in the same window', async () => {
     const { fleet, b } = await exhaustShare();
-    const { promise, resolve } = Promise.withResolvers<void>();
-    fleet.decideOverride = async () => {
-      await promise;
-      return { result: SpendResult.SPENT, admitted: 3 };
-    };
+    const respond = fleet.delayDecision({ result: SpendResult.SPENT, admitted: 3 });
     const late = chargeOne(b, perMinute({ hits: 3, failureMode: 'closed' }));
     await Promise.resolve();
     fleet.now += DECIDE_MS;
     expect(isOver(await late)).toBe(true);
-    resolve();
+    respond();
     await new Promise(setImmediate);
     fleet.decideOverride = async () => ({ result: SpendResult.OVER, admitted: 0 });
     const next = [];
@@ -340,16 +311,12 @@ describe('an exhausted share', () => {
 
   test('discards hits granted after the window ended', async () => {
     const { fleet, b } = await exhaustShare();
-    const { promise, resolve } = Promise.withResolvers<void>();
-    fleet.decideOverride = async () => {
-      await promise;
-      return { result: SpendResult.SPENT, admitted: 3 };
-    };
+    const respond = fleet.delayDecision({ result: SpendResult.SPENT, admitted: 3 });
     const late = chargeOne(b, perMinute({ hits: 3, failureMode: 'open' }));
     await Promise.resolve();
     fleet.now += 60_000;
     await late;
-    resolve();
+    respond();
     await new Promise(setImmediate);
     expect(b.store.counts.wastedHits).toBe(3);
   });

@@ -145,27 +145,15 @@ describe('hits allowed without a lease for a request that is later rejected', ()
 test('caps the number of debts and counts the overflow as lost', () => {
   const debts = new LocalDebts();
   const moment = { at: 0, wall: 0 };
-  for (let index = 0; index < 1030; index += 1) {
-    debts.recordDegraded(
-      {
-        ...charge({ key: `k${index}`, hits: 2, unit: Unit.HOUR }),
-        before: 0,
-        after: 2,
-        appliedHits: 2,
-      },
-      moment,
-    );
-  }
+  const record = (key: string, hits: number, before = 0, when = moment) => {
+    const reading = { before, after: before + hits, appliedHits: hits };
+    debts.recordDegraded({ ...charge({ key, hits, unit: Unit.HOUR }), ...reading }, when);
+  };
+  for (let index = 0; index < 1030; index += 1) record(`k${index}`, 2);
   expect(debts.lostHits).toBe(12);
-  debts.recordDegraded(
-    { ...charge({ key: 'k0', hits: 3, unit: Unit.HOUR }), before: 2, after: 5, appliedHits: 3 },
-    moment,
-  );
+  record('k0', 3, 2);
   expect(debts.lostHits).toBe(12);
-  debts.recordDegraded(
-    { ...charge({ key: 'k0', hits: 1, unit: Unit.HOUR }), before: 0, after: 1, appliedHits: 1 },
-    { at: 0, wall: 3_600_000 },
-  );
+  record('k0', 1, 0, { at: 0, wall: 3_600_000 });
   expect(debts.lostHits).toBe(17);
   debts.pay(NO_SHARES, moment);
   expect(debts.lostHits).toBe(17 + 1023 * 2 + 1);

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { Charge } from '../../../src/limiter/counter-store.ts';
 import { group, type TestCharge } from '../../contract/charges.ts';
+import { isOver } from './leased-charges.ts';
 import { LoneReplica } from './lone-replica.ts';
 
 let replica: LoneReplica;
@@ -17,8 +18,6 @@ async function chargeOne(spec: TestCharge): Promise<Charge> {
   expect(settled?.failure).toBe(null);
   return settled?.charges[0] as Charge;
 }
-
-const isOver = ({ after, limit }: Charge): boolean => after > limit.capacity;
 
 describe('a standalone replica', () => {
   test('decides the first charge as leader and later ones from its share', async () => {

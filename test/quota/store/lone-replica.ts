@@ -15,19 +15,19 @@ export class LoneReplica {
   readonly memory = new MemoryCounterStore({ now: Date.now });
   readonly store: LeasedCounterStore;
 
-  constructor(decideMs = DECIDE_MS) {
+  constructor() {
     this.store = createLeasedStore({
       inner: this.memory,
       shares: this.member.group.lessee,
       moment: () => ({ at: performance.now(), wall: Date.now() }),
       monotonic: () => performance.now(),
-      decideMs,
+      decideMs: DECIDE_MS,
       local: { store: this.memory, replicas: 1, now: Date.now },
     });
   }
 
-  static async start(decideMs?: number): Promise<LoneReplica> {
-    const replica = new LoneReplica(decideMs);
+  static async start(): Promise<LoneReplica> {
+    const replica = new LoneReplica();
     await replica.store.start();
     await replica.member.group.start();
     return replica;

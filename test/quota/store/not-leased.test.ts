@@ -3,12 +3,11 @@ import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { buildGroup, charge, group, readings } from '../../contract/charges.ts';
 import { perMinute } from './leased-charges.ts';
-import { LeasedFleet } from './leased-fleet.ts';
+import { createStandalone, LeasedFleet } from './leased-fleet.ts';
 
 describe('an unleased charge', () => {
   test('goes to the inner store unchanged', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { lead } = createStandalone();
     const groups = [group({ key: 'x' }), group({ key: 'x' }, { key: 'y' })];
     expect(readings(await lead.charge(...groups))).toEqual([['0>1'], ['1>2', '0>1']]);
     expect(readings(await lead.charge(group({ key: 'x' })))).toEqual([['2>3']]);
@@ -19,8 +18,7 @@ describe('an unleased charge', () => {
     ['an oversized key', 'k'.repeat(600)],
     ['a key with a lone surrogate', '\ud800'],
   ])('is counted in the inner store if it has %s', async (_, key) => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { lead } = createStandalone();
     expect(readings(await lead.charge(group(perMinute({ key }))))).toEqual([['0>1']]);
     expect(readings(await lead.charge(group(perMinute({ key }), { key: 'x' })))).toEqual([
       ['1>2', '0>1'],
@@ -29,16 +27,14 @@ describe('an unleased charge', () => {
   });
 
   test('includes a leased limit in a local-only group', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { fleet, lead } = createStandalone();
     const localGroup = buildGroup([charge(perMinute())], { isForcedLocal: true });
     expect(readings(await lead.charge(localGroup))).toEqual([['0>1']]);
     expect(fleet.queries).toHaveLength(0);
   });
 
   test('is rejected by the inner store if it has no unit', async () => {
-    const fleet = new LeasedFleet('lead');
-    const lead = fleet.replica('lead');
+    const { lead } = createStandalone();
     expect(readings(await lead.charge(group(perMinute({ unit: Unit.UNKNOWN }))))).toEqual([
       ['refused'],
     ]);
@@ -46,8 +42,7 @@ describe('an unleased charge', () => {
 });
 
 test('counts limits in the inner store once the replica tracks too many', async () => {
-  const fleet = new LeasedFleet('lead');
-  const lead = fleet.replica('lead');
+  const { fleet, lead } = createStandalone();
   for (let index = 0; index < 1024; index += 1)
     fleet.track(`k${index}`, { kind: 'count', limit: 5, unit: 2 }, 'lead');
   expect(readings(await lead.charge(group(perMinute())))).toEqual([['0>1']]);

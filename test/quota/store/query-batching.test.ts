@@ -2,22 +2,17 @@
 import { describe, expect, test } from 'vitest';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
 import { chargeOne, isOver, perMinute } from './leased-charges.ts';
-import { LeasedFleet } from './leased-fleet.ts';
+import { createLessee, LeasedFleet } from './leased-fleet.ts';
 
 describe('concurrent charges without a share', () => {
   test('are batched into one query, and its rejection is cached', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
-    const { promise, resolve } = Promise.withResolvers<void>();
-    fleet.decideOverride = async () => {
-      await promise;
-      return { result: SpendResult.OVER, admitted: 0 };
-    };
-    const b = fleet.replica('b');
+    const { fleet, b } = createLessee();
+    const respond = fleet.delayDecision({ result: SpendResult.OVER, admitted: 0 });
     const results = Array.from({ length: 50 }, () => chargeOne(b, perMinute()));
     await Promise.resolve();
     const more = Array.from({ length: 50 }, () => chargeOne(b, perMinute()));
     expect(fleet.queries).toMatchObject([{ hits: 50, least: 1 }]);
-    resolve();
+    respond();
     expect((await Promise.all([...results, ...more])).every(isOver)).toBe(true);
     expect(isOver(await chargeOne(b, perMinute()))).toBe(true);
     expect(fleet.queries).toHaveLength(1);
@@ -49,18 +44,13 @@ describe('concurrent charges without a share', () => {
   });
 
   test('retry the share after a lease response', async () => {
-    const fleet = new LeasedFleet('lead', 'b');
-    const { promise, resolve } = Promise.withResolvers<void>();
-    fleet.decideOverride = async () => {
-      await promise;
-      return { result: SpendResult.SPENT, admitted: 1 };
-    };
-    const b = fleet.replica('b');
+    const { fleet, b } = createLessee();
+    const respond = fleet.delayDecision({ result: SpendResult.SPENT, admitted: 1 });
     const first = chargeOne(b, perMinute());
     await Promise.resolve();
     const second = chargeOne(b, perMinute());
     fleet.renew('b');
-    resolve();
+    respond();
     await Promise.all([first, second]);
     expect(fleet.queries).toHaveLength(1);
     expect(b.store.counts.results).toMatchObject({ leader: 1, share: 1 });

@@ -61,9 +61,7 @@ describe('a limit that the leader reported as exhausted', () => {
     const { fleet, b } = await exhaustAndPartition(async (running) => running.advance(6000));
     fleet.advance(15_000);
     fleet.cutOff.delete('b');
-    const { at, wall } = fleet.moment;
-    const request = fleet.holder('b').request(at, wall, 1);
-    expect(fleet.holder('b').receive(fleet.respond(request), at, wall)).toBe('session-lost');
+    expect(fleet.receive('b', fleet.respond(fleet.request('b')))).toBe('session-lost');
     fleet.cutOff.add('b');
     expect(isOver(await chargeOne(b, open))).toBe(true);
   });

@@ -7,6 +7,7 @@ import { ChargePolicy } from '../../../src/limiter/counter-store.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
 import { UntrackedLimits } from '../../../src/quota/store/untracked-limits.ts';
 import { buildGroup, charge, group, type TestCharge } from '../../contract/charges.ts';
+import { isOver } from './leased-charges.ts';
 import { LeasedFleet, type LeasedReplica } from './leased-fleet.ts';
 
 const STEP_MS = 50;
@@ -87,10 +88,7 @@ describe('a new counter while the ledger is full', () => {
     await b.charge(group({ ...LATE, hits: 1000 }));
     const charges = [charge(held), charge(LATE)];
     const [settled] = await b.charge(buildGroup(charges, { policy: ChargePolicy.ALL_OR_NOTHING }));
-    expect(settled?.charges.map(({ after, limit }) => after > limit.capacity)).toEqual([
-      false,
-      true,
-    ]);
+    expect(settled?.charges.map(isOver)).toEqual([false, true]);
     expect(settled?.failure).toBe(null);
     const [peeked] = await b.charge(group({ ...held, hits: 0 }));
     // The one hit that its failure mode allowed initially.
@@ -195,11 +193,10 @@ describe('a counter without a share', () => {
 
 describe('UntrackedLimits', () => {
   const quota = toLeasedQuota(1000, Unit.HOUR);
-  const counted: string[] = [];
   const createUntracked = (find: (key: string) => object | undefined, leasedUntil = Infinity) =>
     new UntrackedLimits({
       shares: { leasedUntil, find: find as never, track: () => false },
-      onMovedToStore: (resource) => counted.push(resource),
+      onMovedToStore: () => {},
     });
   const ungranted = { share: { kind: 'count', window: -1 } };
   const sendResponses = (untracked: UntrackedLimits, from: number): void => {
