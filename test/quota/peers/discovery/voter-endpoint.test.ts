@@ -22,15 +22,18 @@ class FakeResolver implements Resolver {
   }
 }
 
-function createEndpoint(voter: Partial<VoterAddress>): {
-  endpoint: VoterEndpoint;
-  resolver: FakeResolver;
-  clock: { now: number };
-} {
+function createEndpoint(voter: Partial<VoterAddress>) {
   const resolver = new FakeResolver();
   const clock = { now: 0 };
   const address = { id: 'weir-0', host: 'weir-0.weir', port: 9000, ...voter };
   return { resolver, clock, endpoint: new VoterEndpoint(address, resolver, () => clock.now) };
+}
+
+function createSrvEndpoint(targets: readonly string[]) {
+  const created = createEndpoint({ host: '_peer._tcp.weir', port: null });
+  const records = targets.map((host) => ({ host, port: 7000 }));
+  created.resolver.records.set('_peer._tcp.weir', records);
+  return created;
 }
 
 describe('VoterEndpoint', () => {
@@ -91,11 +94,7 @@ describe('VoterEndpoint', () => {
     ['the SRV target that matches the voter ID', ['weir-1.weir', 'weir-0.weir'], 'weir-0.weir'],
     ['the only SRV target, whatever its name', ['10.0.0.1'], '10.0.0.1'],
   ])('selects %s', async (_name, hosts, host) => {
-    const { endpoint, resolver } = createEndpoint({ host: '_peer._tcp.weir', port: null });
-    resolver.records.set(
-      '_peer._tcp.weir',
-      hosts.map((name) => ({ host: name, port: 7000 })),
-    );
+    const { endpoint, resolver } = createSrvEndpoint(hosts);
     for (const name of hosts) resolver.hosts.set(name, [`192.0.2.${hosts.indexOf(name)}`]);
     await endpoint.refresh(false);
     const address = host === '10.0.0.1' ? host : `192.0.2.${hosts.indexOf(host)}`;
@@ -106,11 +105,7 @@ describe('VoterEndpoint', () => {
   it.each([[[]], [['weir-1.weir', 'weir-2.weir']]])(
     'has no address if the SRV targets are %j',
     async (hosts) => {
-      const { endpoint, resolver } = createEndpoint({ host: '_peer._tcp.weir', port: null });
-      resolver.records.set(
-        '_peer._tcp.weir',
-        hosts.map((name) => ({ host: name, port: 7000 })),
-      );
+      const { endpoint } = createSrvEndpoint(hosts);
       await endpoint.refresh(false);
       expect(endpoint.targets).toEqual([]);
       expect(endpoint.failures).toBe(1);

@@ -40,32 +40,26 @@ function createLeader() {
       (length) => length >= count,
       15_000,
     );
-  return { granting, proposals, proposed: waitForProposals, events };
+  return { granting, proposals, waitForProposals, events };
 }
 
 it('emits one event per expired session, however often the expiration was proposed', async () => {
-  const { proposals, proposed: waitForProposals, events } = createLeader();
+  const { proposals, waitForProposals, events } = createLeader();
   await waitForProposals(3);
   expect(events).toEqual([]);
   for (const resolveProposal of proposals.splice(0)) resolveProposal(true);
-  await until(
-    () => events.length,
-    (count) => count > 0,
-  );
+  await expect.poll(() => events).not.toHaveLength(0);
   expect(events).toEqual([{ kind: 'session-expired', instance: 'lessee', session: 1, term: 4 }]);
 });
 
 it('proposes a lost expiration again and emits no event until it is applied', async () => {
-  const { proposals, proposed: waitForProposals, events } = createLeader();
+  const { proposals, waitForProposals, events } = createLeader();
   await waitForProposals(1);
   proposals.splice(0)[0]?.(false);
   await waitForProposals(1);
   expect(events).toEqual([]);
   proposals.splice(0)[0]?.(true);
-  await until(
-    () => events.length,
-    (count) => count === 1,
-  );
+  await expect.poll(() => events).toHaveLength(1);
 });
 
 it('does not restart in the same term after closing', () => {

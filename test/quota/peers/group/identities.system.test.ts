@@ -1,5 +1,4 @@
 /** The certificate, not the name that a caller claims, determines who may get or end a lease. */
-import { readFileSync } from 'node:fs';
 import { create } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -16,24 +15,14 @@ import type { PeerTls } from '../../../../src/quota/peers/transport/peer-tls.ts'
 import { until } from '../../../support/child.ts';
 import { TestLink } from '../support/exchange-fixture.ts';
 import { GroupFixture, type Member, WAIT_TIMEOUT_MS } from '../support/group-fixture.ts';
+import { loadTls } from '../support/peer-tls.ts';
 
-const pem = (name: string): Buffer =>
-  readFileSync(new URL(`../../../protocol/tls/${name}.pem`, import.meta.url));
-const loadTls = (name: string): PeerTls => ({
-  cert: pem(name),
-  key: pem(`${name}.key`),
-  ca: pem('ca'),
-});
 /** Certificates from one CA, for the voters' host, a replica and an unrelated client. */
 const [VOTER, REPLICA, STRANGER] = [loadTls('server'), loadTls('envoy'), loadTls('stranger')];
 const DENIED = { code: status.PERMISSION_DENIED };
 
 let fixture: GroupFixture;
-const links: TestLink[] = [];
-afterEach(async () => {
-  for (const link of links.splice(0)) link.close();
-  await fixture.stop();
-});
+afterEach(() => fixture.stop());
 
 /** Long enough that the leader does not change on a busy machine. */
 const ELECTION_MS = 3000;
@@ -49,9 +38,7 @@ async function startGroup(peerNames: readonly string[]) {
 
 /** Calls the leader with the given certificate and any claimed node ID. */
 function createCaller(leader: Member, tls: PeerTls) {
-  const { port } = fixture.voters.find(({ id }) => id === leader.id)!;
-  const link = new TestLink(port!, { tls, nodeId: 'nobody' });
-  links.push(link);
+  const link = new TestLink(fixture.getPort(leader.id), { tls, nodeId: 'nobody' });
   const callerAs = (nodeId: string) => ({ clusterId: 'test', nodeId, incarnation: 1n });
   const quota = create(QuotaSchema, { limit: 1_000_000n, unit: 4 });
   return {
@@ -92,7 +79,7 @@ describe('a certificate from the peer CA without a peer name', () => {
       replica.id,
     ].flatMap((id) => [() => lease(id), () => spend(id)]);
     for (const call of calls) await expect(call()).rejects.toMatchObject(DENIED);
-    await expect.poll(() => link.disconnects).not.toHaveLength(0);
+    await link.waitForDisconnect();
     expect(link.link.isConnected).toBe(false);
     expect(listRejections(leader)).toContainEqual({
       kind: 'caller-refused',

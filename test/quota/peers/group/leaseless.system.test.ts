@@ -1,9 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { SpendResult } from '../../../../src/quota/ledger/spend-result.ts';
 import type { GroupOptions } from '../../../../src/quota/peers/group/group-options.ts';
-import { until } from '../../../support/child.ts';
-import { freePort } from '../../../support/free-ports.ts';
-import { GroupFixture, Member, WAIT_TIMEOUT_MS } from '../support/group-fixture.ts';
+import { GroupFixture, Member } from '../support/group-fixture.ts';
 
 let fixture: GroupFixture;
 afterEach(() => fixture.stop());
@@ -11,14 +9,11 @@ afterEach(() => fixture.stop());
 describe('a replica that cannot reach any voter', () => {
   it('emits a leaseless event with the cause', async () => {
     fixture = new GroupFixture();
-    fixture.voters.push({ id: 'a', host: '127.0.0.1', port: await freePort() });
+    await fixture.listVoters('a');
     const lessee = await fixture.add({ nodeId: 'lessee' });
     lessee.track('a');
-    const event = await until(
-      () => lessee.events.find(({ kind }) => kind === 'leaseless'),
-      (found) => found !== undefined,
-      WAIT_TIMEOUT_MS,
-    );
+    await lessee.waitForEvent('leaseless');
+    const event = lessee.events.find(({ kind }) => kind === 'leaseless');
     expect(event).toMatchObject({ reason: 'unanswered' });
     expect(event).toHaveProperty('failure', expect.stringContaining('ECONNREFUSED'));
   });
@@ -45,7 +40,7 @@ describe('two replicas with the same name', () => {
     fixture.members.push(older);
     await older.group.start();
     older.track('a');
-    await expect.poll(() => older.eventKinds()).toContain('leaseless');
+    await older.waitForEvent('leaseless');
     expect(older.spend('a')).toBe(SpendResult.EXPIRED);
     await newer.group.stop();
     await older.waitUntilAllowed('a');

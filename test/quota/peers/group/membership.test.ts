@@ -1,6 +1,6 @@
 /** Covers voters that restart with a lost disk, an unusable directory or a different voter list. */
 import { once } from 'node:events';
-import { readFileSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -14,17 +14,10 @@ import {
   type Member,
   WAIT_TIMEOUT_MS,
 } from '../support/group-fixture.ts';
+import { loadTls } from '../support/peer-tls.ts';
 
 let fixture: GroupFixture;
 afterEach(() => fixture.stop());
-
-const pem = (name: string): Buffer =>
-  readFileSync(new URL(`../../../protocol/tls/${name}.pem`, import.meta.url));
-const loadTls = (name: string): PeerTls => ({
-  cert: pem(name),
-  key: pem(`${name}.key`),
-  ca: pem('ca'),
-});
 
 /** Enough pre-votes for several failed elections. */
 const PRE_VOTES_MIN = 12;
@@ -43,27 +36,21 @@ describe('a voter that lost its disk', () => {
     await a.waitUntilAllowed('r');
     await c.group.stop();
     const lost = await fixture.addVoter(c.id);
-    await until(
-      () => lost.events,
-      (events) => events.some(({ kind }) => kind === 'disk-lost'),
-      WAIT_TIMEOUT_MS,
-    );
+    await lost.waitForEvent('disk-lost');
     expect(lost.group.status.failure?.message).toMatch(
       /voter's data directory is empty, but 'voter-\d' has voted in this group before/,
     );
     expect(lost.group.whyNotVoting).toContain(`Start or reconnect '${b.id}'`);
     await a.group.stop();
-    const restarted = await fixture.addVoter(b.id, { directory: fixture.getDirectory(b.id) });
-    await until(
-      () => restarted.group.counts.getMessageCount('pre-vote', 'sent'),
-      (count) => count >= PRE_VOTES_MIN,
-      WAIT_TIMEOUT_MS,
-    );
+    const restarted = await fixture.restartVoter(b.id);
+    await expect
+      .poll(() => restarted.group.counts.getMessageCount('pre-vote', 'sent'))
+      .toBeGreaterThanOrEqual(PRE_VOTES_MIN);
     expect([lost, restarted].some(({ isLeader }) => isLeader)).toBe(false);
     expect(lost.group.status.raft?.term).toBe(1);
 
-    await fixture.addVoter(a.id, { directory: fixture.getDirectory(a.id) });
-    await expect.poll(() => lost.eventKinds()).toContain('voter-rejoined');
+    await fixture.restartVoter(a.id);
+    await lost.waitForEvent('voter-rejoined');
     expect([lost.group.whyNotVoting, lost.group.status.failure]).toEqual([null, null]);
     expect(lost.group.ledger?.accounts.has('r')).toBe(true);
   });
@@ -72,8 +59,7 @@ describe('a voter that lost its disk', () => {
 describe('a new group', () => {
   it('elects a leader only once all voters are present', async () => {
     fixture = new GroupFixture();
-    for (const id of ['a', 'b', 'c'])
-      fixture.voters.push({ id, host: '127.0.0.1', port: await freePort() });
+    await fixture.listVoters('a', 'b', 'c');
     const [a] = await Promise.all(['a', 'b'].map((id) => fixture.addVoter(id)));
     await expect.poll(() => a!.group.status.connectedPeers).toBe(1);
     expect(a!.group.status.raft).toMatchObject({ role: 'follower', term: 1 });
@@ -92,13 +78,11 @@ describe('a changed voter list', () => {
     const [first] = fixture.members as [Member];
     await fixture.waitForLeader();
     await first.group.stop();
-    const list = [];
-    for (let index = 1; index <= after; index++)
-      list.push({ id: `voter-${index}`, host: '127.0.0.1', port: await freePort() });
-    fixture.voters = list;
-    await expect(
-      fixture.addVoter(first.id, { directory: fixture.getDirectory(first.id) }),
-    ).rejects.toThrow(/has the voters 'voter-1'.*but QUOTA_PEERS names .*#reset-the-group/);
+    fixture.voters = [];
+    for (let index = 1; index <= after; index++) await fixture.listVoters(`voter-${index}`);
+    await expect(fixture.restartVoter(first.id)).rejects.toThrow(
+      /has the voters 'voter-1'.*but QUOTA_PEERS names .*#reset-the-group/,
+    );
   });
 
   it('is detected by voters with new directories', async () => {
@@ -110,11 +94,7 @@ describe('a changed voter list', () => {
     const listen = { host: added.host, port: added.port };
     const directory = join(fixture.createTempDirectory(), 'raft');
     const four = await fixture.add({ nodeId: added.id, voters, listen, directory });
-    await until(
-      () => four.events,
-      (events) => events.some(({ kind }) => kind === 'peer-lost'),
-      WAIT_TIMEOUT_MS,
-    );
+    await four.waitForEvent('peer-lost');
     expect(four.group.status.raft?.role).toBe('follower');
   });
 });
@@ -127,11 +107,8 @@ describe('a temporarily unusable directory', () => {
     await b.group.stop();
     const directory = fixture.getDirectory(b.id);
     const voters = fixture.voters.map(({ id }) => id);
-    const { storage } = await RaftStorage.open(directory, {
-      clusterId: 'test',
-      nodeId: b.id,
-      voters,
-    });
+    const owner = { clusterId: 'test', nodeId: b.id, voters };
+    const { storage } = await RaftStorage.open(directory, owner);
     const restarted = await fixture.addVoter(b.id, { directory });
     expect(restarted.group.status.failure).toMatchObject({ code: 'locked' });
     await storage.close();
@@ -147,8 +124,8 @@ describe('a temporarily unusable directory', () => {
 
   it('uses the current certificates when the voter starts late', async () => {
     fixture = new GroupFixture();
-    const port = await freePort();
-    fixture.voters.push({ id: 'a', host: '127.0.0.1', port });
+    await fixture.listVoters('a');
+    const port = fixture.getPort('a');
     const directory = join(fixture.createTempDirectory(), 'raft');
     const owner = { clusterId: 'test', nodeId: 'a', voters: ['a'] };
     const { storage } = await RaftStorage.open(directory, owner);

@@ -45,12 +45,10 @@ describe('a standalone replica', () => {
     expect(alone.group.status.session).toBe(0);
     expect(alone.spend('a')).toBe(SpendResult.UNKNOWN);
     alone.track('a', { kind: 'count', limit: 5, unit: Unit.DAY });
-    const results = new Set<SpendResult>();
     let admitted = 0;
     await until(
       () => {
         const result = alone.spend('a');
-        results.add(result);
         if (result === SpendResult.SPENT) admitted += 1;
         return result;
       },
@@ -133,9 +131,7 @@ describe('a group of three voters', () => {
     await stopped.group.stop();
     leader.track('a');
     await leader.waitUntilAllowed('a');
-    const restarted = await fixture.addVoter(stopped.id, {
-      directory: fixture.getDirectory(stopped.id),
-    });
+    const restarted = await fixture.restartVoter(stopped.id);
     await expect.poll(() => restarted.group.ledger?.accounts.has('a')).toBe(true);
   });
 
@@ -194,7 +190,7 @@ describe('a group without a majority', () => {
     expect(leader.spend('a')).toBe(SpendResult.EXPIRED);
     const query = { resource: 'a', quota: LARGE_QUOTA, hits: 1, least: 1 };
     expect(await leader.group.lessee.decide(query, 200)).toBe(null);
-    await expect.poll(() => leader.eventKinds()).toContain('peer-lost');
+    await leader.waitForEvent('peer-lost');
   });
 });
 
@@ -261,11 +257,9 @@ describe('a leader with a skewed clock and only one other voter', () => {
     const clocks = { ...fixture.time, random: () => position + 0.1 };
     const lessee = await fixture.add({ nodeId: 'lessee', clocks });
     lessee.track('a');
-    await until(
-      () => lessee.events,
-      (events) => events.some((event) => event.kind === 'clock' && event.id === leader.id),
-      WAIT_TIMEOUT_MS,
-    );
+    await expect
+      .poll(() => lessee.events)
+      .toContainEqual(expect.objectContaining({ kind: 'clock', id: leader.id }));
     expect(lessee.group.status.clock).toBe('good');
     await lessee.waitUntilAllowed('a');
   });
@@ -276,7 +270,7 @@ describe('a follower', () => {
     fixture = await StallFreeFixture.start(3);
     const leader = await fixture.waitForLeader();
     const follower = fixture.members.find((member) => member !== leader)!;
-    const linked = new TestLink(fixture.voters.find(({ id }) => id === follower.id)!.port!);
+    const linked = new TestLink(fixture.getPort(follower.id));
     const request = create(SpendRequestSchema, {
       caller: { clusterId: 'test', nodeId: 'x' },
       version: 1,
@@ -289,7 +283,6 @@ describe('a follower', () => {
       return outcome.case === 'notLeader' ? outcome.value.leader : outcome.case;
     };
     await expect.poll(callFollower).toBe(leader.id);
-    linked.close();
   });
 
   it("redirects a lessee, whose listeners receive the leader's responses", async () => {
@@ -315,8 +308,7 @@ describe('lease requests with an unknown version', () => {
   it('are rejected', async () => {
     fixture = await StallFreeFixture.start(3);
     const leader = await fixture.waitForLeader();
-    const { port } = fixture.voters.find(({ id }) => id === leader.id)!;
-    const linked = new TestLink(port!);
+    const linked = new TestLink(fixture.getPort(leader.id));
     const caller = { clusterId: 'test', nodeId: 'new', incarnation: 1n };
     for (const [method, schema] of [
       [LEASE, LeaseRequestSchema],
@@ -331,6 +323,5 @@ describe('lease requests with an unknown version', () => {
     await expect(linked.channel.call(LEASE, request, WAIT_TIMEOUT_MS)).rejects.toMatchObject({
       code: status.INVALID_ARGUMENT,
     });
-    linked.close();
   });
 });

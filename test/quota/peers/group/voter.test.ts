@@ -69,6 +69,8 @@ async function lead(voter: Voter): Promise<void> {
 
 const quota = { kind: 'count', limit: 9, unit: Unit.DAY } as const;
 const setQuota = (resource: string): Command => ({ kind: 'set-quota', ts: 1, resource, quota });
+const createNoops = (length: number): Command[] =>
+  Array.from({ length }, (_, ts) => ({ kind: 'close-session', ts, session: 0 }));
 /** A command of about 50 KB that changes nothing. */
 const LARGE: Command = {
   kind: 'report',
@@ -169,11 +171,7 @@ describe('a snapshot', () => {
     await lead(voter);
     await voter.propose([setQuota('a')]);
     expect(voter.checkpoint).toBeNull();
-    const noops = Array.from(
-      { length: CHECKPOINT_ENTRIES },
-      (_, ts): Command => ({ kind: 'close-session', ts, session: 0 }),
-    );
-    expect(await voter.propose(noops)).toBe(true);
+    expect(await voter.propose(createNoops(CHECKPOINT_ENTRIES))).toBe(true);
     const fingerprint = hashLedger(voter.ledger);
     expect(voter.checkpoint).toMatchObject({ index: CHECKPOINT_ENTRIES });
     const stored = await until(
@@ -230,15 +228,8 @@ describe('voter failures', () => {
         };
       } else disk.failure = new Error('EIO');
       const count = operation === 'compact' ? CHECKPOINT_ENTRIES : 1;
-      const noops = Array.from(
-        { length: count },
-        (_, ts): Command => ({ kind: 'close-session', ts, session: 0 }),
-      );
-      void voter.propose(noops);
-      await until(
-        () => voter.failure,
-        (failure) => failure !== null,
-      );
+      void voter.propose(createNoops(count));
+      await expect.poll(() => voter.failure).not.toBeNull();
       expect(events).toContainEqual({ kind: 'voter-failed', error: new Error('EIO') });
       expect(disk.isClosed).toBe(true);
       const { length } = events;
@@ -252,13 +243,8 @@ describe('voter failures', () => {
   it('stops at a command from a newer version instead of skipping it', async () => {
     const payload = encodeCommand({ kind: 'close-session', ts: 1, session: 0 });
     payload[0] = 2;
-    const restored = {
-      term: 1,
-      vote: null,
-      snapshot: null,
-      entries: [{ index: 1, term: 1, payload }],
-    };
-    const { voter, events } = createVoter({ restored });
+    const entries = [{ index: 1, term: 1, payload }];
+    const { voter, events } = createVoter({ restored: { ...EMPTY_DISK, term: 1, entries } });
     voter.start();
     await expect.poll(() => voter.failure?.message ?? '').toContain('version 2');
     expect(events.map(({ kind }) => kind)).toContain('voter-failed');

@@ -5,7 +5,6 @@ import { afterEach, expect, test } from 'vitest';
 import type { Quota } from '../../../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../../../src/core/rules/unit.ts';
 import { isDataFile } from '../../../../src/quota/peers/storage/file-names.ts';
-import { until } from '../../../support/child.ts';
 import {
   type GroupFixture,
   type Member,
@@ -24,14 +23,6 @@ function readContents(directory: string): string[] {
     .filter(isDataFile)
     .map((name) => readFileSync(join(directory, name), 'latin1'))
     .map((text) => text.replace(/"starts": \d+,\s+"checksum": \d+/, ''));
-}
-
-function waitForEvent(member: Member, kind: string): Promise<unknown> {
-  return until(
-    () => member.eventKinds(),
-    (kinds) => kinds.includes(kind),
-    WAIT_TIMEOUT_MS,
-  );
 }
 
 async function spend(member: Member, user: string): Promise<void> {
@@ -67,7 +58,7 @@ test(
     };
     const contents = readContents(originals[0]!);
     const outnumbered = await giveBack(0);
-    await waitForEvent(outnumbered, 'directory-refused');
+    await outnumbered.waitForEvent('directory-refused');
     expect(outnumbered.group.whyNotVoting).toContain(
       `refuses its data directory: the directory belongs to group ${groupId}, and those of 'voter-2', 'voter-3' do not`,
     );
@@ -94,7 +85,7 @@ test(
     const original = fixture.getDirectory(a.id);
     await a.group.stop();
     const rejoined = await fixture.addVoter(a.id);
-    await waitForEvent(rejoined, 'voter-rejoined');
+    await rejoined.waitForEvent('voter-rejoined');
     await b.group.stop();
     await spend(await fixture.waitForLeader([leader, rejoined]), 'ann');
     await Promise.all([leader, rejoined].map(({ group }) => group.stop()));
@@ -102,14 +93,12 @@ test(
     // These two are a majority, and neither directory has ann's usage.
     const contents = readContents(original);
     const stale = await fixture.addVoter(a.id, { directory: original });
-    const behind = await fixture.addVoter(b.id, { directory: fixture.getDirectory(b.id) });
-    await waitForEvent(stale, 'directory-refused');
+    const behind = await fixture.restartVoter(b.id);
+    await stale.waitForEvent('directory-refused');
     expect(stale.group.whyNotVoting).toContain('has since rejoined with another directory');
     expect([stale.isLeader, behind.isLeader]).toEqual([false, false]);
 
-    const returned = await fixture.addVoter(leader.id, {
-      directory: fixture.getDirectory(leader.id),
-    });
+    const returned = await fixture.restartVoter(leader.id);
     expect(listAccounts(await fixture.waitForLeader([behind, returned]))).toEqual(['ann']);
     expect(readContents(original)).toEqual(contents);
   },

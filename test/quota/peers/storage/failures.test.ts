@@ -12,7 +12,9 @@ import {
   createTestSnapshot,
   entries,
   entry,
+  expectPersistError,
   expectStorageError,
+  openOnNewDisk,
   openStorage,
   writePersists,
 } from './support/persists.ts';
@@ -31,34 +33,30 @@ describe('failures', () => {
     ['write', 'ENOSPC', 'disk-full', 'Free some disk space and restart'],
     ['write', 'EROFS', 'not-writable', 'must be writable'],
   ])('rejects all later calls after a %s fails with %s', async (operation, fault, code, advice) => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk);
+    const { disk, storage } = await openOnNewDisk();
     await storage.persist(createPersist());
     disk.plan = failOn(operation, fault);
-    const error = await expectStorageError(
-      storage.persist(createPersist({ entries: entries(1, 1) })),
-    );
+    const error = await expectPersistError(storage, { entries: entries(1, 1) });
     expect(error.code).toBe(code);
     expect(error.message).toContain(`cannot write the Raft log: ${fault}`);
     expect(error.message).toContain(advice);
     disk.plan = () => null;
     const before = disk.readBytes(LOG);
-    expect(await expectStorageError(storage.persist(createPersist()))).toBe(error);
+    expect(await expectPersistError(storage)).toBe(error);
     expect(await expectStorageError(storage.compact(0))).toBe(error);
     expect(disk.readBytes(LOG)).toEqual(before);
     await storage.close();
   });
 
   test('rejects all later calls after a compaction fails', async () => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk, TINY_SEGMENTS);
+    const { disk, storage } = await openOnNewDisk(TINY_SEGMENTS);
     await storage.persist(createPersist({ entries: entries(1, 1) }));
     await storage.persist(createPersist({ snapshot: createTestSnapshot(1) }));
     disk.plan = failOn('remove', 'EIO');
     expect((await expectStorageError(storage.compact(1))).message).toContain(
       'cannot compact the Raft log: EIO',
     );
-    expect((await expectStorageError(storage.persist(createPersist()))).code).toBe('io');
+    expect((await expectPersistError(storage)).code).toBe('io');
   });
 
   test('releases the lock if opening fails', async () => {
@@ -74,8 +72,7 @@ describe('failures', () => {
   });
 
   test('loses no acknowledged data when the disk fills up', async () => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk);
+    const { disk, storage } = await openOnNewDisk();
     disk.capacityBytes = 5_000;
     let acknowledged = 0;
     const fillDisk = async (): Promise<void> => {
@@ -108,24 +105,20 @@ describe('failures', () => {
     ['have a gap', { entries: [entry(2), entry(4)] }],
     ['leave a gap after a truncation', { truncateFrom: 1, entries: entries(2, 2) }],
   ])('does not write entries that %s', async (_name, invalid) => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk);
+    const { disk, storage } = await openOnNewDisk();
     await storage.persist(createPersist({ entries: entries(1, 1) }));
     const before = disk.readBytes(LOG);
-    expect((await expectStorageError(storage.persist(createPersist(invalid)))).code).toBe('misuse');
+    expect((await expectPersistError(storage, invalid)).code).toBe('misuse');
     expect(disk.readBytes(LOG)).toEqual(before);
   });
 
   test('rejects concurrent persists, calls after close, and compaction past the snapshot', async () => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk);
+    const { disk, storage } = await openOnNewDisk();
     const first = storage.persist(createPersist());
-    expect((await expectStorageError(storage.persist(createPersist()))).message).toContain(
-      'another persist is in progress',
-    );
+    expect((await expectPersistError(storage)).message).toContain('another persist is in progress');
     await first;
     await storage.close();
-    expect((await expectStorageError(storage.persist(createPersist()))).code).toBe('closed');
+    expect((await expectPersistError(storage)).code).toBe('closed');
     const reopened = (await openStorage(disk)).storage;
     const { code, message } = await expectStorageError(reopened.compact(1));
     expect(code).toBe('misuse');
@@ -133,8 +126,7 @@ describe('failures', () => {
   });
 
   test('waits for an in-flight persist on close', async () => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk);
+    const { disk, storage } = await openOnNewDisk();
     const persist = storage.persist(createPersist({ entries: entries(1, 9) }));
     await storage.close();
     await persist;
@@ -146,23 +138,15 @@ describe('segments', () => {
   test('roll over when full, and an oversized record gets its own', async () => {
     const disk = new SimulatedDisk(1);
     const limits = { segmentBytesMax: 1500 };
-    await writePersists(
-      disk,
-      [
-        createPersist({ entries: entries(1, 9) }),
-        createPersist({ entries: entries(10, 10) }),
-        createPersist({ entries: entries(11, 11) }),
-        createPersist({ entries: entries(12, 12) }),
-      ],
-      { limits },
-    );
+    const batches = [entries(1, 9), entries(10, 10), entries(11, 11), entries(12, 12)];
+    const persists = batches.map((batch) => createPersist({ entries: batch }));
+    await writePersists(disk, persists, { limits });
     expect(disk.names).toEqual([IDENTITY_FILE, LOG, formatSegmentName(2), formatSegmentName(4)]);
     expect((await openStorage(disk, { limits })).restored.entries).toEqual(entries(1, 12));
   });
 
   test('are deleted oldest first once a snapshot covers their live entries', async () => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk, TINY_SEGMENTS);
+    const { disk, storage } = await openOnNewDisk(TINY_SEGMENTS);
     await storage.persist(createPersist({ entries: entries(1, 2) }));
     await storage.persist(createPersist({ entries: entries(3, 9) }));
     await storage.persist(createPersist({ truncateFrom: 4, entries: entries(4, 5) }));
@@ -185,11 +169,8 @@ describe('segments', () => {
 
   test('keep the term and vote in the previous segment while the last one is empty', async () => {
     const disk = new SimulatedDisk(1);
-    await writePersists(
-      disk,
-      [createPersist({ term: 4 }), createPersist({ term: 5 })],
-      TINY_SEGMENTS,
-    );
+    const persists = [createPersist({ term: 4 }), createPersist({ term: 5 })];
+    await writePersists(disk, persists, TINY_SEGMENTS);
     disk.put(formatSegmentName(2), new Uint8Array(2000));
     for (let i = 0; i < 2; i++) {
       const { storage, restored } = await openStorage(disk, TINY_SEGMENTS);
@@ -199,8 +180,7 @@ describe('segments', () => {
   });
 
   test('are compacted along with all but the last two snapshots', async () => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk);
+    const { disk, storage } = await openOnNewDisk();
     await storage.persist(createPersist({ entries: entries(1, 4) }));
     for (const index of [1, 2, 3, 3]) {
       await storage.persist(createPersist({ snapshot: createTestSnapshot(index) }));
@@ -212,13 +192,9 @@ describe('segments', () => {
 
 describe('size limits', () => {
   test('rejects a record larger than recordBytesMax', async () => {
-    const { storage } = await openStorage(new SimulatedDisk(1), {
-      limits: { recordBytesMax: 1000 },
-    });
+    const { storage } = await openOnNewDisk({ limits: { recordBytesMax: 1000 } });
     await storage.persist(createPersist({ entries: entries(1, 1) }));
-    const error = await expectStorageError(
-      storage.persist(createPersist({ entries: entries(2, 3) })),
-    );
+    const error = await expectPersistError(storage, { entries: entries(2, 3) });
     expect(error.code).toBe('too-large');
     expect(error.message).toMatch(/a log record of \d+ bytes: the limit is 1000/);
   });

@@ -15,7 +15,9 @@ import {
   createTestSnapshot,
   entries,
   entry,
+  expectPersistError,
   expectStorageError,
+  openOnNewDisk,
   openStorage,
   writePersists,
 } from './support/persists.ts';
@@ -75,15 +77,12 @@ describe('opening', () => {
   });
 
   test('adopts the term of a snapshot whose record was lost, without a vote', async () => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk);
+    const { disk, storage } = await openOnNewDisk();
     await storage.persist(createPersist({ term: 3, vote: 'a' }));
     disk.plan = (operation, name) =>
       operation === 'write' && name.startsWith('log') ? 'EIO' : null;
     const snapshot = createTestSnapshot(50, 5);
-    await expectStorageError(
-      storage.persist(createPersist({ term: 5, vote: 'b', snapshot, truncateFrom: 1 })),
-    );
+    await expectPersistError(storage, { term: 5, vote: 'b', snapshot, truncateFrom: 1 });
     disk.plan = () => null;
     disk.powerCut();
     const { restored } = await openStorage(disk);
@@ -97,9 +96,7 @@ describe('opening', () => {
     disk.plan = (operation, name) =>
       operation === 'write' && name.startsWith('log') ? 'EIO' : null;
     const snapshot = createTestSnapshot(50, 5);
-    await expectStorageError(
-      storage.persist(createPersist({ term: 5, snapshot, truncateFrom: 1 })),
-    );
+    await expectPersistError(storage, { term: 5, snapshot, truncateFrom: 1 });
     disk.plan = () => null;
     disk.powerCut();
     const reopened = await openStorage(disk);
@@ -123,15 +120,14 @@ describe('opening', () => {
   });
 
   test('syncs data that was only in the page cache before returning it', async () => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk);
+    const { disk, storage } = await openOnNewDisk();
     let hasFailed = false;
     disk.plan = (operation) => {
       if (operation !== 'sync' || hasFailed) return null;
       hasFailed = true;
       return 'EIO';
     };
-    await expectStorageError(storage.persist(createPersist({ term: 7, entries: entries(1, 20) })));
+    await expectPersistError(storage, { term: 7, entries: entries(1, 20) });
     disk.restartProcess();
     const { restored } = await openStorage(disk);
     disk.powerCut();
@@ -158,7 +154,7 @@ describe('a crash while opening', () => {
           return null;
         };
         const snapshot = createTestSnapshot(4);
-        await expectStorageError(storage.persist(createPersist({ snapshot, truncateFrom: 1 })));
+        await expectPersistError(storage, { snapshot, truncateFrom: 1 });
         disk.restartProcess();
         disk.plan = () => (disk.operations === crashOperation ? 'crash' : null);
         const { storage: next } = await openStorage(disk).catch(() => ({ storage: null }));
@@ -277,8 +273,7 @@ describe('opening fails', () => {
   });
 
   test('while the directory is locked, but not after it is closed', async () => {
-    const disk = new SimulatedDisk(1);
-    const { storage } = await openStorage(disk);
+    const { disk, storage } = await openOnNewDisk();
     expect((await expectStorageError(openStorage(disk))).code).toBe('locked');
     await storage.close();
     await storage.close();
@@ -297,11 +292,8 @@ describe('opening fails', () => {
     await writePersists(disk, [createPersist({ term: 5, entries: entries(1, 2) })], TINY_SEGMENTS);
     await writePersists(disk, [createPersist({ term: 5, entries: entries(3, 3) })], TINY_SEGMENTS);
     const other = new SimulatedDisk(1);
-    await writePersists(
-      other,
-      [createPersist({ entries: entries(1, 1) }), createPersist()],
-      TINY_SEGMENTS,
-    );
+    const persists = [createPersist({ entries: entries(1, 1) }), createPersist()];
+    await writePersists(other, persists, TINY_SEGMENTS);
     disk.put(formatSegmentName(2), other.readBytes(formatSegmentName(2)));
     expect((await expectStorageError(openStorage(disk))).message).toContain(
       'the term decreases from 5 to 1',

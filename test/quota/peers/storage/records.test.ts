@@ -138,18 +138,13 @@ describe('a segment', () => {
     }
   });
 
-  test('is corrupt if a sector of an earlier record is zeroed', () => {
-    expect(scanSegment(zeroRange(twoRecords, 512, 1024), 1).damage).toMatchObject({
-      isTorn: false,
-    });
-    expect(scanSegment(zeroRange(twoRecords, 0, 512), 1).damage).toMatchObject({
-      offset: 0,
-      isTorn: false,
-    });
-    expect(scanSegment(zeroRange(twoRecords, SEGMENT_HEADER_BYTES, 512), 1).damage).toMatchObject({
-      offset: SEGMENT_HEADER_BYTES,
-      isTorn: false,
-    });
+  test.each([
+    [512, 1024, SEGMENT_HEADER_BYTES],
+    [0, 512, 0],
+    [SEGMENT_HEADER_BYTES, 512, SEGMENT_HEADER_BYTES],
+  ])('is corrupt if bytes %i to %i, before its last record, are zeroed', (from, to, offset) => {
+    const { damage } = scanSegment(zeroRange(twoRecords, from, to), 1);
+    expect(damage).toMatchObject({ offset, isTorn: false });
   });
 
   test.each([

@@ -1,5 +1,6 @@
 /** A peer server and links to it, without Raft nodes behind them. */
 import { create } from '@bufbuild/protobuf';
+import { expect, onTestFinished } from 'vitest';
 import { HybridClock } from '../../../../src/core/hlc/hybrid-clock.ts';
 import { CallerSchema } from '../../../../src/gen/weir/peer/v1/peer_pb.ts';
 import type { Clocks } from '../../../../src/quota/peers/clocks.ts';
@@ -9,6 +10,7 @@ import { PeerCounts } from '../../../../src/quota/peers/group/peer-counts.ts';
 import { PeerTime } from '../../../../src/quota/peers/messages/wire-values.ts';
 import { PeerLink, type PeerLinkOptions } from '../../../../src/quota/peers/transport/peer-link.ts';
 import {
+  type PeerHandlers,
   PeerServer,
   type PeerServerOptions,
 } from '../../../../src/quota/peers/transport/peer-server.ts';
@@ -41,6 +43,10 @@ export function createMessage(from: string, body: MessageBody = HEARTBEAT): Mess
   return { version: 1, clusterId: 'test', from, to: 'own', incarnation: 1, term: 1, body };
 }
 
+type TestServerOptions = Partial<Omit<PeerServerOptions, 'handlers'>> & {
+  readonly handlers?: Partial<PeerHandlers>;
+};
+
 /** A peer server that records what it receives. */
 export class TestServer {
   readonly messages: Message[] = [];
@@ -51,7 +57,7 @@ export class TestServer {
   readonly server: PeerServer;
   port = 0;
 
-  constructor(options: Partial<PeerServerOptions> = {}) {
+  constructor({ handlers, ...options }: TestServerOptions = {}) {
     this.server = new PeerServer({
       listen: { host: '127.0.0.1', port: 0 },
       tls: null,
@@ -72,16 +78,19 @@ export class TestServer {
         onRejected: ({ caller, reason }) => this.rejections.push(`${caller}: ${reason}`),
         lease: () => Promise.reject(new PeerCallError(8, 'full')),
         spend: () => Promise.reject(new Error('unexpected failure')),
+        ...handlers,
       },
       ...options,
     });
   }
+}
 
-  static async open(options: Partial<PeerServerOptions> = {}): Promise<TestServer> {
-    const instance = new TestServer(options);
-    instance.port = await instance.server.listen();
-    return instance;
-  }
+/** Starts a server that is closed after the test. */
+export async function openServer(options?: TestServerOptions): Promise<TestServer> {
+  const peer = new TestServer(options);
+  peer.port = await peer.server.listen();
+  onTestFinished(() => peer.server.close(500));
+  return peer;
 }
 
 export interface TestLinkOptions {
@@ -95,7 +104,7 @@ export interface TestLinkOptions {
 /** For tests that wait for a probe to time out. */
 export const SHORT_PROBE_TIMEOUT: TestLinkOptions = { overrides: { probeTimeoutMs: 300 } };
 
-/** A link that is ticked on a timer, as in a quota group. */
+/** A link that is ticked on a timer, as in a quota group, and closed after the test. */
 export class TestLink {
   readonly counts = new PeerCounts();
   readonly hybrid = new HybridClock();
@@ -103,7 +112,6 @@ export class TestLink {
   readonly peerWallTimes: number[] = [];
   readonly channel: VoterChannel;
   readonly link: PeerLink;
-  readonly #timer: NodeJS.Timeout;
 
   constructor(port: number, options: TestLinkOptions = {}) {
     const { host = '127.0.0.1', tls = null, nodeId = 'a', clusterId = 'test' } = options;
@@ -125,12 +133,21 @@ export class TestLink {
       onDisconnected: (code, details) => this.disconnects.push(`${code} ${details}`),
       ...options.overrides,
     });
-    this.#timer = setInterval(() => this.link.tick(), 20);
+    const timer = setInterval(() => this.link.tick(), 20);
+    onTestFinished(() => {
+      clearInterval(timer);
+      this.link.close();
+      this.channel.close();
+    });
   }
 
-  close(): void {
-    clearInterval(this.#timer);
-    this.link.close();
-    this.channel.close();
+  async waitForConnection(): Promise<void> {
+    await expect.poll(() => this.link.isConnected).toBe(true);
+  }
+
+  /** Returns the status code and details of the first disconnect. */
+  async waitForDisconnect(): Promise<string | undefined> {
+    await expect.poll(() => this.disconnects).not.toHaveLength(0);
+    return this.disconnects[0];
   }
 }

@@ -1,6 +1,7 @@
 /** Runs quota groups in one process, with loopback sockets, real directories and adjustable clocks. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { expect } from 'vitest';
 import { HybridClock } from '../../../../src/core/hlc/hybrid-clock.ts';
 import type { Quota } from '../../../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../../../src/core/rules/unit.ts';
@@ -96,6 +97,10 @@ export class Member {
     return this.events.map(({ kind }) => kind);
   }
 
+  async waitForEvent(kind: GroupEvent['kind']): Promise<void> {
+    await expect.poll(() => this.eventKinds()).toContain(kind);
+  }
+
   track(resource: string, quota: Quota = LARGE_QUOTA): void {
     this.group.lessee.track(resource, quota, this.#time.monotonic());
   }
@@ -132,11 +137,18 @@ export class GroupFixture {
   /** Starts a group of `count` voters. */
   static async start(count: number, options: Partial<GroupOptions> = {}): Promise<GroupFixture> {
     const fixture = new this();
-    for (let i = 1; i <= count; i++) {
-      fixture.voters.push({ id: `voter-${i}`, host: '127.0.0.1', port: await freePort() });
-    }
+    for (let i = 1; i <= count; i++) await fixture.listVoters(`voter-${i}`);
     await Promise.all(fixture.voters.map(({ id }) => fixture.addVoter(id, options)));
     return fixture;
+  }
+
+  /** Adds the voters to the voter list, without starting them. */
+  async listVoters(...ids: string[]): Promise<void> {
+    for (const id of ids) this.voters.push({ id, host: '127.0.0.1', port: await freePort() });
+  }
+
+  getPort(id: string): number {
+    return this.voters.find((voter) => voter.id === id)?.port ?? 0;
   }
 
   createTempDirectory(): string {
@@ -146,11 +158,15 @@ export class GroupFixture {
   }
 
   async addVoter(id: string, options: Partial<GroupOptions> = {}): Promise<Member> {
-    const port = this.voters.find((voter) => voter.id === id)?.port ?? 0;
-    const listen = { host: '127.0.0.1', port };
+    const listen = { host: '127.0.0.1', port: this.getPort(id) };
     const directory = options.directory ?? join(this.createTempDirectory(), 'raft');
     this.#directories.set(id, directory);
     return this.add({ nodeId: id, voters: this.voters, listen, ...options, directory });
+  }
+
+  /** Starts a stopped voter with the directory that it last used. */
+  restartVoter(id: string): Promise<Member> {
+    return this.addVoter(id, { directory: this.getDirectory(id) });
   }
 
   getDirectory(id: string): string {

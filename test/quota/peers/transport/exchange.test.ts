@@ -7,9 +7,10 @@ import {
   type ServerDuplexStream,
   status,
 } from '@grpc/grpc-js';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   type ExchangeRequest,
+  ExchangeRequestSchema,
   type ExchangeResponse,
   ExchangeResponseSchema,
   LeaseRequestSchema,
@@ -21,58 +22,26 @@ import { until } from '../../../support/child.ts';
 import {
   createMessage,
   HEARTBEAT,
+  openServer,
   SHORT_PROBE_TIMEOUT,
   TestLink,
-  type TestLinkOptions,
   TestServer,
 } from '../support/exchange-fixture.ts';
 
 const WAIT_TIMEOUT_MS = 60_000;
-const cleanups: (() => unknown)[] = [];
-afterEach(async () => {
-  for (const close of cleanups.splice(0).reverse()) await close();
-});
-
-async function openServer(...args: Parameters<typeof TestServer.open>): Promise<TestServer> {
-  const peer = await TestServer.open(...args);
-  cleanups.push(() => peer.server.close(500));
-  return peer;
-}
-
-function openLink(port: number, options?: TestLinkOptions): TestLink {
-  const client = new TestLink(port, options);
-  cleanups.push(() => client.close());
-  return client;
-}
-
-const waitForConnection = (client: TestLink) =>
-  until(
-    () => client.link.isConnected,
-    (isConnected) => isConnected,
-    WAIT_TIMEOUT_MS,
-  );
-const waitForDisconnect = (client: TestLink) =>
-  until(
-    () => client.disconnects,
-    ({ length }) => length > 0,
-    WAIT_TIMEOUT_MS,
-  );
 
 describe('PeerLink', () => {
   it("delivers messages in order and reports the peer's clock", async () => {
     const peer = await openServer();
-    const client = openLink(peer.port, {
+    const client = new TestLink(peer.port, {
       overrides: { checkpoint: () => ({ index: 4096, fingerprint: 'f' }) },
     });
-    await waitForConnection(client);
+    await client.waitForConnection();
     for (let round = 1; round <= 3; round++)
       client.link.send(createMessage('a', { kind: 'vote-reply', isGranted: round === 2 }));
     await expect.poll(() => peer.messages.length).toBe(3);
-    expect(peer.messages.map(({ body }) => 'isGranted' in body && body.isGranted)).toEqual([
-      false,
-      true,
-      false,
-    ]);
+    const grants = peer.messages.map(({ body }) => 'isGranted' in body && body.isGranted);
+    expect(grants).toEqual([false, true, false]);
     expect(peer.checkpoints[0]).toEqual(['a', { index: 4096, fingerprint: 'f' }]);
     expect(Math.abs(client.peerWallTimes[0]! - Date.now())).toBeLessThan(WAIT_TIMEOUT_MS);
     expect(client.counts.getMessageCount('vote-reply', 'sent')).toBe(3);
@@ -81,10 +50,10 @@ describe('PeerLink', () => {
 
   it('drops messages while disconnected and reconnects when the peer returns', async () => {
     const first = await openServer();
-    const client = openLink(first.port);
-    await waitForConnection(client);
+    const client = new TestLink(first.port);
+    await client.waitForConnection();
     await first.server.close(100);
-    await waitForDisconnect(client);
+    await client.waitForDisconnect();
     client.link.send(createMessage('a'));
     await until(
       () => {
@@ -95,7 +64,7 @@ describe('PeerLink', () => {
       WAIT_TIMEOUT_MS,
     );
     await openServer({ listen: { host: '127.0.0.1', port: first.port } });
-    await waitForConnection(client);
+    await client.waitForConnection();
   });
 
   it.each([
@@ -108,9 +77,8 @@ describe('PeerLink', () => {
     ['the server itself', { nodeId: 'own' }, "'own' is not one of the other voters in QUOTA_PEERS"],
   ])('is rejected, and reports it once, if the caller is %s', async (_name, options, reason) => {
     const peer = await openServer();
-    const client = openLink(peer.port, options);
-    const [text] = await waitForDisconnect(client);
-    expect(text).toContain(reason);
+    const client = new TestLink(peer.port, options);
+    expect(await client.waitForDisconnect()).toContain(reason);
     expect(peer.rejections).toEqual([`${'nodeId' in options ? options.nodeId : 'a'}: ${reason}`]);
     expect(client.link.isConnected).toBe(false);
     expect(peer.messages).toEqual([]);
@@ -118,11 +86,11 @@ describe('PeerLink', () => {
 
   it('replaces an older stream from the same voter', async () => {
     const peer = await openServer();
-    const older = openLink(peer.port);
-    await waitForConnection(older);
-    const newer = openLink(peer.port);
-    await waitForConnection(newer);
-    expect((await waitForDisconnect(older))[0]).toContain('replaced by a newer stream');
+    const older = new TestLink(peer.port);
+    await older.waitForConnection();
+    const newer = new TestLink(peer.port);
+    await newer.waitForConnection();
+    expect(await older.waitForDisconnect()).toContain('replaced by a newer stream');
   });
 });
 
@@ -140,7 +108,7 @@ describe('a peer that never reads', () => {
       });
     };
     server.register(path, handleStream, response.toBytes, request.fromBytes, 'bidi');
-    cleanups.push(() => server.forceShutdown());
+    onTestFinished(() => server.forceShutdown());
     return new Promise((resolve) => {
       server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_error, port) =>
         resolve(port),
@@ -149,7 +117,7 @@ describe('a peer that never reads', () => {
   }
 
   it('has a bounded queue with one heartbeat, which is dropped on timeout', async () => {
-    const client = openLink(await openStalledServer(false), {
+    const client = new TestLink(await openStalledServer(false), {
       overrides: { probeTimeoutMs: 1000 },
     });
     const payload = new Uint8Array(60_000);
@@ -179,9 +147,9 @@ describe('a peer that never reads', () => {
   });
 
   it('is reported as disconnected if it responded before', async () => {
-    const client = openLink(await openStalledServer(true), SHORT_PROBE_TIMEOUT);
-    await waitForConnection(client);
-    expect((await waitForDisconnect(client))[0]).toBe(
+    const client = new TestLink(await openStalledServer(true), SHORT_PROBE_TIMEOUT);
+    await client.waitForConnection();
+    expect(await client.waitForDisconnect()).toBe(
       `${status.DEADLINE_EXCEEDED} the peer did not respond to a probe in time`,
     );
   });
@@ -191,7 +159,7 @@ describe('PeerServer', () => {
   /** Sends raw requests. Returns the error status, or the number of responses if the stream ends normally. */
   async function sendRaw(peer: TestServer, requests: readonly object[]): Promise<string> {
     const client = new Client(`127.0.0.1:${peer.port}`, credentials.createInsecure());
-    cleanups.push(() => client.close());
+    onTestFinished(() => client.close());
     const toBytes = (request: object): Buffer =>
       Buffer.isBuffer(request) ? request : EXCHANGE.request.toBytes(request as never);
     const stream = client.makeBidiStreamRequest(EXCHANGE.path, toBytes, (bytes) => bytes);
@@ -206,15 +174,7 @@ describe('PeerServer', () => {
     return ended;
   }
   const caller = { clusterId: 'test', nodeId: 'a', incarnation: 1n, voters: [] };
-  const request = (fields: object) =>
-    EXCHANGE.request.fromBytes(
-      EXCHANGE.request.toBytes({
-        $typeName: 'weir.peer.v1.ExchangeRequest',
-        caller: { $typeName: 'weir.peer.v1.Caller', ...caller },
-        probe: 0n,
-        ...fields,
-      } as never),
-    );
+  const request = (fields: object) => create(ExchangeRequestSchema, { caller, ...fields });
 
   it('responds only to probes', async () => {
     const peer = await openServer();
@@ -234,33 +194,22 @@ describe('PeerServer', () => {
 
   it('rejects a stream whose sender changes', async () => {
     const peer = await openServer();
-    const other = {
-      ...request({}),
-      caller: { ...caller, nodeId: 'b', $typeName: 'weir.peer.v1.Caller' },
-    };
+    const other = request({ caller: { ...caller, nodeId: 'b' } });
     expect(await sendRaw(peer, [request({}), other])).toBe('PERMISSION_DENIED');
   });
 
   it('drops unknown, malformed and spoofed messages without closing the stream', async () => {
     const peer = await openServer();
-    const envelope = {
-      $typeName: 'weir.peer.v1.RaftMessage',
+    const message = {
       version: 9,
       clusterId: 'test',
-      to: 'own',
-    };
-    const message = {
-      ...envelope,
       from: 'a',
+      to: 'own',
       incarnation: 1n,
       term: 1n,
-      body: { case: undefined },
     };
-    const vote = { case: 'vote', value: { $typeName: 'weir.peer.v1.Vote', isTransfer: false } };
-    const reply = {
-      case: 'voteReply',
-      value: { $typeName: 'weir.peer.v1.VoteReply', isGranted: true },
-    };
+    const vote = { case: 'vote', value: { isTransfer: false } } as const;
+    const reply = { case: 'voteReply', value: { isGranted: true } } as const;
     const ended = await sendRaw(peer, [
       request({ message }),
       request({ message: { ...message, body: vote } }),
@@ -278,18 +227,15 @@ describe('PeerServer', () => {
     ['an unexpected error', SPEND, SpendRequestSchema, status.INTERNAL],
   ])('maps %s to a gRPC status', async (_name, method, schema, code) => {
     const peer = await openServer();
-    const { channel } = openLink(peer.port);
+    const { channel } = new TestLink(peer.port);
     const unaryRequest = create(schema as typeof LeaseRequestSchema, { caller });
-    await expect(
-      channel.call(method as typeof LEASE, unaryRequest, WAIT_TIMEOUT_MS),
-    ).rejects.toMatchObject({
-      code,
-    });
+    const call = channel.call(method as typeof LEASE, unaryRequest, WAIT_TIMEOUT_MS);
+    await expect(call).rejects.toMatchObject({ code });
   });
 
   it('rejects calls from another cluster', async () => {
     const peer = await openServer();
-    const { channel } = openLink(peer.port);
+    const { channel } = new TestLink(peer.port);
     const unaryRequest = create(LeaseRequestSchema, { caller: { ...caller, clusterId: 'other' } });
     await expect(channel.call(LEASE, unaryRequest, WAIT_TIMEOUT_MS)).rejects.toMatchObject({
       code: status.FAILED_PRECONDITION,
@@ -309,7 +255,7 @@ describe('PeerServer', () => {
 
 describe('VoterChannel', () => {
   it('fails immediately if it has no address or is closed', async () => {
-    const { channel } = openLink(1, { host: 'no-such-host.invalid' });
+    const { channel } = new TestLink(1, { host: 'no-such-host.invalid' });
     const unaryRequest = create(LeaseRequestSchema, {});
     await expect(channel.call(LEASE, unaryRequest, 1000)).rejects.toMatchObject({
       code: status.UNAVAILABLE,
@@ -320,7 +266,7 @@ describe('VoterChannel', () => {
 
   it('rejects a request that cannot be encoded', async () => {
     const peer = await openServer();
-    const { channel } = openLink(peer.port);
+    const { channel } = new TestLink(peer.port);
     const unaryRequest = create(LeaseRequestSchema, { id: 'x' as never });
     await expect(channel.call(LEASE, unaryRequest, 1000)).rejects.toMatchObject({
       code: status.INTERNAL,

@@ -1,18 +1,15 @@
-import { readFileSync } from 'node:fs';
 import { connect, createServer, type PeerCertificate, type TLSSocket } from 'node:tls';
 import { describe, expect, test } from 'vitest';
 import {
   getCertificateNames,
   matchesName,
 } from '../../../../src/quota/peers/transport/peer-identities.ts';
-
-const readPem = (name: string): Buffer =>
-  readFileSync(new URL(`../../../protocol/tls/${name}.pem`, import.meta.url));
+import { loadTls } from '../support/peer-tls.ts';
 
 /** Returns the certificate as Node reports it after a real handshake. */
 async function fetchCertificate(name: string): Promise<PeerCertificate> {
-  const ca = readPem('ca');
-  const server = createServer({ cert: readPem(name), key: readPem(`${name}.key`) });
+  const { cert, key, ca } = loadTls(name);
+  const server = createServer({ cert, key });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as { port: number };
   const socket = await new Promise<TLSSocket>((resolve) => {

@@ -16,30 +16,24 @@ import { PeerTime } from '../../../../src/quota/peers/messages/wire-values.ts';
 import { LEASE, SPEND } from '../../../../src/quota/peers/transport/peer-rpc.ts';
 import type { PeerHandlers } from '../../../../src/quota/peers/transport/peer-server.ts';
 import { until } from '../../../support/child.ts';
-import { createMessage, TestLink, TestServer } from '../support/exchange-fixture.ts';
+import {
+  createMessage,
+  openServer,
+  TestLink,
+  type TestServer,
+} from '../support/exchange-fixture.ts';
 import { GroupFixture, type Member, WAIT_TIMEOUT_MS } from '../support/group-fixture.ts';
-
-const cleanups: (() => unknown)[] = [];
-afterEach(async () => {
-  for (const close of cleanups.splice(0).reverse()) await close();
-});
 
 const CALLER = { clusterId: 'test', nodeId: 'a', incarnation: 1n };
 
-const HANDLERS: PeerHandlers = {
-  onMessage: () => {},
-  onCheckpoint: () => {},
-  onRejected: () => {},
+const HANDLERS: Partial<PeerHandlers> = {
   lease: () => Promise.resolve(create(LeaseResponseSchema)),
   spend: () => Promise.resolve(create(SpendResponseSchema)),
 };
 
 async function open(): Promise<{ peer: TestServer; client: TestLink }> {
-  const peer = await TestServer.open({ handlers: HANDLERS });
-  cleanups.push(() => peer.server.close(500));
-  const client = new TestLink(peer.port);
-  cleanups.push(() => client.close());
-  return { peer, client };
+  const peer = await openServer({ handlers: HANDLERS });
+  return { peer, client: new TestLink(peer.port) };
 }
 
 /** Moves the clock ahead of wall time, as if it had received a timestamp from a fast peer. */
@@ -78,31 +72,15 @@ const createTimestamp = (clock: HybridClock) =>
   create(HybridTimeSchema, { ...clock.tick(Date.now()) });
 
 describe.each([
-  [
-    'a lease',
-    (client: TestLink, clock: HybridClock | null) =>
-      client.channel.call(
-        LEASE,
-        create(LeaseRequestSchema, {
-          caller: CALLER,
-          ...(clock && { time: createTimestamp(clock) }),
-        }),
-        WAIT_TIMEOUT_MS,
-      ),
-  ],
-  [
-    'a spend',
-    (client: TestLink, clock: HybridClock | null) =>
-      client.channel.call(
-        SPEND,
-        create(SpendRequestSchema, {
-          caller: CALLER,
-          ...(clock && { time: createTimestamp(clock) }),
-        }),
-        WAIT_TIMEOUT_MS,
-      ),
-  ],
-] as const)('%s request', (_name, call) => {
+  ['a lease', LEASE, LeaseRequestSchema],
+  ['a spend', SPEND, SpendRequestSchema],
+])('%s request', (_name, method, schema) => {
+  function call({ channel }: TestLink, clock: HybridClock | null) {
+    const fields = { caller: CALLER, ...(clock && { time: createTimestamp(clock) }) };
+    const request = create(schema as typeof LeaseRequestSchema, fields);
+    return channel.call(method as typeof LEASE, request, WAIT_TIMEOUT_MS);
+  }
+
   it('propagates time in both directions', async () => {
     const { peer, client } = await open();
     const clock = new HybridClock();

@@ -1,9 +1,8 @@
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { create } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   LeaseRequestSchema,
   LeaseResponseSchema,
@@ -16,13 +15,15 @@ import {
   VoterChannel,
 } from '../../../../src/quota/peers/transport/voter-channel.ts';
 import { pause, until } from '../../../support/child.ts';
-import { SHORT_PROBE_TIMEOUT, TestLink, TestServer } from '../support/exchange-fixture.ts';
+import {
+  openServer,
+  SHORT_PROBE_TIMEOUT,
+  TestLink,
+  type TestServer,
+} from '../support/exchange-fixture.ts';
+import { loadTls } from '../support/peer-tls.ts';
 
 const WAIT_TIMEOUT_MS = 60_000;
-const cleanups: (() => unknown)[] = [];
-afterEach(async () => {
-  for (const close of cleanups.splice(0).reverse()) await close();
-});
 
 /** A TCP proxy. Frozen connections stay open but forward nothing. */
 class TcpProxy {
@@ -45,7 +46,7 @@ class TcpProxy {
       if (!proxy.shouldFreezeNext) downstream.pipe(upstream).pipe(downstream);
       proxy.shouldFreezeNext = false;
     });
-    cleanups.push(() => {
+    onTestFinished(() => {
       server.close();
       for (const socket of proxy.#pairs.flat()) socket.destroy();
     });
@@ -65,38 +66,25 @@ class TcpProxy {
   }
 }
 
-const waitForConnection = ({ link }: TestLink) =>
-  until(
-    () => link.isConnected,
-    (isConnected) => isConnected,
-    WAIT_TIMEOUT_MS,
-  );
-
 describe('VoterChannel', () => {
   it('reconnects when a connection stops forwarding data', async () => {
-    const peer = await TestServer.open();
-    cleanups.push(() => peer.server.close(100));
+    const peer = await openServer();
     const [proxy, targetPort] = await TcpProxy.open(peer.port);
     const client = new TestLink(targetPort, SHORT_PROBE_TIMEOUT);
-    cleanups.push(() => client.close());
-    await waitForConnection(client);
+    await client.waitForConnection();
     proxy.freeze();
-    await expect.poll(() => client.disconnects).not.toHaveLength(0);
-    await waitForConnection(client);
+    await client.waitForDisconnect();
+    await client.waitForConnection();
     expect(proxy.connections).toBe(2);
   });
 
   it('reconnects when a handshake stalls', async () => {
-    const readPem = (name: string): Buffer =>
-      readFileSync(new URL(`../../../protocol/tls/${name}.pem`, import.meta.url));
-    const tls = { cert: readPem('server'), key: readPem('server.key'), ca: readPem('ca') };
-    const peer = await TestServer.open({ tls });
-    cleanups.push(() => peer.server.close(100));
+    const tls = loadTls('server');
+    const peer = await openServer({ tls });
     const [proxy, targetPort] = await TcpProxy.open(peer.port);
     proxy.shouldFreezeNext = true;
     const client = new TestLink(targetPort, { tls, host: 'localhost', ...SHORT_PROBE_TIMEOUT });
-    cleanups.push(() => client.close());
-    await waitForConnection(client);
+    await client.waitForConnection();
     expect(proxy.connections).toBeGreaterThan(1);
   });
 
@@ -170,18 +158,8 @@ const RESPONSE = create(LeaseResponseSchema, { wallMs: 1 });
 
 const requestLease = (channel: VoterChannel) => channel.call(LEASE, REQUEST, WAIT_TIMEOUT_MS);
 
-async function openLeaseServer(lease = () => Promise.resolve(RESPONSE)): Promise<TestServer> {
-  const peer = await TestServer.open({
-    handlers: {
-      onMessage: () => undefined,
-      onCheckpoint: () => undefined,
-      onRejected: () => undefined,
-      lease,
-      spend: () => Promise.reject(new Error('unexpected spend request')),
-    },
-  });
-  cleanups.push(() => peer.server.close(100));
-  return peer;
+function openLeaseServer(lease = () => Promise.resolve(RESPONSE)): Promise<TestServer> {
+  return openServer({ handlers: { lease } });
 }
 
 /** Creates an endpoint whose SRV port can change. Its clock jumps, so every refresh does a lookup. */
@@ -195,11 +173,8 @@ async function createEndpoint(
   };
   let now = 0;
   const advanceClock = () => (now += 60_000);
-  const endpoint = new VoterEndpoint(
-    { id: 'own', host: 'own', port: null },
-    resolver,
-    advanceClock,
-  );
+  const voter = { id: 'own', host: 'own', port: null };
+  const endpoint = new VoterEndpoint(voter, resolver, advanceClock);
   await endpoint.refresh(false);
   return endpoint;
 }
@@ -217,6 +192,6 @@ async function createChannelAfterFailure(): Promise<VoterChannel> {
 
 function createChannel(endpoint: VoterEndpoint): VoterChannel {
   const channel = new VoterChannel(endpoint, createClientCredentials(null));
-  cleanups.push(() => channel.close());
+  onTestFinished(() => channel.close());
   return channel;
 }

@@ -9,7 +9,7 @@ import { StorageError } from '../../../../../src/quota/peers/storage/storage-err
 import type { Persist } from '../../../../../src/quota/raft/effect.ts';
 import type { RaftEntry } from '../../../../../src/quota/raft/log-entry.ts';
 import { createSnapshot, type Snapshot } from '../../../../../src/quota/raft/snapshot.ts';
-import type { SimulatedDisk } from '../../../../support/simulated-disk.ts';
+import { SimulatedDisk } from '../../../../support/simulated-disk.ts';
 
 /** Longer than a sector and never zero, so that a lost sector is detectable. */
 const LONG_PAYLOAD = 'x'.repeat(600);
@@ -40,6 +40,12 @@ export function openStorage(
   return RaftStorage.open('/voter', options);
 }
 
+export async function openOnNewDisk(overrides: Partial<StorageOptions> = {}) {
+  const disk = new SimulatedDisk(1);
+  const { storage } = await openStorage(disk, overrides);
+  return { disk, storage };
+}
+
 /** Opens the storage, runs the persists and closes it. */
 export async function writePersists(
   disk: SimulatedDisk,
@@ -59,4 +65,11 @@ export async function expectStorageError(promise: Promise<unknown>): Promise<Sto
   );
   expect(error).toBeInstanceOf(StorageError);
   return error as StorageError;
+}
+
+export function expectPersistError(
+  storage: RaftStorage,
+  overrides: Partial<Persist> = {},
+): Promise<StorageError> {
+  return expectStorageError(storage.persist(createPersist(overrides)));
 }
