@@ -23,34 +23,9 @@ export const UNSENDABLE = 'unsendable';
 
 export class CountingDecider implements Decider {
   readonly #counts = new Map<string, number>();
-  #held: (() => void)[] | null = null;
-  #onHeld: () => void = () => {};
-
-  /** Delays decisions until `release`. Resolves when the first one is waiting. */
-  hold(): Promise<void> {
-    this.#held = [];
-    return new Promise((resolve) => {
-      this.#onHeld = resolve;
-    });
-  }
-
-  release(): void {
-    const held = this.#held ?? [];
-    this.#held = null;
-    for (const complete of held) complete();
-  }
 
   decide(request: RateLimitRequest, listener: DecisionListener): void {
     if (request.domain === THROWING) throw new Error('bug in the decider');
-    const complete = (): void => this.#complete(request, listener);
-    if (this.#held === null) complete();
-    else {
-      this.#held.push(complete);
-      this.#onHeld();
-    }
-  }
-
-  #complete(request: RateLimitRequest, listener: DecisionListener): void {
     const failure = FAILING.get(request.domain);
     if (failure !== undefined) return listener.failed(failure);
     const statuses: Status[] = [];

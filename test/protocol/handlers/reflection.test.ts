@@ -34,6 +34,11 @@ const identity = (bytes: Buffer): Buffer => bytes;
 type Query = ServerReflectionRequest['messageRequest'];
 const listAll: Query = { case: 'listServices', value: '' };
 
+function encodeQuery(messageRequest: Query): Buffer {
+  const request = create(ServerReflectionRequestSchema, { messageRequest });
+  return Buffer.from(toBinary(ServerReflectionRequestSchema, request));
+}
+
 describe.each([
   ['native', () => new NativeServer({ ...options, tls: null })],
   ['grpc-js', () => new GrpcJsServer(options)],
@@ -63,10 +68,7 @@ describe.each([
     const next = (): void => {
       const messageRequest = queries[responses.length];
       if (messageRequest === undefined) call.end();
-      else {
-        const request = create(ServerReflectionRequestSchema, { messageRequest });
-        call.write(Buffer.from(toBinary(ServerReflectionRequestSchema, request)));
-      }
+      else call.write(encodeQuery(messageRequest));
     };
     next();
     for await (const bytes of call) {
@@ -122,14 +124,7 @@ describe.each([
 
   test('ends the call on shutdown', async () => {
     const call = open(REFLECTION_METHODS[0] as string);
-    call.write(
-      Buffer.from(
-        toBinary(
-          ServerReflectionRequestSchema,
-          create(ServerReflectionRequestSchema, { messageRequest: listAll }),
-        ),
-      ),
-    );
+    call.write(encodeQuery(listAll));
     const iterator = call[Symbol.asyncIterator]();
     await iterator.next();
     const drained = server.drain(ENDLESS_GRACE_MS);

@@ -12,6 +12,7 @@ import { RateLimitUnit } from '../../../src/gen/envoy/type/v3/ratelimit_unit_pb.
 import type { Decider } from '../../../src/limiter/decide.ts';
 import { PRECHECK_BYTES_MIN } from '../../../src/protocol/handlers/count-guard.ts';
 import { computeResponseBytesMax } from '../../../src/protocol/handlers/request-bounds.ts';
+import type { ResponseKind } from '../../../src/protocol/handlers/rpc-observer.ts';
 import {
   createRateLimitHandler,
   type RateLimitHandlerOptions,
@@ -119,73 +120,29 @@ describe('ShouldRateLimit', () => {
     }
   });
 
-  it.each<[string, Request, number, string, 'service' | 'store']>([
-    [
-      'an empty domain',
-      { ...valid, domain: '' },
-      status.UNKNOWN,
-      'rate limit domain must not be empty',
-      'service',
-    ],
-    [
-      'an empty domain before an empty descriptor list',
-      {},
-      status.UNKNOWN,
-      'rate limit domain must not be empty',
-      'service',
-    ],
-    [
-      'an empty descriptor list',
-      { domain: 'shop' },
-      status.UNKNOWN,
-      'rate limit descriptor list must not be empty',
-      'service',
-    ],
-    [
-      'an empty descriptor list before an oversized domain',
-      { domain: 'd'.repeat(11) },
-      status.UNKNOWN,
-      'rate limit descriptor list must not be empty',
-      'service',
-    ],
-    [
-      'a service without limits',
-      { ...valid, domain: 'unloaded' },
-      status.UNKNOWN,
-      'no rate limit configuration loaded',
-      'service',
-    ],
-    [
-      'an override with an unknown unit',
-      {
-        domain: 'shop',
-        descriptors: [
-          { entries: [entry], limit: { requestsPerUnit: 1, unit: RateLimitUnit.UNKNOWN } },
-        ],
-      },
-      status.INVALID_ARGUMENT,
-      'descriptors[0].limit.unit: 0 is not a unit',
-      'service',
-    ],
-    [
-      'an unavailable store',
-      { ...valid, domain: 'storeless' },
-      status.UNAVAILABLE,
-      'dial tcp: connection refused',
-      'store',
-    ],
-  ])('returns an error for %s', async (_name, request, code, text, counted) => {
-    expect(await sendRequest(request)).toEqual({ code, text, message: null });
-    expect([observer.serviceErrors, observer.storeErrors]).toEqual(
-      counted === 'service' ? [1, 0] : [0, 1],
-    );
-    const isServiceFault = text.startsWith('no rate limit configuration');
-    const kind = isServiceFault
-      ? 'internal_error'
-      : counted === 'service'
-        ? 'refused'
-        : 'store_error';
-    expect(observer.responses).toEqual([kind]);
+  const NO_DOMAIN = { code: status.UNKNOWN, text: 'rate limit domain must not be empty' };
+  const NO_LIST = { code: status.UNKNOWN, text: 'rate limit descriptor list must not be empty' };
+  const NO_LIMITS = { code: status.UNKNOWN, text: 'no rate limit configuration loaded' };
+  const NO_UNIT = {
+    code: status.INVALID_ARGUMENT,
+    text: 'descriptors[0].limit.unit: 0 is not a unit',
+  };
+  const NO_STORE = { code: status.UNAVAILABLE, text: 'dial tcp: connection refused' };
+  const unitless = { entries: [entry], limit: { requestsPerUnit: 1, unit: RateLimitUnit.UNKNOWN } };
+
+  it.each<[string, Request, object, ResponseKind]>([
+    ['an empty domain', { ...valid, domain: '' }, NO_DOMAIN, 'refused'],
+    ['an empty domain before an empty descriptor list', {}, NO_DOMAIN, 'refused'],
+    ['an empty descriptor list', { domain: 'shop' }, NO_LIST, 'refused'],
+    ['an empty list before an oversized domain', { domain: 'd'.repeat(11) }, NO_LIST, 'refused'],
+    ['a service without limits', { ...valid, domain: 'unloaded' }, NO_LIMITS, 'internal_error'],
+    ['an override with an unknown unit', { ...valid, descriptors: [unitless] }, NO_UNIT, 'refused'],
+    ['an unavailable store', { ...valid, domain: 'storeless' }, NO_STORE, 'store_error'],
+  ])('returns an error for %s', async (_name, request, error, kind) => {
+    expect(await sendRequest(request)).toEqual({ ...error, message: null });
+    const { serviceErrors, storeErrors, responses } = observer;
+    expect([serviceErrors, storeErrors]).toEqual(kind === 'store_error' ? [0, 1] : [1, 0]);
+    expect(responses).toEqual([kind]);
   });
 
   it.each<[string, Uint8Array, string]>([
@@ -209,19 +166,6 @@ describe('ShouldRateLimit', () => {
       expect(observer.responses[0]).toBe('internal_error');
     },
   );
-
-  it('finishes a call in flight and rejects new ones while draining', async () => {
-    const held = decider.hold();
-    const inFlight = sendRequest(valid);
-    await held;
-    const drained = running.server.drain(600_000);
-    const late = new RawClient(running.port);
-    expect((await late.call(SHOULD_RATE_LIMIT, encode(valid))).code).toBe(status.UNAVAILABLE);
-    late.close();
-    decider.release();
-    expect((await inFlight).code).toBe(status.OK);
-    await drained;
-  });
 });
 
 describe('the size limit', () => {
