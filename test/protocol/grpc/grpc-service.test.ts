@@ -14,20 +14,19 @@ import {
   windowUpdate,
 } from '../../support/clients/http2-frames.ts';
 import { Http2Peer } from '../../support/clients/http2-peer.ts';
+import { formatFailure, formatResponse, OK_HEAD } from '../frame-lines.ts';
 
-const OK_HEAD = ':status=200 content-type=application/grpc';
 const ECHO = '/test.Service/Echo';
 const SIZED = '/test.Service/Sized';
 const HOLD = '/test.Service/Hold';
 const WATCH = '/test.Service/Watch';
 
-/** Formats the expected Trailers-Only response. */
-function formatFailure(status: number, text: string): string {
-  return `HEADERS 1 ${OK_HEAD} grpc-status=${status} grpc-message=${text} END`;
-}
-
 function fieldsWithout(name: string): Fields {
   return callFields().filter(([field]) => field !== name);
+}
+
+function fieldsWithType(type: string): Fields {
+  return [...fieldsWithout('content-type'), ['content-type', type]];
 }
 
 function extractBody(lines: string[]): string {
@@ -53,11 +52,7 @@ describe('a unary call', () => {
   it('accepts an empty request and an empty response', () => {
     const peer = Http2Peer.connected();
     peer.send(call(1, ''));
-    expect(peer.readFrames()).toEqual([
-      `HEADERS 1 ${OK_HEAD}`,
-      'DATA 1 "\\u0000\\u0000\\u0000\\u0000\\u0000"',
-      'HEADERS 1 grpc-status=0 END',
-    ]);
+    expect(peer.readFrames()).toEqual(formatResponse(1, ''));
   });
 
   it.each([
@@ -179,17 +174,14 @@ describe('a status message', () => {
 });
 
 describe('request validation', () => {
+  const withTimeout = (timeout: string): Fields => callFields(ECHO, [['grpc-timeout', timeout]]);
+
   it.each([
     ['an unknown method', callFields('/no/where'), 12, 'unknown method /no/where'],
-    [
-      'an invalid timeout',
-      callFields(ECHO, [['grpc-timeout', '5']]),
-      13,
-      'malformed grpc-timeout: 5',
-    ],
+    ['an invalid timeout', withTimeout('5'), 13, 'malformed grpc-timeout: 5'],
     [
       'a timeout of nine digits',
-      callFields(ECHO, [['grpc-timeout', '123456789n']]),
+      withTimeout('123456789n'),
       13,
       'malformed grpc-timeout: 123456789n',
     ],
@@ -211,16 +203,8 @@ describe('request validation', () => {
 
   it.each([
     ['no content-type', fieldsWithout('content-type'), 415],
-    [
-      'another content-type',
-      [...fieldsWithout('content-type'), ['content-type', 'application/json']],
-      415,
-    ],
-    [
-      'a content-type with a similar prefix',
-      [...fieldsWithout('content-type'), ['content-type', 'application/grpcweb']],
-      415,
-    ],
+    ['another content-type', fieldsWithType('application/json'), 415],
+    ['a content-type with a similar prefix', fieldsWithType('application/grpcweb'), 415],
     ['another method', [[':method', 'PUT'], ...fieldsWithout(':method')], 405],
   ] as [string, Fields, number][])(
     'responds in plain HTTP to a complete request with %s',
@@ -240,7 +224,7 @@ describe('request validation', () => {
     'accepts content-type %s',
     (type) => {
       const peer = Http2Peer.connected();
-      peer.send(call(1, 'x', [...fieldsWithout('content-type'), ['content-type', type]]));
+      peer.send(call(1, 'x', fieldsWithType(type)));
       expect(extractBody(peer.readFrames())).toBe('x');
     },
   );
@@ -270,6 +254,7 @@ describe('request validation', () => {
 
 const gzip = (text: string): Buffer => gzipSync(Buffer.from(text));
 const GZIP: Fields = [['grpc-encoding', 'gzip']];
+const TWO_MESSAGES = Buffer.concat([message('a'), message('b')]);
 
 describe('a request message', () => {
   it.each([
@@ -281,7 +266,12 @@ describe('a request message', () => {
     expect(extractBody(peer.readFrames())).toBe('hello');
   });
 
-  it.each([
+  const IDENTITY: Fields = [['grpc-encoding', 'identity']];
+  const NOT_GZIP = 'the message is compressed, but grpc-encoding is not gzip';
+  const tooLarge = (bytes: number) =>
+    `the message is too large: ${bytes} bytes, the maximum is 100`;
+
+  it.each<[string, Fields, Buffer, number, string]>([
     ['an empty body', [], Buffer.alloc(0), 13, 'the request contains no message'],
     ['half a prefix', [], Buffer.alloc(4), 13, 'the request contains no message'],
     [
@@ -291,41 +281,11 @@ describe('a request message', () => {
       13,
       'the message is shorter than its declared length',
     ],
-    [
-      'two messages',
-      [],
-      Buffer.concat([message('a'), message('b')]),
-      13,
-      'the request contains more than one message',
-    ],
-    [
-      'an oversized message',
-      [],
-      message('x'.repeat(101)),
-      8,
-      'the message is too large: 101 bytes, the maximum is 100',
-    ],
-    [
-      'the largest 32-bit length',
-      [],
-      Buffer.from([0, 255, 255, 255, 255]),
-      8,
-      'the message is too large: 4294967295 bytes, the maximum is 100',
-    ],
-    [
-      'a compressed flag without an encoding',
-      [],
-      message('x', 1),
-      13,
-      'the message is compressed, but grpc-encoding is not gzip',
-    ],
-    [
-      'a compressed flag with the identity encoding',
-      [['grpc-encoding', 'identity']],
-      message('x', 1),
-      13,
-      'the message is compressed, but grpc-encoding is not gzip',
-    ],
+    ['two messages', [], TWO_MESSAGES, 13, 'the request contains more than one message'],
+    ['an oversized message', [], message('x'.repeat(101)), 8, tooLarge(101)],
+    ['the largest 32-bit length', [], Buffer.of(0, 255, 255, 255, 255), 8, tooLarge(4_294_967_295)],
+    ['a compressed flag without an encoding', [], message('x', 1), 13, NOT_GZIP],
+    ['a compressed flag with the identity encoding', IDENTITY, message('x', 1), 13, NOT_GZIP],
     ['an unknown flag', GZIP, message('x', 2), 13, 'invalid compressed flag 2'],
     ['invalid gzip', GZIP, message('x', 1), 13, 'the compressed message is not valid gzip'],
     [
@@ -335,18 +295,15 @@ describe('a request message', () => {
       8,
       'the decompressed message is too large: the maximum is 100 bytes',
     ],
-  ] as [string, Fields, Buffer, number, string][])(
-    'is rejected for %s',
-    (_name, fields, body, status, text) => {
-      const peer = Http2Peer.connected({ receiveBytesMax: 100 });
-      peer.send(headers(1, callFields(ECHO, fields)), bodyFrame(1, body));
-      expect(peer.readFrames()).toEqual([formatFailure(status, text)]);
-    },
-  );
+  ])('is rejected for %s', (_name, fields, body, status, text) => {
+    const peer = Http2Peer.connected({ receiveBytesMax: 100 });
+    peer.send(headers(1, callFields(ECHO, fields)), bodyFrame(1, body));
+    expect(peer.readFrames()).toEqual([formatFailure(status, text)]);
+  });
 
   it.each([
     ['too long', message('x'.repeat(101)).subarray(0, 20), 8],
-    ['followed by another', Buffer.concat([message('a'), message('b')]), 13],
+    ['followed by another', TWO_MESSAGES, 13],
   ])('that is %s is rejected before it is complete', (_name, body, status) => {
     const peer = Http2Peer.connected({ receiveBytesMax: 100 });
     peer.send(headers(1, callFields()), bodyFrame(1, body, 0));

@@ -13,15 +13,13 @@ import {
   windowUpdate,
 } from '../../support/clients/http2-frames.ts';
 import { Http2Peer } from '../../support/clients/http2-peer.ts';
+import { formatFailure, OK_HEAD } from '../frame-lines.ts';
 import { measureMemoryBytes } from '../memory.ts';
 
-const OK_HEAD = ':status=200 content-type=application/grpc';
 const WATCH = '/test.Service/Watch';
-
-/** Formats the expected Trailers-Only response. */
-function formatFailure(status: number, text: string): string {
-  return `HEADERS 1 ${OK_HEAD} grpc-status=${status} grpc-message=${text} END`;
-}
+const TALK = callFields('/test.Service/Talk');
+const HEAD = `HEADERS 1 ${OK_HEAD}`;
+const formatData = (text: string): string => `DATA 1 "\\u0000\\u0000\\u0000\\u0000\\u0001${text}"`;
 
 describe('a server-streaming call', () => {
   it('sends each message immediately and the status at the end', () => {
@@ -30,18 +28,12 @@ describe('a server-streaming call', () => {
     expect(peer.readFrames()).toEqual([]);
     const [stream] = peer.watched;
     stream?.send(Buffer.from('a'));
-    expect(peer.readFrames()).toEqual([
-      `HEADERS 1 ${OK_HEAD}`,
-      'DATA 1 "\\u0000\\u0000\\u0000\\u0000\\u0001a"',
-    ]);
+    expect(peer.readFrames()).toEqual([HEAD, formatData('a')]);
     stream?.send(Buffer.from('b'));
     stream?.end(0, '');
     stream?.end(14, 'again');
     stream?.send(Buffer.from('c'));
-    expect(peer.readFrames()).toEqual([
-      'DATA 1 "\\u0000\\u0000\\u0000\\u0000\\u0001b"',
-      'HEADERS 1 grpc-status=0 END',
-    ]);
+    expect(peer.readFrames()).toEqual([formatData('b'), 'HEADERS 1 grpc-status=0 END']);
     expect(peer.connection.callCount).toBe(0);
   });
 
@@ -121,10 +113,6 @@ describe('a server-streaming call', () => {
     expect(peer.watched).toHaveLength(1);
   });
 });
-
-const TALK = callFields('/test.Service/Talk');
-const HEAD = 'HEADERS 1 :status=200 content-type=application/grpc';
-const formatData = (text: string): string => `DATA 1 "\\u0000\\u0000\\u0000\\u0000\\u0001${text}"`;
 
 describe('a bidirectional call', () => {
   it('handles each message on arrival and ends when the client does', () => {

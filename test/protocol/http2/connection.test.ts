@@ -18,18 +18,7 @@ import {
   windowUpdate,
 } from '../../support/clients/http2-frames.ts';
 import { Http2Peer } from '../../support/clients/http2-peer.ts';
-
-const OK_HEAD = ':status=200 content-type=application/grpc';
-
-/** Formats the frames of a response that fits the windows. */
-function formatResponse(id: number, text: string): string[] {
-  const prefix = `"\\u0000\\u0000\\u0000\\u0000\\u00${text.length.toString(16).padStart(2, '0')}`;
-  return [
-    `HEADERS ${id} ${OK_HEAD}`,
-    `DATA ${id} ${prefix}${text}"`,
-    `HEADERS ${id} grpc-status=0 END`,
-  ];
-}
+import { formatResponse, OK_HEAD } from '../frame-lines.ts';
 
 describe('a connection', () => {
   it('starts with SETTINGS and WINDOW_UPDATE, and acknowledges the settings of its peer', () => {
@@ -76,25 +65,16 @@ describe('a connection', () => {
   it('decodes a repeated block again after the dynamic table changes', () => {
     const peer = Http2Peer.connected();
     // `block` references a dynamic table index whose meaning the second insertion changes.
-    const insert = (name: string): Buffer =>
-      Buffer.from([0x40, name.length, ...Buffer.from(name), 1, 0x31]);
+    const insert = (name: string, value: string): Buffer =>
+      Buffer.from([0x40, name.length, ...Buffer.from(name), value.length, ...Buffer.from(value)]);
     const base = encodeHeaders(callFields('/test.Service/Hold'));
-    const first = frame('HEADERS', 1, END_HEADERS, Buffer.concat([base, insert('grpc-x')]));
-    const timeout = Buffer.from([
-      0x40,
-      12,
-      ...Buffer.from('grpc-timeout'),
-      2,
-      ...Buffer.from('5S'),
-    ]);
     const block = Buffer.concat([base, Buffer.from([0xbe])]);
-    peer.send(first, bodyFrame(1, message('')));
-    peer.send(frame('HEADERS', 3, END_HEADERS, block), bodyFrame(3, message('')));
-    peer.send(
-      frame('HEADERS', 5, END_HEADERS, Buffer.concat([base, timeout])),
-      bodyFrame(5, message('')),
-    );
-    peer.send(frame('HEADERS', 7, END_HEADERS, block), bodyFrame(7, message('')));
+    const send = (id: number, bytes: Buffer): void =>
+      peer.send(frame('HEADERS', id, END_HEADERS, bytes), bodyFrame(id, message('')));
+    send(1, Buffer.concat([base, insert('grpc-x', '1')]));
+    send(3, block);
+    send(5, Buffer.concat([base, insert('grpc-timeout', '5S')]));
+    send(7, block);
     expect(peer.held.map((held) => held.deadlineMs)).toEqual([0, 0, 6000, 6000]);
   });
 
@@ -102,18 +82,9 @@ describe('a connection', () => {
     const peer = new Http2Peer();
     peer.readFrames();
     const block = encodeHeaders(callFields());
-    const padded = frame('HEADERS', 1, END_HEADERS | PADDED | PRIORITY, [
-      3,
-      0,
-      0,
-      0,
-      0,
-      16,
-      ...block,
-      0,
-      0,
-      0,
-    ]);
+    const priority = [0, 0, 0, 0, 16];
+    const payload = [3, ...priority, ...block, 0, 0, 0];
+    const padded = frame('HEADERS', 1, END_HEADERS | PADDED | PRIORITY, payload);
     const body = frame('DATA', 1, END_STREAM | PADDED, [2, ...message('hi'), 0, 0]);
     peer.sendBytewise(PREFACE, settings(), padded, body);
     expect(peer.readFrames()).toEqual(['SETTINGS 0 ACK', ...formatResponse(1, 'hi')]);
@@ -226,9 +197,8 @@ describe('flow control of responses', () => {
     const fields = callFields('/test.Service/Hold');
     peer.send(call(1, '', fields), call(3, '', fields), call(5, '', fields));
     for (const held of peer.held) held.reply(Buffer.from(text));
-    const ids = (lines: string[]): string[] =>
-      lines.map((line) => line.split(' ').slice(0, 2).join(' '));
-    expect(ids(peer.readFrames())).toEqual([
+    const readIds = (): string[] => peer.readFrames().map((line) => line.split(' ', 2).join(' '));
+    expect(readIds()).toEqual([
       'SETTINGS 0',
       'HEADERS 1',
       'DATA 1',
@@ -241,14 +211,7 @@ describe('flow control of responses', () => {
       'HEADERS 5',
     ]);
     peer.send(windowUpdate(0, 100_000));
-    expect(ids(peer.readFrames())).toEqual([
-      'DATA 3',
-      'HEADERS 3',
-      'DATA 5',
-      'DATA 5',
-      'DATA 5',
-      'HEADERS 5',
-    ]);
+    expect(readIds()).toEqual(['DATA 3', 'HEADERS 3', 'DATA 5', 'DATA 5', 'DATA 5', 'HEADERS 5']);
   });
 
   it('blocks even a small response once the connection window is used up', () => {

@@ -26,91 +26,50 @@ function times(count: number, make: (i: number) => Uint8Array): Uint8Array[] {
   return Array.from({ length: count }, (_, i) => make(i));
 }
 
-/** Each kind of flood, with its limit and its counter. */
-const FLOODS = [
-  {
-    name: 'rapid reset: calls opened and reset',
-    limit: 'resetsPerSecondMax',
-    counter: 'resetFloods',
-    opening: [],
-    flood: (i: number) =>
-      Buffer.concat([headers(2 * i + 1, HOLD), frame('RST_STREAM', 2 * i + 1, 0, CANCEL)]),
-  },
-  {
-    name: 'provoked server resets',
-    limit: 'resetsPerSecondMax',
-    counter: 'resetFloods',
-    opening: [],
-    flood: (i: number) => Buffer.concat([headers(2 * i + 1, HOLD), windowUpdate(2 * i + 1, 0)]),
-  },
-  {
-    name: 'malformed requests',
-    limit: 'resetsPerSecondMax',
-    counter: 'resetFloods',
-    opening: [],
-    flood: (i: number) => headers(2 * i + 1, [['Bad', '']]),
-  },
-  {
-    name: 'PING',
-    limit: 'pingsPerSecondMax',
-    counter: 'pingFloods',
-    opening: [],
-    flood: () => PING,
-  },
-  {
-    name: 'SETTINGS',
-    limit: 'settingsPerSecondMax',
-    counter: 'settingsFloods',
-    opening: [],
-    flood: () => settings([4, 70_000]),
-  },
-  {
-    name: 'empty DATA',
-    limit: 'emptyDataPerSecondMax',
-    counter: 'emptyDataFloods',
-    opening: [headers(1, HOLD)],
-    flood: () => bodyFrame(1, Buffer.alloc(0), 0),
-  },
-  {
-    name: 'empty DATA, on a stream that the server has reset',
-    limit: 'emptyDataPerSecondMax',
-    counter: 'emptyDataFloods',
-    opening: [headers(1, callFields('/no/where'))],
-    flood: () => bodyFrame(1, Buffer.alloc(0), 0),
-  },
-  {
-    name: 'DATA with only padding',
-    limit: 'emptyDataPerSecondMax',
-    counter: 'emptyDataFloods',
-    opening: [headers(1, HOLD)],
-    flood: () => frame('DATA', 1, PADDED, [2, 0, 0]),
-  },
-  {
-    name: 'WINDOW_UPDATE of one byte',
-    limit: 'windowUpdatesPerSecondMax',
-    counter: 'windowUpdateFloods',
-    opening: [],
-    flood: () => windowUpdate(0, 1),
-  },
-  {
-    name: 'PRIORITY',
-    limit: 'noOpFramesPerSecondMax',
-    counter: 'noOpFrameFloods',
-    opening: [],
-    flood: () => frame('PRIORITY', 1, 0, [0, 0, 0, 3, 0]),
-  },
-  {
-    name: 'frames of an unknown type',
-    limit: 'noOpFramesPerSecondMax',
-    counter: 'noOpFrameFloods',
-    opening: [],
-    flood: () => frame(0x77, 0),
-  },
-] as const;
+/** The counter of the connections that each limit has closed. */
+const FLOOD_COUNTERS = {
+  resetsPerSecondMax: 'resetFloods',
+  pingsPerSecondMax: 'pingFloods',
+  settingsPerSecondMax: 'settingsFloods',
+  emptyDataPerSecondMax: 'emptyDataFloods',
+  windowUpdatesPerSecondMax: 'windowUpdateFloods',
+  noOpFramesPerSecondMax: 'noOpFrameFloods',
+} as const;
+const OPEN = headers(1, HOLD);
+const EMPTY_DATA = bodyFrame(1, Buffer.alloc(0), 0);
 
-describe('a flood of frames without requests', () => {
-  it.each(FLOODS)('$name: closes the connection above the limit per second', (row) => {
-    const { limit, counter, opening, flood } = row;
+describe.each<[string, keyof typeof FLOOD_COUNTERS, (i: number) => Buffer, Buffer[]?]>([
+  [
+    'calls opened and reset (rapid reset)',
+    'resetsPerSecondMax',
+    (i) => Buffer.concat([headers(2 * i + 1, HOLD), frame('RST_STREAM', 2 * i + 1, 0, CANCEL)]),
+  ],
+  [
+    'provoked server resets',
+    'resetsPerSecondMax',
+    (i) => Buffer.concat([headers(2 * i + 1, HOLD), windowUpdate(2 * i + 1, 0)]),
+  ],
+  ['malformed requests', 'resetsPerSecondMax', (i) => headers(2 * i + 1, [['Bad', '']])],
+  ['PING', 'pingsPerSecondMax', () => PING],
+  ['SETTINGS', 'settingsPerSecondMax', () => settings([4, 70_000])],
+  ['empty DATA', 'emptyDataPerSecondMax', () => EMPTY_DATA, [OPEN]],
+  [
+    'empty DATA, on a stream that the server has reset',
+    'emptyDataPerSecondMax',
+    () => EMPTY_DATA,
+    [headers(1, callFields('/no/where'))],
+  ],
+  [
+    'DATA with only padding',
+    'emptyDataPerSecondMax',
+    () => frame('DATA', 1, PADDED, [2, 0, 0]),
+    [OPEN],
+  ],
+  ['WINDOW_UPDATE of one byte', 'windowUpdatesPerSecondMax', () => windowUpdate(0, 1)],
+  ['PRIORITY', 'noOpFramesPerSecondMax', () => frame('PRIORITY', 1, 0, [0, 0, 0, 3, 0])],
+  ['frames of an unknown type', 'noOpFramesPerSecondMax', () => frame(0x77, 0)],
+])('a flood of %s', (_name, limit, flood, opening = []) => {
+  it('closes the connection above the limit per second', () => {
     // With so few calls, the allowance per call does not affect the result.
     const peer = Http2Peer.connected({ limits: { [limit]: 10 } });
     peer.nowMs += 1000;
@@ -119,10 +78,10 @@ describe('a flood of frames without requests', () => {
     peer.send(...times(8, (i) => flood(10 + i)));
     expect(peer.readFrames().at(-1)).toMatch(/^GOAWAY 0 last=[0-9]+ ENHANCE_YOUR_CALM/);
     expect(peer.connection.isFinished).toBe(true);
-    expect(peer.counters[counter]).toBe(1);
+    expect(peer.counters[FLOOD_COUNTERS[limit]]).toBe(1);
   });
 
-  it.each(FLOODS)('$name: is tolerated at the limit per second', ({ limit, opening, flood }) => {
+  it('is tolerated at the limit per second', () => {
     const peer = Http2Peer.connected({ limits: { [limit]: 10 } });
     peer.send(...opening);
     for (let second = 0; second < 5; second++) {
@@ -131,14 +90,14 @@ describe('a flood of frames without requests', () => {
     }
     expect(peer.connection.isFinished).toBe(false);
   });
+});
 
-  it('allows PING and WINDOW_UPDATE frames in proportion to calls', () => {
-    const peer = Http2Peer.connected({
-      limits: { pingsPerSecondMax: 0, windowUpdatesPerSecondMax: 0 },
-    });
-    peer.send(...times(100, (i) => Buffer.concat([call(2 * i + 1, ''), PING, windowUpdate(0, 1)])));
-    expect(peer.connection.isFinished).toBe(false);
+it('allows PING and WINDOW_UPDATE frames in proportion to calls', () => {
+  const peer = Http2Peer.connected({
+    limits: { pingsPerSecondMax: 0, windowUpdatesPerSecondMax: 0 },
   });
+  peer.send(...times(100, (i) => Buffer.concat([call(2 * i + 1, ''), PING, windowUpdate(0, 1)])));
+  expect(peer.connection.isFinished).toBe(false);
 });
 
 describe('rapid reset', () => {

@@ -1,5 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { HITS_UNSET, type RateLimitRequest } from '../../../src/core/rules/request.ts';
+import {
+  type Descriptor,
+  HITS_UNSET,
+  type RateLimitRequest,
+} from '../../../src/core/rules/request.ts';
 import { decodeRateLimitRequest } from '../../../src/protocol/rls/decode-request.ts';
 import { GROUP_DEPTH_MAX, MalformedMessageError } from '../../../src/protocol/rls/wire-reader.ts';
 import { bytesField, concat, hex, numberField, tag, textField, varint } from './wire-bytes.ts';
@@ -10,9 +14,7 @@ function request(overrides: Partial<RateLimitRequest>): RateLimitRequest {
   return { ...EMPTY, ...overrides };
 }
 
-function oneDescriptor(
-  overrides: Partial<RateLimitRequest['descriptors'][number]>,
-): RateLimitRequest {
+function oneDescriptor(overrides: Partial<Descriptor>): RateLimitRequest {
   const defaults = { entries: [], limit: null, hitsAddend: HITS_UNSET, isNegativeHits: false };
   return request({ descriptors: [{ ...defaults, ...overrides }] });
 }
@@ -25,150 +27,133 @@ const groups = (depth: number): Uint8Array =>
   );
 
 describe('valid requests', () => {
-  const cases: [name: string, bytes: Uint8Array, expected: RateLimitRequest][] = [
-    ['no bytes at all', hex(''), EMPTY],
-    ['a domain', hex('0a 01 61'), request({ domain: 'a' })],
-    ['an empty domain', hex('0a 00'), EMPTY],
-    ['hits of the request', hex('18 05'), request({ hitsAddend: 5 })],
-    [
-      'the maximum hits of the request',
-      hex('18 ff ff ff ff 0f'),
-      request({ hitsAddend: 2 ** 32 - 1 }),
-    ],
-    ['hits beyond 32 bits, truncated', hex('18 81 80 80 80 10'), request({ hitsAddend: 1 })],
+  it.each<[string, Uint8Array, Partial<RateLimitRequest>]>([
+    ['no bytes at all', hex(''), {}],
+    ['a domain', hex('0a 01 61'), { domain: 'a' }],
+    ['an empty domain', hex('0a 00'), {}],
+    ['hits of the request', hex('18 05'), { hitsAddend: 5 }],
+    ['the maximum hits of the request', hex('18 ff ff ff ff 0f'), { hitsAddend: 2 ** 32 - 1 }],
+    ['hits beyond 32 bits, truncated', hex('18 81 80 80 80 10'), { hitsAddend: 1 }],
     [
       'hits of -1 as a signed writer sends it',
       hex('18 ff ff ff ff ff ff ff ff ff 01'),
-      request({ hitsAddend: 2 ** 32 - 1 }),
+      { hitsAddend: 2 ** 32 - 1 },
     ],
-    [
-      'a varint padded to ten bytes',
-      hex('18 85 80 80 80 80 80 80 80 80 00'),
-      request({ hitsAddend: 5 }),
-    ],
-    [
-      'a length padded to ten bytes',
-      hex('0a 81 80 80 80 80 80 80 80 80 00 61'),
-      request({ domain: 'a' }),
-    ],
-    ['a tag padded to five bytes', hex('8a 80 80 80 00 01 61'), request({ domain: 'a' })],
-    ['the last of two domains', hex('0a 01 61 0a 01 62'), request({ domain: 'b' })],
-    ['the last of two hits', hex('18 05 18 00'), EMPTY],
+    ['a varint padded to ten bytes', hex('18 85 80 80 80 80 80 80 80 80 00'), { hitsAddend: 5 }],
+    ['a length padded to ten bytes', hex('0a 81 80 80 80 80 80 80 80 80 00 61'), { domain: 'a' }],
+    ['a tag padded to five bytes', hex('8a 80 80 80 00 01 61'), { domain: 'a' }],
+    ['the last of two domains', hex('0a 01 61 0a 01 62'), { domain: 'b' }],
+    ['the last of two hits', hex('18 05 18 00'), {}],
     [
       'fields in any order',
       hex('18 02 12 00 0a 01 61'),
       { ...oneDescriptor({}), domain: 'a', hitsAddend: 2 },
     ],
-    ['an empty descriptor', hex('12 00'), oneDescriptor({})],
-    ['an empty entry', hex('12 02 0a 00'), oneDescriptor({ entries: [{ key: '', value: '' }] })],
+    ['an unknown varint', hex('78 96 01 0a 01 61'), { domain: 'a' }],
+    [
+      'an unknown varint of ten bytes',
+      hex('78 ff ff ff ff ff ff ff ff ff 01 0a 01 61'),
+      { domain: 'a' },
+    ],
+    ['an unknown fixed64', hex('79 01 02 03 04 05 06 07 08 0a 01 61'), { domain: 'a' }],
+    ['an unknown fixed32', hex('7d 01 02 03 04 0a 01 61'), { domain: 'a' }],
+    ['unknown bytes', hex('7a 03 ff ff ff 0a 01 61'), { domain: 'a' }],
+    ['an unknown group', hex('7b 08 01 7a 01 ff 7c 0a 01 61'), { domain: 'a' }],
+    ['an unknown group in a group', hex('7b 4b 4c 7c 0a 01 61'), { domain: 'a' }],
+    [
+      'groups at the maximum depth',
+      concat(groups(GROUP_DEPTH_MAX), hex('0a 01 61')),
+      { domain: 'a' },
+    ],
+    ['the largest field number', hex('f8 ff ff ff 0f 01 0a 01 61'), { domain: 'a' }],
+    ['a domain sent as a varint: unknown', hex('08 05 0a 01 61'), { domain: 'a' }],
+    ['hits sent as bytes: unknown', hex('1a 01 05'), {}],
+    ['a descriptor sent as a group: unknown', hex('13 0a 01 61 14'), {}],
+  ])('%s', (_name, bytes, fields) => {
+    expect(decodeRateLimitRequest(bytes)).toEqual(request(fields));
+  });
+});
+
+describe('valid descriptors', () => {
+  it.each<[string, Uint8Array, Partial<Descriptor>]>([
+    ['an empty descriptor', hex('12 00'), {}],
+    ['an empty entry', hex('12 02 0a 00'), { entries: [{ key: '', value: '' }] }],
     [
       'key and value',
       hex('12 08 0a 06 0a 01 6b 12 01 76'),
-      oneDescriptor({ entries: [{ key: 'k', value: 'v' }] }),
+      { entries: [{ key: 'k', value: 'v' }] },
     ],
     [
       'value before key',
       hex('12 08 0a 06 12 01 76 0a 01 6b'),
-      oneDescriptor({ entries: [{ key: 'k', value: 'v' }] }),
+      { entries: [{ key: 'k', value: 'v' }] },
     ],
     [
       'the last of two keys',
       hex('12 08 0a 06 0a 01 6b 0a 01 6c'),
-      oneDescriptor({ entries: [{ key: 'l', value: '' }] }),
+      { entries: [{ key: 'l', value: '' }] },
     ],
     [
       'two entries in their order',
       descriptor(bytesField(1, textField(1, 'a')), bytesField(1, textField(1, 'b'))),
-      oneDescriptor({
+      {
         entries: [
           { key: 'a', value: '' },
           { key: 'b', value: '' },
         ],
-      }),
+      },
     ],
     [
       'an entry after the limit',
       descriptor(bytesField(2, hex('08 01')), bytesField(1, textField(1, 'a'))),
-      oneDescriptor({ entries: [{ key: 'a', value: '' }], limit: { requestsPerUnit: 1, unit: 0 } }),
+      { entries: [{ key: 'a', value: '' }], limit: { requestsPerUnit: 1, unit: 0 } },
     ],
-    [
-      'an override',
-      hex('12 06 12 04 08 07 10 03'),
-      oneDescriptor({ limit: { requestsPerUnit: 7, unit: 3 } }),
-    ],
+    ['an override', hex('12 06 12 04 08 07 10 03'), { limit: { requestsPerUnit: 7, unit: 3 } }],
     [
       'an override of several units',
       hex('12 0a 12 08 08 07 10 02 1a 02 08 0a'),
-      oneDescriptor({ limit: { requestsPerUnit: 7, unit: 2, unitMultiplier: 10 } }),
+      { limit: { requestsPerUnit: 7, unit: 2, unitMultiplier: 10 } },
     ],
-    [
-      'an empty override',
-      hex('12 02 12 00'),
-      oneDescriptor({ limit: { requestsPerUnit: 0, unit: 0 } }),
-    ],
+    ['an empty override', hex('12 02 12 00'), { limit: { requestsPerUnit: 0, unit: 0 } }],
     [
       'an override in two parts, merged',
       hex('12 08 12 02 08 07 12 02 10 03'),
-      oneDescriptor({ limit: { requestsPerUnit: 7, unit: 3 } }),
+      { limit: { requestsPerUnit: 7, unit: 3 } },
     ],
     [
       'a repeated override, whose last value wins',
       hex('12 0a 12 04 08 07 10 03 12 02 08 09'),
-      oneDescriptor({ limit: { requestsPerUnit: 9, unit: 3 } }),
+      { limit: { requestsPerUnit: 9, unit: 3 } },
     ],
     [
       'a unit beyond the enum',
       hex('12 04 12 02 10 63'),
-      oneDescriptor({ limit: { requestsPerUnit: 0, unit: 99 } }),
+      { limit: { requestsPerUnit: 0, unit: 99 } },
     ],
     [
       'a negative unit',
       hex('12 0d 12 0b 10 ff ff ff ff ff ff ff ff ff 01'),
-      oneDescriptor({ limit: { requestsPerUnit: 0, unit: -1 } }),
+      { limit: { requestsPerUnit: 0, unit: -1 } },
     ],
-    ['hits of a descriptor', hex('12 04 1a 02 08 03'), oneDescriptor({ hitsAddend: 3 })],
-    ['a zero-hit check', hex('12 04 1a 02 08 00'), oneDescriptor({ hitsAddend: 0 })],
-    ['hits present but empty: 0', hex('12 02 1a 00'), oneDescriptor({ hitsAddend: 0 })],
-    [
-      'hits merged with an empty part',
-      hex('12 06 1a 02 08 03 1a 00'),
-      oneDescriptor({ hitsAddend: 3 }),
-    ],
+    ['hits of a descriptor', hex('12 04 1a 02 08 03'), { hitsAddend: 3 }],
+    ['a zero-hit check', hex('12 04 1a 02 08 00'), { hitsAddend: 0 }],
+    ['hits present but empty: 0', hex('12 02 1a 00'), { hitsAddend: 0 }],
+    ['hits merged with an empty part', hex('12 06 1a 02 08 03 1a 00'), { hitsAddend: 3 }],
     [
       'hits beyond 32 bits',
       descriptor(bytesField(3, numberField(1, 2n ** 32n))),
-      oneDescriptor({ hitsAddend: 2 ** 32 }),
+      { hitsAddend: 2 ** 32 },
     ],
     [
       'the maximum hits of a descriptor',
       descriptor(bytesField(3, numberField(1, 2n ** 53n - 1n))),
-      oneDescriptor({ hitsAddend: Number.MAX_SAFE_INTEGER }),
+      { hitsAddend: Number.MAX_SAFE_INTEGER },
     ],
-    ['negative hits', hex('12 02 20 01'), oneDescriptor({ isNegativeHits: true })],
-    ['a bool of 2', hex('12 02 20 02'), oneDescriptor({ isNegativeHits: true })],
-    ['a bool of 0 on two bytes', hex('12 03 20 80 00'), oneDescriptor({})],
-    ['a bool of 2^32', hex('12 06 20 80 80 80 80 10'), oneDescriptor({ isNegativeHits: true })],
-    ['a repeated bool, whose last value wins', hex('12 04 20 01 20 00'), oneDescriptor({})],
-    ['an unknown varint', hex('78 96 01 0a 01 61'), request({ domain: 'a' })],
-    [
-      'an unknown varint of ten bytes',
-      hex('78 ff ff ff ff ff ff ff ff ff 01 0a 01 61'),
-      request({ domain: 'a' }),
-    ],
-    ['an unknown fixed64', hex('79 01 02 03 04 05 06 07 08 0a 01 61'), request({ domain: 'a' })],
-    ['an unknown fixed32', hex('7d 01 02 03 04 0a 01 61'), request({ domain: 'a' })],
-    ['unknown bytes', hex('7a 03 ff ff ff 0a 01 61'), request({ domain: 'a' })],
-    ['an unknown group', hex('7b 08 01 7a 01 ff 7c 0a 01 61'), request({ domain: 'a' })],
-    ['an unknown group in a group', hex('7b 4b 4c 7c 0a 01 61'), request({ domain: 'a' })],
-    [
-      'groups at the maximum depth',
-      concat(groups(GROUP_DEPTH_MAX), hex('0a 01 61')),
-      request({ domain: 'a' }),
-    ],
-    ['the largest field number', hex('f8 ff ff ff 0f 01 0a 01 61'), request({ domain: 'a' })],
-    ['a domain sent as a varint: unknown', hex('08 05 0a 01 61'), request({ domain: 'a' })],
-    ['hits sent as bytes: unknown', hex('1a 01 05'), EMPTY],
-    ['a descriptor sent as a group: unknown', hex('13 0a 01 61 14'), EMPTY],
+    ['negative hits', hex('12 02 20 01'), { isNegativeHits: true }],
+    ['a bool of 2', hex('12 02 20 02'), { isNegativeHits: true }],
+    ['a bool of 0 on two bytes', hex('12 03 20 80 00'), {}],
+    ['a bool of 2^32', hex('12 06 20 80 80 80 80 10'), { isNegativeHits: true }],
+    ['a repeated bool, whose last value wins', hex('12 04 20 01 20 00'), {}],
     [
       'unknown fields in descriptor, entry, override and wrapper',
       descriptor(
@@ -177,15 +162,10 @@ describe('valid requests', () => {
         bytesField(2, concat(hex('7a 01 ff'), numberField(1, 7))),
         bytesField(3, concat(hex('7b 7c'), numberField(1, 3))),
       ),
-      oneDescriptor({
-        entries: [{ key: 'k', value: '' }],
-        limit: { requestsPerUnit: 7, unit: 0 },
-        hitsAddend: 3,
-      }),
+      { entries: [{ key: 'k', value: '' }], limit: { requestsPerUnit: 7, unit: 0 }, hitsAddend: 3 },
     ],
-  ];
-  it.each(cases)('%s', (_name, bytes, expected) => {
-    expect(decodeRateLimitRequest(bytes)).toEqual(expected);
+  ])('%s', (_name, bytes, fields) => {
+    expect(decodeRateLimitRequest(bytes)).toEqual(oneDescriptor(fields));
   });
 });
 
@@ -240,35 +220,21 @@ it.each([2n ** 53n, 2n ** 64n - 1n])('caps %s hits at MAX_SAFE_INTEGER', (hits) 
 });
 
 describe('malformed requests', () => {
+  const formatOverrun = (length: number, offset: number): string =>
+    `length ${length} exceeds the remaining input at byte ${offset}`;
   const cases: [name: string, bytes: Uint8Array, message: string][] = [
     ['a truncated tag', hex('8a'), 'truncated message at byte 1'],
     ['a truncated varint', hex('18 80'), 'truncated message at byte 2'],
     ['a missing varint', hex('18'), 'truncated message at byte 1'],
     ['a missing length', hex('0a'), 'truncated message at byte 1'],
-    [
-      'a length beyond the message',
-      hex('0a 02 61'),
-      'length 2 exceeds the remaining input at byte 1',
-    ],
-    [
-      'a length beyond the embedded message',
-      hex('12 02 0a 01 00'),
-      'length 1 exceeds the remaining input at byte 3',
-    ],
-    [
-      'a text beyond the entry',
-      hex('12 05 0a 02 0a 02 61 62'),
-      'length 2 exceeds the remaining input at byte 5',
-    ],
+    ['a length beyond the message', hex('0a 02 61'), formatOverrun(2, 1)],
+    ['a length beyond the embedded message', hex('12 02 0a 01 00'), formatOverrun(1, 3)],
+    ['a text beyond the entry', hex('12 05 0a 02 0a 02 61 62'), formatOverrun(2, 5)],
     ['a varint across the end of a message', hex('12 01 20 01'), 'truncated message at byte 3'],
     ['a length of 2^31', hex('0a 80 80 80 80 08'), 'length exceeds 2^31-1 at byte 1'],
     ['a length of 2^32', hex('0a 80 80 80 80 10'), 'length exceeds 2^31-1 at byte 1'],
     ['a length of -1', hex('0a ff ff ff ff ff ff ff ff ff 01'), 'length exceeds 2^31-1 at byte 1'],
-    [
-      'a skipped length beyond the message',
-      hex('7a 05 00'),
-      'length 5 exceeds the remaining input at byte 1',
-    ],
+    ['a skipped length beyond the message', hex('7a 05 00'), formatOverrun(5, 1)],
     [
       'a varint of eleven bytes',
       hex('18 80 80 80 80 80 80 80 80 80 80 00'),
@@ -304,11 +270,7 @@ describe('malformed requests', () => {
       descriptor(bytesField(1, hex('0a 01 80'))),
       'entry key is not valid UTF-8 at byte 6',
     ],
-    [
-      'JSON',
-      new Uint8Array(Buffer.from('{"domain":"a"}')),
-      'length 100 exceeds the remaining input at byte 2',
-    ],
+    ['JSON', new Uint8Array(Buffer.from('{"domain":"a"}')), formatOverrun(100, 2)],
   ];
   it.each(cases)('%s', (_name, bytes, message) => {
     const decode = (): unknown => decodeRateLimitRequest(bytes);

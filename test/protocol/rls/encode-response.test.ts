@@ -7,6 +7,7 @@ import {
   Code,
   type RateLimitResponse,
   REMAINING_UNLIMITED,
+  type Status,
 } from '../../../src/core/verdict/response.ts';
 import { RateLimitResponseSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { encodeRateLimitResponse } from '../../../src/protocol/rls/encode-response.ts';
@@ -19,171 +20,119 @@ const decode = (input: RateLimitResponse) =>
   fromBinary(RateLimitResponseSchema, encodeRateLimitResponse(input));
 
 describe('the encoded response', () => {
-  const cases: [name: string, input: RateLimitResponse, bytes: string][] = [
-    ['a code of 0 is left out', response({ overallCode: Code.UNKNOWN }), ''],
-    ['OK', response(), '0801'],
-    ['over limit', response({ overallCode: Code.OVER_LIMIT }), '0802'],
-    [
-      'a descriptor without a rule: its code alone',
-      response({ statuses: [status()] }),
-      '0801 1202 0801',
-    ],
-    [
-      'a descriptor without a rule never has a duration',
-      response({ statuses: [status({ resetSeconds: 60 })] }),
-      '0801 1202 0801',
-    ],
-    [
-      'an empty status is still written',
-      response({ statuses: [status({ code: Code.UNKNOWN })] }),
-      '0801 1200',
-    ],
-    [
-      'a limit',
-      response({ statuses: [status({ rule: rule(), remaining: 9, resetSeconds: 42 })] }),
-      '0801 120e 0801 1204 080a 1002 1809 2202 082a',
-    ],
-    [
-      'a limit of several units',
-      response({
-        statuses: [status({ rule: rule({ window: EPOCH_CALENDAR.getWindow(Unit.MINUTE, 5) }) })],
-      }),
-      '0801 120e 0801 1208 080a 1002 2202 0805 2200',
-    ],
-    [
-      'a limit that is over in shadow mode',
-      response({ statuses: [status({ isShadowOver: true })] }),
-      '0801 1204 0801 3001',
-    ],
-    [
-      'a limit with a name',
-      response({
-        statuses: [status({ rule: rule({ name: 'per user' }), remaining: 9, resetSeconds: 42 })],
-      }),
-      '0801 1218 0801 120e 080a 1002 1a08 7065722075736572 1809 2202 082a',
-    ],
+  it.each<[string, Partial<RateLimitResponse>, string]>([
+    ['a code of 0 is left out', { overallCode: Code.UNKNOWN }, ''],
+    ['OK', {}, '0801'],
+    ['over limit', { overallCode: Code.OVER_LIMIT }, '0802'],
     [
       'nothing remaining and nothing to wait for: an empty duration',
-      response({
-        overallCode: Code.OVER_LIMIT,
-        statuses: [status({ code: Code.OVER_LIMIT, rule: rule() })],
-      }),
+      { overallCode: Code.OVER_LIMIT, statuses: [status({ code: Code.OVER_LIMIT, rule: rule() })] },
       '0802 120a 0802 1204 080a 1002 2200',
     ],
     [
-      'a limit of 0',
-      response({
-        statuses: [
-          status({ rule: rule({ requestsPerUnit: 0, unit: Unit.WEEK }), resetSeconds: 1 }),
-        ],
-      }),
-      '0801 120a 0801 1202 1007 2202 0801',
-    ],
-    [
-      'an unlimited rule: no limit, no duration, the most remaining',
-      response({
-        statuses: [
-          status({
-            rule: rule({ unlimited: true, unit: Unit.UNKNOWN, name: 'free' }),
-            remaining: REMAINING_UNLIMITED,
-            resetSeconds: 7,
-          }),
-        ],
-      }),
-      '0801 1208 0801 18ffffffff0f',
-    ],
-    [
-      'the largest limit',
-      response({
-        statuses: [status({ rule: rule({ requestsPerUnit: 2 ** 32 - 1 }), remaining: 2 ** 31 })],
-      }),
-      '0801 1214 0801 1208 08ffffffff0f 1002 188080808008 2200',
-    ],
-    [
       'statuses in their order',
-      response({
-        statuses: [status({ remaining: 1 }), status({ remaining: 2 }), status({ remaining: 3 })],
-      }),
+      { statuses: [status({ remaining: 1 }), status({ remaining: 2 }), status({ remaining: 3 })] },
       '0801 1204 0801 1801 1204 0801 1802 1204 0801 1803',
     ],
     [
       'headers in their order',
-      response({
+      {
         responseHeaders: [
           { key: 'a', value: '1' },
           { key: 'b', value: '' },
           { key: '', value: '' },
         ],
-      }),
+      },
       '0801 1a06 0a0161 120131 1a03 0a0162 1a00',
     ],
-    ['no headers', response({ responseHeaders: [] }), '0801'],
-    ['empty metadata', response({ dynamicMetadata: {} }), '0801 3200'],
-    ['null', response({ dynamicMetadata: { k: null } }), '0801 3209 0a07 0a016b 1202 0800'],
-    ['false', response({ dynamicMetadata: { k: false } }), '0801 3209 0a07 0a016b 1202 2000'],
-    ['true', response({ dynamicMetadata: { k: true } }), '0801 3209 0a07 0a016b 1202 2001'],
+    ['no headers', { responseHeaders: [] }, '0801'],
     [
-      'a number',
-      response({ dynamicMetadata: { k: 1.5 } }),
-      '0801 3210 0a0e 0a016b 1209 11000000000000f83f',
+      'everything, by field number',
+      { statuses: [status()], responseHeaders: [{ key: 'a', value: '' }], dynamicMetadata: {} },
+      '0801 1202 0801 1a03 0a0161 3200',
     ],
-    ['0', response({ dynamicMetadata: { k: 0 } }), '0801 3210 0a0e 0a016b 1209 110000000000000000'],
+  ])('%s', (_name, fields, bytes) => {
+    expect(encodeHex(response(fields))).toBe(bytes.replaceAll(' ', ''));
+  });
+});
+
+describe('an encoded status', () => {
+  it.each<[string, Partial<Status>, string]>([
+    ['a descriptor without a rule: its code alone', {}, '0801 1202 0801'],
+    ['a descriptor without a rule never has a duration', { resetSeconds: 60 }, '0801 1202 0801'],
+    ['an empty status is still written', { code: Code.UNKNOWN }, '0801 1200'],
     [
-      '−0',
-      response({ dynamicMetadata: { k: -0 } }),
-      '0801 3210 0a0e 0a016b 1209 110000000000000080',
+      'a limit',
+      { rule: rule(), remaining: 9, resetSeconds: 42 },
+      '0801 120e 0801 1204 080a 1002 1809 2202 082a',
     ],
-    ['a string', response({ dynamicMetadata: { k: 'v' } }), '0801 320a 0a08 0a016b 1203 1a0176'],
     [
-      'an empty string',
-      response({ dynamicMetadata: { k: '' } }),
-      '0801 3209 0a07 0a016b 1202 1a00',
+      'a limit of several units',
+      { rule: rule({ window: EPOCH_CALENDAR.getWindow(Unit.MINUTE, 5) }) },
+      '0801 120e 0801 1208 080a 1002 2202 0805 2200',
     ],
-    ['an empty key', response({ dynamicMetadata: { '': '' } }), '0801 3208 0a06 0a00 1202 1a00'],
-    ['an empty list', response({ dynamicMetadata: { k: [] } }), '0801 3209 0a07 0a016b 1202 3200'],
+    ['a limit that is over in shadow mode', { isShadowOver: true }, '0801 1204 0801 3001'],
     [
-      'an empty object',
-      response({ dynamicMetadata: { k: {} } }),
-      '0801 3209 0a07 0a016b 1202 2a00',
+      'a limit with a name',
+      { rule: rule({ name: 'per user' }), remaining: 9, resetSeconds: 42 },
+      '0801 1218 0801 120e 080a 1002 1a08 7065722075736572 1809 2202 082a',
     ],
+    [
+      'a limit of 0',
+      { rule: rule({ requestsPerUnit: 0, unit: Unit.WEEK }), resetSeconds: 1 },
+      '0801 120a 0801 1202 1007 2202 0801',
+    ],
+    [
+      'an unlimited rule: no limit, no duration, the most remaining',
+      {
+        rule: rule({ unlimited: true, unit: Unit.UNKNOWN, name: 'free' }),
+        remaining: REMAINING_UNLIMITED,
+        resetSeconds: 7,
+      },
+      '0801 1208 0801 18ffffffff0f',
+    ],
+    [
+      'the largest limit',
+      { rule: rule({ requestsPerUnit: 2 ** 32 - 1 }), remaining: 2 ** 31 },
+      '0801 1214 0801 1208 08ffffffff0f 1002 188080808008 2200',
+    ],
+  ])('%s', (_name, fields, bytes) => {
+    expect(encodeHex(response({ statuses: [status(fields)] }))).toBe(bytes.replaceAll(' ', ''));
+  });
+});
+
+describe('encoded metadata', () => {
+  it.each<[string, JsonObject, string]>([
+    ['empty metadata', {}, '0801 3200'],
+    ['null', { k: null }, '0801 3209 0a07 0a016b 1202 0800'],
+    ['false', { k: false }, '0801 3209 0a07 0a016b 1202 2000'],
+    ['true', { k: true }, '0801 3209 0a07 0a016b 1202 2001'],
+    ['a number', { k: 1.5 }, '0801 3210 0a0e 0a016b 1209 11000000000000f83f'],
+    ['0', { k: 0 }, '0801 3210 0a0e 0a016b 1209 110000000000000000'],
+    ['−0', { k: -0 }, '0801 3210 0a0e 0a016b 1209 110000000000000080'],
+    ['a string', { k: 'v' }, '0801 320a 0a08 0a016b 1203 1a0176'],
+    ['an empty string', { k: '' }, '0801 3209 0a07 0a016b 1202 1a00'],
+    ['an empty key', { '': '' }, '0801 3208 0a06 0a00 1202 1a00'],
+    ['an empty list', { k: [] }, '0801 3209 0a07 0a016b 1202 3200'],
+    ['an empty object', { k: {} }, '0801 3209 0a07 0a016b 1202 2a00'],
     [
       'a list in its order',
-      response({ dynamicMetadata: { k: ['a', null] } }),
+      { k: ['a', null] },
       '0801 3212 0a10 0a016b 120b 3209 0a03 1a0161 0a02 0800',
     ],
     [
       'keys in their order',
-      response({ dynamicMetadata: { b: '', a: '' } }),
+      { b: '', a: '' },
       '0801 3212 0a07 0a0162 1202 1a00 0a07 0a0161 1202 1a00',
     ],
-    [
-      'everything, by field number',
-      response({
-        statuses: [status()],
-        responseHeaders: [{ key: 'a', value: '' }],
-        dynamicMetadata: {},
-      }),
-      '0801 1202 0801 1a03 0a0161 3200',
-    ],
-  ];
-  it.each(cases)('%s', (_name, input, bytes) => {
-    expect(encodeHex(input)).toBe(bytes.replaceAll(' ', ''));
+  ])('%s', (_name, dynamicMetadata, bytes) => {
+    expect(encodeHex(response({ dynamicMetadata }))).toBe(bytes.replaceAll(' ', ''));
   });
 });
 
 describe('numbers', () => {
-  const edges = [
-    1,
-    127,
-    128,
-    16_383,
-    16_384,
-    2_097_151,
-    2_097_152,
-    268_435_455,
-    268_435_456,
-    2 ** 32 - 1,
-  ];
+  // The last value of each varint length, and the first of the next.
+  const edges = [1, ...[7, 14, 21, 28].flatMap((bits) => [2 ** bits - 1, 2 ** bits]), 2 ** 32 - 1];
   it.each(edges)('%d round-trips', (value) => {
     const input = response({
       statuses: [status({ rule: rule({ requestsPerUnit: value }), remaining: value })],

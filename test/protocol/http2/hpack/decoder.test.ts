@@ -3,10 +3,7 @@ import { HpackDecoder } from '../../../../src/protocol/http2/hpack/decoder.ts';
 import { encodeHeaders } from '../../../../src/protocol/http2/hpack/encoder.ts';
 import { FieldList } from '../../../support/field-list.ts';
 import { fc } from '../../../support/seeded.ts';
-
-function hex(text: string): Uint8Array {
-  return Uint8Array.from(Buffer.from(text.replaceAll(' ', ''), 'hex'));
-}
+import { hex } from '../../rls/wire-bytes.ts';
 
 function decode(decoder: HpackDecoder, block: Uint8Array, bytesMax = 1 << 20): string[] | null {
   const list = new FieldList(bytesMax);
@@ -26,29 +23,17 @@ const REQUESTS = [
     'custom-key: custom-value',
   ],
 ];
-const DATE = 'Mon, 21 Oct 2013 20:13:2';
 const COOKIE = 'foo=ASDJKHQKBZXOQWEOPIUAXQWEOIU; max-age=3600; version=1';
+const listResponseFields = (status: number, second: number): string[] => [
+  `:status: ${status}`,
+  'cache-control: private',
+  `date: Mon, 21 Oct 2013 20:13:${second} GMT`,
+  'location: https://www.example.com',
+];
 const RESPONSES = [
-  [
-    ':status: 302',
-    'cache-control: private',
-    `date: ${DATE}1 GMT`,
-    'location: https://www.example.com',
-  ],
-  [
-    ':status: 307',
-    'cache-control: private',
-    `date: ${DATE}1 GMT`,
-    'location: https://www.example.com',
-  ],
-  [
-    ':status: 200',
-    'cache-control: private',
-    `date: ${DATE}2 GMT`,
-    'location: https://www.example.com',
-    'content-encoding: gzip',
-    `set-cookie: ${COOKIE}`,
-  ],
+  listResponseFields(302, 21),
+  listResponseFields(307, 21),
+  [...listResponseFields(200, 22), 'content-encoding: gzip', `set-cookie: ${COOKIE}`],
 ];
 
 /** RFC 7541, appendix C: consecutive blocks on one connection, with the table size after each. */
