@@ -1,13 +1,10 @@
 /** Tests many peers that send the start of large messages and never finish them. */
 import type { Socket } from 'node:net';
-import { afterEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import type { UnaryHandler } from '../../../src/protocol/rpc-server.ts';
 import { bodyFrame, callFields, headers, message } from '../../support/clients/http2-frames.ts';
-import { RawClient } from '../grpc-js/raw-client.ts';
-import { openRaw, type StartedNative, startNative } from './native-fixture.ts';
-
-const PATH = '/weir.test.v1.Echo/Say';
-const echo: UnaryHandler = (request, call) => call.reply(Uint8Array.from(request));
+import { echo, PATH, unary, useListeners } from '../listener-fixture.ts';
+import { openRaw, startNative } from './native-fixture.ts';
 
 const CONNECTIONS = 60;
 const STREAMS = 3;
@@ -17,13 +14,7 @@ const TOTAL_BYTES_MAX = 1_000_000;
 /** Takes two frames, so it also needs reassembly memory. */
 const ORDINARY = new Uint8Array(20_000).fill(7);
 
-let running: StartedNative | null = null;
-const sockets: Socket[] = [];
-afterEach(async () => {
-  for (const socket of sockets.splice(0)) socket.destroy();
-  await running?.server.drain(0);
-  running = null;
-});
+const { serve, clientOf } = useListeners(startNative);
 
 /** Encodes the first fragment of each message of a connection. */
 function encodeFragments(): Buffer {
@@ -36,13 +27,13 @@ function encodeFragments(): Buffer {
 }
 
 it('limits the memory of all connections together and keeps serving other clients', async () => {
-  running = await startNative(
-    { unary: new Map([[PATH, echo]]) },
-    { receiveBytesMax: 65_536, tuning: { assemblyTotalBytesMax: TOTAL_BYTES_MAX, tickMs: 20 } },
-  );
-  const { server, port } = running;
+  const { server, port } = await serve(unary(echo), {
+    receiveBytesMax: 65_536,
+    tuning: { assemblyTotalBytesMax: TOTAL_BYTES_MAX, tickMs: 20 },
+  });
   let bytesMax = 0;
-  const client = new RawClient(port);
+  const client = clientOf(port);
+  const sockets: Socket[] = [];
   let closed = 0;
   for (let i = 0; i < CONNECTIONS; i++) {
     const socket = await openRaw(port);
@@ -63,16 +54,15 @@ it('limits the memory of all connections together and keeps serving other client
   for (const socket of sockets) socket.destroy();
   while (server.connectionCount > 1) await new Promise(setImmediate);
   expect(server.assemblyBytes).toBe(0);
-  client.close();
 });
 
 it('passes an oversized message to the tooLarge handler without affecting other calls', async () => {
   const tooLarge: UnaryHandler = (request, call) => call.reply(Uint8Array.of(request.length, 42));
-  running = await startNative(
-    { unary: new Map([[PATH, echo]]), tooLarge: new Map([[PATH, tooLarge]]) },
+  const { server, port } = await serve(
+    { ...unary(echo), tooLarge: new Map([[PATH, tooLarge]]) },
     { receiveBytesMax: 30_000, tuning: { assemblyBytesMax: 0, assemblyTotalBytesMax: 0 } },
   );
-  const client = new RawClient(running.port);
+  const client = clientOf(port);
   const sizes = [ORDINARY.length, 30_001, 5_000_000];
   const outcomes = await Promise.all(sizes.map((size) => client.call(PATH, new Uint8Array(size))));
   expect(outcomes.map(({ code, message: text }) => [code, text?.length])).toEqual([
@@ -80,23 +70,21 @@ it('passes an oversized message to the tooLarge handler without affecting other 
     [0, 2],
     [0, 2],
   ]);
-  const { http2, grpc } = running.server.counters;
+  const { http2, grpc } = server.counters;
   expect([http2.connectionsFailed, http2.connectionsOpened, grpc.callsInvalid]).toEqual([0, 1, 0]);
-  expect(running.server.assemblyBytes).toBe(0);
-  client.close();
+  expect(server.assemblyBytes).toBe(0);
 });
 
 it('releases the memory of a message that times out', async () => {
-  running = await startNative(
-    { unary: new Map([[PATH, echo]]) },
-    { receiveBytesMax: 65_536, tuning: { requestMsMax: 50, tickMs: 10 } },
-  );
-  const { server, port } = running;
+  const { server, port } = await serve(unary(echo), {
+    receiveBytesMax: 65_536,
+    tuning: { requestMsMax: 50, tickMs: 10 },
+  });
   const socket = await openRaw(port);
-  sockets.push(socket);
   socket.resume();
   socket.write(encodeFragments());
   while (server.assemblyBytes === 0) await new Promise(setImmediate);
   while (server.assemblyBytes > 0) await new Promise(setImmediate);
   expect(server.counters.http2.stalls).toBe(STREAMS);
+  socket.destroy();
 });

@@ -5,55 +5,35 @@
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
-import { credentials } from '@grpc/grpc-js';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { TlsRejection, WireRejection } from '../../../src/protocol/tls/rejection.ts';
 import type { ServerTls } from '../../../src/protocol/tls/server-tls.ts';
-import { until } from '../../support/child.ts';
 import { PREFACE, settings } from '../../support/clients/http2-frames.ts';
-import { RawClient } from '../grpc-js/raw-client.ts';
-import { pem, type StartedNative, startNative } from './native-fixture.ts';
+import type { RawClient } from '../grpc-js/raw-client.ts';
+import { echo, PATH, unary, useListeners } from '../listener-fixture.ts';
+import { createTlsClient, pem, startNative, TLS } from './native-fixture.ts';
 
-const PATH = '/weir.test.v1.Echo/Say';
-const METHODS = {
-  unary: new Map([
-    [PATH, (request: Uint8Array, call: { reply(m: Uint8Array): void }) => call.reply(request)],
-  ]),
-};
 const oldCa = pem('renewed/old-ca');
 const bothCas = Buffer.concat([oldCa, pem('renewed/new-ca')]);
-const MTLS: ServerTls = {
-  cert: pem('server'),
-  key: pem('server.key'),
-  clientCa: oldCa,
-  clientSan: '',
-};
+const MTLS: ServerTls = { ...TLS, clientCa: oldCa };
+const KEPT = { cert: pem('renewed/kept'), key: pem('renewed/kept.key') };
 const LOCAL = '127.0.0.1';
 
 let rejections: (TlsRejection | WireRejection)[] = [];
 beforeEach(() => {
   rejections = [];
 });
-const cleanups: (() => Promise<void> | void)[] = [];
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0)) await cleanup();
-});
 
-async function serve(tls: Partial<ServerTls> = {}): Promise<StartedNative> {
-  const running = await startNative(METHODS, {
+const { serve } = useListeners((tls: Partial<ServerTls> = {}) =>
+  startNative(unary(echo), {
     tls: { ...MTLS, ...tls },
     tuning: { lingerMs: 20 },
     onRejection: (rejection) => rejections.push(rejection),
-  });
-  cleanups.push(() => running.server.drain(0));
-  return running;
-}
+  }),
+);
 
 function createClient(port: number, name: string | null): RawClient {
-  const identity = name === null ? [] : [pem(`renewed/${name}.key`), pem(`renewed/${name}`)];
-  const client = new RawClient(`localhost:${port}`, credentials.createSsl(pem('ca'), ...identity));
-  cleanups.push(() => client.close());
-  return client;
+  return createTlsClient(port, name && `renewed/${name}`);
 }
 
 async function callForCode(client: RawClient): Promise<number> {
@@ -69,7 +49,7 @@ async function connectTls(port: number, options: ConnectionOptions): Promise<TLS
     rejectUnauthorized: false,
     ...options,
   });
-  cleanups.push(() => void socket.destroy());
+  onTestFinished(() => void socket.destroy());
   await once(socket, 'secureConnect');
   return socket;
 }
@@ -105,9 +85,8 @@ describe('a rejected client', () => {
 
   it('without HTTP/2 or with only weak ciphers is reported', async () => {
     const { port } = await serve();
-    const identity = { cert: pem('renewed/kept'), key: pem('renewed/kept.key') };
-    await connectTls(port, { ...identity, ALPNProtocols: [] }).catch(() => {});
-    const weak = { ...identity, maxVersion: 'TLSv1.2', ciphers: 'ECDHE-ECDSA-AES128-SHA' } as const;
+    await connectTls(port, { ...KEPT, ALPNProtocols: [] }).catch(() => {});
+    const weak = { ...KEPT, maxVersion: 'TLSv1.2', ciphers: 'ECDHE-ECDSA-AES128-SHA' } as const;
     await expect(connectTls(port, weak)).rejects.toThrow('handshake failure');
     expect(rejections).toMatchObject([
       { cause: 'protocol', reason: expect.stringContaining('alpn_protocols') },
@@ -128,21 +107,17 @@ describe('a client that disconnects during the handshake', () => {
 });
 
 describe('TLS versions', () => {
-  const identity = { cert: pem('renewed/kept'), key: pem('renewed/kept.key') };
-
   it('are 1.2 with forward secrecy, and 1.3', async () => {
     const { port } = await serve();
-    const socket = await connectTls(port, { ...identity, maxVersion: 'TLSv1.2' });
+    const socket = await connectTls(port, { ...KEPT, maxVersion: 'TLSv1.2' });
     expect(socket.getCipher().name).toMatch(/^ECDHE-.*(?:GCM|POLY1305)/);
-    expect((await connectTls(port, identity)).getProtocol()).toBe('TLSv1.3');
+    expect((await connectTls(port, KEPT)).getProtocol()).toBe('TLSv1.3');
   });
 
   it('can be restricted to 1.3', async () => {
     const { port } = await serve({ minVersion: 'TLSv1.3' });
-    await expect(connectTls(port, { ...identity, maxVersion: 'TLSv1.2' })).rejects.toThrow(
-      'protocol',
-    );
-    expect((await connectTls(port, identity)).getProtocol()).toBe('TLSv1.3');
+    await expect(connectTls(port, { ...KEPT, maxVersion: 'TLSv1.2' })).rejects.toThrow('protocol');
+    expect((await connectTls(port, KEPT)).getProtocol()).toBe('TLSv1.3');
   });
 });
 
@@ -166,21 +141,15 @@ describe('reloading the CAs', () => {
 
   it('sends GOAWAY to a client of a removed CA', async () => {
     const { server, port } = await serve();
-    const socket = await connectTls(port, {
-      cert: pem('renewed/kept'),
-      key: pem('renewed/kept.key'),
-    });
+    const socket = await connectTls(port, KEPT);
     const frames: Buffer[] = [];
     socket.on('data', (chunk: Buffer) => frames.push(chunk));
     socket.write(Buffer.concat([PREFACE, settings()]));
     await expect.poll(() => frames.length).toBeGreaterThan(0);
     frames.length = 0;
     server.reloadTls({ ...MTLS, clientCa: pem('renewed/new-ca') });
-    await until(
-      () => Buffer.concat(frames),
-      // Frame type 7 is GOAWAY.
-      (bytes) => bytes[3] === 7,
-    );
+    // Frame type 7 is GOAWAY.
+    await expect.poll(() => Buffer.concat(frames)[3]).toBe(7);
   });
 
   it.each([

@@ -17,19 +17,23 @@ import { openRaw, startNative } from './native-fixture.ts';
 /** The responses total 12 MB, and the kernel buffers at most 4 MB. */
 const CALLS = 3000;
 
+/** Opens the windows fully, so that only the socket blocks the responses. */
+const OPEN_WINDOWS = Buffer.concat([settings([4, 0x7fff_ffff]), windowUpdate(0, 0x7ff0_0000)]);
+
 const { serve, clientOf } = useListeners(startNative);
+
+const replyWith = (length: number) => unary((_request, held) => held.reply(new Uint8Array(length)));
+const encodeCalls = (count: number, text = 'x', path = PATH): Buffer =>
+  Buffer.concat(Array.from({ length: count }, (_, i) => call(2 * i + 1, text, callFields(path))));
 
 describe('a hostile peer', () => {
   it('that never reads is paused and then disconnected, while others are served', async () => {
-    const { server, port } = await serve(
-      unary((_request, unaryCall) => unaryCall.reply(new Uint8Array(1000))),
-      { tuning: { stallMsMax: 300, tickMs: 20, backlogBytesMax: 65_536 } },
-    );
+    const { server, port } = await serve(replyWith(1000), {
+      tuning: { stallMsMax: 300, tickMs: 20, backlogBytesMax: 65_536 },
+    });
     const socket = await openRaw(port);
     socket.pause();
-    // Opens the windows fully, so that only the socket blocks the responses.
-    socket.write(settings([4, 0x7fff_ffff]));
-    socket.write(windowUpdate(0, 0x7ff0_0000));
+    socket.write(OPEN_WINDOWS);
     const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
     let id = 1;
     const pump = (): void => {
@@ -53,21 +57,18 @@ describe('a hostile peer', () => {
 
   it.each([
     ['opens no window', settings([4, 0])],
-    ['does not read', Buffer.concat([settings([4, 0x7fff_ffff]), windowUpdate(0, 0x7ff0_0000)])],
+    ['does not read', OPEN_WINDOWS],
   ])(
     'that %s is disconnected if it exceeds the unsent limit for a second',
     async (_name, windowFrames) => {
-      const { server, port } = await serve(
-        unary((_request, unaryCall) => unaryCall.reply(new Uint8Array(40_000))),
-        { sendBytesMax: 100_000, tuning: { unsentBytesMax: 1_500_000, tickMs: 20 } },
-      );
+      const { server, port } = await serve(replyWith(40_000), {
+        sendBytesMax: 100_000,
+        tuning: { unsentBytesMax: 1_500_000, tickMs: 20 },
+      });
       const { http2 } = server.counters;
       const openWithCalls = async (calls: number): Promise<Socket> => {
         const socket = await openRaw(port);
-        const frames = Array.from({ length: calls }, (_, i) =>
-          call(2 * i + 1, 'x', callFields(PATH)),
-        );
-        socket.pause().write(Buffer.concat([windowFrames, ...frames]));
+        socket.pause().write(Buffer.concat([windowFrames, encodeCalls(calls)]));
         return socket;
       };
       const small = await openWithCalls(20);
@@ -106,20 +107,11 @@ describe('a hostile peer', () => {
       seen.bulk++;
       unaryCall.reply(bytes());
     };
-    const methods = {
-      unary: new Map([
-        [PATH, echo],
-        ['/bulk', bulk],
-      ]),
-    };
+    const methods = { unary: new Map([[PATH, echo]]).set('/bulk', bulk) };
     const { port } = await serve(methods, { tuning: { turnBytesMax: 1 } });
     const socket = await openRaw(port);
     socket.resume();
-    const text = 'x'.repeat(1000);
-    const calls = Array.from({ length: 2000 }, (_, i) =>
-      call(2 * i + 1, text, callFields('/bulk')),
-    );
-    socket.write(Buffer.concat(calls));
+    socket.write(encodeCalls(2000, 'x'.repeat(1000), '/bulk'));
     const client = clientOf(port);
     while (seen.bulk < 2000) {
       expect(await client.call(PATH, bytes(1))).toMatchObject({ code: 0 });
@@ -140,16 +132,14 @@ describe('a hostile peer', () => {
 });
 
 it('closes only the largest holder when unsent responses exceed the total limit', async () => {
-  const { server, port } = await serve(
-    unary((_request, unaryCall) => unaryCall.reply(new Uint8Array(1000))),
-    { tuning: { unsentTotalBytesMax: 100_000, tickMs: 10 } },
-  );
+  const { server, port } = await serve(replyWith(1000), {
+    tuning: { unsentTotalBytesMax: 100_000, tickMs: 10 },
+  });
   const { http2 } = server.counters;
   const openWithZeroWindow = async (calls: number): Promise<Socket> => {
     const socket = await openRaw(port);
-    const frames = Array.from({ length: calls }, (_, i) => call(2 * i + 1, 'x', callFields(PATH)));
     const before = http2.streamsOpened;
-    socket.resume().write(Buffer.concat([settings([4, 0]), ...frames]));
+    socket.resume().write(Buffer.concat([settings([4, 0]), encodeCalls(calls)]));
     while (http2.streamsOpened < before + calls) await new Promise(setImmediate);
     return socket;
   };
@@ -181,7 +171,7 @@ describe('a slow reader', () => {
     );
     const socket = await openRaw(port);
     socket.setNoDelay(true).pause();
-    socket.write(Buffer.concat([settings([4, 0x7fff_ffff]), windowUpdate(0, 0x7ff0_0000)]));
+    socket.write(OPEN_WINDOWS);
     // Sends one call at a time, so that each response is a separate write.
     for (let i = 0; i < CALLS; i++) {
       socket.write(call(2 * i + 1, String.fromCharCode(i % 128), callFields(PATH)));

@@ -2,12 +2,16 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
+import { credentials } from '@grpc/grpc-js';
+import { onTestFinished } from 'vitest';
 import type { NativeServerOptions } from '../../../src/protocol/native/native-options.ts';
 import { NativeServer } from '../../../src/protocol/native/native-server.ts';
 import type { RpcMethods, RpcServerOptions } from '../../../src/protocol/rpc-server.ts';
 import { TlsContext } from '../../../src/protocol/tls/tls-context.ts';
 import { PREFACE, settings } from '../../support/clients/http2-frames.ts';
+import { RawClient } from '../grpc-js/raw-client.ts';
 import { createListenerOptions } from '../listener-options.ts';
+import { resolvePem } from '../tls/pems.ts';
 
 export type NativeOverrides = Partial<
   Omit<NativeServerOptions, 'tls'> & Pick<RpcServerOptions, 'tls'>
@@ -50,7 +54,16 @@ export async function openRaw(port: number): Promise<Socket> {
   return socket;
 }
 
-/** Reads a test certificate or key (see ../tls/make.sh). */
 export function pem(name: string): Buffer {
-  return readFileSync(new URL(`../tls/${name}.pem`, import.meta.url));
+  return readFileSync(resolvePem(name));
+}
+
+export const TLS = { cert: pem('server'), key: pem('server.key'), clientCa: null, clientSan: '' };
+
+/** Creates a client that presents the named certificate, if any, and closes it after the test. */
+export function createTlsClient(port: number, name: string | null = null): RawClient {
+  const identity = name === null ? [] : [pem(`${name}.key`), pem(name)];
+  const client = new RawClient(`localhost:${port}`, credentials.createSsl(pem('ca'), ...identity));
+  onTestFinished(() => client.close());
+  return client;
 }

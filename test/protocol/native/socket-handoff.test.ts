@@ -1,20 +1,23 @@
 /** Starts a listener that binds no port, and an acceptor that hands sockets to it. */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { credentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { NativeServer } from '../../../src/protocol/native/native-server.ts';
 import type { UnaryCall } from '../../../src/protocol/rpc-server.ts';
 import { ENDLESS_GRACE_MS } from '../../support/waiting.ts';
 import { RawClient } from '../grpc-js/raw-client.ts';
 import { bytes, echo, PATH, unary } from '../listener-fixture.ts';
-import { createNativeOptions, type NativeOverrides, openRaw, pem } from './native-fixture.ts';
+import {
+  createNativeOptions,
+  createTlsClient,
+  type NativeOverrides,
+  openRaw,
+  TLS,
+} from './native-fixture.ts';
 
-async function start(
-  options: NativeOverrides = {},
-): Promise<{ server: NativeServer; port: number }> {
+async function start(options: NativeOverrides = {}, handler = echo) {
   const server = new NativeServer(
-    createNativeOptions(unary(echo), { usesHandoff: true, ...options }),
+    createNativeOptions(unary(handler), { usesHandoff: true, ...options }),
   );
   expect(await server.listen()).toBe(0);
   const acceptor = createServer({ pauseOnConnect: true }, (socket) => server.adoptSocket(socket));
@@ -29,13 +32,10 @@ async function start(
 
 test.each([
   ['plain', null],
-  ['TLS', { cert: pem('server'), key: pem('server.key'), clientCa: null, clientSan: '' }],
+  ['TLS', TLS],
 ])('serves calls on an adopted socket (%s)', async (_name, tls) => {
   const { port } = await start({ tls });
-  const client =
-    tls === null
-      ? new RawClient(port)
-      : new RawClient(`localhost:${port}`, credentials.createSsl(pem('ca')));
+  const client = tls === null ? new RawClient(port) : createTlsClient(port);
   onTestFinished(() => client.close());
   const { code, message } = await client.call(PATH, bytes(1, 2));
   expect([code, ...(message as Uint8Array)]).toEqual([0, 1, 2]);
@@ -54,12 +54,7 @@ test('evicts an idle connection for a new one at the connection limit', async ()
 
 test('finishes a drain after the last adopted socket has its response and closes', async () => {
   const calls: UnaryCall[] = [];
-  const { server, port } = await start({
-    methods: {
-      unary: new Map([[PATH, (_request, call) => calls.push(call)]]),
-      serverStreaming: new Map(),
-    },
-  });
+  const { server, port } = await start({}, (_request, call) => calls.push(call));
   const client = new RawClient(port);
   onTestFinished(() => client.close());
   const response = client.call(PATH, bytes(1));

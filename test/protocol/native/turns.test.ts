@@ -4,7 +4,7 @@
 import { once } from 'node:events';
 import { connect as connectTls } from 'node:tls';
 import { gzipSync } from 'node:zlib';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { TurnScheduler } from '../../../src/protocol/native/turns.ts';
 import {
   bodyFrame,
@@ -15,8 +15,9 @@ import {
   PREFACE,
   settings,
 } from '../../support/clients/http2-frames.ts';
+import { countTurns } from '../../support/runner/turn-counter.ts';
 import { bytes, PATH, unary, useListeners } from '../listener-fixture.ts';
-import { openRaw, pem, startNative } from './native-fixture.ts';
+import { openRaw, pem, startNative, TLS } from './native-fixture.ts';
 
 const CALLS = 40;
 const INFLATED_BYTES = 100_000;
@@ -26,15 +27,9 @@ const { serve } = useListeners(startNative);
 /** Creates a method that records the event loop turn of each call. */
 function createTurnRecorder(): { turns: number[]; methods: ReturnType<typeof unary> } {
   const turns: number[] = [];
-  let turn = 0;
-  const next = (): void => {
-    turn += 1;
-    loop = setImmediate(next);
-  };
-  let loop = setImmediate(next);
-  onTestFinished(() => clearImmediate(loop));
+  const readTurn = countTurns();
   const methods = unary((_request, unaryCall) => {
-    turns.push(turn);
+    turns.push(readTurn());
     unaryCall.reply(bytes());
   });
   return { turns, methods };
@@ -58,14 +53,8 @@ it('spreads highly compressed messages over several turns', async () => {
 
 it('spreads small TLS records over several turns', async () => {
   const { turns, methods } = createTurnRecorder();
-  const tls = { cert: pem('server'), key: pem('server.key'), clientCa: null, clientSan: '' };
-  const { port } = await serve(methods, { tls, tuning: { turnBytesMax: 1 } });
-  const socket = connectTls({
-    port,
-    host: 'localhost',
-    ca: pem('ca'),
-    ALPNProtocols: ['h2'],
-  });
+  const { port } = await serve(methods, { tls: TLS, tuning: { turnBytesMax: 1 } });
+  const socket = connectTls({ port, host: 'localhost', ca: pem('ca'), ALPNProtocols: ['h2'] });
   await once(socket, 'secureConnect');
   socket.setMaxSendFragment(512);
   const calls = Array.from({ length: CALLS }, (_, i) =>

@@ -16,15 +16,12 @@ import {
   PREFACE,
   settings,
 } from '../../support/clients/http2-frames.ts';
-import { until } from '../../support/waiting.ts';
 import { bytes, PATH, unary, useListeners } from '../listener-fixture.ts';
-import { openRaw, pem, startNative } from './native-fixture.ts';
+import { openRaw, startNative, TLS } from './native-fixture.ts';
 
 const { serve } = useListeners(startNative);
 const CALL = call(1, 'x', callFields(PATH));
 const RESPONSE = Buffer.from([0, 0, 0, 0, 3, 7, 7, 7]);
-
-const TLS = { cert: pem('server'), key: pem('server.key'), clientCa: null, clientSan: '' };
 
 async function openTls(port: number): Promise<Socket> {
   const socket = connect({ port, rejectUnauthorized: false, ALPNProtocols: ['h2'] });
@@ -41,10 +38,12 @@ async function waitForBytes(socket: Socket, text: Buffer): Promise<void> {
     receivedBytes = Buffer.concat([receivedBytes, (await once(socket, 'data'))[0]]);
 }
 
-describe.each([
+const TRANSPORTS = [
   { over: 'TCP', tls: null, open: openRaw },
   { over: 'TLS', tls: TLS, open: openTls },
-])('over $over', ({ tls, open }) => {
+];
+
+describe.each(TRANSPORTS)('over $over', ({ tls, open }) => {
   it.each<[string, number, (socket: Socket, responded: Promise<void>) => Promise<void>]>([
     [
       'disconnects before the response is sent',
@@ -104,10 +103,7 @@ describe.each([
   });
 });
 
-describe.each([
-  { over: 'TCP', tls: null, open: openRaw },
-  { over: 'TLS', tls: TLS, open: openTls },
-])('a client that closes its connection over $over', ({ tls, open }) => {
+describe.each(TRANSPORTS)('a client that closes its connection over $over', ({ tls, open }) => {
   /** Starts a server that holds each call until the test responds, and connects to it. */
   async function connectCaller(tuning = {}) {
     const calls = new Map<string, UnaryCall>();
@@ -140,11 +136,7 @@ describe.each([
       received: async (count: number) => {
         while (calls.size < count) await once(arrivals, 'call');
       },
-      closed: () =>
-        until(
-          () => server.counters.http2.connectionsClosed,
-          (count) => count === 1,
-        ),
+      closed: () => expect.poll(() => server.counters.http2.connectionsClosed).toBe(1),
     };
   }
 

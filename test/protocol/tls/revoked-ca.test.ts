@@ -5,17 +5,16 @@ import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type SecureVersion, type TLSSocket } from 'node:tls';
-import { fileURLToPath } from 'node:url';
-import { Client, credentials } from '@grpc/grpc-js';
+import { credentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { TlsContext } from '../../../src/protocol/tls/tls-context.ts';
 import { startInProcessService } from '../../support/in-process-service.ts';
+import { RawClient } from '../grpc-js/raw-client.ts';
+import { resolvePem } from './pems.ts';
 
 const REVOKED = 'the client certificate is revoked';
 
-function findPem(name: string): string {
-  return fileURLToPath(new URL(`revoked-ca/${name}.pem`, import.meta.url));
-}
+const findPem = (name: string): string => resolvePem(`revoked-ca/${name}`);
 
 function readPems(names: string): Buffer {
   return Buffer.concat(names.split(' ').map((name) => readFileSync(findPem(name))));
@@ -142,22 +141,11 @@ test("the gRPC and HTTP ports reject only the revoked CA's clients", async () =>
       const [response] = (await once(sent, 'response')) as [IncomingMessage];
       results.push(response.resume().statusCode);
     }
-    const client = new Client(
-      `localhost:${service.ports.grpc}`,
-      credentials.createSsl(ca, key, cert),
-    );
-    const identity = (bytes: Buffer): Buffer => bytes;
-    const error = await new Promise((resolve) => {
-      client.makeUnaryRequest(
-        '/grpc.health.v1.Health/Check',
-        identity,
-        identity,
-        Buffer.of(),
-        resolve,
-      );
-    });
+    const tls = credentials.createSsl(ca, key, cert);
+    const client = new RawClient(`localhost:${service.ports.grpc}`, tls);
+    const { code } = await client.call('/grpc.health.v1.Health/Check', Buffer.of());
     client.close();
-    return [...results, error === null];
+    return [...results, code === 0];
   };
   expect(await callEachPort('kept-leaf root kept')).toEqual([200, 200, true]);
   expect(await callEachPort('revoked-leaf root revoked')).toEqual([403, 403, false]);
