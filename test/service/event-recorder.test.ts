@@ -2,12 +2,11 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
 import { classifyReplyError } from '../../src/counters/redis/redis-errors.ts';
 import { createOverrideController } from '../../src/customers/overrides/override-controller.ts';
-import { EventRecorder, type EventRecorderOptions } from '../../src/service/event-recorder.ts';
+import { EventRecorder } from '../../src/service/event-recorder.ts';
 import { openEvents } from '../../src/service/events.ts';
 import { createEventStreamLog } from '../../src/service/monitoring/event-logs.ts';
 import { createLoadListener } from '../../src/service/monitoring/load-listener.ts';
 import { createRedisStore } from '../../src/service/stores/redis-store.ts';
-import type { Settings } from '../../src/settings/settings.ts';
 import { group, sendGroups } from '../contract/charges.ts';
 import { until } from '../support/child.ts';
 import { Operator } from '../support/operator.ts';
@@ -19,31 +18,19 @@ import { createTestTelemetry } from '../telemetry/test-telemetry.ts';
 
 const STREAM = 'weir:events';
 
-async function openRecorder(
-  settings: Settings,
-  options: EventRecorderOptions,
-): Promise<EventRecorder> {
-  const events = await openEvents(settings, options);
-  if (events instanceof EventRecorder) return events;
-  throw new Error('expected an EventRecorder');
+async function openRecorder(env: Record<string, string>, workerNumber: number | null = null) {
+  const settings = parseTestSettings({ REDIS_SOCKET_TYPE: 'tcp', EVENTS_STREAM: STREAM, ...env });
+  const { logger, lines } = createTestLogger();
+  const recorder = await openEvents(settings, { logger, version: '1.2', workerNumber });
+  if (!(recorder instanceof EventRecorder)) throw new Error('expected an EventRecorder');
+  return { settings, recorder, logger, lines };
 }
 
 async function setUp(env: Record<string, string> = {}) {
   const { server, redis } = await startFixture();
-  const settings = parseTestSettings({
-    REDIS_URL: `127.0.0.1:${server.port}`,
-    REDIS_SOCKET_TYPE: 'tcp',
-    EVENTS_STREAM: STREAM,
-    ...env,
-  });
-  const log = createTestLogger();
-  const recorder = await openRecorder(settings, {
-    logger: log.logger,
-    version: '1.2',
-    workerNumber: null,
-  });
-  onTestFinished(() => recorder.stop());
-  return { server, redis, settings, recorder, ...log };
+  const opened = await openRecorder({ REDIS_URL: `127.0.0.1:${server.port}`, ...env });
+  onTestFinished(() => opened.recorder.stop());
+  return { server, redis, ...opened };
 }
 
 const RULES: RuleSet = {
@@ -184,22 +171,10 @@ test('exposes metrics for written, dropped and queued events', async () => {
 });
 
 test('names a replica with peers by its node ID, and a worker by host and number', async () => {
-  const { logger } = createTestLogger();
-  const env = { REDIS_URL: 'r:1', REDIS_SOCKET_TYPE: 'tcp', EVENTS_STREAM: STREAM };
+  const env = { REDIS_URL: 'r:1' };
   const peers = { QUOTA_PEERS: 'a=127.0.0.1:1', QUOTA_NODE_ID: 'b', LIMITS_DIRECTORY: '/x' };
-  const getInstanceName = async (
-    extraEnv: Record<string, string>,
-    workerNumber: number | null,
-  ): Promise<string> =>
-    (
-      await openRecorder(parseTestSettings({ ...env, ...extraEnv }), {
-        logger,
-        version: '1',
-        workerNumber,
-      })
-    ).log.instance;
-  expect(await getInstanceName(peers, null)).toBe('b');
-  expect(await getInstanceName({}, 2)).toMatch(/.\/2$/);
+  expect((await openRecorder({ ...env, ...peers })).recorder.log.instance).toBe('b');
+  expect((await openRecorder(env, 2)).recorder.log.instance).toMatch(/.\/2$/);
 });
 
 test('logs connection errors as warnings with advice, and other changes at debug level', () => {

@@ -2,20 +2,17 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, it } from 'vitest';
 import { registerGrpcMetrics } from '../../../src/service/monitoring/listener-metrics.ts';
-import { RawClient } from '../../protocol/grpc-js/raw-client.ts';
+import { echo, PATH, unary, useListeners } from '../../protocol/listener-fixture.ts';
 import { startNative } from '../../protocol/native/native-fixture.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
 
-const PATH = '/weir.test.v1.Echo/Say';
+const { serve, clientOf } = useListeners(startNative);
 
 it('exports metrics for a call, an unknown method and a client that does not speak HTTP/2', async () => {
   const { telemetry, lines } = createTestTelemetry();
-  const { server, port } = await startNative(
-    { unary: new Map([[PATH, (request, call) => call.reply(request)]]) },
-    { tuning: { lingerMs: 20, tickMs: 10 } },
-  );
+  const { server, port } = await serve(unary(echo), { tuning: { lingerMs: 20, tickMs: 10 } });
   registerGrpcMetrics(telemetry, server);
-  const client = new RawClient(port);
+  const client = clientOf(port);
   expect(await client.call(PATH, Uint8Array.of(1))).toMatchObject({ code: 0 });
   expect(await client.call('/no/where', Uint8Array.of(1))).toMatchObject({ code: 12 });
   const socket = connect(port, '127.0.0.1');
@@ -57,6 +54,4 @@ it('exports metrics for a call, an unknown method and a client that does not spe
   const [received, sent] = await lines('weir_grpc_bytes_total');
   expect(received).toMatch(/direction="received"} [1-9]/);
   expect(sent).toMatch(/direction="sent"} [1-9]/);
-  client.close();
-  await server.drain(0);
 });

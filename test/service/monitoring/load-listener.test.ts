@@ -18,22 +18,19 @@ test('warns when a load leaves requests without limits', () => {
   const counts = { rules: 0, compiledDomains: 0, durationMs: 1, warnings: [], errors: 0 };
   listener.loaded(set, { ...counts, files: 1, domains: 1 });
   expect(lines).toEqual([]);
-  const domains = (...names: string[]) => new Map(names.map((name) => [name, {} as DomainRules]));
-  listener.loaded(
-    { ...set, domains: domains('shop', 'cart') },
-    { ...counts, files: 2, domains: 2 },
-  );
-  listener.loaded(
-    { ...set, domains: domains('shpo', 'cart') },
-    { ...counts, files: 2, domains: 2 },
-  );
+  const load = (...names: string[]): void => {
+    const domains = new Map(names.map((name) => [name, {} as DomainRules]));
+    listener.loaded({ ...set, domains }, { ...counts, files: names.length, domains: names.length });
+  };
+  load('shop', 'cart');
+  load('shpo', 'cart');
   expect(lines.splice(0)).toEqual([
     // Only reloads are logged at the default level.
     expect.stringContaining('level=info msg="limits loaded"'),
     expect.stringContaining('level=info msg="limits loaded"'),
     'level=warning msg="domains were removed, so all their requests are allowed" count=1 domains=shop',
   ]);
-  listener.loaded({ ...set, domains: domains() }, { ...counts, files: 0, domains: 0 });
+  load();
   expect(lines).toEqual([
     expect.stringContaining('level=info msg="limits loaded"'),
     'level=warning msg="no limits are loaded, so all requests are allowed" files=0',

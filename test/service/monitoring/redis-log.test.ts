@@ -9,8 +9,8 @@ import {
   createRedisLog,
 } from '../../../src/service/monitoring/event-logs.ts';
 import { createRedisStore } from '../../../src/service/stores/redis-store.ts';
-import { readSettings } from '../../../src/settings/read-settings.ts';
 import { Logger } from '../../../src/telemetry/logger.ts';
+import { parseTestSettings } from '../../support/settings.ts';
 
 const lines: string[] = [];
 const logger = new Logger({
@@ -30,6 +30,7 @@ function captureLines(write: () => void): readonly string[] {
 const server = { address: 'r:1' };
 const row = classifyReplyError('OOM');
 const failed = { kind: 'error', ...server, text: 'OOM x', row, command: 'check' } as const;
+const FAILED_LINE = `level=error msg="redis failed" class=oom address=r:1 command=check text="OOM x" advice="${row.advice}"`;
 
 test.each<[RedisEvent, string]>([
   [{ kind: 'ready', ...server, text: 'connected' }, 'level=info msg="redis is ready" address=r:1'],
@@ -49,21 +50,9 @@ test.each<[RedisEvent, string]>([
     { kind: 'error', ...server, text: 'defect' },
     'level=warning msg="redis failed" address=r:1 text=defect',
   ],
-  [
-    { ...failed, leftOut: 0 },
-    `level=error msg="redis failed" class=oom address=r:1 command=check text="OOM x" ` +
-      `advice="${row.advice}"`,
-  ],
-  [
-    { ...failed, leftOut: 7 },
-    `level=error msg="redis failed" class=oom address=r:1 command=check text="OOM x" ` +
-      `advice="${row.advice}" leftOut=7`,
-  ],
-  [
-    { ...failed, leftOut: 7, elapsedMs: 9960 },
-    `level=error msg="redis failed" class=oom address=r:1 command=check text="OOM x" ` +
-      `advice="${row.advice}" lastsSeconds=10 leftOut=7`,
-  ],
+  [{ ...failed, leftOut: 0 }, FAILED_LINE],
+  [{ ...failed, leftOut: 7 }, `${FAILED_LINE} leftOut=7`],
+  [{ ...failed, leftOut: 7, elapsedMs: 9960 }, `${FAILED_LINE} lastsSeconds=10 leftOut=7`],
   [
     { kind: 'ready', ...server, text: 'connected', outageMs: 64_912 },
     'level=warning msg="redis is ready" address=r:1 awaySeconds=64.9',
@@ -105,9 +94,7 @@ test('warns when a breaker opens and when it closes', () => {
 
 test('a missing PEM file fails startup with the variable, path and reason', () => {
   const env = { REDIS_URL: 'rediss://r', REDIS_TLS_CACERT: '/nowhere.pem' };
-  const read = readSettings(env);
-  if ('problems' in read) throw new Error('invalid settings');
-  expect(() => createRedisStore(read.settings, { logger, audit: NO_AUDIT })).toThrow(
+  expect(() => createRedisStore(parseTestSettings(env), { logger, audit: NO_AUDIT })).toThrow(
     'REDIS_TLS_CACERT=/nowhere.pem: cannot be read: ENOENT',
   );
 });

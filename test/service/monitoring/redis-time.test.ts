@@ -1,13 +1,10 @@
 /** On a host with a wrong clock, failure modes keep using the Redis clock. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { NO_AUDIT } from '../../../src/core/events/event.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { createRedisStore } from '../../../src/service/stores/redis-store.ts';
-import { Logger } from '../../../src/telemetry/logger.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { parseTestSettings } from '../../support/settings.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { startRedisStore } from '../stores/test-stores.ts';
 
 const HOUR_SECONDS = 3600;
 const DAY_SECONDS = 24 * HOUR_SECONDS;
@@ -24,15 +21,11 @@ test.each(['exact', 'reference'])(
       vi.useRealTimers();
       vi.restoreAllMocks();
     });
-    const settings = parseTestSettings({
+    const { guard } = await startRedisStore({
       REDIS_URL: `127.0.0.1:${server.port}`,
       REDIS_TIMEOUT: '5s',
       KEY_FORMAT: format,
     });
-    const logger = new Logger({ level: 'ERROR', format: 'text', write: () => {}, now: () => 0 });
-    const { guard } = createRedisStore(settings, { logger, audit: NO_AUDIT });
-    onTestFinished(() => guard.close());
-    await guard.start();
     const readResetMs = async (): Promise<number> => {
       const [result] = await sendGroups(guard, [
         group({ key: 'k', unit: Unit.DAY, failureMode: 'open' }),

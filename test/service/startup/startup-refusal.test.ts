@@ -1,10 +1,10 @@
 /** A Redis setting that has never worked fails the health checks. An outage does not. readiness.extended.test.ts covers every topology. */
-import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { computeSlot } from '../../../src/counters/redis/cluster/slots.ts';
 import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
 import type { RedisSettings } from '../../../src/settings/settings.ts';
+import { resolvePem as pem } from '../../protocol/tls/pems.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
@@ -17,8 +17,6 @@ const FILES = {
 descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 5 } }]`,
 };
 const HEALTHY = ['200 OK', '200 OK', '200 OK'];
-const pem = (name: string): string =>
-  fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url));
 
 async function startServer(password: string, args: readonly string[] = []) {
   const server = await startRedis({

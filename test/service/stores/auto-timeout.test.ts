@@ -1,29 +1,23 @@
 /** The default REDIS_TIMEOUT, and background writes, with a real Redis. */
-import { expect, onTestFinished, test, vi } from 'vitest';
-import { NO_AUDIT } from '../../../src/core/events/event.ts';
+import { expect, test, vi } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { createRedisStore } from '../../../src/service/stores/redis-store.ts';
-import { Logger } from '../../../src/telemetry/logger.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
-import { parseTestSettings } from '../../support/settings.ts';
 import { expectTiming } from '../../support/timing.ts';
 import { ENDLESS_GRACE_MS, pause, until } from '../../support/waiting.ts';
+import { startRedisStore } from './test-stores.ts';
 
 async function startStore(env: Record<string, string>) {
-  const logger = new Logger({ level: 'ERROR', format: 'text', write: () => {}, now: () => 0 });
-  const store = createRedisStore(parseTestSettings(env), { logger, audit: NO_AUDIT });
-  onTestFinished(() => store.close());
-  await store.guard.start();
+  const { guard } = await startRedisStore(env);
   const send = async (budgetMs: number, isBackground = false) => {
     const request = group({ key: 'k', unit: Unit.YEAR, limit: 1e6, failureMode: 'local' });
     const deadlineMs = budgetMs && performance.now() + budgetMs;
-    await sendGroups(store.guard, [{ ...request, deadlineMs, isBackground }]);
+    await sendGroups(guard, [{ ...request, deadlineMs, isBackground }]);
     return request.charges[0];
   };
-  return { guard: store.guard, send };
+  return { guard, send };
 }
 
 test('a Redis that is too slow for every caller still gets every hit', async () => {

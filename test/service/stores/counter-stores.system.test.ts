@@ -1,19 +1,14 @@
 /** Checks the order of store layers against the table in docs/internals/architecture.md. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
+import { afterAll, expect, test, vi } from 'vitest';
 import type { CounterStore } from '../../../src/limiter/counter-store.ts';
-import { createCounterStores } from '../../../src/service/stores/counter-stores.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { freePort } from '../../support/free-ports.ts';
-import { buildServerArgs, type RedisNode, startRedisNode } from '../../support/redis/redis-node.ts';
-import { parseTestSettings } from '../../support/settings.ts';
-import { createTestLogger } from '../../support/test-logger.ts';
-import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
+import { startOneNodeCluster } from '../../support/redis/one-node-cluster.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { createStores } from './test-stores.ts';
 
 interface StoreClass {
   readonly name: string;
@@ -25,33 +20,9 @@ const STORE_CLASS = /^(?:export )?class (\w+)\s[^{]*\bCounterStore(?:Decorator)?
 const STORES = await importStores();
 const ROWS = [...readPage().matchAll(/^\| (.+) \| `(\w+(?: → \w+)+)` \|$/gm)];
 
-const dataDirectory = mkdtempSync(join(tmpdir(), 'weir-stores-'));
-const nodes: RedisNode[] = [];
-
-/** A single server that owns all slots is a cluster. */
-beforeAll(async () => {
-  const args = (port: number) => buildServerArgs(port, dataDirectory);
-  const busPort = String(await freePort());
-  const clusterArgs = ['--cluster-enabled', 'yes', '--cluster-port', busPort];
-  const single = await startRedisNode({ name: 'single', args });
-  nodes.push(single);
-  const cluster = await startRedisNode({
-    name: 'cluster',
-    args: (port) => [...args(port), ...clusterArgs],
-  });
-  nodes.push(cluster);
-  await cluster.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383);
-  // The cluster needs a second to become ready. Until then, a breaker could open and cut the path short.
-  await until(
-    () => cluster.text('CLUSTER', 'INFO'),
-    (text) => text.includes('cluster_state:ok'),
-  );
-});
-
-afterAll(async () => {
-  await Promise.all(nodes.map((node) => node.kill()));
-  rmSync(dataDirectory, { recursive: true, force: true });
-});
+// The cluster must be ready before the first charge, or a breaker could open and cut the path short.
+const [singleRedis, clusterRedis] = [await startRedis(), await startOneNodeCluster()];
+afterAll(() => Promise.all([singleRedis.kill(), clusterRedis[Symbol.asyncDispose]()]));
 
 /** Finds the stores in the source, because a list in this file could omit the same store as the page. */
 function importStores(): Promise<StoreClass[]> {
@@ -75,7 +46,9 @@ function readPage(): string {
 
 /** `row` is the first cell of a table row. */
 function buildEnv(row: string): Record<string, string> {
-  const [single = '', cluster = ''] = nodes.map(({ address }) => address);
+  const [single = '', cluster = ''] = [singleRedis, clusterRedis].map(
+    ({ port }) => `127.0.0.1:${port}`,
+  );
   const envs: Record<string, Record<string, string>> = {
     memory: {},
     'single Redis': { REDIS_URL: single },
@@ -118,22 +91,12 @@ test('the table names every store', () => {
 });
 
 test.each(ROWS.map(([, row = '', path = '']) => [row, path]))('%s: %s', async (row, path) => {
-  const { store } = await createCounterStores(parseTestSettings(buildEnv(row)), {
-    telemetry: createTestTelemetry().telemetry,
-    logger: createTestLogger().logger,
-    audit: () => {},
-    hybridClock: new HybridClock(),
-    isWorker: false,
-  });
-  try {
-    store.start().catch(() => {});
-    // The connections may not be ready yet.
-    await until(
-      () => sendGroups(store, [group({ key: 'stores' })]),
-      ([settled]) => settled?.failure === null,
-    );
-    expect(traceCharge(store)).toEqual(path.split(' → '));
-  } finally {
-    await store.close();
-  }
+  const { store } = (await createStores(false, buildEnv(row))).stores;
+  store.start().catch(() => {});
+  // The connections may not be ready yet.
+  await until(
+    () => sendGroups(store, [group({ key: 'stores' })]),
+    ([settled]) => settled?.failure === null,
+  );
+  expect(traceCharge(store)).toEqual(path.split(' → '));
 });

@@ -1,6 +1,5 @@
 /** Leased limits as the service composes them. */
-import { afterEach, describe, expect, test } from 'vitest';
-import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import type { DomainRules } from '../../../src/core/rules/domain-rules.ts';
 import { listLeasedCounters } from '../../../src/core/rules/leased/leased-counters.ts';
 import type { RuleSet } from '../../../src/core/rules/rule-set.ts';
@@ -11,32 +10,12 @@ import {
   registerPrepaidMetrics,
 } from '../../../src/service/monitoring/leased-metrics.ts';
 import { createLeasedNotice } from '../../../src/service/monitoring/leased-notice.ts';
-import { createCounterStores } from '../../../src/service/stores/counter-stores.ts';
 import { group, readings, sendGroups } from '../../contract/charges.ts';
 import { compileDomain } from '../../support/rules.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 import { until } from '../../support/waiting.ts';
-import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
-
-const toStop: (() => Promise<void>)[] = [];
-afterEach(async () => {
-  for (const stop of toStop.splice(0).reverse()) await stop();
-});
-
-async function createStores(isWorker: boolean, env: Record<string, string> = {}) {
-  const { telemetry, lines } = createTestTelemetry();
-  const { logger } = createTestLogger();
-  const stores = await createCounterStores(parseTestSettings(env), {
-    telemetry,
-    logger,
-    audit: () => {},
-    hybridClock: new HybridClock(),
-    isWorker,
-  });
-  toStop.push(() => stores.store.close());
-  return { stores, telemetry, lines };
-}
+import { createStores } from './test-stores.ts';
 
 const toRuleSet = (...domains: DomainRules[]): RuleSet =>
   ({ domains: new Map(domains.map((rules) => [rules.domain, rules])) }) as unknown as RuleSet;
@@ -53,7 +32,7 @@ test('a replica without peers decides leased limits alone and exposes metrics', 
   registerLeasedMetrics(telemetry, leasedStore);
   await store.start();
   await leasing.start();
-  toStop.push(() => leasing.stop());
+  onTestFinished(() => leasing.stop());
   await leasing.prepare(toRuleSet(LEASED));
   // On a busy machine, the first grant may miss the request deadline.
   await until(
@@ -91,7 +70,7 @@ test('requests shares for fully specified limits before their first request', as
   await leasing.prepare(toRuleSet(LEASED));
   leasing.prefetchShares(toRuleSet(LEASED));
   await leasing.start();
-  toStop.push(() => leasing.stop());
+  onTestFinished(() => leasing.stop());
   const [counter] = listLeasedCounters([LEASED], 1);
   const key = counter?.key ?? '';
   await until(
@@ -140,7 +119,7 @@ test('does not load the quota group without a leased limit', async () => {
   const { store, leasing } = stores;
   await leasing?.prepare(toRuleSet(compileDomain('shop', [{ key: 'user' }])));
   await leasing?.start();
-  toStop.push(async () => leasing?.stop());
+  onTestFinished(async () => leasing?.stop());
   expect(leasing?.group).toBe(null);
   expect(readings(await sendGroups(store, [group({ key: 'b' })]))).toEqual([['0>1']]);
 });

@@ -2,19 +2,15 @@
  * Managed Redis services block some commands, and Weir must count without them. The tests disable those commands in a
  * local Redis.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
-import { NO_AUDIT } from '../../../src/core/events/event.ts';
-import { createRedisStore } from '../../../src/service/stores/redis-store.ts';
 import { Logger } from '../../../src/telemetry/logger.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { parseTestSettings } from '../../support/settings.ts';
+import { startRedisStore } from './test-stores.ts';
 
 /** The commands that the services in docs/guides/redis.md document as blocked, by REDIS_TYPE. */
 const BLOCKED_COMMANDS = {
@@ -29,7 +25,7 @@ const SLOTS = 16_384;
 
 /** Returns the port. The cluster is one node that owns all slots. */
 async function startRestrictedRedis(type: ServiceType): Promise<number> {
-  const dataDirectory = mkdtempSync(join(tmpdir(), 'weir-managed-'));
+  const dataDirectory = createLimitsDirectory();
   const cluster = ['--cluster-enabled', 'yes', '--cluster-port', String(await freePort())];
   const server = await startRedis({
     args: [
@@ -39,10 +35,7 @@ async function startRestrictedRedis(type: ServiceType): Promise<number> {
       ...BLOCKED_COMMANDS[type].split(' ').flatMap((command) => ['--rename-command', command, '']),
     ],
   });
-  onTestFinished(async () => {
-    await server.kill();
-    rmSync(dataDirectory, { recursive: true });
-  });
+  onTestFinished(async () => void (await server.kill()));
   if (type === 'CLUSTER') {
     const admin = new Redis(server.port, { enableReadyCheck: false });
     await admin.call('CLUSTER', 'ADDSLOTSRANGE', 0, SLOTS - 1);
@@ -56,17 +49,15 @@ async function startRestrictedRedis(type: ServiceType): Promise<number> {
 test.each<ServiceType>(['SINGLE', 'CLUSTER'])(
   'counts without the blocked commands with REDIS_TYPE=%s',
   async (type) => {
-    const settings = parseTestSettings({
+    const env = {
       REDIS_TYPE: type,
       REDIS_URL: `127.0.0.1:${await startRestrictedRedis(type)}`,
       REDIS_TIMEOUT: '5s',
-    });
+    };
     const lines: string[] = [];
     const write = (line: string) => lines.push(line);
     const logger = new Logger({ level: 'WARN', format: 'text', write, now: () => 0 });
-    const { guard } = createRedisStore(settings, { logger, audit: NO_AUDIT });
-    onTestFinished(() => guard.close());
-    await guard.start();
+    const { guard } = await startRedisStore(env, logger);
     const [result] = await sendGroups(guard, [
       group({ key: 'h4:shop,4:user=ann', failureMode: 'error' }),
     ]);

@@ -1,6 +1,5 @@
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { formatQuotaLines } from '../../../src/admin/inspect/quota-lines.ts';
 import type { Audit } from '../../../src/core/events/event.ts';
 import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
@@ -8,23 +7,17 @@ import { Unit } from '../../../src/core/rules/unit.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { registerQuotaGroupMetrics } from '../../../src/service/monitoring/peer-metrics.ts';
 import { RecentErrors } from '../../../src/service/monitoring/recent-errors.ts';
-import { createCounterStores } from '../../../src/service/stores/counter-stores.ts';
 import { createQuotaGroup } from '../../../src/service/stores/quota-group.ts';
 import { describeSettings } from '../../../src/settings/describe-settings.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
+import { resolvePem } from '../../protocol/tls/pems.ts';
 import { EVENT_MS_MAX, until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { compileDomain } from '../../support/rules.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
-
-const resolvePem = (name: string): string =>
-  fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url));
-const toStop: (() => unknown)[] = [];
-afterEach(async () => {
-  for (const stop of toStop.splice(0).reverse()) await stop();
-});
+import { createStores } from './test-stores.ts';
 
 function createGroup(env: Record<string, string>) {
   const { telemetry, lines } = createTestTelemetry();
@@ -39,22 +32,18 @@ function createGroup(env: Record<string, string>) {
     hybridClock: new HybridClock(),
   });
   registerQuotaGroupMetrics(telemetry, () => group);
-  toStop.push(() => group.stop());
+  onTestFinished(() => group.stop());
   return { group, lines, log: log.lines, events, telemetry };
 }
 
 describe('a service without peers', () => {
   it('starts no quota group before its first leased limit', async () => {
-    const { telemetry, lines } = createTestTelemetry();
-    const { logger, lines: log } = createTestLogger();
-    const hybridClock = new HybridClock();
-    const deps = { telemetry, logger, audit: () => {}, hybridClock, isWorker: false };
-    const { leasing, store } = await createCounterStores(parseTestSettings({}), deps);
+    const { stores, telemetry, lines, log } = await createStores(false);
+    const { leasing } = stores;
     if (leasing === null) throw new Error('expected leasing in a single process');
     registerQuotaGroupMetrics(telemetry, () => leasing.group);
-    toStop.push(() => store.close());
     await leasing.start();
-    toStop.push(() => leasing.stop());
+    onTestFinished(() => leasing.stop());
     expect([...formatQuotaLines(leasing.group, performance.now())]).toEqual([
       'not started: no limit has quota: leased, and QUOTA_PEERS is not set',
     ]);
@@ -118,10 +107,7 @@ describe('a service without peers', () => {
   it('does not log or record its elections', async () => {
     const { group, log, events } = createGroup({});
     await group.start();
-    await until(
-      () => group.status.raft?.leading,
-      (leading) => leading !== null,
-    );
+    await expect.poll(() => group.status.raft?.leading).not.toBeNull();
     await group.stop();
     expect(log.filter((line) => !line.includes('level=debug'))).toEqual([]);
     expect(events).toEqual([]);

@@ -1,9 +1,9 @@
 /** All Redis connections of a replica follow a failover behind one address, and a rotation of the credentials. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startReplica } from '../../support/replica-pair.ts';
@@ -20,7 +20,7 @@ descriptors:
 type Replica = Awaited<ReturnType<typeof startReplica>>;
 
 async function startServer(...args: string[]) {
-  const directory = mkdtempSync(join(tmpdir(), 'weir-'));
+  const directory = createLimitsDirectory();
   const server = await startRedis({
     args: ['--dir', directory, '--repl-diskless-sync-delay', '0', ...args],
   });
@@ -28,7 +28,6 @@ async function startServer(...args: string[]) {
   onTestFinished(async () => {
     admin.disconnect();
     await server.kill();
-    rmSync(directory, { recursive: true });
   });
   /** The lines of CLIENT LIST, without the test's own connection. */
   const listClients = async (): Promise<string[]> =>

@@ -52,11 +52,7 @@ async function startStore() {
     admin,
     countSlots,
     waitForSlots: (count: number) => until(countSlots, (text) => text === `${count}>${count}`),
-    waitForReplay: () =>
-      until(
-        () => guard.replay.entries,
-        (entries) => entries === 0,
-      ),
+    waitForReplay: () => expect.poll(() => guard.replay.entries).toBe(0),
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
   };
 }

@@ -1,13 +1,12 @@
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { listCertificateFiles } from '../../../src/service/tls/certificate-files.ts';
 import { CertificateMonitor } from '../../../src/service/tls/certificate-monitor.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
+import { resolvePem } from '../../protocol/tls/pems.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 
-const PEMS = fileURLToPath(new URL('../../protocol/tls/', import.meta.url));
 const HOUR = 3_600_000;
 const YEAR = 8760 * HOUR;
 
@@ -15,11 +14,10 @@ let folder = '';
 let now = 0;
 let messages: string[] = [];
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'weir-ends-'));
+  folder = createLimitsDirectory();
   now = Date.now();
   messages = [];
 });
-afterEach(() => rmSync(folder, { recursive: true }));
 
 function createMonitor(env: Readonly<Record<string, string>>): CertificateMonitor {
   const record = (text: string, fields = {}): void =>
@@ -32,7 +30,7 @@ function createMonitor(env: Readonly<Record<string, string>>): CertificateMonito
 }
 
 function copyPem(name: string, from: string): string {
-  copyFileSync(`${PEMS}${from}.pem`, join(folder, name));
+  copyFileSync(resolvePem(from), join(folder, name));
   return join(folder, name);
 }
 

@@ -1,13 +1,13 @@
 /** Reloading the certificates of quota peers. */
-import { cpSync, mkdtempSync, readFileSync, rmSync, truncateSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type TLSSocket } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import { PeerListener } from '../../../src/quota/peers/transport/peer-listener.ts';
 import type { PeerRejection } from '../../../src/quota/peers/transport/peer-rejection.ts';
 import { readPeerTls, watchPeerTls } from '../../../src/service/tls/quota-tls.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { until } from '../../support/child.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 
@@ -20,16 +20,11 @@ const WAIT_MS = 20_000;
 let folder = '';
 const path = (name: string): string => join(folder, name);
 const copyPem = (file: string, name: string): void => cpSync(resolvePem(name), path(file));
-const cleanups: (() => void)[] = [];
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'weir-peer-tls-'));
+  folder = createLimitsDirectory();
   copyPem('cert', 'server');
   copyPem('key', 'server.key');
   copyPem('ca', 'ca');
-});
-afterEach(() => {
-  for (const cleanup of cleanups.splice(0).reverse()) cleanup();
-  rmSync(folder, { recursive: true });
 });
 
 async function startListener() {
@@ -45,7 +40,8 @@ async function startListener() {
   const port = await listener.listen();
   const { logger, lines } = createTestLogger();
   const stop = watchPeerTls(files, tls, logger)((renewed) => listener.reloadTls(renewed));
-  cleanups.push(stop, () => listener.close());
+  onTestFinished(stop);
+  onTestFinished(() => listener.close());
   return { port, refused: rejections, lines };
 }
 
@@ -60,7 +56,7 @@ async function connectAs(port: number, name: string): Promise<Attempt> {
   const [cert, key] = [readFileSync(resolvePem(name)), readFileSync(resolvePem(`${name}.key`))];
   const options = { port, host: '127.0.0.1', cert, key, ALPNProtocols: ['h2'] };
   const socket = connect({ ...options, rejectUnauthorized: false });
-  cleanups.push(() => socket.destroy());
+  onTestFinished(() => void socket.destroy());
   const isAccepted = await new Promise<boolean>((resolve) => {
     socket.once('data', () => resolve(true));
     socket.once('close', () => resolve(false));

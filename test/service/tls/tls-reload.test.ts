@@ -1,25 +1,24 @@
 import { cpSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
-import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { assertValidTls } from '../../../src/protocol/tls/server-tls.ts';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { assertValidTls, type ServerTls } from '../../../src/protocol/tls/server-tls.ts';
 import { registerTlsReloadMetrics } from '../../../src/service/monitoring/listener-metrics.ts';
 import { readTls } from '../../../src/service/tls/tls-files.ts';
 import { TlsReloader } from '../../../src/service/tls/tls-reload.ts';
 import type { ServerTlsFiles } from '../../../src/settings/settings.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startNative } from '../../protocol/native/native-fixture.ts';
+import { resolvePem } from '../../protocol/tls/pems.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
 
-const PEMS = fileURLToPath(new URL('../../protocol/tls/', import.meta.url));
 const POLL_INTERVAL_MS = 5;
 
 let folder = '';
 let files: ServerTlsFiles;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'weir-tls-'));
+  folder = createLimitsDirectory();
   mount('server');
   files = {
     certPath: join(folder, 'mounted/cert.pem'),
@@ -30,24 +29,19 @@ beforeEach(() => {
     minVersion: 'TLSv1.2',
   };
 });
-const cleanups: (() => Promise<void> | void)[] = [];
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0)) await cleanup();
-  rmSync(folder, { recursive: true });
-});
 
 /** Installs the named key pair as Kubernetes does, by renaming a symlink to a new directory. */
 function mount(name: string): void {
   const version = mkdtempSync(join(folder, `${name}-`));
-  cpSync(`${PEMS}${name}.pem`, join(version, 'cert.pem'));
-  cpSync(`${PEMS}${name}.key.pem`, join(version, 'key.pem'));
+  cpSync(resolvePem(name), join(version, 'cert.pem'));
+  cpSync(resolvePem(`${name}.key`), join(version, 'key.pem'));
   symlinkSync(version, join(folder, 'next'));
   renameSync(join(folder, 'next'), join(folder, 'mounted'));
 }
 
 /** Replaces one file atomically. */
 function replace(path: string, name: string): void {
-  cpSync(`${PEMS}${name}.pem`, join(folder, 'draft.pem'));
+  cpSync(resolvePem(name), join(folder, 'draft.pem'));
   renameSync(join(folder, 'draft.pem'), path);
 }
 
@@ -66,9 +60,17 @@ async function serve() {
     pollIntervalMs: POLL_INTERVAL_MS,
   });
   reload.start();
-  cleanups.push(() => reload.stop());
-  cleanups.push(() => server.drain(0));
+  onTestFinished(() => server.drain(0));
+  onTestFinished(() => reload.stop());
   return { port, reload, logged };
+}
+
+/** Creates a reloader that polls only when the test says so. */
+function createReloader(apply: (tls: ServerTls) => void = () => {}) {
+  const errors: string[] = [];
+  const logger = { info: () => {}, error: (text: string) => errors.push(text) };
+  const reload = new TlsReloader({ port: 'gRPC', files, initial: readTls(files), apply, logger });
+  return { reload, errors };
 }
 
 /** Returns the common name of the certificate that a new connection receives. */
@@ -77,7 +79,7 @@ function fetchCommonName(port: number): Promise<string> {
     const socket = connect({
       port,
       host: '127.0.0.1',
-      ca: readFileSync(`${PEMS}ca.pem`),
+      ca: readFileSync(resolvePem('ca')),
       ALPNProtocols: ['h2'],
       // The names differ on purpose.
       checkServerIdentity: () => undefined,
@@ -122,20 +124,13 @@ describe('the TLS reloader', () => {
 
   it('applies a matching pair on the first poll, and waits for the second file otherwise', async () => {
     const applied: string[] = [];
-    const errors: string[] = [];
-    const reload = new TlsReloader({
-      port: 'gRPC',
-      files,
-      initial: readTls(files),
-      apply: (tls) => {
-        assertValidTls(tls);
-        applied.push(tls.cert.toString());
-      },
-      logger: { info: () => {}, error: (text) => errors.push(text) },
+    const { reload, errors } = createReloader((tls) => {
+      assertValidTls(tls);
+      applied.push(tls.cert.toString());
     });
     mount('envoy');
     await reload.poll();
-    expect(applied).toEqual([readFileSync(`${PEMS}envoy.pem`, 'utf8')]);
+    expect(applied).toEqual([readFileSync(resolvePem('envoy'), 'utf8')]);
     replace(files.certPath, 'stranger');
     await reload.poll();
     replace(files.keyPath, 'stranger.key');
@@ -155,14 +150,7 @@ describe('the TLS reloader', () => {
   });
 
   it('logs again when a restored file disappears a second time', async () => {
-    const errors: string[] = [];
-    const reload = new TlsReloader({
-      port: 'gRPC',
-      files,
-      initial: readTls(files),
-      apply: () => {},
-      logger: { info: () => {}, error: (text) => errors.push(text) },
-    });
+    const { reload, errors } = createReloader();
     for (const missing of [1, 2]) {
       rmSync(files.certPath);
       await reload.poll();

@@ -1,10 +1,10 @@
 /** The supervisor as main.ts composes it, with peer-process.ts as its workers. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { composeSupervisor } from '../../../src/service/workers/compose-supervisor.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { freeServicePorts, isListening, type ServicePorts } from '../../support/service.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 
@@ -29,10 +29,8 @@ async function run(
   workerEnv: NodeJS.ProcessEnv = {},
 ): Promise<Run> {
   const ports = await freeServicePorts();
-  const directory = mkdtempSync(join(tmpdir(), 'weir-supervisor-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = createLimitsDirectory({ 'shop.yaml': LIMITS });
   const write = (text: string): void => writeFileSync(join(directory, 'shop.yaml'), text);
-  write(LIMITS);
   const settings = parseTestSettings({
     HOST: '127.0.0.1',
     PORT: String(ports.http),

@@ -46,7 +46,7 @@ class TestChannel extends EventEmitter {
 
 const OK: HttpResult = { status: 200, contentType: 'text/plain', body: 'ok', reason: null };
 
-function startWorker(deps: Partial<WorkerDependencies> = {}) {
+function createWorker(deps: Partial<WorkerDependencies> = {}) {
   const channel = new TestChannel();
   const health = new HealthState({ needsRules: false, hasRules: true, store: false });
   const taken: Socket[] = [];
@@ -96,12 +96,17 @@ function startWorker(deps: Partial<WorkerDependencies> = {}) {
     ...deps,
   });
   onTestFinished(() => worker.stop());
-  return { channel, health, taken, exits, telemetry, worker, link, overrides };
+  return { channel, health, taken, exits, telemetry, worker, overrides };
+}
+
+async function startWorker(deps: Partial<WorkerDependencies> = {}) {
+  const created = createWorker(deps);
+  await created.worker.start();
+  return created;
 }
 
 test('sends a heartbeat before it serves and when its health changes', async () => {
-  const { channel, health, worker } = startWorker();
-  await worker.start();
+  const { channel, health } = await startWorker();
   expect(channel.kinds()).toEqual(['heartbeat', 'heartbeat', 'serving']);
   expect(channel.last('heartbeat')).toEqual({
     kind: 'heartbeat',
@@ -113,8 +118,7 @@ test('sends a heartbeat before it serves and when its health changes', async () 
 });
 
 test('sends a heartbeat and its counts every second', async () => {
-  const { channel, worker, telemetry } = startWorker();
-  await worker.start();
+  const { channel, telemetry } = await startWorker();
   channel.reports.length = 0;
   telemetry.getRuleStats('shop', 'user').totalHits += 3;
   await expect.poll(() => channel.kinds()).toContain('process-metrics');
@@ -125,8 +129,7 @@ test('sends a heartbeat and its counts every second', async () => {
 });
 
 test('takes connections and reports how many it has', async () => {
-  const { channel, worker, taken } = startWorker();
-  await worker.start();
+  const { channel, taken } = await startWorker();
   const socket = new Socket();
   channel.deliver({ kind: 'connection' }, socket);
   channel.deliver({ kind: 'connection-sent' });
@@ -145,15 +148,13 @@ test('takes connections and reports how many it has', async () => {
 });
 
 test('reports when received rules are ready', async () => {
-  const { channel, worker } = startWorker();
-  await worker.start();
+  const { channel } = await startWorker();
   channel.deliver({ kind: 'rules', version: 0, domains: [], broken: [] });
   await expect.poll(() => channel.last('ready')).toEqual({ kind: 'ready', version: 0 });
 });
 
 test('applies full and incremental override updates', async () => {
-  const { channel, worker, overrides } = startWorker();
-  await worker.start();
+  const { channel, overrides } = await startWorker();
   channel.deliver({ kind: 'overrides', set: { version: 3, overrides: [], credits: [] } });
   expect(overrides).toEqual([{ version: 3, overrides: [], credits: [] }]);
   const [a, b, c] = ['a', 'b', 'c'].map((domain) => ({ domain })) as [Override, Override, Override];
@@ -170,8 +171,7 @@ test('replies to queries, and to a counts query only after sending the counts', 
   // The periodic report would send the counts a second time.
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
-  const { channel, worker } = startWorker();
-  await worker.start();
+  const { channel } = await startWorker();
   channel.deliver({ kind: 'query', id: 1, method: 'json', args: ['{}'] });
   await expect.poll(() => channel.last('result')).toMatchObject({ id: 1, result: { body: '{}' } });
   channel.reports.length = 0;
@@ -185,8 +185,7 @@ test('replies to queries, and to a counts query only after sending the counts', 
 });
 
 test('an OperationError reaches the supervisor with its code', async () => {
-  const { channel, worker } = startWorker();
-  await worker.start();
+  const { channel } = await startWorker();
   channel.deliver({ kind: 'query', id: 1, method: 'counters', args: [] });
   await expect
     .poll(() => channel.last('query-failed'))
@@ -194,8 +193,7 @@ test('an OperationError reaches the supervisor with its code', async () => {
 });
 
 test('returns a profile as JSON and reports a failed query', async () => {
-  const { channel, worker } = startWorker();
-  await worker.start();
+  const { channel } = await startWorker();
   channel.deliver({ kind: 'query', id: 1, method: 'profile', args: ['cpu', 1] });
   channel.deliver({ kind: 'query', id: 2, method: 'none' as 'json', args: [] });
   await expect.poll(() => channel.last('query-failed')).toMatchObject({ id: 2 });
@@ -212,10 +210,9 @@ test.each([
     stops += 1;
     return Promise.resolve();
   };
-  const { channel, worker, exits } = startWorker({
+  const { channel, worker, exits } = await startWorker({
     service: { start: () => Promise.resolve(), stop },
   });
-  await worker.start();
   triggerStop(channel);
   worker.stop();
   await expect.poll(() => exits).toEqual([0]);
@@ -226,7 +223,7 @@ test.each([
 test('does not report serving if it is stopped during startup', async () => {
   const gate = Promise.withResolvers<void>();
   const service = { start: () => gate.promise, stop: () => Promise.resolve() };
-  const { channel, worker, exits } = startWorker({ service });
+  const { channel, worker, exits } = createWorker({ service });
   const started = worker.start();
   channel.deliver({ kind: 'stop' });
   gate.resolve();
@@ -237,11 +234,10 @@ test('does not report serving if it is stopped during startup', async () => {
 
 test('exits with 1 if the drain hangs', async () => {
   const stop = (): Promise<void> => new Promise(() => {});
-  const { channel, worker, exits } = startWorker({
+  const { channel, exits } = await startWorker({
     service: { start: () => Promise.resolve(), stop },
     stopMsMax: 5,
   });
-  await worker.start();
   channel.deliver({ kind: 'stop' });
   await expect.poll(() => exits).toEqual([1]);
 });
