@@ -3,6 +3,7 @@ import { describeSettings } from '../../src/settings/describe-settings.ts';
 import { type Environment, readSettings } from '../../src/settings/read-settings.ts';
 import { resolveEventTarget } from '../../src/telemetry/events/event-redis.ts';
 import { parseTestSettings } from '../support/settings.ts';
+import { readProblems } from './read-problems.ts';
 
 const REDIS = { REDIS_URL: '127.0.0.1:6379', REDIS_SOCKET_TYPE: 'tcp' };
 const ON = { ...REDIS, EVENTS_STREAM: 'weir:events' };
@@ -33,10 +34,7 @@ describe('EVENTS_STREAM', () => {
   });
 
   it('is rejected with advice if counters are in memory', () => {
-    const { problems } = readSettings({ EVENTS_STREAM: 'weir:events' }) as {
-      problems: readonly string[];
-    };
-    expect(problems).toEqual([
+    expect(readProblems({ EVENTS_STREAM: 'weir:events' })).toEqual([
       'EVENTS_STREAM requires Redis, but counters are in memory: set REDIS_URL, or unset EVENTS_STREAM',
     ]);
   });

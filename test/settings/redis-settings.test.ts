@@ -6,6 +6,9 @@ import type { RedisSettings } from '../../src/settings/settings.ts';
 import { parseTestSettings as read } from '../support/settings.ts';
 import { readProblems } from './read-problems.ts';
 
+const tcp = (host: string, port: number) => ({ kind: 'tcp', host, port });
+const unix = (path: string) => ({ kind: 'unix', path });
+
 describe('Redis variables with counters in memory', () => {
   it.each([
     [{ REDIS_AUTH: 'x', REDIS_TLS: 'false' }, 'REDIS_AUTH', ': set REDIS_URL'],
@@ -39,28 +42,16 @@ describe('REDIS_URL and REDIS_AUTH', () => {
   });
 
   it.each([
-    [{ REDIS_URL: ':1' }, { kind: 'tcp', host: 'localhost', port: 1 }],
-    [
-      { REDIS_URL: 'r:1', REDIS_SOCKET_TYPE: 'tcp4' },
-      { kind: 'tcp', host: 'r', port: 1 },
-    ],
-    [
-      { REDIS_URL: 'r.sock', REDIS_SOCKET_TYPE: 'unix' },
-      { kind: 'unix', path: 'r.sock' },
-    ],
-    [{ REDIS_URL: 'r:1' }, { kind: 'tcp', host: 'r', port: 1 }],
-    [
-      { REDIS_URL: '[::1]:7', REDIS_SOCKET_TYPE: 'tcp' },
-      { kind: 'tcp', host: '::1', port: 7 },
-    ],
-    [{ REDIS_URL: '/run/r.sock' }, { kind: 'unix', path: '/run/r.sock' }],
-    [
-      { REDIS_URL: '/r', REDIS_SOCKET_TYPE: 'unix' },
-      { kind: 'unix', path: '/r' },
-    ],
-    [{ REDIS_URL: 'redis://r' }, { kind: 'tcp', host: 'r', port: 6379 }],
-    [{ REDIS_URL: 'redis://[::1]:7/' }, { kind: 'tcp', host: '::1', port: 7 }],
-    [{ BACKEND_TYPE: 'redis' }, { kind: 'unix', path: '/var/run/nutcracker/ratelimit.sock' }],
+    [{ REDIS_URL: ':1' }, tcp('localhost', 1)],
+    [{ REDIS_URL: 'r:1', REDIS_SOCKET_TYPE: 'tcp4' }, tcp('r', 1)],
+    [{ REDIS_URL: 'r.sock', REDIS_SOCKET_TYPE: 'unix' }, unix('r.sock')],
+    [{ REDIS_URL: 'r:1' }, tcp('r', 1)],
+    [{ REDIS_URL: '[::1]:7', REDIS_SOCKET_TYPE: 'tcp' }, tcp('::1', 7)],
+    [{ REDIS_URL: '/run/r.sock' }, unix('/run/r.sock')],
+    [{ REDIS_URL: '/r', REDIS_SOCKET_TYPE: 'unix' }, unix('/r')],
+    [{ REDIS_URL: 'redis://r' }, tcp('r', 6379)],
+    [{ REDIS_URL: 'redis://[::1]:7/' }, tcp('::1', 7)],
+    [{ BACKEND_TYPE: 'redis' }, unix('/var/run/nutcracker/ratelimit.sock')],
   ])('%j is %j', (env, target) => {
     expect(read(env as Environment).redis?.target).toEqual(target);
   });
@@ -352,10 +343,9 @@ describe('the second Redis', () => {
 
   it('defaults to the socket that envoyproxy/ratelimit uses', () => {
     const settings = read(env);
-    expect(settings.redisPerSecond?.target).toEqual({
-      kind: 'unix',
-      path: '/var/run/nutcracker/ratelimitpersecond.sock',
-    });
+    expect(settings.redisPerSecond?.target).toEqual(
+      unix('/var/run/nutcracker/ratelimitpersecond.sock'),
+    );
     expect(describeSettings(settings)).toMatchObject({
       redisPerSecond: '/var/run/nutcracker/ratelimitpersecond.sock',
     });

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { renderRuleMetrics } from '../../src/service/monitoring/rule-page.ts';
 import { measureMemoryBytes } from '../protocol/memory.ts';
+import { countTurns } from '../support/runner/turn-counter.ts';
 import { loadRules } from './loaded-rules.ts';
 import { createTestTelemetry } from './test-telemetry.ts';
 
@@ -42,27 +43,15 @@ test('exports 1,000 of 10,000 active rules and yields to the event loop througho
   telemetry.addSection((tags) =>
     renderRuleMetrics(telemetry.rules, { rulesMax: 1000, ...modes }, tags),
   );
-  let lines = 0;
-  let maxLinesPerTurn = 0;
-  let turn = 0;
-  let isDone = false;
-  let linesThisTurn = 0;
-  const count = (): void => {
-    turn += 1;
-    linesThisTurn = 0;
-    if (!isDone) setImmediate(count);
-  };
-  setImmediate(count);
+  const readTurn = countTurns();
+  const linesByTurn = new Map<number, number>();
   for await (const chunk of telemetry.renderPageChunks()) {
-    const listRuleLines = chunk.split('\n').filter((line) => line.startsWith('weir_rule_'));
-    lines += listRuleLines.length;
-    linesThisTurn += listRuleLines.length;
-    maxLinesPerTurn = Math.max(maxLinesPerTurn, linesThisTurn);
-    for (const line of listRuleLines) expect(line.length).toBeLessThanOrEqual(400);
+    const ruleLines = chunk.split('\n').filter((line) => line.startsWith('weir_rule_'));
+    linesByTurn.set(readTurn(), (linesByTurn.get(readTurn()) ?? 0) + ruleLines.length);
+    for (const line of ruleLines) expect(line.length).toBeLessThanOrEqual(400);
   }
-  isDone = true;
-  expect(lines).toBe(9000);
-  expect(maxLinesPerTurn).toBeLessThanOrEqual(300);
-  expect(turn).toBeGreaterThan(20);
+  expect([...linesByTurn.values()].reduce((sum, lines) => sum + lines)).toBe(9000);
+  expect(Math.max(...linesByTurn.values())).toBeLessThanOrEqual(300);
+  expect(readTurn()).toBeGreaterThan(20);
   expect(await telemetry.page()).toContain('weir_metrics_rules_left_out 9000\n');
 });

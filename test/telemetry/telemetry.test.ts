@@ -2,13 +2,11 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { renderMetricsPage } from '../../scripts/docs/metrics-page.ts';
 import { BUCKET_BOUNDS_MS, DurationHistogram } from '../../src/telemetry/duration-histogram.ts';
-import { Logger } from '../../src/telemetry/logger.ts';
 import { MetricRegistry } from '../../src/telemetry/metric-registry.ts';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
 import { REFERENCE_METRICS } from '../../src/telemetry/reference-metrics.ts';
-import { Telemetry } from '../../src/telemetry/telemetry.ts';
 import { countTurns } from '../support/runner/turn-counter.ts';
-import { createTestTelemetry, joinChunks, WIDE_BOUNDS } from './test-telemetry.ts';
+import { createTestTelemetry, joinChunks } from './test-telemetry.ts';
 
 describe('the metrics page', () => {
   it('has no ratelimit_ metrics before anything is counted', async () => {
@@ -189,27 +187,18 @@ describe('response times', () => {
 describe('Weir metrics', () => {
   it('are read on every scrape', async () => {
     const { telemetry, lines } = createTestTelemetry();
-    let keys = 5;
+    let keys = 0;
     telemetry.register('weir_memory_store_keys', () => keys);
     telemetry.register('weir_memory_store_evictions_total', () => keys * 2);
     telemetry.register('weir_store_healthy', () => [{ labels: { store: 'memory' }, value: 1 }]);
-    const exported = await lines('weir_memory', 'weir_store_healthy', 'weir_build');
-    keys = 7;
-    const later = await lines('weir_memory', 'weir_store_healthy', 'weir_build');
-    expect([exported, later]).toEqual([
-      [
+    for (keys of [5, 7]) {
+      expect(await lines('weir_memory', 'weir_store_healthy', 'weir_build')).toEqual([
         'weir_build_info{version="1.2.3"} 1',
-        'weir_memory_store_evictions_total 10',
-        'weir_memory_store_keys 5',
+        `weir_memory_store_evictions_total ${keys * 2}`,
+        `weir_memory_store_keys ${keys}`,
         'weir_store_healthy{store="memory"} 1',
-      ],
-      [
-        'weir_build_info{version="1.2.3"} 1',
-        'weir_memory_store_evictions_total 14',
-        'weir_memory_store_keys 7',
-        'weir_store_healthy{store="memory"} 1',
-      ],
-    ]);
+      ]);
+    }
   });
 
   it('cannot be registered twice', () => {
@@ -258,15 +247,8 @@ describe('Weir metrics', () => {
 
   it('include process metrics if enabled', async () => {
     const { telemetry } = createTestTelemetry();
-    const other = new Telemetry({
-      bounds: WIDE_BOUNDS,
-      responseTimeAsMs: false,
-      logger: new Logger({ level: 'ERROR', format: 'text', write: () => {}, now: () => 0 }),
-      version: '1',
-      withProcessMetrics: true,
-    });
     expect(await telemetry.page()).not.toContain('process_cpu');
-    const page = await other.page();
+    const page = await createTestTelemetry({ withProcessMetrics: true }).telemetry.page();
     expect(page).toContain('process_cpu_seconds_total');
     expect(page).toContain('nodejs_eventloop_lag_seconds');
   });

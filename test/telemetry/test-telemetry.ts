@@ -1,10 +1,10 @@
 /** A Telemetry for tests, with its captured log lines. */
-import { Logger } from '../../src/telemetry/logger.ts';
 import type { Mapping } from '../../src/telemetry/mapping/metric-mapping.ts';
 import type { SeriesBounds } from '../../src/telemetry/rule-stats-registry.ts';
 import { Telemetry } from '../../src/telemetry/telemetry.ts';
+import { createTestLogger } from '../support/test-logger.ts';
 
-export const WIDE_BOUNDS: SeriesBounds = {
+const WIDE_BOUNDS: SeriesBounds = {
   seriesPerDomainMax: 10_000,
   domainsMax: 1000,
   seriesMax: 100_000,
@@ -21,24 +21,19 @@ export function createTestTelemetry(
   options: {
     bounds?: Partial<SeriesBounds>;
     responseTimeAsMs?: boolean;
+    withProcessMetrics?: boolean;
     withMillisecondBuckets?: boolean;
     tags?: Record<string, string>;
     mapping?: Mapping;
   } = {},
 ): TestTelemetry {
-  const logged: string[] = [];
-  const logger = new Logger({
-    level: 'DEBUG',
-    format: 'text',
-    write: (line) => logged.push(line),
-    now: () => 0,
-  });
+  const { logger, lines: logged } = createTestLogger();
   const telemetry = new Telemetry({
     bounds: { ...WIDE_BOUNDS, ...options.bounds },
     responseTimeAsMs: options.responseTimeAsMs ?? false,
     logger,
     version: '1.2.3',
-    withProcessMetrics: false,
+    withProcessMetrics: options.withProcessMetrics ?? false,
     withMillisecondBuckets: options.withMillisecondBuckets ?? false,
     tags: options.tags ?? {},
     mapping: options.mapping ?? null,

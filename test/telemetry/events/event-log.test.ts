@@ -51,18 +51,14 @@ test('trims a stream to about maxLength, and abuse events never evict audit even
 
 test('distinguishes processes with the same name, even within one millisecond', () => {
   const deps = { clock: new HybridClock(), monotonic: () => 0, sink: new ManualSink() };
-  const first = new EventLog({ ...deps, instance: 'a', wall: () => 1000, random: () => 0.1 });
-  const sameMs = new EventLog({ ...deps, instance: 'a', wall: () => 1000, random: () => 0.9 });
-  const later = new EventLog({ ...deps, instance: 'a', wall: () => 1001, random: () => 0 });
+  const createLog = (instance: string, wallMs: number, random: number): EventLog =>
+    new EventLog({ ...deps, instance, wall: () => wallMs, random: () => random });
+  const first = createLog('a', 1000, 0.1);
+  const sameMs = createLog('a', 1000, 0.9);
+  const later = createLog('a', 1001, 0);
   expect(first.incarnation).toBeLessThan(sameMs.incarnation);
   expect(sameMs.incarnation).toBeLessThan(later.incarnation);
-  const long = new EventLog({
-    ...deps,
-    instance: 'x'.repeat(999),
-    wall: () => 0,
-    random: () => 0,
-  });
-  expect(long.instance).toHaveLength(INSTANCE_LENGTH_MAX);
+  expect(createLog('x'.repeat(999), 0, 0).instance).toHaveLength(INSTANCE_LENGTH_MAX);
 });
 
 test('writes events recorded during an outage once Redis is available', async () => {

@@ -1,13 +1,13 @@
 /** Events with Sentinel, Redis Cluster, a proxy, TLS and the ACL rules in docs/guides/events.md. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { SlotOwnerSource } from '../../../src/counters/redis/cluster/slot-owner-source.ts';
 import { computeSlot } from '../../../src/counters/redis/cluster/slots.ts';
 import type { RedisTls } from '../../../src/counters/redis/connection/redis-tls.ts';
 import { GroupReader } from '../../../src/telemetry/events/group-reader.ts';
 import { FROM_NOW, StreamReader } from '../../../src/telemetry/events/stream-reader.ts';
+import { resolvePem } from '../../protocol/tls/pems.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithTwemproxy, findRedisProgram } from '../../support/programs.ts';
@@ -209,9 +209,6 @@ describe('the documented ACL rules', () => {
   );
 });
 
-const getPemPath = (name: string): string =>
-  fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url));
-
 /** A build without TLS fails on the first option, and other builds fail on the second. */
 function hasTls(): boolean {
   const { stdout, stderr } = spawnSync(findRedisProgram(), ['--tls-port', '0', '--port', 'x']);
@@ -222,16 +219,16 @@ test('writes and reads over TLS', { skip: !hasTls() && process.env['CI'] !== 'tr
   const port = await freePort();
   const settings = {
     'tls-port': port,
-    'tls-ca-cert-file': getPemPath('ca'),
-    'tls-cert-file': getPemPath('server'),
-    'tls-key-file': getPemPath('server.key'),
+    'tls-ca-cert-file': resolvePem('ca'),
+    'tls-cert-file': resolvePem('server'),
+    'tls-key-file': resolvePem('server.key'),
     'tls-auth-clients': 'no',
   };
   const args = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);
   const server = await startRedis({ args });
   onTestFinished(() => server.stop().then(() => undefined));
   const files = { certPath: null, keyPath: null, skipsHostnameVerification: false };
-  const tls: RedisTls = { ...files, caPath: getPemPath('ca') };
+  const tls: RedisTls = { ...files, caPath: resolvePem('ca') };
   const target: RedisTarget = { address: { host: '127.0.0.1', port }, tls };
   const source = new Replica(target);
   source.audit(1);

@@ -29,7 +29,10 @@ function createReader({ target }: Fixture, options: ConsumerOptions = {}): Group
   });
 }
 
-const shared = { isShared: true };
+/** Reads and acknowledges entries until the end of the streams. */
+function consume(fixture: Fixture, options: ConsumerOptions = {}): Promise<ReplayOutput> {
+  return new ReplayOutput().run(createReader(fixture, options), { isShared: true });
+}
 
 async function startFixtureWithEvents(count: number) {
   const fixture = await startFixture();
@@ -45,23 +48,18 @@ const listSequences = (entries: readonly StreamEntry[]): number[] =>
 
 test('does not redeliver acknowledged events', async () => {
   const { fixture, source } = await startFixtureWithEvents(2);
-  expect((await new ReplayOutput().run(createReader(fixture), shared)).lines).toHaveLength(3);
-  expect((await new ReplayOutput().run(createReader(fixture), shared)).lines).toEqual([]);
-  const other = createReader(fixture, { consumer: 'two', claimAfterMs: 0 });
-  expect((await new ReplayOutput().run(other, shared)).lines).toEqual([]);
+  expect((await consume(fixture)).lines).toHaveLength(3);
+  expect((await consume(fixture)).lines).toEqual([]);
+  expect((await consume(fixture, { consumer: 'two', claimAfterMs: 0 })).lines).toEqual([]);
   source.audit(3);
   await source.waitForWritten(4);
-  expect((await new ReplayOutput().run(createReader(fixture), shared)).lines).toEqual([
-    'weir-0 audit 3',
-  ]);
+  expect((await consume(fixture)).lines).toEqual(['weir-0 audit 3']);
 });
 
 test('two consumers share the events', async () => {
   const { fixture } = await startFixtureWithEvents(400);
   const [one, two] = await Promise.all(
-    ['one', 'two'].map((consumer) =>
-      new ReplayOutput().run(createReader(fixture, { consumer }), shared),
-    ),
+    ['one', 'two'].map((consumer) => consume(fixture, { consumer })),
   );
   const all = [...(one?.lines ?? []), ...(two?.lines ?? [])];
   expect(new Set(all).size).toBe(401);
@@ -73,17 +71,15 @@ test('two consumers share the events', async () => {
 test('redelivers events to a consumer that exited before acknowledging them', async () => {
   const { fixture } = await startFixtureWithEvents(2);
   expect(listSequences(await createReader(fixture).read())).toEqual([1, 2, 1]);
-  const again = await new ReplayOutput().run(createReader(fixture), shared);
+  const again = await consume(fixture);
   expect(again.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 1', 'weir-0 audit 2']);
 });
 
 test("claims another consumer's pending events after claimAfterMs", async () => {
   const { fixture } = await startFixtureWithEvents(2);
   await createReader(fixture).read();
-  const patient = createReader(fixture, { consumer: 'two' });
-  expect((await new ReplayOutput().run(patient, shared)).lines).toEqual([]);
-  const claimer = createReader(fixture, { consumer: 'two', claimAfterMs: 1 });
-  const output = await new ReplayOutput().run(claimer, shared);
+  expect((await consume(fixture, { consumer: 'two' })).lines).toEqual([]);
+  const output = await consume(fixture, { consumer: 'two', claimAfterMs: 1 });
   expect(output.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 1', 'weir-0 audit 2']);
 });
 
@@ -91,20 +87,19 @@ test('reports once an entry that was trimmed before it was acknowledged', async 
   const { fixture } = await startFixtureWithEvents(2);
   await createReader(fixture).read();
   await fixture.redis.xtrim(STREAM, 'MAXLEN', 1);
-  const again = await new ReplayOutput().run(createReader(fixture), shared);
+  const again = await consume(fixture);
   expect(again.corrupt).toEqual([
     expect.stringMatching(/^\d+-\d+: the entry was trimmed before it was acknowledged$/),
   ]);
   expect(again.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 2']);
-  expect((await new ReplayOutput().run(createReader(fixture), shared)).corrupt).toEqual([]);
+  expect((await consume(fixture)).corrupt).toEqual([]);
 });
 
 test('reports a trimmed entry to the consumer that claims it', async () => {
   const { fixture } = await startFixtureWithEvents(2);
   await createReader(fixture).read();
   await fixture.redis.xtrim(STREAM, 'MAXLEN', 1);
-  const claimer = createReader(fixture, { consumer: 'two', claimAfterMs: 1 });
-  const output = await new ReplayOutput().run(claimer, shared);
+  const output = await consume(fixture, { consumer: 'two', claimAfterMs: 1 });
   expect(output.corrupt).toHaveLength(1);
   expect(output.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 2']);
 });
@@ -112,27 +107,25 @@ test('reports a trimmed entry to the consumer that claims it', async () => {
 test('acknowledges an invalid entry so that it is not redelivered', async () => {
   const { fixture } = await startFixtureWithEvents(0);
   await fixture.redis.xadd(STREAM, '*', 'temperature', '20');
-  expect((await new ReplayOutput().run(createReader(fixture), shared)).corrupt).toHaveLength(1);
-  expect((await new ReplayOutput().run(createReader(fixture), shared)).corrupt).toEqual([]);
+  expect((await consume(fixture)).corrupt).toHaveLength(1);
+  expect((await consume(fixture)).corrupt).toEqual([]);
 });
 
 test('emits a duplicate once and acknowledges both entries', async () => {
   const { fixture } = await startFixtureWithEvents(1);
   const [[, fields] = ['', []]] = await fixture.redis.xrange(STREAM, '-', '+');
   await fixture.redis.xadd(STREAM, '*', ...fields);
-  const output = await new ReplayOutput().run(createReader(fixture), shared);
+  const output = await consume(fixture);
   expect(output.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 1']);
   expect((await fixture.redis.xpending(STREAM, 'siem'))[0]).toBe(0);
 });
 
 test('applies the start position only to a new group', async () => {
   const { fixture, source } = await startFixtureWithEvents(2);
-  expect(
-    (await new ReplayOutput().run(createReader(fixture, { from: FROM_NOW }), shared)).lines,
-  ).toEqual([]);
+  expect((await consume(fixture, { from: FROM_NOW })).lines).toEqual([]);
   source.audit(3);
   await source.waitForWritten(4);
-  const later = await new ReplayOutput().run(createReader(fixture, { from: '0-0' }), shared);
+  const later = await consume(fixture, { from: '0-0' });
   expect(later.lines).toEqual(['weir-0 audit 3']);
 });
 
@@ -141,7 +134,7 @@ test('emits and acknowledges every event once after a lost connection', async ()
   const controller = new AbortController();
   const output = new ReplayOutput();
   const run = output.run(createReader(fixture), {
-    ...shared,
+    isShared: true,
     signal: controller.signal,
     windowMs: 500,
   });

@@ -8,6 +8,7 @@ import { startStatsd } from '../../support/servers/statsd-server.ts';
 import { ENDLESS_GRACE_MS } from '../../support/waiting.ts';
 
 const POLL_OPTIONS = { timeout: 20_000 };
+const IGNORE = { onLost: () => {}, onRestored: () => {} };
 
 test('buffers lines until the server is available, including after a disconnect', async () => {
   const port = await freePort();
@@ -32,10 +33,7 @@ test('buffers lines until the server is available, including after a disconnect'
 
 test('counts lines that overflow the buffer', async () => {
   const port = await freePort();
-  const sender = new LineSender(
-    { protocol: 'tcp', host: '127.0.0.1', port },
-    { onLost: () => {}, onRestored: () => {} },
-  );
+  const sender = new LineSender({ protocol: 'tcp', host: '127.0.0.1', port }, IGNORE);
   const line = 'x'.repeat(BUFFERED_BYTES_MAX / 2);
   for (let count = 0; count < 4; count += 1) sender.send([line]);
   expect(sender.droppedLines).toBe(3);
@@ -44,10 +42,7 @@ test('counts lines that overflow the buffer', async () => {
 
 test('flushes the last lines on close', async () => {
   await using server = await startStatsd();
-  const sender = new LineSender(
-    { protocol: 'tcp', host: 'localhost', port: server.port },
-    { onLost: () => {}, onRestored: () => {} },
-  );
+  const sender = new LineSender({ protocol: 'tcp', host: 'localhost', port: server.port }, IGNORE);
   sender.send(['last:1|c']);
   await sender.close(ENDLESS_GRACE_MS);
   await expect.poll(() => server.lines, POLL_OPTIONS).toEqual(['last:1|c']);
@@ -58,7 +53,7 @@ test('UDP packets contain whole lines', async () => {
   await once(socket.bind(0, '127.0.0.1'), 'listening');
   const sender = new LineSender(
     { protocol: 'udp', host: '127.0.0.1', port: socket.address().port },
-    { onLost: () => {}, onRestored: () => {} },
+    IGNORE,
   );
   const packet = once(socket, 'message');
   sender.send(['a:1|c|#env:prod', 'b:2|c']);

@@ -4,7 +4,6 @@ import { CountsReporter } from '../../../src/telemetry/counts-exchange.ts';
 import {
   createDogStatsdFormat,
   createStatsdFormat,
-  type LineFormat,
 } from '../../../src/telemetry/statsd/line-format.ts';
 import { compileMogrifiers } from '../../../src/telemetry/statsd/mogrifier.ts';
 import { DURATION_LINES_MAX, ReportConverter } from '../../../src/telemetry/statsd/report-stats.ts';
@@ -18,11 +17,14 @@ const TAGS = [
 ] as const;
 const NO_TAGS = compileMogrifiers([]);
 
-/** Returns a function that formats the deltas since its last call. */
-function createLineReader(telemetry: Telemetry, format: LineFormat): () => string[] {
+/** `lines` formats the deltas since its last call. */
+function setUp(format = createStatsdFormat([])) {
+  const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
   const reporter = new CountsReporter(telemetry.counts);
   const converter = new ReportConverter();
-  return () => [...reporter.take()].flatMap((report) => [...converter.convert(report)].map(format));
+  const lines = () =>
+    [...reporter.take()].flatMap((report) => [...converter.convert(report)].map(format));
+  return { telemetry, lines };
 }
 
 function recordSampleStats(telemetry: Telemetry): void {
@@ -38,8 +40,7 @@ function recordSampleStats(telemetry: Telemetry): void {
 
 describe('statsd', () => {
   test('keeps names and counts aligned after rules are removed', async () => {
-    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
-    const lines = createLineReader(telemetry, createStatsdFormat([]));
+    const { telemetry, lines } = setUp();
     for (const keys of [['a', 'b', 'c'], ['c'], ['c']]) {
       await loadRules(telemetry, ['shop'], Object.fromEntries(keys.map((key) => [key, '1/hour'])));
       telemetry.getRuleStats('shop', 'c').totalHits += 1;
@@ -51,8 +52,7 @@ describe('statsd', () => {
   });
 
   test('appends tags to names and sends only deltas', () => {
-    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
-    const lines = createLineReader(telemetry, createStatsdFormat(TAGS));
+    const { telemetry, lines } = setUp(createStatsdFormat(TAGS));
     recordSampleStats(telemetry);
     const end = '.__env=prod.__team=edge';
     expect(lines().sort()).toEqual(
@@ -75,8 +75,7 @@ describe('statsd', () => {
   });
 
   test('sends deltas of component counters, and gauges in every report', () => {
-    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
-    const lines = createLineReader(telemetry, createStatsdFormat([]));
+    const { telemetry, lines } = setUp();
     let [total, active] = [3, 0];
     telemetry.registerComponentStat('ratelimit.redis_pool.cx_total', 'counter', () => total);
     telemetry.registerComponentStat('ratelimit.redis_pool.cx_active', 'gauge', () => active);
@@ -96,15 +95,13 @@ describe('statsd', () => {
   });
 
   test('keeps a value that contains a newline on one line', () => {
-    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
-    const lines = createLineReader(telemetry, createStatsdFormat([]));
+    const { telemetry, lines } = setUp();
     telemetry.getCallerSuppliedStats('shop', 'user_a\nforged:9|c').totalHits += 1;
     expect(lines()).toEqual(['ratelimit.service.rate_limit.shop.user_a_forged_9_c.total_hits:1|c']);
   });
 
   test('samples durations above the line cap and includes the sample rate', () => {
-    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
-    const lines = createLineReader(telemetry, createStatsdFormat([]));
+    const { telemetry, lines } = setUp();
     for (let call = 0; call < 4 * DURATION_LINES_MAX; call += 1) {
       telemetry.requestFinished('ShouldRateLimit', call % 4 === 0 ? 7.5 : 0.2);
     }
@@ -121,8 +118,7 @@ describe('statsd', () => {
 
 describe('Datadog', () => {
   test('uses native tags', () => {
-    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
-    const lines = createLineReader(telemetry, createDogStatsdFormat(TAGS, NO_TAGS));
+    const { telemetry, lines } = setUp(createDogStatsdFormat(TAGS, NO_TAGS));
     telemetry.domainNotFound('nowhere');
     telemetry.requestFinished('ShouldRateLimit', 1);
     expect(lines().sort()).toEqual([
@@ -133,7 +129,6 @@ describe('Datadog', () => {
   });
 
   test('extracts tags from names with mogrifiers', () => {
-    const { telemetry } = createTestTelemetry();
     const mogrify = compileMogrifiers([
       {
         name: 'PATHS',
@@ -143,7 +138,7 @@ describe('Datadog', () => {
       },
       { name: 'REST', pattern: '(?i)^RATELIMIT', to: 'rest$7', tags: ['was:$0'] },
     ]);
-    const lines = createLineReader(telemetry, createDogStatsdFormat(TAGS, mogrify));
+    const { telemetry, lines } = setUp(createDogStatsdFormat(TAGS, mogrify));
     telemetry.getRuleStats('shop', 'path_/pay.remote_address').overLimit += 1;
     telemetry.storeError();
     expect(lines().sort()).toEqual([
