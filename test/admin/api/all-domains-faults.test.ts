@@ -1,15 +1,15 @@
 /** Overrides of the domain `*` through faults and beside other features. */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import type { Redis } from 'ioredis';
+import { expect, test } from 'vitest';
 import {
   type AdminReplicaOptions,
   startAdminReplica,
   startOwnRedis,
 } from '../../support/admin-replica.ts';
-import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { formatRequest } from '../../support/replica-pair.ts';
+import { connectRedis, startOwnCluster } from './redis-access.ts';
 
 const formatLimits = (domain: string): string =>
   `domain: ${domain}\ndescriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 2, block_for: 1h } }]\n`;
@@ -39,10 +39,7 @@ async function start(options: Omit<AdminReplicaOptions, 'files'> = {}) {
 }
 
 test('on a cluster, another replica follows a block and its exemption', async () => {
-  const cluster = await startClusterFixture({ hasReplicas: false });
-  onTestFinished(() => cluster[Symbol.asyncDispose]());
-  const addresses = cluster.nodes().map(({ address }) => address);
-  const env = { REDIS_TYPE: 'CLUSTER', REDIS_URL: addresses.join(), REDIS_TIMEOUT: '1m' };
+  const { env } = await startOwnCluster();
   const [first, second] = [await start({ env }), await start({ env })];
   await first.run('override set * *=eve --limit 0');
   await expect.poll(() => second.readLimits('eve')).toEqual(['blocked', 'blocked']);
@@ -76,8 +73,7 @@ test('a block and its exemption survive an outage that loses all data', async ()
 
 test('an exemption survives a failover that loses it, after which another replica writes', async () => {
   const [main, stale] = await Promise.all([startOwnRedis(), startOwnRedis()]);
-  const [mainClient, staleClient] = [new Redis(main.port), new Redis(stale.port)];
-  for (const client of [mainClient, staleClient]) onTestFinished(() => client.disconnect());
+  const [mainClient, staleClient] = [connectRedis(main.port), connectRedis(stale.port)];
   const copyOverrides = async (from: Redis, to: Redis) =>
     to.set('weir:overrides', (await from.get('weir:overrides')) ?? '');
   const replica = await start({ redisPort: main.port });

@@ -1,10 +1,10 @@
 /** Overrides of the domain `*`. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { formatRequest } from '../../support/replica-pair.ts';
+import { connectRedis } from './redis-access.ts';
 
 const REASON = ['--reason', 'abuse'];
 const BLOCK = ['--limit', '0', '--for', '24h'];
@@ -36,15 +36,9 @@ async function start(rules: Record<string, string>, redisPort?: number) {
   return { ...replica, send, override, list, readLimit };
 }
 
-function connect(port: number): Redis {
-  const redis = new Redis(port, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
-  return redis;
-}
-
 test('blocking a client on 500 listeners stores one small record', async () => {
   const { port } = await startOwnRedis();
-  const redis = connect(port);
+  const redis = connectRedis(port);
   const domains = Array.from({ length: 500 }, (_, n) => `listener-${n}`);
   const weir = await start(Object.fromEntries(domains.map((name) => [name, USER])), port);
   // Eleven clients did not fit in 0.7.0.
@@ -189,7 +183,7 @@ test('a block of an address warns if Envoy sends a wider network', async () => {
 
 test('100 overrides that have ended leave no more in Redis than 10, apart from the history', async () => {
   const { port } = await startOwnRedis();
-  const redis = connect(port);
+  const redis = connectRedis(port);
   const { override, list } = await start({ a: USER, b: USER }, port);
   const endOverrides = async (count: number) => {
     for (let n = 0; n < count; n += 2) {
@@ -212,7 +206,7 @@ test('the overrides that 0.7.0 stored open whole, and one command still clears a
   const { port } = await startOwnRedis();
   const stored = readFileSync(new URL('overrides-0.7.0.txt', import.meta.url), 'utf8').trim();
   const renewed = stored.replaceAll(/"untilMs":\d+/g, `"untilMs":${Date.now() + 3_600_000}`);
-  await connect(port).set('weir:overrides', renewed);
+  await connectRedis(port).set('weir:overrides', renewed);
   const { list, override, readLimit } = await start({ a: USER, b: USER, c: USER }, port);
   const others = ['a user: 3 times the limit', 'b user: 5/year', 'b user=ann: 7/year', 'c: closed'];
   await expect.poll(() => list()).toEqual(['a *=eve: 0', 'b *=eve: 0', 'c *=eve: 0', ...others]);

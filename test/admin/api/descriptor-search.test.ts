@@ -1,9 +1,10 @@
 /** Searches for descriptors, and warns about changes that no request can match. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { formatRequest } from '../../support/replica-pair.ts';
+import { callMethod } from './call-method.ts';
 
 const LIMIT = 'rate_limit: { unit: year, requests_per_unit: 5 }';
 const FILES = {
@@ -59,19 +60,10 @@ async function start(hasRedis = true, env = {}) {
   return {
     ...replica,
     send: (route: string, value: string) =>
-      replica.getClientResponse([
-        [
-          { key: 'route', value: route },
-          { key: 'masked_remote_address', value },
-        ],
-      ]),
+      replica.json(formatRequest('shop', `route=${route},masked_remote_address=${value}`)),
     find: async (search: string, domain = 'shop') => {
-      const response = await fetch(`${replica.url.replace('AdminS', 'RuleS')}FindDescriptors`, {
-        method: 'POST',
-        headers: { 'content-type': 'application/json' },
-        body: JSON.stringify({ domain, search }),
-      });
-      const { descriptors = [] } = (await response.json()) as { descriptors?: Found[] };
+      const { body } = await callMethod(replica.url, 'FindDescriptors', { domain, search });
+      const { descriptors = [] } = body as { descriptors?: Found[] };
       return descriptors.map(({ descriptor, assumedPrefixLength, counters = [] }) =>
         [descriptor, assumedPrefixLength && 'assumed', counters[0]?.used].filter(Boolean).join(' '),
       );
@@ -126,9 +118,7 @@ test.each([true, false])("takes each rule's mask from traffic (Redis: %s)", asyn
 });
 
 test('tries common masks if keys are hashed, and warns about a hash', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  writeFileSync(join(folder, 'key'), 'k'.repeat(32));
+  const folder = createLimitsDirectory({ key: 'k'.repeat(32) });
   const { find, send, warn } = await start(true, { VALUE_HASH_KEY_FILE: join(folder, 'key') });
   await send('login', '203.0.113.0/24');
   expect(await find('203.0.113.77')).toContain(`${LOGIN}=203.0.113.0/24 1`);

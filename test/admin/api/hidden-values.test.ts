@@ -1,10 +1,11 @@
 /** With VALUE_HASH_KEY_FILE, descriptor values never appear in Redis, CLI output or metrics. */
-import { mkdtempSync, writeFileSync } from 'node:fs';
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
 import { parseTestSettings } from '../../support/settings.ts';
+import { connectRedis } from './redis-access.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
@@ -14,11 +15,7 @@ descriptors:
 `,
 };
 
-function writeSecretFile(text: string): string {
-  const path = `${mkdtempSync('/tmp/weir-secret-')}/key`;
-  writeFileSync(path, text);
-  return path;
-}
+const writeSecretFile = (key: string): string => join(createLimitsDirectory({ key }), 'key');
 
 test('finds counters by value but displays only hashes', async () => {
   const { port: redisPort } = await startOwnRedis();
@@ -36,8 +33,7 @@ test('finds counters by value but displays only hashes', async () => {
   const [, , row] = await weir('counter', 'get', 'shop', 'user=ann');
   expect(row).toMatch(/^user +1\/day +2 /);
 
-  const redis = new Redis(redisPort, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
+  const redis = connectRedis(redisPort);
   const keys = (await redis.keys('*')).join(' ');
   expect(keys).toMatch(/4:shop,4:user=[\w-]{22}/);
   const top = await until(
@@ -60,8 +56,7 @@ test.each([
   const { port: redisPort } = await startOwnRedis();
   const env = hasKey ? { VALUE_HASH_KEY_FILE: writeSecretFile('0123456789abcdef') } : {};
   await startAdminReplica({ files: FILES, redisPort, env });
-  const redis = new Redis(redisPort, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
+  const redis = connectRedis(redisPort);
   const [key = ''] = await until(
     () => redis.keys('*limits:copy*'),
     (keys) => keys.length > 0,

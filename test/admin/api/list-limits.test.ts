@@ -2,11 +2,11 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createContextValues } from '@connectrpc/connect';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { createLimitsService } from '../../../src/admin/api/limits-service.ts';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import { buildLimitsFile, createLimitsDirectory } from '../../config/support.ts';
-import { ControlPlane } from '../../config/xds/control-plane.ts';
+import { startControlPlane } from '../../config/xds/control-plane.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
 import { callMethod } from './call-method.ts';
 
@@ -86,9 +86,7 @@ test('never returns an empty chunk at the end of a page', () => {
 });
 
 test('diffs limits from xDS against a directory', async () => {
-  const server = new ControlPlane();
-  await server.listen(0);
-  onTestFinished(() => server[Symbol.dispose]());
+  const server = await startControlPlane();
   const limit = { unit: RateLimitUnit.HOUR, requestsPerUnit: 5, name: 'each' };
   server.set([
     {

@@ -1,11 +1,11 @@
 /** Lockouts hit only clients that exceeded a limit, and operators can always find and lift them. */
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Redis } from 'ioredis';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
-import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
+import { callMethod } from './call-method.ts';
+import { connectRedis, startOwnCluster } from './redis-access.ts';
 import { awaitRereads } from './rereads.ts';
 
 type Replica = Awaited<ReturnType<typeof startReplica>>;
@@ -35,15 +35,9 @@ async function reload(replica: Replica, text: string, expected: string): Promise
 }
 
 async function startClusterPair(file: string) {
-  const redis = await startClusterFixture({ hasReplicas: false });
-  onTestFinished(() => redis[Symbol.asyncDispose]());
-  const REDIS_URL = redis
-    .nodes()
-    .map(({ address }) => address)
-    .join();
-  const start = () =>
-    startReplica(file, { env: { REDIS_TYPE: 'CLUSTER', REDIS_URL, REDIS_TIMEOUT: '1m' } });
-  return { a: await start(), b: await start(), redis };
+  const { cluster, env } = await startOwnCluster();
+  const start = () => startReplica(file, { env });
+  return { a: await start(), b: await start(), redis: cluster };
 }
 
 describe('a burst that another limit rejects starts no lockout', () => {
@@ -134,8 +128,7 @@ test.each([
 
 test("another replica's outdated count does not lock a client out again after a reset", async () => {
   const { a, b, redis } = await startReplicaPair(LIMITS, { LOCAL_LIMITER_REPLICAS: '1' });
-  const control = new Redis(redis.port);
-  onTestFinished(() => control.disconnect());
+  const control = connectRedis(redis.port);
   await b.allowed('user=ann', 3);
   await a.allowed('user=ann', 1);
   // Without the announcement, b keeps its count.
@@ -169,8 +162,7 @@ test.each([
 
 test('lifts share one announcement, and warn if it cannot be written', async () => {
   const { a, redis } = await startReplicaPair(LIMITS);
-  const control = new Redis(redis.port);
-  onTestFinished(() => control.disconnect());
+  const control = connectRedis(redis.port);
   const lockOutAndLift = async (): Promise<string> => {
     expect(await a.allowed('user=ann', 4)).toBe(3);
     return await run(a, 'lockout lift shop user=ann --reset');
@@ -318,16 +310,11 @@ test('invalid and impossible requests fail with advice', async () => {
     ['lockout list shop', /^1\n.*KEY_FORMAT=reference.*Name one descriptor/],
   ] as const)
     expect(await run(a, command)).toMatch(error);
-  const post = { method: 'POST', headers: { 'content-type': 'application/json' } };
-  const body = JSON.stringify({ target: { domain: 'shop' }, by: 'ann', reason: 'test' });
-  const response = await fetch(a.url.replace('AdminService/', 'LockoutService/LiftLockouts'), {
-    ...post,
-    body,
-  });
-  expect(await response.text()).toContain('set either target.entries for one client, or all');
+  const lift = { target: { domain: 'shop' }, by: 'ann', reason: 'test' };
+  const { body } = await callMethod(a.url, 'LiftLockouts', lift);
+  expect(body.message).toContain('set either target.entries for one client, or all');
   expect(await listLockouts(a, 'user=ann')).toEqual(['user=ann user']);
-  const control = new Redis(redis.port);
-  onTestFinished(() => control.disconnect());
+  const control = connectRedis(redis.port);
   await control.config('SET', 'maxmemory', '1');
   expect(await run(a, 'lockout lift shop user=ann --reset')).toMatch(
     /^1\n.*may not have been lifted/,

@@ -1,11 +1,11 @@
 /** Overrides on in-process replicas, through the CLI, the API and Redis. */
 import { createServer } from 'node:http';
-import { Redis } from 'ioredis';
-import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { formatHead, sendRaw } from '../../support/clients/raw-http.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { callMethod } from './call-method.ts';
+import { connectRedis } from './redis-access.ts';
 
 const LIMITS = `domain: shop
 descriptors:
@@ -22,32 +22,24 @@ const AUTHOR_ARGS = ['--by', 'ann', '--reason', 'ticket 4711'];
 const UNTIL_LINE = expect.stringMatching(/^until 20.+Z$/);
 const KEY = 'weir:overrides';
 
-let log: string[];
-beforeEach(() => {
-  log = [];
-  const write = (line: unknown): boolean => log.push(String(line)) > 0;
-  const stderr = vi.spyOn(process.stderr, 'write').mockImplementation(write);
-  onTestFinished(() => stderr.mockRestore());
-});
-
 /** Returns the exit code and output lines of `weir override`. */
 const weirOverride = (env: Record<string, string>, args: readonly string[]) =>
   runAdminCli(env, ['override', ...args]);
 
 async function startReplica(redisPort?: number) {
   const replica = await startAdminReplica({ files: { 'shop.yaml': LIMITS }, redisPort });
-  return {
-    ...replica,
-    override: (...args: string[]) => replica.weir('override', ...args),
-  };
+  return { ...replica, override: (...args: string[]) => replica.weir('override', ...args) };
 }
 
 test('restores overrides that Redis lost, and reports invalid stored data', async () => {
+  const log: string[] = [];
+  const write = (line: unknown): boolean => log.push(String(line)) > 0;
+  const stderr = vi.spyOn(process.stderr, 'write').mockImplementation(write);
+  onTestFinished(() => stderr.mockRestore());
   const { port } = await startOwnRedis();
   const replica = await startReplica(port);
   await replica.override('set', 'shop', '--mode', 'closed', ...AUTHOR_ARGS);
-  const redis = new Redis(port, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
+  const redis = connectRedis(port);
   await redis.del(KEY);
   await expect.poll(async () => (await redis.get(KEY)) ?? '').toContain('closed');
   await redis.set(KEY, 'nonsense');

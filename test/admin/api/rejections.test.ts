@@ -1,12 +1,12 @@
 /** `weir explain` and `weir customer get` begin with the recent rejections of all replicas. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
-import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
+import { startOwnCluster } from './redis-access.ts';
 
 const LIMITS = `domain: shop
 customer_key: customer
@@ -72,15 +72,8 @@ test('adds up two replicas across a reload, and admits an outage', async () => {
 });
 
 test('asks the other replica through a Redis Cluster, with hashed values', async () => {
-  const cluster = await startClusterFixture({ hasReplicas: false });
-  onTestFinished(() => cluster[Symbol.asyncDispose]());
   const env = {
-    REDIS_TYPE: 'CLUSTER',
-    REDIS_URL: cluster
-      .nodes()
-      .map(({ address }) => address)
-      .join(),
-    REDIS_TIMEOUT: '1m',
+    ...(await startOwnCluster()).env,
     VALUE_HASH_KEY_FILE: join(createLimitsDirectory({ key: '0123456789abcdef' }), 'key'),
   };
   const [a, b] = await Promise.all([startReplica(LIMITS, { env }), startReplica(LIMITS, { env })]);

@@ -1,8 +1,8 @@
 /** A reset through one replica must reach everything that another replica remembers. */
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
+import { connectRedis } from './redis-access.ts';
 import { awaitRereads } from './rereads.ts';
 
 const DAILY = 'unit: day, requests_per_unit: 10';
@@ -42,8 +42,7 @@ test('a lift resets the count of a replica that never saw the lockout', async ()
 
 test('a burst of credits elsewhere keeps the counts of a domain in mode local', async () => {
   const { a, b, redis } = await startReplicaPair(LIMITS);
-  const control = new Redis(redis.port);
-  onTestFinished(() => control.disconnect());
+  const control = connectRedis(redis.port);
   await awaitRereads(() =>
     a.weir('override', 'set', 'shop', '--mode', 'local', '--reason', 'test'),
   );
@@ -75,8 +74,7 @@ test.each([
 ])('a reset that cannot be announced %s', async (_, env, expected) => {
   const redisPort = (await startOwnRedis()).port;
   const replica = await startReplica(LIMITS, { redisPort, env });
-  const control = new Redis(redisPort);
-  onTestFinished(() => control.disconnect());
+  const control = connectRedis(redisPort);
   await replica.allowed('user=ann', 1);
   await control.set('weir:overrides', 'text');
   expect(

@@ -1,11 +1,10 @@
 /** Which callers the HTTP ports accept: by source address, proxy headers, Host header and token. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { isHostAllowed } from '../../../src/admin/http/caller-checks.ts';
 import { AdminService } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
 import { readSettings } from '../../../src/settings/read-settings.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
 import { formatHead, parseStatus, sendRaw } from '../../support/clients/raw-http.ts';
 import { freePort } from '../../support/free-ports.ts';
@@ -56,10 +55,8 @@ test.each([
 });
 
 test('every method needs a token, and a read-only token cannot call one that changes state', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'weir-tokens-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
   const token = 'r'.repeat(16);
-  writeFileSync(join(directory, 'tokens'), `eve read ${token}`);
+  const directory = createLimitsDirectory({ tokens: `eve read ${token}` });
   const env = { ADMIN_TOKEN_FILE: join(directory, 'tokens') };
   const { url } = await startAdminReplica({ files: FILES, env });
   const denied: string[] = [];

@@ -67,14 +67,11 @@ describe('the debug port', () => {
     ]);
   });
 
-  it('lists the active rules, one per line', async () => {
+  it('lists the active rules, one per line, and nothing if there are none', async () => {
+    expect(await getText('/rlconfig')).toBe('');
     const line = 'd.k: unit=MINUTE requests_per_unit=5, shadow_mode: false, quota_mode: false';
     listRuleLines = () => [line, line];
     expect(await getText('/rlconfig')).toBe(`${line}\n${line}\n`);
-  });
-
-  it('returns an empty page when there are no rules', async () => {
-    expect(await getText('/rlconfig')).toBe('');
   });
 
   it('lists the stats, one per line', async () => {

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
-import { afterEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { BodyMemory } from '../../../src/admin/http/body-memory.ts';
 import {
   DEFAULT_HTTP_LIMITS,
@@ -18,19 +18,16 @@ import { expectFasterThan } from '../../support/timing.ts';
 
 const ADDRESS: HttpAddress = { name: 'HTTP', host: '127.0.0.1', port: 0, setting: 'PORT' };
 
+const TEXT = 'text/plain; charset=utf-8';
 const logged: string[] = [];
-const listeners: HttpListener[] = [];
 const log = (message: string, error: unknown): void => {
   logged.push(`${message}: ${error instanceof Error ? error.message : String(error)}`);
 };
 
-afterEach(async () => {
-  logged.length = 0;
-  await Promise.all(listeners.splice(0).map((listener) => listener.close(0)));
-});
+beforeEach(() => void logged.splice(0));
 
 async function startListener(listener: HttpListener): Promise<number> {
-  listeners.push(listener);
+  onTestFinished(() => listener.close(0));
   return await listener.listen();
 }
 
@@ -67,24 +64,24 @@ describe('/healthcheck', () => {
   it('returns 200 OK while serving, and otherwise 500 with an empty body', async () => {
     let isHealthy = true;
     const base = await serve({ isHealthy: () => isHealthy });
-    expect(await read(`${base}/healthcheck`)).toEqual([200, 'text/plain; charset=utf-8', 'OK']);
+    expect(await read(`${base}/healthcheck`)).toEqual([200, TEXT, 'OK']);
     isHealthy = false;
-    expect(await read(`${base}/healthcheck?x=1`)).toEqual([500, 'text/plain; charset=utf-8', '']);
+    expect(await read(`${base}/healthcheck?x=1`)).toEqual([500, TEXT, '']);
   });
 });
 
 it('/livez returns 200 even when the service is unhealthy', async () => {
   const base = await serve({ isHealthy: () => false });
-  expect(await read(`${base}/livez`)).toEqual([200, 'text/plain; charset=utf-8', 'OK']);
+  expect(await read(`${base}/livez`)).toEqual([200, TEXT, 'OK']);
 });
 
 describe('/ready', () => {
   it('returns 200 OK, or 500 with the reason', async () => {
     let reason: string | null = null;
     const base = await serve({ isHealthy: () => true, whyNotReady: () => reason });
-    expect(await read(`${base}/ready`)).toEqual([200, 'text/plain; charset=utf-8', 'OK']);
+    expect(await read(`${base}/ready`)).toEqual([200, TEXT, 'OK']);
     reason = 'draining';
-    expect(await read(`${base}/ready`)).toEqual([500, 'text/plain; charset=utf-8', 'draining\n']);
+    expect(await read(`${base}/ready`)).toEqual([500, TEXT, 'draining\n']);
     expect((await read(`${base}/healthcheck`))[0]).toBe(200);
   });
 
@@ -133,7 +130,7 @@ describe('/json', () => {
     expect((await post(100))[0]).toBe(200);
     expect(await post(101)).toEqual([
       413,
-      'text/plain; charset=utf-8',
+      TEXT,
       'request body is too large: the maximum is 100 bytes (REQUEST_MESSAGE_BYTES_MAX)\n',
     ]);
   });
@@ -143,11 +140,7 @@ describe('/json', () => {
     const base = await serve({
       json: () => (isBroken ? Promise.reject(new Error('bug')) : Promise.resolve(OK_RESULT)),
     });
-    expect(await read(`${base}/json`)).toEqual([
-      500,
-      'text/plain; charset=utf-8',
-      'Internal Server Error\n',
-    ]);
+    expect(await read(`${base}/json`)).toEqual([500, TEXT, 'Internal Server Error\n']);
     expect(logged).toEqual(['HTTP: /json failed: bug']);
     isBroken = false;
     expect((await read(`${base}/json`))[0]).toBe(200);
@@ -222,11 +215,7 @@ describe('an HTTP server', () => {
   it('returns 404 for other paths', async () => {
     const base = await serve();
     for (const path of ['/', '/JSON', '/json/', '/healthcheck/x']) {
-      expect(await read(base + path)).toEqual([
-        404,
-        'text/plain; charset=utf-8',
-        '404 page not found\n',
-      ]);
+      expect(await read(base + path)).toEqual([404, TEXT, '404 page not found\n']);
     }
   });
 
@@ -273,20 +262,19 @@ describe('an HTTP server', () => {
 });
 
 describe('closing', () => {
-  const createBlockingHandler = (): { handler: RouteHandler; received: Promise<() => void> } => {
-    const { promise, resolve } = Promise.withResolvers<() => void>();
+  /** `received` resolves with a function that lets the handler respond. */
+  const startBlockingListener = async () => {
+    const { promise: received, resolve } = Promise.withResolvers<() => void>();
     const handler: RouteHandler = async (_request, response) => {
       await new Promise<void>((release) => resolve(release));
       sendText(response, 200, 'late');
     };
-    return { handler, received: promise };
+    const listener = new HttpListener({ address: ADDRESS, routes: new Map([['/', handler]]), log });
+    return { listener, received, base: `http://127.0.0.1:${await startListener(listener)}` };
   };
 
   it('finishes a response in flight and refuses new connections', async () => {
-    const { handler, received } = createBlockingHandler();
-    const routes = new Map([['/', handler]]);
-    const listener = new HttpListener({ address: ADDRESS, routes, log });
-    const base = `http://127.0.0.1:${await startListener(listener)}`;
+    const { listener, received, base } = await startBlockingListener();
     const result = read(base);
     const release = await received;
     const closed = listener.close(600_000);
@@ -298,10 +286,8 @@ describe('closing', () => {
   });
 
   it('closes connections that outlast the grace period', async () => {
-    const { handler, received } = createBlockingHandler();
-    const routes = new Map([['/', handler]]);
-    const listener = new HttpListener({ address: ADDRESS, routes, log });
-    const result = read(`http://127.0.0.1:${await startListener(listener)}`).catch(() => 'cut');
+    const { listener, received, base } = await startBlockingListener();
+    const result = read(base).catch(() => 'cut');
     await received;
     await listener.close(10);
     expect(await result).toBe('cut');

@@ -2,13 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { Agent, get } from 'node:https';
 import { connect, type Socket } from 'node:net';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { BodyMemory } from '../../../src/admin/http/body-memory.ts';
-import {
-  DEFAULT_HTTP_LIMITS,
-  type HttpLimits,
-  type HttpListener,
-} from '../../../src/admin/http/http-listener.ts';
+import { DEFAULT_HTTP_LIMITS, type HttpLimits } from '../../../src/admin/http/http-listener.ts';
 import { createHttpServer, type HttpServerOptions } from '../../../src/admin/http/http-server.ts';
 import type { HttpResult } from '../../../src/admin/replica/replica.ts';
 
@@ -20,21 +16,7 @@ const OK_RESULT: HttpResult = {
 };
 const BLOCK = 16_384;
 
-const cleanups: (() => Promise<void> | void)[] = [];
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0)) await cleanup();
-});
-
-interface Port {
-  readonly listener: HttpListener;
-  readonly bodies: BodyMemory;
-  readonly port: number;
-}
-
-async function serve(
-  limits: Partial<HttpLimits>,
-  options: Partial<HttpServerOptions> = {},
-): Promise<Port> {
+async function serve(limits: Partial<HttpLimits>, options: Partial<HttpServerOptions> = {}) {
   const bodies = new BodyMemory({ bodyBytesMax: 10 * BLOCK, totalBytesMax: 8 * BLOCK });
   const listener = createHttpServer({
     address: { name: 'HTTP', host: '', port: 0, setting: 'PORT' },
@@ -49,7 +31,7 @@ async function serve(
     ...options,
   });
   const port = await listener.listen();
-  cleanups.push(() => listener.close(0));
+  onTestFinished(() => listener.close(0));
   return { listener, bodies, port };
 }
 
@@ -62,7 +44,7 @@ class Client {
   /** `from` is the loopback source address. */
   constructor(port: number, from = '127.0.0.1') {
     this.socket = connect({ port, host: '127.0.0.1', localAddress: from });
-    cleanups.push(() => void this.socket.destroy());
+    onTestFinished(() => void this.socket.destroy());
     this.socket.on('error', () => {});
     this.socket.on('data', (chunk) => {
       this.text += chunk.toString('latin1');
@@ -114,7 +96,7 @@ describe('at the connection limit, a new connection', () => {
     const tls = { cert: readPem('server'), key: readPem('server.key') };
     const { listener, port } = await serve({ connectionsMax: 2 }, { tls });
     const agent = new Agent({ keepAlive: true, maxSockets: 1, rejectUnauthorized: false });
-    cleanups.push(() => agent.destroy());
+    onTestFinished(() => agent.destroy());
     const request = (): Promise<Socket> =>
       new Promise((resolve, reject) => {
         get({ port, host: '127.0.0.1', path: '/livez', agent }, (response) => {

@@ -6,6 +6,7 @@
 import { create, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { anyPack } from '@bufbuild/protobuf/wkt';
 import { Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
+import { onTestFinished } from 'vitest';
 import { LIMITS_TYPE } from '../../../src/config/xds/exchange.ts';
 import {
   type DiscoveryRequest,
@@ -105,4 +106,12 @@ export class ControlPlane {
     const response = { versionInfo: version, nonce, resources, typeUrl: LIMITS_TYPE };
     stream.write(toBinary(DiscoveryResponseSchema, create(DiscoveryResponseSchema, response)));
   }
+}
+
+/** Starts a control plane that stops when the test finishes. */
+export async function startControlPlane(port = 0): Promise<ControlPlane> {
+  const server = new ControlPlane();
+  await server.listen(port);
+  onTestFinished(() => server[Symbol.dispose]());
+  return server;
 }

@@ -1,4 +1,5 @@
 /** The service with an incremental xDS control plane. */
+import { promisify } from 'node:util';
 import { fromBinary } from '@bufbuild/protobuf';
 import { Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
@@ -42,12 +43,8 @@ test('CONFIG_TYPE=GRPC_XDS_DELTA requests incremental updates and applies them',
     });
   };
   server.addService({ stream: method }, { stream });
-  const port = await new Promise<number>((resolve, reject) => {
-    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) => {
-      if (error === null) resolve(bound);
-      else reject(error);
-    });
-  });
+  const bind = promisify(server.bindAsync.bind(server));
+  const port = await bind('127.0.0.1:0', ServerCredentials.createInsecure());
   await using service = await startService({
     env: { CONFIG_TYPE: 'GRPC_XDS_DELTA', CONFIG_GRPC_XDS_SERVER_URL: `127.0.0.1:${port}` },
   });

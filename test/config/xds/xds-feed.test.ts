@@ -3,7 +3,7 @@ import { createServer } from 'node:net';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { XdsFeed } from '../../../src/config/xds/xds-feed.ts';
 import { EVENT_MS_MAX } from '../../support/waiting.ts';
-import { ControlPlane } from './control-plane.ts';
+import { startControlPlane } from './control-plane.ts';
 
 /** Sockets still run in real time. */
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date'] }));
@@ -36,15 +36,8 @@ async function startFeed(port: number, needsDomain = false) {
   return { feed, connected: connected.promise, onDisconnected, changed };
 }
 
-async function startSilentServer(): Promise<number> {
-  const server = new ControlPlane();
-  await server.listen();
-  onTestFinished(() => server[Symbol.dispose]());
-  return server.port;
-}
-
 test('is initialized after 15 s of silence on an open stream', async () => {
-  const { feed, connected } = await startFeed(await startSilentServer());
+  const { feed, connected } = await startFeed((await startControlPlane()).port);
   await connected;
   await vi.advanceTimersByTimeAsync(14_999);
   expect(feed.isInitialized).toBe(false);
@@ -53,7 +46,7 @@ test('is initialized after 15 s of silence on an open stream', async () => {
 });
 
 test('is not initialized by silence with HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED', async () => {
-  const { feed, connected } = await startFeed(await startSilentServer(), true);
+  const { feed, connected } = await startFeed((await startControlPlane()).port, true);
   await connected;
   await vi.advanceTimersByTimeAsync(15_000);
   expect(feed.isInitialized).toBe(false);
@@ -74,8 +67,7 @@ test('is not initialized by a server that never completes the handshake', async 
 });
 
 test('keeps the rules for as long as the control plane is unavailable', async () => {
-  const server = new ControlPlane();
-  await server.listen();
+  const server = await startControlPlane();
   server.set([{ name: 'shop', domain: 'shop' }]);
   const { feed, onDisconnected, changed } = await startFeed(server.port);
   await vi.waitFor(() => expect(changed).toHaveBeenCalledOnce(), EVENT_MS_MAX);
@@ -91,9 +83,7 @@ test('keeps the rules for as long as the control plane is unavailable', async ()
 });
 
 test('keeps a response that arrives while the load of an earlier one is failing', async () => {
-  const server = new ControlPlane();
-  await server.listen();
-  onTestFinished(() => server[Symbol.dispose]());
+  const server = await startControlPlane();
   server.set([{ name: 'shop', domain: 'shop' }]);
   const { feed, changed } = await startFeed(server.port);
   await vi.waitFor(() => expect(changed).toHaveBeenCalledOnce(), EVENT_MS_MAX);

@@ -1,6 +1,5 @@
 /** The service with a state-of-the-world xDS control plane. */
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
@@ -14,7 +13,8 @@ import {
   type ServiceOptions,
   spawnService,
 } from '../../support/service.ts';
-import { ControlPlane, type Resource } from './control-plane.ts';
+import { createLimitsDirectory } from '../support.ts';
+import { type ControlPlane, type Resource, startControlPlane } from './control-plane.ts';
 
 const rule = (key: string, requestsPerUnit: number, unit: RateLimitUnit = RateLimitUnit.YEAR) => ({
   key,
@@ -25,13 +25,6 @@ const domain = (name: string, ...descriptors: NonNullable<Resource['descriptors'
   domain: name,
   descriptors,
 });
-
-async function startServer(port = 0): Promise<ControlPlane> {
-  const server = new ControlPlane();
-  await server.listen(port);
-  onTestFinished(() => server[Symbol.dispose]());
-  return server;
-}
 
 function createOptions(server: ControlPlane, env = {}): ServiceOptions {
   return {
@@ -78,7 +71,7 @@ function fetchHealth({ ports }: BaseService): Promise<number[]> {
 }
 
 test('adds, changes and removes rules, and isolates invalid ones', async () => {
-  const server = await startServer();
+  const server = await startControlPlane();
   // Otherwise, the first-response timeout could expire on a slow machine.
   const env = { HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: 'true' };
   await using service = await startInProcessService(createOptions(server, env));
@@ -114,14 +107,14 @@ test('adds, changes and removes rules, and isolates invalid ones', async () => {
 
 test('logs that there are no limits if the control plane was never reached', async () => {
   const url = `127.0.0.1:${await freePort()}`;
-  const service = await startWeir(await startServer(), { CONFIG_GRPC_XDS_SERVER_URL: url });
+  const service = await startWeir(await startControlPlane(), { CONFIG_GRPC_XDS_SERVER_URL: url });
   await expect
     .poll(() => service.child.output)
     .toContain('the xDS control plane is unreachable: no limits are loaded yet');
 });
 
 test('keeps the rules during a control plane outage and applies updates afterwards', async () => {
-  const server = await startServer();
+  const server = await startControlPlane();
   server.set([domain('shop', rule('user', 3))], 7);
   const service = await startWeir(server);
   await expect.poll(() => fetchLimit(service, 'shop', 'user')).toBe(3);
@@ -130,7 +123,7 @@ test('keeps the rules during a control plane outage and applies updates afterwar
     .poll(() => service.child.output)
     .toContain('unreachable: keeping the previous limits');
   expect(await fetchLimit(service, 'shop', 'user')).toBe(3);
-  const restarted = await startServer(server.port);
+  const restarted = await startControlPlane(server.port);
   restarted.set([domain('shop', rule('user', 6))], 7);
   await expect.poll(() => fetchLimit(service, 'shop', 'user')).toBe(6);
   restarted.endStreams();
@@ -139,10 +132,8 @@ test('keeps the rules during a control plane outage and applies updates afterwar
 });
 
 test('starts from the snapshot if the control plane is unavailable', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-xds-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const env = { XDS_SNAPSHOT_FILE: join(folder, 'limits') };
-  const server = await startServer();
+  const env = { XDS_SNAPSHOT_FILE: join(createLimitsDirectory(), 'limits') };
+  const server = await startControlPlane();
   server.set([domain('shop', rule('user', 3))]);
   const first = await startInProcessService(createOptions(server, env));
   await expect.poll(() => fetchLimit(first, 'shop', 'user')).toBe(3);
@@ -155,11 +146,8 @@ test('starts from the snapshot if the control plane is unavailable', async () =>
 });
 
 test('recovers from a corrupt snapshot and an undecodable response', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-xds-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const XDS_SNAPSHOT_FILE = join(folder, 'limits');
-  writeFileSync(XDS_SNAPSHOT_FILE, Uint8Array.of(0xff));
-  const server = await startServer();
+  const XDS_SNAPSHOT_FILE = join(createLimitsDirectory({ limits: Uint8Array.of(0xff) }), 'limits');
+  const server = await startControlPlane();
   const service = await startWeir(server, { XDS_SNAPSHOT_FILE });
   expect(service.child.output).toContain('cannot read the xDS snapshot');
   server.set([domain('shop', rule('user', 3))]);

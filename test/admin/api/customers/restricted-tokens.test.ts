@@ -9,32 +9,27 @@ import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { until } from '../../../support/waiting.ts';
 import { AUTHOR, SHOP, startShop } from './support.ts';
 
-const [ROOT, SHOP_ONLY, TWO] = ['root', 'shop', 'two'].map((name) => name.padEnd(16, '0')) as [
-  string,
-  string,
-  string,
-];
+const ROOT = 'root'.padEnd(16, '0');
+const SHOP_ONLY = 'shop'.padEnd(16, '0');
+const TWO = 'two'.padEnd(16, '0');
 const SECRET = SHOP.replace('shop', 'secret');
 
-test('every method confines a restricted token to its domains', async () => {
-  const tokens = `root change ${ROOT}\nann change ${SHOP_ONLY} domains=shop\neve read ${TWO} domains=shop,gone\n`;
-  const { call, check, directory } = await startShop({
-    files: { 'shop.yaml': SHOP, 'secret.yaml': SECRET },
+const startWithTokens = async (tokens: string, secretLimits: string) =>
+  startShop({
+    files: { 'shop.yaml': SHOP, 'secret.yaml': secretLimits },
     redisPort: (await startOwnRedis()).port,
     env: { ADMIN_TOKEN_FILE: join(createLimitsDirectory({ tokens }), 'tokens') },
   });
+
+test('every method confines a restricted token to its domains', async () => {
+  const tokens = `root change ${ROOT}\nann change ${SHOP_ONLY} domains=shop\neve read ${TWO} domains=shop,gone\n`;
+  const { call, check, directory } = await startWithTokens(tokens, SECRET);
   for (const domain of ['shop', 'secret']) {
     const descriptor = `customer=${domain}`;
-    await call(
-      'UpdateCustomer',
-      { domain, descriptor, change: { blocked: true }, ...AUTHOR },
-      ROOT,
-    );
-    await call(
-      'SetOverride',
-      { override: { target: { domain }, mode: 'local', ...AUTHOR }, lasts: '3600s' },
-      ROOT,
-    );
+    const block = { domain, descriptor, change: { blocked: true }, ...AUTHOR };
+    await call('UpdateCustomer', block, ROOT);
+    const override = { target: { domain }, mode: 'local', ...AUTHOR };
+    await call('SetOverride', { override, lasts: '3600s' }, ROOT);
   }
   const { importId } = await call('BeginImport', { domain: 'secret', ...AUTHOR }, ROOT);
   writeFileSync(join(directory, 'secret.yaml'), `${SECRET}unknown_secret_key: 1\n`);
@@ -139,11 +134,7 @@ test.each([
 test('a restricted token sees an override of every domain only if its domains have the target', async () => {
   const tokens = `root change ${ROOT}\nann change ${SHOP_ONLY} domains=shop\n`;
   const secret = `domain: secret\ndescriptors: [{ key: secret, rate_limit: { unit: day, requests_per_unit: 1 } }]`;
-  const { call } = await startShop({
-    files: { 'shop.yaml': SHOP, 'secret.yaml': secret },
-    redisPort: (await startOwnRedis()).port,
-    env: { ADMIN_TOKEN_FILE: join(createLimitsDirectory({ tokens }), 'tokens') },
-  });
+  const { call } = await startWithTokens(tokens, secret);
   for (const target of [
     { rule: 'secret' },
     { entries: [{ key: 'secret', value: 'bob' }] },
