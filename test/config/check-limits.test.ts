@@ -20,6 +20,9 @@ function listProblems(texts: Texts, merge: boolean): string[] {
   return outcomes.flatMap(({ problems }) => problems.map(formatProblem));
 }
 
+const formatDuplicate = (file: string, other: string): string =>
+  `${file}:1:9 domain duplicate domain 'x' in config file: also defined in ${other}. Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup`;
+
 describe('two files for one domain', () => {
   const DUPLICATES = {
     a: buildLimitsFile('x', 'k'),
@@ -29,8 +32,8 @@ describe('two files for one domain', () => {
 
   test('both get an error, and the first is marked for use at startup', () => {
     expect(listProblems(DUPLICATES, false)).toEqual([
-      "a:1:9 domain duplicate domain 'x' in config file: also defined in b. Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup",
-      "b:1:9 domain duplicate domain 'x' in config file: also defined in a. Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup",
+      formatDuplicate('a', 'b'),
+      formatDuplicate('b', 'a'),
     ]);
     expect(
       check(DUPLICATES, false).outcomes.map(({ isValid, isFirstDuplicate }) => [
@@ -50,9 +53,9 @@ describe('two files for one domain', () => {
 
   test('conflict even if one has other errors', () => {
     expect(listProblems({ a: 'domain: x\nfoo: 1\n', b: buildLimitsFile('x') }, false)).toEqual([
-      "a:1:9 domain duplicate domain 'x' in config file: also defined in b. Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup",
+      formatDuplicate('a', 'b'),
       "a:2:1 foo config error, unknown key 'foo'",
-      "b:1:9 domain duplicate domain 'x' in config file: also defined in a. Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup",
+      formatDuplicate('b', 'a'),
     ]);
   });
 });
@@ -82,12 +85,8 @@ describe('merged files', () => {
   });
 
   test('may have no descriptors', () => {
-    expect(
-      listProblems(
-        { a: buildLimitsFile('x'), b: 'domain: x\n', c: buildLimitsFile('x', 'k') },
-        true,
-      ),
-    ).toEqual([]);
+    const texts = { a: buildLimitsFile('x'), b: 'domain: x\n', c: buildLimitsFile('x', 'k') };
+    expect(listProblems(texts, true)).toEqual([]);
   });
 });
 
@@ -120,11 +119,8 @@ describe('files that were valid in the last load', () => {
   const known = new Map([['a', { fingerprint: fingerprint(text), domain: 'x' }]]);
 
   test('are not parsed again if unchanged', () => {
-    const { outcomes } = check(
-      { a: text },
-      false,
-      new Map([['a', { ...known.get('a'), domain: 'z' } as KnownFile]]),
-    );
+    const renamed = new Map([['a', { fingerprint: fingerprint(text), domain: 'z' }]]);
+    const { outcomes } = check({ a: text }, false, renamed);
     expect(outcomes[0]).toMatchObject({ isValid: true, domains: ['z'], problems: [] });
   });
 
@@ -143,9 +139,7 @@ describe('files that were valid in the last load', () => {
 
   test('still conflict with other files', () => {
     const { outcomes } = check({ '0': text, a: text }, false, known);
-    expect(outcomes[1]?.problems.map(formatProblem)).toEqual([
-      "a:1:9 domain duplicate domain 'x' in config file: also defined in 0. Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup",
-    ]);
+    expect(outcomes[1]?.problems.map(formatProblem)).toEqual([formatDuplicate('a', '0')]);
   });
 
   test('are parsed on demand', () => {

@@ -118,7 +118,6 @@ descriptors:
       '2:1 error loading config file: yaml: control characters are not allowed',
     ],
   ])('rejects invalid YAML: %j', (text, problem) => {
-    expect(listProblems(text)[0]).toMatch(problem);
     expect(listProblems(text)[0]).toBe(problem);
   });
 

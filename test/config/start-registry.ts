@@ -3,12 +3,11 @@ import { onTestFinished } from 'vitest';
 import { formatProblem } from '../../src/config/problem.ts';
 import { createDirectoryFeed } from '../../src/config/reload/limits-feed.ts';
 import { type LoadStats, RuleRegistry } from '../../src/config/reload/rule-registry.ts';
-import { RuleStats } from '../../src/core/counting/rule-stats.ts';
-import { createExactKeyFormat } from '../../src/core/rules/key-format.ts';
+import type { RuleStats } from '../../src/core/counting/rule-stats.ts';
 import { HITS_UNSET } from '../../src/core/rules/request.ts';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
-import { EPOCH_CALENDAR } from '../../src/core/rules/window.ts';
 import { Check } from '../../src/core/verdict/check.ts';
+import { compileOptions } from './build-limits-file.ts';
 
 /** What the listener received for one load. */
 export interface Load {
@@ -31,7 +30,6 @@ export interface TestRegistry {
 
 export interface RegistryOptions {
   readonly merge?: boolean;
-  readonly ignoreDotFiles?: boolean;
   readonly watchRoot?: string;
   readonly bindStats?: () => RuleStats;
   readonly delayedMs?: number;
@@ -53,18 +51,11 @@ export async function startRegistry(
   const registry = new RuleRegistry({
     ...(delayedMs === undefined ? {} : { delayedMs }),
     feed: createDirectoryFeed({
-      directory: { path, ignoreDotFiles: options.ignoreDotFiles ?? false },
+      directory: { path, ignoreDotFiles: false },
       watchRoot: options.watchRoot ?? null,
     }),
     merge: options.merge ?? false,
-    compile: {
-      keyFormat: createExactKeyFormat(''),
-      calendar: EPOCH_CALENDAR,
-      nearLimitRatio: 0.8,
-      bindStats: options.bindStats ?? (() => new RuleStats()),
-      failureMode: 'error',
-      bindCallerSuppliedStats: () => new RuleStats(),
-    },
+    compile: { ...compileOptions, bindStats: options.bindStats ?? compileOptions.bindStats },
     listener: {
       loaded: (set, stats) => record('loaded', { set, stats, errors: [], kept: [], broken: [] }),
       rejected: (problems, { kept, broken }) => {

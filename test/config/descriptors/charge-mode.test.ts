@@ -7,11 +7,8 @@ import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { formatProblem, isError } from '../../../src/config/problem.ts';
 import { compileDomain } from '../../../src/config/reload/compile-domain.ts';
 import { ParserClient } from '../../../src/config/reload/parse-worker.ts';
+import { listProblems } from '../parse-text.ts';
 import { buildLimitsFile, compileOptions, createLimitsDirectory } from '../support.ts';
-
-function listProblems(text: string): string[] {
-  return parseLimits('f', text).problems.map(formatProblem);
-}
 
 const CHOICES = 'charge must be all or all_or_nothing';
 
@@ -47,7 +44,7 @@ describe('top-level charge', () => {
   ])('rejects %j with one error at its position', (written, shown) => {
     const text = `domain: d\ncharge: ${written}\n`;
     const errors = listProblems(text).filter((line) => !line.includes("unknown key 'all'"));
-    expect(errors).toEqual([`f:2:9 charge ${CHOICES}, not ${shown}`]);
+    expect(errors).toEqual([`2:9 charge ${CHOICES}, not ${shown}`]);
     const { config, charge, problems } = parseLimits('f', text);
     expect([config, charge]).toEqual([null, null]);
     expect(problems.at(-1)?.reference).toBe(`${CHOICES}, not ${shown}`);
@@ -56,7 +53,7 @@ describe('top-level charge', () => {
   test('warns that all_or_nothing has no effect in a descriptor', () => {
     const text = `domain: d\ndescriptors:\n  - key: k\n    charge: all_or_nothing\n`;
     expect(listProblems(text)).toEqual([
-      "f:4:13 descriptors[0].charge warning: 'charge' has no effect here: it belongs in the top level of the file",
+      "4:13 descriptors[0].charge warning: 'charge' has no effect here: it belongs in the top level of the file",
     ]);
     expect(parseLimits('f', text).charge).toBeNull();
   });

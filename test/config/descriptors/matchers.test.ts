@@ -14,6 +14,11 @@ function listProblems(...descriptors: string[]): string[] {
   return problems.map((problem) => formatProblem(problem).slice(2));
 }
 
+function expectProblems(fields: string, problems: string[]): void {
+  const found = listProblems(`key: k, ${fields}`);
+  expect(found.map((line) => line.replace(/^3:\d+ descriptors\[0\]\./, ''))).toEqual(problems);
+}
+
 describe('values', () => {
   test.each([
     ['values: [a, 1, yes]', []],
@@ -38,12 +43,7 @@ describe('values', () => {
       'value: b, values: [a]',
       ['values a descriptor can have only one of value, values and cidr: remove the others'],
     ],
-  ])('%s', (fields, problems) => {
-    const found = listProblems(`key: k, ${fields}`);
-    expect(found.map((problem) => problem.replace(/^3:\d+ descriptors\[0\]\./, ''))).toEqual(
-      problems,
-    );
-  });
+  ])('%s', expectProblems);
 
   test('cannot be combined with a wildcard key', () => {
     expect(listProblems("key: 'k*', values: [a]")).toEqual([
@@ -103,12 +103,7 @@ describe('cidr', () => {
       'values: [a], cidr: [10.0.0.0/8]',
       ['values a descriptor can have only one of value, values and cidr: remove the others'],
     ],
-  ])('%s', (fields, problems) => {
-    const found = listProblems(`key: k, ${fields}`);
-    expect(found.map((problem) => problem.replace(/^3:\d+ descriptors\[0\]\./, ''))).toEqual(
-      problems,
-    );
-  });
+  ])('%s', expectProblems);
 
   test('reports both lines if two rules have the same network', () => {
     const found = listProblems(

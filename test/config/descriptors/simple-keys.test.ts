@@ -13,10 +13,7 @@ import { Unit } from '../../../src/core/rules/unit.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
 import { fc } from '../../support/seeded.ts';
 import { buildLimitsFile, compileOptions } from '../build-limits-file.ts';
-
-function listProblems(text: string): string[] {
-  return parseLimits('f', text).problems.map(formatProblem);
-}
+import { listProblems } from '../parse-text.ts';
 
 /** Builds a file with one descriptor, `k=v`, whose limit has these fields. */
 function fileWithLimit(fields: string): string {
@@ -117,10 +114,10 @@ describe('an invalid quota', () => {
 describe('a misplaced quota', () => {
   test('is an error with unlimited', () => {
     expect(listProblems(fileWithLimit('{unlimited: true, quota: leased}'))).toEqual([
-      'f:6:32 descriptors[0].rate_limit.quota quota: leased cannot be combined with unlimited. Remove one of them',
+      '6:32 descriptors[0].rate_limit.quota quota: leased cannot be combined with unlimited. Remove one of them',
     ]);
     expect(listProblems(fileWithLimit('{unlimited: false, quota: leased, unit: day}'))).toEqual([
-      'f:6:7 descriptors[0].rate_limit.requests_per_unit warning: requests_per_unit is missing and defaults to 0, which rejects every request',
+      '6:7 descriptors[0].rate_limit.requests_per_unit warning: requests_per_unit is missing and defaults to 0, which rejects every request',
     ]);
   });
 
@@ -133,7 +130,7 @@ descriptors:
     rate_limit: {${HOUR}}
 `;
     const warning = "quota warning: 'quota' has no effect here: it belongs in rate_limit";
-    expect(listProblems(text)).toEqual([`f:2:1 ${warning}`, `f:5:5 descriptors[0].${warning}`]);
+    expect(listProblems(text)).toEqual([`2:1 ${warning}`, `5:5 descriptors[0].${warning}`]);
     expect(summarizeLeased(parseLimits('f', text).config?.descriptors ?? [])).toBe('k');
   });
 });
@@ -161,8 +158,7 @@ describe('a leased limit', () => {
     const text = `domain: d\ndescriptors:\n  - ${descriptor}\n`;
     const column = descriptor.indexOf('leased') + 5;
     const path = `descriptors[0].${descriptor.includes('a,') ? 'descriptors[0].' : ''}rate_limit.quota`;
-    const expected =
-      name === null ? [] : [`f:3:${column} ${path} warning: ${perValueWarning(name)}`];
+    const expected = name === null ? [] : [`3:${column} ${path} warning: ${perValueWarning(name)}`];
     expect(listProblems(text)).toEqual(expected);
     expect(parseLimits('f', text).config).not.toBeNull();
   });

@@ -62,18 +62,13 @@ const INHERITED: readonly (readonly [string, readonly string[], string])[] = [
 
 describe('on_store_failure and critical', () => {
   test.each(INHERITED)(
-    'inherits from top level %j through descriptors %j: %s',
+    'inherits from %j at either end of the file through descriptors %j',
     (root, fields, expected) => {
-      expect(summarize(parseDescriptors(buildNestedFile(root, ...fields)))).toBe(expected);
-    },
-  );
-
-  test.each(INHERITED)(
-    'inherits from %j at the end of the file through descriptors %j',
-    (root, fields, expected) => {
-      expect(summarize(parseDescriptors(`${buildNestedFile('', ...fields)}${root}\n`))).toBe(
-        expected,
-      );
+      const texts = [
+        buildNestedFile(root, ...fields),
+        `${buildNestedFile('', ...fields)}${root}\n`,
+      ];
+      expect(texts.map((text) => summarize(parseDescriptors(text)))).toEqual([expected, expected]);
     },
   );
 

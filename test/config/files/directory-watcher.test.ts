@@ -5,16 +5,18 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DirectoryWatcher } from '../../../src/config/files/directory-watcher.ts';
 import { createLimitsDirectory } from '../support.ts';
 
+function createWatcher(onChange: () => void) {
+  const path = createLimitsDirectory({ a: '' });
+  const directory = { path, ignoreDotFiles: false };
+  const watcher = new DirectoryWatcher({ directory, watchRoot: null, onChange });
+  onTestFinished(() => watcher.close());
+  return { path, watcher };
+}
+
 describe('DirectoryWatcher', () => {
   test('reports a directory that is written continuously', async () => {
-    const path = createLimitsDirectory({ a: '' });
-    let changed = (): void => {};
-    const report = new Promise<void>((resolve) => {
-      changed = resolve;
-    });
-    const directory = { path, ignoreDotFiles: false };
-    const watcher = new DirectoryWatcher({ directory, watchRoot: null, onChange: () => changed() });
-    onTestFinished(() => watcher.close());
+    const { promise: report, resolve } = Promise.withResolvers<void>();
+    const { path, watcher } = createWatcher(() => resolve());
     await watcher.start();
     let writes = 0;
     const writer = setInterval(() => writeFileSync(join(path, 'a'), `${writes++}`), 5);
@@ -26,11 +28,8 @@ describe('DirectoryWatcher', () => {
   test('reports a change soon after a poll that took an hour', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     onTestFinished(() => void vi.useRealTimers());
-    const path = createLimitsDirectory({ a: '' });
     const onChange = vi.fn();
-    const directory = { path, ignoreDotFiles: false };
-    const watcher = new DirectoryWatcher({ directory, watchRoot: null, onChange });
-    onTestFinished(() => watcher.close());
+    const { path, watcher } = createWatcher(onChange);
     await watcher.start();
     // The first poll starts, and cannot end while the clock advances synchronously.
     vi.advanceTimersByTime(3_600_000);
@@ -44,10 +43,7 @@ describe('DirectoryWatcher', () => {
   });
 
   test('reports nothing if it is closed while starting', async () => {
-    const path = createLimitsDirectory({ a: '' });
-    const directory = { path, ignoreDotFiles: false };
-    const onChange = (): void => expect.unreachable('it was closed');
-    const watcher = new DirectoryWatcher({ directory, watchRoot: null, onChange });
+    const { path, watcher } = createWatcher(() => expect.unreachable('it was closed'));
     const started = watcher.start();
     watcher.close();
     await started;

@@ -4,12 +4,18 @@ import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { FOLDER_DEPTH_MAX } from '../../../src/config/size-limits.ts';
 import { RuleStats } from '../../../src/core/counting/rule-stats.ts';
-import { findLimit, startRegistry } from '../start-registry.ts';
+import { findLimit, type RegistryOptions, startRegistry } from '../start-registry.ts';
 import { buildLimitsFile, createLimitsDirectory, makePipe } from '../support.ts';
 
 /** Builds a file with one rule that allows `n` requests for each value of key `k`. */
 const withLimit = (domain: string, n: number): string =>
   `domain: ${domain}\ndescriptors:\n  - {key: k, rate_limit: {unit: hour, requests_per_unit: ${n}}}\n`;
+
+/** The file `a` gives the domain `x` a limit of 1. */
+async function startWithOneFile(options?: RegistryOptions) {
+  const path = createLimitsDirectory({ a: withLimit('x', 1) });
+  return { path, ...(await startRegistry(path, options)) };
+}
 
 describe('the first load', () => {
   test('activates every domain', async () => {
@@ -109,8 +115,7 @@ describe('a reload detects', () => {
       },
     ],
   ])('%s', async (_name, change) => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1) });
-    const { registry, until } = await startRegistry(path);
+    const { path, registry, until } = await startWithOneFile();
     expect(findLimit(registry.current, 'x', 'k')).toBe(1);
     change(path);
     await until(({ set }) => findLimit(set, 'x', 'k') === 2);
@@ -118,8 +123,7 @@ describe('a reload detects', () => {
   });
 
   test('a new file', async () => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1) });
-    const { until } = await startRegistry(path);
+    const { path, until } = await startWithOneFile();
     writeFileSync(join(path, 'b'), withLimit('y', 2));
     const { set, stats } = await until((load) => findLimit(load.set, 'y', 'k') === 2);
     expect(set?.version).toBe(2);
@@ -183,8 +187,7 @@ describe('an invalid file', () => {
   });
 
   test('recovers without recompiling when it is reverted', async () => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1) });
-    const { until, registry } = await startRegistry(path);
+    const { path, until, registry } = await startWithOneFile();
     const rules = registry.current?.domains.get('x');
     writeFileSync(join(path, 'a'), 'domain: x\nfoo: 1\n');
     await until(({ errors }) => errors.length > 0);
@@ -204,8 +207,7 @@ describe('an invalid file', () => {
   });
 
   test('keeps all rules active if the whole directory disappears', async () => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1) });
-    const { until, registry } = await startRegistry(path);
+    const { path, until, registry } = await startWithOneFile();
     rmSync(path, { recursive: true });
     const { kept } = await until(({ errors }) => errors.length > 0);
     expect(kept).toEqual(['x']);
@@ -258,8 +260,7 @@ describe('merged files', () => {
   });
 
   test('keep the domain unchanged if a new file has a duplicate', async () => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1) });
-    const { until } = await startRegistry(path, { merge: true });
+    const { path, until } = await startWithOneFile({ merge: true });
     writeFileSync(join(path, 'b'), withLimit('x', 2));
     const { set, kept, errors } = await until((load) => load.errors.length > 0);
     expect(findLimit(set, 'x', 'k')).toBe(1);
@@ -291,8 +292,7 @@ describe('a load that fails with an internal error', () => {
 
 describe('the delay notification', () => {
   test('is sent once per slow load, which still completes', async () => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1) });
-    const { until, events } = await startRegistry(path, { delayedMs: 1 });
+    const { path, until, events } = await startWithOneFile({ delayedMs: 1 });
     expect(events).toEqual(['delayed 1', 'loaded']);
     writeFileSync(join(path, 'a'), `${withLimit('x', 2)}#${' '.repeat(3_000_000)}`);
     await until(({ set }) => findLimit(set, 'x', 'k') === 2);
@@ -305,8 +305,7 @@ describe('unexpected directory entries', () => {
     ['a named pipe', (path) => makePipe(join(path, 'z'))],
     ['a symlink to /dev/zero', (path) => symlinkSync('/dev/zero', join(path, 'z'))],
   ])('reports %s as an invalid file and keeps reloading', async (_name, create) => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1) });
-    const { until } = await startRegistry(path);
+    const { path, until } = await startWithOneFile();
     create(path);
     const { errors } = await until((load) => load.errors.length > 0);
     expect(errors).toEqual([expect.stringMatching(/^z: .* not a regular file$/)]);
@@ -326,16 +325,14 @@ describe('unexpected directory entries', () => {
 
 describe('closing', () => {
   test('stops further loads', async () => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1) });
-    const { registry, events } = await startRegistry(path);
+    const { path, registry, events } = await startWithOneFile();
     await registry.close();
     writeFileSync(join(path, 'a'), withLimit('x', 2));
     expect(events).toEqual(['loaded']);
   });
 
   test('aborts a running load and keeps the current rules', async () => {
-    const path = createLimitsDirectory({ a: withLimit('x', 1) });
-    const { registry } = await startRegistry(path);
+    const { registry } = await startWithOneFile();
     const restart = registry.start();
     await registry.close();
     await restart;
