@@ -13,17 +13,15 @@ const OPTIONS: AbuseMonitorOptions = {
   perSecondMax: 2,
 };
 
+const COUNTER = { key: 'k', hits: 1, requests: 1, limit: { capacity: 10 }, rule: { path: 'user' } };
+
 function createMonitor(options: Partial<AbuseMonitorOptions> = {}) {
   const events: NewEvent[] = [];
   const monitor = new AbuseMonitor((event) => events.push(event), { ...OPTIONS, ...options });
   return {
     monitor,
     over: (key: string, now: number, hits = 1): void =>
-      monitor.recordOverLimit(
-        'shop',
-        { key, hits, requests: 1, limit: { capacity: 10 }, rule: { path: 'user' } },
-        now,
-      ),
+      monitor.recordOverLimit('shop', { ...COUNTER, key, hits }, now),
     takeEvents: (): Details[] => events.splice(0).map(({ details }) => details),
   };
 }
@@ -35,11 +33,7 @@ describe('a counter over its limit', () => {
   it('emits an event with its details immediately', () => {
     const events: NewEvent[] = [];
     const monitor = new AbuseMonitor((event) => events.push(event));
-    monitor.recordOverLimit(
-      'shop',
-      { key: 'k', hits: 3, requests: 1, limit: { capacity: 10 }, rule: { path: 'user' } },
-      5,
-    );
+    monitor.recordOverLimit('shop', { ...COUNTER, hits: 3 }, 5);
     const details = { domain: 'shop', rule: 'user', key: 'k', limit: 10, hits: 3, requests: 1 };
     expect(events).toEqual([
       { kind: 'abuse', name: 'over-limit', details: { ...details, ms: 0, leftOut: 0 } },
@@ -73,22 +67,14 @@ describe('a counter over its limit', () => {
 
   it('has its key truncated, and an empty rule if none matched', () => {
     const { monitor, takeEvents } = createMonitor();
-    monitor.recordOverLimit(
-      'shop',
-      { key: `k${'x'.repeat(500)}`, hits: 1, requests: 1, limit: { capacity: 1 }, rule: null },
-      0,
-    );
+    monitor.recordOverLimit('shop', { ...COUNTER, key: `k${'x'.repeat(500)}`, rule: null }, 0);
     expect(takeEvents()).toMatchObject([{ key: `k${'x'.repeat(198)}…`, rule: '' }]);
   });
 
   it('is reported with its current limit', () => {
     const { monitor, over, takeEvents } = createMonitor();
     over('k', 0);
-    monitor.recordOverLimit(
-      'shop',
-      { key: 'k', hits: 1, requests: 1, limit: { capacity: 99 }, rule: { path: 'user' } },
-      1,
-    );
+    monitor.recordOverLimit('shop', { ...COUNTER, limit: { capacity: 99 } }, 1);
     monitor.sweep(60_000);
     expect(takeEvents()).toMatchObject([{ limit: 10 }, { limit: 99 }]);
   });

@@ -14,14 +14,13 @@ const WINDOW_MS = 1000;
 /** When an event happened and when it reached the stream, both relative to NOW. */
 type Arrival = readonly [happenedMs: number, arrivedMs: number];
 
-function createOrder(arrivals: readonly Arrival[]): EventOrder<number> {
+/** `5@900` is an event that happened at 5 ms and arrived at 900 ms. */
+function createOrder(arrivals: string): EventOrder<number> {
   const order = new EventOrder<number>(WINDOW_MS);
-  for (const [index, [happened, arrived]] of arrivals.entries()) {
-    order.add(
-      createTestEvent({ at: createTime(happened), sequence: index + 1 }),
-      NOW + arrived,
-      happened,
-    );
+  for (const [index, text] of arrivals.split(' ').entries()) {
+    const [happened, arrived] = text.split('@').map(Number) as [number, number];
+    const event = createTestEvent({ at: createTime(happened), sequence: index + 1 });
+    order.add(event, NOW + arrived, happened);
   }
   return order;
 }
@@ -30,63 +29,13 @@ const format = (released: readonly OrderedEvent<number>[]): string[] =>
   released.map(({ context, isLate }) => `${context}${isLate ? ' late' : ''}`);
 
 describe('EventOrder', () => {
-  it.each<[string, Arrival[], string[], string[]]>([
-    [
-      'releases nothing before it is due',
-      [
-        [0, 0],
-        [5, 900],
-      ],
-      [],
-      ['0', '5'],
-    ],
-    [
-      'releases due events and holds the rest',
-      [
-        [0, 0],
-        [5, 1000],
-      ],
-      ['0'],
-      ['5'],
-    ],
-    [
-      'releases earlier events together with a due one',
-      [
-        [9, 0],
-        [5, 1000],
-      ],
-      ['5', '9'],
-      [],
-    ],
-    [
-      'sorts several events',
-      [
-        [9, 0],
-        [7, 1],
-        [8, 2],
-        [20, 1002],
-      ],
-      ['7', '8', '9'],
-      ['20'],
-    ],
-    [
-      'sorts an event from a fast clock last',
-      [
-        [3_600_000, 0],
-        [5, 500],
-      ],
-      [],
-      ['5', '3600000'],
-    ],
-    [
-      'is not delayed by an event from a slow clock',
-      [
-        [0, 0],
-        [-9999, 1500],
-      ],
-      ['-9999', '0'],
-      [],
-    ],
+  it.each<[string, string, string[], string[]]>([
+    ['releases nothing before it is due', '0@0 5@900', [], ['0', '5']],
+    ['releases due events and holds the rest', '0@0 5@1000', ['0'], ['5']],
+    ['releases earlier events together with a due one', '9@0 5@1000', ['5', '9'], []],
+    ['sorts several events', '9@0 7@1 8@2 20@1002', ['7', '8', '9'], ['20']],
+    ['sorts an event from a fast clock last', '3600000@0 5@500', [], ['5', '3600000']],
+    ['is not delayed by an event from a slow clock', '0@0 -9999@1500', ['-9999', '0'], []],
   ])('%s', (_name, arrivals, due, rest) => {
     const order = createOrder(arrivals);
     expect(format(order.take())).toEqual(due);
@@ -95,17 +44,14 @@ describe('EventOrder', () => {
   });
 
   it('marks an event that arrives after the window as late', () => {
-    const order = createOrder([
-      [50, 0],
-      [60, 1100],
-    ]);
+    const order = createOrder('50@0 60@1100');
     order.take();
     order.add(createTestEvent({ at: createTime(40) }), NOW + 1200, 40);
     expect(format(order.takeAll())).toEqual(['40 late', '60']);
   });
 
   it('does not mark events as late because of a clock that is far ahead', () => {
-    const order = createOrder([[3_600_000, 0]]);
+    const order = createOrder('3600000@0');
     expect(format(order.takeAll())).toEqual(['3600000']);
     order.add(createTestEvent({ at: createTime(40) }), NOW + 1200, 40);
     expect(format(order.takeAll())).toEqual(['40']);

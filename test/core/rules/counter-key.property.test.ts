@@ -5,6 +5,7 @@ import { Unit } from '../../../src/core/rules/unit.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
 import { compileDomain, testDescriptor } from '../../support/rules.ts';
 import { fc } from '../../support/seeded.ts';
+import { match } from './match.ts';
 
 const text = fc.stringMatching(/^[a,:=1_]{0,4}$/);
 const entries = fc.array(fc.record({ key: text, value: text }), { maxLength: 3 });
@@ -12,10 +13,8 @@ const OVERRIDE = { limit: { requestsPerUnit: 1, unit: Unit.HOUR } };
 
 function matchEntries(domain: string, requestEntries: readonly Entry[]): Check {
   const check = new Check();
-  compileDomain(domain, []).match(
-    { ...testDescriptor('', OVERRIDE), entries: requestEntries },
-    check,
-  );
+  const descriptor = { ...testDescriptor('', OVERRIDE), entries: requestEntries };
+  compileDomain(domain, []).match(descriptor, check);
   return check;
 }
 
@@ -50,8 +49,7 @@ test('a rule and a request-supplied limit produce the same key parts', () => {
         const node = { key: `k${level}`, value: isLiteral ? value : '', children: [...rules] };
         rules = [limit === undefined ? node : { ...node, limit }];
       }
-      const check = new Check();
-      compileDomain('d', rules).match({ ...testDescriptor(''), entries: requestEntries }, check);
+      const check = match(rules, { ...testDescriptor(''), entries: requestEntries });
       const { key, scope, suffix } = matchEntries('d', requestEntries);
       expect([check.key, check.scope, check.suffix]).toEqual([key, scope, suffix]);
     }),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { RuleStats } from '../../../src/core/counting/rule-stats.ts';
+import type { RuleStats } from '../../../src/core/counting/rule-stats.ts';
 import { DomainCompiler } from '../../../src/core/rules/domain-rules.ts';
 import { explainMatch } from '../../../src/core/rules/explain.ts';
 import {
@@ -10,19 +10,14 @@ import {
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
+import { compileOptions } from '../../config/build-limits-file.ts';
 import {
   compileDomain,
   flatten,
   type TestDescriptor,
   testDescriptor,
-  testLimit,
 } from '../../support/rules.ts';
-
-function match(descriptors: TestDescriptor[], text: string) {
-  const check = new Check();
-  compileDomain('d', descriptors).match(testDescriptor(text), check);
-  return check;
-}
+import { match } from './match.ts';
 
 const shop: TestDescriptor[] = [
   { key: 'path', value: '/checkout', limit: '2/hour' },
@@ -82,7 +77,7 @@ describe('match', () => {
     ['no sibling once an exact value matched', deep, 'a=1,b=y', null],
     ['the default branch for other values', deep, 'a=2,b=y', 4],
   ] as const)('finds %s', (_name, rules, text, expected) => {
-    expect(match([...rules], text).rule?.requestsPerUnit ?? null).toBe(expected);
+    expect(match(rules, text).rule?.requestsPerUnit ?? null).toBe(expected);
   });
 
   it('does not confuse a key that contains an underscore with a key and its value', () => {
@@ -96,9 +91,8 @@ describe('match', () => {
   });
 
   it('prefers a request-supplied limit to the rules', () => {
-    const check = new Check();
     const limit = { requestsPerUnit: 9, unit: Unit.DAY };
-    compileDomain('d', shop).match(testDescriptor('path=/checkout,x=', { limit }), check);
+    const check = match(shop, testDescriptor('path=/checkout,x=', { limit }));
     expect([check.limit.capacity, check.limit.window.unit, check.rule?.path]).toEqual([
       9,
       Unit.DAY,
@@ -155,30 +149,22 @@ describe('counter keys', () => {
     ['a wildcard key with its own key and value', shared, 'kind=a', 'h1:d,4:kind=a'],
     ['a shared wildcard key', shared, 'sx=x1', 'h1:d,2:sx=s*_x*'],
   ] as const)('are built for %s', (_name, rules, text, expected) => {
-    const check = new Check();
-    compileDomain('d', [...rules]).match(testDescriptor(text), check);
-    expect(check.key).toBe(expected);
+    expect(match(rules, text).key).toBe(expected);
   });
 
   it('are the same for a rule and a request-supplied limit with the same descriptor and unit', () => {
-    const domain = compileDomain('d', shop);
-    const [rule, override] = [new Check(), new Check()];
-    domain.match(testDescriptor('path=/checkout'), rule);
-    domain.match(
-      testDescriptor('path=/checkout', { limit: { requestsPerUnit: 1, unit: Unit.HOUR } }),
-      override,
-    );
+    const limit = { requestsPerUnit: 1, unit: Unit.HOUR };
+    const rule = match(shop, 'path=/checkout');
+    const override = match(shop, testDescriptor('path=/checkout', { limit }));
     expect(override.key).toBe(rule.key);
     expect([override.scope, override.suffix]).toEqual([rule.scope, rule.suffix]);
   });
 
   it('differ when text moves between the key, the value and the domain', () => {
-    const keys = ['a=b_c', 'a_b=c', 'a=b,c=', 'a=,b=c'].map((text) => {
-      const check = new Check();
-      const limit = { requestsPerUnit: 1, unit: Unit.HOUR };
-      compileDomain('d', []).match(testDescriptor(text, { limit }), check);
-      return check.key;
-    });
+    const limit = { requestsPerUnit: 1, unit: Unit.HOUR };
+    const keys = ['a=b_c', 'a_b=c', 'a=b,c=', 'a=,b=c'].map(
+      (text) => match([], testDescriptor(text, { limit })).key,
+    );
     expect(new Set(keys).size).toBe(4);
     const exact = createExactKeyFormat('');
     const hour = EPOCH_CALENDAR.getWindow(Unit.HOUR);
@@ -195,11 +181,8 @@ describe('counter keys', () => {
       { key: 'w*', limit: { requestsPerUnit: 1, isLeased: true } },
       { key: 'b', limit: '1/hour' },
     ];
-    const computeKey = (keyFormat: KeyFormat, text: string): string => {
-      const check = new Check();
-      compileDomain('d', leased, { keyFormat }).match(testDescriptor(text), check);
-      return check.key;
-    };
+    const computeKey = (keyFormat: KeyFormat, text: string) =>
+      match(leased, text, { keyFormat }).key;
     for (const text of ['a=1', 'a=2_', 'a=xy', 'wide=1']) {
       const key = computeKey(createReferenceKeyFormat('pre:'), text);
       expect(key).toMatch(/^pre:h1:d,/);
@@ -209,15 +192,10 @@ describe('counter keys', () => {
   });
 
   it('use the envoyproxy/ratelimit format if configured, and include the prefix', () => {
-    const check = new Check();
-    const keyFormat = createReferenceKeyFormat('pre:');
-    compileDomain('d', shop, { keyFormat }).match(testDescriptor('user=a,plan=gold'), check);
-    expect(check.key).toBe('pre:d_user_a_plan_gold_');
-    compileDomain('d', shop, { keyFormat: createExactKeyFormat('p:') }).match(
-      testDescriptor('path=/x'),
-      check,
-    );
-    expect(check.key).toBe('p:h1:d,4:path=/x');
+    const reference = { keyFormat: createReferenceKeyFormat('pre:') };
+    expect(match(shop, 'user=a,plan=gold', reference).key).toBe('pre:d_user_a_plan_gold_');
+    const exact = { keyFormat: createExactKeyFormat('p:') };
+    expect(match(shop, 'path=/x', exact).key).toBe('p:h1:d,4:path=/x');
   });
 });
 
@@ -251,8 +229,7 @@ describe('stats paths', () => {
     ['lit=v', 'lit_v'],
   ])('%s gives %s', (text, path) => {
     const stats = new Map<string, RuleStats>();
-    const check = new Check();
-    compileDomain('d', rules, { stats }).match(testDescriptor(text), check);
+    const check = match(rules, text, { stats });
     expect(check.rule).not.toBeNull();
     expect(check.stats).toBe(stats.get(path));
   });
@@ -260,14 +237,7 @@ describe('stats paths', () => {
 
 describe('DomainCompiler', () => {
   it('rejects a descriptor without a parent', () => {
-    const compiler = new DomainCompiler('d', {
-      keyFormat: createExactKeyFormat(''),
-      calendar: EPOCH_CALENDAR,
-      nearLimitRatio: 0.8,
-      bindStats: () => new RuleStats(),
-      failureMode: 'error',
-      bindCallerSuppliedStats: () => new RuleStats(),
-    });
+    const compiler = new DomainCompiler('d', compileOptions);
     const [orphan] = flatten([{ key: 'a' }], 2);
     expect(() => compiler.add(orphan as never)).toThrow(RangeError);
   });
@@ -275,20 +245,9 @@ describe('DomainCompiler', () => {
   it('counts rules and computes the near threshold in single precision', () => {
     const domain = compileDomain('d', [{ key: 'a', limit: '10/hour' }, ...shop]);
     expect(domain.ruleCount).toBe(5);
-    const near = (limit: number, ratio: number) => {
-      const check = new Check();
-      compileDomain('d', [{ limit: { ...testLimit('1/hour'), requestsPerUnit: limit } }], {
-        nearLimitRatio: ratio,
-      }).match(testDescriptor('k=v'), check);
-      return check.rule?.nearThreshold;
-    };
-    expect([
-      near(10, 0.8),
-      near(1, 0.8),
-      near(0, 0.8),
-      near(5, 0.8),
-      near(4294967295, 0.8),
-    ]).toEqual([8, 0, 0, 4, 3435973888]);
+    const near = (limit: number) =>
+      match([{ limit: `${limit}/hour` }], 'k=v', { nearLimitRatio: 0.8 }).rule?.nearThreshold;
+    expect([10, 1, 0, 5, 4294967295].map(near)).toEqual([8, 0, 0, 4, 3435973888]);
   });
 });
 

@@ -3,17 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { formatRuleLines } from '../../../src/admin/inspect/rule-lines.ts';
 import type { RuleStats } from '../../../src/core/counting/rule-stats.ts';
 import { explainMatch } from '../../../src/core/rules/explain.ts';
-import { Check } from '../../../src/core/verdict/check.ts';
 import { compileDomain, type TestDescriptor, testDescriptor } from '../../support/rules.ts';
-
-function match(rules: readonly TestDescriptor[], text: string, stats?: Map<string, RuleStats>) {
-  const check = new Check();
-  compileDomain('d', rules, stats === undefined ? {} : { stats }).match(
-    testDescriptor(text),
-    check,
-  );
-  return check;
-}
+import { match } from './match.ts';
 
 const plans: TestDescriptor[] = [
   { key: 'plan', values: ['free', 'trial', 'old-*'], limit: '2/day' },
@@ -72,11 +63,11 @@ describe('values', () => {
 
   test('share one stats path, or have one each with detailed_metric', () => {
     const stats = new Map<string, RuleStats>();
-    match(plans, 'plan=free', stats);
+    match(plans, 'plan=free', { stats });
     expect([...stats.keys()]).toContain('plan_free+more');
     const detailed = [{ ...plans[0], detailedMetric: true }];
     const detailedStats = new Map<string, RuleStats>();
-    match(detailed, 'plan=free', detailedStats);
+    match(detailed, 'plan=free', { stats: detailedStats });
     expect([...detailedStats.keys()]).toContain('plan_free');
   });
 

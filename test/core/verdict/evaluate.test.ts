@@ -101,122 +101,65 @@ describe('evaluateCheck', () => {
 describe('evaluateAllOrNothing', () => {
   /** The hits and the store's reading, for a limit of 10 per hour with a near threshold of 8. */
   type Row = readonly [hits: number, before: number, after: number, extra?: Partial<Check>];
-
-  function evaluateRows(rows: readonly Row[]): [Code, number, number[]][] {
-    const all = rows.map(([hits, before, after, extra = {}]) => {
-      const check = new Check();
-      check.rule = testRule({ shadowMode: extra.isBinding === false });
-      check.limit = check.rule.limit;
-      check.stats = check.rule.stats;
-      return Object.assign(check, { hits, before, after }, extra);
-    });
-    evaluateAllOrNothing(all);
-    return all.map((check) => [check.code, check.remaining, counts(check)]);
-  }
-
+  type Result = readonly [code: Code, remaining: number, counts: number[]];
   const shadow = { isBinding: false };
-  it.each<[string, Row[], [Code, number, number[]][]]>([
+
+  it.each<[string, ...{ given: Row; expected: Result }[]]>([
     [
       'all are within their limits: each is evaluated independently',
-      [
-        [1, 0, 1],
-        [2, 7, 9],
-      ],
-      [
-        [Code.OK, 9, [1, 0, 0, 0]],
-        [Code.OK, 1, [2, 1, 0, 0]],
-      ],
+      { given: [1, 0, 1], expected: [Code.OK, 9, [1, 0, 0, 0]] },
+      { given: [2, 7, 9], expected: [Code.OK, 1, [2, 1, 0, 0]] },
     ],
     [
       'one is over: all its hits count as over, and the other records nothing',
-      [
-        [3, 9, 12],
-        [3, 9, 9],
-      ],
-      [
-        [Code.OVER_LIMIT, 0, [0, 0, 3, 0]],
-        [Code.OK, 1, [0, 0, 0, 0]],
-      ],
+      { given: [3, 9, 12], expected: [Code.OVER_LIMIT, 0, [0, 0, 3, 0]] },
+      { given: [3, 9, 9], expected: [Code.OK, 1, [0, 0, 0, 0]] },
     ],
     [
       'a counter that appears twice records only the hits of the rejecting check',
-      [
-        [1, 9, 9],
-        [1, 9, 11],
-      ],
-      [
-        [Code.OK, 1, [0, 0, 0, 0]],
-        [Code.OVER_LIMIT, 0, [0, 0, 1, 0]],
-      ],
+      { given: [1, 9, 9], expected: [Code.OK, 1, [0, 0, 0, 0]] },
+      { given: [1, 9, 11], expected: [Code.OVER_LIMIT, 0, [0, 0, 1, 0]] },
     ],
     [
       'one in shadow mode is over: all are charged',
-      [
-        [1, 10, 11, shadow],
-        [1, 0, 1],
-      ],
-      [
-        [Code.OK, 0, [0, 0, 1, 1]],
-        [Code.OK, 9, [1, 0, 0, 0]],
-      ],
+      { given: [1, 10, 11, shadow], expected: [Code.OK, 0, [0, 0, 1, 1]] },
+      { given: [1, 0, 1], expected: [Code.OK, 9, [1, 0, 0, 0]] },
     ],
     [
       'one in shadow mode was over before, and another is: neither is charged',
-      [
-        [1, 12, 12, shadow],
-        [1, 10, 11],
-      ],
-      [
-        [Code.OK, 0, [0, 0, 0, 0]],
-        [Code.OVER_LIMIT, 0, [0, 0, 1, 0]],
-      ],
+      { given: [1, 12, 12, shadow], expected: [Code.OK, 0, [0, 0, 0, 0]] },
+      { given: [1, 10, 11], expected: [Code.OVER_LIMIT, 0, [0, 0, 1, 0]] },
     ],
     [
       'the over-limit cache rejects one',
-      [
-        [2, 0, 0, { isKnownOver: true }],
-        [0, 4, 4],
-      ],
-      [
-        [Code.OVER_LIMIT, 0, [0, 0, 2, 0]],
-        [Code.OK, 6, [0, 0, 0, 0]],
-      ],
+      { given: [2, 0, 0, { isKnownOver: true }], expected: [Code.OVER_LIMIT, 0, [0, 0, 2, 0]] },
+      { given: [0, 4, 4], expected: [Code.OK, 6, [0, 0, 0, 0]] },
     ],
     [
       'the store fails for one',
-      [
-        [1, 0, 99, { hasNoReading: true }],
-        [1, 0, 1],
-      ],
-      [
-        [Code.OK, 0, [0, 0, 0, 0]],
-        [Code.OK, 9, [1, 0, 0, 0]],
-      ],
+      { given: [1, 0, 99, { hasNoReading: true }], expected: [Code.OK, 0, [0, 0, 0, 0]] },
+      { given: [1, 0, 1], expected: [Code.OK, 9, [1, 0, 0, 0]] },
     ],
     [
       'a refund together with a check that is over',
-      [
-        [2, 5, 3, { isRefund: true }],
-        [1, 10, 11],
-      ],
-      [
-        [Code.OK, 7, [0, 0, 0, 0]],
-        [Code.OVER_LIMIT, 0, [0, 0, 1, 0]],
-      ],
+      { given: [2, 5, 3, { isRefund: true }], expected: [Code.OK, 7, [0, 0, 0, 0]] },
+      { given: [1, 10, 11], expected: [Code.OVER_LIMIT, 0, [0, 0, 1, 0]] },
     ],
     [
       'a failure mode allows one and rejects another',
-      [
-        [1, 0, 0, { degraded: 'timeout' }],
-        [1, 10, 11, { degraded: 'timeout' }],
-      ],
-      [
-        [Code.OK, 10, [0, 0, 0, 0]],
-        [Code.OVER_LIMIT, 0, [0, 0, 1, 0]],
-      ],
+      { given: [1, 0, 0, { degraded: 'timeout' }], expected: [Code.OK, 10, [0, 0, 0, 0]] },
+      { given: [1, 10, 11, { degraded: 'timeout' }], expected: [Code.OVER_LIMIT, 0, [0, 0, 1, 0]] },
     ],
-  ])('%s', (_name, rows, expected) => {
-    expect(evaluateRows(rows)).toEqual(expected);
+  ])('%s', (_name, ...rows) => {
+    const all = rows.map(({ given: [hits, before, after, extra = {}] }) => {
+      const rule = testRule({ shadowMode: extra.isBinding === false });
+      const fields = { rule, limit: rule.limit, stats: rule.stats, hits, before, after };
+      return Object.assign(new Check(), fields, extra);
+    });
+    evaluateAllOrNothing(all);
+    expect(all.map((check) => [check.code, check.remaining, counts(check)])).toEqual(
+      rows.map(({ expected }) => expected),
+    );
   });
 
   it('leaves unmatched and unlimited descriptors as they are', () => {
