@@ -2,15 +2,13 @@
 import { describe, expect, it } from 'vitest';
 import { Unit } from '../../src/core/rules/unit.ts';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { ChargeGroup } from '../../src/limiter/counter-store.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
 import { charge } from '../contract/charges.ts';
-import { FailingStore } from '../counters/guarded/failing-store.ts';
 import { type TestDescriptor, testDescriptor } from '../support/rules.ts';
-import { createWorld, summarize, type World } from './world.ts';
+import { createFallbackStore } from './outage.ts';
+import { createWorld, sendRequest, summarize, type World } from './world.ts';
 
 const ALL_OR_NOTHING = { isAllOrNothing: true } as const;
 const rules: TestDescriptor[] = [
@@ -35,10 +33,7 @@ function createRollback(scope: string, suffix: string, hits: number): Omit<Charg
 
 /** Reads the remaining quota without charging. */
 function readRemaining(world: World, text: string): number | undefined {
-  const answer = world.ask('', {
-    descriptors: [testDescriptor(text, { hitsAddend: 0 })],
-  }) as RateLimitResponse;
-  return answer.statuses[0]?.remaining;
+  return sendRequest(world, `${text}@0`).statuses[0]?.remaining;
 }
 
 describe('a request with several descriptors', () => {
@@ -64,10 +59,8 @@ describe('a request with several descriptors', () => {
 
   it('treats request-supplied limits as all-or-nothing too', () => {
     const world = createTestWorld();
-    const limit = { requestsPerUnit: 1, unit: 3 };
-    const descriptors = [testDescriptor('any=1', { limit }), testDescriptor('ten=a')];
-    expect(summarize(world.ask('', { descriptors }))).toBe('OK | OK 0 | OK 9');
-    expect(summarize(world.ask('', { descriptors }))).toBe('OVER | OVER 0 | OK 9');
+    expect(summarize(sendRequest(world, 'any=1~1/hour;ten=a'))).toBe('OK | OK 0 | OK 9');
+    expect(summarize(sendRequest(world, 'any=1~1/hour;ten=a'))).toBe('OVER | OVER 0 | OK 9');
   });
 
   it('applies its refunds even if it is rejected', () => {
@@ -89,11 +82,8 @@ describe('a request with several descriptors', () => {
 
 describe('while the store is unavailable', () => {
   it('charges the local fallback all-or-nothing', () => {
-    const now = () => 7_200_000;
-    const inner = new FailingStore(now);
+    const { inner, store } = createFallbackStore();
     inner.failure = { code: 'unavailable', text: 'gone' };
-    const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-    const store = new GuardedCounterStore({ inner, local, monotonic: () => 0 });
     const world = createWorld(
       rules.map((rule) => ({ ...rule, failureMode: 'local' })),
       { store },
@@ -172,9 +162,8 @@ describe('the over-limit cache', () => {
     const world = createCachedWorld();
     world.ask('one=a');
     world.ask('one=a');
-    const descriptors = [testDescriptor('one=a', { hitsAddend: 0 })];
     const before = world.charged();
-    expect(summarize(world.ask('', { descriptors }))).toBe('OVER | OVER 0');
+    expect(summarize(sendRequest(world, 'one=a@0'))).toBe('OVER | OVER 0');
     expect(world.charged()).toBe(before + 1);
   });
 

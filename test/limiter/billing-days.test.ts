@@ -2,8 +2,9 @@
  * Months that start on a customer's billing day, which comes from the request, from a customer limit, or is missing.
  */
 import { expect, test } from 'vitest';
-import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
+import { startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
+import { startReplica } from '../support/replica-pair.ts';
 
 const MONTHLY = `domain: ai
 descriptors:
@@ -26,17 +27,11 @@ descriptors:
 const REASON = ['--reason', 'contracts'];
 
 async function startMonthly(redisPort?: number) {
-  const replica = await startAdminReplica({ files: { 'ai.yaml': MONTHLY }, redisPort });
+  const replica = await startReplica(MONTHLY, { redisPort });
   /** Sends a descriptor such as `customer=acme,billing_day=15` repeatedly, and returns the HTTP statuses. */
   const ask = async (text: string, times: number): Promise<number[]> => {
-    const entries = text.split(',').map((entry) => entry.split('='));
-    const descriptors = [{ entries: entries.map(([key, value]) => ({ key, value })) }];
     const answers: number[] = [];
-    for (let i = 0; i < times; i += 1) {
-      const body = JSON.stringify({ domain: 'ai', descriptors });
-      // oxlint-disable-next-line no-await-in-loop
-      answers.push((await replica.json(body)).status);
-    }
+    for (let i = 0; i < times; i += 1) answers.push((await replica.send(text)).status);
     return answers;
   };
   return { ...replica, ask };

@@ -12,8 +12,7 @@ import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import { createTimedStore } from '../counters/redis/timed-script.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
-import { testDescriptor } from '../support/rules.ts';
-import { createWorld, type World } from './world.ts';
+import { createWorld, parseDescriptor, sendRequest, type World } from './world.ts';
 
 interface Case {
   readonly name: string;
@@ -172,6 +171,7 @@ const CASES: readonly Case[] = [
 ];
 
 const START = Date.UTC(2100, 0);
+const parseRules = (file: string) => parseTestDescriptors(`domain: d\ndescriptors:${file}\n`);
 
 let server: RedisServer;
 let redis: Redis;
@@ -186,7 +186,7 @@ afterAll(async () => {
 
 function createCaseWorld({ file, isCached }: Case, hasRedis: boolean): World {
   const clock = { now: () => 0 };
-  const world = createWorld(parseTestDescriptors(`domain: d\ndescriptors:${file}\n`), {
+  const world = createWorld(parseRules(file), {
     ...(hasRedis && { store: createTimedStore(redis, () => clock.now()) }),
     ...(isCached && { overLimitCache: new OverLimitCache(1_000_000) }),
   });
@@ -206,14 +206,7 @@ async function runSteps(world: World, steps: string): Promise<string> {
       results.push(step);
       continue;
     }
-    const descriptors = text.split(';').map((part) => {
-      const [entry = '', hits] = part.split('@');
-      if (hits === undefined) return testDescriptor(entry);
-      return testDescriptor(entry, {
-        hitsAddend: Math.abs(Number(hits)),
-        isNegativeHits: hits.startsWith('-'),
-      });
-    });
+    const descriptors = text.split(';').map(parseDescriptor);
     // oxlint-disable-next-line no-await-in-loop
     const answer = await world.askLater('', { descriptors });
     if ('kind' in answer) throw new Error(`${step}: ${answer.text}`);
@@ -238,14 +231,9 @@ describe.each([
 });
 
 test('counts a payment that reuses the ID of its zero-hit check, but not its retry', () => {
-  const world = createWorld(
-    parseTestDescriptors(`domain: d\ndescriptors:${singleLimit(HOURLY)}\n`),
-  );
-  const usedAfter = (hitsAddend: number): number => {
-    const descriptors = [testDescriptor('user=ann', { hitsAddend })];
-    const answer = world.ask('', { descriptors, requestId: 'r' }) as RateLimitResponse;
-    return (answer.statuses[0] as Check).after;
-  };
+  const world = createWorld(parseRules(singleLimit(HOURLY)));
+  const usedAfter = (hits: number): number =>
+    (sendRequest(world, `user=ann@${hits}`, { requestId: 'r' }).statuses[0] as Check).after;
   expect([0, 400, 400, 0, 500].map(usedAfter)).toEqual([0, 400, 400, 0, 900]);
 });
 
@@ -254,12 +242,7 @@ test('a rejected request with an ID consumes nothing in another store, and its r
   const stores = [new MemoryCounterStore({ now }), new MemoryCounterStore({ now })];
   const selectShard = ({ key }: { readonly key: string }) => (key.includes('user') ? 1 : 0);
   const store = new SplitCounterStore({ name: 'split', stores, selectShard, monotonic: now });
-  const world = createWorld(
-    parseTestDescriptors(`domain: d\ndescriptors:${ATTEMPTS}${severalLimits()}\n`),
-    {
-      store,
-    },
-  );
+  const world = createWorld(parseRules(ATTEMPTS + severalLimits()), { store });
   for (const requestId of ['first', 'second', 'second', 'third']) {
     world.ask('from=a;user=ann', { requestId });
   }

@@ -6,9 +6,8 @@ import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-sto
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
 import { buildOverloadOptions } from '../../src/service/listeners/grpc-listener.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
-import { testDescriptor } from '../support/rules.ts';
 import { parseTestSettings } from '../support/settings.ts';
-import { createWorld, summarize } from './world.ts';
+import { createWorld, sendRequest, summarize } from './world.ts';
 
 const REPORTED = 'user=ann,weir_cost=reported';
 const HOURLY = 'unit: hour, requests_per_unit: 10';
@@ -17,23 +16,16 @@ const HOURLY = 'unit: hour, requests_per_unit: 10';
 function setUp(rule: string, options: Partial<LimiterOptions> = {}) {
   const memory = new MemoryCounterStore({ now: () => 7_200_000 });
   const keysByCall: string[][] = [];
-  const world = createWorld(
-    parseTestDescriptors(`domain: d\ndescriptors: [{ key: user, ${rule} }]`),
-    {
-      sharedKeyPrefix: '',
-      store: {
-        charge: (groups, listener) => {
-          keysByCall.push(groups.flatMap(({ charges }) => charges.map(({ key }) => key)));
-          memory.charge(groups, listener);
-        },
-      },
-      ...options,
+  const store: LimiterOptions['store'] = {
+    charge: (groups, listener) => {
+      keysByCall.push(groups.flatMap(({ charges }) => charges.map(({ key }) => key)));
+      memory.charge(groups, listener);
     },
-  );
-  const send = (text: string, hitsAddend?: number, requestId = '') => {
-    const descriptors = [testDescriptor(text, hitsAddend === undefined ? {} : { hitsAddend })];
-    return world.ask('', { descriptors, requestId }) as RateLimitResponse;
   };
+  const rules = parseTestDescriptors(`domain: d\ndescriptors: [{ key: user, ${rule} }]`);
+  const world = createWorld(rules, { sharedKeyPrefix: '', store, ...options });
+  const send = (text: string, hits?: number, requestId = '') =>
+    sendRequest(world, hits === undefined ? text : `${text}@${hits}`, { requestId });
   return { send, keysByCall };
 }
 

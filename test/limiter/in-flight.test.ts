@@ -2,10 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { findSlot, SLOT_KEY } from '../../src/core/verdict/slots.ts';
-import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { FailingStore } from '../counters/guarded/failing-store.ts';
 import { type TestDescriptor, testDescriptor, testLimit } from '../support/rules.ts';
+import { createFallbackStore } from './outage.ts';
 import { createWorld, summarize, type World } from './world.ts';
 
 const concurrent = (requestsPerUnit: number) =>
@@ -81,27 +79,16 @@ describe('a concurrency limit', () => {
     expect(world.stats.get('tenant.concurrent')).toMatchObject({ totalNegativeHits: 1 });
   });
 
-  test('takes no slot if another limit rejects the request', () => {
-    const world = createWorld(rules);
-    world.ask('user=u');
-    for (let turn = 0; turn < 3; turn += 1) {
-      const rejected = world.ask('tenant=a;user=u');
-      expect([summarize(rejected), getSlotToken(rejected)]).toEqual([
-        'OVER | OK 2 | OVER 0',
-        undefined,
-      ]);
-    }
-  });
-
-  test('takes no slot if quota rules reject the request', () => {
+  test.each([
+    ['another limit rejects', 'user=u'],
+    ['quota rules reject', 'quota=q'],
+  ])('takes no slot if %s the request', (_, exhausted) => {
     const world = createWorld([...rules, { key: 'quota', limit: '1/hour', quotaMode: true }]);
-    world.ask('quota=q');
+    world.ask(exhausted);
     for (let turn = 0; turn < 3; turn += 1) {
-      const rejected = world.ask('tenant=a;quota=q');
-      expect([summarize(rejected), getSlotToken(rejected)]).toEqual([
-        'OVER | OK 2 | OVER 0',
-        undefined,
-      ]);
+      const rejected = world.ask(`tenant=a;${exhausted}`);
+      expect(summarize(rejected)).toBe('OVER | OK 2 | OVER 0');
+      expect(getSlotToken(rejected)).toBeUndefined();
     }
     expect(summarize(world.ask('tenant=a'))).toBe('OK | OK 1');
   });
@@ -148,10 +135,7 @@ describe('a concurrency limit', () => {
 });
 
 test('releases the slot if the call fails because of another counter', () => {
-  const now = (): number => 7_200_000;
-  const inner = new FailingStore(now);
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  const store = new GuardedCounterStore({ inner, local, monotonic: now });
+  const { inner, store } = createFallbackStore();
   const world = createWorld(
     [
       { key: 'tenant', limit: concurrent(2), failureMode: 'local' },
@@ -169,10 +153,7 @@ test('releases the slot if the call fails because of another counter', () => {
 test.each([{ replicas: 2 }, { replicas: 1, isCountUnknown: true }])(
   'during an outage, releases may all go to another replica (%o)',
   (count) => {
-    const now = (): number => 7_200_000;
-    const inner = new FailingStore(now);
-    const local = { store: new MemoryCounterStore({ now }), now, ...count };
-    const store = new GuardedCounterStore({ inner, local, monotonic: now });
+    const { inner, store } = createFallbackStore(count);
     const world = createWorld(
       [
         { key: 'both', limit: '100/hour', additionalLimits: [concurrent(1)], failureMode: 'local' },
@@ -191,10 +172,7 @@ test.each([{ replicas: 2 }, { replicas: 1, isCountUnknown: true }])(
 );
 
 test('during an outage, a replica that is alone grants the free and released slots', () => {
-  const now = (): number => 7_200_000;
-  const inner = new FailingStore(now);
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  const store = new GuardedCounterStore({ inner, local, monotonic: now });
+  const { inner, store } = createFallbackStore();
   const world = createWorld([{ key: 'tenant', limit: concurrent(2), failureMode: 'local' }], {
     store,
   });

@@ -1,11 +1,11 @@
 /** Limits above 2^32, such as budgets of tokens or bytes. */
 import { expect, test } from 'vitest';
 import { parseLimits } from '../../src/config/parse-limits.ts';
-import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
+import { startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
+import { startReplica } from '../support/replica-pair.ts';
 
-const FILES = {
-  'shop.yaml': `domain: shop
+const LIMITS = `domain: shop
 descriptors:
   - key: customer
     rate_limit: { unit: month, calendar: true, requests_per_unit: 10000000000, plans: { big: 20000000000 } }
@@ -13,15 +13,13 @@ descriptors:
     rate_limits:
       - { name: tokens, unit: day, requests_per_unit: 10000000000 }
       - { name: slow, unit: day, requests_per_unit: 4294967295, algorithm: sliding_window }
-`,
-};
+`;
 const REASON = ['--reason', 'contracts'];
 const HUGE = 5_000_000_000;
 
 test.each(['memory', 'Redis'])('%s: allows exactly ten billion hits', async (store) => {
   const redis = store === 'Redis' ? await startOwnRedis() : undefined;
-  const { check, json, weir, explain } = await startAdminReplica({
-    files: FILES,
+  const { check, send, weir, explain } = await startReplica(LIMITS, {
     redisPort: redis?.port,
     env: { LIMIT_RESPONSE_HEADERS_ENABLED: 'true' },
   });
@@ -29,18 +27,13 @@ test.each(['memory', 'Redis'])('%s: allows exactly ten billion hits', async (sto
     200, 200,
   ]);
   expect([await check('customer', 'a'), await check('customer', 'a')]).toEqual([200, 429]);
-  const entries = [{ key: 'customer', value: 'b' }];
-  const { body } = await json(JSON.stringify({ domain: 'shop', descriptors: [{ entries }] }));
-  const { statuses, responseHeadersToAdd: headers } = JSON.parse(body.split('\n')[0] ?? '') as {
-    statuses: readonly { limitRemaining: number; currentLimit: { requestsPerUnit: number } }[];
-    responseHeadersToAdd: readonly { key: string; value: string }[];
-  };
+  const { statuses, headers } = await send('customer=b');
   // The protobuf fields are 32 bits wide, but headers are text.
   expect(statuses[0]).toMatchObject({
     limitRemaining: 4_294_967_295,
     currentLimit: { requestsPerUnit: 4_294_967_295 },
   });
-  expect(headers.slice(0, 2).map(({ value }) => value)).toEqual(['10000000000', '9999999999']);
+  expect(Object.values(headers).slice(0, 2)).toEqual(['10000000000', '9999999999']);
 
   const set = (...args: string[]) => weir('override', 'set', 'shop', ...args, ...REASON);
   expect((await set('customer=a', '--limit', '30000000000/month')).join()).toContain(

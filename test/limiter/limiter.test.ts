@@ -1,16 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { RuleStats } from '../../src/core/counting/rule-stats.ts';
-import type { RuleSet } from '../../src/core/rules/rule-set.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { BrokenDomains } from '../../src/limiter/broken-domains.ts';
 import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { CounterStore } from '../../src/limiter/counter-store.ts';
-import { Limiter, type LimiterOptions } from '../../src/limiter/limiter.ts';
+import type { LimiterOptions } from '../../src/limiter/limiter.ts';
 import { charge } from '../contract/charges.ts';
-import { compileDomain, type TestDescriptor, testDescriptor } from '../support/rules.ts';
-import { createWorld, summarize, type World } from './world.ts';
+import { type TestDescriptor, testDescriptor } from '../support/rules.ts';
+import { createWorld, sendRequest, summarize, type World } from './world.ts';
 
 const rules: TestDescriptor[] = [
   { key: 'one', limit: '1/hour' },
@@ -42,20 +39,12 @@ describe('decide', () => {
   });
 
   it.each([
-    ['1 hit if hits_addend of the request is 0', { hitsAddend: 0 }, 'OK | OK 1'],
-    ['hits_addend of the request', { hitsAddend: 2 }, 'OK | OK 0'],
-    [
-      'a zero-hit check if hits_addend of a descriptor is 0',
-      { descriptors: [testDescriptor('two=a', { hitsAddend: 0 })] },
-      'OK | OK 2',
-    ],
-    [
-      'hits_addend of a descriptor over that of the request',
-      { hitsAddend: 9, descriptors: [testDescriptor('two=a', { hitsAddend: 1 })] },
-      'OK | OK 1',
-    ],
-  ])('uses %s', (_name, extra, expected) => {
-    expect(summarize(createTestWorld().ask('two=a', extra))).toBe(expected);
+    ['1 hit if hits_addend of the request is 0', 'two=a', 0, 'OK | OK 1'],
+    ['hits_addend of the request', 'two=a', 2, 'OK | OK 0'],
+    ['a zero-hit check if hits_addend of a descriptor is 0', 'two=a@0', 0, 'OK | OK 2'],
+    ['hits_addend of a descriptor over that of the request', 'two=a@1', 9, 'OK | OK 1'],
+  ])('uses %s', (_name, text, hitsAddend, expected) => {
+    expect(summarize(sendRequest(createTestWorld(), text, { hitsAddend }))).toBe(expected);
   });
 
   it('applies refunds, and counts them separately', () => {
@@ -122,12 +111,9 @@ describe('decide', () => {
   });
 
   it('shares the counter between a rule and a request-supplied limit of the same unit', () => {
-    const { ask } = createTestWorld();
-    ask('two=a');
-    const limit = { requestsPerUnit: 9, unit: Unit.HOUR };
-    expect(summarize(ask('', { descriptors: [testDescriptor('two=a', { limit })] }))).toBe(
-      'OK | OK 7',
-    );
+    const world = createTestWorld();
+    world.ask('two=a');
+    expect(summarize(sendRequest(world, 'two=a~9/hour'))).toBe('OK | OK 7');
   });
 
   it('returns the message of a store failure, and counts the failure', () => {
@@ -146,34 +132,9 @@ describe('decide', () => {
 describe('an exception', () => {
   it('fails only its own request, not the rest of the batch', () => {
     const events: string[] = [];
-    const current: RuleSet = {
-      version: 1,
-      domains: new Map([['d', compileDomain('d', rules)]]),
-      brokenDomains: new Set(),
-    };
     const waiting: Parameters<CounterStore['charge']>[] = [];
-    const limiter = new Limiter({
-      rules: { current },
+    const { limiter } = createTestWorld({
       store: { charge: (...call) => void waiting.push(call) },
-      observer: {
-        getRuleStats: () => new RuleStats(),
-        getCallerSuppliedStats: () => new RuleStats(),
-        domainNotFound: () => {},
-        ruleNotFound: () => {},
-        globalShadow: () => {},
-        storeFailed: () => {},
-      },
-      overrides: { find: () => null },
-      brokenDomains: new BrokenDomains('error'),
-      overLimitMonitor: null,
-      overLimitCache: null,
-      monotonicNow: () => 0,
-      wallNow: () => 0,
-      stopsIncrementWhenOver: false,
-      isGlobalShadowMode: false,
-      isGlobalQuotaMode: false,
-      addsMetadata: false,
-      headers: null,
     });
     const request = { domain: 'd', descriptors: [testDescriptor('one=1')], hitsAddend: 0 };
     const listen = (name: string, fails: boolean) => ({
@@ -242,14 +203,8 @@ describe('the over-limit cache', () => {
   it('does not reject for a limit above the cached count', () => {
     const world = createTestWorld({ overLimitCache: new OverLimitCache(10_000) });
     world.ask('one=a', { hitsAddend: 5 });
-    const ask = (requestsPerUnit: number) =>
-      summarize(
-        world.ask('', {
-          descriptors: [testDescriptor('one=a', { limit: { requestsPerUnit, unit: Unit.HOUR } })],
-        }),
-      );
-    expect(ask(9)).toBe('OK | OK 3');
-    expect(ask(5)).toBe('OVER | OVER 0');
+    expect(summarize(sendRequest(world, 'one=a~9/hour'))).toBe('OK | OK 3');
+    expect(summarize(sendRequest(world, 'one=a~5/hour'))).toBe('OVER | OVER 0');
   });
 
   it('tracks the hits that it rejects while a refund is in flight', async () => {

@@ -1,10 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
-import { FailingStore } from '../counters/guarded/failing-store.ts';
 import type { TestDescriptor } from '../support/rules.ts';
+import { createFallbackStore } from './outage.ts';
 import { createWorld, summarize } from './world.ts';
 
 const bucket = { requestsPerUnit: 60, unit: 2, algorithm: 'token_bucket', burst: 3 } as const;
@@ -58,11 +56,8 @@ describe('a token bucket', () => {
 
   test('is divided among replicas during an outage', () => {
     const clock = { now: 7_200_000 };
-    const now = (): number => clock.now;
-    const inner = new FailingStore(now);
+    const { inner, store } = createFallbackStore({ replicas: 3 }, () => clock.now);
     inner.failure = { code: 'unavailable', text: 'gone' };
-    const local = { store: new MemoryCounterStore({ now }), replicas: 3, now };
-    const store = new GuardedCounterStore({ inner, local, monotonic: () => 0 });
     const world = createWorld([{ key: 'user', limit: bucket, failureMode: 'local' }], { store });
     expect([world.ask('user=a'), world.ask('user=a')].map(summarize)).toEqual([
       'OK | OK 0',

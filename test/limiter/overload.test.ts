@@ -6,9 +6,9 @@ import { degrade } from '../../src/counters/guarded/degrade.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { testDescriptor, testLimit } from '../support/rules.ts';
+import { testLimit } from '../support/rules.ts';
 import { testScenarios } from './scenario.ts';
-import { createWorld, summarize, type World } from './world.ts';
+import { createWorld, sendRequest, summarize, type World } from './world.ts';
 
 const createLabeledLimit = (label: string): LimitConfig => ({ ...testLimit(label), label });
 const RULES = [
@@ -75,8 +75,7 @@ describe('identical requests', () => {
       });
       for (let i = 0; i < 2; i++) world.ask('one=a');
       (getRepeatPlan(world.ask('one=a')) as Repeatable).onReused(10);
-      const refund = testDescriptor('one=a', { hitsAddend: 11, isNegativeHits: true });
-      world.ask('', { descriptors: [refund] });
+      sendRequest(world, 'one=a@-11');
       expect(summarize(world.ask('one=a'))).toMatch(/^OVER/);
     },
   );
@@ -123,14 +122,9 @@ describe('identical requests', () => {
     expect(world.stats.get('several.5/day')).toMatchObject({ totalHits: 1002, overLimit: 0 });
   });
 
-  it('get priority if a rule is critical', () => {
+  it('get priority at a critical rule until it is exceeded, so that they cannot starve others', () => {
     const { world } = createOverloadedWorld();
     expect(getRepeatPlan(world.ask('vital=a'))).toBe('priority');
-  });
-
-  it('get a replayed rejection if a critical rule is exceeded, so that they cannot starve others', () => {
-    const { world } = createOverloadedWorld();
-    world.ask('vital=a');
     expect(getRepeatPlan(world.ask('vital=a'))).toMatchObject({ onReused: expect.any(Function) });
   });
 });

@@ -10,8 +10,7 @@ import { startOwnRedis } from '../support/admin-replica.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startReplicaPair } from '../support/replica-pair.ts';
-import { testDescriptor } from '../support/rules.ts';
-import { createWorld, summarize } from './world.ts';
+import { createWorld, sendRequest, summarize } from './world.ts';
 
 const TIMEOUT_MS = 20;
 const STORE_TIMEOUT_MS = 15;
@@ -77,9 +76,7 @@ function createShardedWorld(
   const cacheEmptyCounter = async (): Promise<void> => {
     await send(...Array(9).fill('daily=ann'));
     const other = createWorld(parseTestDescriptors(FILE), { store: world.store });
-    other.ask('', {
-      descriptors: [testDescriptor('daily=ann', { hitsAddend: 9, isNegativeHits: true })],
-    });
+    sendRequest(other, 'daily=ann@-9');
   };
   return { world, redis, lastResponse, send, cacheEmptyCounter };
 }

@@ -14,7 +14,7 @@ import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
 import { parseTestSettings } from '../support/settings.ts';
 import { createTestTelemetry } from '../telemetry/test-telemetry.ts';
-import { createWorld, summarize } from './world.ts';
+import { createWorld, sendRequest, summarize } from './world.ts';
 
 const TEN = 'unit: hour, requests_per_unit: 10';
 const RULES = parseTestDescriptors(`domain: d
@@ -132,13 +132,9 @@ test('a payment alone creates no abuse event, and its hits stay in the per-key h
 });
 
 test('a zero cost beside a payment belongs to that payment', () => {
-  const { call, send, counts } = createLimiter();
-  send('fixed=a;sliding=a', 0);
-  send('fixed=a', 25);
-  call(
-    testDescriptor('fixed=a', { hitsAddend: 0 }),
-    testDescriptor('sliding=a', { hitsAddend: 2 }),
-  );
+  const { world, counts } = createLimiter();
+  for (const text of ['fixed=a@0;sliding=a@0', 'fixed=a@25', 'fixed=a@0;sliding=a@2'])
+    sendRequest(world, text);
   expect(counts()).toEqual({ ...NOTHING, payments: 2 });
 });
 

@@ -13,8 +13,6 @@
 import { expect, test } from 'vitest';
 import { parseLimits } from '../../src/config/parse-limits.ts';
 import { mergeDomainSettings } from '../../src/config/parsed-limits.ts';
-import type { Descriptor } from '../../src/core/rules/request.ts';
-import { parseUnit } from '../../src/core/rules/unit.ts';
 import type { Check } from '../../src/core/verdict/check.ts';
 import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { changeCount } from '../../src/counters/groups.ts';
@@ -32,7 +30,7 @@ import { decodeTerms, listPartSuffixes } from '../../src/limiter/usage/usage-ter
 import { NearWarnings } from '../../src/limiter/warnings/near-warnings.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
-import { createWorld, type World } from './world.ts';
+import { createWorld, parseDescriptor, type World } from './world.ts';
 
 const UNIT_MS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 const DAY_MS = 86_400_000;
@@ -259,15 +257,6 @@ class Fleet {
 function parseFile(file: string) {
   const settings = mergeDomainSettings([parseLimits('d.yaml', file)]);
   return { rules: parseTestDescriptors(file), settings };
-}
-
-function parseDescriptor(text: string): Descriptor {
-  const [, entries = '', sign, hits, requests, unit] =
-    /^(.*?)(?:@(-?)(\d+))?(?:~(\d+)\/(\w+))?$/.exec(text) ?? [];
-  return testDescriptor(entries, {
-    ...(hits && { hitsAddend: Number(hits), isNegativeHits: sign === '-' }),
-    ...(unit && { limit: { requestsPerUnit: Number(requests), unit: parseUnit(unit) } }),
-  });
 }
 
 function parseTarget(text: string) {

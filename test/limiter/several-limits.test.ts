@@ -2,9 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
-import { testDescriptor } from '../support/rules.ts';
 import { runScenario } from './scenario.ts';
-import { createWorld, summarize, type World } from './world.ts';
+import { createWorld, sendRequest, summarize, type World } from './world.ts';
 
 const FILE = `domain: d
 descriptors:
@@ -104,32 +103,23 @@ describe('several limits on a descriptor', () => {
   });
 
   test('are replaced by a request-supplied limit', () => {
-    const world = createTestWorld();
-    const limit = { requestsPerUnit: 7, unit: 1 };
-    const descriptors = [testDescriptor('user=a', { limit })];
-    expect(summarize(world.ask('', { descriptors }))).toBe('OK | OK 6');
+    expect(summarize(sendRequest(createTestWorld(), 'user=a~7/second'))).toBe('OK | OK 6');
   });
 });
 
+const hourly = (requests: number, keys = '') =>
+  `unit: hour, requests_per_unit: ${requests}, ${keys}`;
+const daily = (requests: number, keys = '') => `unit: day, requests_per_unit: ${requests}, ${keys}`;
+
 test.each([
-  [
-    'rejects the request',
-    'hour, requests_per_unit: 1, hidden: true',
-    'day, requests_per_unit: 2',
-    ' rejected dropped',
-  ],
-  ['is visible', 'hour, requests_per_unit: 9', 'day, requests_per_unit: 3, hidden: true', ''],
-  ['is enforced', 'hour, requests_per_unit: 9', 'day, requests_per_unit: 1, shadow_mode: true', ''],
-  ['has the smaller fraction left', 'hour, requests_per_unit: 3', 'day, requests_per_unit: 4', ''],
-  ['is exhausted', 'hour, requests_per_unit: 2', 'day, requests_per_unit: 3', ''],
-  [
-    'resets last, if both are exhausted',
-    'day, requests_per_unit: 2',
-    'hour, requests_per_unit: 2',
-    '',
-  ],
+  ['rejects the request', hourly(1, 'hidden: true'), daily(2), ' rejected dropped'],
+  ['is visible', hourly(9), daily(3, 'hidden: true'), ''],
+  ['is enforced', hourly(9), daily(1, 'shadow_mode: true'), ''],
+  ['has the smaller fraction left', hourly(3), daily(4), ''],
+  ['is exhausted', hourly(2), daily(3), ''],
+  ['resets last, if both are exhausted', daily(2), hourly(2), ''],
 ])('a descriptor reports the limit that %s, in either order', (_, reported, other, outcome) => {
-  const limits = [`{ name: reported, unit: ${reported} }`, `{ name: other, unit: ${other} }`];
+  const limits = [`{ name: reported, ${reported} }`, `{ name: other, ${other} }`];
   for (const list of [limits, limits.toReversed()]) {
     const file = `descriptors: [{ key: user, rate_limits: [${list.join()}] }]`;
     const { statuses } = runScenario(file, `other=a;user=a@2${outcome}`).response;

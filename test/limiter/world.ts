@@ -4,8 +4,9 @@
  */
 import { RuleStats, RuleTally } from '../../src/core/counting/rule-stats.ts';
 import type { DomainSettings } from '../../src/core/rules/limits-file.ts';
-import type { RateLimitRequest } from '../../src/core/rules/request.ts';
+import type { Descriptor, RateLimitRequest } from '../../src/core/rules/request.ts';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
+import { parseUnit } from '../../src/core/rules/unit.ts';
 import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import {
@@ -144,6 +145,23 @@ export function createWorld(
     audit,
   };
   return Object.assign(state, members, { rules: current });
+}
+
+/** `@5` is a cost, `@-5` a refund, and `~5/hour` a request-supplied limit. */
+export function parseDescriptor(text: string): Descriptor {
+  const [, entries = '', sign, hits, requests, unit] =
+    /^(.*?)(?:@(-?)(\d+))?(?:~(\d+)\/(\w+))?$/.exec(text) ?? [];
+  return testDescriptor(entries, {
+    ...(hits && { hitsAddend: Number(hits), isNegativeHits: sign === '-' }),
+    ...(unit && { limit: { requestsPerUnit: Number(requests), unit: parseUnit(unit) } }),
+  });
+}
+
+/** Like `World.ask`, for descriptors in the notation of `parseDescriptor`. Throws if the call fails. */
+export function sendRequest(world: World, text: string, extra?: RequestFields): RateLimitResponse {
+  const result = world.ask('', { descriptors: text.split(';').map(parseDescriptor), ...extra });
+  if ('kind' in result) throw new Error(`${text}: ${result.text}`);
+  return result;
 }
 
 /** Formats the overall code, followed by each descriptor's code and remaining quota, such as `OK | OK 1`. */

@@ -1,19 +1,17 @@
 /** `warn_near` sends one event and one client-visible header per counter and window, whichever replica gets a call. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Redis } from 'ioredis';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { RateLimitResponse } from '../../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { CounterStore } from '../../../src/limiter/counter-store.ts';
 import { NearWarnings } from '../../../src/limiter/warnings/near-warnings.ts';
-import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { connectRedis } from '../../admin/api/redis-access.ts';
 import { parseTestDescriptors } from '../../support/limits-text.ts';
-import { testDescriptor } from '../../support/rules.ts';
+import { startReplicaPair } from '../../support/replica-pair.ts';
 import { until } from '../../support/waiting.ts';
-import { ensureTimeInWindow } from '../../support/window.ts';
 import { runScenario, testScenarios } from '../scenario.ts';
-import { createWorld, type World } from '../world.ts';
+import { createWorld, sendRequest, type World } from '../world.ts';
 
 const FILE = `descriptors:
   - key: customer
@@ -51,8 +49,7 @@ function createReplicas(order: readonly number[]) {
   /** A call whose response Envoy discards. A negative cost is a refund. */
   const pay = (key: string, cost: number): RateLimitResponse => {
     const world = worlds[order[turn++ % order.length] as number] as World;
-    const terms = { hitsAddend: Math.abs(cost), isNegativeHits: cost < 0 };
-    return world.ask('', { descriptors: [testDescriptor(`${key}=a`, terms)] }) as RateLimitResponse;
+    return sendRequest(world, `${key}=a@${cost}`);
   };
   const request = (key: string, cost = 1): void => {
     if (pay(key, cost).responseHeaders?.some((header) => header.key === 'x-ratelimit-near'))
@@ -166,61 +163,41 @@ test('if the store cannot serve a marker, the response is sent and the replica w
 });
 
 test('two replicas with Redis record every warning once', async () => {
-  await ensureTimeInWindow(86_400, 30);
-  const { port } = await startOwnRedis();
   const env = { EVENTS_STREAM: 'ev', CACHE_KEY_PREFIX: 'test:', LOG_LEVEL: 'error' };
-  const start = () => startAdminReplica({ files: { 'near.yaml': LIMITS }, redisPort: port, env });
-  const replicas = [await start(), await start()] as const;
-  const redis = new Redis(port, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
+  const { a, b, redis: server } = await startReplicaPair(LIMITS, env);
+  const redis = connectRedis(server.port);
   let turn = 0;
   /** Returns whether the response has the header. */
-  const send = async (key: string, value: string, hitsAddend: number): Promise<boolean> => {
-    const descriptors = [{ entries: [{ key, value }], hitsAddend }];
-    const replica = replicas[turn++ % 2 === 0 ? 0 : 1];
-    return (await replica.json(JSON.stringify({ domain: 'near', descriptors }))).body.includes(
-      'x-ratelimit-near',
-    );
-  };
-  const countHeaders = async (
-    key: string,
-    value: string,
-    costs: readonly number[],
-  ): Promise<number> => {
+  const send = async (text: string): Promise<boolean> =>
+    'x-ratelimit-near' in (await (turn++ % 2 === 0 ? a : b).send(text)).headers;
+  const countHeaders = async (descriptor: string, costs: readonly number[]): Promise<number> => {
     let headers = 0;
-    for (const cost of costs) headers += Number(await send(key, value, cost));
+    for (const cost of costs) headers += Number(await send(`${descriptor}@${cost}`));
     return headers;
   };
 
   const customers = Array.from({ length: 40 }, (_, index) => `c${index}`);
   // Both calls of a customer are in flight together, one at each replica.
   const burst = await Promise.all(
-    customers.flatMap((name) => [send('customer', name, 8), send('customer', name, 1)]),
+    customers.flatMap((name) => [send(`customer=${name}@8`), send(`customer=${name}@1`)]),
   );
   expect(burst.filter(Boolean)).toHaveLength(40);
-  for (let ip = 1; ip <= 10; ip += 1) await send('ip', String(ip), 1);
-  expect(await countHeaders('customer', 'lone', [8, 1, 1])).toBe(1);
-  expect(await countHeaders('bucket', 'a', [8, 1, 1])).toBe(1);
+  for (let ip = 1; ip <= 10; ip += 1) await send(`ip=${ip}@1`);
+  expect(await countHeaders('customer=lone', [8, 1, 1])).toBe(1);
+  expect(await countHeaders('bucket=a', [8, 1, 1])).toBe(1);
 
-  expect(await countHeaders('plan', 'x', [25])).toBe(0);
-  const table = join(replicas[0].directory, '.plans.csv');
+  expect(await countHeaders('plan=x', [25])).toBe(0);
+  const table = join(a.directory, '.plans.csv');
   writeFileSync(table, 'plan=x,small\n');
-  const [code] = await replicas[0].weir(
-    'override',
-    'import',
-    'near',
-    table,
-    '--reason',
-    'downgrade',
-  );
+  const [code] = await a.weir('override', 'import', 'near', table, '--reason', 'downgrade');
   expect(code).toBe(0);
-  for (const { explain } of replicas) {
+  for (const { explain } of [a, b]) {
     await until(
       () => explain('plan=x', 'near'),
       (text) => text.includes('30/day'),
     );
   }
-  expect(await countHeaders('plan', 'x', [1, 1, 1, 1, 1, 1])).toBe(1);
+  expect(await countHeaders('plan=x', [1, 1, 1, 1, 1, 1])).toBe(1);
 
   const countEvents = async (): Promise<number> => {
     const entries = await redis.xrange('ev:abuse', '-', '+');
