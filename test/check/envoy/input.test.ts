@@ -292,12 +292,8 @@ test('fails on a missing or oversized file, and on invalid limits', async () => 
     ['shop', 'huge', '256 MiB'],
     ['invalid', 'huge', 'was not checked'],
   ] as const) {
-    const result = await weirAsync([
-      'check',
-      join(directory, limits),
-      '--envoy',
-      join(directory, config),
-    ]);
+    const args = ['check', join(directory, limits), '--envoy', join(directory, config)];
+    const result = await weirAsync(args);
     expect(result).toMatchObject({ code: 1, errors: [expect.stringContaining(text)] });
   }
 });

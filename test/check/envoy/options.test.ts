@@ -1,10 +1,7 @@
 /** `--allow`, `--quiet`, directories, and the check without limits. */
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { weirAsync } from '../../cli/run-weir.ts';
-import { createLimitsDirectory } from '../../config/support.ts';
 import { readRecording } from '../../integration/gateways/scenarios.ts';
 import {
   analyze,
@@ -20,6 +17,7 @@ import {
   TENANT,
   typed,
   USER,
+  writeInputs,
 } from './support.ts';
 
 const LIMITS = shop(rule('user'));
@@ -27,14 +25,7 @@ const CORRECT = buildBootstrap({ routes: [plainList(USER)] });
 
 /** `DIR` stands for a directory with the files. */
 async function run(files: Record<string, unknown>, line: string) {
-  const directory = createLimitsDirectory({});
-  for (const [name, value] of Object.entries(files)) {
-    mkdirSync(dirname(join(directory, name)), { recursive: true });
-    writeFileSync(
-      join(directory, name),
-      typeof value === 'string' ? value : stringify(value, { aliasDuplicateObjects: false }),
-    );
-  }
+  const directory = writeInputs(files);
   const { code, printed, errors } = await weirAsync([
     'check',
     ...line.replaceAll('DIR', directory).split(' ').filter(Boolean),

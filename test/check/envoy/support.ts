@@ -162,13 +162,18 @@ export function analyze(limits: unknown, ...configs: unknown[]): Report {
   return { routes, problems, notes, codes: listCodes(problems) };
 }
 
-/** Runs the command with `--strict`. An input that is not a string is written as YAML. */
-export async function check(limits: unknown, ...configs: unknown[]): Promise<Report> {
-  const inputs = [limits, ...configs].map((input, index) => [
-    String(index),
+/** Returns a directory with the files. An input that is not a string is written as YAML. */
+export function writeInputs(files: object): string {
+  const texts = Object.entries(files).map(([name, input]) => [
+    name,
     typeof input === 'string' ? input : stringify(input, { aliasDuplicateObjects: false }),
   ]);
-  const directory = createLimitsDirectory(Object.fromEntries(inputs));
+  return createLimitsDirectory(Object.fromEntries(texts));
+}
+
+/** Runs the command with `--strict`. The files are named after their positions, from 0. */
+export async function check(limits: unknown, ...configs: unknown[]): Promise<Report> {
+  const directory = writeInputs([limits, ...configs]);
   const options = configs.flatMap((_, index) => ['--envoy', join(directory, String(index + 1))]);
   const args = ['check', join(directory, '0'), '--strict', '--json', ...options];
   const { code, printed } = await weirAsync(args);

@@ -13,6 +13,9 @@ import {
 } from './support.ts';
 import { API_ONLY, cel } from './traffic-cases.ts';
 
+const listRows = (limits: object, ...routes: object[]) =>
+  analyze(limits, buildBootstrap({ routes })).routes;
+
 const ANN = rule('user', { value: 'ann' });
 
 test.each<[string, object[], string[]]>([
@@ -23,8 +26,7 @@ test.each<[string, object[], string[]]>([
   ['an exemption', [rule('user', { rate_limit: { unlimited: true } })], ['unlimited']],
   ['no value', [rule('tenant')], ['no limit']],
 ])('the table shows limits that cover %s', (_, rules, texts) => {
-  const { routes } = analyze(shop(...rules), buildBootstrap({ routes: [plainList(USER)] }));
-  const lines = formatRoutes(routes).slice(1, -1);
+  const lines = formatRoutes(listRows(shop(...rules), plainList(USER))).slice(1, -1);
   expect(lines.map((line) => line.split(/ {2,}/).at(-1))).toEqual(texts);
 });
 
@@ -53,10 +55,7 @@ test.each<[string, object[], object[], string?]>([
   ['a computed first choice', PERIODS, choose("a ? b + 'peak' : 'night'"), ''],
   ['a computed last choice', PERIODS, choose("a ? 'peak' : b + 'night'"), ''],
 ])('the table says which requests escape with %s', (_, rules, actions, text) => {
-  const { routes } = analyze(
-    shop(...rules),
-    buildBootstrap({ routes: [plainList(item(...actions))] }),
-  );
+  const routes = listRows(shop(...rules), plainList(item(...actions)));
   expect(
     /otherwise no limit(?:, such as for )?(.*)/.exec(formatRoutes(routes).join('\n'))?.[1],
   ).toBe(text);
@@ -64,18 +63,14 @@ test.each<[string, object[], object[], string?]>([
 });
 
 test('the table names the earlier routes that take requests away from a limit', () => {
-  const { routes } = analyze(
+  const routes = listRows(
     shop(rule('user'), rule('tenant')),
-    buildBootstrap({
-      routes: [
-        { match: { prefix: '/web' } },
-        { match: { path_separated_prefix: '/ap' } },
-        { match: { safe_regex: { regex: '/img/.+' } } },
-        { match: { path: '/api/health' } },
-        { match: { prefix: '/api/login' }, ...plainList(USER) },
-        { match: { prefix: '/api' }, ...plainList(USER, TENANT) },
-      ],
-    }),
+    { match: { prefix: '/web' } },
+    { match: { path_separated_prefix: '/ap' } },
+    { match: { safe_regex: { regex: '/img/.+' } } },
+    { match: { path: '/api/health' } },
+    { match: { prefix: '/api/login' }, ...plainList(USER) },
+    { match: { prefix: '/api' }, ...plainList(USER, TENANT) },
   );
   expect(formatRoutes(routes.slice(-1))).toEqual([
     'Listener http, host all: /api',
@@ -90,7 +85,7 @@ test('the table names the earlier routes that take requests away from a limit', 
 test('a row counts unknown actions, and omits an earlier route that its item excludes', () => {
   const earlier = { match: { prefix: '/web' } };
   const routes = [earlier, plainList(API_ONLY, item({ cookie: {} }))];
-  expect(analyze(shop(rule('header_match')), buildBootstrap({ routes })).routes[1]).toMatchObject({
+  expect(listRows(shop(rule('header_match')), ...routes)[1]).toMatchObject({
     descriptors: [{ earlierRoutes: [], knownDomain: true }],
     unverified: 1,
   });
@@ -100,7 +95,7 @@ test('a row has the first 8 limits, and 16 examples of requests that escape', ()
   const list = (fields: object, name: string): object[] =>
     Array.from({ length: 17 }, (_, index) => ({ key: 'user', value: name + index, ...fields }));
   const limits = shop(...list(rule('user'), 'limited'), ...list({}, 'exempt'));
-  expect(analyze(limits, buildBootstrap({ routes: [plainList(USER)] })).routes).toMatchObject([
+  expect(listRows(limits, plainList(USER))).toMatchObject([
     { descriptors: [{ limits: { length: 8 }, limitCount: 17, escapes: { length: 16 } }] },
   ]);
 });
@@ -114,16 +109,11 @@ test('routes that send the same descriptors form one group, which fits 120 colum
       rate_limit: { unit: 'day', requests_per_unit: 1_234_567_890 },
     }),
   );
-  const { routes } = analyze(
-    limits,
-    buildBootstrap({
-      routes: Array.from({ length: 144 }, (_, index) => ({
-        match: { path: `/services/${index}` },
-        ...(index === 7 ? {} : plainList(USER, item(header(key)))),
-      })),
-    }),
-  );
-  const lines = formatRoutes(routes);
+  const routes = Array.from({ length: 144 }, (_, index) => ({
+    match: { path: `/services/${index}` },
+    ...(index === 7 ? {} : plainList(USER, item(header(key)))),
+  }));
+  const lines = formatRoutes(listRows(limits, ...routes));
   expect(lines.filter(({ length }) => length > 120)).toEqual([]);
   expect(lines.length).toBeLessThan(20);
   expect(lines).toContain('and 123 more, which --json lists');

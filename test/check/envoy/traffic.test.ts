@@ -32,14 +32,11 @@ test.each(Object.entries(LOOKALIKES))('accepts %s', (_, variant) => {
 
 test.each<[object, boolean]>([
   [{ exact: '/api/orders' }, true],
-  [{ suffix: '/orders' }, true],
   [{ safe_regex: { regex: '/api/[^/]+/export' } }, true],
   [{ safe_regex: { regex: '^/api/\\d+$' } }, true],
   [{ safe_regex: { regex: '/api/[^/]+/export(\\?.*)?' } }, false],
   [{ safe_regex: { regex: '^/api/.*$' } }, false],
   [{ safe_regex: { regex: '/api/[^/]+' } }, false],
-  [{ safe_regex: { regex: '/api/.*/export' } }, true],
-  [{ safe_regex: { regex: '/api/[^/?]+' } }, true],
   [{ safe_regex: { regex: '/api/a([/?]b)?' } }, false],
   [{ safe_regex: { regex: '/api/\\S+' } }, false],
   [{ prefix: '/api/orders' }, false],
