@@ -1,7 +1,12 @@
 /** Builders for test charges, helpers that send them to a store, and a model of the expected readings. */
 import { type Limit, NO_LIMIT } from '../../src/core/rules/limit.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
-import { EPOCH_CALENDAR } from '../../src/core/rules/window.ts';
+import {
+  createMeteredWindow,
+  EPOCH_CALENDAR,
+  type LimitWindow,
+  type Meter,
+} from '../../src/core/rules/window.ts';
 import {
   type Charge,
   type ChargeGroup,
@@ -55,6 +60,11 @@ export function buildLimit({ limit = 10, unit = Unit.WEEK, ...fields }: TestLimi
   return Object.freeze({ ...base, ...Object.fromEntries(limitFields) });
 }
 
+/** Creates a metered window that allows `limit` hits per unit, with a burst of the same size. */
+export function createMeter(algorithm: Meter['algorithm'], limit: number, unit: Unit): LimitWindow {
+  return createMeteredWindow(unit, 1, { algorithm, requests: limit, capacity: limit });
+}
+
 export function group(...charges: TestCharge[]): ChargeGroup {
   return buildGroup(charges.map(charge));
 }
@@ -98,15 +108,39 @@ export function sendGroups(
   return promise;
 }
 
+/** Sends one group, and returns it when it is settled. */
+export async function sendGroup(store: CounterStore, sent: ChargeGroup): Promise<ChargeGroup> {
+  return (await sendGroups(store, [sent]))[0] as ChargeGroup;
+}
+
+/** Sends one group, and returns its readings as `before>after`, or its failure code. */
+export async function readGroup(store: CounterStore, sent: ChargeGroup): Promise<string[]> {
+  return readings(await sendGroups(store, [sent])).flat();
+}
+
 /** Sends one charge, and returns its reading as `before>after`, or the failure code. */
 export async function sendCharge(store: CounterStore, fields: TestCharge): Promise<string> {
   return readings(await sendGroups(store, [group(fields)]))[0]?.[0] as string;
 }
 
+/** Sends one charge, and returns it when it is settled. */
+export async function settleCharge(store: CounterStore, fields: TestCharge): Promise<Charge> {
+  return (await sendGroup(store, group(fields))).charges[0] as Charge;
+}
+
+/** Sends one charge to a store that settles synchronously, and returns that charge. */
+export function chargeSync(store: CounterStore, fields: TestCharge): Charge {
+  const sent = charge(fields);
+  store.charge([buildGroup([sent])], { onComplete: () => {} });
+  return sent;
+}
+
+export const formatReading = ({ before, after }: Charge): string => `${before}>${after}`;
+
 /** Returns each group's readings as `before>after`, or its failure code. */
 export function readings(groups: readonly ChargeGroup[]): string[][] {
   return groups.map(({ charges, failure }) =>
-    failure === null ? charges.map(({ before, after }) => `${before}>${after}`) : [failure.code],
+    failure === null ? charges.map(formatReading) : [failure.code],
   );
 }
 

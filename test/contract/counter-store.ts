@@ -18,9 +18,12 @@ import {
   ensureTimeInWeek,
   group,
   Model,
+  readGroup,
   readings,
   sendCharge,
+  sendGroup,
   sendGroups,
+  settleCharge,
   stopGroup,
 } from './charges.ts';
 import { dependentGroupsContract } from './dependent-groups.ts';
@@ -112,10 +115,9 @@ export function counterStoreContract(
       UNIT_SECONDS.slice(1).map((seconds, index) => [UNIT_NAMES[index + 1], seconds, index + 1]),
     )('reports when a %s window ends', async (_, seconds, unit) => {
       const earliest = await fixture.now();
-      const groups = await sendGroups(store, [group({ key: uniqueKey(), unit: unit as Unit })]);
+      const { resetMs } = await settleCharge(store, { key: uniqueKey(), unit: unit as Unit });
       const latest = await fixture.now();
       const length = seconds * 1000;
-      const resetMs = groups[0]?.charges[0]?.resetMs as number;
       expect(resetMs).toBeGreaterThanOrEqual(1);
       expect(resetMs).toBeLessThanOrEqual(length);
       const slack = latest - earliest;
@@ -140,9 +142,8 @@ export function counterStoreContract(
       'reports when a calendar window ends: %s',
       async (_id, window) => {
         const earliest = await fixture.now();
-        const groups = await sendGroups(store, [group({ key: uniqueKey(), window })]);
+        const { resetMs } = await settleCharge(store, { key: uniqueKey(), window });
         const latest = await fixture.now();
-        const resetMs = groups[0]?.charges[0]?.resetMs as number;
         expect(resetMs).toBeGreaterThanOrEqual(window.findEnd(earliest) - latest);
         expect(resetMs).toBeLessThanOrEqual(window.findEnd(latest) - earliest);
       },
@@ -185,12 +186,10 @@ export function counterStoreContract(
 
     test('ends the window of each unit independently', async () => {
       const key = uniqueKey();
-      await sendGroups(store, [group({ key: `${key}s`, unit: Unit.SECOND }, { key: `${key}h` })]);
+      const both = () => group({ key: `${key}s`, unit: Unit.SECOND }, { key: `${key}h` });
+      await sendGroup(store, both());
       await reachNextSecond();
-      const second = await sendGroups(store, [
-        group({ key: `${key}s`, unit: Unit.SECOND }, { key: `${key}h` }),
-      ]);
-      expect(readings(second)).toEqual([['0>1', '1>2']]);
+      expect(await readGroup(store, both())).toEqual(['0>1', '1>2']);
     });
 
     test('applies the charges of a batch in order', async () => {
@@ -278,8 +277,9 @@ export function counterStoreContract(
       const key = uniqueKey(rest);
       expect(await sendCharge(store, { key })).toBe('0>1');
       expect(await sendCharge(store, { key })).toBe('1>2');
-      expect(readings(await sendGroups(store, [stopGroup({ key }, { key: `${key}!` })]))).toEqual([
-        ['2>3', '0>1'],
+      expect(await readGroup(store, stopGroup({ key }, { key: `${key}!` }))).toEqual([
+        '2>3',
+        '0>1',
       ]);
     });
 
@@ -290,7 +290,7 @@ export function counterStoreContract(
       await sendGroups(store, [group(...charges)]);
       const peeks = charges.map(({ key }) => ({ key, hits: 0 }));
       const expected = charges.map(({ hits }) => `${hits}>${hits}`);
-      expect(readings(await sendGroups(store, [group(...peeks)]))).toEqual([expected]);
+      expect(await readGroup(store, group(...peeks))).toEqual(expected);
     });
 
     test('settles once with the array that it was given, even if that is empty', async () => {

@@ -11,6 +11,7 @@ import {
   type RpcMethods,
   type RpcServer,
   type StreamCall,
+  type StreamHandler,
   type UnaryCall,
   type UnaryHandler,
 } from '../../src/protocol/rpc-server.ts';
@@ -45,8 +46,22 @@ export function rpcServerContract(name: string, start: StartListener): void {
   });
 }
 
-function testUnaryCalls(start: StartListener): void {
+/** Returns functions that serve the handler of one method, and connect a client to it. */
+function useHandlers(start: StartListener) {
   const { serve, clientOf } = useListeners(start);
+  const open = async (...args: Parameters<StartListener>) => {
+    const { port, logged } = await serve(...args);
+    return { client: clientOf(port), logged };
+  };
+  return {
+    serveUnary: (handler: UnaryHandler, options: Partial<RpcServerOptions> = {}) =>
+      open(unary(handler), options),
+    serveStream: (handler: StreamHandler) => open(streaming(handler)),
+  };
+}
+
+function testUnaryCalls(start: StartListener): void {
+  const { serveUnary } = useHandlers(start);
 
   it.each([
     ['no bytes', bytes()],
@@ -54,24 +69,24 @@ function testUnaryCalls(start: StartListener): void {
     ['a message of many frames', new Uint8Array(300_000).fill(7)],
     ['a message larger than the flow control windows', new Uint8Array(3_000_000).fill(8)],
   ])('carries %s both ways', async (_name, message) => {
-    const { port } = await serve(unary(echo));
-    const outcome = await clientOf(port).call(PATH, message);
+    const { client } = await serveUnary(echo);
+    const outcome = await client.call(PATH, message);
     expect(outcome.code).toBe(status.OK);
     expect(Buffer.compare(outcome.message as Uint8Array, message)).toBe(0);
   });
 
   it('fails with the status and message from the handler', async () => {
-    const { port } = await serve(
-      unary((_request, call) => call.fail(GrpcStatus.INVALID_ARGUMENT, 'größer als 3 %')),
+    const { client } = await serveUnary((_request, call) =>
+      call.fail(GrpcStatus.INVALID_ARGUMENT, 'größer als 3 %'),
     );
-    const outcome = await clientOf(port).call(PATH, bytes());
+    const outcome = await client.call(PATH, bytes());
     expect(outcome).toEqual({ code: 3, text: 'größer als 3 %', message: null });
   });
 
   it('truncates a long message and replaces lone surrogates', async () => {
     const text = `\ud800${'x'.repeat(TEXT_LENGTH_MAX)}`;
-    const { port } = await serve(unary((_request, call) => call.fail(GrpcStatus.UNKNOWN, text)));
-    const outcome = await clientOf(port).call(PATH, bytes());
+    const { client } = await serveUnary((_request, call) => call.fail(GrpcStatus.UNKNOWN, text));
+    const outcome = await client.call(PATH, bytes());
     expect(outcome.text).toBe(`\ufffd${'x'.repeat(TEXT_LENGTH_MAX - 1)}`);
   });
 
@@ -87,8 +102,7 @@ function testUnaryCalls(start: StartListener): void {
       5,
     ],
   ])('ignores whatever follows %s', async (_name, handler, code) => {
-    const { port, logged } = await serve(unary(handler));
-    const client = clientOf(port);
+    const { client, logged } = await serveUnary(handler);
     expect((await client.call(PATH, bytes(1))).code).toBe(code);
     expect((await client.call(PATH, bytes(1))).code).toBe(code);
     expect(logged).toEqual([]);
@@ -96,13 +110,10 @@ function testUnaryCalls(start: StartListener): void {
 
   it('becomes INTERNAL when its handler throws, and the next one works', async () => {
     const failure = new Error('secret detail');
-    const { port, logged } = await serve(
-      unary((request, call) => {
-        if (request.length === 0) throw failure;
-        call.reply(request);
-      }),
-    );
-    const client = clientOf(port);
+    const { client, logged } = await serveUnary((request, call) => {
+      if (request.length === 0) throw failure;
+      call.reply(request);
+    });
     const outcome = await client.call(PATH, bytes());
     expect(outcome).toMatchObject({ code: status.INTERNAL, text: 'internal error' });
     expect((await client.call(PATH, bytes(1))).code).toBe(status.OK);
@@ -110,22 +121,19 @@ function testUnaryCalls(start: StartListener): void {
   });
 
   it('to an unknown method is UNIMPLEMENTED', async () => {
-    const { port } = await serve(unary(echo));
-    expect((await clientOf(port).call(OTHER, bytes())).code).toBe(status.UNIMPLEMENTED);
+    const { client } = await serveUnary(echo);
+    expect((await client.call(OTHER, bytes())).code).toBe(status.UNIMPLEMENTED);
   });
 
   it('gets its own response when many are completed out of order', async () => {
     const waiting: [Uint8Array, UnaryCall][] = [];
-    const { port } = await serve(
-      unary((request, call) => {
-        waiting.push([Uint8Array.from(request), call]);
-        if (waiting.length < CONCURRENT_CALLS) return;
-        setImmediate(() => {
-          for (const [message, waitingCall] of waiting.reverse()) waitingCall.reply(message);
-        });
-      }),
-    );
-    const client = clientOf(port);
+    const { client } = await serveUnary((request, call) => {
+      waiting.push([Uint8Array.from(request), call]);
+      if (waiting.length < CONCURRENT_CALLS) return;
+      setImmediate(() => {
+        for (const [message, waitingCall] of waiting.reverse()) waitingCall.reply(message);
+      });
+    });
     const numbers = Array.from({ length: CONCURRENT_CALLS }, (_, i) => i);
     const outcomes = await Promise.all(numbers.map((i) => client.call(PATH, bytes(i))));
     expect(outcomes.map(({ message }) => message?.[0])).toEqual(numbers);
@@ -133,13 +141,10 @@ function testUnaryCalls(start: StartListener): void {
 
   it('reports the deadline on the monotonic clock, or 0 if there is none', async () => {
     const seen: number[] = [];
-    const { port } = await serve(
-      unary((request, call) => {
-        seen.push(call.deadlineMs);
-        call.reply(request);
-      }),
-    );
-    const client = clientOf(port);
+    const { client } = await serveUnary((request, call) => {
+      seen.push(call.deadlineMs);
+      call.reply(request);
+    });
     await client.call(PATH, bytes(), null);
     const before = performance.now();
     await client.call(PATH, bytes(), 5000);
@@ -150,13 +155,12 @@ function testUnaryCalls(start: StartListener): void {
 }
 
 function testUnaryLimits(start: StartListener): void {
-  const { serve, clientOf } = useListeners(start);
+  const { serveUnary } = useHandlers(start);
 
   it.each(['receiveBytesMax', 'sendBytesMax'] as const)(
     'accepts a message of exactly %s, and fails larger ones with RESOURCE_EXHAUSTED',
     async (bound) => {
-      const { port } = await serve(unary(echo), { [bound]: 1000 });
-      const client = clientOf(port);
+      const { client } = await serveUnary(echo, { [bound]: 1000 });
       const codes: number[] = [];
       for (const length of [1000, 1001, 100_000]) {
         codes.push((await client.call(PATH, new Uint8Array(length))).code);
@@ -167,13 +171,10 @@ function testUnaryLimits(start: StartListener): void {
 
   it('passes the request ID to the handler unless it is too long', async () => {
     const seen: string[] = [];
-    const { port } = await serve(
-      unary((request, call) => {
-        seen.push(call.requestId);
-        call.reply(request);
-      }),
-    );
-    const client = clientOf(port);
+    const { client } = await serveUnary((request, call) => {
+      seen.push(call.requestId);
+      call.reply(request);
+    });
     const longest = 'x'.repeat(128);
     const callWith = (fields: Record<string, string>) => client.call(PATH, bytes(), null, fields);
     await callWith({});
@@ -193,10 +194,9 @@ function testUnaryLimits(start: StartListener): void {
       ]);
       call.reply(bytes());
     };
-    const { port } = await serve(unary(handler), {
+    const { client } = await serveUnary(handler, {
       exposedHeaders: new Set(['x-asked', 'x-away']),
     });
-    const client = clientOf(port);
     await client.call(PATH, bytes(), null, { 'x-asked': 'one', 'x-other': 'two' });
     await client.call(PATH, bytes(), null, { 'x-other': 'two' });
     expect(seen).toEqual([
@@ -207,19 +207,17 @@ function testUnaryLimits(start: StartListener): void {
 }
 
 function testStreams(start: StartListener): void {
-  const { serve, clientOf } = useListeners(start);
+  const { serveStream } = useHandlers(start);
 
   it('sends messages as they come and ends with OK', async () => {
-    const { port } = await serve(
-      streaming((request, call) => {
-        call.send(Uint8Array.from(request));
-        call.send(bytes(2));
-        call.end(GrpcStatus.OK, '');
-        call.send(bytes(3));
-        call.end(GrpcStatus.UNKNOWN, 'too late');
-      }),
-    );
-    const feed = clientOf(port).stream(PATH, bytes(1));
+    const { client } = await serveStream((request, call) => {
+      call.send(Uint8Array.from(request));
+      call.send(bytes(2));
+      call.end(GrpcStatus.OK, '');
+      call.send(bytes(3));
+      call.end(GrpcStatus.UNKNOWN, 'too late');
+    });
+    const feed = client.stream(PATH, bytes(1));
     expect([...(await feed.next())]).toEqual([1]);
     expect([...(await feed.next())]).toEqual([2]);
     expect((await feed.ended).code).toBe(status.OK);
@@ -229,13 +227,11 @@ function testStreams(start: StartListener): void {
     ['immediately', false],
     ['after a message', true],
   ])('ends %s with the status from the handler', async (_name, sends) => {
-    const { port } = await serve(
-      streaming((_request, call) => {
-        if (sends) call.send(bytes(1));
-        call.end(GrpcStatus.RESOURCE_EXHAUSTED, 'full');
-      }),
-    );
-    const feed = clientOf(port).stream(PATH, bytes());
+    const { client } = await serveStream((_request, call) => {
+      if (sends) call.send(bytes(1));
+      call.end(GrpcStatus.RESOURCE_EXHAUSTED, 'full');
+    });
+    const feed = client.stream(PATH, bytes());
     expect(await feed.ended).toEqual({ code: status.RESOURCE_EXHAUSTED, text: 'full' });
   });
 
@@ -243,17 +239,15 @@ function testStreams(start: StartListener): void {
     let closes = 0;
     let open: StreamCall | null = null;
     const closed = Promise.withResolvers<void>();
-    const { port } = await serve(
-      streaming((request, call) => {
-        open = call;
-        call.send(Uint8Array.from(request));
-        call.onClose(() => {
-          closes += 1;
-          closed.resolve();
-        });
-      }),
-    );
-    const feed = clientOf(port).stream(PATH, bytes(1));
+    const { client } = await serveStream((request, call) => {
+      open = call;
+      call.send(Uint8Array.from(request));
+      call.onClose(() => {
+        closes += 1;
+        closed.resolve();
+      });
+    });
+    const feed = client.stream(PATH, bytes(1));
     await feed.next();
     feed.cancel();
     await closed.promise;
@@ -268,25 +262,21 @@ function testStreams(start: StartListener): void {
   });
 
   it('becomes INTERNAL when its handler throws', async () => {
-    const { port, logged } = await serve(
-      streaming(() => {
-        throw new Error('bug');
-      }),
-    );
-    const feed = clientOf(port).stream(PATH, bytes());
+    const { client, logged } = await serveStream(() => {
+      throw new Error('bug');
+    });
+    const feed = client.stream(PATH, bytes());
     expect(await feed.ended).toEqual({ code: status.INTERNAL, text: 'internal error' });
     expect(logged).toHaveLength(1);
   });
 
   it('is ended when its reader has fallen too far behind', async () => {
-    const { port } = await serve(
-      streaming((_request, call) => {
-        for (let sent = 0; sent < BACKLOG.messages; sent += 1) {
-          call.send(new Uint8Array(BACKLOG.bytes));
-        }
-      }),
-    );
-    const feed = clientOf(port).stream(PATH, bytes());
+    const { client } = await serveStream((_request, call) => {
+      for (let sent = 0; sent < BACKLOG.messages; sent += 1) {
+        call.send(new Uint8Array(BACKLOG.bytes));
+      }
+    });
+    const feed = client.stream(PATH, bytes());
     expect((await feed.ended).code).toBe(status.RESOURCE_EXHAUSTED);
   });
 }
