@@ -7,7 +7,6 @@ import { expect, onTestFinished, test } from 'vitest';
 import { Unit } from '../../src/core/rules/unit.ts';
 import { ALGORITHMS, createMeteredWindow, EPOCH_CALENDAR } from '../../src/core/rules/window.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { RedisCounterStore } from '../../src/counters/redis/redis-counter-store.ts';
 import { buildGroup, charge, group, sendGroups } from '../contract/charges.ts';
 import { countingGuarantees, type GuaranteeFixture } from '../contract/guarantees.ts';
 import { arrive, type Counter, createCounter } from '../contract/meter-guarantees.ts';
@@ -15,7 +14,7 @@ import { createDice } from '../support/dice.ts';
 import { describeWithMovedClock } from '../support/programs.ts';
 import { startFakeClockRedis, startFastRedis } from '../support/redis/fake-clock-redis.ts';
 import { deriveSeed } from '../support/seeded.ts';
-import { openStore } from './redis/fixture.ts';
+import { buildStore, openStore } from './redis/fixture.ts';
 
 /** Shorter than any calendar window. */
 const CLOCK_SKEW_MS_MAX = 20 * 3_600_000;
@@ -28,9 +27,7 @@ async function createRedisFixture(faketime: string): Promise<GuaranteeFixture> {
   const random = createDice(deriveSeed(31));
   let [time, localTime] = [0, 0];
   const redis = await startFakeClockRedis(faketime, time);
-  const store = new RedisCounterStore({
-    address: { host: '127.0.0.1', port: redis.server.port },
-    keyFormat: 'exact',
+  const { store } = buildStore(redis.server.port, {
     timeoutMs: TIMEOUT_MS,
     silenceMaxMs: TIMEOUT_MS,
     now: () => localTime,

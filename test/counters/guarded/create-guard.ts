@@ -1,4 +1,8 @@
 import {
+  CircuitBreakerStore,
+  type CircuitBreakerStoreOptions,
+} from '../../../src/counters/guarded/circuit-breaker-store.ts';
+import {
   GuardedCounterStore,
   type GuardedStoreOptions,
 } from '../../../src/counters/guarded/guarded-counter-store.ts';
@@ -15,4 +19,19 @@ export function createGuard(
 ): GuardedCounterStore {
   const local = { store: new MemoryCounterStore({ now }), replicas, now };
   return new GuardedCounterStore({ inner, local, monotonic: () => 0, ...options });
+}
+
+/** By default, the breakers follow the real monotonic clock, have no jitter and see no local stalls. */
+export function createBreakerStore(
+  inner: CounterStore,
+  options: Partial<CircuitBreakerStoreOptions> = {},
+): CircuitBreakerStore {
+  return new CircuitBreakerStore({
+    inner,
+    monotonic: () => performance.now(),
+    random: () => 0,
+    wasStalledSince: () => false,
+    onTransition: () => {},
+    ...options,
+  });
 }

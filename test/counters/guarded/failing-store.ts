@@ -7,6 +7,8 @@ import type {
   StoreFailure,
 } from '../../../src/limiter/counter-store.ts';
 
+export const UNAVAILABLE: StoreFailure = { code: 'unavailable', text: 'gone' };
+
 export class FailingStore implements CounterStore {
   readonly name = 'failing';
   readonly memory: MemoryCounterStore;

@@ -1,16 +1,16 @@
-import { describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { Transition } from '../../../src/core/breaker/breaker.ts';
 import type { BreakerOptions } from '../../../src/core/breaker/options.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { FailureMode } from '../../../src/core/verdict/failure-mode.ts';
-import {
+import type {
   CircuitBreakerStore,
-  type CircuitBreakerStoreOptions,
+  CircuitBreakerStoreOptions,
 } from '../../../src/counters/guarded/circuit-breaker-store.ts';
 import type { CommandClass } from '../../../src/counters/guarded/command-class.ts';
-import {
+import type {
   GuardedCounterStore,
-  type GuardedStoreOptions,
+  GuardedStoreOptions,
 } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type {
@@ -18,11 +18,18 @@ import type {
   ChargeOutcome,
   StoreFailure,
 } from '../../../src/limiter/counter-store.ts';
-import { charge, group, readings, sendGroups, type TestCharge } from '../../contract/charges.ts';
+import {
+  charge,
+  group,
+  readings,
+  sendGroups,
+  settleCharge,
+  type TestCharge,
+} from '../../contract/charges.ts';
 import { counterStoreContract } from '../../contract/counter-store.ts';
-import { FailingStore } from './failing-store.ts';
+import { createBreakerStore, createGuard } from './create-guard.ts';
+import { FailingStore, UNAVAILABLE } from './failing-store.ts';
 
-const UNAVAILABLE: StoreFailure = { code: 'unavailable', text: 'gone' };
 const TIMEOUT: StoreFailure = { code: 'timeout', text: 'late' };
 
 /** A call that was sent but timed out, with the outcome that the store later determines. */
@@ -49,8 +56,7 @@ class Fixture {
 
   constructor(options: FixtureOptions = {}, replicas = 1) {
     const { breaker = {}, onTransition = () => {}, ...guardOptions } = options;
-    this.breakerStore = new CircuitBreakerStore({
-      inner: this.inner,
+    this.breakerStore = createBreakerStore(this.inner, {
       monotonic: () => this.clock,
       random: () => this.random,
       wasStalledSince: (since) => this.stalledUntil >= since,
@@ -62,14 +68,10 @@ class Fixture {
       },
       breakers: { check: breaker, refund: breaker, peek: breaker },
     });
-    this.guard = new GuardedCounterStore({
-      inner: this.breakerStore,
-      local: {
-        store: new MemoryCounterStore({ now: () => this.wall }),
-        replicas,
-        now: () => this.wall,
-      },
-      monotonic: () => this.clock,
+    const monotonic = () => this.clock;
+    this.guard = createGuard(this.breakerStore, () => this.wall, {
+      replicas,
+      monotonic,
       ...guardOptions,
     });
   }
@@ -84,9 +86,13 @@ class Fixture {
 
   /** Returns the inner store's count. */
   async readStoredCount(key = 'k'): Promise<number> {
-    const groups: ChargeGroup[] = [group({ key, unit: Unit.HOUR, hits: 0 })];
-    const read = await sendGroups(this.inner.memory, groups);
-    return read[0]?.charges[0]?.after as number;
+    return (await settleCharge(this.inner.memory, { key, unit: Unit.HOUR, hits: 0 })).after;
+  }
+
+  /** Sets the inner store's failure, or ends it with null, and then sends single hits. */
+  async sendDuring(failure: StoreFailure | null, requests: number): Promise<void> {
+    this.inner.setFailure(failure);
+    for (let sent = 0; sent < requests; sent += 1) await this.send();
   }
 
   /** Waits for replays, which yield to the event loop. */
@@ -98,17 +104,9 @@ class Fixture {
 }
 
 counterStoreContract('a guarded store that can serve', async () => {
-  const store = new GuardedCounterStore({
-    inner: new CircuitBreakerStore({
-      inner: new MemoryCounterStore({ now: Date.now }),
-      monotonic: () => performance.now(),
-      random: () => 0,
-      wasStalledSince: () => true,
-      onTransition: () => {},
-    }),
-    local: { store: new MemoryCounterStore({ now: Date.now }), replicas: 1, now: Date.now },
-    monotonic: () => performance.now(),
-  });
+  const memory = new MemoryCounterStore({ now: Date.now });
+  const inner = createBreakerStore(memory, { wasStalledSince: () => true });
+  const store = createGuard(inner, Date.now, { monotonic: () => performance.now() });
   await store.start();
   return {
     store,
@@ -132,10 +130,8 @@ describe('while the store is unavailable', () => {
     async (failureMode, first, second) => {
       const fixture = new Fixture();
       fixture.inner.setFailure(UNAVAILABLE);
-      expect([await fixture.send({ failureMode }), await fixture.send({ failureMode })]).toEqual([
-        first,
-        second,
-      ]);
+      expect(await fixture.send({ failureMode })).toBe(first);
+      expect(await fixture.send({ failureMode })).toBe(second);
       expect(fixture.guard.degradedCounts.get(`${failureMode} unavailable`)).toBe(2);
     },
   );
@@ -170,16 +166,13 @@ describe('while the store is unavailable', () => {
     const fixture = new Fixture();
     fixture.wall += 1000;
     fixture.inner.setFailure(UNAVAILABLE);
-    const [request] = await sendGroups(fixture.guard, [
-      group({ key: 'k', unit: Unit.HOUR, failureMode: 'open' }),
-    ]);
-    expect(request?.charges[0]?.resetMs).toBe(HOUR_MS - 1000);
+    const fields = { key: 'k', unit: Unit.HOUR, failureMode: 'open' } as const;
+    expect((await settleCharge(fixture.guard, fields)).resetMs).toBe(HOUR_MS - 1000);
   });
 
   test('opens the breaker after repeated failures, separately for each command class', async () => {
     const fixture = new Fixture();
-    fixture.inner.setFailure(UNAVAILABLE);
-    for (let i = 0; i < 5; i += 1) await fixture.send();
+    await fixture.sendDuring(UNAVAILABLE, 5);
     expect(fixture.transitions).toEqual(['check: closed -> open (failures-in-row)']);
     const before = fixture.inner.calls;
     expect(await fixture.send()).toBe('5>6 breaker');
@@ -196,27 +189,25 @@ describe('while the store is unavailable', () => {
     ['connections that have just dropped', { ...UNAVAILABLE, isTransient: true }],
   ] as [string, StoreFailure][])('%s do not open the breaker', async (_name, failure) => {
     const fixture = new Fixture();
-    fixture.inner.setFailure(failure);
-    for (let i = 0; i < 100; i += 1) await fixture.send();
+    await fixture.sendDuring(failure, 100);
     expect(fixture.transitions).toEqual([]);
   });
 
   test('local event loop stalls do not open the breaker', async () => {
     const fixture = new Fixture();
     fixture.stalledUntil = 1;
-    fixture.inner.setFailure(TIMEOUT);
-    for (let i = 0; i < 100; i += 1) await fixture.send();
+    await fixture.sendDuring(TIMEOUT, 100);
     expect(fixture.transitions).toEqual([]);
   });
 });
 
 describe('when the store recovers', () => {
+  afterEach(() => void vi.useRealTimers());
+
   async function createRecoveredFixture(failure: StoreFailure, requests: number): Promise<Fixture> {
     const fixture = new Fixture({ breaker: { rampMs: 0 } });
-    fixture.inner.setFailure(failure);
-    for (let i = 0; i < requests; i += 1) await fixture.send();
-    fixture.inner.setFailure(null);
-    for (let i = 0; i < 3; i += 1) await fixture.send();
+    await fixture.sendDuring(failure, requests);
+    await fixture.sendDuring(null, 3);
     await fixture.awaitReplay();
     return fixture;
   }
@@ -247,8 +238,7 @@ describe('when the store recovers', () => {
       breaker: { rampMs: 0 },
       local: { store: new MemoryCounterStore({ now }), replicas: 1, now },
     });
-    fixture.inner.setFailure(UNAVAILABLE);
-    for (let i = 0; i < 7; i += 1) await fixture.send();
+    await fixture.sendDuring(UNAVAILABLE, 7);
     expect([fixture.guard.replay.entries, fixture.guard.replay.lostHits]).toEqual([1, 0]);
   });
 
@@ -286,47 +276,40 @@ describe('when the store recovers', () => {
     ['one entry fails', [{ key: 'bad' }, { key: 'good' }], 100],
   ])('retries a failed replay after a pause: %s', async (_name, requests, pauseMs) => {
     vi.useFakeTimers({ toFake: ['setTimeout'] });
-    try {
-      const fixture = new Fixture({ breaker: { failuresInRow: 100 } });
-      fixture.inner.failure = UNAVAILABLE;
-      for (const fields of requests) await fixture.send(fields);
-      fixture.inner.failure = null;
-      const tried: string[][] = [];
-      fixture.inner.charge = (groups, listener) => {
-        const getKey = ({ charges }: ChargeGroup) => charges[0]?.key ?? '';
-        tried.push(groups.map(getKey));
-        for (const request of groups) {
-          request.failure =
-            getKey(request) === 'bad' ? { code: 'refused', text: 'WRONGTYPE' } : null;
-        }
-        listener.onComplete(groups);
-      };
-      fixture.guard.replay.schedule();
-      await fixture.awaitReplay();
-      fixture.guard.replay.schedule();
-      vi.advanceTimersByTime(pauseMs - 1);
-      await fixture.awaitReplay();
-      expect(tried).toEqual([requests.map(({ key }) => key)]);
-      vi.advanceTimersByTime(1);
-      await fixture.awaitReplay();
-      expect(tried.slice(1)).toEqual([['bad']]);
-      fixture.wall += HOUR_MS;
-      vi.advanceTimersByTime(1000);
-      fixture.guard.replay.schedule();
-      await fixture.awaitReplay();
-      expect([fixture.guard.replay.entries, fixture.guard.replay.lostHits]).toEqual([0, 1]);
-    } finally {
-      vi.useRealTimers();
-    }
+    const fixture = new Fixture({ breaker: { failuresInRow: 100 } });
+    fixture.inner.failure = UNAVAILABLE;
+    for (const fields of requests) await fixture.send(fields);
+    fixture.inner.failure = null;
+    const tried: string[][] = [];
+    fixture.inner.charge = (groups, listener) => {
+      const getKey = ({ charges }: ChargeGroup) => charges[0]?.key ?? '';
+      tried.push(groups.map(getKey));
+      for (const request of groups) {
+        request.failure = getKey(request) === 'bad' ? { code: 'refused', text: 'WRONGTYPE' } : null;
+      }
+      listener.onComplete(groups);
+    };
+    fixture.guard.replay.schedule();
+    await fixture.awaitReplay();
+    fixture.guard.replay.schedule();
+    vi.advanceTimersByTime(pauseMs - 1);
+    await fixture.awaitReplay();
+    expect(tried).toEqual([requests.map(({ key }) => key)]);
+    vi.advanceTimersByTime(1);
+    await fixture.awaitReplay();
+    expect(tried.slice(1)).toEqual([['bad']]);
+    fixture.wall += HOUR_MS;
+    vi.advanceTimersByTime(1000);
+    fixture.guard.replay.schedule();
+    await fixture.awaitReplay();
+    expect([fixture.guard.replay.entries, fixture.guard.replay.lostHits]).toEqual([0, 1]);
   });
 
   test('does not replay hits whose window has ended', async () => {
     const fixture = new Fixture({ breaker: { rampMs: 0 } });
-    fixture.inner.setFailure(UNAVAILABLE);
-    for (let i = 0; i < 7; i += 1) await fixture.send();
+    await fixture.sendDuring(UNAVAILABLE, 7);
     fixture.wall += HOUR_MS;
-    fixture.inner.setFailure(null);
-    for (let i = 0; i < 3; i += 1) await fixture.send();
+    await fixture.sendDuring(null, 3);
     await fixture.awaitReplay();
     expect([await fixture.readStoredCount(), fixture.guard.replay.lostHits]).toEqual([3, 7]);
   });
@@ -345,10 +328,8 @@ describe('when the store recovers', () => {
         if (to === 'closed') fixture.inner.failure = { code: 'overloaded', text: 'full' };
       },
     });
-    fixture.inner.setFailure(UNAVAILABLE);
-    for (let i = 0; i < 6; i += 1) await fixture.send();
-    fixture.inner.setFailure(null);
-    for (let i = 0; i < 3; i += 1) await fixture.send();
+    await fixture.sendDuring(UNAVAILABLE, 6);
+    await fixture.sendDuring(null, 3);
     await fixture.awaitReplay();
     expect([await fixture.readStoredCount(), fixture.guard.replay.entries]).toEqual([3, 1]);
     fixture.inner.failure = null;
@@ -363,27 +344,21 @@ describe('when the store recovers', () => {
 
   test('detects recovery by polling if the connection never dropped', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
-    try {
-      const fixture = new Fixture({ breaker: { rampMs: 0, backoffBaseMs: 20_000 } });
-      fixture.inner.failure = TIMEOUT;
-      for (let i = 0; i < 5; i += 1) await fixture.send();
-      // There is no health event, as when Redis was only slow.
-      fixture.inner.failure = null;
-      vi.advanceTimersByTime(250);
-      // Without traffic, the health checks serve as probes, and the allowed hits are replayed.
-      expect(fixture.breakerStore.getBreakerState('check').kind).toBe('closed');
-      await expect.poll(() => fixture.guard.replay.entries).toBe(0);
-    } finally {
-      vi.useRealTimers();
-    }
+    const fixture = new Fixture({ breaker: { rampMs: 0, backoffBaseMs: 20_000 } });
+    fixture.inner.failure = TIMEOUT;
+    for (let i = 0; i < 5; i += 1) await fixture.send();
+    // There is no health event, as when Redis was only slow.
+    fixture.inner.failure = null;
+    vi.advanceTimersByTime(250);
+    // Without traffic, the health checks serve as probes, and the allowed hits are replayed.
+    expect(fixture.breakerStore.getBreakerState('check').kind).toBe('closed');
+    await expect.poll(() => fixture.guard.replay.entries).toBe(0);
   });
 
   test('does not shed critical rules while ramping up', async () => {
     const fixture = new Fixture({ breaker: { rampMs: 1000 } });
-    fixture.inner.setFailure(UNAVAILABLE);
-    for (let i = 0; i < 5; i += 1) await fixture.send();
-    fixture.inner.setFailure(null);
-    for (let i = 0; i < 3; i += 1) await fixture.send();
+    await fixture.sendDuring(UNAVAILABLE, 5);
+    await fixture.sendDuring(null, 3);
     fixture.random = 0.99;
     expect(await fixture.send()).toMatch(/breaker$/);
     expect(await fixture.send({ isCritical: true })).not.toMatch(/breaker$/);

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { IGNORE_RESULT } from '../../../src/counters/groups.ts';
-import { CircuitBreakerStore } from '../../../src/counters/guarded/circuit-breaker-store.ts';
 import { group } from '../../contract/charges.ts';
+import { createBreakerStore } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
 test('the breaker of a distant store stays open until some caller can wait for it', () => {
@@ -10,13 +10,8 @@ test('the breaker of a distant store stays open until some caller can wait for i
   const inner = new FailingStore(Date.now);
   inner.failure = { code: 'timeout', text: 'late' };
   inner.failsFor = ({ deadlineMs }) => deadlineMs > 0 && deadlineMs - Date.now() < 30;
-  const store = new CircuitBreakerStore({
-    inner: Object.defineProperty(inner, 'isHealthy', { value: true }),
-    monotonic: Date.now,
-    random: () => 0,
-    wasStalledSince: () => false,
-    onTransition: () => {},
-  });
+  Object.defineProperty(inner, 'isHealthy', { value: true });
+  const store = createBreakerStore(inner, { monotonic: Date.now });
   const sendFor5Seconds = (budgetMs: number) => {
     for (let call = 0; call < 50; call++) {
       store.charge([{ ...group({ key: 'k' }), deadlineMs: Date.now() + budgetMs }], IGNORE_RESULT);

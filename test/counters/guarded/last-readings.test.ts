@@ -1,7 +1,7 @@
 /** The local fallback continues from the store's last reading. */
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
+import type { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import {
@@ -9,14 +9,15 @@ import {
   buildGroup,
   charge,
   group,
+  sendCharge,
   sendGroups,
   type TestCharge,
 } from '../../contract/charges.ts';
-import { FailingStore } from './failing-store.ts';
+import { createGuard } from './create-guard.ts';
+import { FailingStore, UNAVAILABLE } from './failing-store.ts';
 
 const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;
-const UNAVAILABLE = { code: 'unavailable', text: 'gone' } as const;
 
 class Fixture {
   wall = 100 * HOUR_MS;
@@ -27,15 +28,8 @@ class Fixture {
 
   constructor(replicas = 1, adoptedMax?: number) {
     const now = () => this.wall;
-    this.local = new MemoryCounterStore({
-      now,
-      ...(adoptedMax === undefined ? {} : { adoptedMax }),
-    });
-    this.guard = new GuardedCounterStore({
-      inner: this.inner,
-      local: { store: this.local, replicas, now },
-      monotonic: () => 0,
-    });
+    this.local = new MemoryCounterStore({ now, ...(adoptedMax !== undefined && { adoptedMax }) });
+    this.guard = createGuard(this.inner, now, { local: { store: this.local, replicas, now } });
   }
 
   fields(overrides: Partial<TestCharge> = {}): TestCharge {
@@ -173,22 +167,10 @@ test('reports the number of unreplayed counters on close', async () => {
   const left: number[] = [];
   const now = () => 0;
   const inner = new FailingStore(now);
-  const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  const options = {
-    inner,
-    local,
-    monotonic: now,
-    onUnreplayed: (counters: number) => left.push(counters),
-  };
-  const guard = new GuardedCounterStore(options);
+  const guard = createGuard(inner, now, { onUnreplayed: (counters) => left.push(counters) });
   inner.failure = UNAVAILABLE;
-  const [first, second] = [{ key: 'a' }, { key: 'b' }].map((fields) => ({
-    ...fields,
-    unit: Unit.HOUR,
-  }));
-  for (const fields of [first, second, first]) {
-    await sendGroups(guard, [group({ key: '', failureMode: 'local', ...fields })]);
-  }
+  for (const key of ['a', 'b', 'a'])
+    await sendCharge(guard, { key, unit: Unit.HOUR, failureMode: 'local' });
   await guard.close();
   expect(left).toEqual([2]);
 });

@@ -31,21 +31,14 @@ test('frees capacity when entries are taken', () => {
 test('does not carry hits over to the next window', () => {
   const ledger = new ReplayLedger(2);
   ledger.record(createEntry('a', 5), 0);
-  expect([99, 100].map((now) => ledger.countPendingHits('a', HOURLY_LIMIT.window, now))).toEqual([
-    5, 0,
-  ]);
+  const countPending = (now: number) => ledger.countPendingHits('a', HOURLY_LIMIT.window, now);
+  expect([99, 100].map(countPending)).toEqual([5, 0]);
 });
 
 test('adds up the hits of one window, and expires those of an older one', () => {
   const ledger = new ReplayLedger(2);
-  for (const entry of [
-    createEntry('a', 1),
-    createEntry('a', 2),
-    createEntry('a', 4, 200),
-    createEntry('a', 8),
-  ]) {
-    ledger.record(entry, 0);
-  }
+  const entries = [createEntry('a', 1), createEntry('a', 2), createEntry('a', 4, 200)];
+  for (const entry of [...entries, createEntry('a', 8)]) ledger.record(entry, 0);
   expect(ledger.expiredHits).toBe(11);
   expect(ledger.take(9, 0)).toEqual([createEntry('a', 4, 200)]);
 });

@@ -7,18 +7,24 @@ import {
   createMeteredWindow,
   type LimitWindow,
 } from '../../../src/core/rules/window.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import type { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import type { Charge } from '../../../src/limiter/counter-store.ts';
-import { buildGroup, charge, group, sendGroups, type TestCharge } from '../../contract/charges.ts';
-import { FailingStore } from './failing-store.ts';
+import {
+  buildGroup,
+  charge,
+  createMeter,
+  group,
+  sendGroups,
+  settleCharge,
+  type TestCharge,
+} from '../../contract/charges.ts';
+import { createGuard } from './create-guard.ts';
+import { FailingStore, UNAVAILABLE } from './failing-store.ts';
 
-const UNAVAILABLE = { code: 'unavailable', text: 'gone' } as const;
 const MINUTE_MS = 60_000;
 const LIMIT = 60;
 
-const hourly = (algorithm: (typeof ALGORITHMS)[number]): LimitWindow =>
-  createMeteredWindow(Unit.HOUR, 1, { algorithm, requests: LIMIT, capacity: LIMIT });
+const hourly = (algorithm: (typeof ALGORITHMS)[number]) => createMeter(algorithm, LIMIT, Unit.HOUR);
 
 class Fixture {
   wall = 100 * 60 * MINUTE_MS;
@@ -27,16 +33,12 @@ class Fixture {
   readonly fields: TestCharge;
 
   constructor(window: LimitWindow, replicas = 1) {
-    const now = () => this.wall;
-    const local = { store: new MemoryCounterStore({ now }), replicas, now };
-    this.guard = new GuardedCounterStore({ inner: this.inner, local, monotonic: () => 0 });
+    this.guard = createGuard(this.inner, () => this.wall, { replicas });
     this.fields = { key: 'k', window, limit: LIMIT, failureMode: 'local' };
   }
 
-  async hit(overrides: Partial<TestCharge> = {}): Promise<Charge> {
-    const request = group({ ...this.fields, ...overrides });
-    await sendGroups(this.guard, [request]);
-    return request.charges[0] as Charge;
+  hit(overrides: Partial<TestCharge> = {}): Promise<Charge> {
+    return settleCharge(this.guard, { ...this.fields, ...overrides });
   }
 
   /** Sends single hits, and returns how many are allowed. */
@@ -91,16 +93,9 @@ describe.each(kinds)('%s', (kind, window) => {
   });
 });
 
-test.each(ALGORITHMS)('replays the hits allowed during an outage to a %s', async (algorithm) => {
-  const fixture = new Fixture(hourly(algorithm));
-  expect(await fixture.countAllowed(20)).toBe(20);
-  fixture.inner.failure = UNAVAILABLE;
-  expect(await fixture.countAllowed(25)).toBe(25);
-  await fixture.recover();
-  expect([await fixture.countAllowed(), fixture.guard.replay.replayedHits]).toEqual([15, 25]);
-});
-
 test.each([
+  ['token_bucket', 0, 25, 15],
+  ['sliding_window', 0, 25, 15],
   // The 20 earlier hits drain first, so only 15 of the 25 drain in 35 minutes.
   ['token_bucket', 35, 10, 50],
   // The last of the 21 slices ends after at most 63 minutes.
@@ -110,16 +105,14 @@ test.each([
   'of 25 hits at a %s, replays those that remain after %i minutes: %i',
   async (algorithm, minutes, replayed, remaining) => {
     const fixture = new Fixture(hourly(algorithm));
-    await fixture.countAllowed(20);
+    expect(await fixture.countAllowed(20)).toBe(20);
     fixture.inner.failure = UNAVAILABLE;
-    await fixture.countAllowed(25);
+    expect(await fixture.countAllowed(25)).toBe(25);
     fixture.wall += minutes * MINUTE_MS;
     await fixture.recover();
-    expect([fixture.guard.replay.replayedHits, fixture.guard.replay.lostHits]).toEqual([
-      replayed,
-      0,
-    ]);
+    expect(fixture.guard.replay).toMatchObject({ replayedHits: replayed, lostHits: 0 });
     expect(await fixture.countAllowed()).toBe(remaining);
+    expect(fixture.guard.replay.replayedHits).toBe(replayed);
   },
 );
 

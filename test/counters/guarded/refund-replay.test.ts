@@ -1,24 +1,22 @@
 /** Refunds that two replicas receive during an outage. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { createMeteredWindow, EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
+import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
 import { FAILURE_MODES } from '../../../src/core/verdict/failure-mode.ts';
 import { DeferredOutcome } from '../../../src/counters/deferred-outcome.ts';
 import { IGNORE_RESULT } from '../../../src/counters/groups.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { Rollback, RollbackSender } from '../../../src/counters/split/rollback.ts';
-import { buildGroup, charge, type TestCharge } from '../../contract/charges.ts';
+import { buildGroup, charge, createMeter, type TestCharge } from '../../contract/charges.ts';
 import { fc } from '../../support/seeded.ts';
-import { FailingStore } from './failing-store.ts';
+import { createGuard } from './create-guard.ts';
+import { FailingStore, UNAVAILABLE } from './failing-store.ts';
 
-const DOWN = { code: 'unavailable', text: 'gone' } as const;
 const DAY_MS = 86_400_000;
-const meter = { requests: 1000, capacity: 1000 };
 const WINDOWS = {
   'fixed window': EPOCH_CALENDAR.getWindow(Unit.DAY),
-  'sliding window': createMeteredWindow(Unit.DAY, 1, { ...meter, algorithm: 'sliding_window' }),
-  'token bucket': createMeteredWindow(Unit.DAY, 1, { ...meter, algorithm: 'token_bucket' }),
+  'sliding window': createMeter('sliding_window', 1000, Unit.DAY),
+  'token bucket': createMeter('token_bucket', 1000, Unit.DAY),
 };
 const now = () => Date.now();
 
@@ -33,8 +31,7 @@ function createPair(fields: Partial<TestCharge>) {
   const memory = new MemoryCounterStore({ now });
   const createReplica = () => {
     const inner = Object.assign(new FailingStore(now), { memory });
-    const local = { store: new MemoryCounterStore({ now }), replicas: 2, now };
-    const guard = new GuardedCounterStore({ inner, local, monotonic: now });
+    const guard = createGuard(inner, now, { replicas: 2, monotonic: now });
     /** Negative hits are a refund. */
     const send = (hits: number, retriesRefunds = true, requestId = '') => {
       const amount = { hits: Math.abs(hits), isRefund: hits < 0 };
@@ -49,7 +46,7 @@ function createPair(fields: Partial<TestCharge>) {
     a,
     b,
     fail: () => {
-      a.inner.failure = b.inner.failure = DOWN;
+      a.inner.failure = b.inner.failure = UNAVAILABLE;
     },
     /** Returns the count once both replicas have replayed. */
     recover: () => {
@@ -90,7 +87,7 @@ describe.each(Object.entries(WINDOWS))('a refund to a %s', (_, window) => {
     const { a, recover } = createPair({ window });
     a.send(400);
     const outcome = new DeferredOutcome();
-    a.inner.failure = { ...DOWN, outcome };
+    a.inner.failure = { ...UNAVAILABLE, outcome };
     a.send(-350);
     outcome.resolve(result);
     expect(recover()).toBe(count);
@@ -98,7 +95,7 @@ describe.each(Object.entries(WINDOWS))('a refund to a %s', (_, window) => {
 
   test('waits at a replica that was idle during the outage', () => {
     const { a, b, recover } = createPair({ window });
-    for (const { inner } of [a, b]) inner.setFailure(DOWN);
+    for (const { inner } of [a, b]) inner.setFailure(UNAVAILABLE);
     a.send(400);
     b.inner.setFailure(null);
     b.send(-350);
@@ -128,7 +125,7 @@ describe.each(Object.entries(WINDOWS))('a refund to a %s', (_, window) => {
   test('does not outlive its window', () => {
     const { a, b, recover } = createPair({ window });
     a.send(400);
-    a.inner.failure = DOWN;
+    a.inner.failure = UNAVAILABLE;
     a.send(-350);
     vi.setSystemTime(now() + 2 * DAY_MS);
     b.send(400);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { createConcurrencyWindow } from '../../../src/core/rules/window.ts';
 import { FAILURE_MODES } from '../../../src/core/verdict/failure-mode.ts';
 import { isOver } from '../../../src/core/verdict/reading.ts';
-import { group, sendCharge, sendGroups } from '../../contract/charges.ts';
+import { group, sendCharge, sendGroups, settleCharge } from '../../contract/charges.ts';
 import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
@@ -13,11 +13,7 @@ test.each(FAILURE_MODES)('replays slot releases in failure mode %s', async (fail
   const inner = new FailingStore(now);
   const guard = createGuard(inner, now, { monotonic: now });
   const fields = { key: 'k', window: createConcurrencyWindow(60_000, 9), limit: 9, failureMode };
-  const takeSlot = async (): Promise<number> => {
-    const taken = group(fields);
-    await sendGroups(guard, [taken]);
-    return taken.charges[0]?.slot ?? 0;
-  };
+  const takeSlot = async () => (await settleCharge(guard, fields)).slot ?? 0;
   const slots = [await takeSlot(), await takeSlot()];
   clock += 30_000;
   slots.push(await takeSlot());
@@ -36,23 +32,16 @@ test('grants one slot for each release that a full store has rejected', async ()
   const now = (): number => 7_200_000;
   const inner = new FailingStore(now);
   const guard = createGuard(inner, now, { monotonic: now });
-  const fields = {
-    key: 'k',
-    window: createConcurrencyWindow(60_000, 3),
-    limit: 3,
-    failureMode: 'local',
-  } as const;
+  const window = createConcurrencyWindow(60_000, 3);
+  const fields = { key: 'k', window, limit: 3, failureMode: 'local' } as const;
   const trySlot = async (): Promise<number> => {
-    const taken = group(fields);
-    await sendGroups(guard, [taken]);
-    const [charge] = taken.charges;
-    return charge === undefined || isOver(charge) ? 0 : (charge.slot ?? 0);
+    const taken = await settleCharge(guard, fields);
+    return isOver(taken) ? 0 : (taken.slot ?? 0);
   };
   const slots = [await trySlot(), await trySlot(), await trySlot()];
   inner.failure = { code: 'refused', text: 'full' };
   inner.failsFor = ({ charges }) => charges.some(({ isRefund }) => isRefund);
-  const release = (slot: number | undefined) =>
-    sendGroups(guard, [group({ ...fields, isRefund: true, slot: slot ?? 0 })]);
+  const release = (slot = 0) => sendCharge(guard, { ...fields, isRefund: true, slot });
   const countAllowed = async (): Promise<number> => {
     let count = 0;
     for (let sent = 0; sent < 5; sent += 1) if ((await trySlot()) !== 0) count += 1;

@@ -1,28 +1,19 @@
 /** During an outage, a replica's share of a limit is rounded up to whole requests, so it is never zero. */
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import {
-  createMeteredWindow,
-  EPOCH_CALENDAR,
-  type LimitWindow,
-} from '../../../src/core/rules/window.ts';
+import { EPOCH_CALENDAR, type LimitWindow } from '../../../src/core/rules/window.ts';
 import { isOver } from '../../../src/core/verdict/reading.ts';
 import { type ChargeGroup, ChargePolicy } from '../../../src/limiter/counter-store.ts';
-import { buildGroup, charge, type TestCharge } from '../../contract/charges.ts';
+import { buildGroup, charge, createMeter, type TestCharge } from '../../contract/charges.ts';
 import { createGuard } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
 const REPLICAS = 6;
 const WINDOWS: Record<string, (capacity: number) => LimitWindow> = {
   'fixed window': () => EPOCH_CALENDAR.getWindow(Unit.MINUTE),
-  'sliding window': (capacity) => createMinuteMeter('sliding_window', capacity),
-  'token bucket': (capacity) => createMinuteMeter('token_bucket', capacity),
+  'sliding window': (capacity) => createMeter('sliding_window', capacity, Unit.MINUTE),
+  'token bucket': (capacity) => createMeter('token_bucket', capacity, Unit.MINUTE),
 };
-
-function createMinuteMeter(algorithm: 'sliding_window' | 'token_bucket', capacity: number) {
-  const meter = { algorithm, requests: capacity, capacity };
-  return createMeteredWindow(Unit.MINUTE, 1, meter);
-}
 
 function createFixture(limit: number, window: LimitWindow) {
   const clock = { now: 6_000_000 };
@@ -69,7 +60,7 @@ describe.each(Object.entries(WINDOWS))('a %s on one of 6 replicas', (_, createWi
 });
 
 test('a token bucket refills at a sixth of its rate, although its share is rounded up', () => {
-  using fixture = createFixture(5, createMinuteMeter('token_bucket', 5));
+  using fixture = createFixture(5, createMeter('token_bucket', 5, Unit.MINUTE));
   fixture.startOutage();
   let allowed = 0;
   for (let second = 0; second < 3600; second += 1) {

@@ -1,11 +1,12 @@
 /** How the circuit breakers distinguish a healthy store from a failing one, and from local delays. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import {
+import type {
   CircuitBreakerStore,
-  type CircuitBreakerStoreOptions,
+  CircuitBreakerStoreOptions,
 } from '../../../src/counters/guarded/circuit-breaker-store.ts';
 import type { ChargeGroup, ChargeListener } from '../../../src/limiter/counter-store.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
+import { createBreakerStore } from './create-guard.ts';
 import { FailingStore } from './failing-store.ts';
 
 const HEALTH_CHECK_INTERVAL_MS = 250;
@@ -29,20 +30,13 @@ class ReadOnlyStore extends FailingStore {
 
 let clock = 0;
 
-function createBreakerStore(
+function createStore(
   inner: FailingStore,
   options: Partial<CircuitBreakerStoreOptions> = {},
 ): CircuitBreakerStore {
   const breaker = { slowMs: SLOW_MS };
-  return new CircuitBreakerStore({
-    inner,
-    monotonic: () => clock,
-    random: () => 0,
-    wasStalledSince: () => false,
-    onTransition: () => {},
-    breakers: { check: breaker, refund: breaker, peek: breaker },
-    ...options,
-  });
+  const breakers = { check: breaker, refund: breaker, peek: breaker };
+  return createBreakerStore(inner, { monotonic: () => clock, breakers, ...options });
 }
 
 async function tripBreaker(store: CircuitBreakerStore, inner: FailingStore): Promise<void> {
@@ -63,7 +57,7 @@ afterEach(() => {
 
 test('treats a read-only store as unhealthy', async () => {
   const inner = new ReadOnlyStore(() => 0);
-  const store = createBreakerStore(inner);
+  const store = createStore(inner);
   await tripBreaker(store, inner);
   vi.advanceTimersByTime(HEALTH_CHECK_INTERVAL_MS);
   expect(store.getBreakerState('check')).toMatchObject({ kind: 'open', reason: 'failures-in-row' });
@@ -74,7 +68,7 @@ test('treats a read-only store as unhealthy', async () => {
 
 test('prefixes the health check key, so that ACLs allow it', async () => {
   const inner = new ReadOnlyStore(() => 0);
-  const store = createBreakerStore(inner, { keyPrefix: 'shop:' });
+  const store = createStore(inner, { keyPrefix: 'shop:' });
   await tripBreaker(store, inner);
   inner.keys.length = 0;
   vi.advanceTimersByTime(HEALTH_CHECK_INTERVAL_MS);
@@ -87,7 +81,7 @@ test.each([
 ] as const)('%s', async (_name, isLocalStall, expected) => {
   const inner = new FailingStore(() => 0);
   let wasStalled = false;
-  const store = createBreakerStore(inner, { wasStalledSince: () => wasStalled });
+  const store = createStore(inner, { wasStalledSince: () => wasStalled });
   await tripBreaker(store, inner);
   inner.setFailure(null);
   for (let probes = 0; probes < 3; probes += 1) await sendGroups(store, [group({ key: 'k' })]);
@@ -103,7 +97,7 @@ test.each([
 
 test('sends one health check at a time to a slow store', async () => {
   const inner = new FailingStore(() => 0);
-  const store = createBreakerStore(inner);
+  const store = createStore(inner);
   await tripBreaker(store, inner);
   inner.setFailure(null);
   let calls = 0;

@@ -1,8 +1,8 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { createMeteredWindow } from '../../../src/core/rules/window.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
-import { group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
+import { chargeSync, group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
 
 const START = Date.UTC(2026, 10, 5, 12, 0, 0);
 const HOUR_MS = 3_600_000;
@@ -50,8 +50,7 @@ describe('windows by the host clock', () => {
   test.each(resets)('%i ms into the hour the reset is %i ms away', async (into, resetMs) => {
     const { clock, store } = createFixture();
     clock.now += into;
-    const groups = await sendGroups(store, [group({ key: 'k', unit: Unit.HOUR })]);
-    expect(groups[0]?.charges[0]?.resetMs).toBe(resetMs);
+    expect(chargeSync(store, { key: 'k', unit: Unit.HOUR }).resetMs).toBe(resetMs);
   });
 
   test('reads the clock once per batch', async () => {
@@ -130,12 +129,11 @@ describe('memory of ended windows', () => {
 
   test('is swept by a default timer that does not keep the process alive', async () => {
     const store = new MemoryCounterStore({ now: Date.now });
-    const timersBefore = process
-      .getActiveResourcesInfo()
-      .filter((item) => item === 'Timeout').length;
+    const countTimers = () =>
+      process.getActiveResourcesInfo().filter((item) => item === 'Timeout').length;
+    const timersBefore = countTimers();
     await store.start();
-    const timers = process.getActiveResourcesInfo().filter((item) => item === 'Timeout').length;
-    expect(timers).toBe(timersBefore);
+    expect(countTimers()).toBe(timersBefore);
     await store.close();
   });
 
@@ -312,11 +310,8 @@ test('is named memory, is always healthy, and settles synchronously', () => {
   store.onHealth(() => {
     throw new Error('never');
   });
-  let isSettled = false;
-  store.charge([group({ key: 'k' })], {
-    onComplete: () => {
-      isSettled = true;
-    },
-  });
-  expect([isSettled, store.isHealthy, store.name]).toEqual([true, true, 'memory']);
+  const onComplete = vi.fn();
+  store.charge([group({ key: 'k' })], { onComplete });
+  expect(onComplete).toHaveBeenCalledOnce();
+  expect([store.isHealthy, store.name]).toEqual([true, 'memory']);
 });

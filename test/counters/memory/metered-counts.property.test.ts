@@ -9,7 +9,7 @@ import {
   type Meter,
 } from '../../../src/core/rules/window.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
-import { buildGroup, charge } from '../../contract/charges.ts';
+import { chargeSync, createMeter, formatReading } from '../../contract/charges.ts';
 import { deriveSeed, fc } from '../../support/seeded.ts';
 
 interface Arrival {
@@ -32,8 +32,7 @@ function listAllowed(window: LimitWindow, arrivals: readonly Arrival[]): Allowed
   const allowed: Allowed[] = [];
   for (const { afterMs, hits } of arrivals) {
     now += afterMs;
-    const request = charge({ key: 'k', window, limit: capacity, hits });
-    store.charge([buildGroup([request])], { onComplete: () => {} });
+    const request = chargeSync(store, { key: 'k', window, limit: capacity, hits });
     if (request.after <= capacity) allowed.push({ time: now, hits });
   }
   return allowed;
@@ -62,8 +61,7 @@ describe('a sliding window', () => {
   test('never allows more than the limit in any interval of its length', () => {
     fc.assert(
       fc.property(arrivals, fc.integer({ min: 0, max: 20 }), (generated, limit) => {
-        const meter = { algorithm: 'sliding_window', requests: limit, capacity: limit } as const;
-        const allowed = listAllowed(createMeteredWindow(Unit.SECOND, 1, meter), generated);
+        const allowed = listAllowed(createMeter('sliding_window', limit, Unit.SECOND), generated);
         expect(findPeakHits(allowed, 1000)).toBeLessThanOrEqual(limit);
       }),
       RUNS,
@@ -71,10 +69,9 @@ describe('a sliding window', () => {
   });
 
   test.each([1, 7, 10, 100])('allows 95%% of a limit of %i under sustained demand', (limit) => {
-    const meter = { algorithm: 'sliding_window', requests: limit, capacity: limit } as const;
     const seconds = 60;
     const steady = Array.from({ length: seconds * 500 }, () => ({ afterMs: 2, hits: 1 }));
-    const { length } = listAllowed(createMeteredWindow(Unit.SECOND, 1, meter), steady);
+    const { length } = listAllowed(createMeter('sliding_window', limit, Unit.SECOND), steady);
     expect(length).toBeGreaterThanOrEqual(Math.floor(0.95 * limit * seconds));
   });
 });
@@ -116,11 +113,8 @@ test.each(['token_bucket', 'sliding_window'] as const)(
       fc.property(arrivals, fc.integer({ min: 1, max: 7 }), (generated, hits) => {
         let now = START;
         const store = new MemoryCounterStore({ now: () => now });
-        const send = (cost: number) => {
-          const request = charge({ key: 'k', window, limit: 7, hits: cost });
-          store.charge([buildGroup([request])], { onComplete: () => {} });
-          return request;
-        };
+        const send = (cost: number) =>
+          chargeSync(store, { key: 'k', window, limit: 7, hits: cost });
         for (const { afterMs, hits: cost } of generated) {
           now += afterMs;
           send(cost);
@@ -142,11 +136,8 @@ test('applies a lowered burst immediately, and drops idle counters', async () =>
   const store = new MemoryCounterStore({ now: () => now });
   const bucket = (capacity: number): LimitWindow =>
     createMeteredWindow(Unit.SECOND, 1, { algorithm: 'token_bucket', requests: 1, capacity });
-  const send = (capacity: number, hits: number): string => {
-    const request = charge({ key: 'k', window: bucket(capacity), limit: capacity, hits });
-    store.charge([buildGroup([request])], { onComplete: () => {} });
-    return `${request.before}>${request.after}`;
-  };
+  const send = (limit: number, hits: number): string =>
+    formatReading(chargeSync(store, { key: 'k', window: bucket(limit), limit, hits }));
   expect([send(100, 90), send(10, 1)]).toEqual(['0>90', '10>11']);
   now += 3000;
   expect(send(10, 3)).toBe('7>10');

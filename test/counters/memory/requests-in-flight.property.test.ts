@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { createConcurrencyWindow } from '../../../src/core/rules/window.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { Charge } from '../../../src/limiter/counter-store.ts';
-import { buildGroup, charge } from '../../contract/charges.ts';
+import { chargeSync, formatReading } from '../../contract/charges.ts';
 import { deriveSeed, fc } from '../../support/seeded.ts';
 
 const START = 1_700_000_000_123;
@@ -29,22 +29,23 @@ const steps = fc.array(
 const limits = fc.integer({ min: 1, max: 6 });
 const RUNS = { seed: deriveSeed(11), numRuns: 500 };
 
+function createCounter(limit: number) {
+  const clock = { now: START };
+  const store = new MemoryCounterStore({ now: () => clock.now });
+  const fields = { key: 'k', window: createConcurrencyWindow(EXPIRES_MS, limit), limit };
+  const send = (extra: Partial<Charge> = {}) => chargeSync(store, { ...fields, ...extra });
+  return { clock, send };
+}
+
 test('never exceeds the limit with unexpired requests, and frees a released slot immediately', () => {
   fc.assert(
     fc.property(steps, limits, (generated, limit) => {
-      let now = START;
-      const store = new MemoryCounterStore({ now: () => now });
-      const window = createConcurrencyWindow(EXPIRES_MS, limit);
-      const send = (extra: Partial<Charge>): Charge => {
-        const request = charge({ key: 'k', window, limit, ...extra });
-        store.charge([buildGroup([request])], { onComplete: () => {} });
-        return request;
-      };
+      const { clock, send } = createCounter(limit);
       const inFlight: Upload[] = [];
       const countYoungerThan = (ms: number): number =>
-        inFlight.filter(({ time }) => now - time < ms).length;
+        inFlight.filter(({ time }) => clock.now - time < ms).length;
       for (const { afterMs, ends, isLost } of generated) {
-        now += afterMs;
+        clock.now += afterMs;
         if (ends !== null && inFlight.length > 0) {
           const index = ends % inFlight.length;
           // A request whose release is lost stays in flight until it expires.
@@ -53,12 +54,12 @@ test('never exceeds the limit with unexpired requests, and frees a released slot
         }
         const mayBeAllowed = countYoungerThan(EXPIRES_MS) < limit;
         const mustBeAllowed = countYoungerThan(EXPIRES_MS + SLICE_MS) < limit;
-        const { after, slot = 0 } = send({});
+        const { after, slot = 0 } = send();
         const isAllowed = after <= limit;
         if (isAllowed) expect(mayBeAllowed).toBe(true);
         if (mustBeAllowed) expect(isAllowed).toBe(true);
         expect(slot > 0).toBe(isAllowed);
-        if (isAllowed) inFlight.push({ time: now, slot });
+        if (isAllowed) inFlight.push({ time: clock.now, slot });
       }
     }),
     RUNS,
@@ -66,36 +67,24 @@ test('never exceeds the limit with unexpired requests, and frees a released slot
 });
 
 test('releases the oldest slot if none is named, so that the others do not expire early', () => {
-  let now = START;
-  const store = new MemoryCounterStore({ now: () => now });
-  const window = createConcurrencyWindow(EXPIRES_MS, 2);
-  const send = (isRefund = false): string => {
-    const request = charge({ key: 'k', window, limit: 2, isRefund });
-    store.charge([buildGroup([request])], { onComplete: () => {} });
-    return `${request.before}>${request.after}`;
-  };
+  const counter = createCounter(2);
+  const { clock } = counter;
+  const send = (isRefund = false): string => formatReading(counter.send({ isRefund }));
   expect(send()).toBe('0>1');
-  now += EXPIRES_MS / 2;
+  clock.now += EXPIRES_MS / 2;
   expect([send(), send(true)]).toEqual(['1>2', '2>1']);
-  now += EXPIRES_MS / 2 + SLICE_MS;
+  clock.now += EXPIRES_MS / 2 + SLICE_MS;
   expect([send(), send(true), send(true), send(true)]).toEqual(['1>2', '2>1', '1>0', '0>0']);
 });
 
 test('keeps slots after a small backward clock step, and expires them after a large one', () => {
-  let now = START;
-  const store = new MemoryCounterStore({ now: () => now });
-  const window = createConcurrencyWindow(EXPIRES_MS, 1);
-  const send = (extra: Partial<Charge> = {}): Charge => {
-    const request = charge({ key: 'k', window, limit: 1, ...extra });
-    store.charge([buildGroup([request])], { onComplete: () => {} });
-    return request;
-  };
+  const { clock, send } = createCounter(1);
   const { slot = 0 } = send();
-  now -= 5 * SLICE_MS;
+  clock.now -= 5 * SLICE_MS;
   expect(send({ isRefund: true, slot }).after).toBe(0);
   expect(send().after).toBe(1);
-  now -= 1000 * SLICE_MS;
+  clock.now -= 1000 * SLICE_MS;
   expect(send().after).toBe(2);
-  now += EXPIRES_MS + SLICE_MS;
+  clock.now += EXPIRES_MS + SLICE_MS;
   expect(send().after).toBe(1);
 });

@@ -20,12 +20,8 @@ describe('with Redis', () => {
   afterAll(() => fixture[Symbol.asyncDispose]());
 
   async function findLastScript(): Promise<string | undefined> {
-    const log = (await fixture.redis.call('SLOWLOG', 'GET', 100)) as [
-      number,
-      number,
-      number,
-      string[],
-    ][];
+    type Entry = [id: number, time: number, duration: number, command: string[]];
+    const log = (await fixture.redis.call('SLOWLOG', 'GET', 100)) as Entry[];
     return log.find(([, , , [command]]) => command === 'evalsha')?.[3][1];
   }
 

@@ -4,7 +4,7 @@ import { computeHoldMs } from '../../../src/core/call-pacing.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { CallHold, CallPacer } from '../../../src/counters/redis/call-pacer.ts';
 import { sendCharge } from '../../contract/charges.ts';
-import { startFixture } from './fixture.ts';
+import { startManualClockFixture } from './fixture.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -107,14 +107,10 @@ test.each([
 
 test('a busy store sends the requests of several event loop turns in one call', async () => {
   vi.useRealTimers();
-  let now = 0;
-  await using fixture = await startFixture({
-    monotonic: () => now,
-    timeoutMs: 600_000,
-    silenceMaxMs: 600_000,
-  });
+  const timeouts = { timeoutMs: 600_000, silenceMaxMs: 600_000 };
+  await using fixture = await startManualClockFixture(timeouts);
   const send = () => {
-    now += 0.25;
+    fixture.clock.now += 0.25;
     return sendCharge(fixture.store, { key: 'k', unit: Unit.YEAR });
   };
   await Promise.all(Array.from({ length: 200 }, send));
@@ -129,9 +125,6 @@ test('a busy store sends the requests of several event loop turns in one call', 
   expect(fixture.store.calls).toBe(calls);
   vi.advanceTimersByTime(1);
   vi.useRealTimers();
-  expect([await first, await second, fixture.store.calls]).toEqual([
-    '201>202',
-    '202>203',
-    calls + 1,
-  ]);
+  expect([await first, await second]).toEqual(['201>202', '202>203']);
+  expect(fixture.store.calls).toBe(calls + 1);
 });

@@ -23,6 +23,25 @@ export const BUSY_TIMEOUTS = {
   connectTimeoutMs: 5000,
 } as const;
 
+/** Returns the options of a store for a loopback port, and the array that collects its events. */
+export function buildStoreOptions(port: number, overrides: Partial<RedisStoreOptions> = {}) {
+  const events: RedisEvent[] = [];
+  const options: RedisStoreOptions = {
+    address: { host: '127.0.0.1', port },
+    keyFormat: 'exact',
+    ...BUSY_TIMEOUTS,
+    onEvent: (event) => events.push(event),
+    ...overrides,
+  };
+  return { options, events };
+}
+
+/** Creates a store for a loopback port. The caller starts and closes it. */
+export function buildStore(port: number, overrides: Partial<RedisStoreOptions> = {}) {
+  const { options, events } = buildStoreOptions(port, overrides);
+  return { store: new RedisCounterStore(options), events };
+}
+
 export interface Fixture extends AsyncDisposable {
   readonly server: RedisServer;
   readonly store: RedisCounterStore;
@@ -36,14 +55,7 @@ export async function startFixture(
 ): Promise<Fixture> {
   await ensureTimeInWeek();
   const server = await startRedis(serverOptions);
-  const events: RedisEvent[] = [];
-  const store = new RedisCounterStore({
-    address: { host: '127.0.0.1', port: server.port },
-    keyFormat: 'exact',
-    ...BUSY_TIMEOUTS,
-    onEvent: (event) => events.push(event),
-    ...options,
-  });
+  const { store, events } = buildStore(server.port, options);
   const redis = new Redis(server.port, {
     ...(serverOptions.password === undefined ? {} : { password: serverOptions.password }),
     retryStrategy: () => 50,
@@ -104,14 +116,7 @@ export function followRedisClock(redis: Redis) {
 
 /** Creates a store for a loopback port, without starting it. The store closes when the test finishes. */
 export function createStore(port: number, options: Partial<RedisStoreOptions> = {}) {
-  const events: RedisEvent[] = [];
-  const store = new RedisCounterStore({
-    address: { host: '127.0.0.1', port },
-    keyFormat: 'exact',
-    ...BUSY_TIMEOUTS,
-    onEvent: (event) => events.push(event),
-    ...options,
-  });
+  const { store, events } = buildStore(port, options);
   onTestFinished(() => store.close());
   return { store, events };
 }
@@ -135,12 +140,8 @@ export interface OpenedStore extends AsyncDisposable {
 export async function openStore(options: OpenOptions): Promise<OpenedStore> {
   const { port = 0, expectsError = false, ...storeOptions } = options;
   const firstError = Promise.withResolvers<string>();
-  const events: RedisEvent[] = [];
   const errors = new ErrorCounts();
-  const store = new RedisCounterStore({
-    address: { host: '127.0.0.1', port },
-    keyFormat: 'exact',
-    ...BUSY_TIMEOUTS,
+  const { store, events } = buildStore(port, {
     startMaxMs: 15_000,
     errors,
     onEvent: (event) => {

@@ -15,13 +15,14 @@ import {
   allOrNothingGroup,
   buildGroup,
   charge,
+  createMeter,
   readings,
   sendCharge,
   sendGroups,
 } from '../../contract/charges.ts';
 import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
 import { startFixture } from './fixture.ts';
-import { chargeAt as chargeScriptAt, seededRandom } from './timed-script.ts';
+import { chargeAt as chargeScriptAt, copyGroup, createRandom } from './timed-script.ts';
 
 const CHARGES = 10_000;
 /** The number of charges per call. */
@@ -45,8 +46,7 @@ const chargeAt = (groups: readonly ChargeGroup[], now: number): Promise<void> =>
   chargeScriptAt(redis, groups, now);
 
 test('matches the memory store for 10,000 random charges', async () => {
-  const random = seededRandom();
-  const randomBelow = (max: number): number => random.next().value % max;
+  const randomBelow = createRandom();
   let now = START;
   const memory = new MemoryCounterStore({ now: () => now });
   const windows = Array.from({ length: 18 }, (_, index) => {
@@ -84,12 +84,7 @@ test('matches the memory store for 10,000 random charges', async () => {
       });
       return buildGroup([next], { policy });
     });
-    const copies = groups.map((group) =>
-      buildGroup(
-        group.charges.map((original) => ({ ...original })),
-        { policy: group.policy },
-      ),
-    );
+    const copies = groups.map(copyGroup);
     await chargeAt(groups, now);
     memory.charge(copies, { onComplete: () => {} });
     expect(groups).toEqual(copies);
@@ -112,18 +107,15 @@ test('expires the slots of a full concurrency limit after the clock is set far b
     return slotCharge.after;
   };
   const earlier = START - 100 * expiresMs;
-  const counts = [
-    await countAfterCharge(START),
-    await countAfterCharge(earlier),
-    await countAfterCharge(earlier + 2 * expiresMs),
-  ];
-  expect(counts).toEqual([1, 2, 1]);
+  expect(await countAfterCharge(START)).toBe(1);
+  expect(await countAfterCharge(earlier)).toBe(2);
+  expect(await countAfterCharge(earlier + 2 * expiresMs)).toBe(1);
 });
 
 test.each(ALGORITHMS)(
   'reads a %s after the clock is set back while Redis is out of memory',
   async (algorithm) => {
-    const window = createMeteredWindow(Unit.MINUTE, 1, { algorithm, requests: 5, capacity: 5 });
+    const window = createMeter(algorithm, 5, Unit.MINUTE);
     const counter = { key: `set back ${algorithm}`, window, limit: 5 };
     await chargeAt([buildGroup([charge({ ...counter, hits: 3 })])], START);
     const peek = charge({ ...counter, hits: 0 });
@@ -192,11 +184,7 @@ const LEGACY_VALUES: [Meter['algorithm'], number, string, [number, number, strin
 test.each(LEGACY_VALUES)(
   'reads a %s with limit %i that is stored in the original format',
   async (algorithm, maxHits, hex, steps) => {
-    const window = createMeteredWindow(Unit.HOUR, 1, {
-      algorithm,
-      requests: maxHits,
-      capacity: maxHits,
-    });
+    const window = createMeter(algorithm, maxHits, Unit.HOUR);
     const key = `first ${algorithm} ${maxHits}`;
     await redis.set(key, Buffer.from(hex, 'hex'), 'PX', 3_600_000);
     for (const [afterMs, hits, reading] of steps) {
@@ -210,7 +198,7 @@ test.each(LEGACY_VALUES)(
 
 test.each(ALGORITHMS)('updates a %s without the SETRANGE permission', async (algorithm) => {
   await using fixture = await startFixture();
-  const window = createMeteredWindow(Unit.HOUR, 1, { algorithm, requests: 9, capacity: 9 });
+  const window = createMeter(algorithm, 9, Unit.HOUR);
   const counter = { key: 'k', window, limit: 9, hits: 2 };
   expect(await sendCharge(fixture.store, counter)).toBe('0>2');
   await fixture.redis.acl('SETUSER', 'default', '-setrange');
@@ -223,28 +211,15 @@ test('keeps a counter small, sets counter TTL, and deletes it when it is empty',
   await using fixture = await startFixture();
   const maxHits = 4_294_967_295;
   for (const algorithm of ALGORITHMS) {
-    const window = createMeteredWindow(Unit.YEAR, 1, {
-      algorithm,
-      requests: maxHits,
-      capacity: maxHits,
-    });
+    const window = createMeter(algorithm, maxHits, Unit.YEAR);
     const name = { key: algorithm, window, limit: maxHits };
-    const chargeWith = (extra: object): Promise<unknown> =>
-      new Promise((settled) =>
-        fixture.store.charge([buildGroup([charge({ ...name, ...extra })])], {
-          onComplete: settled,
-        }),
-      );
-    for (const hits of [maxHits - 2, 1]) {
-      // oxlint-disable-next-line no-await-in-loop
-      await chargeWith({ hits });
-    }
+    for (const hits of [maxHits - 2, 1]) await sendCharge(fixture.store, { ...name, hits });
     const value = await fixture.redis.getBuffer(algorithm);
     expect(value?.length).toBeLessThanOrEqual(256);
     const ms = readExpiry(value as Buffer) - Date.now();
     // Allow for the time between the two reads.
     expect(Math.abs((await fixture.redis.pttl(algorithm)) - ms)).toBeLessThan(5000);
-    await chargeWith({ hits: maxHits, isRefund: true });
+    await sendCharge(fixture.store, { ...name, hits: maxHits, isRefund: true });
     expect(await fixture.redis.exists(algorithm)).toBe(0);
   }
 });
@@ -282,11 +257,7 @@ test('uses one key per counter in the reference format too', async () => {
 
 test('leaves the other counters unchanged if one limit is exceeded', async () => {
   await using fixture = await startFixture();
-  const bucket = createMeteredWindow(Unit.HOUR, 1, {
-    algorithm: 'token_bucket',
-    requests: 2,
-    capacity: 2,
-  });
+  const bucket = createMeter('token_bucket', 2, Unit.HOUR);
   const limits = [
     { key: 'bucket', window: bucket, limit: 2 },
     { key: 'day', unit: Unit.DAY, limit: 100 },

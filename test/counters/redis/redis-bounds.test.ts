@@ -1,8 +1,7 @@
 /** Tests batching and the size limits of the store. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { RedisStoreOptions } from '../../../src/counters/redis/redis-options.ts';
-import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendCharge, sendGroups, stopGroup } from '../../contract/charges.ts';
 import { startFixture, waitForCalls } from './fixture.ts';
 
@@ -20,23 +19,18 @@ test('sends the charges of one event loop turn in one call', async () => {
 test('sends one INCRBY per counter and batch', async () => {
   await using fixture = await startFixture();
   await sendCharge(fixture.store, { key: 'k' });
-  const before = (await fixture.redis.info('commandstats')).match(
-    /cmdstat_incrby:calls=(\d+)/,
-  )?.[1];
-  await sendGroups(
-    fixture.store,
-    Array.from({ length: 50 }, () => group({ key: 'k' })),
-  );
-  const after = (await fixture.redis.info('commandstats')).match(/cmdstat_incrby:calls=(\d+)/)?.[1];
-  expect(Number(after) - Number(before)).toBe(1);
+  const countCalls = async () =>
+    Number(/cmdstat_incrby:calls=(\d+)/.exec(await fixture.redis.info('commandstats'))?.[1]);
+  const before = await countCalls();
+  const groups = Array.from({ length: 50 }, () => group({ key: 'k' }));
+  await sendGroups(fixture.store, groups);
+  expect((await countCalls()) - before).toBe(1);
 });
 
 test('keeps charges in order across many calls', async () => {
   await using fixture = await startFixture({ chargesPerCallMax: 3 });
-  const pending = Array.from({ length: 40 }, () =>
-    sendGroups(fixture.store, [group({ key: 'k' })]),
-  );
-  const results = (await Promise.all(pending)).map((groups) => readings(groups)[0]?.[0]);
+  const pending = Array.from({ length: 40 }, () => sendCharge(fixture.store, { key: 'k' }));
+  const results = await Promise.all(pending);
   expect(results).toEqual(Array.from({ length: 40 }, (_, id) => `${id}>${id + 1}`));
   expect(fixture.store.calls).toBe(14);
 });
@@ -56,15 +50,10 @@ test('splits a large charge into several calls and completes it once', async () 
 
 test('sends an oversized group alone, and fails one that Redis cannot accept', async () => {
   await using fixture = await startFixture({ chargesPerCallMax: 2, chargesPerGroupMax: 3 });
-  const [three, four] = [3, 4].map((limits) =>
-    group(...Array.from({ length: limits }, () => ({ key: 'k' }))),
-  ) as [ChargeGroup, ChargeGroup];
-  const groups = await sendGroups(fixture.store, [
-    group({ key: 'k' }),
-    three,
-    four,
-    group({ key: 'k' }),
-  ]);
+  const groups = [1, 3, 4, 1].map((length) =>
+    group(...Array.from({ length }, () => ({ key: 'k' }))),
+  );
+  await sendGroups(fixture.store, groups);
   expect(readings(groups)).toEqual([['0>1'], ['1>2', '2>3', '3>4'], ['overloaded'], ['4>5']]);
   expect(fixture.events.filter(({ kind }) => kind === 'error')).toMatchObject([
     {
@@ -77,14 +66,10 @@ test('sends an oversized group alone, and fails one that Redis cannot accept', a
 test('fails a charge immediately as overloaded if the queue is full', async () => {
   await using fixture = await startFixture({ groupsQueuedMax: 3 });
   const waiting = sendGroups(fixture.store, [group({ key: 'k' }), group({ key: 'k' })]);
-  let isSettled = false;
   const excess = [group({ key: 'k' }), group({ key: 'k' })];
-  fixture.store.charge(excess, {
-    onComplete: () => {
-      isSettled = true;
-    },
-  });
-  expect(isSettled).toBe(true);
+  const onComplete = vi.fn();
+  fixture.store.charge(excess, { onComplete });
+  expect(onComplete).toHaveBeenCalledOnce();
   expect(readings(excess)).toEqual([['overloaded'], ['overloaded']]);
   expect(excess[0]?.failure?.text).toBe('redis: the queue is full (3 requests)');
   expect(fixture.store.overloads).toBe(1);

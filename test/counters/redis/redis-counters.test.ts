@@ -4,10 +4,13 @@ import { UNIT_SECONDS, Unit } from '../../../src/core/rules/unit.ts';
 import {
   allOrNothingGroup,
   buildGroup,
+  formatReading,
   group,
   readings,
   sendCharge,
+  sendGroup,
   sendGroups,
+  settleCharge,
   stopGroup,
 } from '../../contract/charges.ts';
 import { pause } from '../../support/waiting.ts';
@@ -68,8 +71,7 @@ test('resets the count exactly at the window boundary', async () => {
   let boundaries = 0;
   while (boundaries < 3) {
     const sentAt = Date.now();
-    const [result] = await sendGroups(fixture.store, [group({ key: 'k', unit })]);
-    const { before, after, resetMs } = result?.charges[0] ?? expect.unreachable();
+    const { before, after, resetMs } = await settleCharge(fixture.store, { key: 'k', unit });
     // A longer time to reset means that a new window has started, unless a stall lasted for a whole window.
     const isNew = resetMs > last.resetMs;
     if (isNew || Date.now() - last.sentAt < 1000)
@@ -87,16 +89,13 @@ test('keeps a new counter whichever millisecond of the window it is created in',
   const endsAt = performance.now() + 2100;
   for (let id = 0; performance.now() < endsAt; id += 1) {
     const sentAt = Date.now();
-    const [first] = await sendGroups(fixture.store, [group({ key: `k${id}`, unit })]);
-    const [second] = await sendGroups(fixture.store, [group({ key: `k${id}`, unit })]);
+    const first = await settleCharge(fixture.store, { key: `k${id}`, unit });
+    const second = await settleCharge(fixture.store, { key: `k${id}`, unit });
     // After a stall of a whole window, the reset times don't show whether the window has changed.
     if (Date.now() - sentAt >= 1000) continue;
-    const [firstCharge, secondCharge] = [first?.charges[0], second?.charges[0]];
-    const isSameWindow = (secondCharge?.resetMs as number) <= (firstCharge?.resetMs as number);
-    const expected = isSameWindow ? '1>2' : '0>1';
-    const actual = `${secondCharge?.before}>${secondCharge?.after}`;
-    if (actual !== expected)
-      lost.push(`${actual} at ${firstCharge?.resetMs}, then ${secondCharge?.resetMs}`);
+    const expected = second.resetMs <= first.resetMs ? '1>2' : '0>1';
+    const actual = formatReading(second);
+    if (actual !== expected) lost.push(`${actual} at ${first.resetMs}, then ${second.resetMs}`);
   }
   expect(lost).toEqual([]);
 });
@@ -137,10 +136,8 @@ test.each(foreignCounters)(
     expect(readings(first)).toEqual([['7>8']]);
     let resetMs = 0;
     for (let calls = 0; calls < 2000; calls += 1) {
-      const [result] = await sendGroups(fixture.store, [
-        createGroup({ key: 'k', unit: Unit.HOUR, hits: 0 }),
-      ]);
-      resetMs = result?.charges[0]?.resetMs as number;
+      const peek = createGroup({ key: 'k', unit: Unit.HOUR, hits: 0 });
+      resetMs = (await sendGroup(fixture.store, peek)).charges[0]?.resetMs as number;
       const ttl = await fixture.redis.pttl('k');
       if (ttl > 0 && ttl <= resetMs) break;
     }

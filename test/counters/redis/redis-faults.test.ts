@@ -112,21 +112,16 @@ test('applies only the call that was in flight when Redis hung', async () => {
 });
 
 test('distributes a late reply only to the callers that are still waiting', async () => {
-  let now = 0;
-  await using fixture = await startFixture({
-    timeoutMs: 50,
-    silenceMaxMs: 60_000,
-    monotonic: () => now,
-  });
+  await using fixture = await startManualClockFixture({ timeoutMs: 50, silenceMaxMs: 60_000 });
   fixture.server.freeze();
   const early = [
     group({ key: 'k', hits: 5 }, { key: 'r', hits: 1, isRefund: true }),
     group({ key: 'k', hits: 7 }),
   ] as ChargeGroup[];
   const earlyDone = sendGroups(fixture.store, early);
-  now = 40;
+  fixture.clock.now = 40;
   const lateDone = sendGroups(fixture.store, [group({ key: 'k', hits: 1 }, { key: 'r', hits: 0 })]);
-  now = 60;
+  fixture.clock.now = 60;
   expect(readings(await earlyDone)).toEqual([['timeout'], ['timeout']]);
   fixture.server.thaw();
   expect(readings(await lateDone)).toEqual([['12>13', '0>0']]);

@@ -1,13 +1,20 @@
 /** Callers choose key lengths, so they are bounded in Redis, in a call and in the queue. */
 import { createHash } from 'node:crypto';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { CommandWriter } from '../../../src/counters/redis/connection/command-writer.ts';
 import { RedisConnection } from '../../../src/counters/redis/connection/redis-connection.ts';
 import { KEY_CHARACTERS_MAX, shortenKey } from '../../../src/counters/redis/counter-key.ts';
 import { resolveRedisOptions } from '../../../src/counters/redis/redis-options.ts';
 import type { StoreFailure } from '../../../src/limiter/counter-store.ts';
-import { group, readings, sendCharge, sendGroups, stopGroup } from '../../contract/charges.ts';
+import {
+  group,
+  readGroup,
+  readings,
+  sendCharge,
+  sendGroups,
+  stopGroup,
+} from '../../contract/charges.ts';
 import { listCounterKeys, startFixture, waitForCalls } from './fixture.ts';
 
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
@@ -28,9 +35,7 @@ test.each([
 ])('bounds the length of an exact-format key %s', async (_, key, sent) => {
   await using fixture = await startFixture();
   expect(await sendCharge(fixture.store, { key })).toBe('0>1');
-  expect(readings(await sendGroups(fixture.store, [stopGroup({ key }, { key: 'a' })]))).toEqual([
-    ['1>2', '0>1'],
-  ]);
+  expect(await readGroup(fixture.store, stopGroup({ key }, { key: 'a' }))).toEqual(['1>2', '0>1']);
   expect(await listCounterKeys(fixture.redis)).toEqual(['a', sent].sort());
 });
 
@@ -89,13 +94,9 @@ test("fails a charge beyond the queue's character limit, unless the queue is emp
   await using fixture = await startFixture({ groupsQueuedMax: 10 });
   const first = sendGroups(fixture.store, [group({ key: longKey('a', 50_000) })]);
   const excess = [group({ key: 'b' })];
-  let isSettled = false;
-  fixture.store.charge(excess, {
-    onComplete: () => {
-      isSettled = true;
-    },
-  });
-  expect(isSettled).toBe(true);
+  const onComplete = vi.fn();
+  fixture.store.charge(excess, { onComplete });
+  expect(onComplete).toHaveBeenCalledOnce();
   expect(excess[0]?.failure).toEqual({
     code: 'overloaded',
     text: 'redis: the queue is full (20480 characters of keys)',
@@ -112,20 +113,14 @@ test("frees the queue's character budget when entries are sent or time out", asy
     silenceMaxMs: 60_000,
   });
   fixture.server.freeze();
-  const sent = sendGroups(fixture.store, [group({ key: 'a' })]);
+  const sent = sendCharge(fixture.store, { key: 'a' });
   await waitForCalls(fixture.store, 1);
-  const queued = [longKey('b', 9000), longKey('c', 9000)].map((key) =>
-    sendGroups(fixture.store, [group({ key })]),
-  );
-  expect(await sendCharge(fixture.store, { key: longKey('d', 9000) })).toBe('overloaded');
-  for (const result of [sent, ...queued]) expect(readings(await result)).toEqual([['timeout']]);
+  const chargeLongKey = (rest: string) => sendCharge(fixture.store, { key: longKey(rest, 9000) });
+  const queued = ['b', 'c'].map(chargeLongKey);
+  expect(await chargeLongKey('d')).toBe('overloaded');
+  expect(await Promise.all([sent, ...queued])).toEqual(['timeout', 'timeout', 'timeout']);
   fixture.server.thaw();
-  const retried = [longKey('e', 9000), longKey('f', 9000)].map((key) =>
-    sendGroups(fixture.store, [group({ key })]),
-  );
-  expect(
-    (await Promise.all(retried)).every(([result]) => result?.failure?.code !== 'overloaded'),
-  ).toBe(true);
+  expect(await Promise.all(['e', 'f'].map(chargeLongKey))).not.toContain('overloaded');
 });
 
 test('fails an oversized call and keeps the connection usable', async () => {

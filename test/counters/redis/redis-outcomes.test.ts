@@ -48,9 +48,7 @@ test("uses the caller's deadline if it is earlier than the store's", async () =>
   await using fixture = await startManualClockFixture({ timeoutMs: 20_000, silenceMaxMs: 60_000 });
   expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
   fixture.server.freeze();
-  const shortDeadline = sendGroups(fixture.store, [
-    buildGroup(group({ key: 'k' }).charges, { deadlineMs: 100 }),
-  ]);
+  const shortDeadline = sendGroups(fixture.store, [{ ...group({ key: 'k' }), deadlineMs: 100 }]);
   const longDeadline = sendGroups(fixture.store, [group({ key: 'k', hits: 10 })]);
   await waitForCalls(fixture.store, 2);
   fixture.clock.now = 100;
@@ -70,9 +68,7 @@ test('releases a concurrency slot that was granted after the deadline', async ()
   const counter = { key: 'k', window: createConcurrencyWindow(600_000, 9), limit: 9 };
   expect(await sendCharge(guard, counter)).toBe('0>1');
   fixture.server.freeze();
-  const shortDeadline = sendGroups(guard, [
-    buildGroup(group(counter, counter).charges, { deadlineMs: 100 }),
-  ]);
+  const shortDeadline = sendGroups(guard, [{ ...group(counter, counter), deadlineMs: 100 }]);
   const longDeadline = sendGroups(guard, [group(counter)]);
   await waitForCalls(fixture.store, 2);
   fixture.clock.now = 100;
@@ -97,9 +93,7 @@ test('blames a short deadline on Redis only after Redis has been silent for the 
   expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
   const chargeWithin = async (ms: number) => {
     const deadlineMs = fixture.clock.now + ms;
-    const pending = sendGroups(fixture.store, [
-      buildGroup(group({ key: 'k' }).charges, { deadlineMs }),
-    ]);
+    const pending = sendGroups(fixture.store, [{ ...group({ key: 'k' }), deadlineMs }]);
     await waitForCalls(fixture.store, 2);
     fixture.clock.now = deadlineMs;
     return pending;
@@ -150,12 +144,9 @@ test('reports no pending outcome for a group that was never sent', async () => {
   await waitForCalls(fixture.store, calls + 1);
   const waiting = sendGroups(fixture.store, [group({ key: 'k' })]);
   fixture.clock.now += 100;
-  expect(readings([...(await sent), ...(await waiting)])).toEqual([
-    ['unavailable'],
-    ['unavailable'],
-  ]);
-  expect((await sent)[0]?.failure?.outcome).toBeDefined();
-  expect((await waiting)[0]?.failure?.outcome).toBeUndefined();
+  const groups = [...(await sent), ...(await waiting)];
+  expect(readings(groups)).toEqual([['unavailable'], ['unavailable']]);
+  expect(groups.map(({ failure }) => failure?.outcome !== undefined)).toEqual([true, false]);
 });
 
 test('writes no keys for a peek that timed out', async () => {

@@ -1,8 +1,7 @@
 /** A malformed reply must neither produce counts nor crash the process. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { ErrorCounts } from '../../../src/counters/redis/error-counts.ts';
 import { ScriptReply } from '../../../src/counters/redis/script-reply.ts';
-import type { ChargeOutcome } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendGroups, stopGroup } from '../../contract/charges.ts';
 import { encodeScriptReply, packIntegers, startFakeRedis } from './fake-redis.ts';
 import { createStore } from './fixture.ts';
@@ -13,6 +12,7 @@ const UNEXPECTED = { code: 'refused', text: 'redis: unexpected reply' };
 const HEADER = [Date.now(), 0, 0, 0, 0, 0, 0, 0, 0, 0, 77];
 /** The test sends one run and a vector of two charges, so five counts follow the header. */
 const COUNTS = [0, 0, 1, 0, 1];
+const VALID = packIntegers([...HEADER, ...COUNTS]);
 
 function replyWithCounts(...values: number[]): string {
   return encodeScriptReply(packIntegers([...HEADER, ...values]));
@@ -22,13 +22,16 @@ function replyWithHeader(index: number, integer: number): string {
   return encodeScriptReply(packIntegers([...HEADER.with(index, integer), ...COUNTS]));
 }
 
-/** Returns a valid reply with its last count replaced by `bytes`. */
-function replyEndingWith(...bytes: number[]): string {
-  const valid = packIntegers([...HEADER, ...COUNTS]);
-  return encodeScriptReply(Buffer.concat([valid.subarray(0, -1), Uint8Array.from(bytes)]));
+/** Returns a valid reply with the header of its list replaced by `bytes`. */
+function replyStartingWith(...bytes: number[]): string {
+  return encodeScriptReply(Buffer.concat([Uint8Array.from(bytes), VALID.subarray(3)]));
 }
 
-const VALID = packIntegers([...HEADER, ...COUNTS]);
+/** Returns a valid reply with its last count replaced by `bytes`. */
+function replyEndingWith(...bytes: number[]): string {
+  return encodeScriptReply(Buffer.concat([VALID.subarray(0, -1), Uint8Array.from(bytes)]));
+}
+
 const WITH_ERROR_INDEX = packIntegers([...HEADER, -1, ...COUNTS.slice(1)]);
 const UNSAFE_INTEGER = [0xcf, 0, 0x20, 0, 0, 0, 0, 0, 1];
 const FRACTION = [0xcb, 0x3f, 0xf8, 0, 0, 0, 0, 0, 0];
@@ -54,16 +57,10 @@ const replies: [string, string][] = [
   ['text and an array', '*2\r\n$3\r\nabc\r\n*0\r\n'],
   ['one number too short', replyWithCounts(0, 0, 1, 0)],
   ['one number too long', replyWithCounts(0, 0, 1, 0, 1, 1)],
-  [
-    'a list with an overstated length',
-    encodeScriptReply(Buffer.concat([Uint8Array.of(0xdc, 0, 17), VALID.subarray(3)])),
-  ],
+  ['a list with an overstated length', replyStartingWith(0xdc, 0, 17)],
   ['a truncated list', encodeScriptReply(VALID.subarray(0, -1))],
   ['a list with trailing bytes', encodeScriptReply(Buffer.concat([VALID, Uint8Array.of(0)]))],
-  [
-    'a MessagePack map',
-    encodeScriptReply(Buffer.concat([Uint8Array.of(0xde, 0, 16), VALID.subarray(3)])),
-  ],
+  ['a MessagePack map', replyStartingWith(0xde, 0, 16)],
   ['a list with an unreferenced error text', encodeScriptReply(VALID, 'ERR')],
   ['a list with an error index but no text', encodeScriptReply(WITH_ERROR_INDEX)],
   [
@@ -104,17 +101,12 @@ describe.each(['exact', 'reference'] as const)('with %s keys', (keyFormat) => {
     for (const { failure } of groups) {
       expect(failure).toMatchObject(UNEXPECTED);
       // The server may have applied the charges.
-      let outcome: ChargeOutcome | null = null;
-      failure?.outcome?.onKnown((known) => {
-        outcome = known;
-      });
-      expect(outcome).toBe('unknown');
+      const onKnown = vi.fn();
+      failure?.outcome?.onKnown(onKnown);
+      expect(onKnown.mock.lastCall?.[0]).toBe('unknown');
     }
-    expect(groups.flatMap(({ charges }) => charges.map(({ after }) => after))).toEqual([
-      Number.NaN,
-      Number.NaN,
-      Number.NaN,
-    ]);
+    const counts = groups.flatMap(({ charges }) => charges.map(({ after }) => after));
+    expect(counts).toEqual([Number.NaN, Number.NaN, Number.NaN]);
   });
 });
 
@@ -128,16 +120,10 @@ test('counts every malformed reply, and throttles its log lines', async () => {
     .filter(({ kind }) => kind === 'error')
     .map(({ row, command }) => [row?.name, command]);
   expect(errorEvents).toEqual([['unexpected', 'charge']]);
-  const counted = [...errors.entries()].map(({ labels, value }) => [
-    labels.class,
-    labels.command,
-    value,
+  expect([...errors.entries()]).toMatchObject([
+    { labels: { class: 'unexpected', command: 'charge' }, value: 2 },
+    { labels: { class: 'unexpected', command: 'peek' }, value: 1 },
   ]);
-  expect(counted).toEqual([
-    ['unexpected', 'charge', 2],
-    ['unexpected', 'peek', 1],
-  ]);
-  await store.close();
 });
 
 test('accepts a valid reply', async () => {

@@ -1,17 +1,15 @@
 import { Redis } from 'ioredis';
-import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import { type ContractFixture, counterStoreContract } from '../../contract/counter-store.ts';
 import { describeWithRedis, findRedisProgram } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { BUSY_TIMEOUTS, followRedisClock } from './fixture.ts';
+import { buildStore, followRedisClock } from './fixture.ts';
 
 async function createFixture(
   keyFormat: 'exact' | 'reference',
   program = findRedisProgram(),
 ): Promise<ContractFixture> {
   const server = await startRedis({ program });
-  const address = { host: '127.0.0.1', port: server.port };
-  const store = new RedisCounterStore({ address, keyFormat, ...BUSY_TIMEOUTS });
+  const { store } = buildStore(server.port, { keyFormat });
   const redis = new Redis(server.port);
   await store.start();
   return {

@@ -38,13 +38,17 @@ export async function chargeAt(
   for (const group of groups) expect(batch.distribute(group, false)).toBeNull();
 }
 
-/** Yields a deterministic pseudorandom sequence. */
-export function* seededRandom(): Generator<number, never> {
+/** Returns a function that gives deterministic pseudorandom numbers below `max`. */
+export function createRandom(): (max: number) => number {
   let state = 12_345;
-  while (true) {
+  return (max) => {
     state = (state * 48_271) % 2_147_483_647;
-    yield state;
-  }
+    return state % max;
+  };
+}
+
+export function copyGroup(original: ChargeGroup): ChargeGroup {
+  return { ...original, charges: original.charges.map((charge) => ({ ...charge })) };
 }
 
 export function createTimedStore(redis: Redis, clock: () => number): Pick<CounterStore, 'charge'> {

@@ -13,12 +13,11 @@ import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-
 import { type Charge, type ChargeGroup, ChargePolicy } from '../../../src/limiter/counter-store.ts';
 import { buildGroup, charge } from '../../contract/charges.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { chargeAt, seededRandom } from './timed-script.ts';
+import { chargeAt, copyGroup, createRandom } from './timed-script.ts';
 
 const REQUESTS = 600;
 const POLICIES = [ChargePolicy.ALL, ChargePolicy.STOP_WHEN_OVER, ChargePolicy.ALL_OR_NOTHING];
-const random = seededRandom();
-const randomBelow = (max: number): number => random.next().value % max;
+const randomBelow = createRandom();
 
 /** Two limits for each algorithm. */
 const limits: readonly { readonly window: LimitWindow; readonly limit: number }[] = [20, 7].flatMap(
@@ -71,10 +70,7 @@ test(`matches the memory store for ${REQUESTS} random requests`, async () => {
   for (let request = 0; request < REQUESTS; request += 1) {
     let sent: ChargeGroup;
     if (last !== null && randomBelow(2) === 0) {
-      sent =
-        randomBelow(2) === 0
-          ? createRefund(last)
-          : { ...last, charges: last.charges.map((original) => ({ ...original })) };
+      sent = randomBelow(2) === 0 ? createRefund(last) : copyGroup(last);
       retries += 1;
     } else {
       now += randomBelow(4) === 0 ? randomBelow(900_000) : randomBelow(3000);
@@ -83,7 +79,7 @@ test(`matches the memory store for ${REQUESTS} random requests`, async () => {
         requestId: randomBelow(3) === 0 ? `r${request}` : '',
       });
     }
-    const copy = { ...sent, charges: sent.charges.map((original) => ({ ...original })) };
+    const copy = copyGroup(sent);
     // oxlint-disable-next-line no-await-in-loop
     await chargeAt(redis, [sent], now);
     memory.charge([copy], { onComplete: () => {} });

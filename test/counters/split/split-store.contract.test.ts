@@ -1,11 +1,10 @@
 import { Redis } from 'ioredis';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
-import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import { SplitCounterStore } from '../../../src/counters/split/split-counter-store.ts';
 import type { Charge, CounterStore } from '../../../src/limiter/counter-store.ts';
 import { type ContractFixture, counterStoreContract } from '../../contract/counter-store.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { BUSY_TIMEOUTS, followRedisClock } from '../redis/fixture.ts';
+import { buildStore, followRedisClock } from '../redis/fixture.ts';
 
 /** Shards by the last character, so that most groups of the contract span both stores. */
 function selectShard({ key }: Charge): number {
@@ -38,15 +37,7 @@ function createMemoryFixture(): ContractFixture {
 
 async function createRedisFixture(): Promise<ContractFixture> {
   const servers = [await startRedis(), await startRedis()] as const;
-  const stores = servers.map(
-    ({ port }) =>
-      new RedisCounterStore({
-        address: { host: '127.0.0.1', port },
-        keyFormat: 'exact',
-        ...BUSY_TIMEOUTS,
-      }),
-  );
-  const store = createSplitStore(stores);
+  const store = createSplitStore(servers.map(({ port }) => buildStore(port).store));
   const redis = new Redis(servers[0].port);
   await store.start();
   return {

@@ -2,8 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { DeferredOutcome } from '../../../src/counters/deferred-outcome.ts';
-import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { SplitCounterStore } from '../../../src/counters/split/split-counter-store.ts';
 import {
   type ChargeGroup,
@@ -14,15 +12,17 @@ import {
 import {
   buildGroup,
   charge,
+  formatReading,
   readings,
   sendCharge,
+  sendGroup,
   sendGroups,
   type TestCharge,
 } from '../../contract/charges.ts';
-import { FailingStore } from '../guarded/failing-store.ts';
+import { createGuard } from '../guarded/create-guard.ts';
+import { FailingStore, UNAVAILABLE } from '../guarded/failing-store.ts';
 
 const HOUR_MS = 3_600_000;
-const UNAVAILABLE: StoreFailure = { code: 'unavailable', text: 'gone' };
 const TIMEOUT: StoreFailure = { code: 'timeout', text: 'slow' };
 
 /** Two stores. The first letter of a key selects its store: `a1`, `b1`. */
@@ -37,18 +37,17 @@ class Fixture {
     selectShard: ({ key }) => (key.startsWith('a') ? 0 : 1),
     monotonic: () => this.clock,
   });
-  readonly local = new MemoryCounterStore({ now: () => this.wall });
-  readonly guard = new GuardedCounterStore({
-    inner: this.split,
-    local: { store: this.local, replicas: 1, now: () => this.wall },
-    monotonic: () => this.clock,
-  });
+  readonly guard = createGuard(this.split, () => this.wall, { monotonic: () => this.clock });
 
   /** Reads the counts directly from the stores. */
   async counts(...keys: string[]): Promise<string[]> {
     const peek = (key: string) =>
       sendCharge(key.startsWith('a') ? this.a.memory : this.b.memory, { key, hits: 0 });
     return (await Promise.all(keys.map(peek))).map((reading) => reading.split('>')[0] as string);
+  }
+
+  send(fields: GroupFields, ...charges: TestCharge[]): Promise<ChargeGroup> {
+    return sendGroup(this.split, groupWith(fields, ...charges));
   }
 }
 
@@ -58,17 +57,25 @@ function groupWith(fields: GroupFields, ...charges: TestCharge[]): ChargeGroup {
   return buildGroup(charges.map(charge), fields);
 }
 
+const LOCAL_A = { key: 'a1', failureMode: 'local' } as const;
+const LOCAL_B = { key: 'b1', failureMode: 'local' } as const;
 const ALL: GroupFields = {};
 const STOP: GroupFields = { policy: ChargePolicy.STOP_WHEN_OVER };
 const ALL_OR_NOTHING: GroupFields = { policy: ChargePolicy.ALL_OR_NOTHING };
 
 /** Returns `before>after` for every charge, even if the group failed. */
 function formatReadings({ charges }: ChargeGroup): string[] {
-  return charges.map(({ before, after }) => `${before}>${after}`);
+  return charges.map(formatReading);
 }
 
-async function sendGroup(fixture: Fixture, request: ChargeGroup): Promise<ChargeGroup> {
-  return (await sendGroups(fixture.split, [request]))[0] as ChargeGroup;
+function createFixtureWithoutB(): Fixture {
+  const fixture = new Fixture();
+  fixture.b.setFailure(UNAVAILABLE);
+  return fixture;
+}
+
+function listFailedKeys({ failure }: ChargeGroup): string[][] | undefined {
+  return failure?.parts?.map(({ charges }) => charges.map(({ key }) => key));
 }
 
 describe('a batch over two stores', () => {
@@ -85,29 +92,20 @@ describe('a batch over two stores', () => {
       ['0>1', '0>1', '1>2'],
     ]);
     expect([fixture.a.calls, fixture.b.calls]).toEqual([1, 1]);
-    await sendGroups(fixture.split, [groupWith(ALL, { key: 'a1' })]);
+    await fixture.send(ALL, { key: 'a1' });
     expect([fixture.a.calls, fixture.b.calls]).toEqual([2, 1]);
   });
 });
 
 describe('dependent charges', () => {
-  const cases: [string, GroupFields, string[], string[], string[]][] = [
-    ['roll back with STOP_WHEN_OVER if one is exceeded', STOP, ['5>5', '10>11'], ['5', '11'], []],
-    [
-      'roll back with ALL_OR_NOTHING if one is exceeded',
-      ALL_OR_NOTHING,
-      ['5>5', '10>11'],
-      ['5', '10'],
-      [],
-    ],
-    ['stay applied with ALL if one is exceeded', ALL, ['5>6', '10>11'], ['6', '11'], []],
-  ];
-  test.each(cases)('%s', async (_, fields, expected, counts) => {
+  test.each([
+    ['roll back with STOP_WHEN_OVER', STOP, ['5>5', '10>11'], ['5', '11']],
+    ['roll back with ALL_OR_NOTHING', ALL_OR_NOTHING, ['5>5', '10>11'], ['5', '10']],
+    ['stay applied with ALL', ALL, ['5>6', '10>11'], ['6', '11']],
+  ])('%s if one is exceeded', async (_, fields, expected, counts) => {
     const fixture = new Fixture();
-    await sendGroups(fixture.split, [
-      groupWith(ALL, { key: 'a1', hits: 5 }, { key: 'b1', hits: 10 }),
-    ]);
-    const settled = await sendGroup(fixture, groupWith(fields, { key: 'a1' }, { key: 'b1' }));
+    await fixture.send(ALL, { key: 'a1', hits: 5 }, { key: 'b1', hits: 10 });
+    const settled = await fixture.send(fields, { key: 'a1' }, { key: 'b1' });
     expect(formatReadings(settled)).toEqual(expected);
     expect(settled.failure).toBeNull();
     expect(await fixture.counts('a1', 'b1')).toEqual(counts);
@@ -116,29 +114,20 @@ describe('dependent charges', () => {
 
   test('keep the refunds of a rejected group', async () => {
     const fixture = new Fixture();
-    await sendGroups(fixture.split, [
-      groupWith(ALL, { key: 'a1', hits: 5 }, { key: 'b1', hits: 10 }),
-    ]);
-    const request = groupWith(
-      ALL_OR_NOTHING,
-      { key: 'a1', isRefund: true },
-      { key: 'a1' },
-      { key: 'b1' },
-    );
-    expect(formatReadings(await sendGroup(fixture, request))).toEqual(['5>4', '4>4', '10>11']);
+    await fixture.send(ALL, { key: 'a1', hits: 5 }, { key: 'b1', hits: 10 });
+    const refund = { key: 'a1', isRefund: true };
+    const request = await fixture.send(ALL_OR_NOTHING, refund, { key: 'a1' }, { key: 'b1' });
+    expect(formatReadings(request)).toEqual(['5>4', '4>4', '10>11']);
     expect(await fixture.counts('a1', 'b1')).toEqual(['4', '10']);
   });
 
   test('roll back only the hits that fit below COUNT_MAX', async () => {
     const fixture = new Fixture();
     const max = Number.MAX_SAFE_INTEGER;
-    await sendGroups(fixture.split, [
-      groupWith(ALL, { key: 'a1', hits: max - 1 }, { key: 'b1', hits: 10 }),
-    ]);
+    await fixture.send(ALL, { key: 'a1', hits: max - 1 }, { key: 'b1', hits: 10 });
     const free = { key: 'a1', hits: 5, isBinding: false };
-    expect(
-      formatReadings(await sendGroup(fixture, groupWith(ALL_OR_NOTHING, free, { key: 'b1' }))),
-    ).toEqual([`${max - 1}>${max - 1}`, '10>11']);
+    const request = await fixture.send(ALL_OR_NOTHING, free, { key: 'b1' });
+    expect(formatReadings(request)).toEqual([`${max - 1}>${max - 1}`, '10>11']);
     expect(await fixture.counts('a1')).toEqual([String(max - 1)]);
   });
 });
@@ -147,8 +136,7 @@ describe('a failure of one of two stores', () => {
   test('does not block replay to the other', async () => {
     const fixture = new Fixture();
     for (const store of [fixture.a, fixture.b]) store.setFailure(UNAVAILABLE);
-    const local = { failureMode: 'local' } as const;
-    const request = groupWith(ALL, { key: 'a1', ...local }, { key: 'b1', ...local });
+    const request = groupWith(ALL, LOCAL_A, LOCAL_B);
     await sendGroups(fixture.guard, [request]);
     fixture.a.setFailure(null);
     fixture.guard.replay.schedule();
@@ -158,16 +146,10 @@ describe('a failure of one of two stores', () => {
   });
 
   test('fails only the charges of that store', async () => {
-    const fixture = new Fixture();
-    fixture.b.setFailure(UNAVAILABLE);
-    const request = await sendGroup(
-      fixture,
-      groupWith(ALL, { key: 'b1' }, { key: 'a1' }, { key: 'b2' }),
-    );
+    const fixture = createFixtureWithoutB();
+    const request = await fixture.send(ALL, { key: 'b1' }, { key: 'a1' }, { key: 'b2' });
     expect(request.failure).toMatchObject(UNAVAILABLE);
-    expect(request.failure?.parts?.map(({ charges }) => charges.map(({ key }) => key))).toEqual([
-      ['b1', 'b2'],
-    ]);
+    expect(listFailedKeys(request)).toEqual([['b1', 'b2']]);
     expect(formatReadings(request)[1]).toBe('0>1');
   });
 
@@ -175,45 +157,29 @@ describe('a failure of one of two stores', () => {
     const fixture = new Fixture();
     fixture.a.setFailure(TIMEOUT);
     fixture.b.setFailure(UNAVAILABLE);
-    const { failure } = await sendGroup(fixture, groupWith(ALL, { key: 'a1' }, { key: 'b1' }));
+    const { failure } = await fixture.send(ALL, { key: 'a1' }, { key: 'b1' });
     expect(failure).toMatchObject(TIMEOUT);
     expect(failure?.parts?.map((part) => part.failure?.code)).toEqual(['timeout', 'unavailable']);
   });
 
   test('rolls back an all-or-nothing group', async () => {
-    const fixture = new Fixture();
-    fixture.b.setFailure(UNAVAILABLE);
-    const request = await sendGroup(
-      fixture,
-      groupWith(ALL_OR_NOTHING, { key: 'a1', hits: 2 }, { key: 'b1' }),
-    );
+    const fixture = createFixtureWithoutB();
+    const request = await fixture.send(ALL_OR_NOTHING, { key: 'a1', hits: 2 }, { key: 'b1' });
     expect(request.failure?.parts?.flatMap(({ charges }) => charges)).toHaveLength(2);
     expect(await fixture.counts('a1')).toEqual(['0']);
   });
 
   test('does not hide a rejection by the other store', async () => {
-    const fixture = new Fixture();
-    fixture.b.setFailure(UNAVAILABLE);
-    const request = await sendGroup(
-      fixture,
-      groupWith(ALL_OR_NOTHING, { key: 'a1', limit: 0 }, { key: 'b1' }),
-    );
-    expect(request.failure?.parts?.flatMap(({ charges }) => charges.map(({ key }) => key))).toEqual(
-      ['b1'],
-    );
+    const fixture = createFixtureWithoutB();
+    const request = await fixture.send(ALL_OR_NOTHING, { key: 'a1', limit: 0 }, { key: 'b1' });
+    expect(listFailedKeys(request)).toEqual([['b1']]);
     expect(formatReadings(request)[0]).toBe('0>1');
     expect(await fixture.counts('a1')).toEqual(['0']);
   });
 
   test('is neither counted locally nor replayed if the other store rejects the group', async () => {
-    const fixture = new Fixture();
-    fixture.b.setFailure(UNAVAILABLE);
-    const local = { failureMode: 'local' } as const;
-    const group = groupWith(
-      ALL_OR_NOTHING,
-      { key: 'a1', limit: 0, ...local },
-      { key: 'b1', ...local },
-    );
+    const fixture = createFixtureWithoutB();
+    const group = groupWith(ALL_OR_NOTHING, { ...LOCAL_A, limit: 0 }, LOCAL_B);
     const [request] = await sendGroups(fixture.guard, [group]);
     expect(request?.failure).toBeNull();
     expect(formatReadings(request as ChargeGroup)).toEqual(['0>1', '0>0']);
@@ -221,13 +187,11 @@ describe('a failure of one of two stores', () => {
   });
 
   test('is handled by failure modes, without charging the other store twice', async () => {
-    const fixture = new Fixture();
-    fixture.b.setFailure(UNAVAILABLE);
-    const local = { failureMode: 'local' } as const;
+    const fixture = createFixtureWithoutB();
     const groups = [
-      groupWith(ALL, { key: 'a1', ...local }, { key: 'b1', ...local }),
-      groupWith(STOP, { key: 'a1', ...local }, { key: 'b1', ...local }),
-      groupWith(ALL_OR_NOTHING, { key: 'a1', ...local }, { key: 'b1', ...local }),
+      groupWith(ALL, LOCAL_A, LOCAL_B),
+      groupWith(STOP, LOCAL_A, LOCAL_B),
+      groupWith(ALL_OR_NOTHING, LOCAL_A, LOCAL_B),
     ];
     const settled = await sendGroups(fixture.guard, groups);
     expect(settled.map(({ failure }) => failure)).toEqual([null, null, null]);
@@ -245,8 +209,7 @@ describe('a failure of one of two stores', () => {
   });
 
   test('fails only the charges in mode error', async () => {
-    const fixture = new Fixture();
-    fixture.b.setFailure(UNAVAILABLE);
+    const fixture = createFixtureWithoutB();
     const modes = [{ failureMode: 'open' }, { failureMode: 'error' }] as const;
     const request = groupWith(ALL, { key: 'a1' }, { key: 'b1', ...modes[0] }, { key: 'b2' });
     const [settled] = await sendGroups(fixture.guard, [request]);
@@ -266,10 +229,7 @@ describe('a failure of one of two stores', () => {
   test.each(outcomes)('is replayed according to its own outcome: %s', async (outcome, b1, name) => {
     const fixture = new Fixture();
     fixture.b.setFailure({ ...TIMEOUT, outcome: { onKnown: (listener) => listener(outcome) } });
-    const local = { failureMode: 'local' } as const;
-    await sendGroups(fixture.guard, [
-      groupWith(ALL_OR_NOTHING, { key: 'a1', ...local }, { key: 'b1', ...local }),
-    ]);
+    await sendGroups(fixture.guard, [groupWith(ALL_OR_NOTHING, LOCAL_A, LOCAL_B)]);
     fixture.b.setFailure(null);
     await sendCharge(fixture.guard, { key: 'a9' });
     await expect.poll(() => fixture.guard.replay.entries).toBe(0);
@@ -284,11 +244,11 @@ describe('a rollback', () => {
     const retry = () =>
       groupWith({ ...ALL_OR_NOTHING, requestId: 'r' }, { key: 'a1' }, { key: 'b1' });
     fixture.b.setFailure(UNAVAILABLE);
-    await sendGroup(fixture, retry());
+    await sendGroup(fixture.split, retry());
     expect(await fixture.counts('a1')).toEqual(['0']);
     fixture.b.setFailure(null);
-    expect(formatReadings(await sendGroup(fixture, retry()))).toEqual(['0>1', '0>1']);
-    expect(formatReadings(await sendGroup(fixture, retry()))).toEqual(['0>1', '0>1']);
+    expect(formatReadings(await sendGroup(fixture.split, retry()))).toEqual(['0>1', '0>1']);
+    expect(formatReadings(await sendGroup(fixture.split, retry()))).toEqual(['0>1', '0>1']);
     expect(await fixture.counts('a1', 'b1')).toEqual(['1', '1']);
   });
 
@@ -298,21 +258,20 @@ describe('a rollback', () => {
     const retry = () =>
       groupWith({ ...ALL_OR_NOTHING, requestId: 'r' }, { key: 'a1' }, { key: 'b1', limit: 0 });
     for (let round = 0; round < 3; round += 1) {
-      expect(formatReadings(await sendGroup(fixture, retry()))).toEqual(['5>5', '0>1']);
+      expect(formatReadings(await sendGroup(fixture.split, retry()))).toEqual(['5>5', '0>1']);
       expect(await fixture.counts('a1', 'b1')).toEqual(['5', '0']);
     }
   });
 
   test('is counted as lost if its store fails', async () => {
-    const fixture = new Fixture();
-    fixture.b.setFailure(UNAVAILABLE);
+    const fixture = createFixtureWithoutB();
     const { charge: chargeInner } = fixture.a;
     fixture.a.charge = (groups, listener) => {
       chargeInner.call(fixture.a, groups, listener);
       fixture.a.setFailure(UNAVAILABLE);
     };
     const request = groupWith(ALL_OR_NOTHING, { key: 'a1', hits: 3 }, { key: 'b1' });
-    await sendGroup(fixture, request);
+    await sendGroup(fixture.split, request);
     expect(fixture.split.rollbacks).toMatchObject({ refundedHits: 0, lostHits: 3 });
     expect(await fixture.counts('a1')).toEqual(['3']);
   });
@@ -324,8 +283,7 @@ describe('a rollback', () => {
     ['times out and is applied', 'applied'],
     ['has an unknown outcome', 'unknown'],
   ])('leaves an allowed request counted once if it %s', async (_, result) => {
-    const fixture = new Fixture();
-    fixture.b.setFailure(UNAVAILABLE);
+    const fixture = createFixtureWithoutB();
     fixture.a.failsFor = ({ charges }) => charges.some(({ isRefund }) => isRefund);
     const outcome = new DeferredOutcome();
     fixture.a.failure = result && (result === 'failed' ? UNAVAILABLE : { ...TIMEOUT, outcome });
@@ -353,9 +311,10 @@ describe('a rollback', () => {
       fixture.clock += tookMs;
       chargeInner.call(fixture.b, groups, listener);
     };
-    await sendGroup(
-      fixture,
-      groupWith(ALL_OR_NOTHING, { key: 'a1', unit: Unit.SECOND, hits: 3 }, { key: 'b1', limit: 0 }),
+    await fixture.send(
+      ALL_OR_NOTHING,
+      { key: 'a1', unit: Unit.SECOND, hits: 3 },
+      { key: 'b1', limit: 0 },
     );
     const lostHits = 3 - refundedHits;
     expect(fixture.split.rollbacks).toMatchObject({ refundedHits, lostHits });

@@ -4,7 +4,14 @@ import { createConcurrencyWindow } from '../../../../src/core/rules/window.ts';
 import type { ClusterOptions } from '../../../../src/counters/redis/cluster/cluster-options.ts';
 import { RedisClusterStore } from '../../../../src/counters/redis/cluster/redis-cluster-store.ts';
 import { type RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
-import { charge, group, readings, sendCharge, sendGroups } from '../../../contract/charges.ts';
+import {
+  charge,
+  group,
+  readGroup,
+  readings,
+  sendCharge,
+  sendGroups,
+} from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import {
@@ -39,15 +46,13 @@ describe('startup', () => {
     await using servers = await startClusterFixture();
     await using single = await startRedis();
     const { port } = servers.nodes()[4] as RedisNode;
-    const seeds = [await freePort(), single.port, port].map((seedPort) => ({
-      host: HOST,
-      port: seedPort,
-    }));
-    await using fixture = await startStore(seeds);
+    const ports = [await freePort(), single.port, port];
+    await using fixture = await startStore(ports.map((seed) => ({ host: HOST, port: seed })));
     expect(fixture.cluster.nodes()).toHaveLength(3);
-    expect(
-      readings(await sendGroups(fixture.breakerStore, [group({ key: 'a' }, { key: 'b' })])),
-    ).toEqual([['0>1', '0>1']]);
+    expect(await readGroup(fixture.breakerStore, group({ key: 'a' }, { key: 'b' }))).toEqual([
+      '0>1',
+      '0>1',
+    ]);
     const texts = fixture.events.filter(({ kind }) => kind === 'error').map(({ text }) => text);
     expect(texts.join()).toMatch(/ECONNREFUSED.*cluster support disabled/);
   });
@@ -73,7 +78,7 @@ describe('startup', () => {
     const started = store.start();
     await store.close();
     await expect(started).rejects.toThrow('closed before it was ready');
-    expect(readings(await sendGroups(store, [group({ key: 'a' })]))).toEqual([['unavailable']]);
+    expect(await readGroup(store, group({ key: 'a' }))).toEqual(['unavailable']);
   });
 
   const invalidOptions: [string, Partial<ClusterOptions>, string][] = [
@@ -94,12 +99,7 @@ function createCluster(
   const createBreakerStore = () => {
     throw new Error('no node is known');
   };
-  return new RedisClusterStore({
-    seeds,
-    keyFormat: 'exact',
-    createBreakerStore,
-    ...options,
-  });
+  return new RedisClusterStore({ seeds, keyFormat: 'exact', createBreakerStore, ...options });
 }
 
 describe('with an unresponsive node', () => {
@@ -121,14 +121,10 @@ describe('with an unresponsive node', () => {
     ]);
     expect(fixture.breakerStore.isHealthy).toBe(true);
     servers.thaw();
-    await until(
-      () => fixture.guard.replay.confirmedHits + fixture.guard.replay.replayedHits,
-      (hits) => hits === 3,
-    );
-    const counts = await sendGroups(fixture.guard, [
-      group(...affected.map((key) => ({ key, hits: 0 }))),
-    ]);
-    expect(readings(counts)).toEqual([affected.map(() => '1>1')]);
+    const { replay } = fixture.guard;
+    await expect.poll(() => replay.confirmedHits + replay.replayedHits).toBe(3);
+    const peek = group(...affected.map((key) => ({ key, hits: 0 })));
+    expect(await readGroup(fixture.guard, peek)).toEqual(affected.map(() => '1>1'));
   });
 
   test('releases a concurrency slot that was granted after the deadline', async () => {
@@ -209,15 +205,13 @@ describe('with an unresponsive node', () => {
     const [key] = findKeys(fixture, node) as [string];
     // Choose this first: once the slot is deleted, its key would also qualify.
     const [other] = findKeys(fixture, node, false) as [string];
-    const slot = fixture.cluster.bins.slots[fixture.cluster.bins.getBin(charge({ key }))] as number;
+    const bin = fixture.cluster.bins.getBin(charge({ key }));
+    const slot = fixture.cluster.bins.slots[bin] as number;
     await Promise.all(servers.nodes().map((server) => server.call('CLUSTER', 'DELSLOTS', slot)));
     const chargeBoth = () =>
       sendGroups(fixture.cluster, [group({ key }), group({ key: other, hits: 0 })]);
     expect(readings(await chargeBoth())).toEqual([['unavailable'], ['0>0']]);
-    await until(
-      () => fixture.cluster.getOwner(fixture.cluster.bins.getBin(charge({ key }))),
-      (owner) => owner === null,
-    );
+    await expect.poll(() => fixture.cluster.getOwner(bin)).toBeNull();
     expect(readings(await chargeBoth())).toEqual([['unavailable'], ['0>0']]);
   });
 });
@@ -309,12 +303,10 @@ describe('with nodes that disagree', () => {
     owner = other.port;
     fixture.cluster.requestRefresh();
     await expect.poll(() => fixture.cluster.pollCount).toBeGreaterThan(views + 2);
-    expect(fixture.cluster.nodes().map(({ address }) => address)).toEqual([`${HOST}:${node.port}`]);
+    const listAddresses = () => fixture.cluster.nodes().map(({ address }) => address);
+    expect(listAddresses()).toEqual([`${HOST}:${node.port}`]);
     epoch = 6;
     fixture.cluster.requestRefresh();
-    await until(
-      () => fixture.cluster.nodes().map(({ address }) => address),
-      ([address]) => address === `${HOST}:${other.port}`,
-    );
+    await expect.poll(() => listAddresses()[0]).toBe(`${HOST}:${other.port}`);
   });
 });

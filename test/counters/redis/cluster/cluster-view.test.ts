@@ -40,27 +40,23 @@ describe('parseClusterView', () => {
     },
   );
 
-  const invalidReplies: [string, unknown, unknown, string][] = [
-    ['a reply that is not a list', STATE, 'OK', 'not a list'],
-    ['an empty slot list', STATE, [], 'no assigned slots'],
-    ['a range that is not a list', STATE, ['x'], 'malformed slot range'],
-    ['a range without a node', STATE, [[0, 1]], 'malformed slot range'],
-    ['a reversed range', STATE, [[5, 4, node]], 'malformed slot range'],
-    ['a slot above 16383', STATE, [[0, 16_384, node]], 'malformed slot range'],
-    ['a negative slot', STATE, [[-1, 4, node]], 'malformed slot range'],
-    ['a slot that is not a number', STATE, [['0', 4, node]], 'malformed slot range'],
-    ['a node that is not a list', STATE, [[0, 4, 'h:1']], 'no port'],
-    ['a node without a port', STATE, [[0, 4, ['h', 0]]], 'no port'],
-    ['a port above 65535', STATE, [[0, 4, ['h', 65_536]]], 'no port'],
-    [
-      'too many nodes',
-      STATE,
-      Array.from({ length: 1001 }, (_, number) => [number, number, ['h', number + 1]]),
-      'more than 1000 nodes',
-    ],
+  const manyRanges = Array.from({ length: 1001 }, (_, slot) => [slot, slot, ['h', slot + 1]]);
+  const invalidReplies: [string, unknown, string][] = [
+    ['a reply that is not a list', 'OK', 'not a list'],
+    ['an empty slot list', [], 'no assigned slots'],
+    ['a range that is not a list', ['x'], 'malformed slot range'],
+    ['a range without a node', [[0, 1]], 'malformed slot range'],
+    ['a reversed range', [[5, 4, node]], 'malformed slot range'],
+    ['a slot above 16383', [[0, 16_384, node]], 'malformed slot range'],
+    ['a negative slot', [[-1, 4, node]], 'malformed slot range'],
+    ['a slot that is not a number', [['0', 4, node]], 'malformed slot range'],
+    ['a node that is not a list', [[0, 4, 'h:1']], 'no port'],
+    ['a node without a port', [[0, 4, ['h', 0]]], 'no port'],
+    ['a port above 65535', [[0, 4, ['h', 65_536]]], 'no port'],
+    ['too many nodes', manyRanges, 'more than 1000 nodes'],
   ];
-  test.each(invalidReplies)('rejects %s', (_, state, slots, text) => {
-    expect(() => parseClusterView(state, slots, SOURCE)).toThrow(text);
+  test.each(invalidReplies)('rejects %s', (_, slots, text) => {
+    expect(() => parseClusterView(STATE, slots, SOURCE)).toThrow(text);
   });
 });
 

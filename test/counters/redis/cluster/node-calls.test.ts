@@ -1,13 +1,15 @@
 /** One call per cluster node: the probe, moved slots, lost replies and lost data. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { Unit } from '../../../../src/core/rules/unit.ts';
-import { createConcurrencyWindow, createMeteredWindow } from '../../../../src/core/rules/window.ts';
+import { createConcurrencyWindow } from '../../../../src/core/rules/window.ts';
 import { findObstacle } from '../../../../src/counters/redis/cluster/node-calls.ts';
 import type { ChargeGroup } from '../../../../src/limiter/counter-store.ts';
 import {
   allOrNothingGroup,
   charge,
+  createMeter,
   group,
+  readGroup,
   readings,
   sendCharge,
   sendGroups,
@@ -33,11 +35,8 @@ let prefixCount = 0;
 async function startScene(servers: ClusterFixture) {
   prefixCount += 1;
   const keyPrefix = `t${prefixCount}:`;
-  const fixture = await startStoreInMode(servers, 'node', {
-    keyPrefix,
-    timeoutMs: 60_000,
-    silenceMaxMs: 60_000,
-  });
+  const timeouts = { timeoutMs: 60_000, silenceMaxMs: 60_000 };
+  const fixture = await startStoreInMode(servers, 'node', { keyPrefix, ...timeouts });
   const { cluster } = fixture;
   const [from, to] = servers.nodes() as [RedisNode, RedisNode];
   const getBin = (key: string) => cluster.bins.getBin(charge({ key }));
@@ -48,16 +47,12 @@ async function startScene(servers: ClusterFixture) {
   const onNode = candidates.filter(
     (key) => cluster.getOwner(getBin(key)) === node && getBin(key) > anchor + 20,
   );
-  const keys = [...new Map(onNode.map((key) => [getBin(key), key])).values()] as [
-    string,
-    string,
-    string,
-  ];
+  const keys = [...new Map(onNode.map((key) => [getBin(key), key])).values()];
   return {
     ...fixture,
     from,
     to,
-    keys,
+    keys: keys as [string, string, string],
     anchor,
     getBin,
     getSlot: (bin: number) => cluster.bins.slots[bin] as number,
@@ -94,18 +89,10 @@ async function startProxy(servers: ClusterFixture): Promise<RedisFaultProxy> {
   return proxy;
 }
 
+const SLIDING = { window: createMeter('sliding_window', 10, Unit.YEAR) };
 const SCRIPTS: [string, Omit<TestCharge, 'key'>][] = [
   ['a fixed window', YEARLY],
-  [
-    'a sliding window',
-    {
-      window: createMeteredWindow(Unit.YEAR, 1, {
-        algorithm: 'sliding_window',
-        requests: 10,
-        capacity: 10,
-      }),
-    },
-  ],
+  ['a sliding window', SLIDING],
 ];
 
 function testNodeCalls(program: string): void {
@@ -124,10 +111,7 @@ function testNodeCalls(program: string): void {
     await using scene = await startScene(servers);
     const [a, b, c] = scene.keys;
     const slot = { key: c, window: createConcurrencyWindow(600_000, 9), limit: 9 };
-    const groups = [
-      group({ key: a, ...YEARLY }, { key: b, ...SCRIPTS[1]?.[1] }),
-      allOrNothingGroup(slot),
-    ];
+    const groups = [group({ key: a, ...YEARLY }, { key: b, ...SLIDING }), allOrNothingGroup(slot)];
     expect(readings(await sendGroups(scene.cluster, groups))).toEqual([['0>1', '0>1'], ['0>1']]);
     expect(await sendCharge(scene.cluster, { key: a, ...YEARLY })).toBe('1>2');
     expect(scene.countCalls()).toBe(2);
@@ -138,18 +122,14 @@ function testNodeCalls(program: string): void {
   test.each(SCRIPTS)('resends only the counter whose slot has moved: %s', async (_, limit) => {
     await using scene = await startScene(servers);
     const [moved, stayed] = scene.keys;
-    const chargeBoth = async () =>
-      readings(
-        await sendGroups(scene.cluster, [
-          group({ key: moved, ...limit }, { key: stayed, ...limit }),
-        ]),
-      );
-    expect(await chargeBoth()).toEqual([['0>1', '0>1']]);
-    const seen: string[][][] = [];
+    const chargeBoth = () =>
+      readGroup(scene.cluster, group({ key: moved, ...limit }, { key: stayed, ...limit }));
+    expect(await chargeBoth()).toEqual(['0>1', '0>1']);
+    const seen: string[][] = [];
     const onStep = async () => void seen.push(await chargeBoth());
     await servers.reshard([scene.getSlot(scene.getBin(moved))], { ...scene, onStep });
     seen.push(await chargeBoth());
-    expect(seen).toEqual(seen.map((__, index) => [Array(2).fill(`${index + 1}>${index + 2}`)]));
+    expect(seen).toEqual(seen.map((__, index) => Array(2).fill(`${index + 1}>${index + 2}`)));
     // On a busy machine, a query for the cluster's layout can time out.
     const errors = scene.events.filter(
       ({ kind, command }) => kind === 'error' && command !== 'connect',
@@ -203,10 +183,7 @@ function testNodeCalls(program: string): void {
         proxy.loseNext('reply');
         const lost = [group({ key: stayed, ...limit }), group({ key: moved, ...limit })];
         await sendGroups(scene.cluster, lost);
-        expect(await Promise.all(lost.map((sent) => waitForOutcome([sent])))).toEqual([
-          'unknown',
-          'unknown',
-        ]);
+        for (const sent of lost) expect(await waitForOutcome([sent])).toBe('unknown');
       };
       await servers.reshard([scene.getSlot(scene.getBin(moved))], { ...scene, onStep });
     },

@@ -28,11 +28,8 @@ test('fails charges immediately if the server is down', async () => {
   const lost = waitForHealth(fixture.store, false);
   await fixture.server.kill();
   await lost;
-  const early = await sendCharge(fixture.store, { key: 'k' });
-  expect([early, await sendCharge(fixture.store, { key: 'k' })]).toEqual([
-    'unavailable',
-    'unavailable',
-  ]);
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('unavailable');
+  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('unavailable');
   const recovered = waitForHealth(fixture.store, true);
   await using _ = await startRedis({ port: fixture.server.port });
   await recovered;

@@ -8,12 +8,10 @@ import {
   createIamToken,
   type IamLogin,
 } from '../../../../src/counters/redis/connection/iam-token.ts';
-import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
-import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import { sendCharge } from '../../../contract/charges.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { type AwsMock, startAwsMock } from '../../../support/servers/aws-mock.ts';
-import { BUSY_TIMEOUTS } from '../fixture.ts';
+import { createStore } from '../fixture.ts';
 
 interface Recorded {
   readonly now: string;
@@ -210,12 +208,9 @@ test('reconnects with credentials that were rotated a moment ago', async () => {
   await using server = await startRedis({
     args: ['--user', 'weir', 'on', await rotate('A'), '~*', '+@all'],
   });
-  const address = { host: '127.0.0.1', port: server.port };
-  const options = { keyFormat: 'exact', iam: createLogin(), ...BUSY_TIMEOUTS } as const;
-  const store = new RedisCounterStore({ address, ...options });
-  onTestFinished(() => store.close());
+  const { store } = createStore(server.port, { iam: createLogin() });
   await store.start();
-  const admin = new Redis(address);
+  const admin = new Redis(server.port, '127.0.0.1');
   onTestFinished(() => admin.disconnect());
   await admin.acl('SETUSER', 'weir', 'resetpass', await rotate('B'));
   await admin.call('CLIENT', 'KILL', 'USER', 'weir');
@@ -232,11 +227,7 @@ test('logs in with the token as the password, and renews the login within 6 hour
   const args = ['--user', 'default', 'off', '--user', 'admin', 'on', '>a', '~*', '+@all'];
   const user = ['--user', 'weir', 'on', `>${token}`, '~*', '+@all'];
   await using server = await startRedis({ args: [...args, ...user], password: 'admin:a' });
-  const address = { host: '127.0.0.1', port: server.port };
-  const events: RedisEvent[] = [];
-  const onEvent = (event: RedisEvent) => events.push(event);
-  const options = { keyFormat: 'exact', iam: login, ...BUSY_TIMEOUTS, onEvent } as const;
-  const store = new RedisCounterStore({ address, ...options });
+  const { store, events } = createStore(server.port, { iam: login });
   // Fake timers would also drive the store's call deadlines, which follow the real clock, through millions of rounds.
   const timers = vi.spyOn(globalThis, 'setTimeout');
   onTestFinished(() => timers.mockRestore());

@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { Unit } from '../../../../src/core/rules/unit.ts';
-import { createMeteredWindow } from '../../../../src/core/rules/window.ts';
 import { PoolCounts } from '../../../../src/counters/redis/connection/pool-counts.ts';
 import type { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
 import type {
@@ -12,13 +11,14 @@ import type {
 } from '../../../../src/counters/redis/redis-options.ts';
 import {
   allOrNothingGroup,
+  createMeter,
   group,
   readings,
   sendCharge,
   sendGroups,
   stopGroup,
 } from '../../../contract/charges.ts';
-import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
+import { startRedis } from '../../../support/redis/redis-server.ts';
 import { createStore, expireStartAfterError, listCounterKeys } from '../fixture.ts';
 
 const page = readFileSync(new URL('../../../../docs/guides/redis.md', import.meta.url), 'utf8');
@@ -26,24 +26,23 @@ const [line = ''] = /^ACL SETUSER .*\+evalsha.*$/m.exec(page) ?? [];
 const [userName = '', ...rules] = line.split(' ').slice(2);
 const LOGIN = { username: userName, password: 'password' };
 const PREFIX = 'weir:';
-const BUCKET = createMeteredWindow(Unit.HOUR, 1, {
-  algorithm: 'token_bucket',
-  requests: 9,
-  capacity: 9,
-});
+const BUCKET = createMeter('token_bucket', 9, Unit.HOUR);
 
-async function grant(server: RedisServer, permissions: readonly string[]): Promise<Redis> {
-  const admin = new Redis(server.port, { retryStrategy: () => null });
+/** Starts a Redis with the documented user, to whose rules `changes` are added. */
+async function startServer(...changes: string[]) {
+  const server = await startRedis();
+  onTestFinished(() => server[Symbol.asyncDispose]());
+  const { port } = server;
+  const admin = new Redis(port, { retryStrategy: () => null });
   admin.on('error', () => {});
   onTestFinished(() => admin.disconnect());
-  await admin.acl('SETUSER', userName, 'reset', ...permissions);
-  return admin;
-}
-
-async function open(server: RedisServer, options: Partial<RedisStoreOptions> = {}) {
-  const { store } = createStore(server.port, { keyPrefix: PREFIX, ...LOGIN, ...options });
-  await store.start();
-  return store;
+  await admin.acl('SETUSER', userName, 'reset', ...rules, ...changes);
+  const open = async (options: Partial<RedisStoreOptions> = {}) => {
+    const { store } = createStore(port, { keyPrefix: PREFIX, ...LOGIN, ...options });
+    await store.start();
+    return store;
+  };
+  return { port, admin, open };
 }
 
 /** Sends every kind of charge: hits, refunds, peeks, dependent groups, request IDs and token buckets. */
@@ -64,9 +63,8 @@ async function chargeAllKinds(store: RedisCounterStore): Promise<readonly string
 
 describe.each(['exact', 'reference'] as const)('with %s keys', (keyFormat) => {
   test('the documented permissions are sufficient', async () => {
-    await using server = await startRedis();
-    const admin = await grant(server, rules);
-    const store = await open(server, { keyFormat });
+    const { admin, open } = await startServer();
+    const store = await open({ keyFormat });
     const seen = await chargeAllKinds(store);
     expect(seen.filter((reading) => !reading.includes('>'))).toEqual([]);
     await admin.script('FLUSH');
@@ -77,9 +75,8 @@ describe.each(['exact', 'reference'] as const)('with %s keys', (keyFormat) => {
 });
 
 test('the documented user cannot access keys with another prefix', async () => {
-  await using server = await startRedis();
-  await grant(server, rules);
-  const store = await open(server);
+  const { open } = await startServer();
+  const store = await open();
   expect(await sendCharge(store, { key: 'other' })).toBe('refused');
 });
 
@@ -87,10 +84,9 @@ test('the documented user cannot access keys with another prefix', async () => {
 const RARE = ['+del', '+pttl', '+expire'];
 const commands = rules.filter((rule) => rule.startsWith('+') && !RARE.includes(rule));
 test.each(commands)('the ACL log shows a denial without %s', async (command) => {
-  await using server = await startRedis();
   // Deny the command instead of omitting it, so that the documented rules stay intact.
-  const admin = await grant(server, [...rules, command.replace('+', '-')]);
-  const store = await open(server);
+  const { admin, open } = await startServer(command.replace('+', '-'));
+  const store = await open();
   await admin.script('FLUSH');
   await chargeAllKinds(store);
   const log = JSON.stringify(await admin.call('ACL', 'LOG'));
@@ -106,11 +102,10 @@ const REQUIRED_FOR_EXPIRY: [string, 'exact' | 'reference'][] = [
 test.each(REQUIRED_FOR_EXPIRY)(
   'without %s, no counter is left behind with %s keys',
   async (permission, keyFormat) => {
-    await using server = await startRedis();
-    const admin = await grant(server, [...rules, permission.replace('+', '-')]);
+    const { admin, open } = await startServer(permission.replace('+', '-'));
     const seen: string[] = [];
     const onEvent = (event: RedisEvent) => seen.push(event.row?.name ?? event.kind);
-    const store = await open(server, { keyFormat, keyPrefix: PREFIX, onEvent });
+    const store = await open({ keyFormat, keyPrefix: PREFIX, onEvent });
     const key = `${PREFIX}k`;
     const groups = await sendGroups(store, [
       group({ key, hits: 3 }),
@@ -124,19 +119,17 @@ test.each(REQUIRED_FOR_EXPIRY)(
 );
 
 test('without +set, refunds are not applied either', async () => {
-  await using server = await startRedis();
-  const admin = await grant(server, [...rules, '-set']);
-  const store = await open(server);
+  const { admin, open } = await startServer('-set');
+  const store = await open();
   await admin.set(`${PREFIX}k`, 5, 'EX', 60);
   expect(await sendCharge(store, { key: `${PREFIX}k`, isRefund: true })).toBe('refused');
   expect(await admin.get(`${PREFIX}k`)).toBe('5');
 });
 
 test('callRejectedAt is set by a denied charge and cleared by a successful one', async () => {
-  await using server = await startRedis();
-  await grant(server, rules);
+  const { open } = await startServer();
   const pool = new PoolCounts();
-  const store = await open(server, { pool });
+  const store = await open({ pool });
   expect(await sendCharge(store, { key: 'elsewhere' })).toBe('refused');
   expect(pool.callRejectedAt).toBeGreaterThan(0);
   expect(await sendCharge(store, { key: `${PREFIX}k` })).toBe('0>1');
@@ -144,15 +137,14 @@ test('callRejectedAt is set by a denied charge and cleared by a successful one',
 });
 
 test('selecting a database requires +select', async () => {
-  await using server = await startRedis();
-  const admin = await grant(server, rules);
-  const denied = createStore(server.port, { ...LOGIN, db: 2, startMaxMs: 2000 });
+  const { port, admin, open } = await startServer();
+  const denied = createStore(port, { ...LOGIN, db: 2, startMaxMs: 2000 });
   await expect(expireStartAfterError(denied.store, 2000, denied.events)).rejects.toThrow(
     /NOPERM .*select/,
   );
   await denied.store.close();
   await admin.acl('SETUSER', userName, '+select');
-  const store = await open(server, { db: 2 });
+  const store = await open({ db: 2 });
   expect(await sendCharge(store, { key: `${PREFIX}k` })).toBe('0>1');
   await admin.select(2);
   expect(await admin.get(`${PREFIX}k`)).toBe('1');

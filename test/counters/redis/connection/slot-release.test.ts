@@ -18,12 +18,7 @@ const SLOT_CHARGE: TestCharge = {
   limit: SLOTS,
   failureMode: 'local',
 };
-const YEARLY: TestCharge = {
-  key: 'yearly',
-  unit: Unit.YEAR,
-  limit: 1000,
-  failureMode: 'local',
-};
+const YEARLY: TestCharge = { key: 'yearly', unit: Unit.YEAR, limit: 1000, failureMode: 'local' };
 
 const causes = {
   'is full': {
@@ -74,12 +69,8 @@ test.each(Object.entries(causes))(
     const releases = slots.map(async (slot, turn) => {
       await pause(turn);
       const otherCharge = { ...YEARLY, isRefund: true, hits: 0 };
-      const released = await chargeSlot(
-        guard,
-        { ...SLOT_CHARGE, isRefund: true, slot },
-        otherCharge,
-      );
-      expect(released.failure).toBeNull();
+      const release = { ...SLOT_CHARGE, isRefund: true, slot };
+      expect((await chargeSlot(guard, release, otherCharge)).failure).toBeNull();
     });
     await Promise.all(releases);
     await end(fixture.redis);

@@ -3,7 +3,6 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, test } from 'vitest';
 import {
   type RedisTls,
@@ -15,9 +14,8 @@ import { freePort } from '../../../support/free-ports.ts';
 import { findRedisProgram } from '../../../support/programs.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
 import { openStore } from '../fixture.ts';
+import { pem } from '../tls-front.ts';
 
-const pem = (name: string) =>
-  fileURLToPath(new URL(`../../../protocol/tls/${name}.pem`, import.meta.url));
 const home = mkdtempSync(join(tmpdir(), 'weir-redis-tls-'));
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
@@ -46,12 +44,8 @@ async function startTlsRedis(
   requiresClientCert = false,
 ): Promise<TlsServer> {
   const tlsPort = await freePort();
-  const args = [
-    ...buildTlsArgs(tlsPort, certificate),
-    '--tls-auth-clients',
-    requiresClientCert ? 'yes' : 'no',
-  ];
-  const server = await startRedis({ args });
+  const clientAuth = ['--tls-auth-clients', requiresClientCert ? 'yes' : 'no'];
+  const server = await startRedis({ args: [...buildTlsArgs(tlsPort, certificate), ...clientAuth] });
   return { server, tlsPort, [Symbol.asyncDispose]: async () => void (await server.stop()) };
 }
 
@@ -114,12 +108,8 @@ describe('TLS to Redis', { skip }, () => {
     await using redis = await startTlsRedis();
     const caPath = join(home, 'rotated.pem');
     copyFileSync(pem('stranger'), caPath);
-    const fastRetry = { ...REFUSED, retryMaxMs: 100 };
-    await using opened = await openStore({
-      port: redis.tlsPort,
-      tls: { ...CA, caPath },
-      ...fastRetry,
-    });
+    const tls = { ...CA, caPath };
+    await using opened = await openStore({ port: redis.tlsPort, tls, ...REFUSED, retryMaxMs: 100 });
     expect(opened.failure).not.toBeNull();
     // The file is briefly missing, as during a rotation.
     rmSync(caPath);

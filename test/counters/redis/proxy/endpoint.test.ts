@@ -4,22 +4,15 @@ import { expect, test } from 'vitest';
 import { createProxiedStore } from '../../../../src/counters/redis/proxy/proxied-store.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { type Responder, startFakeRedis } from '../fake-redis.ts';
-import { BUSY_TIMEOUTS } from '../fixture.ts';
+import { buildStoreOptions } from '../fixture.ts';
 
 /** Starts a store with detection, and returns its events up to `ready`. */
 async function collectStartEvents(port: number): Promise<string[]> {
-  const kinds: string[] = [];
-  const { store } = createProxiedStore(
-    {
-      address: { host: '127.0.0.1', port },
-      keyFormat: 'exact',
-      ...BUSY_TIMEOUTS,
-      onEvent: ({ kind, text }) => kinds.push(kind === 'error' ? text : kind),
-    },
-    false,
-  );
+  const { options, events } = buildStoreOptions(port);
+  const { store } = createProxiedStore(options, false);
   await store.start();
   await store.close();
+  const kinds = events.map(({ kind, text }) => (kind === 'error' ? text : kind));
   return kinds.slice(0, kinds.indexOf('ready') + 1);
 }
 

@@ -13,8 +13,10 @@ import { ensureTimeInWeek } from '../../../contract/charges.ts';
 import { startOneNodeCluster } from '../../../support/redis/one-node-cluster.ts';
 import type { RedisProxy } from '../../../support/redis/redis-proxies.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
+import { buildStoreOptions } from '../fixture.ts';
 
 const SERVERS = 3;
+const TIMEOUTS = { timeoutMs: 20_000, silenceMaxMs: 60_000, connectTimeoutMs: 20_000 };
 
 export type StartProxy = (serverPorts: readonly number[]) => Promise<RedisProxy>;
 
@@ -56,20 +58,9 @@ function createFixture(servers: readonly RedisServer[], proxy: RedisProxy): Prox
   return {
     proxy,
     servers,
-    store: async ({ isProxy = true, ...options } = {}) => {
-      const events: RedisEvent[] = [];
-      const created = createProxiedStore(
-        {
-          address: { host: '127.0.0.1', port: proxy.port },
-          keyFormat: 'exact',
-          timeoutMs: 20_000,
-          silenceMaxMs: 60_000,
-          connectTimeoutMs: 20_000,
-          onEvent: (event) => events.push(event),
-          ...options,
-        },
-        isProxy,
-      );
+    store: async ({ isProxy = true, ...overrides } = {}) => {
+      const { options, events } = buildStoreOptions(proxy.port, { ...TIMEOUTS, ...overrides });
+      const created = createProxiedStore(options, isProxy);
       stores.push(created.store);
       await created.store.start();
       return { ...created, events };

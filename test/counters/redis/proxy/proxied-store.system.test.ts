@@ -1,6 +1,5 @@
 /** Tests behavior behind proxies beyond the store contract: concurrent stores and server failures. */
 import { describe, expect, test } from 'vitest';
-import { CircuitBreakerStore } from '../../../../src/counters/guarded/circuit-breaker-store.ts';
 import {
   createProxiedStore,
   type ProxiedStore,
@@ -8,6 +7,7 @@ import {
 import {
   allOrNothingGroup,
   group,
+  readGroup,
   readings,
   sendCharge,
   sendGroups,
@@ -21,7 +21,8 @@ import {
   startEnvoyProxy,
   Twemproxy,
 } from '../../../support/redis/redis-proxies.ts';
-import { waitForOutcome } from '../fixture.ts';
+import { createBreakerStore } from '../../guarded/create-guard.ts';
+import { buildStoreOptions, waitForOutcome } from '../fixture.ts';
 import { type ProxyFixture, startProxyFixture, startSlotsFixture } from './fixture.ts';
 
 const KEYS = Array.from({ length: 24 }, (_, number) => `user-${number}`);
@@ -76,9 +77,7 @@ function defineProxyTests(start: Start): void {
     await using fixture = await startProxyFixture(start);
     const { store } = await fixture.store();
     const charges = KEYS.map((key) => ({ key, limit: 1 }));
-    expect(readings(await sendGroups(store, [allOrNothingGroup(...charges)]))).toEqual([
-      KEYS.map(() => '0>1'),
-    ]);
+    expect(await readGroup(store, allOrNothingGroup(...charges))).toEqual(KEYS.map(() => '0>1'));
     const extra = { key: 'another', limit: 1 };
     await sendGroups(store, [allOrNothingGroup(extra, ...charges)]);
     await expect.poll(() => sendCharge(store, { ...extra, hits: 0 })).toBe('0>0');
@@ -157,11 +156,7 @@ describeWithTwemproxy('behind twemproxy', (program) => {
     await using fixture = await startProxyFixture((ports) => Twemproxy.start(program, ports));
     const { store } = await fixture.store();
     const states: string[] = [];
-    const breakerStore = new CircuitBreakerStore({
-      inner: store,
-      monotonic: () => performance.now(),
-      random: () => 0,
-      wasStalledSince: () => false,
+    const breakerStore = createBreakerStore(store, {
       // Only failures may open the breaker, however slow the machine is.
       breakers: { check: { slowMs: 60_000, probeTimeoutMs: 60_000 } },
       onTransition: (_, { to }) => states.push(to),
@@ -194,21 +189,14 @@ describe('a single endpoint for all hash slots', () => {
   test('does not mistake a cluster node for such an endpoint', async () => {
     await using cluster = await startClusterFixture({ hasReplicas: false });
     const [node] = cluster.nodes();
-    const events: string[] = [];
-    const { store } = createProxiedStore(
-      {
-        address: { host: '127.0.0.1', port: node?.port ?? 0 },
-        keyFormat: 'exact',
-        timeoutMs: 20_000,
-        silenceMaxMs: 20_000,
-        onEvent: ({ kind, row }) => events.push(row?.name ?? kind),
-      },
-      false,
-    );
+    const timeouts = { timeoutMs: 20_000, silenceMaxMs: 20_000 };
+    const { options, events } = buildStoreOptions(node?.port ?? 0, timeouts);
+    const { store } = createProxiedStore(options, false);
     await store.start();
     expect(await sendCharge(store, { key: 'k' })).toBe('refused');
     // No proxy is detected.
-    expect(events.filter((event) => event !== 'lost')).toEqual(['ready', 'crossslot']);
+    const names = events.map(({ kind, row }) => row?.name ?? kind);
+    expect(names.filter((name) => name !== 'lost')).toEqual(['ready', 'crossslot']);
     await store.close();
   });
 });

@@ -11,44 +11,36 @@ import type { RedisStoreOptions } from '../../../../src/counters/redis/redis-opt
 import {
   allOrNothingGroup,
   group,
+  readGroup,
   readings,
   sendCharge,
   sendGroups,
 } from '../../../contract/charges.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
-import { BUSY_TIMEOUTS } from '../fixture.ts';
+import { buildStoreOptions } from '../fixture.ts';
 
 const NO_SCRIPTS = ['EVAL', 'EVALSHA', 'SCRIPT'].flatMap((name) => ['--rename-command', name, '']);
 const DAY_S = 86_400;
 
-async function startFixture(
-  options: Partial<RedisStoreOptions> & { readonly isProxy?: boolean } = {},
-) {
-  const { isProxy = false, ...storeOptions } = options;
+type FixtureOptions = Partial<RedisStoreOptions> & { readonly isProxy?: boolean };
+
+async function startFixture({ isProxy = false, ...overrides }: FixtureOptions = {}) {
   const server = await startRedis({ args: NO_SCRIPTS });
-  const events: string[] = [];
-  const stores = Array.from({ length: 3 }, () =>
-    createProxiedStore(
-      {
-        address: { host: '127.0.0.1', port: server.port },
-        keyFormat: 'exact',
-        ...BUSY_TIMEOUTS,
-        expirationJitterMaxSeconds: 0,
-        onEvent: ({ kind, row }) => events.push(row?.name ?? kind),
-        ...storeOptions,
-      },
-      isProxy,
-    ),
-  );
-  await Promise.all(stores.map(({ store }) => store.start()));
+  const { options, events } = buildStoreOptions(server.port, {
+    expirationJitterMaxSeconds: 0,
+    ...overrides,
+  });
+  const stores = Array.from({ length: 3 }, () => createProxiedStore(options, isProxy).store);
+  await Promise.all(stores.map((store) => store.start()));
   const redis = new Redis(server.port);
   return {
-    stores: stores.map(({ store }) => store),
+    stores,
+    store: stores[0] as ProxiedStore,
     events,
     redis,
     [Symbol.asyncDispose]: async () => {
       redis.disconnect();
-      await Promise.all(stores.map(({ store }) => store.close()));
+      await Promise.all(stores.map((store) => store.close()));
       await server.stop();
     },
   };
@@ -65,15 +57,13 @@ test.each([
   );
   const counts = Array.from({ length: 30 }, (_item, before) => `${before}>${before + 1}`);
   expect(new Set(await Promise.all(charges))).toEqual(new Set(counts));
-  for (const kind of ['scriptless', 'ready']) {
-    expect(fixture.events.filter((value) => value === kind)).toHaveLength(3);
-  }
-  expect(fixture.events).toHaveLength(6);
+  const events = fixture.events.map(({ kind, row }) => row?.name ?? kind);
+  expect(events.toSorted()).toEqual([...Array(3).fill('ready'), ...Array(3).fill('scriptless')]);
 });
 
 test('uses the same key name and TTL as envoyproxy/ratelimit', async () => {
   await using fixture = await startFixture({ keyFormat: 'reference' });
-  const [store] = fixture.stores as [ProxiedStore];
+  const { store } = fixture;
   const start = (time: number): number => Math.floor(time / 1000 / DAY_S) * DAY_S;
   const earliest = start(Date.now());
   expect(await sendCharge(store, { key: 'shop_user_ann_', unit: 4 })).toBe('0>1');
@@ -84,7 +74,7 @@ test('uses the same key name and TTL as envoyproxy/ratelimit', async () => {
 
 test('stops a refund at 0, and creates no key for a peek', async () => {
   await using fixture = await startFixture();
-  const [store] = fixture.stores as [ProxiedStore];
+  const { store } = fixture;
   expect(await sendCharge(store, { key: 'k', hits: 0 })).toBe('0>0');
   expect(await fixture.redis.keys('*')).toEqual([]);
   expect(await sendCharge(store, { key: 'k', hits: 3 })).toBe('0>3');
@@ -94,28 +84,22 @@ test('stops a refund at 0, and creates no key for a peek', async () => {
 
 test('refunds an all-or-nothing group that exceeds a limit', async () => {
   await using fixture = await startFixture();
-  const [store] = fixture.stores as [ProxiedStore];
-  const [first, second] = [
-    { key: 'one', limit: 2 },
-    { key: 'other', limit: 1 },
-  ];
-  expect(readings(await sendGroups(store, [allOrNothingGroup(first, second)]))).toEqual([
-    ['0>1', '0>1'],
-  ]);
+  const { store } = fixture;
+  const first = { key: 'one', limit: 2 };
+  const second = { key: 'other', limit: 1 };
+  expect(await readGroup(store, allOrNothingGroup(first, second))).toEqual(['0>1', '0>1']);
   // The exceeded charge reads as if it had been applied.
-  expect(readings(await sendGroups(store, [allOrNothingGroup(first, second)]))).toEqual([
-    ['1>1', '1>2'],
-  ]);
+  expect(await readGroup(store, allOrNothingGroup(first, second))).toEqual(['1>1', '1>2']);
   const counts = () =>
     sendGroups(store, [group({ key: 'one', hits: 0 }, { key: 'other', hits: 0 })]);
   await expect.poll(async () => String(readings(await counts()))).toBe('1>1,1>1');
-  expect(readings(await sendGroups(store, [allOrNothingGroup(second)]))).toEqual([['1>2']]);
+  expect(await readGroup(store, allOrNothingGroup(second))).toEqual(['1>2']);
   await expect.poll(async () => String(readings(await counts()))).toBe('1>1,1>1');
 });
 
 test('fails a limit that needs scripts with a clear error, and counts the others', async () => {
   await using fixture = await startFixture();
-  const [store] = fixture.stores as [ProxiedStore];
+  const { store } = fixture;
   const meter = { algorithm: 'token_bucket', requests: 1, capacity: 1 } as const;
   const bucket = group({ key: 'b', window: createMeteredWindow(Unit.HOUR, 1, meter) });
   const groups = await sendGroups(store, [bucket, group({ key: 'k_' })]);

@@ -1,7 +1,6 @@
 /** Tests servers whose role changes between discovery and connection. */
 import { expect, test, vi } from 'vitest';
 import { SentinelSource } from '../../../../src/counters/redis/sentinel/sentinel-source.ts';
-import { until } from '../../../support/child.ts';
 import { encodeRespArray, startFakeRedis } from '../fake-redis.ts';
 import { createStore, expireStartAfterError, openStore } from '../fixture.ts';
 
@@ -53,17 +52,11 @@ test('disconnects from servers that are no longer candidates', async () => {
   let port = former.port;
   await using sentinel = await startFakeSentinel(() => port);
   const opening = open(sentinel.port);
-  await until(
-    () => former.connections,
-    (count) => count > 0,
-  );
+  await expect.poll(() => former.connections).toBeGreaterThan(0);
   port = redis.port;
   await using opened = await opening;
   expect(opened.events.at(-1)?.address).toBe(`127.0.0.1:${redis.port}`);
-  await until(
-    () => former.connections,
-    (count) => count === 0,
-  );
+  await expect.poll(() => former.connections).toBe(0);
 });
 
 test('leaves no timer running for a search that another has replaced', async () => {

@@ -34,115 +34,56 @@ function createView(reports: readonly SentinelReport[], roles: Roles): SentinelV
   return view;
 }
 
-const choices: [
-  title: string,
-  reports: SentinelReport[],
-  roles: Roles,
-  early: number,
-  late: number,
-][] = [
-  ['chooses none without a report', [], { 1: 'primary' }, 0, 0],
-  ['waits for the reported primary to respond', [report(1)], {}, 0, 0],
-  ['chooses the reported primary once it confirms its role', [report(1)], { 1: 'primary' }, 1, 1],
-  [
-    'chooses none if the reported primary is a replica',
-    [report(1)],
-    { 1: 'replica', 2: 'replica' },
-    0,
-    0,
-  ],
-  [
-    'chooses none if the primary is down and no replica is promoted',
-    [report(1)],
-    { 1: 'failed', 2: 'replica' },
-    0,
-    0,
-  ],
-  [
-    'chooses the promoted replica if the primary is down',
-    [report(1)],
-    { 1: 'failed', 2: 'primary' },
-    2,
-    2,
-  ],
-  ['chooses the promoted replica after the primary times out', [report(1)], { 2: 'primary' }, 0, 2],
-  [
-    'prefers a healthy reported primary to another claim',
-    [report(1)],
-    { 1: 'primary', 2: 'primary' },
-    1,
-    1,
-  ],
-  [
-    'chooses none if two replicas claim the role',
-    [report(1)],
-    { 1: 'failed', 2: 'primary', 3: 'primary' },
-    0,
-    0,
-  ],
-  [
-    'follows the newest report',
-    [report(1), report(2, 1), report(1)],
-    { 1: 'primary', 2: 'primary' },
-    2,
-    2,
-  ],
-  ['waits for the replicas during a failover', [report(1, 0, true)], { 1: 'primary' }, 0, 1],
+/** Returns the port that is chosen immediately and after the primary's reply timeout, or 0 for none. */
+function choosePorts(reports: readonly SentinelReport[], roles: Roles): number[] {
+  const view = createView(reports, roles);
+  return [1000, 1000 + PRIMARY_REPLY_TIMEOUT_MS].map((now) => view.choose(now)?.port ?? 0);
+}
+
+const OLD_AND_NEW_CLAIM: Roles = { 1: 'primary', 2: 'primary' };
+const TWO_REPLICAS_CLAIM: Roles = { 1: 'failed', 2: 'primary', 3: 'primary' };
+
+test.each<[string, Roles, number[]]>([
+  ['waits for it to respond', {}, [0, 0]],
+  ['chooses it once it confirms its role', { 1: 'primary' }, [1, 1]],
+  ['chooses none if it is a replica', { 1: 'replica', 2: 'replica' }, [0, 0]],
+  ['chooses none if it is down and no replica is promoted', { 1: 'failed', 2: 'replica' }, [0, 0]],
+  ['chooses the promoted replica if it is down', { 1: 'failed', 2: 'primary' }, [2, 2]],
+  ['chooses the promoted replica after it times out', { 2: 'primary' }, [0, 2]],
+  ['prefers it to another claim while it is healthy', OLD_AND_NEW_CLAIM, [1, 1]],
+  ['chooses none if two replicas claim the role', TWO_REPLICAS_CLAIM, [0, 0]],
+])('with server 1 as the reported primary, %s', (_, roles, ports) => {
+  expect(choosePorts([report(1)], roles)).toEqual(ports);
+});
+
+test.each<[string, SentinelReport[], Roles, number[]]>([
+  ['chooses none without a report', [], { 1: 'primary' }, [0, 0]],
+  ['follows the newest report', [report(1), report(2, 1), report(1)], OLD_AND_NEW_CLAIM, [2, 2]],
+  ['waits for the replicas during a failover', [report(1, 0, true)], { 1: 'primary' }, [0, 1]],
   [
     'keeps the primary during a failover if no replica is promoted',
     [report(1, 0, true)],
     { 1: 'primary', 2: 'replica', 3: 'failed' },
-    1,
-    1,
+    [1, 1],
   ],
-  [
-    'chooses the promoted replica during a failover',
-    [report(1, 1, true)],
-    { 1: 'primary', 2: 'primary' },
-    2,
-    2,
-  ],
+  ['chooses the promoted replica in a failover', [report(1, 1, true)], OLD_AND_NEW_CLAIM, [2, 2]],
   [
     'ignores a claim from a replica that the failover did not select',
     [promoting(3, report(1))],
     { 1: 'failed', 2: 'primary', 3: 'replica' },
-    0,
-    0,
+    [0, 0],
   ],
-  [
-    'prefers the selected replica to another claim',
-    [promoting(3, report(1)), report(1)],
-    { 1: 'failed', 2: 'primary', 3: 'primary' },
-    3,
-    3,
-  ],
-  [
-    'chooses none if two failovers each promote a replica',
-    [promoting(3, report(1)), promoting(2, report(1))],
-    { 1: 'failed', 2: 'primary', 3: 'primary' },
-    0,
-    0,
-  ],
-  [
-    'ignores a failover from an older epoch',
-    [report(3, 2), promoting(2, report(1))],
-    { 1: 'failed', 2: 'primary', 3: 'primary' },
-    3,
-    3,
-  ],
-  [
-    'prefers a finished failover of the same epoch',
-    [report(1, 2, true), report(3, 2)],
-    { 1: 'failed', 2: 'primary', 3: 'primary' },
-    3,
-    3,
-  ],
-];
+])('%s', (_, reports, roles, ports) => {
+  expect(choosePorts(reports, roles)).toEqual(ports);
+});
 
-test.each(choices)('%s', (_title, reports, roles, early, late) => {
-  const view = createView(reports, roles);
-  expect(view.choose(1000)?.port ?? 0).toBe(early);
-  expect(view.choose(1000 + PRIMARY_REPLY_TIMEOUT_MS)?.port ?? 0).toBe(late);
+test.each([
+  ['prefers the selected replica', [promoting(3, report(1)), report(1)], 3],
+  ['chooses none if both were selected', [promoting(3, report(1)), promoting(2, report(1))], 0],
+  ['ignores a failover from an older epoch', [report(3, 2), promoting(2, report(1))], 3],
+  ['prefers a finished failover of the same epoch', [report(1, 2, true), report(3, 2)], 3],
+])('if two replicas claim the role, %s', (_, reports, port) => {
+  expect(choosePorts(reports, TWO_REPLICAS_CLAIM)).toEqual([port, port]);
 });
 
 describe('after choosing a primary', () => {

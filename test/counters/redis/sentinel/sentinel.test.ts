@@ -1,7 +1,7 @@
 /** Tests a store behind real Sentinels: every kind of failover, and errors in the Sentinel list. */
 import { readFileSync } from 'node:fs';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
+import type { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
 import type {
   RedisEvent,
   RedisStoreOptions,
@@ -17,7 +17,7 @@ import {
   type SentinelFixture,
   startSentinelFixture,
 } from '../../../support/redis/sentinel-fixture.ts';
-import { BUSY_TIMEOUTS, expireStartAfterError } from '../fixture.ts';
+import { buildStore, expireStartAfterError } from '../fixture.ts';
 
 /** A failover takes about 1 s, but a Sentinel that stalls for 2 s enters TILT mode for 30 s. */
 const FAILOVER_MS_MAX = 60_000;
@@ -33,14 +33,7 @@ function startStore(
   address: SentinelAddress,
   options: Partial<RedisStoreOptions> = {},
 ): StartedStore {
-  const events: RedisEvent[] = [];
-  const store = new RedisCounterStore({
-    address,
-    keyFormat: 'exact',
-    ...BUSY_TIMEOUTS,
-    onEvent: (event) => events.push(event),
-    ...options,
-  });
+  const { store, events } = buildStore(0, { address, ...options });
   const { startMaxMs } = options;
   const started = startMaxMs ? expireStartAfterError(store, startMaxMs, events) : store.start();
   return { store, events, started, [Symbol.asyncDispose]: () => store.close() };
@@ -54,6 +47,10 @@ function getAddress(fixture: SentinelFixture): SentinelAddress {
 function withLogin(fixture: SentinelFixture, username: string, password: string): SentinelAddress {
   const { primary, sentinels } = getAddress(fixture);
   return { primary, sentinels: sentinels.map((sentinel) => ({ ...sentinel, username, password })) };
+}
+
+function callSentinels({ sentinels }: SentinelFixture, ...args: Parameters<RedisNode['call']>) {
+  return Promise.all(sentinels.map((sentinel) => sentinel.call(...args)));
 }
 
 /** Resolves once the store has connected to `node` and a charge has succeeded. */
@@ -137,10 +134,7 @@ describe.concurrent('the Sentinel list', () => {
     await using client = startStore({ primary: SENTINEL_PRIMARY, sentinels });
     await client.started;
     expect(await sendCharge(client.store, { key: 'mixed' })).toBe('0>1');
-    await until(
-      () => client.events.map(({ row, address, command }) => [row?.name, address, command]),
-      (value) => value.some(([name]) => name === 'name_not_found'),
-    );
+    await expect.poll(() => client.events.map(({ row }) => row?.name)).toContain('name_not_found');
     const refused = client.events.find(({ row }) => row?.name === 'refused');
     expect(refused).toMatchObject({ address: `127.0.0.1:${dead.port}`, command: 'sentinel' });
   });
@@ -151,21 +145,10 @@ describe.concurrent('the Sentinel list', () => {
     await expect(client.started).rejects.toThrow(
       /^redis primary other was not ready in 2000 ms: sentinel .*: ERR No such master with that name/,
     );
-    const { sentinels: all } = fixture;
-    const { host, port } = { host: '127.0.0.1', port: fixture.primary().port };
-    for (const sentinel of all) {
-      // oxlint-disable-next-line no-await-in-loop
-      await sentinel.call('SENTINEL', 'MONITOR', 'other', host, port, 2);
-    }
-    await until(
-      () => client.store.isHealthy,
-      (value) => value,
-      FAILOVER_MS_MAX,
-    );
-    for (const sentinel of all) {
-      // oxlint-disable-next-line no-await-in-loop
-      await sentinel.call('SENTINEL', 'REMOVE', 'other');
-    }
+    const { port } = fixture.primary();
+    await callSentinels(fixture, 'SENTINEL', 'MONITOR', 'other', '127.0.0.1', port, 2);
+    await until(() => client.store.isHealthy, Boolean, FAILOVER_MS_MAX);
+    await callSentinels(fixture, 'SENTINEL', 'REMOVE', 'other');
     // The store keeps its current primary.
     expect(await sendCharge(client.store, { key: 'late' })).toContain('>');
   });
@@ -174,7 +157,7 @@ describe.concurrent('the Sentinel list', () => {
     const page = readFileSync(new URL('../../../../docs/guides/redis.md', import.meta.url), 'utf8');
     const [line = ''] = /^ACL SETUSER .*\+sentinel.*$/m.exec(page) ?? [];
     const args = line.split(' ').slice(1);
-    await Promise.all(fixture.sentinels.map((sentinel) => sentinel.call('ACL', ...args)));
+    await callSentinels(fixture, 'ACL', ...args);
     const address = withLogin(fixture, args[1] ?? '', 'password');
     await using client = startStore(address);
     await client.started;
@@ -188,15 +171,8 @@ describe.concurrent('the Sentinel list', () => {
     await using other = await startRedis();
     const movingAddress = { ...getAddress(fixture), primary: 'moving' };
     const monitor = (port: number) =>
-      Promise.all(
-        fixture.sentinels.map((sentinel) =>
-          sentinel.call('SENTINEL', 'MONITOR', 'moving', '127.0.0.1', port, 2),
-        ),
-      );
-    const remove = () =>
-      Promise.all(
-        fixture.sentinels.map((sentinel) => sentinel.call('SENTINEL', 'REMOVE', 'moving')),
-      );
+      callSentinels(fixture, 'SENTINEL', 'MONITOR', 'moving', '127.0.0.1', port, 2);
+    const remove = () => callSentinels(fixture, 'SENTINEL', 'REMOVE', 'moving');
     await monitor(fixture.primary().port);
     await using client = startStore(movingAddress);
     await client.started;
@@ -230,10 +206,8 @@ describe.concurrent('the Sentinel list', () => {
     const sentinels = [{ host: '127.0.0.1', port: await freePort() }];
     await using client = startStore({ primary: 'rl', sentinels }, { startMaxMs: 2500 });
     await expect(client.started).rejects.toThrow(/ms: sentinel .*ECONNREFUSED/);
-    const searchEvent = await until(
-      () => client.events.find(({ row }) => row?.name === 'no_primary'),
-      (value) => value !== undefined,
-    );
+    const findSearchEvent = () => client.events.find(({ row }) => row?.name === 'no_primary');
+    const searchEvent = await until(findSearchEvent, Boolean);
     expect(searchEvent?.text).toMatch(/^sentinel 127.0.0.1:\d+: connect ECONNREFUSED/);
   });
 });
