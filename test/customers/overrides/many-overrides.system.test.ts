@@ -1,6 +1,5 @@
 /** Thousands of overrides: the caps, the sync between replicas and releases, and the admin API. */
 
-import { Redis } from 'ioredis';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createDescriptor } from '../../../src/core/rules/request.ts';
 import type { Check } from '../../../src/core/verdict/check.ts';
@@ -19,6 +18,7 @@ import { freePort } from '../../support/free-ports.ts';
 import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { compileDomain } from '../../support/rules.ts';
 import { startService } from '../../support/service.ts';
+import { connect } from '../store/connect.ts';
 
 const KEY = 'weir:overrides';
 const FILES = {
@@ -44,8 +44,7 @@ const createSet = (overrides: readonly Override[]) => ({ ...NO_OVERRIDES, versio
 
 async function startRedisWith(overrides: readonly Override[]) {
   const { port } = await startOwnRedis();
-  const redis = new Redis(port, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
+  const { redis } = connect(port);
   await redis.set(KEY, JSON.stringify(createSet(overrides)));
   return { port, redis };
 }
@@ -161,10 +160,7 @@ test('concurrent changes at two replicas all apply, and the list has every page'
   expect(lines[0]).toMatch(/^shop: local/);
   const cleared = await first.weir('override', 'clear', 'shop', '--all', ...REASON);
   expect(cleared.at(-1)).toBe('cleared: 271 more');
-  await until(
-    () => other.check('user', 'u449'),
-    (status) => status === 200,
-  );
+  await expect.poll(() => other.check('user', 'u449')).toBe(200);
 });
 
 describeWithReleased(
@@ -177,16 +173,8 @@ describeWithReleased(
       const old = await startService({ files: FILES, redisPort, env, main });
       onTestFinished(() => old[Symbol.asyncDispose]());
       const current = await startAdminReplica({ files: FILES, redisPort });
-      const [code] = await current.weir(
-        'override',
-        'set',
-        'shop',
-        'user=last',
-        '--limit',
-        '0',
-        ...REASON,
-      );
-      expect(code).toBe(0);
+      const blockLast = ['override', 'set', 'shop', 'user=last', '--limit', '0', ...REASON];
+      expect((await current.weir(...blockLast))[0]).toBe(0);
       await until(
         async () => (await runAdminCli(env, ['explain', 'shop', 'user=last'])).join('\n'),
         (text) => text.includes('override: 0/day'),

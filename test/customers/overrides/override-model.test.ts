@@ -12,10 +12,10 @@ import type { OverrideChange } from '../../../src/customers/overrides/override-s
 import { OverrideSync } from '../../../src/customers/overrides/override-sync.ts';
 import { ReplicationHealth } from '../../../src/customers/replication/replication-health.ts';
 import { SnapshotKeeper } from '../../../src/customers/replication/snapshot-keeper.ts';
-import { Logger } from '../../../src/telemetry/logger.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { compileDomain } from '../../support/rules.ts';
 import { fc } from '../../support/seeded.ts';
+import { createTestLogger } from '../../support/test-logger.ts';
 import { connect } from '../store/connect.ts';
 
 const RUNS = Number(process.env['STORE_SEEDS'] ?? 40);
@@ -25,13 +25,7 @@ const domains = new Map(
   DOMAINS.map((name) => [name, compileDomain(name, [{ key: 'k', limit: '5/hour' }])]),
 );
 const rules = { current: { version: 1, domains, brokenDomains: new Set<string>() } };
-const logger = new Logger({
-  level: 'ERROR',
-  format: 'text',
-  write: () => {},
-  now: Date.now,
-  fields: {},
-});
+const { logger } = createTestLogger();
 
 const FAULTS = ['none', 'request lost', 'reply lost'] as const;
 const stepArbitrary = fc.record({

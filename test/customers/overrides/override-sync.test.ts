@@ -255,8 +255,7 @@ test('a change that keeps losing to another replica is reported as aborted', asy
 test('a clear lists what it removed, even if this replica had not polled that override yet', async () => {
   const local = createController();
   const sync = createSync(local);
-  const scale = { kind: 'scale', rule: 'a', factor: 2 } as const;
-  await sync.change({ kind: 'set', override: { ...closeDomain('stays').override, what: scale } });
+  await sync.change(scaleRule('stays'));
   await createSync().change(closeDomain('set elsewhere'));
   const request = { target: { domain: 'd' }, by: 'bob', reason: 'over' };
   const { cleared } = await connect(local, sync).clearOverrides(request);

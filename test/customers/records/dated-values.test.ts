@@ -435,10 +435,7 @@ describeWithMovedClock('dated values', (faketime) => {
       await shop.run(`diff ${createLimitsDirectory({ 'shop.yaml': renamed })} --for 0`),
     ).toContain('plan basic would lose its effect');
     writeFileSync(join(shop.directory, 'shop.yaml'), renamed);
-    await until(
-      () => shop.run('customer list shop --orphaned'),
-      (text) => text.includes('acme'),
-    );
+    await expect.poll(() => shop.run('customer list shop --orphaned')).toContain('acme');
     expect(await shop.sync(await shop.run('customer export shop'))).toContain('1 unchanged');
   });
 });

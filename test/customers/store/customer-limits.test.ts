@@ -1,12 +1,11 @@
 /** Customer limits across replicas: imported at one, enforced at all. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
-import { until } from '../../support/child.ts';
 import { startReplica } from '../../support/replica-pair.ts';
+import { connect } from './connect.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
@@ -48,10 +47,9 @@ test('applies an import at all replicas, including later ones and during a Redis
     'nothing was changed',
   ]);
   expect(await load()).toEqual([0, '4 limits: 4 new, 0 changed, 0 unchanged, 0 removed']);
-  await until(
-    () => second.explain('customer=globex'),
-    (text) => text.includes("customer's own limit: 5/day"),
-  );
+  await expect
+    .poll(() => second.explain('customer=globex'))
+    .toContain("customer's own limit: 5/day");
   expect(await second.allowed('customer=acme', 10)).toBe(3);
   expect(await second.allowed('customer=globex', 10)).toBe(5);
   expect(await second.allowed('customer=else', 10)).toBe(1);
@@ -108,13 +106,8 @@ test('applies an import at all replicas, including later ones and during a Redis
     'nothing was changed',
   ]);
   // Redis loses its data, as after a restart.
-  const client = new Redis(redis.port, '127.0.0.1');
-  await client.flushall();
-  client.disconnect();
-  await until(
-    () => runWithStanding('list'),
-    ([, line]) => line === 'customer=globex,6/day',
-  );
+  await connect(redis.port).redis.flushall();
+  await expect.poll(() => runWithStanding('list')).toEqual([0, 'customer=globex,6/day']);
   await redis.stop();
   expect((await second.explain('customer=globex')).includes('override: 12/day')).toBe(true);
   expect((await load())[0]).toBe(1);

@@ -9,15 +9,23 @@ import { until } from '../../support/waiting.ts';
 import { connect } from './connect.ts';
 import { createStore, KEYS, listRecords, setRecords, type Table } from './fixture.ts';
 
-const FIXTURE = JSON.parse(
-  readFileSync(new URL('./fixtures/redis-0.3.0.json', import.meta.url), 'utf8'),
-) as {
+const readFixture = (name: string): string =>
+  readFileSync(new URL(`./fixtures/${name}`, import.meta.url), 'utf8');
+
+const FIXTURE = JSON.parse(readFixture('redis-0.3.0.json')) as {
   hash: Table;
   stream: [id: string, fields: string[]][];
   changeScript: string;
 };
 const STORED = { 'user=acme': '5000/day', 'user=ünï\\,co': '0', 'user=globex': '7' };
 const BLOCKED = '{"plan":"pro","blocked":true}';
+/** The records that 0.4.0 and 0.5.0 wrote. */
+const RECORDED = {
+  'user=acme': 'pro starts_on 15',
+  'user=globex': BLOCKED,
+  'user=a\u2028b': 'monthly=77',
+};
+const files = { 'shop.yaml': 'domain: shop\ndescriptors: []\n' };
 
 async function start() {
   const { redis, caller } = connect((await startOwnRedis()).port);
@@ -28,16 +36,8 @@ async function start() {
       `shop\n${descriptor}`,
       text,
     ]);
-    return redis.eval(
-      FIXTURE.changeScript,
-      2,
-      KEYS.records,
-      KEYS.stream,
-      200,
-      'set',
-      'new-epoch',
-      ...pairs,
-    );
+    const keys = [KEYS.records, KEYS.stream];
+    return redis.eval(FIXTURE.changeScript, 2, ...keys, 200, 'set', 'new-epoch', ...pairs);
   };
   const open = () => createStore(caller);
   /** Returns a replica that starts from the snapshot of another. */
@@ -88,18 +88,15 @@ test('a snapshot is merged with what 0.3.0 wrote to an empty Redis', async () =>
 test.each(['0.4.0', '0.5.0'])('the records and history of %s open whole', async (release) => {
   const { port: redisPort } = await startOwnRedis();
   const { redis, caller } = connect(redisPort);
-  const recording = JSON.parse(
-    readFileSync(new URL(`./fixtures/redis-${release}.json`, import.meta.url), 'utf8'),
-  ) as Record<'records' | 'details', Table> & Record<'stream' | 'history', typeof FIXTURE.stream>;
+  const recording = JSON.parse(readFixture(`redis-${release}.json`)) as Record<
+    'records' | 'details',
+    Table
+  > &
+    Record<'stream' | 'history', typeof FIXTURE.stream>;
   for (const key of ['records', 'details'] as const) await redis.hset(KEYS[key], recording[key]);
   for (const key of ['stream', 'history'] as const)
     for (const [id, fields] of recording[key]) await redis.xadd(KEYS[key], id, ...fields);
-  expect(await listRecords(createStore(caller))).toEqual({
-    'user=acme': 'pro starts_on 15',
-    'user=globex': BLOCKED,
-    'user=a\u2028b': 'monthly=77',
-  });
-  const files = { 'shop.yaml': 'domain: shop\ndescriptors: []\n' };
+  expect(await listRecords(createStore(caller))).toEqual(RECORDED);
   const { weir } = await startAdminReplica({ files, redisPort });
   const [, , ...rows] = await weir('history');
   expect(rows.map((row) => /customers?-\w+/.exec(row)?.[0])).toEqual([
@@ -121,21 +118,10 @@ test('a snapshot in which 0.4.0 wrote U+2028 opens whole', async () => {
 
 test('a snapshot of 0.5.0 restores an empty Redis', async () => {
   const { port: redisPort } = await startOwnRedis();
-  const snapshot = readFileSync(
-    new URL('./fixtures/customer-limits-0.5.0.jsonl', import.meta.url),
-    'utf8',
-  );
+  const snapshot = readFixture('customer-limits-0.5.0.jsonl');
   const env = { SNAPSHOT_DIR: createLimitsDirectory({ 'customer-limits.jsonl': snapshot }) };
-  await startAdminReplica({
-    files: { 'shop.yaml': 'domain: shop\ndescriptors: []\n' },
-    redisPort,
-    env,
-  });
+  await startAdminReplica({ files, redisPort, env });
   const { redis, caller } = connect(redisPort);
   await until(() => redis.exists(KEYS.records), Boolean);
-  expect(await listRecords(createStore(caller))).toEqual({
-    'user=acme': 'pro starts_on 15',
-    'user=globex': BLOCKED,
-    'user=a\u2028b': 'monthly=77',
-  });
+  expect(await listRecords(createStore(caller))).toEqual(RECORDED);
 });

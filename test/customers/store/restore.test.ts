@@ -1,9 +1,8 @@
 /** Replicas restore customer limits that Redis has lost or reverted. */
-import { isDeepStrictEqual } from 'node:util';
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
+import { connect } from './connect.ts';
 
 const FILES = {
   'shop.yaml':
@@ -16,8 +15,7 @@ async function startTwoReplicas() {
   const { port: redisPort } = await startOwnRedis();
   const start = () => startAdminReplica({ files: FILES, redisPort });
   const replicas = await Promise.all([start(), start()]);
-  const redis = new Redis(redisPort, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
+  const { redis } = connect(redisPort);
   const set = (user: string, limit: string) => {
     const target = ['--standing', 'shop', `user=${user}`, '--reason', 'test'];
     const args = limit === '' ? ['clear'] : ['set', '--limit', limit];
@@ -37,16 +35,13 @@ async function startTwoReplicas() {
     const expected = Object.fromEntries(
       kept.map(([user, limit]) => [`shop\nuser=${user}`, limit.replace('/day', '')]),
     );
-    await until(
-      () => redis.hgetall(HASH),
-      (all) => isDeepStrictEqual({ ...all }, expected),
-    );
+    await expect.poll(() => redis.hgetall(HASH)).toEqual(expected);
   };
-  return { redis, set, have: awaitLimits, start };
+  return { redis, set, awaitLimits, start };
 }
 
 test('restores limits after Redis reverts to older data, and keeps a concurrent change', async () => {
-  const { redis, set, have: awaitLimits } = await startTwoReplicas();
+  const { redis, set, awaitLimits } = await startTwoReplicas();
   await set('acme', '1000');
   await set('gone', '5');
   await awaitLimits({ acme: '1000/day', gone: '5/day' });
@@ -65,7 +60,7 @@ test('restores limits after Redis reverts to older data, and keeps a concurrent 
 });
 
 test('restores all limits after another process dies during a restore', async () => {
-  const { redis, set, have: awaitLimits, start } = await startTwoReplicas();
+  const { redis, set, awaitLimits, start } = await startTwoReplicas();
   await set('acme', '1000');
   await set('globex', '50');
   await awaitLimits({ acme: '1000/day', globex: '50/day' });

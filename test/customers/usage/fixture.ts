@@ -73,6 +73,12 @@ export async function startUsageReplica(
     Promise.all(
       Array.from({ length: 16 }, (_, index) => replica.explain(`customer=flush${index}`)),
     );
+  /** Waits until `weir counter get` prints the text. */
+  const awaitCounter = (descriptor: string, text: string) =>
+    until(
+      () => replica.weir('counter', 'get', 'shop', descriptor),
+      (lines) => lines.join().includes(text),
+    );
   const hasRedis = options.redisPort !== undefined || 'REDIS_URL' in env;
   let edits = 0;
   return {
@@ -96,22 +102,12 @@ export async function startUsageReplica(
         join(replica.directory, 'shop.yaml'),
         `domain: shop\ndescriptors:\n${sentinel}\n${text}`,
       );
-      await until(
-        () => replica.weir('counter', 'get', 'shop', 'edit=x'),
-        (lines) => lines.join().includes(` ${edits}/day`),
-      );
+      await awaitCounter('edit=x', ` ${edits}/day`);
     },
     /** Returns a sorted summary of each row, and then the notes of the listing. */
     listRows: async (period: string, limit = 'monthly'): Promise<string[]> => {
-      const [code, ...lines] = await replica.weir(
-        'usage',
-        'shop',
-        '--limit',
-        limit,
-        '--period',
-        period,
-        '--json',
-      );
+      const args = ['--limit', limit, '--period', period, '--json'];
+      const [code, ...lines] = await replica.weir('usage', 'shop', ...args);
       expect(code, lines.join('\n')).toBe(0);
       const json = lines.filter((line) => !line.startsWith('weir:')).join('');
       const { usages, notes } = JSON.parse(json) as ListingJson;
@@ -127,6 +123,7 @@ export async function startUsageReplica(
     },
     send,
     flush,
+    awaitCounter,
     /** Sends one request for each of `count` customers, and returns their sorted descriptors. */
     addCustomers: async (count: number): Promise<string[]> => {
       const customers = Array.from({ length: count }, (_, index) => `customer=c${index}`);

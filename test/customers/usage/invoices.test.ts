@@ -1,11 +1,11 @@
 /** What an invoice needs from `weir usage`: refunds, notes, and rows that no later change alters. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Redis } from 'ioredis';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { expectDocumentedOutput, readCommands } from '../../support/docs/commands.ts';
 import { describeWithMovedClock } from '../../support/programs.ts';
 import { until } from '../../support/waiting.ts';
+import { connect } from '../store/connect.ts';
 import { START, startClock, startUsageReplica } from './fixture.ts';
 
 const GUIDE = 'docs/guides/usage.md';
@@ -24,10 +24,7 @@ async function setUp(faketime: string | undefined, rules = formatRule()) {
   const change = (command: string) => replica.weir(...command.split(' '), '--reason', 'test');
   const setPlan = async (plan: string, allows: string): Promise<void> => {
     await change(`customer set shop customer=ann --plan ${plan}`);
-    await until(
-      () => replica.weir('counter', 'get', 'shop', 'customer=ann'),
-      (lines) => lines.join().includes(allows),
-    );
+    await replica.awaitCounter('customer=ann', allows);
   };
   const runStrict = (...args: string[]) =>
     replica.weir('usage', 'shop', '--limit', 'monthly', '--strict', ...args);
@@ -211,7 +208,7 @@ describeWithMovedClock('in Redis', (faketime) => {
   test('every replica notes the periods that had begun when Redis lost its data', async () => {
     const { spend, moveTo, listRows, redisPort } = await setUp(faketime);
     await spend('customer=ann', 7);
-    await connect(redisPort).flushall();
+    await connect(redisPort as number).redis.flushall();
     await spend('customer=ann', 3);
     const other = await startUsageReplica(formatRule(), { redisPort });
     const rows = await until(
@@ -232,12 +229,11 @@ describeWithMovedClock('in Redis', (faketime) => {
     const { recordedAt, limits, keys } = readRecording('0.5.0');
     const { moveTo, redisPort } = await startClock(faketime);
     moveTo(recordedAt);
-    const redis = connect(redisPort);
+    const { redis } = connect(redisPort as number);
     for (const { key, value, expiresAt } of keys) await redis.set(key, value, 'PXAT', expiresAt);
     moveTo('2027-01-20T00:00:00Z');
-    const { listRows } = await startUsageReplica(limits.split('descriptors:\n')[1] as string, {
-      redisPort,
-    });
+    const rules = limits.split('descriptors:\n')[1] as string;
+    const { listRows } = await startUsageReplica(rules, { redisPort });
     await until(() => redis.exists('weir:usage-journal'), Boolean);
     const ann = 'ann allowed=10 rejected=2 refunded=0 limit=10';
     expect(await listRows('2026-12')).toEqual([
@@ -253,7 +249,7 @@ describeWithMovedClock('in Redis', (faketime) => {
     const rules = `${limits.split('descriptors:\n')[1]}timezone: Asia/Calcutta\n`;
     const { moveTo, listRows, edit, redisPort } = await setUp(faketime, rules);
     await moveTo(recordedAt);
-    const redis = connect(redisPort);
+    const { redis } = connect(redisPort as number);
     for (const { key, value, expiresAt } of keys) await redis.set(key, value, 'PXAT', expiresAt);
     const rows = [
       'ann allowed=10 rejected=2 refunded=0 limit=10',
@@ -275,12 +271,6 @@ function readRecording(release: string): {
   keys: Record<'key' | 'value' | 'expiresAt', string>[];
 } {
   return JSON.parse(readFileSync(`test/customers/usage/recordings/${release}.json`, 'utf8'));
-}
-
-function connect(port: number | undefined): Redis {
-  const redis = new Redis({ host: '127.0.0.1', port: port as number });
-  onTestFinished(() => redis.disconnect());
-  return redis;
 }
 
 test('a month selects the periods that start in it, and notes those that are open or expired', async () => {
@@ -339,10 +329,7 @@ test(`the commands of ${GUIDE} print what the page shows`, async () => {
   const { directory, spend, weir, explain } = await setUp(undefined, '  - { key: other }');
   const limits = /```yaml\n(.*?)```/s.exec(readFileSync(GUIDE, 'utf8'))?.[1] ?? '';
   writeFileSync(join(directory, 'shop.yaml'), limits);
-  await until(
-    () => explain('customer=acme'),
-    (text) => text.includes('keep_periods'),
-  );
+  await expect.poll(() => explain('customer=acme')).toContain('keep_periods');
   await spend('customer=acme', 940, 100);
   for (const command of readCommands(GUIDE)) {
     const [code, ...output] = await weir(

@@ -1,10 +1,10 @@
 /** The usage journal over many periods, and the writes that must not distort its totals. */
-import { Redis } from 'ioredis';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { RedisSource } from '../../../src/customers/usage/redis-source.ts';
 import * as warmUp from '../../../src/service/startup/warm-up.ts';
 import { describeWithMovedClock } from '../../support/programs.ts';
 import { until } from '../../support/waiting.ts';
+import { connect } from '../store/connect.ts';
 import { JOURNAL_KEY } from './faulty-redis.ts';
 import { startClock, startUsageReplica } from './fixture.ts';
 
@@ -18,8 +18,7 @@ describeWithMovedClock('the usage journal', (faketime) => {
   async function setUp(rules = RULES) {
     const clock = await startClock(faketime);
     const replica = await startUsageReplica(rules, { redisPort: clock.redisPort });
-    const redis = new Redis({ host: '127.0.0.1', port: clock.redisPort as number });
-    onTestFinished(() => redis.disconnect());
+    const { redis } = connect(clock.redisPort as number);
     /** Waits until the journal has everything that was recorded before. */
     const moveTo = async (time: string): Promise<void> => {
       clock.moveTo(time);
@@ -31,11 +30,7 @@ describeWithMovedClock('the usage journal', (faketime) => {
     };
     /** Leaves what a process leaves that crashes at this time. */
     const crash = (time: string) =>
-      redis.hset(
-        JOURNAL_KEY,
-        `process ${time}`,
-        JSON.stringify([Date.parse(time), Date.parse(time), 1, 0]),
-      );
+      redis.hset(JOURNAL_KEY, `process ${time}`, `[${Date.parse(time)},${Date.parse(time)},1,0]`);
     return { ...replica, redis, moveTo, crash, redisPort: clock.redisPort };
   }
 

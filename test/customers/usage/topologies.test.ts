@@ -89,10 +89,8 @@ test('continues a listing on another replica, but not on a restarted Redis', asy
 
 test('records the usage of an outage when Redis returns', async () => {
   const redis = await startOwnRedis();
-  const replica = await startUsageReplica(RULES, {
-    redisPort: redis.port,
-    env: { STORE_FAILURE_MODE: 'open' },
-  });
+  const env = { STORE_FAILURE_MODE: 'open' };
+  const replica = await startUsageReplica(RULES, { redisPort: redis.port, env });
   await redis.kill();
   await expect.poll(replica.metrics).toMatch(/^weir_store_healthy(?:\{.*\})? 0$/m);
   expect(await replica.send('customer=acme', 4)).toBe(200);
@@ -121,9 +119,7 @@ test('names the missing permission, and a key that holds no count', async () => 
 
 test('says that a declared proxy prevents a listing', async () => {
   const { port } = await startOwnRedis();
-  const { listPage } = await startUsageReplica(RULES, {
-    redisPort: port,
-    env: { REDIS_TYPE: 'PROXY' },
-  });
+  const env = { REDIS_TYPE: 'PROXY' };
+  const { listPage } = await startUsageReplica(RULES, { redisPort: port, env });
   expect((await listPage({})).message).toBe('cannot list usage: a Redis proxy cannot list keys');
 });

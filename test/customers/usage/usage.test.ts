@@ -50,10 +50,8 @@ function defineListingTests(faketime?: string): void {
 
   test('prints each customer once, whatever the number of pages and the format', async () => {
     const { redisPort } = await startClock(faketime);
-    const replica = await startUsageReplica(MONTHLY, {
-      redisPort,
-      env: { CACHE_KEY_PREFIX: 'a[*]\\:' },
-    });
+    const env = { CACHE_KEY_PREFIX: 'a[*]\\:' };
+    const replica = await startUsageReplica(MONTHLY, { redisPort, env });
     const customers = await replica.addCustomers(800);
     const rows = await replica.listCsv('monthly');
     expect(omitPeriods(rows)).toEqual(customers.map((customer) => `${customer},1,1,0,3,`));
@@ -119,10 +117,9 @@ function defineListingTests(faketime?: string): void {
     for (const periods of [1, 2]) {
       const text = `domain: shop\ndescriptors:\n${rules(`, keep_periods: ${periods}`)}`;
       writeFileSync(join(replica.directory, 'shop.yaml'), text);
-      await until(
-        () => replica.explain('customer=acme'),
-        (lines) => lines.includes(`keep_periods: ${periods}`),
-      );
+      await expect
+        .poll(() => replica.explain('customer=acme'))
+        .toContain(`keep_periods: ${periods}`);
       await replica.send('customer=acme', periods);
     }
     await replica.weir('counter', 'reset', 'shop', 'customer=acme', '--reason', 'goodwill');
@@ -152,21 +149,14 @@ describeWithMovedClock('in Redis', (faketime) => {
     const second = await startUsageReplica(MONTHLY, { redisPort });
     const table = join(first.directory, '.customers.csv');
     writeFileSync(table, 'descriptor,limit\ncustomer=acme,pro starts_on 10\n');
-    expect((await first.weir('override', 'import', 'shop', table, '--reason', 'signed'))[0]).toBe(
-      0,
-    );
+    const [code] = await first.weir('override', 'import', 'shop', table, '--reason', 'signed');
+    expect(code).toBe(0);
     await first.weir(
       ...'override set shop customer=bits --limit 7 --for 1h --reason trial'.split(' '),
     );
     for (const replica of [first, second]) {
-      await until(
-        () => replica.weir('counter', 'get', 'shop', 'customer=acme'),
-        (lines) => lines.join().includes('50/month'),
-      );
-      await until(
-        () => replica.weir('counter', 'get', 'shop', 'customer=bits'),
-        (lines) => lines.join().includes('7/month'),
-      );
+      await replica.awaitCounter('customer=acme', '50/month');
+      await replica.awaitCounter('customer=bits', '7/month');
       await replica.send('customer=acme,billing_day=15', 6);
       await replica.send('customer=bits');
       await replica.flush();
