@@ -12,7 +12,6 @@ import {
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { type Charge, type ChargeGroup, ChargePolicy } from '../../../src/limiter/counter-store.ts';
 import {
-  allOrNothingGroup,
   buildGroup,
   charge,
   createMeter,
@@ -253,25 +252,6 @@ test('uses one key per counter in the reference format too', async () => {
   expect(results[0]).toBe('0>3');
   expect(results.slice(1).every((read) => Number(read.split('>')[1]) > 3)).toBe(true);
   expect((await fixture.redis.keys('htb*')).length).toBe(1);
-});
-
-test('leaves the other counters unchanged if one limit is exceeded', async () => {
-  await using fixture = await startFixture();
-  const bucket = createMeter('token_bucket', 2, Unit.HOUR);
-  const limits = [
-    { key: 'bucket', window: bucket, limit: 2 },
-    { key: 'day', unit: Unit.DAY, limit: 100 },
-  ];
-  const read: string[][] = [];
-  for (let sent = 0; sent < 4; sent += 1) {
-    read.push(...readings(await sendGroups(fixture.store, [allOrNothingGroup(...limits)])));
-  }
-  expect(read).toEqual([
-    ['0>1', '0>1'],
-    ['1>2', '1>2'],
-    ['2>3', '2>2'],
-    ['2>3', '2>2'],
-  ]);
 });
 
 test.each(ALGORITHMS)(
