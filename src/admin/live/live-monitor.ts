@@ -29,6 +29,8 @@ const TAILS_MAX = 16;
 const ANSWERS_WAIT_MS: DurationMs = 3000;
 /** The most open queries of one replica, and the most that it answers in one poll. */
 const QUERIES_MAX = 16;
+const STALLED_TEXT =
+  'this replica did not report in time, because one of its processes is stalled. Try again, or ask another replica';
 
 export interface LiveMonitorDependencies {
   readonly replica: Pick<Replica, 'live' | 'rejections'>;
@@ -104,7 +106,7 @@ export class LiveMonitor {
     if (!(await this.#awaitReports())) {
       this.#watchedSince = Infinity;
       if (!(await this.#awaitReports()) && this.#channelError === null)
-        throw new OperationError('unavailable', 'this replica is too busy to report. Try again');
+        throw new OperationError('unavailable', STALLED_TEXT);
     }
     const reports = [...this.#reports.values()].map(({ report }) => report);
     const channelError = this.#channelError;
