@@ -47,7 +47,7 @@ export async function startRegistry(
     events.push(name);
     for (const wake of waiting) wake();
   };
-  const { delayedMs } = options;
+  const { delayedMs, bindStats = compileOptions.bindStats } = options;
   const registry = new RuleRegistry({
     ...(delayedMs === undefined ? {} : { delayedMs }),
     feed: createDirectoryFeed({
@@ -55,7 +55,7 @@ export async function startRegistry(
       watchRoot: options.watchRoot ?? null,
     }),
     merge: options.merge ?? false,
-    compile: { ...compileOptions, bindStats: options.bindStats ?? compileOptions.bindStats },
+    compile: { ...compileOptions, bindStats, failureMode: 'error' },
     listener: {
       loaded: (set, stats) => record('loaded', { set, stats, errors: [], kept: [], broken: [] }),
       rejected: (problems, { kept, broken }) => {

@@ -191,7 +191,8 @@ describe('Weir metrics', () => {
     telemetry.register('weir_memory_store_keys', () => keys);
     telemetry.register('weir_memory_store_evictions_total', () => keys * 2);
     telemetry.register('weir_store_healthy', () => [{ labels: { store: 'memory' }, value: 1 }]);
-    for (keys of [5, 7]) {
+    for (const count of [5, 7]) {
+      keys = count;
       expect(await lines('weir_memory', 'weir_store_healthy', 'weir_build')).toEqual([
         'weir_build_info{version="1.2.3"} 1',
         `weir_memory_store_evictions_total ${keys * 2}`,

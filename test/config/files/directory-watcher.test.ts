@@ -42,11 +42,13 @@ describe('DirectoryWatcher', () => {
     await expect.poll(() => onChange).toHaveBeenCalled();
   });
 
-  test('reports nothing if it is closed while starting', async () => {
-    const { path, watcher } = createWatcher(() => expect.unreachable('it was closed'));
+  test('schedules no poll if it is closed while starting', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const { watcher } = createWatcher(() => {});
     const started = watcher.start();
     watcher.close();
     await started;
-    writeFileSync(join(path, 'a'), 'changed');
+    expect(vi.getTimerCount()).toBe(0);
   });
 });

@@ -327,7 +327,12 @@ describe('closing', () => {
   test('stops further loads', async () => {
     const { path, registry, events } = await startWithOneFile();
     await registry.close();
-    writeFileSync(join(path, 'a'), withLimit('x', 2));
+    const open = await startRegistry(path);
+    // By the second reload, the closed registry would have reported the first.
+    for (const limit of [2, 3]) {
+      writeFileSync(join(path, 'a'), withLimit('x', limit));
+      await open.until(({ set }) => findLimit(set, 'x', 'k', 'v') === limit);
+    }
     expect(events).toEqual(['loaded']);
   });
 

@@ -38,7 +38,9 @@ const FLOOD_COUNTERS = {
 const OPEN = headers(1, HOLD);
 const EMPTY_DATA = bodyFrame(1, Buffer.alloc(0), 0);
 
-describe.each<[string, keyof typeof FLOOD_COUNTERS, (i: number) => Buffer, Buffer[]?]>([
+type Limit = keyof typeof FLOOD_COUNTERS;
+
+describe.each<[name: string, limit: Limit, flood: (i: number) => Buffer, opening?: Buffer[]]>([
   [
     'calls opened and reset (rapid reset)',
     'resetsPerSecondMax',

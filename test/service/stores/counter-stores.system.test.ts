@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { CounterStore } from '../../../src/limiter/counter-store.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
@@ -20,9 +20,13 @@ const STORE_CLASS = /^(?:export )?class (\w+)\s[^{]*\bCounterStore(?:Decorator)?
 const STORES = await importStores();
 const ROWS = [...readPage().matchAll(/^\| (.+) \| `(\w+(?: → \w+)+)` \|$/gm)];
 
+const servers = new AsyncDisposableStack();
+const ports: number[] = [];
 // The cluster must be ready before the first charge, or a breaker could open and cut the path short.
-const [singleRedis, clusterRedis] = [await startRedis(), await startOneNodeCluster()];
-afterAll(() => Promise.all([singleRedis.kill(), clusterRedis[Symbol.asyncDispose]()]));
+beforeAll(async () => {
+  ports.push(servers.use(await startRedis()).port, servers.use(await startOneNodeCluster()).port);
+});
+afterAll(() => servers.disposeAsync());
 
 /** Finds the stores in the source, because a list in this file could omit the same store as the page. */
 function importStores(): Promise<StoreClass[]> {
@@ -46,9 +50,7 @@ function readPage(): string {
 
 /** `row` is the first cell of a table row. */
 function buildEnv(row: string): Record<string, string> {
-  const [single = '', cluster = ''] = [singleRedis, clusterRedis].map(
-    ({ port }) => `127.0.0.1:${port}`,
-  );
+  const [single = '', cluster = ''] = ports.map((port) => `127.0.0.1:${port}`);
   const envs: Record<string, Record<string, string>> = {
     memory: {},
     'single Redis': { REDIS_URL: single },
