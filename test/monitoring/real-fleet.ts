@@ -4,6 +4,7 @@
  */
 import { Redis } from 'ioredis';
 import { type DeploymentOptions, startDeployment } from '../integration/defaults/deployment.ts';
+import { buildLoadAssignment } from '../integration/envoy/adapt-bootstrap.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { parseCommand } from '../support/docs/commands.ts';
 import { freePort } from '../support/free-ports.ts';
@@ -142,12 +143,8 @@ export async function startFleet({ redisArgs = [], ...options }: FleetOptions = 
     },
     /** The headers x-user and x-customer become the descriptors user and customer. */
     async addEnvoy(envoyPath: string, { port = 'grpc', ...own }: EnvoyOptions = {}) {
-      const lb_endpoints = replicas.slice(0, own.calledReplicas).map(({ service: { ports } }) => ({
-        endpoint: {
-          address: { socket_address: { address: '127.0.0.1', port_value: ports[port] } },
-        },
-      }));
-      const load_assignment = { cluster_name: 'weir', endpoints: [{ lb_endpoints }] };
+      const ports = replicas.slice(0, own.calledReplicas).map(({ service }) => service.ports[port]);
+      const load_assignment = buildLoadAssignment('weir', ports);
       const cluster = { load_assignment, ...own.cluster };
       const onlyEnvoy = { envoyPath, replicas: 0, limits: '', redisUrl: '', ...own, cluster };
       envoy = resources.use(await startDeployment(onlyEnvoy)).envoy;

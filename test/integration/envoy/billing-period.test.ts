@@ -6,15 +6,12 @@ import { readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import {
-  applyRecipe,
-  cloneListener,
-  type Listener,
-} from '../../support/servers/envoy-listeners.ts';
+import type { Envoy } from '../../support/servers/envoy.ts';
+import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { type Service, startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { useRecipes } from './adapt-bootstrap.ts';
+import { startEnvoy } from './fixture.ts';
 import { LlmClient, MODES, readToEnd, withWeirCalls } from './llm-client.ts';
 import { PROMPT_TOKENS, StandInModel, TOKENS_BEFORE_PAUSE } from './stand-in-model.ts';
 
@@ -49,13 +46,11 @@ async function deploy(resources: AsyncDisposableStack, envoyPath: string): Promi
       ),
     ),
   );
-  const ports = { weir: replicas.map(({ ports: { grpc } }) => grpc), application: [model.port] };
-  const bootstrap = createTestBootstrap('basic.yaml', ports);
-  const listener = cloneListener('shop', bootstrap.static_resources.listeners[0] as Listener);
-  applyRecipe(listener, readCodeBlock(GUIDE, 'descriptor_key: meter'));
-  bootstrap.static_resources.listeners = [listener];
-  const envoy = resources.use(await Envoy.start(envoyPath, bootstrap));
-  await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
+  const recipe = { domain: 'shop', envoy: readCodeBlock(GUIDE, 'descriptor_key: meter') };
+  const adapt = (bootstrap: Bootstrap) => useRecipes(bootstrap, [recipe]);
+  const envoy = resources.use(
+    await startEnvoy(replicas, { application: model }, { envoyPath, adapt }),
+  );
   const weir = async (command: string, exitCode = 0): Promise<string> => {
     const [code, ...lines] = await runAdminCli({ ADMIN_PORT }, command.split(' '));
     expect(code, lines.join('\n')).toBe(exitCode);

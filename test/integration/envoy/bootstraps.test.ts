@@ -3,13 +3,13 @@
  * its limits file.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { useTestCertificates } from '../../support/docs/certificates.ts';
 import { listRecipes } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
@@ -45,12 +45,6 @@ function isWeir(cluster: Resource): boolean {
 }
 
 describeWithEnvoy('bootstraps', (envoyPath) => {
-  let dir = '';
-  beforeAll(() => {
-    dir = mkdtempSync(join(tmpdir(), 'weir-bootstraps-'));
-  });
-  afterAll(() => rmSync(dir, { recursive: true, force: true }));
-
   function validate(path: string): string {
     const args = ['--mode', 'validate', '-c', path, '--log-level', 'warning'];
     const run = spawnSync(envoyPath, args, { encoding: 'utf8', timeout: VALIDATE_MS_MAX });
@@ -58,8 +52,8 @@ describeWithEnvoy('bootstraps', (envoyPath) => {
   }
 
   test.each(BOOTSTRAPS)('Envoy accepts %s', (file) => {
-    const path = join(dir, file);
-    writeFileSync(path, useTestCertificates(readFileSync(ENVOY_DIR + file, 'utf8')));
+    const text = useTestCertificates(readFileSync(ENVOY_DIR + file, 'utf8'));
+    const path = join(createLimitsDirectory({ [file]: text }), file);
     expect(validate(path)).toBe(`configuration '${path}' OK`);
   });
 });

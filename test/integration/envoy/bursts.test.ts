@@ -4,7 +4,6 @@ import { connect, type IncomingHttpHeaders } from 'node:http2';
 import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import { Upstream } from '../../support/servers/upstream.ts';
 import { startEnvoyFixture } from './fixture.ts';
 
 const LIMITS = `domain: basic
@@ -45,11 +44,8 @@ describeWithEnvoy('a burst through Envoy', (envoyPath) => {
       env: { RESPONSE_DYNAMIC_METADATA: 'true' },
     },
   ])('rejects all $requests over-limit requests', async (burst) => {
-    await using application = await Upstream.start();
     await using fixture = await startEnvoyFixture({
       envoyPath,
-      bootstrap: 'basic.yaml',
-      upstreams: { application },
       env: burst.env,
       files: { 'basic.yaml': LIMITS },
       adapt: (bootstrap) => adapt(bootstrap, burst.windows),

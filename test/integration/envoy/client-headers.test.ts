@@ -2,11 +2,12 @@
 import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { Envoy } from '../../support/servers/envoy.ts';
-import { type Bootstrap, createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { buildUsageBody, GENERATION_PATH, Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { configureFilter } from './adapt-bootstrap.ts';
+import { CALLS, startEnvoy, waitForReport } from './fixture.ts';
 
 const LIMITS = `domain: token-quota
 descriptors:
@@ -21,11 +22,8 @@ descriptors:
 `;
 
 /** Adds Envoy's own headers. */
-function adaptFilter(bootstrap: Bootstrap): Bootstrap {
-  const domain = '"domain":"token-quota",';
-  const setting = '"enable_x_ratelimit_headers":"DRAFT_VERSION_03",';
-  return JSON.parse(JSON.stringify(bootstrap).replace(domain, domain + setting)) as Bootstrap;
-}
+const adapt = (bootstrap: Bootstrap): void =>
+  configureFilter(bootstrap, { enable_x_ratelimit_headers: 'DRAFT_VERSION_03' });
 
 describeWithEnvoy('client headers through Envoy', (envoyPath) => {
   test('warns of the limit once and keeps all reset headers consistent', async () => {
@@ -40,22 +38,16 @@ describeWithEnvoy('client headers through Envoy', (envoyPath) => {
     const options = { files: { 'limits.yaml': LIMITS }, redisPort: redis.port, env };
     await using first = await startService(options);
     await using second = await startService(options);
-    const ports = { weir: [first.ports.grpc, second.ports.grpc], application: [application.port] };
-    await using envoy = await Envoy.start(
-      envoyPath,
-      adaptFilter(createTestBootstrap('token-quota.yaml', ports)),
-    );
-    await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
-    let calls = 0;
+    const envoyOptions = { envoyPath, bootstrap: 'token-quota.yaml', adapt };
+    await using envoy = await startEnvoy([first, second], { application }, envoyOptions);
     const post = async (user: string) => {
+      const calls = await envoy.stat(CALLS);
       const response = await fetch(envoy.url + GENERATION_PATH, {
         method: 'POST',
         headers: { 'x-user-id': user },
       });
       await response.arrayBuffer();
-      calls += response.status === 200 ? 2 : 1;
-      await envoy.waitForStat('cluster.weir.upstream_rq_total', (total) => total >= calls);
-      await envoy.waitForStat('cluster.weir.upstream_rq_active', (active) => active === 0);
+      if (response.status === 200) await waitForReport(envoy, calls);
       return response;
     };
 

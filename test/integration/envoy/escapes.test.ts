@@ -7,8 +7,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { pause } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { getConnectionConfig } from '../../support/servers/envoy-listeners.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
+import { addTracing } from './adapt-bootstrap.ts';
 import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
 
 /** Limits for `envoy/basic.yaml` with a window that outlasts the tests. */
@@ -20,33 +21,6 @@ descriptors:
 `;
 const START_MS_MAX = 120_000;
 const ERRORS = 'cluster.application.ratelimit.error';
-
-type HttpConnections = Record<string, unknown>;
-
-function getConnectionManager({ static_resources: { listeners } }: Bootstrap): HttpConnections {
-  return listeners[0]?.filter_chains[0]?.filters[0]?.typed_config as unknown as HttpConnections;
-}
-
-/** Envoy's tracer copies the client's `tracestate` into its rate limit call. */
-function traceTo(sink: Upstream, bootstrap: Bootstrap): void {
-  const provider = {
-    name: 'envoy.tracers.opentelemetry',
-    typed_config: {
-      '@type': 'type.googleapis.com/envoy.config.trace.v3.OpenTelemetryConfig',
-      service_name: 'edge',
-      http_service: {
-        http_uri: { uri: 'http://127.0.0.1/v1/traces', cluster: 'traces', timeout: '1s' },
-      },
-    },
-  };
-  getConnectionManager(bootstrap)['tracing'] = { provider };
-  const address = { socket_address: { address: '127.0.0.1', port_value: sink.port } };
-  const load_assignment = {
-    cluster_name: 'traces',
-    endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }],
-  };
-  bootstrap.static_resources.clusters.push({ name: 'traces', load_assignment });
-}
 
 /** Sends header values as Latin-1, one byte per character, and returns the status. */
 function requestStatus({ envoy }: EnvoyFixture, headers: Record<string, string>): Promise<number> {
@@ -79,19 +53,18 @@ describeWithEnvoy('a client of Envoy', (envoyPath) => {
     let fixture: EnvoyFixture;
 
     beforeAll(async () => {
-      const application = resources.use(await Upstream.start());
       const sink = resources.use(await Upstream.start());
       const redis = store === 'Redis' ? resources.use(await startRedis()) : null;
       const started = await startEnvoyFixture({
         envoyPath,
-        bootstrap: 'basic.yaml',
-        upstreams: { application },
         files: { 'basic.yaml': LIMITS },
         env: { GRPC_LISTENER: listener },
         redisPort: redis?.port,
         adapt(bootstrap) {
-          getConnectionManager(bootstrap)['max_request_headers_kb'] = 8192;
-          traceTo(sink, bootstrap);
+          for (const listener of bootstrap.static_resources.listeners)
+            Object.assign(getConnectionConfig(listener), { max_request_headers_kb: 8192 });
+          // Envoy's tracer copies the client's `tracestate` into its rate limit call.
+          addTracing(bootstrap, sink.port);
           // A late health check on a busy machine would make Envoy stop calling Weir.
           for (const cluster of bootstrap.static_resources.clusters) {
             Object.assign(cluster, { health_checks: [], outlier_detection: null });

@@ -2,7 +2,7 @@
  * The shared fixture of the Envoy tests: Weir with the limits of `envoy/limits`, and Envoy with one of the bootstraps.
  */
 import { readdirSync, readFileSync } from 'node:fs';
-import { until } from '../../support/child.ts';
+import { expect } from 'vitest';
 import { Envoy } from '../../support/servers/envoy.ts';
 import {
   type Bootstrap,
@@ -11,7 +11,7 @@ import {
   ENVOY_DIR,
   type TestBootstrapOptions,
 } from '../../support/servers/envoy-bootstrap.ts';
-import type { Upstream } from '../../support/servers/upstream.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
 import { type Service, type ServiceOptions, startService } from '../../support/service.ts';
 
 const LIMITS_DIR = `${ENVOY_DIR}limits/`;
@@ -20,74 +20,88 @@ export const SHIPPED_LIMITS: Readonly<Record<string, string>> = Object.fromEntri
   readdirSync(LIMITS_DIR).map((name) => [name, readFileSync(LIMITS_DIR + name, 'utf8')]),
 );
 
-export class EnvoyFixture {
-  readonly envoy: Envoy;
-  readonly service: Service;
+/** The number of calls that Envoy has made to Weir. */
+export const CALLS = 'cluster.weir.upstream_rq_total';
 
-  constructor(envoy: Envoy, service: Service) {
-    this.envoy = envoy;
-    this.service = service;
-  }
+/** The applications by cluster name. The caller disposes of them. */
+type Upstreams = Readonly<Record<string, Pick<Upstream, 'port'>>>;
 
-  /** Returns a rule statistic such as `over_limit`, or 0 if it is absent. */
-  ruleCount(count: string, domain: string, path: string): Promise<number> {
-    const labels = `domain="${domain}",key1="${path}"`;
-    return this.service.metric(`ratelimit_service_rate_limit_${count}{${labels}}`);
-  }
-
-  /** Waits until a rule statistic equals `expected`. */
-  async waitForRuleCount(
-    count: string,
-    domain: string,
-    path: string,
-    expected: number,
-  ): Promise<void> {
-    const read = () => this.ruleCount(count, domain, path);
-    await until(read, (value) => value === expected).catch((cause: unknown) => {
-      throw new Error(`${count} of ${domain} ${path} is not ${expected}`, { cause });
-    });
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.envoy[Symbol.asyncDispose]();
-    await this.service[Symbol.asyncDispose]();
-  }
-}
-
-export interface EnvoyFixtureOptions extends TestBootstrapOptions {
+interface EnvoyOptions extends TestBootstrapOptions {
   readonly envoyPath: string;
-  /** A file of `envoy/`. */
-  readonly bootstrap: string;
-  /** The applications by cluster name. The caller disposes of them. */
-  readonly upstreams: Readonly<Record<string, Pick<Upstream, 'port'>>>;
-  readonly env?: ServiceOptions['env'];
-  readonly redisPort?: number | undefined;
-  /** Limits files that add to or replace those of `envoy/limits`. */
-  readonly files?: ServiceOptions['files'];
+  /** A file of `envoy/`. Defaults to basic.yaml. */
+  readonly bootstrap?: string;
   /** The name of Weir's cluster in Envoy's statistics, if `adapt` changes it. */
   readonly weirStatName?: string | undefined;
   /** Changes the bootstrap before Envoy gets it. */
   readonly adapt?: (bootstrap: Bootstrap) => void;
 }
 
-export async function startEnvoyFixture(options: EnvoyFixtureOptions): Promise<EnvoyFixture> {
-  const service = await startService({
-    files: { ...SHIPPED_LIMITS, ...options.files },
-    env: options.env,
-    redisPort: options.redisPort,
-  });
-  const upstreams = Object.entries(options.upstreams);
+export interface EnvoyFixtureOptions
+  extends EnvoyOptions,
+    Pick<ServiceOptions, 'env' | 'redisPort'> {
+  /** Defaults to an application that responds with 200. */
+  readonly upstreams?: Upstreams;
+  /** Limits files that add to or replace those of `envoy/limits`. */
+  readonly files?: ServiceOptions['files'];
+}
+
+export type EnvoyFixture = Awaited<ReturnType<typeof startEnvoyFixture>>;
+
+export async function startEnvoy(
+  replicas: readonly Service[],
+  upstreams: Upstreams,
+  options: EnvoyOptions,
+): Promise<Envoy> {
   const ports: ClusterPorts = {
-    weir: [service.ports.grpc],
-    ...Object.fromEntries(upstreams.map(([name, upstream]) => [name, [upstream.port]])),
+    weir: replicas.map((replica) => replica.ports.grpc),
+    ...Object.fromEntries(Object.entries(upstreams).map(([name, { port }]) => [name, [port]])),
   };
-  const bootstrap = createTestBootstrap(options.bootstrap, ports, options);
+  const bootstrap = createTestBootstrap(options.bootstrap ?? 'basic.yaml', ports, options);
   options.adapt?.(bootstrap);
   const envoy = await Envoy.start(options.envoyPath, bootstrap);
   // Envoy fails open until its first health check succeeds.
   const healthyStat = `cluster.${options.weirStatName ?? 'weir'}.membership_healthy`;
-  await envoy.waitForStat(healthyStat, (healthy) => healthy === 1);
-  return new EnvoyFixture(envoy, service);
+  await envoy.waitForStat(healthyStat, (healthy) => healthy === replicas.length);
+  return envoy;
+}
+
+export async function startEnvoyFixture({
+  files,
+  env,
+  redisPort,
+  ...options
+}: EnvoyFixtureOptions) {
+  await using started = new AsyncDisposableStack();
+  const upstreams = options.upstreams ?? { application: started.use(await Upstream.start()) };
+  const service = await startService({ files: { ...SHIPPED_LIMITS, ...files }, env, redisPort });
+  const envoy = started.use(await startEnvoy([started.use(service)], upstreams, options));
+  const resources = started.move();
+  return {
+    envoy,
+    service,
+    /** Waits until a rule statistic such as `over_limit` equals `expected`. */
+    async waitForRuleCount(count: string, domain: string, path: string, expected: number) {
+      const sample = `ratelimit_service_rate_limit_${count}{domain="${domain}",key1="${path}"}`;
+      await expect.poll(() => service.metric(sample), { message: sample }).toBe(expected);
+    },
+    [Symbol.asyncDispose]: () => resources.disposeAsync(),
+  };
+}
+
+/** Waits for both calls of a request. Envoy reports a cost or a release after the response, and does not wait for it. */
+export async function waitForReport(envoy: Envoy, callsBefore: number): Promise<void> {
+  await envoy.waitForStat(CALLS, (now) => now === callsBefore + 2);
+  await envoy.waitForStat('cluster.weir.upstream_rq_active', (now) => now === 0);
+}
+
+/** Returns a limits file for each recipe, with the recipe's own domain instead of `shop`. */
+export function buildRecipeFiles(recipes: readonly { domain: string; limits: string }[]) {
+  return Object.fromEntries(
+    recipes.map(({ domain, limits }) => [
+      `${domain}.yaml`,
+      limits.replace('domain: shop', `domain: ${domain}`),
+    ]),
+  );
 }
 
 /** The shipped limits per year instead of per minute, so that no window ends during a test. */

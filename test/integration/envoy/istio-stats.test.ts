@@ -5,7 +5,6 @@ import { parse } from 'yaml';
 import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { getConnectionConfig } from '../../support/servers/envoy-listeners.ts';
-import { Upstream } from '../../support/servers/upstream.ts';
 import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 
 const read = (path: string): string =>
@@ -54,11 +53,8 @@ function listQueriedMetrics(): Set<string> {
 
 describeWithEnvoy('Istio statistics', (envoyPath) => {
   test('istio-values.yaml keeps every Envoy metric of the alerts and dashboards', async () => {
-    await using application = await Upstream.start();
     await using fixture = await startEnvoyFixture({
       envoyPath,
-      bootstrap: 'basic.yaml',
-      upstreams: { application },
       files: YEARLY_LIMITS,
       weirStatName: STAT_NAMES['weir'],
       adapt: (bootstrap) => {

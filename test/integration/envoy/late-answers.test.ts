@@ -2,14 +2,12 @@
 import { expect, test } from 'vitest';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
-import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap, setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
-import { Upstream } from '../../support/servers/upstream.ts';
-import { type Service, startService } from '../../support/service.ts';
+import type { Envoy } from '../../support/servers/envoy.ts';
+import { setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
+import type { Service } from '../../support/service.ts';
 import { expectTiming } from '../../support/timing.ts';
-import { YEARLY_LIMITS } from './fixture.ts';
+import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 
-const HEALTHY = 'cluster.weir.membership_healthy';
 const EJECTIONS = 'cluster.weir.outlier_detection.ejections_enforced_total';
 const ALLOWED = 'cluster.application.ratelimit.failure_mode_allowed';
 const ANN = { 'x-user-id': 'ann' };
@@ -43,13 +41,13 @@ describeWithEnvoy('late responses behind Envoy', (envoyPath) => {
   ])(
     'counts the next request after $calls calls time out $how',
     async ({ calls, how, ejections }) => {
-      await using application = await Upstream.start();
-      await using service = await startService({ files: YEARLY_LIMITS });
-      const ports = { weir: [service.ports.grpc], application: [application.port] };
-      const bootstrap = createTestBootstrap('basic.yaml', ports, { keepsTimeouts: true });
-      setCallTimeout(bootstrap, '3s');
-      await using envoy = await Envoy.start(envoyPath, bootstrap);
-      await envoy.waitForStat(HEALTHY, (hosts) => hosts === 1);
+      await using fixture = await startEnvoyFixture({
+        envoyPath,
+        files: YEARLY_LIMITS,
+        keepsTimeouts: true,
+        adapt: (bootstrap) => setCallTimeout(bootstrap, '3s'),
+      });
+      const { envoy, service } = fixture;
 
       await sendWhileFrozen(envoy, service, calls, how);
       expect(await envoy.stat(ALLOWED)).toBe(calls);
@@ -62,12 +60,13 @@ describeWithEnvoy('late responses behind Envoy', (envoyPath) => {
   );
 
   test('does not eject a replica that returns errors', async () => {
-    await using application = await Upstream.start();
     const withoutRedis = { redisPort: await freePort(), env: { STORE_FAILURE_MODE: 'error' } };
-    await using service = await startService({ files: YEARLY_LIMITS, ...withoutRedis });
-    const ports = { weir: [service.ports.grpc], application: [application.port] };
-    await using envoy = await Envoy.start(envoyPath, createTestBootstrap('basic.yaml', ports));
-    await envoy.waitForStat(HEALTHY, (hosts) => hosts === 1);
+    await using fixture = await startEnvoyFixture({
+      envoyPath,
+      files: YEARLY_LIMITS,
+      ...withoutRedis,
+    });
+    const { envoy } = fixture;
 
     await envoy.statuses(10, '/', ANN);
     expect(await envoy.stat(ALLOWED)).toBe(10);

@@ -3,24 +3,22 @@ import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { type EnvoyFixture, startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
+import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 
 /** Longer than the three requests of the test that needs the shipped one-minute window. */
 const ROOM_SECONDS = 8;
 
 describeWithEnvoy('limits through Envoy', (envoyPath) => {
-  function start(file: string, application: Upstream): Promise<EnvoyFixture> {
-    return startEnvoyFixture({
-      envoyPath,
-      bootstrap: file,
-      upstreams: { application },
-      files: YEARLY_LIMITS,
-    });
-  }
+  const start = (bootstrap: string) =>
+    startEnvoyFixture({ envoyPath, bootstrap, files: YEARLY_LIMITS });
 
   test('allows requests within the limit and rejects the next before it reaches the application', async () => {
     await using application = await Upstream.start();
-    await using fixture = await start('basic.yaml', application);
+    await using fixture = await startEnvoyFixture({
+      envoyPath,
+      upstreams: { application },
+      files: YEARLY_LIMITS,
+    });
     const { envoy } = fixture;
     const ann = { 'x-user-id': 'ann' };
     expect(await envoy.statuses(3, '/', ann)).toEqual([200, 200, 200]);
@@ -39,8 +37,7 @@ describeWithEnvoy('limits through Envoy', (envoyPath) => {
   });
 
   test('reports a value that is not in the limits file in a detailed metric', async () => {
-    await using application = await Upstream.start();
-    await using fixture = await start('basic.yaml', application);
+    await using fixture = await start('basic.yaml');
     const tenant = { 'x-tenant-id': 'unspecified_value' };
     expect(await fixture.envoy.statuses(3, '/', tenant)).toEqual([200, 200, 429]);
     await fixture.waitForRuleCount('over_limit', 'basic', 'tenant_unspecified_value', 1);
@@ -48,11 +45,9 @@ describeWithEnvoy('limits through Envoy', (envoyPath) => {
   });
 
   test('returns limit, remaining and reset headers from Envoy and from Weir', async () => {
-    await using application = await Upstream.start();
     await using fixture = await startEnvoyFixture({
       envoyPath,
       bootstrap: 'response-headers.yaml',
-      upstreams: { application },
       env: { LIMIT_RESPONSE_HEADERS_ENABLED: 'true' },
     });
     await ensureTimeInWindow(60, ROOM_SECONDS);
@@ -79,8 +74,7 @@ describeWithEnvoy('limits through Envoy', (envoyPath) => {
   });
 
   test('counts but does not reject in shadow mode', async () => {
-    await using application = await Upstream.start();
-    await using fixture = await start('replaces-and-shadow.yaml', application);
+    await using fixture = await start('replaces-and-shadow.yaml');
     const search = { 'x-search': 'weir' };
     expect(await fixture.envoy.statuses(4, '/', search)).toEqual([200, 200, 200, 200]);
     for (const [count, hits] of [
@@ -94,8 +88,7 @@ describeWithEnvoy('limits through Envoy', (envoyPath) => {
   });
 
   test('applies a replacing rule only to the requests that match it', async () => {
-    await using application = await Upstream.start();
-    await using fixture = await start('replaces-and-shadow.yaml', application);
+    await using fixture = await start('replaces-and-shadow.yaml');
     const { envoy } = fixture;
     const crawler = { 'x-client': 'crawler' };
     const partner = { ...crawler, 'x-partner-key': 'acme' };

@@ -4,10 +4,9 @@ import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
-import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
+import { startEnvoy } from './fixture.ts';
 
 /** Neither limit regains quota during the test. */
 const LIMITS = `domain: basic
@@ -21,7 +20,7 @@ descriptors:
 describeWithEnvoy('block_for on a cluster', (envoyPath) => {
   test('locks out a client that exceeds the limit, and none whose burst another limit rejected', async () => {
     await using cluster = await startClusterFixture({ hasReplicas: false });
-    await using upstream = await Upstream.start();
+    await using application = await Upstream.start();
     const REDIS_URL = cluster
       .nodes()
       .map(({ address }) => address)
@@ -30,9 +29,7 @@ describeWithEnvoy('block_for on a cluster', (envoyPath) => {
     const [files, ADMIN_PORT] = [{ 'basic.yaml': LIMITS }, String(await freePort())];
     await using a = await startService({ files, env: { ...env, ADMIN_PORT } });
     await using b = await startService({ files, env });
-    const ports = { weir: [a.ports.grpc, b.ports.grpc], application: [upstream.port] };
-    await using envoy = await Envoy.start(envoyPath, createTestBootstrap('basic.yaml', ports));
-    await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
+    await using envoy = await startEnvoy([a, b], { application }, { envoyPath });
     const weir = async (...args: string[]) => (await runAdminCli({ ADMIN_PORT }, args)).join('\n');
     const sendBurst = async (user: string): Promise<number> => {
       const responses = await Promise.all(

@@ -1,15 +1,12 @@
 /** Prices single responses with the recipe "Budget in money", on a route that replaces the user's header. */
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { type Example, listLlmRecipes } from '../../support/docs/limits-page.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
-import { applyRecipe, cloneListener } from '../../support/servers/envoy-listeners.ts';
-import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { startHttpServer } from '../http-server.ts';
+import { useRecipes } from './adapt-bootstrap.ts';
 import { startEnvoyFixture } from './fixture.ts';
 import { withWeirCalls } from './llm-client.ts';
 
@@ -60,22 +57,17 @@ const CALLS: [path: string, request: object, response: object, charge: string][]
 describeWithEnvoy('a budget in money', (envoyPath) => {
   test('charges the prices of the model that answered, and notes a guess', async () => {
     await ensureTimeInWindow(86_400, 60);
-    await using model = createServer(KEEP_IDLE_CONNECTIONS, (request, response) => {
+    const application = await startHttpServer((request, response) => {
       response.end(JSON.stringify(CALLS[Number(request.resume().headers['x-call'])]?.[2]));
     });
-    await once(model.listen(0, '127.0.0.1'), 'listening');
     const admin = { ADMIN_PORT: String(await freePort()) };
+    const routes = RECIPE.envoy.replace('\n    typed_per_filter_config:', REPLACE_USER);
     await using fixture = await startEnvoyFixture({
       envoyPath,
-      bootstrap: 'basic.yaml',
-      upstreams: { application: model.address() as AddressInfo },
+      upstreams: { application },
       files: { 'shop.yaml': RECIPE.limits.replace('calendar: true', '$&, keep_periods: 1') },
       env: admin,
-      adapt: ({ static_resources: resources }) => {
-        resources.listeners = resources.listeners.map((own) => cloneListener('shop', own));
-        const recipe = RECIPE.envoy.replace('\n    typed_per_filter_config:', REPLACE_USER);
-        for (const listener of resources.listeners) applyRecipe(listener, recipe);
-      },
+      adapt: (bootstrap) => useRecipes(bootstrap, [{ domain: 'shop', envoy: routes }]),
     });
     for (const [index, [path, request]] of CALLS.entries()) {
       const headers = { 'x-user-id': String(index), 'x-call': String(index) };

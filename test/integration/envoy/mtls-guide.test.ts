@@ -19,7 +19,6 @@ describeWithEnvoy('the mTLS example', (envoyPath) => {
     await using application = await Upstream.start();
     await using fixture = await startEnvoyFixture({
       envoyPath,
-      bootstrap: 'basic.yaml',
       upstreams: { application },
       files: YEARLY_LIMITS,
       env: parseAssignments(readExample('GRPC_SERVER_USE_TLS')),

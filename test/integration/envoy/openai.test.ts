@@ -5,15 +5,9 @@ import { listLlmRecipes } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
-import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import {
-  applyRecipe,
-  cloneListener,
-  type Listener,
-} from '../../support/servers/envoy-listeners.ts';
-import { until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { startEnvoyFixture } from './fixture.ts';
+import { useRecipes } from './adapt-bootstrap.ts';
+import { buildRecipeFiles, startEnvoyFixture } from './fixture.ts';
 import { LlmClient, type Mode, readToEnd, withWeirCalls } from './llm-client.ts';
 import { StandInModel } from './stand-in-model.ts';
 
@@ -34,22 +28,13 @@ function withRequestLimit(title: string, unit: string) {
   return { ...recipe, title, limits };
 }
 
+/** Each recipe has its own domain and listener. */
+const toDomain = (title: string): string => title.replaceAll(/\W+/g, '-');
 const RECIPES = [
   ...listLlmRecipes(),
   withRequestLimit(BOTH_EXHAUSTED, 'year'),
   withRequestLimit(RATE_EXHAUSTED, 'second'),
-];
-/** Each recipe has its own domain and listener. */
-const toDomain = (title: string): string => title.replaceAll(/\W+/g, '-');
-
-function adapt({ static_resources }: Bootstrap): void {
-  const template = static_resources.listeners[0] as Listener;
-  static_resources.listeners = RECIPES.map(({ title, envoy }) => {
-    const listener = cloneListener(toDomain(title), template);
-    applyRecipe(listener, envoy);
-    return listener;
-  });
-}
+].map((recipe) => ({ ...recipe, domain: toDomain(recipe.title) }));
 
 describeWithEnvoy("OpenAI's SDK", (envoyPath) => {
   const resources = new AsyncDisposableStack();
@@ -59,19 +44,14 @@ describeWithEnvoy("OpenAI's SDK", (envoyPath) => {
   beforeAll(async () => {
     model = resources.use(await StandInModel.start());
     const redis = resources.use(await startRedis());
-    const files = RECIPES.map(({ title, limits }) => [
-      `${toDomain(title)}.yaml`,
-      limits.replace('domain: shop', `domain: ${toDomain(title)}`),
-    ]);
     const fixture = await startEnvoyFixture({
       envoyPath,
-      bootstrap: 'basic.yaml',
       upstreams: { application: model },
-      files: Object.fromEntries(files),
+      files: buildRecipeFiles(RECIPES),
       // The SDK would sleep for as long as this header says.
       env: { LIMIT_RETRY_AFTER: 'true', REDIS_TIMEOUT: '30s' },
       redisPort: redis.port,
-      adapt,
+      adapt: (bootstrap) => useRecipes(bootstrap, RECIPES),
     });
     ({ envoy } = resources.use(fixture));
   });
@@ -135,10 +115,7 @@ describeWithEnvoy("OpenAI's SDK", (envoyPath) => {
     // The retries outlast any stall of the machine.
     const client = connect(RESERVE, 'bob', CALLS_MAX);
     const completed = client.complete(1000);
-    await until(
-      () => client.statuses,
-      (statuses) => statuses.length > 0,
-    );
+    await expect.poll(() => client.statuses.length).toBeGreaterThan(0);
     expect(client.responses[0]?.headers.get('retry-after')).toBe('2');
     model.resume();
     await Promise.all([completed, ...streams.map((stream) => readToEnd(stream))]);

@@ -13,12 +13,7 @@ const ALLOWED = 'cluster.application.ratelimit.failure_mode_allowed';
 
 describeWithEnvoy('an outage behind Envoy', (envoyPath) => {
   test('fails open while the service is down and limits again after a restart', async () => {
-    await using application = await Upstream.start();
-    await using fixture = await startEnvoyFixture({
-      envoyPath,
-      bootstrap: 'basic.yaml',
-      upstreams: { application },
-    });
+    await using fixture = await startEnvoyFixture({ envoyPath });
     const { envoy, service } = fixture;
     const ann = { 'x-user-id': 'ann' };
     expect((await envoy.get('/', ann)).status).toBe(200);

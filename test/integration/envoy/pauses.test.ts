@@ -3,14 +3,13 @@
  * keep theirs.
  */
 import { once } from 'node:events';
-import { createServer, type ServerResponse } from 'node:http';
+import type { ServerResponse } from 'node:http';
 import { connect } from 'node:http2';
-import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
-import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
+import { startHttpServer } from '../http-server.ts';
 import { startEnvoyFixture } from './fixture.ts';
 
 const LIMITS = `domain: uploads
@@ -24,29 +23,6 @@ const EXPLAIN = '/explain?domain=uploads&descriptor=tenant%3Dacme';
 const FAILED_OPEN = 'cluster.application.ratelimit.failure_mode_allowed';
 const TIMEOUTS = 'cluster.weir.upstream_rq_timeout';
 
-/** Responds immediately, except to uploads, which the test ends. */
-class Application {
-  readonly uploads: ServerResponse[] = [];
-  readonly #server = createServer(KEEP_IDLE_CONNECTIONS, (request, response) => {
-    if (request.resume().url === '/upload') this.uploads.push(response);
-    else response.end();
-  });
-
-  async listen(): Promise<this> {
-    await once(this.#server.listen(0, '127.0.0.1'), 'listening');
-    return this;
-  }
-
-  get port(): number {
-    return (this.#server.address() as AddressInfo).port;
-  }
-
-  [Symbol.dispose](): void {
-    this.#server.close();
-    this.#server.closeAllConnections();
-  }
-}
-
 describeWithEnvoy('a pause behind Envoy', (envoyPath) => {
   test.each([
     // All timed-out calls arrive as one burst of resets when Weir resumes.
@@ -54,7 +30,12 @@ describeWithEnvoy('a pause behind Envoy', (envoyPath) => {
     // Envoy closes its connection each time, which loses the last reset.
     { clients: 12, pauses: 6 },
   ])('leaks no slot with $clients clients and $pauses pauses', async ({ clients, pauses }) => {
-    using application = await new Application().listen();
+    // The application responds immediately, except to uploads, which the test ends.
+    const held: ServerResponse[] = [];
+    const application = await startHttpServer((request, response) => {
+      if (request.resume().url === '/upload') held.push(response);
+      else response.end();
+    });
     await using fixture = await startEnvoyFixture({
       envoyPath,
       bootstrap: 'uploads.yaml',
@@ -75,7 +56,7 @@ describeWithEnvoy('a pause behind Envoy', (envoyPath) => {
         (text) => text.includes(`count: ${count} in flight`),
       );
     const endUploads = async (started: readonly Promise<void>[]): Promise<void> => {
-      for (const upload of application.uploads.splice(0)) upload.end();
+      for (const upload of held.splice(0)) upload.end();
       await Promise.all(started);
       expect(await waitForInFlight(0)).toBeDefined();
     };
@@ -83,10 +64,7 @@ describeWithEnvoy('a pause behind Envoy', (envoyPath) => {
     const startUploads = async (): Promise<Promise<void>[]> => {
       const failedBefore = await envoy.stat(FAILED_OPEN);
       const started = Array.from({ length: UPLOADS }, () => send('/upload'));
-      await until(
-        () => application.uploads.length,
-        (length) => length === UPLOADS,
-      );
+      await expect.poll(() => held.length).toBe(UPLOADS);
       if ((await envoy.stat(FAILED_OPEN)) === failedBefore) return started;
       await endUploads(started);
       return startUploads();

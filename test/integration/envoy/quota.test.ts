@@ -1,11 +1,10 @@
 /** Tests token quotas charged after the response, and rules that share a verdict, through a real Envoy. */
 import { expect, test } from 'vitest';
-import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { cloneListener, type Listener } from '../../support/servers/envoy-listeners.ts';
 import { buildUsageBody, GENERATION_PATH, Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
+import { CALLS, startEnvoyFixture, waitForReport, YEARLY_LIMITS } from './fixture.ts';
 
 /** Includes the startup of Weir and Envoy. */
 const ROOM_SECONDS = 60;
@@ -44,20 +43,17 @@ describeWithEnvoy('quotas through Envoy', (envoyPath) => {
         static_resources.listeners = [...others, cloneListener('token-quota', template)];
       },
     });
-    const countCalls = (): Promise<number> => fixture.envoy.stat('cluster.weir.upstream_rq_total');
     const passed: Record<string, number> = {};
     for (const [domain, url] of fixture.envoy.urls) {
       for (passed[domain] = 0; ; passed[domain] += 1) {
-        const before = await countCalls();
+        const before = await fixture.envoy.stat(CALLS);
         const answer = await fetch(url + GENERATION_PATH, {
           method: 'POST',
           headers: { 'x-user-id': 'ann' },
         });
         await answer.arrayBuffer();
         if (answer.status === 429) break;
-        // Envoy does not wait for the payment, so the test must.
-        await until(countCalls, (now) => now === before + 2);
-        await fixture.envoy.waitForStat('cluster.weir.upstream_rq_active', (now) => now === 0);
+        await waitForReport(fixture.envoy, before);
       }
     }
     const expected = [...Object.keys(BUDGETS), 'token-quota'].map((domain) => [domain, 3]);

@@ -7,16 +7,11 @@ import { findRecipe } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
-import {
-  applyRecipe,
-  cloneListener,
-  getHttpFilters,
-  type Listener,
-} from '../../support/servers/envoy-listeners.ts';
+import { getHttpFilters, type Listener } from '../../support/servers/envoy-listeners.ts';
 import { addRewrites } from '../../support/servers/envoy-surroundings.ts';
-import { startEnvoyFixture } from './fixture.ts';
+import { useRecipes } from './adapt-bootstrap.ts';
+import { CALLS, startEnvoyFixture, waitForReport } from './fixture.ts';
 
-const CALLS = 'cluster.weir.upstream_rq_total';
 const USER = { 'x-user-id': 'ann' };
 
 const repeat = (count: number, status: number): number[] => Array(count).fill(status);
@@ -39,9 +34,7 @@ async function sendPairs(envoy: Envoy, count: number, options: Parameters<typeof
   while (statuses.length < count) {
     const calls = await envoy.stat(CALLS);
     statuses.push(await send(envoy, options));
-    if (statuses.at(-1) === 429) continue;
-    await envoy.waitForStat(CALLS, (now) => now === calls + 2);
-    await envoy.waitForStat('cluster.weir.upstream_rq_active', (now) => now === 0);
+    if (statuses.at(-1) !== 429) await waitForReport(envoy, calls);
   }
   return statuses;
 }
@@ -61,15 +54,9 @@ describeWithEnvoy('variations of the recipes', (envoyPath) => {
   ): Promise<Envoy> {
     const fixture = await startEnvoyFixture({
       envoyPath,
-      bootstrap: 'basic.yaml',
       upstreams: { application: await startApplication() },
       files: { 'shop.yaml': recipe.limits.replaceAll(/unit: (?:minute|day)/g, 'unit: year') },
-      adapt: ({ static_resources }) => {
-        const listener = cloneListener('shop', static_resources.listeners[0] as Listener);
-        applyRecipe(listener, recipe.envoy);
-        change(listener);
-        static_resources.listeners = [listener];
-      },
+      adapt: (bootstrap) => useRecipes(bootstrap, [{ ...recipe, domain: 'shop' }]).forEach(change),
     });
     onTestFinished(() => fixture[Symbol.asyncDispose]());
     return fixture.envoy;

@@ -8,13 +8,7 @@ import { type Example, listRecipes, runRecipe } from '../../support/docs/limits-
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import {
-  ADDRESS_FILTER,
-  applyRecipe,
-  cloneListener,
-  getConnectionConfig,
-  type Listener,
-} from '../../support/servers/envoy-listeners.ts';
+import { ADDRESS_FILTER, getConnectionConfig } from '../../support/servers/envoy-listeners.ts';
 import {
   addAuthentication,
   addRewrites,
@@ -22,13 +16,19 @@ import {
 } from '../../support/servers/envoy-surroundings.ts';
 import { GENERATION_PATH } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
+import { useRecipes } from './adapt-bootstrap.ts';
+import {
+  buildRecipeFiles,
+  CALLS,
+  type EnvoyFixture,
+  startEnvoyFixture,
+  waitForReport,
+} from './fixture.ts';
 
 /** Longer than one recipe's requests take. */
 const ROOM_SECONDS = 60;
 /** Longer than a test runs. */
 const LONG_SECONDS = '600';
-const CALLS = 'cluster.weir.upstream_rq_total';
 const IN_FLIGHT = 'cluster.weir.upstream_rq_active';
 const CLIENT_CONNECTIONS = 'http.http.downstream_cx_active';
 
@@ -39,22 +39,19 @@ interface Recipe extends Example {
   readonly isSurrounded: boolean;
 }
 
-function createListener(template: Listener, { domain, envoy, isSurrounded }: Recipe): Listener {
-  const listener = cloneListener(domain, template);
+function adapt(bootstrap: Bootstrap, recipes: readonly Recipe[], isSurrounded: boolean): void {
   // The test cannot set Envoy's clock, so it sends the time in a header.
-  applyRecipe(listener, envoy.replaceAll('request.time', "timestamp(request.headers['x-time'])"));
-  // The test acts as a front proxy that supplies the client address.
-  getConnectionConfig(listener).xff_num_trusted_hops = 1;
-  if (isSurrounded) {
+  const timed = recipes.map(({ domain, envoy }) => ({
+    domain,
+    envoy: envoy.replaceAll('request.time', "timestamp(request.headers['x-time'])"),
+  }));
+  for (const listener of useRecipes(bootstrap, timed)) {
+    // The test acts as a front proxy that supplies the client address.
+    getConnectionConfig(listener).xff_num_trusted_hops = 1;
+    if (!isSurrounded) continue;
     addAuthentication(listener);
     addRewrites(listener);
   }
-  return listener;
-}
-
-function adapt({ static_resources }: Bootstrap, recipes: readonly Recipe[]): void {
-  const template = static_resources.listeners[0] as Listener;
-  static_resources.listeners = recipes.map((recipe) => createListener(template, recipe));
 }
 
 /** Moves the identity to a token, and forges its headers. A client of an address recipe has no valid token unless its login succeeds. */
@@ -155,11 +152,7 @@ async function runExample(
     const status = await client.status();
     // Otherwise, a request that never reached the rate limit filter would pass for an allowed one.
     if (!recipe.envoy.includes(ADDRESS_FILTER)) expect(status).not.toBe(401);
-    // Envoy reports the cost or refund after the response.
-    if (isPaid && status !== 429) {
-      await envoy.waitForStat(CALLS, (now) => now === callsBefore + 2);
-      await envoy.waitForStat(IN_FLIGHT, (now) => now === 0);
-    }
+    if (isPaid && status !== 429) await waitForReport(envoy, callsBefore);
     return status === 429;
   });
 }
@@ -181,18 +174,15 @@ describeWithEnvoy('recipes of the page', (envoyPath) => {
       const application = await startApplication();
       await using fixture = await startEnvoyFixture({
         envoyPath,
-        bootstrap: 'basic.yaml',
         upstreams: { application },
-        files: Object.fromEntries(
-          recipes.map(({ domain, limits }) => [
-            `${domain}.yaml`,
-            // On a busy machine, a recipe's hundreds of requests can outlast the rest of a minute.
-            limits
-              .replace('domain: shop', `domain: ${domain}`)
-              .replaceAll('unit: minute', 'unit: day'),
-          ]),
+        // On a busy machine, a recipe's hundreds of requests can outlast the rest of a minute.
+        files: buildRecipeFiles(
+          recipes.map(({ domain, limits }) => ({
+            domain,
+            limits: limits.replaceAll('unit: minute', 'unit: day'),
+          })),
         ),
-        adapt: (bootstrap) => adapt(bootstrap, recipes),
+        adapt: (bootstrap) => adapt(bootstrap, recipes, isSurrounded),
       });
       for (const recipe of recipes) {
         expect(recipe.outcomes.length, recipe.title).toBeGreaterThan(0);

@@ -3,7 +3,6 @@ import { getRateLimits } from 'ratelimit-header-parser';
 import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { startEnvoyFixture } from './fixture.ts';
 
@@ -35,13 +34,10 @@ descriptors:
 
 describeWithEnvoy('rejections through Envoy', (envoyPath) => {
   test('have the configured headers, body and retry delay', async () => {
-    await using application = await Upstream.start();
     await using redis = await startRedis();
     await using fixture = await startEnvoyFixture({
       redisPort: redis.port,
       envoyPath,
-      bootstrap: 'basic.yaml',
-      upstreams: { application },
       env: { LIMIT_RETRY_AFTER: 'true', LIMIT_POLICY_HEADERS: 'draft-10', WORKERS: '2' },
       files: { 'basic.yaml': LIMITS },
     });

@@ -1,12 +1,11 @@
 /** Replaces replicas in turn under load. Clients must not notice. */
 import { expect, test } from 'vitest';
-import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
-import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap, setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
+import type { Envoy } from '../../support/servers/envoy.ts';
+import { type Bootstrap, setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { type Service, startService } from '../../support/service.ts';
-import { SHIPPED_LIMITS } from './fixture.ts';
+import { SHIPPED_LIMITS, startEnvoy } from './fixture.ts';
 
 /** 200 requests a second. */
 const REQUEST_EVERY_MS = 5;
@@ -44,10 +43,7 @@ class Load {
   /** Resolves when `STEADY_REQUESTS` more were answered. */
   async steady(): Promise<void> {
     const goal = this.#answered + STEADY_REQUESTS;
-    await until(
-      () => this.#answered,
-      (answered) => answered >= goal,
-    );
+    await expect.poll(() => this.#answered).toBeGreaterThanOrEqual(goal);
   }
 
   /** Stops sending and waits for the pending responses. */
@@ -63,12 +59,9 @@ describeWithEnvoy('a rolling restart behind Envoy', (envoyPath) => {
     await using application = await Upstream.start();
     const start = (): Promise<Service> => startService({ files: SHIPPED_LIMITS });
     const replicas = [await start(), await start()];
-    const weir = replicas.map((replica) => replica.ports.grpc);
-    const bootstrap = createTestBootstrap('basic.yaml', { weir, application: [application.port] });
     // A draining replica must not hold calls.
-    setCallTimeout(bootstrap, '5s');
-    await using envoy = await Envoy.start(envoyPath, bootstrap);
-    await envoy.waitForStat(HEALTHY, (hosts) => hosts === 2);
+    const adapt = (bootstrap: Bootstrap): void => setCallTimeout(bootstrap, '5s');
+    await using envoy = await startEnvoy(replicas, { application }, { envoyPath, adapt });
 
     const load = new Load(envoy);
     await load.steady();

@@ -1,30 +1,25 @@
 /** Follows docs/getting-started/starter.md, with free ports and with days instead of minutes. */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { parse } from 'yaml';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startApplication } from '../../support/servers/application.ts';
-import { Envoy } from '../../support/servers/envoy.ts';
-import {
-  type Bootstrap,
-  createTestBootstrap,
-  readBootstrap,
-} from '../../support/servers/envoy-bootstrap.ts';
+import type { Envoy } from '../../support/servers/envoy.ts';
+import { type Bootstrap, readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { getConnectionConfig, type Listener } from '../../support/servers/envoy-listeners.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { SHIPPED_LIMITS, startEnvoyFixture } from './fixture.ts';
+import { CALLS, SHIPPED_LIMITS, startEnvoy, startEnvoyFixture, waitForReport } from './fixture.ts';
 
 const PAGE = readFileSync('docs/getting-started/starter.md', 'utf8');
-const CALLS = 'cluster.weir.upstream_rq_total';
 const KEY = { 'x-api-key': 'demo-key-2' };
 /** The shadow limit is lowered, so that the page's requests exceed it. */
 const LIMITS = (SHIPPED_LIMITS['starter.yaml'] as string)
@@ -53,8 +48,7 @@ async function runBlock(text: string, directory: string, adminPort = ''): Promis
 }
 
 test("the page loads only the starter's limits, and previews a change to them", async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'weir-starter-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = createLimitsDirectory();
   symlinkSync(resolve('envoy'), join(directory, 'envoy'));
   await runBlock('mkdir', directory);
   const [name = '', ...others] = new Set(PAGE.match(/(?<=LIMITS_DIRECTORY=)\S+/g));
@@ -75,10 +69,7 @@ test("the page loads only the starter's limits, and previews a change to them", 
 async function logIn(envoy: Envoy, headers: Record<string, string>): Promise<number> {
   const calls = await envoy.stat(CALLS);
   const { status } = await envoy.get('/login', headers);
-  if (status === 401) {
-    await envoy.waitForStat(CALLS, (now) => now === calls + 2);
-    await envoy.waitForStat('cluster.weir.upstream_rq_active', (now) => now === 0);
-  }
+  if (status === 401) await waitForReport(envoy, calls);
   return status;
 }
 
@@ -91,13 +82,11 @@ describeWithEnvoy('the starter', (envoyPath) => {
     const options = { files: { 'starter.yaml': LIMITS }, redisPort: redis.port };
     await using first = await startService({ ...options, env: { ADMIN_PORT } });
     await using second = await startService(options);
-    const weir = [first.ports.grpc, second.ports.grpc];
-    const application = [(await startApplication()).port];
-    await using envoy = await Envoy.start(
+    const upstreams = { application: await startApplication() };
+    await using envoy = await startEnvoy([first, second], upstreams, {
       envoyPath,
-      createTestBootstrap('starter.yaml', { weir, application }),
-    );
-    await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
+      bootstrap: 'starter.yaml',
+    });
     await ensureTimeInWindow(86_400, 120);
     const [perKey = '', logins = '', guesses = ''] = PAGE.match(/curl -so.*/g) ?? [];
     const run = async (command: string): Promise<string> => {

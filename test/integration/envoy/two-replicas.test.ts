@@ -5,19 +5,13 @@ import { findRecipe } from '../../support/docs/limits-page.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import {
-  applyRecipe,
-  cloneListener,
-  type Listener,
-} from '../../support/servers/envoy-listeners.ts';
+import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { getHttpFilters } from '../../support/servers/envoy-listeners.ts';
 import { buildUsageBody, GENERATION_PATH, Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-
-const CALLS = 'cluster.weir.upstream_rq_total';
-const CALLS_IN_FLIGHT = 'cluster.weir.upstream_rq_active';
+import { useRecipes } from './adapt-bootstrap.ts';
+import { buildRecipeFiles, CALLS, startEnvoy, waitForReport } from './fixture.ts';
 
 const KEY_DESCRIPTOR = `
           - actions:
@@ -76,42 +70,31 @@ const SET_LIMIT = {
   },
 };
 
-function createListener(template: Listener, domain: string, routes: string): Listener {
-  const listener = cloneListener(domain, template);
-  applyRecipe(listener, routes.replace('response.code == 401', 'response.code == 200'));
-  listener.filter_chains[0]?.filters[0]?.typed_config.http_filters.unshift(SET_LIMIT);
-  return listener;
+const RECIPES = Object.entries(SCENARIOS).map(([domain, { envoy, limits }]) => ({
+  domain,
+  limits,
+  envoy: envoy.replace('response.code == 401', 'response.code == 200'),
+}));
+
+function adapt(bootstrap: Bootstrap): void {
+  for (const listener of useRecipes(bootstrap, RECIPES))
+    getHttpFilters(listener).unshift(SET_LIMIT);
 }
 
 describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
   test('payments, required keys, request-supplied limits, blocks and a Redis outage', async () => {
     await using redis = await startRedis();
-    await using upstream = await Upstream.start({ body: buildUsageBody(1000) });
-    const files = Object.fromEntries(
-      Object.entries(SCENARIOS).map(([domain, { limits }]) => [
-        `${domain}.yaml`,
-        limits.replace('domain: shop', `domain: ${domain}`),
-      ]),
-    );
+    await using application = await Upstream.start({ body: buildUsageBody(1000) });
     const admins = [String(await freePort()), String(await freePort())] as const;
     const start = (ADMIN_PORT: string) =>
       startService({
-        files,
+        files: buildRecipeFiles(RECIPES),
         redisPort: redis.port,
         env: { ADMIN_PORT, LIMIT_RETRY_AFTER: 'true', LOCAL_LIMITER_REPLICAS: '2' },
       });
     await using first = await start(admins[0]);
     await using second = await start(admins[1]);
-    const bootstrap = createTestBootstrap('basic.yaml', {
-      weir: [first.ports.grpc, second.ports.grpc],
-      application: [upstream.port],
-    });
-    const template = bootstrap.static_resources.listeners[0] as Listener;
-    bootstrap.static_resources.listeners = Object.entries(SCENARIOS).map(([domain, { envoy }]) =>
-      createListener(template, domain, envoy),
-    );
-    await using envoy = await Envoy.start(envoyPath, bootstrap);
-    await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
+    await using envoy = await startEnvoy([first, second], { application }, { envoyPath, adapt });
     // The shortest window is that of the failed logins.
     await ensureTimeInWindow(600, 40);
 
@@ -132,10 +115,7 @@ describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
         await response.arrayBuffer();
         if (response.status !== 200) continue;
         count += 1;
-        if (domain === 'supplied') continue;
-        // Envoy makes the end-of-stream call after the response.
-        await envoy.waitForStat(CALLS, (now) => now === calls + 2);
-        await envoy.waitForStat(CALLS_IN_FLIGHT, (now) => now === 0);
+        if (domain !== 'supplied') await waitForReport(envoy, calls);
       }
       return count;
     };

@@ -1,7 +1,7 @@
 /** Tests concurrency limits through a real Envoy. Each request releases its own slot, however it ends. */
 import { once } from 'node:events';
-import { createServer, type ServerResponse } from 'node:http';
-import { type AddressInfo, connect } from 'node:net';
+import type { ServerResponse } from 'node:http';
+import { connect } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -10,8 +10,9 @@ import { findRecipe } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
+import { startHttpServer } from '../http-server.ts';
 import {
+  CALLS,
   type EnvoyFixture,
   type EnvoyFixtureOptions,
   SHIPPED_LIMITS,
@@ -27,37 +28,19 @@ const HITS =
 const EXPLAIN = '/explain?domain=uploads&descriptor=tenant%3Dacme';
 
 /** An application that responds only when the test says so. */
-class SlowApplication {
-  readonly #server = createServer(KEEP_IDLE_CONNECTIONS, (request, response) => {
+async function startSlowApplication() {
+  // The set keeps the oldest response first.
+  const open = new Set<ServerResponse>();
+  const { port } = await startHttpServer((request, response) => {
     request.resume();
-    this.open.add(response);
-    response.on('close', () => this.open.delete(response));
+    open.add(response);
+    response.on('close', () => open.delete(response));
   });
-  /** Oldest first. */
-  readonly open = new Set<ServerResponse>();
-
-  async listen(): Promise<this> {
-    await new Promise<void>((resolve) => this.#server.listen(0, '127.0.0.1', resolve));
-    return this;
-  }
-
-  get port(): number {
-    return (this.#server.address() as AddressInfo).port;
-  }
-
-  async waitForRequests(requests: number): Promise<void> {
-    await expect.poll(() => this.open.size).toBe(requests);
-  }
-
-  answerOne(): void {
-    const [first] = this.open;
-    first?.end('done');
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#server.closeAllConnections();
-    await new Promise((resolve) => this.#server.close(resolve));
-  }
+  return {
+    port,
+    waitForRequests: (requests: number) => expect.poll(() => open.size).toBe(requests),
+    answerOne: () => [...open][0]?.end('done'),
+  };
 }
 
 test('the recipe matches envoy/uploads.yaml', () => {
@@ -77,7 +60,7 @@ interface Upload {
 
 describeWithEnvoy('requests in flight through Envoy', (envoyPath) => {
   const startUploads = (
-    application: SlowApplication,
+    application: { port: number },
     counted: Pick<EnvoyFixtureOptions, 'redisPort' | 'env'> = {},
   ): Promise<EnvoyFixture> =>
     startEnvoyFixture({
@@ -106,14 +89,13 @@ describeWithEnvoy('requests in flight through Envoy', (envoyPath) => {
     expect.poll(() => service.metric(RELEASED)).toBe(count);
 
   test('allows 20 concurrent requests, and another only when one of them ends', async () => {
-    await using application = await new SlowApplication().listen();
+    const application = await startSlowApplication();
     await using fixture = await startUploads(application);
     uploads(fixture, SLOTS);
     await application.waitForRequests(SLOTS);
     for (let turn = 0; turn < REJECTED; turn += 1) expect(await upload(fixture).status).toBe(429);
     // Envoy made no end-of-stream call for the rejected requests.
-    const countCalls = (): Promise<number> => fixture.envoy.stat('cluster.weir.upstream_rq_total');
-    expect(await countCalls()).toBe(SLOTS + REJECTED);
+    expect(await fixture.envoy.stat(CALLS)).toBe(SLOTS + REJECTED);
     expect(await upload(fixture).status).toBe(429);
     application.answerOne();
     await waitForReleased(fixture, 1);
@@ -125,7 +107,7 @@ describeWithEnvoy('requests in flight through Envoy', (envoyPath) => {
   });
 
   test('releases the slots of clients that disconnect', async () => {
-    await using application = await new SlowApplication().listen();
+    const application = await startSlowApplication();
     await using fixture = await startUploads(application);
     for (const turn of [1, 2, 3]) {
       const pending = uploads(fixture, SLOTS);
@@ -141,7 +123,7 @@ describeWithEnvoy('requests in flight through Envoy', (envoyPath) => {
     'leaks no slot when clients disconnect before Weir responds, counted %s',
     async (where) => {
       await using redis = where === 'in memory' ? null : await startRedis();
-      await using application = await new SlowApplication().listen();
+      const application = await startSlowApplication();
       const counted = redis === null ? {} : { redisPort: redis.port, env: { WORKERS: '2' } };
       await using fixture = await startUploads(application, counted);
       const port = Number(new URL(fixture.envoy.url).port);

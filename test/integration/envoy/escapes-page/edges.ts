@@ -1,12 +1,13 @@
 /** Builds one Envoy from `envoy/basic.yaml`, with a listener for each situation in docs/guides/security.md. */
-import { fileURLToPath } from 'node:url';
+import { PEMS } from '../../../support/docs/certificates.ts';
 import {
   type Bootstrap,
   createTestBootstrap,
   listHttpFilters,
 } from '../../../support/servers/envoy-bootstrap.ts';
+import { getConnectionConfig, type Listener } from '../../../support/servers/envoy-listeners.ts';
+import { buildLoadAssignment } from '../adapt-bootstrap.ts';
 
-const PEMS = fileURLToPath(new URL('../../../protocol/tls/', import.meta.url));
 const FILTER = 'envoy.filters.http.ratelimit';
 const TYPES = 'type.googleapis.com/envoy.extensions';
 /** Longer than REQUEST_KEY_BYTES_MAX. */
@@ -124,11 +125,8 @@ export function buildEdgesBootstrap(ports: WeirPorts, application: number): Boot
     createListener(listener, name, edge),
   );
   const toServices = Object.entries(CLUSTERS).map(([name, cluster]: [string, Cluster]) => {
-    const copy = structuredClone(toWeir);
-    const [endpoints] = copy.load_assignment.endpoints;
-    for (const { endpoint } of endpoints?.lb_endpoints ?? []) {
-      endpoint.address.socket_address.port_value = ports[cluster.to];
-    }
+    const load_assignment = buildLoadAssignment('weir', [ports[cluster.to]]);
+    const copy = { ...toWeir, load_assignment };
     const unchecked = { health_checks: [], outlier_detection: undefined };
     return { ...copy, ...(cluster.isChecked === true ? {} : unchecked), ...cluster.more, name };
   });
@@ -136,12 +134,10 @@ export function buildEdgesBootstrap(ports: WeirPorts, application: number): Boot
   return bootstrap;
 }
 
-type Listener = Bootstrap['static_resources']['listeners'][number];
-
 function createListener(template: Listener, name: string, edge: Edge): Listener {
   const listener = { ...structuredClone(template), name };
-  const filters = listener.filter_chains.flatMap((chain) => chain.filters);
-  const routes = filters.flatMap(({ typed_config }) => listRoutes(typed_config));
+  const { virtual_hosts } = getConnectionConfig(listener).route_config;
+  const routes = virtual_hosts.flatMap((host) => host.routes as Route[]);
   const user = { header_name: edge.header ?? 'x-user-id', descriptor_key: edge.key ?? 'user' };
   const actions = [{ request_headers: user }];
   for (const routeEntry of routes) {
@@ -168,9 +164,4 @@ function buildCostConfig(header: string, actions: readonly Fields[]): Fields {
 interface Route {
   route: Fields;
   typed_per_filter_config?: Fields;
-}
-
-function listRoutes(manager: unknown): Route[] {
-  const { route_config } = manager as { route_config: { virtual_hosts: { routes: Route[] }[] } };
-  return route_config.virtual_hosts.flatMap(({ routes }) => routes);
 }

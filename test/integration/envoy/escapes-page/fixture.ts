@@ -3,16 +3,14 @@
  * invalid file. `secured` requires client certificates and has an expired one itself. `steered` gets its limits from
  * xDS.
  */
-import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
+import { PEMS } from '../../../support/docs/certificates.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
 import { Envoy } from '../../../support/servers/envoy.ts';
 import { Upstream } from '../../../support/servers/upstream.ts';
 import { isListening, type Service, spawnService, startService } from '../../../support/service.ts';
 import { buildEdgesBootstrap, COST_HEADER, type EdgeName } from './edges.ts';
-
-const PEMS = fileURLToPath(new URL('../../../protocol/tls/', import.meta.url));
 
 /** The default window outlasts every test. */
 export function buildLimitsFile(

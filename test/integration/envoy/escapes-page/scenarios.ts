@@ -24,8 +24,6 @@ export interface Scenario {
   readonly end?: (fixture: BypassFixture) => Promise<unknown>;
 }
 
-const WAIT_MS_MAX = 60_000;
-
 const HUNG_REDIS = {
   async begin({ redis }: BypassFixture): Promise<void> {
     redis.freeze();
@@ -42,6 +40,9 @@ async function useUpElsewhere({ get, redisClient }: BypassFixture, user: string)
   for (const key of await redisClient.keys(`*${user}`)) await redisClient.incrby(key, 100);
 }
 
+const sendUntilRejected = ({ get }: BypassFixture, edge: EdgeName, user: string) =>
+  until(async () => (await get(edge, user)) === 429, Boolean);
+
 /** Resolves when charges reach Redis again. */
 async function waitForRedis({ get, services: { weir } }: BypassFixture): Promise<void> {
   const degraded = () => weir.metricSum('weir_degraded_charges_total');
@@ -50,8 +51,8 @@ async function waitForRedis({ get, services: { weir } }: BypassFixture): Promise
     await get('shop', 'probe');
     return (await degraded()) === before;
   };
-  await until(isCounted, Boolean, WAIT_MS_MAX);
-  await until(() => weir.metricSum('weir_breaker_closed', 'class="check"'), Boolean, WAIT_MS_MAX);
+  await until(isCounted, Boolean);
+  await until(() => weir.metricSum('weir_breaker_closed', 'class="check"'), Boolean);
 }
 
 /** Writes a limits file and waits for the reload. */
@@ -61,7 +62,7 @@ async function edit({ services: { weir } }: BypassFixture, text: string): Promis
     (await weir.metricSum('ratelimit_service_config_load_error'));
   const before = await count();
   weir.write('edited.yaml', text);
-  await until(count, (now) => now > before, WAIT_MS_MAX);
+  await until(count, (now) => now > before);
 }
 
 /** A copy of the Redis data, like that of a lagging replica. */
@@ -114,7 +115,7 @@ const ENVOY_SCENARIOS: Readonly<Record<string, Scenario>> = {
         holders.push(holder);
         return lonely.metricSum('weir_grpc_connections_total', 'event="refused"');
       };
-      await until(refusedNext, Boolean, WAIT_MS_MAX);
+      await until(refusedNext, Boolean);
     },
     end: async () => {
       for (const holder of holders) holder.destroy();
@@ -150,12 +151,7 @@ const RULE_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'A burst spans two fixed windows': {
     edge: 'seconds',
-    useUp: ({ get }, user) =>
-      until(
-        () => get('seconds', user),
-        (status) => status === 429,
-        WAIT_MS_MAX,
-      ),
+    useUp: (fixture, user) => sendUntilRejected(fixture, 'seconds', user),
     begin: () => new Promise((resolve) => setTimeout(resolve, 1000)),
   },
   "A limit's `unit` or key changes": {
@@ -179,7 +175,7 @@ async function startControlPlane(
   controlPlane = new ControlPlane();
   controlPlane.set(resources);
   await controlPlane.listen(xdsPort);
-  await until(() => steered.metricSum('weir_xds_connected'), Boolean, WAIT_MS_MAX);
+  await until(() => steered.metricSum('weir_xds_connected'), Boolean);
 }
 
 const XDS_LIMITS: Resource = {
@@ -204,16 +200,12 @@ const XDS_SCENARIOS: Readonly<Record<string, Scenario>> = {
     edge: 'steered',
     async useUp(fixture, user) {
       await startControlPlane(fixture, [XDS_LIMITS]);
-      await until(
-        () => fixture.get('steered', user),
-        (status) => status === 429,
-        WAIT_MS_MAX,
-      );
+      await sendUntilRejected(fixture, 'steered', user);
     },
     async begin({ services: { steered } }) {
       await stopControlPlane();
       const isConnected = () => steered.metricSum('weir_xds_connected');
-      await until(isConnected, (connected) => connected === 0, WAIT_MS_MAX);
+      await until(isConnected, (connected) => connected === 0);
     },
   },
 };
@@ -236,10 +228,7 @@ const REDIS_SCENARIOS: Readonly<Record<string, Scenario>> = {
     async useUp(fixture, user) {
       await fixture.get('shop', user);
       await copyRedis(fixture);
-      await until(
-        () => fixture.get('shop', user),
-        (status) => status === 429,
-      );
+      await sendUntilRejected(fixture, 'shop', user);
     },
     async begin({ redisClient }) {
       for (const [key, [value, ttl]] of copies)
