@@ -1,9 +1,9 @@
 /** `weir explain --server`: the active rules of a replica, which here come from an xDS control plane. */
 import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
-import { ControlPlane } from '../../config/xds/control-plane.ts';
+import { startControlPlane } from '../../integration/integrators/control-plane.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { startRedis } from '../../support/redis/redis-server.ts';
 import { type Service, startService } from '../../support/service.ts';
 import { weirAsync } from '../run-weir.ts';
 
@@ -14,18 +14,13 @@ const YEARLY = { rateLimit: { unit: RateLimitUnit.YEAR, requestsPerUnit: 3 } };
 const explain = (...args: readonly string[]) => weirAsync(['explain', ...args]);
 
 async function startWithXds(env = {}): Promise<Service> {
-  const server = new ControlPlane();
-  await server.listen();
-  onTestFinished(() => server[Symbol.dispose]());
   const descriptors = [
     { key: 'user', ...YEARLY },
     { key: `k${HOSTILE}`, ...YEARLY },
   ];
-  server.set([{ name: 'shop', domain: 'shop', descriptors }]);
-  const redis = await startRedis();
-  onTestFinished(() => redis[Symbol.asyncDispose]());
+  const server = await startControlPlane([{ name: 'shop', domain: 'shop', descriptors }]);
   const service = await startService({
-    redisPort: redis.port,
+    redisPort: (await startOwnRedis()).port,
     env: {
       CONFIG_TYPE: 'GRPC_XDS_SOTW',
       CONFIG_GRPC_XDS_SERVER_URL: `127.0.0.1:${server.port}`,
@@ -57,10 +52,7 @@ test.each(['1', '2'])(
       printed: lines(0),
       errors: [expect.stringContaining('For recent rejections, pass the ADMIN_PORT')],
     });
-    const entries = [{ key: 'user', value: 'ann' }];
-    const body = JSON.stringify({ domain: 'shop', descriptors: [{ entries }] });
-    const send = () =>
-      fetch(`http://127.0.0.1:${service.ports.http}/json`, { method: 'POST', body });
+    const send = () => service.check('shop', { user: 'ann' });
     await send();
     for (const _ of [1, 2]) expect((await explain(...from, 'user=ann')).printed).toEqual(lines(1));
     for (const _ of [2, 3]) await send();

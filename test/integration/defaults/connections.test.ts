@@ -7,12 +7,12 @@ import { ServerCredentials } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
-import { ControlPlane } from '../../config/xds/control-plane.ts';
 import { findPem, readPems } from '../../protocol/tls/intermediate.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { Service } from '../../support/service.ts';
+import { startControlPlane } from '../integrators/control-plane.ts';
 import { LONG_REDIS_TIMEOUT, startDeployment } from './deployment.ts';
 
 const limits = `domain: shop
@@ -83,15 +83,12 @@ describeWithEnvoy('connections with default settings', (envoyPath) => {
   test('a CA file with only the issuing CA works for Envoy, Redis and xDS', async () => {
     const port = String(await freePort());
     const files = ['--tls-cert-file', CERT, '--tls-key-file', KEY];
-    const redis = await startRedis({
-      args: ['--tls-port', port, '--tls-auth-clients', 'no', ...files],
-    });
-    onTestFinished(() => redis[Symbol.asyncDispose]());
-    using plane = new ControlPlane();
+    const args = ['--tls-port', port, '--tls-auth-clients', 'no', ...files];
+    await using _redis = await startRedis({ args });
     const pair = { cert_chain: readPems('issuing-leaf'), private_key: readPems('leaf.key') };
-    await plane.listen(0, ServerCredentials.createSsl(null, [pair]));
     const rateLimit = { unit: RateLimitUnit.YEAR, requestsPerUnit: 2 };
-    plane.set([{ name: 'shop', domain: 'shop', descriptors: [{ key: 'user', rateLimit }] }]);
+    const shop = { name: 'shop', domain: 'shop', descriptors: [{ key: 'user', rateLimit }] };
+    const plane = await startControlPlane([shop], ServerCredentials.createSsl(null, [pair]));
     await using deployment = await startDeployment({
       envoyPath,
       limits: '',

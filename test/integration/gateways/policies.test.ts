@@ -1,13 +1,12 @@
 /** Replays Envoy Gateway's output for BackendTrafficPolicies. Weir gets the recorded environment and xDS limits. */
 import { fromJson } from '@bufbuild/protobuf';
-import { ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitConfigSchema } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
-import { ControlPlane } from '../../config/xds/control-plane.ts';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { CERTIFICATE_FILES, MTLS, startControlPlane } from '../integrators/control-plane.ts';
 import { Pod } from '../integrators/pod.ts';
 import { ReplayedGateway } from './replay.ts';
 import {
@@ -15,7 +14,6 @@ import {
   MANY_HEADERS,
   type Resource,
   readObjects,
-  readProjectFile,
   readRecording,
 } from './scenarios.ts';
 
@@ -31,7 +29,6 @@ const env = {
     ),
   ),
 };
-const readPem = (name: string): string => readProjectFile(`test/protocol/tls/${name}.pem`);
 
 const ANN = { 'x-user-id': 'ann' };
 const BOB = { 'x-user-id': 'bob' };
@@ -60,23 +57,17 @@ const EXPECTED: [string, Record<string, string>, number[]][] = [
 ];
 
 async function startWeir(ADMIN_PORT: string): Promise<Pod> {
-  const controlPlane = new ControlPlane();
-  const [ca, cert, key] = ['ca', 'server', 'server.key'].map((name) => Buffer.from(readPem(name)));
-  const identity = { cert_chain: cert as Buffer, private_key: key as Buffer };
-  await controlPlane.listen(0, ServerCredentials.createSsl(ca as Buffer, [identity], true));
-  onTestFinished(() => controlPlane[Symbol.dispose]());
-  controlPlane.set(
-    recording.RateLimitConfig.map((json: Resource) => fromJson(RateLimitConfigSchema, json)),
+  const resources = recording.RateLimitConfig.map((json: Resource) =>
+    fromJson(RateLimitConfigSchema, json),
   );
+  const controlPlane = await startControlPlane(resources, MTLS);
   const addresses = {
     REDIS_URL: `127.0.0.1:${(await startOwnRedis()).port}`,
     CONFIG_GRPC_XDS_SERVER_URL: `localhost:${controlPlane.port}`,
     ADMIN_PORT,
   };
   const pod = await Pod.start({ env }, addresses, {
-    'certs/ca.crt': readPem('ca'),
-    'certs/tls.crt': readPem('server'),
-    'certs/tls.key': readPem('server.key'),
+    ...CERTIFICATE_FILES,
     'etc/statsd-exporter/conf.yaml': 'mappings: []\n',
     [`${env['SNAPSHOT_DIR']}/empty`]: '',
   });

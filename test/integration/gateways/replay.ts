@@ -1,15 +1,12 @@
 /** Runs a real Envoy on the resources that a control plane generated. Only addresses, secrets and timeouts change. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type IncomingMessage, request as sendHttp } from 'node:http';
 import { request as sendHttps } from 'node:https';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { onTestFinished } from 'vitest';
-import { until } from '../../support/child.ts';
+import { expect, onTestFinished } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
+import { PEMS } from '../../support/docs/certificates.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { lengthenTimeouts } from '../../support/servers/envoy-bootstrap.ts';
@@ -20,9 +17,7 @@ const PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 /** Matches the names that the gateways give Weir's cluster. */
 const WEIR_CLUSTER = /^(?:weir|ratelimit_cluster|outbound\|8081\|\|weir\.weir\..*)$/;
 
-const toPemFile = (name: string) => ({
-  filename: fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url)),
-});
+const toPemFile = (name: string) => ({ filename: `${PEMS}${name}.pem` });
 const toLoopback = (port: number) => ({
   socket_address: { address: '127.0.0.1', port_value: port },
 });
@@ -125,11 +120,7 @@ export class ReplayedGateway {
       const before = await this.#countCalls();
       const [status] = await this.send(1, url, headers);
       statuses.push(status as number);
-      if (status !== 429)
-        await until(
-          () => this.#countCalls(),
-          (calls) => calls === before + 2,
-        );
+      if (status !== 429) await expect.poll(() => this.#countCalls()).toBe(before + 2);
     }
     return statuses;
   }
@@ -138,10 +129,7 @@ export class ReplayedGateway {
   async disconnect(responses: readonly IncomingMessage[]): Promise<void> {
     const before = await this.#countCalls();
     for (const response of responses) response.destroy();
-    await until(
-      () => this.#countCalls(),
-      (calls) => calls === before + responses.length,
-    );
+    await expect.poll(() => this.#countCalls()).toBe(before + responses.length);
   }
 
   /** Counts the calls that Weir has finished. */
@@ -159,12 +147,10 @@ export class ReplayedGateway {
 
   /** Runs the check at the end of a guide with curl, and returns its output. */
   async runGuideCheck(gateway: Gateway): Promise<string> {
-    const home = mkdtempSync(join(tmpdir(), 'weir-curl-'));
-    onTestFinished(() => rmSync(home, { recursive: true }));
     const redirects = Object.entries(PORTS).map(
       ([protocol, port]) => `connect-to = ":${port}:127.0.0.1:${this.#findPort(protocol)}"\n`,
     );
-    writeFileSync(join(home, '.curlrc'), `insecure\n${redirects.join('')}`);
+    const home = createLimitsDirectory({ '.curlrc': `insecure\n${redirects.join('')}` });
     const env = { PATH: process.env['PATH'], CURL_HOME: home };
     const script = findGuideBlock(gateway, 'for url in');
     return (await promisify(execFile)('sh', ['-c', script], { env })).stdout;

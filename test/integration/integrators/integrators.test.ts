@@ -2,21 +2,17 @@
  * Starts Weir as third-party gateways, charts and operators start envoyproxy/ratelimit, with limits from a ConfigMap or
  * xDS.
  */
-import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
-import { credentials, ServerCredentials } from '@grpc/grpc-js';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { credentials } from '@grpc/grpc-js';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
-import { ControlPlane, type Resource } from '../../config/xds/control-plane.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { startOneNodeCluster } from '../../support/redis/one-node-cluster.ts';
 import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
 import { type StatsdServer, startStatsd } from '../../support/servers/statsd-server.ts';
+import { CERTIFICATE_FILES, MTLS, pem, startControlPlane } from './control-plane.ts';
 import { ENVOY_AI_GATEWAY, ENVOY_GATEWAY, WITH_FILES } from './environments.ts';
 import { Pod } from './pod.ts';
 
-const pem = (name: string): Buffer =>
-  readFileSync(fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url)));
 const TWO_A_YEAR = { unit: RateLimitUnit.YEAR, requestsPerUnit: 2 };
 const LIMITS = `domain: shop
 descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 2 } }]
@@ -67,47 +63,18 @@ test.each(Object.entries(WITH_FILES))(
   },
 );
 
-async function startControlPlane(
-  resources: readonly Resource[],
-  tls?: ServerCredentials,
-): Promise<ControlPlane> {
-  const server = new ControlPlane();
-  await server.listen(0, tls);
-  onTestFinished(() => server[Symbol.dispose]());
-  server.set(resources);
-  return server;
-}
-
 test('Envoy Gateway: uses TLS for xDS and gRPC, and applies its metrics mapping', async () => {
   const route = 'httproute/shop/checkout/rule/0/match/0/shop_example';
-  const server = await startControlPlane(
-    [
-      {
-        name: 'edge/public/https',
-        domain: 'edge/public/https',
-        descriptors: [
-          {
-            key: route,
-            value: route,
-            descriptors: [{ key: 'rule-0-match-0', rateLimit: TWO_A_YEAR }],
-          },
-        ],
-      },
-    ],
-    ServerCredentials.createSsl(
-      pem('ca'),
-      [{ cert_chain: pem('server'), private_key: pem('server.key') }],
-      true,
-    ),
-  );
+  const domain = 'edge/public/https';
+  const rule = { key: 'rule-0-match-0', rateLimit: TWO_A_YEAR };
+  const descriptors = [{ key: route, value: route, descriptors: [rule] }];
+  const server = await startControlPlane([{ name: domain, domain, descriptors }], MTLS);
   const addresses = {
     REDIS_URL: `127.0.0.1:${redis.port}`,
     CONFIG_GRPC_XDS_SERVER_URL: `localhost:${server.port}`,
   };
   await using pod = await Pod.start(ENVOY_GATEWAY, addresses, {
-    'certs/ca.crt': String(pem('ca')),
-    'certs/tls.crt': String(pem('server')),
-    'certs/tls.key': String(pem('server.key')),
+    ...CERTIFICATE_FILES,
     'etc/statsd-exporter/conf.yaml': `mappings:
   - { match: ratelimit.service.rate_limit.*.*.*.total_hits, name: hits, labels: { domain: "$1", route: "$2" } }
 `,
@@ -119,7 +86,7 @@ test('Envoy Gateway: uses TLS for xDS and gRPC, and applies its metrics mapping'
     { key: 'rule-0-match-0', value: 'ann' },
   ];
   const client = new RlsClient(pod.ports.grpc, 60_000, envoy);
-  expect(await checkThreeTimes(client, 'edge/public/https', entries)).toEqual(TWO_PASS);
+  expect(await checkThreeTimes(client, domain, entries)).toEqual(TWO_PASS);
   expect(await pod.metrics()).toMatch(/^hits\{domain="edge\/public\/https",.*\} 3$/m);
 });
 
@@ -127,20 +94,10 @@ test('Envoy AI Gateway: enforces the quotas of its policies', async () => {
   const backend = { key: 'backend_name', value: 'default/openai' };
   const model = { key: 'model_name_override', value: 'large' };
   const rule = { key: 'rule-0-x-tenant|red-match-0', value: 'rule-0-x-tenant|red-match-0' };
-  const server = await startControlPlane([
-    {
-      name: 'ai-gateway-quota',
-      domain: 'ai-gateway-quota',
-      descriptors: [
-        {
-          ...backend,
-          descriptors: [
-            { ...model, descriptors: [{ ...rule, rateLimit: TWO_A_YEAR, quotaMode: true }] },
-          ],
-        },
-      ],
-    },
-  ]);
+  const domain = 'ai-gateway-quota';
+  const quota = { ...rule, rateLimit: TWO_A_YEAR, quotaMode: true };
+  const descriptors = [{ ...backend, descriptors: [{ ...model, descriptors: [quota] }] }];
+  const server = await startControlPlane([{ name: domain, domain, descriptors }]);
   const addresses = {
     REDIS_URL: `127.0.0.1:${redis.port}`,
     CONFIG_GRPC_XDS_SERVER_URL: `127.0.0.1:${server.port}`,
@@ -149,7 +106,5 @@ test('Envoy AI Gateway: enforces the quotas of its policies', async () => {
   await expect.poll(() => server.requests.at(-1)?.versionInfo).toBe('1');
   expect(server.requests[0]?.node?.id).toBe('envoy-ai-gateway-ratelimit');
   const client = new RlsClient(pod.ports.grpc, 60_000);
-  expect(await checkThreeTimes(client, 'ai-gateway-quota', [backend, model, rule])).toEqual(
-    TWO_PASS,
-  );
+  expect(await checkThreeTimes(client, domain, [backend, model, rule])).toEqual(TWO_PASS);
 });
