@@ -46,14 +46,14 @@ async function startOnManagedRedis(allowsInfo: boolean, limits: string) {
 test('where only clients may call INFO, a risky policy is a note until Redis fills up', async () => {
   const limits = buildLimits('2, keep_periods: 1').replace('year', 'hour');
   const { redis, awaitStatus, awaitMetric, metrics } = await startOnManagedRedis(true, limits);
-  await awaitStatus(/^0\n.*if Redis fills up.*volatile-lru/s);
+  await awaitStatus(/^0\n.*if Redis fills up.*maxmemory-policy volatile-lru/s);
   expect(await metrics()).not.toMatch(/^weir_problem\{.* 1$/m);
   for (let key = 0; key < 700; key++) await redis.set(`${key}`, 'x'.repeat(5000), 'EX', 600);
   await awaitStatus(/^1\n.*at least 85%.*volatile-lru/s);
   await awaitMetric(/weir_problem\{kind="evictions"/);
   await awaitMetric(/weir_problem\{kind="eviction_policy"/);
   await redis.config('SET', 'maxmemory-policy', 'noeviction');
-  await awaitStatus(/at least 85%.*rejects writes/);
+  expect(await awaitStatus(/at least 85%.*rejects writes/)).not.toContain('volatile-lru');
 });
 
 test('a policy that Weir cannot read is a note', async () => {

@@ -1,18 +1,18 @@
-/** What is billed for calls that Envoy abandons or repeats, and the warning about a Redis that would evict the bill. */
+/** What is billed for calls that Envoy abandons or repeats. */
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
-import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
-import { listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
 import { startForwarder } from '../../support/servers/forwarder.ts';
-import { until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { buildLoadAssignment, configureFilter } from '../envoy/adapt-bootstrap.ts';
 import { LONG_REDIS_TIMEOUT, startDeployment } from './deployment.ts';
 import { hangUp } from './hang-up.ts';
 
-const formatLimits = (keys: string, limit = 1_000_000): string =>
-  `domain: shop\ndescriptors:\n  - { key: customer, rate_limit: { name: billed, requests_per_unit: ${limit}, ${keys} } }\n`;
+const formatLimits = (limit = 1_000_000): string =>
+  `domain: shop\ndescriptors:\n  - { key: customer, rate_limit: { name: billed, requests_per_unit: ${limit}, unit: month, starts_on: 1, keep_periods: 3 } }\n`;
+const PER_TRY_TIMEOUT = 'x-envoy-upstream-rq-per-try-timeout-ms';
 const ACME = { 'x-customer': 'acme' };
 
 describeWithEnvoy('usage through Envoy', (envoyPath) => {
@@ -22,17 +22,12 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
     const admin = { ADMIN_PORT: String(await freePort()) };
     const deployment = await startDeployment({
       envoyPath,
-      limits: formatLimits('unit: month, starts_on: 1, keep_periods: 3', limit),
+      limits: formatLimits(limit),
       redisUrl: `127.0.0.1:${redis.port}`,
       replicas: 2,
       cluster,
       env: (index) => ({ ...env, ...(index === 0 && admin) }),
-      adapt: ({ static_resources }) => {
-        const [rateLimit] = static_resources.listeners
-          .flatMap(listHttpFilters)
-          .filter(({ name }) => name.endsWith('.ratelimit'));
-        Object.assign(rateLimit?.typed_config ?? {}, filter);
-      },
+      adapt: (bootstrap) => configureFilter(bootstrap, filter),
     });
     onTestFinished(async () => await deployment[Symbol.asyncDispose]());
     /** Stops both replicas first, so that nothing is pending. */
@@ -53,9 +48,7 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
   async function deployBehindNetwork(filter: object, limit?: number) {
     const network = await startForwarder(0);
     onTestFinished(async () => await network[Symbol.asyncDispose]());
-    const address = { socket_address: { address: '127.0.0.1', port_value: network.port } };
-    const endpoints = [{ lb_endpoints: [{ endpoint: { address } }] }];
-    const cluster = { load_assignment: { cluster_name: 'weir', endpoints } };
+    const cluster = { load_assignment: buildLoadAssignment('weir', [network.port]) };
     const deployment = await deploy(filter, LONG_REDIS_TIMEOUT, cluster, limit);
     network.target = deployment.replicas[0]?.ports.grpc ?? 0;
     /** Must be Envoy's first calls, because the network holds only new connections. */
@@ -67,8 +60,8 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
     return { ...deployment, sendDelayed };
   }
 
-  const setPerTryTimeout = (value: string, more = {}) => {
-    const initial_metadata = [{ key: 'x-envoy-upstream-rq-per-try-timeout-ms', value }];
+  const addCallHeader = (key: string, value: string, more = {}) => {
+    const initial_metadata = [{ key, value }];
     const grpc_service = { envoy_grpc: { cluster_name: 'weir' }, initial_metadata, ...more };
     return { rate_limit_service: { transport_api_version: 'V3', grpc_service } };
   };
@@ -100,13 +93,9 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
     expect(row).toMatchObject({ used: 6, allowed: 1, refunded: 0, canceled: 5 });
     // The previous release's CLI would fail on a new code in `notes`.
     expect(row.notes).toEqual(['partial_period']);
+    const command = 'usage shop --limit billed --format csv --strict --accept partial_period';
     const exportCsv = (bound: number) =>
-      runAdminCli(
-        admin,
-        `usage shop --limit billed --format csv --strict --accept partial_period,canceled_hits=${bound}`.split(
-          ' ',
-        ),
-      );
+      runAdminCli(admin, `${command},canceled_hits=${bound}`.split(' '));
     const [passed, failed] = [await exportCsv(5), await exportCsv(4)];
     expect([passed[0], passed[2]]).toEqual([
       0,
@@ -119,7 +108,8 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
   });
 
   test('a per-try timeout long before the deadline is billed, because Envoy fails open', async () => {
-    const { application, sendDelayed, list } = await deployBehindNetwork(setPerTryTimeout('2000'));
+    const filter = addCallHeader(PER_TRY_TIMEOUT, '2000');
+    const { application, sendDelayed, list } = await deployBehindNetwork(filter);
     await sendDelayed(4);
     const { code, row } = await list('');
     expect([code, application.served, row]).toMatchObject([0, 4, { allowed: 4, unread: 4 }]);
@@ -128,9 +118,8 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
 
   test('a retry after a per-try timeout is billed again, and the note says to set a bound', async () => {
     const retry_policy = { retry_on: 'reset', num_retries: 1 };
-    const { application, sendDelayed, list } = await deployBehindNetwork(
-      setPerTryTimeout('1000', { retry_policy }),
-    );
+    const filter = addCallHeader(PER_TRY_TIMEOUT, '1000', { retry_policy });
+    const { application, sendDelayed, list } = await deployBehindNetwork(filter);
     await sendDelayed(4);
     const { code, row, text } = await list();
     expect([code, application.served, row]).toMatchObject([1, 4, { allowed: 8, unread: 8 }]);
@@ -145,9 +134,7 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
   });
 
   test('a retry with an idempotency key is billed once, and adds to the total once', async () => {
-    const initial_metadata = [{ key: 'idempotency-key', value: 'always-the-same' }];
-    const grpc_service = { envoy_grpc: { cluster_name: 'weir' }, initial_metadata };
-    const filter = { rate_limit_service: { transport_api_version: 'V3', grpc_service } };
+    const filter = addCallHeader('idempotency-key', 'always-the-same');
     const { envoy, list, redisPort } = await deploy(filter, LONG_REDIS_TIMEOUT);
     await envoy.statuses(6, '/', ACME);
     expect(await list()).toMatchObject({ code: 0, row: { allowed: 1 } });
@@ -155,28 +142,4 @@ describeWithEnvoy('usage through Envoy', (envoyPath) => {
     await redis.del(await redis.keys('usage,allowed,*')).finally(() => redis.disconnect());
     expect((await list()).text).toContain('note data_loss (1 hit)');
   });
-});
-
-test('an eviction policy is a note only while it endangers usage or long windows', async () => {
-  // The status covers every replica of a Redis, so each has its own.
-  const start = async (keys: string) => {
-    const { port } = await startOwnRedis();
-    const redis = new Redis({ host: '127.0.0.1', port });
-    onTestFinished(() => redis.disconnect());
-    await redis.config('SET', 'maxmemory', '100mb', 'maxmemory-policy', 'volatile-lru');
-    const files = { 'shop.yaml': formatLimits(keys) };
-    const { weir } = await startAdminReplica({ files, redisPort: port });
-    const hasNote = async (): Promise<boolean> => {
-      const [code, ...lines] = await weir('status');
-      expect(code).toBe(0);
-      return lines.join().includes('maxmemory-policy volatile-lru');
-    };
-    return { redis, hasNote };
-  };
-  const hourly = await start('unit: hour');
-  const endangered = [await start('unit: day'), await start('unit: hour, keep_periods: 1')];
-  for (const { hasNote } of endangered) await until(hasNote, Boolean);
-  expect(await hourly.hasNote()).toBe(false);
-  for (const { redis } of endangered) await redis.config('SET', 'maxmemory-policy', 'volatile-ttl');
-  for (const { hasNote } of endangered) await until(hasNote, (isReported) => !isReported);
 });

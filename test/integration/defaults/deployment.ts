@@ -21,6 +21,7 @@ import {
   ServiceDirectory,
   type ServicePorts,
 } from '../../support/service.ts';
+import { buildLoadAssignment } from '../envoy/adapt-bootstrap.ts';
 
 type Env = Readonly<Record<string, string>>;
 
@@ -158,14 +159,11 @@ function buildBootstrap(
 
 /** Like the clusters that the gateways generate, this one has no health checks. */
 export function buildCluster(options: Partial<DeploymentOptions>, replicas: readonly Service[]) {
-  const { weirAddress: address = '127.0.0.1', calledReplicas } = options;
-  const lb_endpoints = replicas.slice(0, calledReplicas).map(({ ports }) => ({
-    endpoint: { address: { socket_address: { address, port_value: ports.grpc } } },
-  }));
+  const ports = replicas.slice(0, options.calledReplicas).map((replica) => replica.ports.grpc);
   return {
     name: 'weir',
     http2_protocol_options: {},
-    load_assignment: { cluster_name: 'weir', endpoints: [{ lb_endpoints }] },
+    load_assignment: buildLoadAssignment('weir', ports, options.weirAddress),
     // Kubernetes would remove a stopped replica's endpoint. Here, Envoy must retry every call to it instead, and by
     // default it fails open beyond 3 concurrent retries. The shipped configurations have the same value.
     circuit_breakers: { thresholds: [{ max_retries: 256 }] },

@@ -5,20 +5,16 @@ import { parseAssignments, readCodeBlock } from '../../support/docs/code-blocks.
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
-import { type Bootstrap, listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { startStatsd } from '../../support/servers/statsd-server.ts';
 import { type Service, startService } from '../../support/service.ts';
+import { configureFilter } from '../envoy/adapt-bootstrap.ts';
 import { buildCluster, LONG_REDIS_TIMEOUT, startDeployment } from './deployment.ts';
 
 const PAGE = 'getting-started/migrating.md';
 const limits = `domain: shop
 descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 5 } }]
 `;
-
-function enableEnvoyHeaders({ static_resources }: Bootstrap): void {
-  const [filter] = static_resources.listeners.flatMap(listHttpFilters);
-  Object.assign(filter?.typed_config ?? {}, { enable_x_ratelimit_headers: 'DRAFT_VERSION_03' });
-}
 
 /** Returns a copy in which the original filter calls `old`, and the guide's filter calls `shadow`. */
 function reroute(original: Bootstrap, old: Service, shadow?: Service): Bootstrap {
@@ -64,7 +60,8 @@ describeWithEnvoy('the shadow cut-over', (envoyPath) => {
       replicas: 2,
       calledReplicas: 1,
       env: (index) => (index === 0 ? env : shadowEnv),
-      adapt: enableEnvoyHeaders,
+      adapt: (bootstrap) =>
+        configureFilter(bootstrap, { enable_x_ratelimit_headers: 'DRAFT_VERSION_03' }),
     });
     const shadow = after.replicas[1] as Service;
 

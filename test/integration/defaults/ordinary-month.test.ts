@@ -1,12 +1,8 @@
 /** The routine events of a month, one after another. None of them may change a bill or fail `weir usage --strict`. */
-import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
@@ -14,9 +10,10 @@ import { startRedis } from '../../support/redis/redis-server.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { getConnectionConfig, getHttpFilters } from '../../support/servers/envoy-listeners.ts';
-import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import { pause, until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { buildLoadAssignment } from '../envoy/adapt-bootstrap.ts';
+import { startHttpServer } from '../http-server.ts';
 import { startDeployment } from './deployment.ts';
 import { hangUp } from './hang-up.ts';
 
@@ -32,15 +29,13 @@ const REQUEST_INTERVAL_MS = 25;
 /** Fails the requests for /fail, and tallies the others by customer. */
 async function startApplication() {
   const tally: Record<string, number> = {};
-  const server = createServer(KEEP_IDLE_CONNECTIONS, ({ url, headers }, response) => {
+  const { port } = await startHttpServer(({ url, headers }, response) => {
     const customer = String(headers['x-customer']);
     tally[customer] = (tally[customer] ?? 0) + (url === '/fail' ? 0 : 1);
     if (url === '/fail') setTimeout(() => response.writeHead(503).end(), FAILURE_DELAY_MS);
     else response.end();
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => server.close().closeAllConnections());
-  return { tally, port: (server.address() as AddressInfo).port };
+  return { tally, port };
 }
 
 /** Routes to the application with the recipe "Refund server errors". */
@@ -55,10 +50,9 @@ function applyRecipe({ static_resources: resources }: Bootstrap, port: number): 
     getConnectionConfig(listener).route_config.virtual_hosts = [host];
     getHttpFilters(listener).unshift(...http_filters);
   }
-  const socket_address = { address: '127.0.0.1', port_value: port };
-  const endpoints = [{ lb_endpoints: [{ endpoint: { address: { socket_address } } }] }];
+  const load_assignment = buildLoadAssignment('application', [port]);
   for (const cluster of resources.clusters)
-    if (cluster.name === 'application') Object.assign(cluster.load_assignment, { endpoints });
+    if (cluster.name === 'application') cluster.load_assignment = load_assignment;
 }
 
 /** Each failed request is a new customer's first, so its refund finds no other hits. */
@@ -79,16 +73,13 @@ function createTraffic(envoy: Envoy) {
 describeWithEnvoy('an ordinary month', (envoyPath) => {
   test('has exact bills, and no notes but those of the first period and the hang-ups', async () => {
     await ensureTimeInWindow(86_400, 180);
-    const directory = mkdtempSync(join(tmpdir(), 'weir-redis-'));
+    const directory = createLimitsDirectory();
     const redisOptions = {
       port: await freePort(),
       args: ['--dir', directory, '--appendonly', 'yes'],
     };
     let redis = await startRedis(redisOptions);
-    onTestFinished(async () => {
-      await redis.kill();
-      rmSync(directory, { recursive: true });
-    });
+    onTestFinished(() => redis[Symbol.asyncDispose]());
     const { tally, port } = await startApplication();
     const admin = { ADMIN_PORT: String(await freePort()) };
     // Until the first deploy, a frozen Redis keeps Envoy waiting, so that clients can hang up meanwhile.

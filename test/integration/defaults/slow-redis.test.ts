@@ -1,11 +1,11 @@
 /** With default settings, served, counted and billed hits agree although Redis is distant, stalls or fails. */
-import type { JsonObject } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { formatRequest } from '../../support/replica-pair.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
 import { isListening, type Service } from '../../support/service.ts';
 import { pause, until } from '../../support/waiting.ts';
@@ -30,14 +30,7 @@ descriptors:
 /** Negative hits are a refund. */
 async function call(replica: Service, descriptor: string, hits: number) {
   using client = new RlsClient(replica.ports.grpc, 10_000);
-  const entries = descriptor.split(',').map((entry) => {
-    const [key = '', value = ''] = entry.split('=');
-    return { key, value };
-  });
-  const descriptors: JsonObject[] = [
-    { entries, hitsAddend: Math.abs(hits), isNegativeHits: hits < 0 },
-  ];
-  return await client.decide({ domain: 'shop', descriptors });
+  return await client.decide(JSON.parse(formatRequest('shop', `${descriptor}@${hits}`)));
 }
 
 describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
@@ -113,10 +106,7 @@ describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
       }
     });
     const serveMore = (served = fixture.application.served) =>
-      until(
-        () => fixture.application.served,
-        (total) => total >= served + 40,
-      );
+      expect.poll(() => fixture.application.served).toBeGreaterThanOrEqual(served + 40);
     for (const [index, stallMs] of [50, 400, 1500].entries()) {
       await serveMore();
       fixture.redis.freeze();
