@@ -2,35 +2,34 @@
  * Does a support engineer's jobs in the console, in Chromium. The tests share one browser tab, a Redis, two replicas and
  * an Envoy. The first replica serves the console, and traffic goes to the second.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { Redis } from 'ioredis';
-import type { Browser, Locator, Page } from 'playwright-core';
+import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { runCli } from '../../src/cli/program.ts';
+import { weirAsync } from '../cli/run-weir.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
-import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
-import { freePort } from '../support/free-ports.ts';
 import { describeWithChromium, describeWithEnvoy } from '../support/programs.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
-import { Envoy } from '../support/servers/envoy.ts';
-import { createTestBootstrap } from '../support/servers/envoy-bootstrap.ts';
+import type { Envoy } from '../support/servers/envoy.ts';
+import type { Bootstrap } from '../support/servers/envoy-bootstrap.ts';
 import {
   applyRecipe,
   getConnectionConfig,
   type Listener,
 } from '../support/servers/envoy-listeners.ts';
 import { Upstream } from '../support/servers/upstream.ts';
-import { type Service, startService } from '../support/service.ts';
-import { NO_TERMINAL } from '../support/terminal.ts';
+import type { Service } from '../support/service.ts';
+import {
+  CHANGE_TOKEN,
+  createActions,
+  EVIL,
+  EVIL_SHOWN,
+  READ_TOKEN,
+  startConsole,
+} from './console-fixture.ts';
+import { startEnvoy } from './envoy/fixture.ts';
 
-/** Would change the title as HTML, or reverse the following text. */
-const EVIL = `<img src=x onerror=document.title='evil'>\u202egnp`;
-const EVIL_SHOWN = EVIL.replace('\u202e', '\\u202e');
-const [CHANGE_TOKEN, READ_TOKEN] = ['change-token-0123456789', 'read-token-0123456789'];
-const ENV = {};
 /** Envoy uses the domain `basic`. Tests reach other domains with `check`. */
 const FILES = {
   'bursts.yaml': `domain: bursts
@@ -84,75 +83,49 @@ const ROUTES = `routes:
             - masked_remote_address: { v4_prefix_mask_len: 24, v6_prefix_mask_len: 56 }
 `;
 
+function adapt({ static_resources }: Bootstrap): void {
+  const listener = static_resources.listeners[0] as Listener;
+  applyRecipe(listener, ROUTES);
+  // The test acts as a front proxy that supplies the client address.
+  getConnectionConfig(listener).xff_num_trusted_hops = 1;
+}
+
 describeWithChromium('support in the console', (chromiumPath) =>
   describeWithEnvoy('behind Envoy', (envoyPath) => {
-    const folder = mkdtempSync(join(tmpdir(), 'weir-console-'));
-    let browser: Browser;
+    const resources = new AsyncDisposableStack();
     let page: Page;
     let problems: string[];
     let redis: RedisServer;
-    let application: Upstream;
     let first: Service;
     let second: Service;
     let envoy: Envoy;
     let server: string;
+    let cliEnv: Record<string, string>;
 
     beforeAll(async () => {
-      writeFileSync(join(folder, 'tokens'), `ann change ${CHANGE_TOKEN}\nrex read ${READ_TOKEN}\n`);
-      writeFileSync(join(folder, 'token'), CHANGE_TOKEN);
-      [redis, application] = await Promise.all([startRedis(), Upstream.start()]);
-      const adminPort = String(await freePort());
-      server = `127.0.0.1:${adminPort}`;
-      const start = (env = {}) =>
-        startService({ files: FILES, redisPort: redis.port, env: { ...ENV, ...env } });
-      [first, second, browser] = await Promise.all([
-        start({ ADMIN_PORT: adminPort, ADMIN_TOKEN_FILE: join(folder, 'tokens') }),
-        start(),
-        launchBrowser(chromiumPath),
-      ]);
-      [envoy, { page, problems }] = await Promise.all([startEnvoy(), openPage(browser)]);
+      redis = resources.use(await startRedis());
+      const started = await startConsole(resources, chromiumPath, {
+        files: FILES,
+        redisPort: redis.port,
+      });
+      ({ first, second, server, cliEnv, page, problems } = started);
+      const application = resources.use(await Upstream.start());
+      envoy = resources.use(await startEnvoy([second], { application }, { envoyPath, adapt }));
       await page.goto(`http://${server}`);
       await signIn(CHANGE_TOKEN);
       // The console's first call has no token, which Chromium logs as an error.
       expect(problems.splice(0)).toEqual([expect.stringContaining('401')]);
     });
-    afterAll(async () => {
-      await browser.close();
-      const parts = [envoy, application, first, second, redis];
-      await Promise.all(parts.map((part) => part[Symbol.asyncDispose]()));
-      rmSync(folder, { recursive: true });
-    });
+    afterAll(() => resources.disposeAsync());
     afterEach(() => expect(problems.splice(0)).toEqual([]));
 
-    async function startEnvoy(): Promise<Envoy> {
-      const ports = { weir: [second.ports.grpc], application: [application.port] };
-      const bootstrap = createTestBootstrap('basic.yaml', ports);
-      const listener = bootstrap.static_resources.listeners[0] as Listener;
-      applyRecipe(listener, ROUTES);
-      // The test acts as a front proxy that supplies the client address.
-      getConnectionConfig(listener).xff_num_trusted_hops = 1;
-      const started = await Envoy.start(envoyPath, bootstrap);
-      await started.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 1);
-      return started;
-    }
-
-    const dialog = () => page.getByRole('dialog');
-    const row = (text: string) => page.getByRole('row').filter({ hasText: text });
+    const { audit, click, dialog, row, see, submitToken, visit } = createActions(() => page);
     const option = (text: string) => page.getByRole('option').filter({ hasText: text });
-    const see = (text: string | RegExp, scope: Page | Locator = page) =>
-      scope.getByText(text).filter({ visible: true }).first().waitFor();
-    const click = (name: string, scope: Page | Locator = page) =>
-      scope.getByRole('button', { name, exact: true }).click();
-    const visit = (name: string) =>
-      page.getByRole('navigation').getByRole('link', { name }).click();
     const search = (text: string) => page.getByRole('combobox', { name: 'Search' }).fill(text);
-    const weir = (...args: string[]) =>
-      runAdminCli({ WEIR_SERVER: server, WEIR_TOKEN_FILE: join(folder, 'token') }, args);
-    const audit = async () => expect(await auditPage(page)).toEqual([]);
+    const weir = (line: string) => runAdminCli(cliEnv, line.split(' '));
 
     async function signIn(token: string): Promise<void> {
-      await page.getByLabel('Admin token').fill(token);
-      await click('Sign in');
+      await submitToken(token);
       await page.getByRole('navigation').waitFor();
     }
 
@@ -160,27 +133,6 @@ describeWithChromium('support in the console', (chromiumPath) =>
     async function request(path: string, address: string): Promise<number> {
       return (await envoy.get(path, { 'x-forwarded-for': address })).status;
     }
-
-    /** Sends one descriptor, such as `{ user: 'ann' }`, to the second replica, and returns the status. */
-    async function check(
-      domain: string,
-      descriptor: Record<string, string>,
-      replica = second,
-    ): Promise<number> {
-      const entries = Object.entries(descriptor).map(([key, value]) => ({ key, value }));
-      const response = await fetch(`http://127.0.0.1:${replica.ports.http}/json`, {
-        method: 'POST',
-        body: JSON.stringify({ domain, descriptors: [{ entries }] }),
-      });
-      await response.arrayBuffer();
-      return response.status;
-    }
-
-    const awaitStatus = (path: string, address: string, expected: number) =>
-      until(
-        () => request(path, address),
-        (status) => status === expected,
-      );
 
     async function confirm(button: string, effect: string): Promise<void> {
       await dialog().getByLabel('Reason').fill('ticket 1');
@@ -200,28 +152,19 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await click('Block');
       await confirm('Block', '→ blocked');
       await see('Customer blocked');
-      await awaitStatus('/', '203.0.113.77', 429);
+      await expect.poll(() => request('/', '203.0.113.77')).toBe(429);
       expect(await request('/', '198.51.100.1')).toBe(200);
     });
 
     test('leads with the customer, even if only longer descriptors have limits', async () => {
-      expect(await check('meters', { tenant: 'hooli', meter: 'tokens' })).toBe(200);
+      expect(await second.check('meters', { tenant: 'hooli', meter: 'tokens' })).toBe(200);
       await search('hooli');
       await option('tenant=hooli,meter=tokens').waitFor();
       await page.keyboard.press('Enter');
       await page.getByRole('heading', { name: 'tenant=hooli', exact: true }).waitFor();
       await see('tokens allows 1/year, and the quota is exhausted');
       expect(await page.getByText('No counters').count()).toBe(0);
-      await weir(
-        'customer',
-        'set',
-        'meters',
-        'tenant=hooli',
-        '--limit',
-        'tokens=4',
-        '--reason',
-        'test',
-      );
+      await weir('customer set meters tenant=hooli --limit tokens=4 --reason test');
       await page.goto(`http://${server}/#/customers?domain=meters`);
       await see('tokens: 1 of 4/year', row('tenant=hooli'));
     });
@@ -251,7 +194,7 @@ describeWithChromium('support in the console', (chromiumPath) =>
     test('finds and lifts lockouts, unless the token is read-only', async () => {
       for (const status of [200, 200, 429]) {
         expect(await request('/login', '192.0.2.7')).toBe(status);
-        expect(await check('basic', { user: EVIL })).toBe(status);
+        expect(await second.check('basic', { user: EVIL })).toBe(status);
       }
       await click('Sign out');
       await signIn(READ_TOKEN);
@@ -265,7 +208,7 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await click('Lift', row(EVIL_SHOWN));
       await confirm('Lift lockout', 'the lockout ends');
       await row(EVIL_SHOWN).waitFor({ state: 'detached' });
-      expect(await check('basic', { user: EVIL })).toBe(200);
+      expect(await second.check('basic', { user: EVIL })).toBe(200);
       await click('Dismiss');
       await search('192.0.2.7');
       await option('Locked out').click();
@@ -273,13 +216,13 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await click('Lift lockout');
       await confirm('Lift lockout', 'is reset');
       expect(await request('/login', '192.0.2.7')).toBe(200);
-      expect(await weir('lockout', 'list', 'basic')).toEqual([0, 'no lockouts']);
+      expect(await weir('lockout list basic')).toEqual([0, 'no lockouts']);
       await click('Dismiss');
     });
 
     test("exports last period's usage exactly as the CLI does, and never a part of it", async () => {
       for (const customer of ['acme', 'acme', 'acme', EVIL, '=1+1'])
-        await check('plans', { customer });
+        await second.check('plans', { customer });
       const client = new Redis(redis.port);
       onTestFinished(() => client.disconnect());
       const keys = await until(
@@ -310,10 +253,8 @@ describeWithChromium('support in the console', (chromiumPath) =>
       const command = (await page.locator('pre').textContent())?.split(' ').slice(1) ?? [];
       let expected = '';
       const write = (text: string) => Promise.resolve(void (expected += text));
-      await runCli(command, {
-        env: { WEIR_SERVER: server, WEIR_TOKEN_FILE: join(folder, 'token') },
-        user: 'ann',
-        terminal: NO_TERMINAL,
+      await weirAsync(command, {
+        env: cliEnv,
         output: { write, print: () => {}, printError: () => {} },
       });
       expect(expected).toMatch(/,'=1\+1\n/);
@@ -332,7 +273,7 @@ describeWithChromium('support in the console', (chromiumPath) =>
 
     test('shows what other values of a shadow limit would reject, on all replicas', async () => {
       for (const [index, team] of ['a', 'b', 'b', 'c', 'c', 'c', 'c', 'd'].entries())
-        await check('plans', { team }, index % 2 === 0 ? first : second);
+        await (index % 2 === 0 ? first : second).check('plans', { team });
       await page.goto(`http://${server}/#/limits?domain=plans`);
       // Each replica reports on its own schedule, so wait for the last request of each.
       await see('4 clients');
@@ -350,8 +291,8 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await page.mouse.move(0, 0);
       await until(
         async () => {
-          await check('plans', { customer: 'acme' });
-          await check('plans', { team: 'c' });
+          await second.check('plans', { customer: 'acme' });
+          await second.check('plans', { team: 'c' });
           return row('team=c').count();
         },
         (count) => count > 1,
@@ -360,10 +301,10 @@ describeWithChromium('support in the console', (chromiumPath) =>
     });
 
     test('finds the cause of a 429 after the window has reset', async () => {
-      await check('bursts', { account: 'globex', path: EVIL });
+      await second.check('bursts', { account: 'globex', path: EVIL });
       let rejected = 0;
       while (rejected < 60)
-        if ((await check('bursts', { account: 'globex' })) === 429) rejected += 1;
+        if ((await second.check('bursts', { account: 'globex' })) === 429) rejected += 1;
       await search('globex');
       await option('account=globex').first().click();
       await see('Allowed now, but rejected recently');

@@ -3,9 +3,7 @@
  * run in order. The console is served by the first replica, and traffic goes to the second.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { fromBinary } from '@bufbuild/protobuf';
 import type { Browser, Locator, Page } from 'playwright-core';
@@ -18,17 +16,20 @@ import { openSharedRedis } from '../../src/service/stores/shared-redis.ts';
 import type { RedisSettings } from '../../src/settings/settings.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { Child, EVENT_MS_MAX, until } from '../support/child.ts';
-import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
-import { freePort } from '../support/free-ports.ts';
+import { openPage } from '../support/console-page.ts';
 import { describeWithChromium } from '../support/programs.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
-import { type Service, startService } from '../support/service.ts';
+import type { Service } from '../support/service.ts';
 import { parseTestSettings } from '../support/settings.ts';
+import {
+  CHANGE_TOKEN,
+  createActions,
+  EVIL,
+  EVIL_SHOWN,
+  READ_TOKEN,
+  startConsole,
+} from './console-fixture.ts';
 
-/** Would change the title as HTML, reverse the following text, or end a shell's quotes. */
-const EVIL = `<img src=x onerror=document.title='evil'>\u202egnp`;
-const EVIL_SHOWN = EVIL.replace('\u202e', '\\u202e');
-const [CHANGE_TOKEN, READ_TOKEN] = ['change-token-0123456789', 'read-token-0123456789'];
 const FILES = {
   'api.yaml': `domain: api
 customer_key: customer
@@ -60,7 +61,7 @@ async function storePastRequests(redisPort: number): Promise<void> {
 }
 
 describeWithChromium('the console', (executablePath) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-console-'));
+  const resources = new AsyncDisposableStack();
   let browser: Browser;
   let page: Page;
   let problems: string[];
@@ -68,39 +69,22 @@ describeWithChromium('the console', (executablePath) => {
   let first: Service;
   let second: Service;
   let server: string;
+  let cliEnv: Record<string, string>;
 
   beforeAll(async () => {
-    writeFileSync(join(folder, 'tokens'), `ann change ${CHANGE_TOKEN}\nrex read ${READ_TOKEN}\n`);
-    writeFileSync(join(folder, 'token'), CHANGE_TOKEN);
-    redis = await startRedis();
+    redis = resources.use(await startRedis());
     await storePastRequests(redis.port);
-    const adminPort = String(await freePort());
-    server = `127.0.0.1:${adminPort}`;
-    const start = (env = {}) => startService({ files: FILES, redisPort: redis.port, env });
-    [first, second, browser] = await Promise.all([
-      start({ ADMIN_PORT: adminPort, ADMIN_TOKEN_FILE: join(folder, 'tokens') }),
-      start(),
-      launchBrowser(executablePath),
-    ]);
-    ({ page, problems } = await openPage(browser));
+    const started = await startConsole(resources, executablePath, {
+      files: FILES,
+      redisPort: redis.port,
+    });
+    ({ first, second, browser, server, cliEnv, page, problems } = started);
   });
-  afterAll(async () => {
-    await browser.close();
-    await Promise.all([first, second, redis].map((each) => each[Symbol.asyncDispose]()));
-    rmSync(folder, { recursive: true });
-  });
+  afterAll(() => resources.disposeAsync());
   afterEach(() => expect(problems.splice(0)).toEqual([]));
 
-  const dialog = () => page.getByRole('dialog');
-  const row = (text: string) => page.getByRole('row').filter({ hasText: text });
-  const see = (text: string | RegExp) =>
-    page.getByText(text).filter({ visible: true }).first().waitFor();
-  const click = (name: string, scope: Page | Locator = page) =>
-    scope.getByRole('button', { name, exact: true }).click();
-  const visit = (name: string) => page.getByRole('navigation').getByRole('link', { name }).click();
-  const weir = (...args: string[]) =>
-    runAdminCli({ WEIR_SERVER: server, WEIR_TOKEN_FILE: join(folder, 'token') }, args);
-  const audit = async () => expect(await auditPage(page)).toEqual([]);
+  const { audit, click, dialog, row, see, submitToken, visit } = createActions(() => page);
+  const weir = (...args: string[]) => runAdminCli(cliEnv, args);
 
   /** Chromium logs every failed call as an error. This removes those that a test provokes. */
   function expectFailedCalls(cause: RegExp): void {
@@ -111,34 +95,14 @@ describeWithChromium('the console', (executablePath) => {
     ).toEqual([]);
   }
 
-  async function check(value: string): Promise<number> {
-    const body = JSON.stringify({
-      domain: 'api',
-      descriptors: [{ entries: [{ key: 'customer', value }] }],
-    });
-    const response = await fetch(`http://127.0.0.1:${second.ports.http}/json`, {
-      method: 'POST',
-      body,
-    });
-    await response.arrayBuffer();
-    return response.status;
-  }
-
+  const check = (customer: string) => second.check('api', { customer });
   const awaitStatus = (value: string, status: number) =>
-    until(
-      () => check(value),
-      (actual) => actual === status,
-    );
+    expect.poll(() => check(value)).toBe(status);
   const sendUntilShown = (value: string, locator: Locator) =>
     until(
       async () => (await check(value)) && locator.count(),
       (count) => count > 0,
     );
-
-  async function signIn(token: string): Promise<void> {
-    await page.getByLabel('Admin token').fill(token);
-    await click('Sign in');
-  }
 
   async function search(text: string, title: string): Promise<void> {
     await page.getByRole('combobox', { name: 'Search' }).fill(text);
@@ -174,11 +138,11 @@ describeWithChromium('the console', (executablePath) => {
 
   test('signs in, after rejecting a wrong token', async () => {
     await page.goto(`http://${server}`);
-    await signIn('not-the-right-token');
+    await submitToken('not-the-right-token');
     await see('The token is invalid');
     await audit();
     expectFailedCalls(/401/);
-    await signIn(CHANGE_TOKEN);
+    await submitToken(CHANGE_TOKEN);
     await see('Can make changes');
   });
 
@@ -301,16 +265,8 @@ describeWithChromium('the console', (executablePath) => {
 
   test('refreshes the preview of "Clear all" when overrides change', async () => {
     const setOverride = async (...args: string[]) => {
-      const [code] = await weir(
-        'override',
-        'set',
-        'api',
-        ...args,
-        '--for',
-        '1h',
-        '--reason',
-        'load test',
-      );
+      const terms = ['--for', '1h', '--reason', 'load test'];
+      const [code] = await weir('override', 'set', 'api', ...args, ...terms);
       expect(code).toBe(0);
     };
     await setOverride('customer=early', '--scale', '2');
@@ -428,7 +384,7 @@ describeWithChromium('the console', (executablePath) => {
   test('signs out, and shows a read-only token no buttons that change anything', async () => {
     await click('Sign out');
     expect(await page.evaluate('sessionStorage.length')).toBe(0);
-    await signIn(READ_TOKEN);
+    await submitToken(READ_TOKEN);
     const buttons = () => page.getByRole('main').getByRole('button').allTextContents();
     await search('acme', 'customer=acme');
     await see('Billing day');
