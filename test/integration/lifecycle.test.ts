@@ -1,4 +1,6 @@
 /** Tests startup, startup failures and shutdown. */
+
+import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
@@ -28,19 +30,16 @@ test('logs ephemeral ports, ignores SIGUSR1 and survives a closed log pipe', asy
   const waitForPort = (listener: string): Promise<string> =>
     until(
       () => new RegExp(`listener=${listener} port=(\\d+)`).exec(service.child.output)?.[1] ?? '',
-      (port) => port !== '',
+      Boolean,
     );
-  expect((await fetch(`http://127.0.0.1:${await waitForPort('HTTP')}/healthcheck`)).status).toBe(
-    200,
-  );
+  const healthUrl = `http://127.0.0.1:${await waitForPort('HTTP')}/healthcheck`;
+  expect((await fetch(healthUrl)).status).toBe(200);
   expect(await waitForPort('debug')).not.toBe('0');
   await expect.poll(() => service.child.output).toContain('weir serves');
 
   // By default, Node would start its debugger and log that.
   service.child.signal('SIGUSR1');
-  expect((await fetch(`http://127.0.0.1:${await waitForPort('HTTP')}/healthcheck`)).status).toBe(
-    200,
-  );
+  expect((await fetch(healthUrl)).status).toBe(200);
   expect(service.child.output).not.toContain('Debugger');
 
   service.child.closeLog();
@@ -66,17 +65,11 @@ test.each(LISTENERS)(
     using client = new RlsClient(service.ports.grpc, 60_000);
     const seen: (string | null)[] = [];
     client.watchHealth('ratelimit', (status) => seen.push(status));
-    await until(
-      () => seen,
-      ([first]) => first === 'SERVING',
-    );
+    await expect.poll(() => seen[0]).toBe('SERVING');
     expect(await client.health('')).toBe('SERVING');
 
     service.child.signal('SIGTERM');
-    await until(
-      () => seen,
-      ([, second]) => second !== undefined,
-    );
+    await expect.poll(() => seen[1]).toBeDefined();
     expect(seen).toEqual(['SERVING', 'NOT_SERVING']);
     expect(await client.health('')).toBe('NOT_SERVING');
     const health = await fetch(`http://127.0.0.1:${service.ports.http}/healthcheck`);
@@ -133,18 +126,28 @@ test('exits with 2 and names every invalid setting', async () => {
   }
 });
 
-test.each(['grpc', 'http', 'debug', 'metrics'] as const)(
-  'exits with 1 and names the %s port if it is in use',
-  async (name) => {
+test.each([
+  ['grpc', '1'],
+  ['grpc', '2'],
+  ['http', '1'],
+  ['debug', '1'],
+  ['metrics', '1'],
+] as const)(
+  'exits with 1 and names the %s port if it is in use, with WORKERS=%s',
+  async (name, WORKERS) => {
     const ports = await freeServicePorts();
-    const taken = createServer();
-    await new Promise<void>((resolve) => taken.listen(ports[name], '127.0.0.1', resolve));
-    await using service = await spawnService({ files: FILES, ports });
+    await using taken = createServer();
+    await once(taken.listen(ports[name], '127.0.0.1'), 'listening');
+    await using redis = WORKERS === '1' ? null : await startRedis();
+    await using service = await spawnService({
+      files: FILES,
+      ports,
+      redisPort: redis?.port,
+      env: { WORKERS },
+    });
     expect(await service.child.exited).toEqual({ code: 1, signal: null });
-    expect(service.child.output).toContain(String(ports[name]));
-    expect(service.child.output).toMatch(/in use/);
+    expect(service.child.output).toContain(`${ports[name]} is already in use`);
     expect(service.child.output).not.toMatch(/^\s+at /m);
-    await new Promise((resolve) => taken.close(resolve));
   },
 );
 

@@ -1,17 +1,15 @@
 /** Tests WORKERS=n, where several processes serve one port. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { createLimitsDirectory } from '../config/support.ts';
 import { runAdminCli, startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { H2Client } from '../support/clients/h2-client.ts';
 import { freePort } from '../support/free-ports.ts';
 import { Gate } from '../support/gate.ts';
-import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
-import { freeServicePorts, type Service, spawnService, startService } from '../support/service.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { type Service, spawnService, startService } from '../support/service.ts';
 import { expectTiming } from '../support/timing.ts';
 
 const limits = (perYear: number): string => `
@@ -135,21 +133,19 @@ test('workers balance connections and aggregate metrics, even when one is killed
 
 /** These tests share one service, so each checks only its own increments. */
 describe('several workers', () => {
-  let [redis, service]: [RedisServer?, Service?] = [];
+  const resources = new AsyncDisposableStack();
+  let service: Service;
   let adminPort = '';
-  const getService = (): Service => service as Service;
   const restarts = (cause: string): Promise<number> =>
-    getService().metric(`weir_worker_restarts_total{cause="${cause}"}`);
+    service.metric(`weir_worker_restarts_total{cause="${cause}"}`);
 
   beforeAll(async () => {
-    redis = await startRedis();
+    const redis = resources.use(await startRedis());
     adminPort = String(await freePort());
     const env = { WORKERS: '3', LOG_LEVEL: 'info', ADMIN_PORT: adminPort };
-    service = await startService({ files: FILES, redisPort: redis.port, env });
+    service = resources.use(await startService({ files: FILES, redisPort: redis.port, env }));
   });
-  afterAll(async () => {
-    for (const part of [service, redis]) await part?.[Symbol.asyncDispose]();
-  });
+  afterAll(() => resources.disposeAsync());
 
   test('use customer limits when computing an override', async () => {
     const weir = (...args: string[]) => runAdminCli({ ADMIN_PORT: adminPort }, args);
@@ -163,7 +159,7 @@ describe('several workers', () => {
   });
 
   test('apply an override of every domain', async () => {
-    const clients = await openSixCallers(getService());
+    const clients = await openSixCallers(service);
     const override = (...args: string[]) =>
       runAdminCli({ ADMIN_PORT: adminPort }, ['override', ...args, '--reason', 'test']);
     const expectLimit = async (limit: number) => {
@@ -177,40 +173,38 @@ describe('several workers', () => {
   });
 
   test('reload rules together and give a replacement the last valid rules', async () => {
-    const clients = await openSixCallers(getService());
-    const [version, loads, errors] = await Promise.all(
-      LOADS.map((name) => getService().metric(name)),
-    );
-    getService().write('shop.yaml', limits(77));
-    await expect.poll(() => getService().metric(LOADS[0])).toBe(Number(version) + 1);
+    const clients = await openSixCallers(service);
+    const [version, loads, errors] = await Promise.all(LOADS.map((name) => service.metric(name)));
+    service.write('shop.yaml', limits(77));
+    await expect.poll(() => service.metric(LOADS[0])).toBe(Number(version) + 1);
     for (const client of clients) {
       expect(await client.call(REQUEST)).toHaveProperty(LIMIT, 77);
     }
-    expect(await getService().metric(LOADS[1])).toBe(Number(loads) + 1);
+    expect(await service.metric(LOADS[1])).toBe(Number(loads) + 1);
 
-    getService().write('shop.yaml', 'domain: shop\ndescriptors: 5\n');
-    await expect.poll(() => getService().metric(LOADS[2])).toBe(Number(errors) + 1);
-    const served = workerPids(getService()).length;
-    process.kill(workerPids(getService()).at(-1) as number, 'SIGKILL');
-    await expect.poll(() => workerPids(getService()).length).toBe(served + 1);
-    await waitForHealthy(getService());
-    for (const client of await openCallers(getService().ports.grpc, 6)) {
+    service.write('shop.yaml', 'domain: shop\ndescriptors: 5\n');
+    await expect.poll(() => service.metric(LOADS[2])).toBe(Number(errors) + 1);
+    const served = workerPids(service).length;
+    process.kill(workerPids(service).at(-1) as number, 'SIGKILL');
+    await expect.poll(() => workerPids(service).length).toBe(served + 1);
+    await waitForHealthy(service);
+    for (const client of await openCallers(service.ports.grpc, 6)) {
       expect(await client.call(REQUEST)).toHaveProperty(LIMIT, 77);
     }
-    getService().write('shop.yaml', FILES['shop.yaml']);
-    await expect.poll(() => getService().metric(LOADS[1])).toBeGreaterThan(Number(loads) + 1);
+    service.write('shop.yaml', FILES['shop.yaml']);
+    await expect.poll(() => service.metric(LOADS[1])).toBeGreaterThan(Number(loads) + 1);
   });
 
   test('replace a hung worker and report unhealthy until then', async () => {
     const hung = await restarts('hung');
-    const last = workerPids(getService()).at(-1) as number;
+    const last = workerPids(service).at(-1) as number;
     process.kill(last, 'SIGSTOP');
     const health = await until(
-      () => getService().get('http', '/healthcheck'),
+      () => service.get('http', '/healthcheck'),
       (text) => text !== 'OK',
     );
     expect(health).toMatch(/^(worker \d is \w+|1 of 3 workers will be replaced)\n$/);
-    await waitForHealthy(getService());
+    await waitForHealthy(service);
     expect(isAlive(last)).toBe(false);
     expect(await restarts('hung')).toBe(hung + 1);
   });
@@ -244,9 +238,7 @@ describe('shutdown', () => {
   });
 
   test('completes calls in flight and leaves no orphans when the supervisor is killed', async () => {
-    const home = mkdtempSync(join(tmpdir(), 'weir-uds-'));
-    onTestFinished(() => rmSync(home, { recursive: true }));
-    const path = join(home, 'grpc.sock');
+    const path = join(createLimitsDirectory(), 'grpc.sock');
     const redis = await startOwnRedis();
     const gate = await Gate.open(redis.port);
     onTestFinished(() => gate[Symbol.asyncDispose]());
@@ -281,10 +273,8 @@ describe('shutdown', () => {
 
 describe('startup', () => {
   test('exits with 1 when workers crash repeatedly', async () => {
-    const home = mkdtempSync(join(tmpdir(), 'weir-crash-'));
-    onTestFinished(() => rmSync(home, { recursive: true }));
-    const script = join(home, 'crash.mjs');
-    writeFileSync(script, "if (process.argv[2] === 'worker') process.exit(7);");
+    const crash = "if (process.argv[2] === 'worker') process.exit(7);";
+    const script = join(createLimitsDirectory({ 'crash.mjs': crash }), 'crash.mjs');
     const redis = await startOwnRedis();
     const env = { WORKERS: '2', NODE_OPTIONS: `--import=${script}` };
     await using service = await spawnService({ files: FILES, redisPort: redis.port, env });
@@ -293,19 +283,6 @@ describe('startup', () => {
       /weir is exiting after a fatal error.*workers exited within 60 s/,
     );
     expect(service.child.output).toMatch(/a worker exited.*code=7/);
-  });
-
-  test('exits with 1 and names a gRPC port that is in use', async () => {
-    const ports = await freeServicePorts();
-    const taken = createServer();
-    await new Promise<void>((resolve) => taken.listen(ports.grpc, '127.0.0.1', resolve));
-    onTestFinished(() => void taken.close());
-    const redis = await startOwnRedis();
-    const env = { WORKERS: '2' };
-    await using service = await spawnService({ files: FILES, redisPort: redis.port, env, ports });
-    expect(await service.child.exited).toEqual({ code: 1, signal: null });
-    expect(service.child.output).toMatch(new RegExp(`${ports.grpc} is already in use`));
-    expect(service.child.output).not.toMatch(/^\s+at /m);
   });
 
   test('exits with 1 and names a file that the workers cannot read', async () => {
