@@ -1,7 +1,6 @@
 /** Checks the dashboard panels, and that Grafana and Kubernetes accept the shipped files. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { Ajv } from 'ajv';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -10,10 +9,11 @@ import { LIMITS } from '../../scripts/dashboards/limits.ts';
 import { OVERVIEW } from '../../scripts/dashboards/overview.ts';
 import type { Panel } from '../../scripts/dashboards/panel.ts';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
-import { listPanelQueries, listSelectors } from '../integration/monitoring/queries.ts';
+import { listPanelQueries, listRuleQueries } from '../integration/monitoring/queries.ts';
 import { PROVIDERS, SOURCES } from './grafana-schemas.ts';
+import { MONITORING, readDashboards } from './shipped.ts';
 
-const GRAFANA = fileURLToPath(new URL('../../monitoring/grafana/', import.meta.url));
+const GRAFANA = join(MONITORING, 'grafana');
 const DASHBOARDS = [OVERVIEW, LIMITS, INTERNALS];
 const COLUMNS = 24;
 /** The API server's limit on annotations, where `kubectl apply` stores a copy of the object. */
@@ -28,9 +28,7 @@ interface ShippedPanel {
   readonly panels?: readonly ShippedPanel[];
 }
 
-const files = readdirSync(join(GRAFANA, 'dashboards')).map((file) =>
-  readFileSync(join(GRAFANA, 'dashboards', file), 'utf8'),
-);
+const files = readDashboards();
 const panels = DASHBOARDS.flatMap(({ title, rows }) =>
   rows.flatMap((row) => row.panels.map((panel) => ({ name: `${title}: ${panel.title}`, panel }))),
 );
@@ -78,22 +76,22 @@ test('panel IDs are unique within a dashboard', () => {
   }
 });
 
-test('every Weir metric and label that a panel queries exists', () => {
-  const known = new Map(
-    WEIR_METRICS.map(({ name, labels }) => [name as string, labels as readonly string[]]),
+test.each([
+  ['panel', listPanelQueries('1m'), 30],
+  ['rule', listRuleQueries(), 10],
+])('every Weir metric and label that a %s queries exists', (_, queries, selectorsMin) => {
+  const known = new Map<string, readonly string[]>(
+    WEIR_METRICS.map(({ name, labels }) => [name, labels]),
   );
-  const selectors = listSelectors(listPanelQueries('1m')).filter((text) =>
-    /^weir_(?!slo:)/.test(text),
-  );
-  expect(selectors.length).toBeGreaterThan(30);
-  const unknown = selectors.filter((selector) => {
+  const text = queries.map(({ expression }) => expression).join('\n');
+  const selectors = new Set(text.match(/\bweir_(?!slo:)\w+(?:\{[^}]*\})?/g));
+  expect(selectors.size).toBeGreaterThan(selectorsMin);
+  const unknown = [...selectors].filter((selector) => {
     const [name = ''] = selector.split('{', 1);
     const labels = known.get(name) ?? known.get(name.replace(/_(?:bucket|count|sum)$/, ''));
-    const queried = [...selector.matchAll(/(\w+)[!=]~?"/g)].map(([, label]) => label as string);
-    return (
-      !queried.every((label) => ['job', 'instance', 'le', ...(labels ?? [])].includes(label)) ||
-      labels === undefined
-    );
+    const allowed = ['job', 'instance', 'le', ...(labels ?? [])];
+    const queried = selector.match(/\w+(?=[!=])/g) ?? [];
+    return labels === undefined || !queried.every((label) => allowed.includes(label));
   });
   expect(unknown).toEqual([]);
 });

@@ -2,8 +2,8 @@
  * Option combinations that Grafana accepts but ignores or misrenders. Each comment names the function in Grafana's source
  * that the rule comes from.
  */
-import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { readDashboards } from './shipped.ts';
 
 interface FieldConfig {
   readonly unit?: string;
@@ -46,10 +46,7 @@ interface Dashboard {
   readonly annotations: { readonly list: readonly { readonly expr: string }[] };
 }
 
-const DIRECTORY = new URL('../../monitoring/grafana/dashboards/', import.meta.url);
-const dashboards = readdirSync(DIRECTORY).map(
-  (file) => JSON.parse(readFileSync(new URL(file, DIRECTORY), 'utf8')) as Dashboard,
-);
+const dashboards = readDashboards().map((text) => JSON.parse(text) as Dashboard);
 const panels = dashboards.flatMap((dashboard) =>
   dashboard.panels.flatMap((panel) => (panel.type === 'row' ? (panel.panels ?? []) : [panel])),
 );

@@ -1,12 +1,11 @@
-/** Validates the Prometheus and Alertmanager files, and checks that they query existing metrics. */
+/** Validates the Prometheus and Alertmanager files. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
 import { describeWithAlertmanager, describeWithPrometheus } from '../support/programs.ts';
-import { MONITORING, readAlerts, readRules } from './shipped.ts';
+import { MONITORING, readAlerts } from './shipped.ts';
 
 const RULE_TESTS = ['weir.rules.test.yml', 'weir.rules.days.test.yml'];
 
@@ -62,25 +61,6 @@ test('tickets that may resolve before morning are also sent at night', () => {
     matchers.filter((matcher) => matcher.startsWith('alertname')),
   );
   expect(shortLived.filter((alert) => !named.includes(alert))).toEqual([]);
-});
-
-test('every Weir metric and label that a rule queries exists', () => {
-  const known = new Map<string, readonly string[]>(
-    WEIR_METRICS.map(({ name, labels }) => [name, labels]),
-  );
-  const problems: string[] = [];
-  for (const { alert, record, expr } of readRules().groups.flatMap(({ rules }) => rules)) {
-    for (const [, name = '', selector = ''] of expr.matchAll(/\b(weir_[a-z_]+)(?:\{([^}]*)\})?/g)) {
-      if (name.startsWith('weir_slo')) continue;
-      const labels = known.get(name.replace(/_(?:bucket|count|sum)$/, '')) ?? known.get(name);
-      const queried = [...selector.matchAll(/(\w+)[!=]/g)].map(([, label]) => label as string);
-      const allowed = ['job', 'instance', 'le', ...(labels ?? [])];
-      if (labels === undefined || !queried.every((label) => allowed.includes(label))) {
-        problems.push(`${alert ?? record}: ${name}{${selector}}`);
-      }
-    }
-  }
-  expect(problems).toEqual([]);
 });
 
 test('each alert has a test case in which it fires', () => {

@@ -84,7 +84,7 @@ test('the metrics named in the text exist', () => {
 });
 
 test('the panels named in the text exist', () => {
-  const dashboards = readDashboards();
+  const dashboards = readDashboards().join('');
   const named = [...runbooks.values()].flatMap((text) =>
     [...text.matchAll(/(?<!\*)\*([A-Z][^*]+)\*(?!\*)/g)].map(([, name = '']) => name),
   );

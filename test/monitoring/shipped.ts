@@ -47,12 +47,10 @@ export function readRunbooks(): Map<string, string> {
   );
 }
 
-/** Returns the concatenated JSON of all dashboards. */
-export function readDashboards(): string {
+/** Returns the JSON text of each dashboard. */
+export function readDashboards(): string[] {
   const folder = join(MONITORING, 'grafana/dashboards');
-  return readdirSync(folder)
-    .map((file) => readFileSync(join(folder, file), 'utf8'))
-    .join('');
+  return readdirSync(folder).map((file) => readFileSync(join(folder, file), 'utf8'));
 }
 
 /** Returns the distinct runbook anchors that each file in monitoring/ links to. */

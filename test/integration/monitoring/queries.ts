@@ -1,8 +1,5 @@
 /** Extracts the PromQL queries from the shipped dashboards and rules. */
-import { readdirSync, readFileSync } from 'node:fs';
-import { MONITORING, readRules } from '../../monitoring/shipped.ts';
-
-const DASHBOARDS = `${MONITORING}/grafana/dashboards/`;
+import { readDashboards, readRules } from '../../monitoring/shipped.ts';
 
 /** The dashboard fields that contain queries. */
 interface Panel {
@@ -32,9 +29,7 @@ export interface Query {
 }
 
 export function readBoards(): Board[] {
-  return readdirSync(DASHBOARDS).map(
-    (file) => JSON.parse(readFileSync(DASHBOARDS + file, 'utf8')) as Board,
-  );
+  return readDashboards().map((text) => JSON.parse(text) as Board);
 }
 
 /** Returns the panel queries for the job `weir`, with variables set to All and rates over `range`. */
