@@ -1,16 +1,15 @@
 /** Tests access control on the ports of a running service, and how rejections are reported. */
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { request as ask } from 'node:https';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { credentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
+import { createLimitsDirectory } from '../config/support.ts';
 import { RawClient } from '../protocol/grpc-js/raw-client.ts';
 import { until } from '../support/child.ts';
+import { PEMS } from '../support/docs/certificates.ts';
 import { isListening, type Service, spawnService, startService } from '../support/service.ts';
 
-const PEMS = fileURLToPath(new URL('../protocol/tls/', import.meta.url));
 const pem = (name: string): Buffer => readFileSync(`${PEMS}${name}.pem`);
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 const BODY = '{"domain":"shop","descriptors":[{"entries":[{"key":"user","value":"ann"}]}]}';
@@ -21,11 +20,10 @@ const FILES = {
 
 /** Certificate files that a test can replace while the service runs. */
 class CertificateFiles {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'weir-access-'));
+  readonly #folder = createLimitsDirectory();
 
   constructor(names: Readonly<Record<string, string>>) {
     for (const [to, from] of Object.entries(names)) this.put(to, from);
-    onTestFinished(() => rmSync(this.#folder, { recursive: true }));
   }
 
   path(name: string): string {
@@ -83,11 +81,8 @@ function requestStatus(
 }
 
 async function waitForLogLine(service: Service, text: string): Promise<string> {
-  const lines = await until(
-    () => service.child.output.split('\n').filter((line) => line.includes(text)),
-    (found) => found.length > 0,
-  );
-  return lines[0] as string;
+  const find = () => service.child.output.split('\n').find((line) => line.includes(text)) ?? '';
+  return await until(find, Boolean);
 }
 
 test('warns when gRPC requires client certificates but /json is open', async () => {
@@ -151,12 +146,7 @@ test('reports an expired server certificate at startup and on reload', async () 
   expect(await end(first)).toBeLessThan(Date.now() / 1000);
   const files = new CertificateFiles(SERVER_FILES);
   await using second = await startService({ env: files.env });
-  expect(
-    await until(
-      () => end(second),
-      (timestamp) => timestamp > 0,
-    ),
-  ).toBeGreaterThan(Date.now() / 1000);
+  expect(await until(() => end(second), Boolean)).toBeGreaterThan(Date.now() / 1000);
   files.put('key', 'renewed/ended.key');
   files.put('cert', 'renewed/ended');
   await waitForLogLine(second, 'a certificate has expired');

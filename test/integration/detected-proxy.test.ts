@@ -45,10 +45,8 @@ async function expectProxyBehavior(a: Replica, b: Replica): Promise<void> {
 function defineTests(startProxy: StartProxy): void {
   test('customer commands are refused, the status is healthy, and counts are shared', async () => {
     const redisPort = await startShards(startProxy);
-    const [a, b] = [
-      await startAdminReplica({ files, redisPort }),
-      await startAdminReplica({ files, redisPort }),
-    ];
+    const options = { files, redisPort };
+    const [a, b] = [await startAdminReplica(options), await startAdminReplica(options)];
     await expectProxyBehavior(a, b);
     const statuses: number[] = [];
     for (let turn = 0; turn < 12; turn++)
@@ -60,10 +58,8 @@ function defineTests(startProxy: StartProxy): void {
 
   test('a proxy that is unavailable at startup is detected later', async () => {
     const [proxyPort, redisPort] = [await startShards(startProxy), await freePort()];
-    const [a, b] = [
-      await startAdminReplica({ files, redisPort }),
-      await startAdminReplica({ files, redisPort }),
-    ];
+    const options = { files, redisPort };
+    const [a, b] = [await startAdminReplica(options), await startAdminReplica(options)];
     const relay = createServer((socket) => {
       const upstream = connect(proxyPort, '127.0.0.1');
       for (const [from, to] of [
@@ -75,10 +71,7 @@ function defineTests(startProxy: StartProxy): void {
     onTestFinished(() => void relay.close());
     await once(relay.listen(redisPort, '127.0.0.1'), 'listening');
     for (const { weir } of [a, b])
-      await until(
-        () => weir('customer', 'list', 'shop'),
-        (lines) => lines.join().includes('no proxy'),
-      );
+      await expect.poll(() => weir('customer', 'list', 'shop')).toEqual(REFUSAL);
     await expectProxyBehavior(a, b);
     expect(await a.metrics()).not.toMatch(/^weir_replication_problem.* 1$/m);
     // Detection closed the usage recorder, so a credit lowers only the counter.

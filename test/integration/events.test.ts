@@ -3,10 +3,10 @@ import { hostname } from 'node:os';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import type { RecordedEvent } from '../../src/core/events/event.ts';
+import { startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
-import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { type BaseService, type ServiceOptions, startService } from '../support/service.ts';
 import { expectFasterThan } from '../support/timing.ts';
 import { readStoredEvents } from '../telemetry/events/fixture.ts';
@@ -22,8 +22,7 @@ async function startFixture<S extends BaseService>(
   start: (options: ServiceOptions) => Promise<S>,
   env: ServiceOptions['env'] = {},
 ) {
-  const server = await startRedis();
-  onTestFinished(() => server.stop().then(() => undefined));
+  const server = await startOwnRedis();
   const redis = new Redis(server.port, { retryStrategy: () => 50 });
   redis.on('error', () => {});
   onTestFinished(() => redis.disconnect());
@@ -91,11 +90,6 @@ test('records lifecycle, rule and over-limit events', async () => {
 const isClosed = async (service: BaseService): Promise<boolean> =>
   (await service.metricSum('weir_breaker_closed', 'class="check"')) === 1;
 
-async function thawRedis(server: RedisServer, service: BaseService): Promise<void> {
-  server.thaw();
-  await until(() => isClosed(service), Boolean);
-}
-
 test('keeps responding and queues events while Redis hangs', async () => {
   const { server, redis, service } = await startFixture(startInProcessService, {
     REDIS_TIMEOUT: '100ms',
@@ -109,11 +103,11 @@ test('keeps responding and queues events while Redis hangs', async () => {
   expectFasterThan(performance.now() - startedAt, 10_000);
   await expect.poll(() => isClosed(service)).toBe(false);
   expect(await service.metric('weir_events_queued{kind="audit"}')).toBeGreaterThan(0);
-  await until(
-    () => service.metric('weir_events_lag_seconds{kind="audit"}'),
-    (lag) => lag > 0.2,
-  );
-  await thawRedis(server, service);
+  await expect
+    .poll(() => service.metric('weir_events_lag_seconds{kind="audit"}'))
+    .toBeGreaterThan(0.2);
+  server.thaw();
+  await until(() => isClosed(service), Boolean);
   const events = await waitForEvents(redis, has('breaker-closed'));
   const [opened, closed] = ['breaker-opened', 'breaker-closed'].map((name) =>
     events.find((event) => event.name === name),

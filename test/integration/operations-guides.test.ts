@@ -1,12 +1,11 @@
 /** Runs or validates the examples in the guides on high availability, security, Redis and global quotas. */
 import { exec } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { SETTINGS_TABLE } from '../../src/settings/table.ts';
+import { createLimitsDirectory } from '../config/support.ts';
 import { startAdminReplica } from '../support/admin-replica.ts';
 import { parseAssignments, readCodeBlock } from '../support/docs/code-blocks.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
@@ -39,11 +38,11 @@ test('the Kubernetes probes succeed on the default HTTP port', async () => {
 });
 
 test('the CLI and curl authenticate with a token from the example token file', async () => {
-  const cwd = mkdtempSync(join(tmpdir(), 'weir-tokens-'));
-  onTestFinished(() => rmSync(cwd, { recursive: true }));
   const tokens = readCodeBlock('guides/security.md', ' change ');
-  writeFileSync(join(cwd, 'tokens'), tokens);
-  writeFileSync(join(cwd, 'ann.token'), /^ann +change +(\S+)/.exec(tokens)?.[1] ?? '');
+  const cwd = createLimitsDirectory({
+    tokens,
+    'ann.token': /^ann +change +(\S+)/.exec(tokens)?.[1] ?? '',
+  });
   const replica = await startAdminReplica({
     files: FILES,
     env: { ADMIN_TOKEN_FILE: join(cwd, 'tokens') },

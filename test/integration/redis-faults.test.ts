@@ -53,15 +53,11 @@ async function waitForRecovery(service: Service): Promise<void> {
 }
 
 /** Waits until this many hits are replayed or confirmed. */
-function waitForReplay(service: Service, hits: number): Promise<number> {
-  const metrics = ['replayed', 'confirmed'].map((how) => `weir_local_hits_${how}_total`);
-  return until(
-    async () => {
-      const values = await Promise.all(metrics.map((metric) => service.metric(metric)));
-      return values.reduce((sum, value) => sum + value, 0);
-    },
-    (value) => value >= hits,
-  );
+async function waitForReplay(service: Service, hits: number): Promise<void> {
+  const count = (how: string) => service.metric(`weir_local_hits_${how}_total`);
+  await expect
+    .poll(async () => (await count('replayed')) + (await count('confirmed')))
+    .toBeGreaterThanOrEqual(hits);
 }
 
 test('returns no errors while Redis is down and replays the allowed hits', async () => {
@@ -128,21 +124,17 @@ test('responds within the deadline while Redis hangs and uses it again afterward
 });
 
 test.each([
-  ['open', { code: 'OK', degraded: 'unavailable' }],
-  ['closed', { code: 'OVER_LIMIT', degraded: 'unavailable' }],
-] as const)('STORE_FAILURE_MODE=%s', async (mode, expected) => {
+  ['open', 'OK'],
+  ['closed', 'OVER_LIMIT'],
+])('STORE_FAILURE_MODE=%s', async (mode, code) => {
   const redis = await startRedis();
   const env = { ...ENV, STORE_FAILURE_MODE: mode };
   await using service = await startInProcessService({ files: FILES, redisPort: redis.port, env });
   using client = new RlsClient(service.ports.grpc);
   await redis.kill();
-  await until(
-    () => check(client),
-    ({ degraded }) => degraded !== null,
-  );
-  const answer = await check(client);
-  expect(answer.code).toBe(expected.code);
-  expect(answer.degraded).not.toBeNull();
+  const degraded = expect.any(String);
+  await expect.poll(() => check(client)).toMatchObject({ degraded });
+  expect(await check(client)).toMatchObject({ code, degraded });
 });
 
 test('STORE_FAILURE_MODE=error fails the call with UNAVAILABLE, for Envoy to decide', async () => {

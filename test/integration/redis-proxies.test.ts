@@ -1,13 +1,12 @@
 /** Checks that replicas share counters behind a sharding Redis proxy. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../config/support.ts';
+import { startOwnRedis } from '../support/admin-replica.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
 import { describeWithEnvoy, describeWithTwemproxy } from '../support/programs.ts';
 import { startEnvoyProxy, Twemproxy } from '../support/redis/redis-proxies.ts';
-import { startRedis } from '../support/redis/redis-server.ts';
 import { type BaseService, type ServiceOptions, startService } from '../support/service.ts';
 
 const LIMIT = 10;
@@ -52,33 +51,30 @@ async function countAllowed(services: readonly BaseService[], times: number): Pr
   return all;
 }
 
+async function startShards(): Promise<number[]> {
+  const servers = await Promise.all(Array.from({ length: SERVERS }, () => startOwnRedis()));
+  return servers.map(({ port }) => port);
+}
+
 function repeatPerUser(count: number): number[] {
   return USERS.map(() => count);
 }
 
 describeWithEnvoy('behind redis_proxy of Envoy', (program) => {
   test('shares one limit across three services while one restarts repeatedly', async () => {
-    const servers = await Promise.all(Array.from({ length: SERVERS }, () => startRedis()));
-    await using proxy = await startEnvoyProxy(
-      program,
-      servers.map(({ port }) => port),
-    );
+    await using proxy = await startEnvoyProxy(program, await startShards());
     const env = { REDIS_URL: `127.0.0.1:${proxy.port}`, REDIS_TYPE: 'PROXY' };
     await using one = await startService(buildOptions(env));
     await using two = await startInProcessService(buildOptions(env));
     let sum = repeatPerUser(0);
-    const check = async (services: readonly BaseService[]): Promise<void> => {
-      const allowed = await countAllowed(services, services.length);
-      sum = sum.map((count, user) => count + (allowed[user] as number));
-    };
     for (let start = 0; start <= RESTARTS; start += 1) {
       await using three = await startInProcessService(buildOptions(env));
-      await check([one, two, three]);
+      const allowed = await countAllowed([one, two, three], 3);
+      sum = sum.map((count, user) => count + (allowed[user] as number));
     }
     expect(sum).toEqual(repeatPerUser(LIMIT));
     expect(await one.metricSum('weir_degraded_charges_total')).toBe(0);
     expect(await one.metricSum('weir_breaker_closed')).toBe(3);
-    await Promise.all(servers.map((server) => server.kill()));
   });
 });
 
@@ -89,31 +85,22 @@ describeWithTwemproxy('behind twemproxy', (program) => {
   ])(
     'counts through a Unix socket without REDIS_TYPE, as envoyproxy/ratelimit does: %s',
     async (_, format) => {
-      const servers = await Promise.all(Array.from({ length: SERVERS }, () => startRedis()));
-      const directory = mkdtempSync(join(tmpdir(), 'weir-socket-'));
-      const socketPath = join(directory, 'ratelimit.sock');
-      const ports = servers.map(({ port }) => port);
-      await using proxy = await Twemproxy.start(program, ports, { socketPath });
+      const socketPath = join(createLimitsDirectory(), 'ratelimit.sock');
+      await using proxy = await Twemproxy.start(program, await startShards(), { socketPath });
       const env = {
         REDIS_SOCKET_TYPE: 'unix',
         REDIS_URL: socketPath,
         LOG_LEVEL: 'info',
         ...format,
       };
-      const logged = await startService(buildOptions(env));
-      const others = [
-        startInProcessService(buildOptions(env)),
-        startInProcessService(buildOptions(env)),
-      ];
-      const services = [logged, ...(await Promise.all(others))];
-      expect(await countAllowed(services, LIMIT + 5)).toEqual(repeatPerUser(LIMIT));
+      await using logged = await startService(buildOptions(env));
+      await using two = await startInProcessService(buildOptions(env));
+      await using three = await startInProcessService(buildOptions(env));
+      expect(await countAllowed([logged, two, three], LIMIT + 5)).toEqual(repeatPerUser(LIMIT));
       expect(logged.child.output).toContain(
         'redis proxy detected: several servers share this address',
       );
       expect(proxy.port).toBe(0);
-      await Promise.all(services.map((service) => service[Symbol.asyncDispose]()));
-      await Promise.all(servers.map((server) => server.kill()));
-      rmSync(directory, { recursive: true });
     },
   );
 });

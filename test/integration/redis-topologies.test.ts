@@ -1,9 +1,8 @@
 /** Runs the service on each Redis topology. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../config/support.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
@@ -39,13 +38,11 @@ async function collectCodes(service: Service, user: string, times: number): Prom
 const THREE_PASS = ['OK', 'OK', 'OK', 'OVER_LIMIT'];
 
 test('counts through a Unix socket', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'weir-socket-'));
-  const path = join(directory, 'redis.sock');
+  const path = join(createLimitsDirectory(), 'redis.sock');
   await using redis = await startRedis({ args: ['--unixsocket', path] });
   await using service = await startWithRedis({ REDIS_SOCKET_TYPE: 'unix', REDIS_URL: path });
   expect(await collectCodes(service, 'ann', 4)).toEqual(THREE_PASS);
   expect(redis.pid).toBeGreaterThan(0);
-  rmSync(directory, { recursive: true });
 });
 
 test('finds the primary through Sentinel URLs with a password', async () => {

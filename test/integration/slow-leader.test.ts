@@ -1,8 +1,7 @@
 /** Tests leased limits when the leader's disk takes 300 ms per entry, which is longer than a request waits. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../config/support.ts';
 import { brokenBy } from '../faults/quota/broken-by.ts';
 import { EVENT_MS_MAX, until } from '../support/child.ts';
 import { spawnService } from '../support/service.ts';
@@ -28,10 +27,12 @@ test.each([
   ['local', 200],
   ['closed', 429],
 ])('applies failure mode %s to the first requests of unused limits: %s', async (mode, code) => {
-  const directory = mkdtempSync(join(tmpdir(), 'weir-slow-'));
   await using service = await spawnService({
     files: { 'shop.yaml': file(mode) },
-    env: { QUOTA_DATA_DIR: join(directory, 'quota'), ...brokenBy('a disk takes long') },
+    env: {
+      QUOTA_DATA_DIR: join(createLimitsDirectory(), 'quota'),
+      ...brokenBy('a disk takes long'),
+    },
   });
   await service.child.ready(async () => service.child.output.includes('weir serves'));
   const check = (tenant: string): Promise<number> => service.check('shop', { tenant });
@@ -47,6 +48,4 @@ test.each([
     const paid = /^weir_quota_local_hits_total\{outcome="paid"\} 30$/m;
     await until(metrics, (text) => paid.test(text), EVENT_MS_MAX, POLL_MS);
   }
-  await service.child.stop('SIGKILL');
-  rmSync(directory, { recursive: true, force: true });
 });

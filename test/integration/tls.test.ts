@@ -1,12 +1,11 @@
 /** The gRPC port with TLS, over both listeners. */
 import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { credentials, status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
 import { RawClient } from '../protocol/grpc-js/raw-client.ts';
+import { PEMS } from '../support/docs/certificates.ts';
 import { startService } from '../support/service.ts';
 
-const PEMS = fileURLToPath(new URL('../protocol/tls/', import.meta.url));
 const TLS = {
   GRPC_SERVER_USE_TLS: 'true',
   GRPC_SERVER_TLS_CERT: `${PEMS}server.pem`,
