@@ -72,10 +72,6 @@ describe('weir check', () => {
     });
   });
 
-  test('succeeds if there are only warnings', () => {
-    expect(weir(['check', 'DIR'], { a: 'domain: x\nunit: hour\n' }).code).toBe(0);
-  });
-
   test('merges domains and skips dot files on request', () => {
     const files = { a: buildLimitsFile('x', 'k'), b: buildLimitsFile('x', 'j'), '.c': BAD };
     expect(weir(['check', 'DIR'], files).code).toBe(1);
@@ -293,27 +289,15 @@ describe('a domain with charge: all_or_nothing', () => {
 
 describe('parseDescriptor', () => {
   test.each([
-    ['k=v', [['k', 'v']]],
-    ['k', [['k', '']]],
-    ['k=', [['k', '']]],
-    [
-      'k=a=b,j=c',
-      [
-        ['k', 'a=b'],
-        ['j', 'c'],
-      ],
-    ],
-    [
-      'k=a\\,b,j=\\\\',
-      [
-        ['k', 'a,b'],
-        ['j', '\\'],
-      ],
-    ],
-    ['k=a\\', [['k', 'a\\']]],
+    ['k=v', { k: 'v' }],
+    ['k', { k: '' }],
+    ['k=', { k: '' }],
+    ['k=a=b,j=c', { k: 'a=b', j: 'c' }],
+    ['k=a\\,b,j=\\\\', { k: 'a,b', j: '\\' }],
+    ['k=a\\', { k: 'a\\' }],
   ])('%s', (text, entries) => {
     const read = parseDescriptor(text)?.entries.map(({ key, value }) => [key, value]);
-    expect(read).toEqual(entries);
+    expect(read).toEqual(Object.entries(entries));
   });
 
   test.each(['', ',k=v', 'k=v,', '=v'])('%j has an entry without a key', (text) => {

@@ -1,16 +1,13 @@
 /** `weir health`: the image's HEALTHCHECK, which runs with the service's environment. */
-import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { until } from '../support/child.ts';
+import { PEMS } from '../support/docs/certificates.ts';
 import { freeServicePorts, spawnService } from '../support/service.ts';
 import { weir, weirAsync } from './run-weir.ts';
 
-const pem = (name: string) =>
-  fileURLToPath(new URL(`../protocol/tls/${name}.pem`, import.meta.url));
 const TLS = {
   HTTP_SERVER_USE_TLS: 'true',
-  GRPC_SERVER_TLS_CERT: pem('server'),
-  GRPC_SERVER_TLS_KEY: pem('server.key'),
+  GRPC_SERVER_TLS_CERT: `${PEMS}server.pem`,
+  GRPC_SERVER_TLS_KEY: `${PEMS}server.key.pem`,
 };
 
 const health = (env: Readonly<Record<string, string>>) => weirAsync(['health'], { env });
@@ -22,10 +19,7 @@ test.each([
   const ports = await freeServicePorts();
   await using service = await spawnService({ ports, env: own });
   const env = { ...own, PORT: String(ports.http) };
-  await until(
-    () => health(env),
-    ({ code }) => code === 0,
-  );
+  await expect.poll(() => health(env)).toMatchObject({ code: 0 });
   await service.stop();
   const { code, errors } = await health(env);
   expect([code, errors]).toEqual([1, [expect.stringContaining(`port ${ports.http}: `)]]);

@@ -1,8 +1,6 @@
 /** The CLI against another release, whose responses lack fields or have additional ones. */
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { startHttpServer } from '../integration/http-server.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { NO_TERMINAL } from '../support/terminal.ts';
 
@@ -23,13 +21,11 @@ const RESPONSES: Readonly<Record<string, object>> = {
 };
 
 async function startServer(responses = RESPONSES): Promise<string> {
-  const server = createServer((request, response) => {
+  const { address } = await startHttpServer((request, response) => {
     const method = request.url?.split('/').at(-1) ?? '';
     response.end(JSON.stringify(responses[method] ?? {}));
-  }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  onTestFinished(() => void server.close());
-  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  });
+  return address;
 }
 
 test('shows the fields that are present', async () => {

@@ -1,9 +1,7 @@
 /** The API requests that `weir override` builds from its arguments, and the arguments that admin commands reject. */
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { startHttpServer } from '../integration/http-server.ts';
 import { weirAsync } from './run-weir.ts';
 
 const REASON = ['--reason', 'ticket'];
@@ -11,7 +9,7 @@ const REASON = ['--reason', 'ticket'];
 /** Runs `weir override` against a server that records the request. */
 async function recordRequest(args: readonly string[], env = {}) {
   const requests: object[] = [];
-  const server = createServer((request, response) => {
+  const { address } = await startHttpServer((request, response) => {
     void json(request).then((body) => {
       requests.push({
         method: request.url?.split('/').at(-1),
@@ -20,10 +18,7 @@ async function recordRequest(args: readonly string[], env = {}) {
       });
       return response.end('{"overrides":[],"effects":[],"cleared":[]}');
     });
-  }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  onTestFinished(() => void server.close());
-  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  });
   const { code, errors } = await weirAsync(['override', ...args, '--server', address], { env });
   expect({ code, errors, requests: requests.length }).toEqual({ code: 0, errors: [], requests: 1 });
   return requests[0];

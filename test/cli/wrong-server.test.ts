@@ -1,9 +1,8 @@
 /** A change must not report success, or hide that it may have been applied, when the server misbehaves. */
-import { once } from 'node:events';
-import { createServer, type RequestListener } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { RequestListener } from 'node:http';
 import { Readable } from 'node:stream';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { startHttpServer } from '../integration/http-server.ts';
 import { NO_TERMINAL } from '../support/terminal.ts';
 import { weirAsync } from './run-weir.ts';
 
@@ -19,11 +18,9 @@ const CHANGES = [
 ];
 
 async function run(line: string, listener: RequestListener, signal = NO_TERMINAL.signal) {
-  const server = createServer(listener).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  onTestFinished(() => server.close().closeAllConnections());
+  const { address } = await startHttpServer(listener);
   return weirAsync(line.split(' '), {
-    env: { WEIR_SERVER: `127.0.0.1:${(server.address() as AddressInfo).port}` },
+    env: { WEIR_SERVER: address },
     terminal: { ...NO_TERMINAL, signal },
     openInput: () => Readable.from([Buffer.from('a=1,5\n')]),
   });

@@ -1,13 +1,13 @@
 /** `weir customer`, `weir history` and the customer part of `weir diff`, against replicas with Redis. */
 import { join } from 'node:path';
-import { PassThrough, Readable } from 'node:stream';
+import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
-import type { Context } from '../../../src/cli/command.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
 import { weirAsync } from '../run-weir.ts';
+import { buildTable, startImporter } from './importer.ts';
 
 const SHOP = `domain: shop
 descriptors:
@@ -19,32 +19,14 @@ descriptors:
 `;
 
 async function start(redisPort?: number) {
-  const replica = await startAdminReplica({
-    files: { 'shop.yaml': SHOP },
-    redisPort: redisPort ?? (await startOwnRedis()).port,
-  });
-  const env = { WEIR_SERVER: new URL(replica.url).host };
-  const run = (line: string, context: Partial<Context> = {}) =>
-    weirAsync(line.split(' '), { env, ...context });
-  return {
-    ...replica,
-    run,
-    /** Returns stdout, and fails unless the command succeeds. */
-    async read(line: string): Promise<readonly string[]> {
-      const { code, printed, errors } = await run(line);
-      expect(code, errors.join('\n')).toBe(0);
-      return printed.map((text) => text.replace(/ {2,}/g, ' | '));
-    },
-    load: (table: string | Buffer, flags = '', context: Partial<Context> = {}) =>
-      run(`customer import shop - --reason sync${flags}`, {
-        openInput: () => Readable.from([Buffer.from(table)]),
-        ...context,
-      }),
+  const shop = await startImporter(SHOP, redisPort);
+  /** Returns stdout, and fails unless the command succeeds. */
+  const read = async (line: string): Promise<readonly string[]> => {
+    const { code, printed, errors } = await shop.run(line);
+    expect(code, errors.join('\n')).toBe(0);
+    return printed.map((text) => text.replace(/ {2,}/g, ' | '));
   };
-}
-
-function buildTable(count: number): string {
-  return `customer,plan\n${Array.from({ length: count }, (_, index) => `c${index},pro\n`).join('')}`;
+  return { ...shop, read };
 }
 
 test('a change keeps the other fields, and appears in the history', async () => {
@@ -119,12 +101,12 @@ test('an import reaches another replica, and its export imports as unchanged', a
   const [{ load, read, run }, other] = await Promise.all([start(port), start(port)]);
   const progress: string[] = [];
   const terminal = { ...NO_TERMINAL, showProgress: (line: string) => void progress.push(line) };
-  expect((await load(buildTable(1100), '', { terminal })).printed).toEqual([
+  expect((await load(buildTable(1100), [], { terminal })).printed).toEqual([
     '1,100 rows: 1,100 new, 0 changed, 0 unchanged, 0 removed',
   ]);
   expect(progress.slice(-4)).toEqual(['checked 1,100 rows', '', 'applying 1,100 rows', '']);
   const table = 'Account;Monthly;Burst;Billing day;Seats\nc1;5.000;7;15;3\n"=1;2";;9;;4\n';
-  expect(await load(table, ' --column Account=customer')).toEqual({
+  expect(await load(table, ['--column', 'Account=customer'])).toEqual({
     code: 0,
     printed: [
       '2 rows: 1 new, 1 changed, 0 unchanged, 0 removed',
@@ -133,31 +115,24 @@ test('an import reaches another replica, and its export imports as unchanged', a
     ],
     errors: ["standard input: ignored column 'Seats'"],
   });
-  await until(
-    () => other.explain('customer=c1'),
-    (text) => text.includes('5000/month'),
-  );
+  await expect.poll(() => other.explain('customer=c1')).toContain('5000/month');
 
   let exported = '';
   const write = (text: string) => Promise.resolve(void (exported += text));
   await run('customer export shop', { output: { print: () => {}, printError: () => {}, write } });
   expect(exported).toContain('\ncustomer=c1,pro,"burst=7; monthly=5000",15,no,\n');
-  expect((await load(exported, ' --replace')).printed).toEqual([
+  expect((await load(exported, ['--replace'])).printed).toEqual([
     '1,101 rows: 0 new, 0 changed, 1,101 unchanged, 0 removed',
   ]);
-  const { customers } = JSON.parse(
-    (await run('customer export shop --json')).printed.join('\n'),
-  ) as {
-    customers: object[];
-  };
-  expect(customers).toHaveLength(1101);
+  const { printed } = await run('customer export shop --json');
+  expect(JSON.parse(printed.join('\n')).customers).toHaveLength(1101);
   expect((await run('customer list shop')).errors).toEqual([
     expect.stringContaining('more than 100 customers'),
   ]);
   expect((await read('history')).join('\n')).toMatch(
     /customers-imported \w{8} \| shop \| 1,100 new, 0 changed/,
   );
-  expect((await load('customer,plan\nc2,team\n', ' --dry-run')).printed).toEqual(
+  expect((await load('customer,plan\nc2,team\n', ['--dry-run'])).printed).toEqual(
     expect.arrayContaining(['  customer=c2: plan pro → plan team', 'nothing was changed']),
   );
 });
@@ -165,7 +140,7 @@ test('an import reaches another replica, and its export imports as unchanged', a
 test('an import that fails or is interrupted changes nothing, and does not hold up the next one', async () => {
   const { load, read, run } = await start();
   await load('customer,plan\nold,pro\n');
-  expect(await load(`${buildTable(300)}c7,pro\n`, ' --replace')).toMatchObject({
+  expect(await load(`${buildTable(300)}c7,pro\n`, ['--replace'])).toMatchObject({
     code: 1,
     errors: [
       expect.stringMatching(/^standard input, row 302: .*customer=c7/),
@@ -180,11 +155,11 @@ test('an import that fails or is interrupted changes nothing, and does not hold 
     expect.stringContaining('use --plan'),
     'weir: nothing was changed',
   ]);
-  expect((await load('customer,plan\n', ' --replace')).errors).toEqual([
+  expect((await load('customer,plan\n', ['--replace'])).errors).toEqual([
     expect.stringContaining('contains no customers'),
     'weir: nothing was changed',
   ]);
-  const filtered = await load('customer,plan,status\na,pro,active\n', ' --where status=activ');
+  const filtered = await load('customer,plan,status\na,pro,active\n', ['--where', 'status=activ']);
   expect(filtered.errors[1]).toContain('no row matches the filter');
   expect((await load('client,plan\na,pro\n')).errors[1]).toContain('use --column');
   expect((await load(Buffer.from('customer=M\xfcller,5\n', 'latin1'))).code).toBe(2);
@@ -220,10 +195,7 @@ test('weir diff counts the customers of a changed plan, and finds records that a
   await load(
     'descriptor,plan,limits,blocked\ncustomer=own,pro,burst=70,\ncustomer=t,team,,\nmember=eve,,,yes\n',
   );
-  await until(
-    () => explain('customer=own'),
-    (text) => text.includes('70/year'),
-  );
+  await expect.poll(() => explain('customer=own')).toContain('70/year');
   const next = createLimitsDirectory({
     'shop.yaml': SHOP.replace('pro: 600, team: 900', 'pro: 6').replace('key: member', 'key: user'),
   });

@@ -1,11 +1,8 @@
 /** A nightly sync from a billing system: what it removes, how it is undone, and the files that people save. */
-import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
-import type { Context } from '../../../src/cli/command.ts';
-import { startShop } from '../../admin/api/customers/support.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
-import { weirAsync } from '../run-weir.ts';
+import { buildTable, startImporter } from './importer.ts';
 
 const SHOP = `domain: shop
 timezone: America/Los_Angeles
@@ -26,26 +23,9 @@ const THREE_RECORDS = [
 ];
 
 async function start(redisPort?: number) {
-  const shop = await startShop({
-    files: { 'shop.yaml': SHOP },
-    redisPort: redisPort ?? (await startOwnRedis()).port,
-  });
-  const env = { WEIR_SERVER: new URL(shop.url).host };
-  const run = (args: readonly string[], context: Partial<Context> = {}) =>
-    weirAsync([...args], { env, ...context });
-  const load = (table: string, flags: readonly string[] = [], context: Partial<Context> = {}) =>
-    run(['customer', 'import', 'shop', '-', '--reason', 'sync', ...flags], {
-      openInput: () => Readable.from([Buffer.from(table)]),
-      ...context,
-    });
-  const exportTable = async () => (await run(['customer', 'export', 'shop'])).printed;
-  return {
-    ...shop,
-    run,
-    load,
-    exportTable,
-    list: async () => (await exportTable()).slice(1).toSorted(),
-  };
+  const shop = await startImporter(SHOP, redisPort);
+  const exportTable = async () => (await shop.run('customer export shop')).printed;
+  return { ...shop, exportTable, list: async () => (await exportTable()).slice(1).toSorted() };
 }
 
 test('a sync keeps blocks and other keys, and an export restores the whole domain', async () => {
@@ -96,8 +76,6 @@ test('a cut file changes nothing', async () => {
 
 test('a terminal asks before removing more than 10%', async () => {
   const { load, list } = await start();
-  const buildTable = (count: number) =>
-    `customer,plan\n${Array.from({ length: count }, (_, index) => `c${index},pro\n`).join('')}`;
   const questions: string[] = [];
   const sync = (count: number, answer: boolean, ...flags: string[]) => {
     const confirm = (question: string) => Promise.resolve(questions.push(question) > 0 && answer);
@@ -136,7 +114,7 @@ test('any replica undoes an import, except for the records that have changed sin
   const id = entries[1]?.['undoId'] as string;
   expect(entries[2]?.['undoId']).not.toBe(id);
   const undo = (domain: string, ...flags: string[]) =>
-    run(['customer', 'undo', domain, id, '--reason', 'cut', ...flags]);
+    run(['customer undo', domain, id, '--reason cut', ...flags].join(' '));
   expect((await undo('other')).errors).toEqual([expect.stringContaining('no such import')]);
   expect((await undo('shop', '--dry-run')).printed.at(-1)).toBe('nothing was changed');
   expect(await list()).toHaveLength(3);

@@ -1,18 +1,17 @@
 /** Every command that accepts `--json` prints JSON, and no output shows an unknown count as 0. */
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { create } from '@bufbuild/protobuf';
 import { expect, test, vi } from 'vitest';
+import type { Context } from '../../../src/cli/command.ts';
 import { COMMANDS } from '../../../src/cli/command-table.ts';
 import { hasUnreadCounter, hasUnreadLimit } from '../../../src/cli/explain/unread-counts.ts';
-import type { Output } from '../../../src/cli/output/output.ts';
-import { runCli } from '../../../src/cli/program.ts';
 import { GetCountersResponseSchema } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
 import { RaftStorage } from '../../../src/quota/peers/storage/raft-storage.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { EVENT_MS_MAX, until } from '../../support/child.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
+import { type CliResult, weirAsync } from '../run-weir.ts';
 
 const limits = (requests: number) => ({
   'shop.yaml': `domain: shop
@@ -22,40 +21,25 @@ descriptors:
 });
 const REASON = '--reason test';
 
-type Runner = (args: string[], output: Output) => number | Promise<number>;
+type Runner = (line: string, context?: Partial<Context>) => Promise<CliResult>;
+
+const withEnv =
+  (env: Record<string, string>): Runner =>
+  (line, context) =>
+    weirAsync(line.split(' '), { env, ...context });
+const noEnv = withEnv({});
 
 async function capture(runner: Runner, line: string) {
-  const stdout: string[] = [];
-  const stderr: string[] = [];
-  const output: Output = {
-    print: (text) => stdout.push(text),
-    printError: (text) => stderr.push(text),
-  };
-  const code = await runner(line.split(' '), output);
-  return { code, stdout: stdout.join('\n'), stderr: stderr.join('\n') };
+  const { code, printed, errors } = await runner(line);
+  return { code, stdout: printed.join('\n'), stderr: errors.join('\n') };
 }
 
 async function startFixture(env: Record<string, string> = {}) {
   const redis = await startOwnRedis();
   const replica = await startAdminReplica({ files: limits(5), redisPort: redis.port, env });
   const server = new URL(replica.url).host;
-  const adminUntil =
-    (signal: AbortSignal): Runner =>
-    (args, output) =>
-      runCli(args, {
-        env: { WEIR_SERVER: server },
-        user: 'ann',
-        terminal: { ...NO_TERMINAL, signal },
-        output,
-      });
-  return { redis, replica, server, admin: adminUntil(NO_TERMINAL.signal), adminUntil };
+  return { redis, replica, server, admin: withEnv({ WEIR_SERVER: server }) };
 }
-
-const withEnv =
-  (env: Record<string, string>): Runner =>
-  (args, output) =>
-    runCli(args, { env, user: 'ann', terminal: NO_TERMINAL, output });
-const noEnv = withEnv({});
 
 /** Sends requests until `work` settles. */
 async function withTraffic<T>(send: () => Promise<unknown>, work: Promise<T>): Promise<T> {
@@ -65,23 +49,27 @@ async function withTraffic<T>(send: () => Promise<unknown>, work: Promise<T>): P
 
 test('every command that accepts --json prints JSON', async () => {
   const events = { EVENTS_STREAM: 'weir:events' };
-  const { redis, replica, server, admin, adminUntil } = await startFixture(events);
+  const { redis, replica, server, admin } = await startFixture(events);
   const next = createLimitsDirectory(limits(6));
-  const csv = join(createLimitsDirectory({}), 'plans.csv');
-  writeFileSync(csv, 'user=cy,8\n');
+  const csv = join(createLimitsDirectory({ 'plans.csv': 'user=cy,8\n' }), 'plans.csv');
   const voter = createLimitsDirectory({});
   const identity = { clusterId: 'c', nodeId: 'a', voters: ['a'] };
   await (await RaftStorage.open(voter, identity)).storage.close();
-  const firstLine: Runner = (args, output) => {
+  const firstLine: Runner = async (line) => {
     const end = new AbortController();
-    const print = (line: string): void => {
-      if (!end.signal.aborted) output.print(line);
+    const [printed, errors]: [string[], string[]] = [[], []];
+    const print = (text: string): void => {
+      printed.push(text);
       end.abort();
     };
-    return adminUntil(end.signal)(args, { ...output, print });
+    const output = { print, printError: (text: string) => errors.push(text) };
+    const { code } = await admin(line, {
+      output,
+      terminal: { ...NO_TERMINAL, signal: end.signal },
+    });
+    return { code, printed: printed.slice(0, 1), errors };
   };
-  const env = { ...events, REDIS_URL: `127.0.0.1:${redis.port}` };
-  const readEvents = withEnv(env);
+  const readEvents = withEnv({ ...events, REDIS_URL: `127.0.0.1:${redis.port}` });
   const some = expect.anything();
   const unused = { counters: [{ used: 0 }] };
   const bob = { descriptor: 'user=bob', limit: '7' };
@@ -179,10 +167,7 @@ test('a store failure makes an explanation incomplete, but a leased limit does n
 test('during a Redis outage, counts are reported as unknown and the exit code is not 0', async () => {
   const { redis, replica, server, admin } = await startFixture();
   await redis.stop();
-  await until(
-    () => replica.explain('user=ann'),
-    (text) => text.includes('not known'),
-  );
+  await expect.poll(() => replica.explain('user=ann')).toContain('not known');
   const rows: readonly (readonly [Runner, string])[] = [
     [admin, 'counter get shop user=ann'],
     [admin, 'explain shop user=ann'],

@@ -20,13 +20,7 @@ test('recommends a number of replicas if none is given', () => {
 });
 
 test('estimates for too few replicas, with a warning', () => {
-  const { code, printed, errors } = weir([
-    ...LOAD.slice(0, 2),
-    '100000/s',
-    ...LOAD.slice(3),
-    '--replicas',
-    '1',
-  ]);
+  const { code, printed, errors } = weir(withOptions('--requests', '100000/s', '--replicas', '1'));
   expect(code).toBe(0);
   expect(printed).toContain('each of 1 replica, 100,000 requests/s');
   expect(printed.join('\n')).not.toContain('spare');

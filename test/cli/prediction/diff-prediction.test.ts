@@ -1,10 +1,9 @@
 /** `weir diff` predicts from the traffic of real replicas. test/check/limits/prediction checks the figures. */
-import { once } from 'node:events';
-import { createServer, request as sendRequest } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { request as sendRequest } from 'node:http';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
+import { startHttpServer } from '../../integration/http-server.ts';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { pause, until } from '../../support/child.ts';
 
@@ -179,7 +178,7 @@ test('rejects invalid options and requests', async () => {
 
 test('a server without TailRequests, such as 0.6.0, cannot pass a cut with an empty list', async () => {
   const { url } = await startAdminReplica({ files: OLD });
-  const older = createServer((request, response) => {
+  const { address: server } = await startHttpServer((request, response) => {
     if (request.url?.includes('TrafficService')) return void response.writeHead(404).end();
     const options = { method: 'POST', headers: { 'content-type': 'application/json' } };
     request.pipe(
@@ -187,10 +186,7 @@ test('a server without TailRequests, such as 0.6.0, cannot pass a cut with an em
         answer.pipe(response.writeHead(answer.statusCode ?? 500, answer.headers)),
       ),
     );
-  }).listen(0, '127.0.0.1');
-  await once(older, 'listening');
-  onTestFinished(() => void older.close());
-  const server = `127.0.0.1:${(older.address() as AddressInfo).port}`;
+  });
   const diff = (files: typeof OLD, ...flags: string[]) =>
     runAdminCli({}, ['diff', createLimitsDirectory(files), '--server', server, ...flags]);
   const [code, ...lines] = await diff(NEXT, '--json');
