@@ -1,5 +1,6 @@
 /** `weir health`: the image's HEALTHCHECK, which runs with the service's environment. */
 import { expect, test } from 'vitest';
+import { until } from '../support/child.ts';
 import { PEMS } from '../support/docs/certificates.ts';
 import { freeServicePorts, spawnService } from '../support/service.ts';
 import { weir, weirAsync } from './run-weir.ts';
@@ -19,7 +20,7 @@ test.each([
   const ports = await freeServicePorts();
   await using service = await spawnService({ ports, env: own });
   const env = { ...own, PORT: String(ports.http) };
-  await expect.poll(() => health(env)).toMatchObject({ code: 0 });
+  await until(async () => (await health(env)).code === 0, Boolean);
   await service.stop();
   const { code, errors } = await health(env);
   expect([code, errors]).toEqual([1, [expect.stringContaining(`port ${ports.http}: `)]]);

@@ -2,8 +2,7 @@
  * Checks the counting guarantees in memory, and in a real Redis whose clock is moved across every boundary
  * (fake-clock-redis.ts). Weir's own clock is off by up to 20 hours, because the Redis clock must decide.
  */
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { Unit } from '../../src/core/rules/unit.ts';
 import { ALGORITHMS, createMeteredWindow, EPOCH_CALENDAR } from '../../src/core/rules/window.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
@@ -13,6 +12,7 @@ import { arrive, type Counter, createCounter } from '../contract/meter-guarantee
 import { createDice } from '../support/dice.ts';
 import { describeWithMovedClock } from '../support/programs.ts';
 import { startFakeClockRedis, startFastRedis } from '../support/redis/fake-clock-redis.ts';
+import { connectRedis } from '../support/redis/redis-access.ts';
 import { deriveSeed } from '../support/seeded.ts';
 import { buildStore, openStore } from './redis/fixture.ts';
 
@@ -82,8 +82,7 @@ describeWithMovedClock('every key', (faketime) => {
     ];
     const charges = windows.map((window, index) => charge({ key: `k${index}`, window, hits: 5 }));
     await sendGroups(opened.store, [buildGroup(charges, { requestId: 'id' })]);
-    const client = new Redis(port);
-    onTestFinished(() => client.disconnect());
+    const client = connectRedis(port);
     // One key per counter, one for the request, and one for this client's calls.
     expect(await client.dbsize()).toBe(windows.length + 2);
     // The longest windows last 10 years, and metered counters are kept 25% longer.

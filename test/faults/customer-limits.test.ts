@@ -90,10 +90,7 @@ for (const version of IS_FULL ? (['redis', 'redis8', 'valkey'] as const) : (['re
       current.service.child.signal('SIGCONT');
       for (const replica of [current, lagging]) {
         await replica.awaitLimits({ cleared: 1, raised: 9, meanwhile: 3 });
-        await until(
-          () => replica.service.metric('weir_overrides'),
-          (count) => count === 0,
-        );
+        await replica.service.waitForMetric('weir_overrides', 0);
       }
       expect(await listRecords(createStore(caller))).toEqual({
         'user=raised': '9',

@@ -62,10 +62,7 @@ describeWithFlood('a flood', (program) => {
         expect(shed > 0).toBe(control === 'true');
         if (shed > 0)
           await until(() => service.metricSum('weir_problem', 'kind="overloaded"'), Boolean);
-        await until(
-          () => service.metric('weir_overloaded'),
-          (isActive) => isActive === 0,
-        );
+        await service.waitForMetric('weir_overloaded', 0);
       }
       const [without = Infinity, withControl = 0] = answered;
       // The generator reports only the responses that arrive within the deadline.

@@ -71,10 +71,7 @@ export async function startShop(options: ServiceOptions): Promise<Service> {
     await load.done;
   }
   // Hits allowed locally during the warm-up must be replayed before measuring.
-  await until(
-    () => service.metric('weir_local_ledger_counters'),
-    (counters) => counters === 0,
-  );
+  await service.waitForMetric('weir_local_ledger_counters', 0);
   return service;
 }
 

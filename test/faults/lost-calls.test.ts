@@ -67,10 +67,7 @@ test('counts once when a delayed call arrives after Redis recovers from OOM', as
   await proxy.reconnect(service);
   proxy.loseNext('call-held');
   await client.shouldRateLimit(userRequest(1));
-  await until(
-    () => service.metric('weir_store_healthy{store="redis"}'),
-    (value) => value === 1,
-  );
+  await service.waitForMetric('weir_store_healthy{store="redis"}', 1);
   await withRedis(redis.port, async (connection) => {
     await connection.config('SET', 'maxmemory', '1');
     await client.shouldRateLimit(userRequest(2));

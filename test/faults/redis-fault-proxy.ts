@@ -1,7 +1,7 @@
 /** A TCP proxy between Weir and a healthy Redis that can lose, hold or delay traffic. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { pause, until } from '../support/child.ts';
+import { pause } from '../support/child.ts';
 import type { Service } from '../support/service.ts';
 
 /** Identifies a script call. */
@@ -112,8 +112,5 @@ export class RedisFaultProxy implements AsyncDisposable {
 }
 
 async function waitForConnectionState(service: Service, isConnected: boolean): Promise<void> {
-  await until(
-    () => service.metric('weir_store_healthy{store="redis"}'),
-    (value) => value === (isConnected ? 1 : 0),
-  );
+  await service.waitForMetric('weir_store_healthy{store="redis"}', isConnected ? 1 : 0);
 }

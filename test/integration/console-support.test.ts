@@ -3,13 +3,13 @@
  * an Envoy. The first replica serves the console, and traffic goes to the second.
  */
 import { readFileSync } from 'node:fs';
-import { Redis } from 'ioredis';
 import type { Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { weirAsync } from '../cli/run-weir.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
 import { describeWithChromium, describeWithEnvoy } from '../support/programs.ts';
+import { connectRedis } from '../support/redis/redis-access.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import type { Envoy } from '../support/servers/envoy.ts';
 import type { Bootstrap } from '../support/servers/envoy-bootstrap.ts';
@@ -223,8 +223,7 @@ describeWithChromium('support in the console', (chromiumPath) =>
     test("exports last period's usage exactly as the CLI does, and never a part of it", async () => {
       for (const customer of ['acme', 'acme', 'acme', EVIL, '=1+1'])
         await second.check('plans', { customer });
-      const client = new Redis(redis.port);
-      onTestFinished(() => client.disconnect());
+      const client = connectRedis(redis.port);
       const keys = await until(
         () => client.keys('usage,[ar][le][lj]*plans*'),
         (found) => found.length === 4,

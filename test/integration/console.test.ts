@@ -97,7 +97,7 @@ describeWithChromium('the console', (executablePath) => {
 
   const check = (customer: string) => second.check('api', { customer });
   const awaitStatus = (value: string, status: number) =>
-    expect.poll(() => check(value)).toBe(status);
+    until(async () => (await check(value)) === status, Boolean);
   const sendUntilShown = (value: string, locator: Locator) =>
     until(
       async () => (await check(value)) && locator.count(),

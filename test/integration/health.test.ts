@@ -1,5 +1,6 @@
 /** Tests the health responses that docs/guides/high-availability.md documents. */
 import { expect, onTestFinished, test } from 'vitest';
+import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { freePort } from '../support/free-ports.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
@@ -94,5 +95,5 @@ test('reports the same health with several workers', async () => {
   await service.child.ready(() => isListening(service.ports.grpc), 60_000);
   expect(await readHealth(service)).toEqual(WITHOUT_FILES);
   service.write('a', GOOD);
-  await expect.poll(() => readHealth(service)).toEqual(HEALTHY);
+  await until(async () => (await readHealth(service)).join() === HEALTHY.join(), Boolean);
 });

@@ -1,6 +1,5 @@
 /** Tests WORKERS=n, where several processes serve one port. */
 import { join } from 'node:path';
-import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createLimitsDirectory } from '../config/support.ts';
 import { runAdminCli, startOwnRedis } from '../support/admin-replica.ts';
@@ -8,6 +7,7 @@ import { until } from '../support/child.ts';
 import { H2Client } from '../support/clients/h2-client.ts';
 import { freePort } from '../support/free-ports.ts';
 import { Gate } from '../support/gate.ts';
+import { connectRedis } from '../support/redis/redis-access.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, spawnService, startService } from '../support/service.ts';
 import { expectTiming } from '../support/timing.ts';
@@ -230,8 +230,7 @@ describe('shutdown', () => {
     await expect.poll(() => answered).toBeGreaterThan(1000);
     expect(await service.stop()).toEqual(STOPPED);
     await Promise.all(load);
-    const admin = new Redis(redis.port);
-    onTestFinished(() => admin.disconnect());
+    const admin = connectRedis(redis.port);
     const [key] = await admin.keys('*user*');
     expect(Number(await admin.get(key as string))).toBe(answered);
     expect(workerPids(service).some(isAlive)).toBe(false);

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Child, until } from '../support/child.ts';
+import { Child } from '../support/child.ts';
 import { LoadClient } from '../support/clients/load-client.ts';
 import type { LoadReport } from '../support/clients/load-report.ts';
 import { TIMING_RETRY } from '../support/runner/timing-error.ts';
@@ -133,10 +133,7 @@ describe('a well-behaved client during an attack', () => {
       expectTiming(() => expect(checkLatency(round)).toBe(''));
       // All resources must be released after the attack.
       for (const gauge of ['connections', 'calls', 'assembly_bytes']) {
-        await until(
-          () => service.metric(`weir_grpc_${gauge}`),
-          (value) => value === 0,
-        );
+        await service.waitForMetric(`weir_grpc_${gauge}`, 0);
       }
     },
   );

@@ -2,8 +2,7 @@
  * Compares the limiter on each kind of store with a simple model, using random reads, payments, refunds and limits.
  * `ORACLE_REQUESTS` sets the number of requests.
  */
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import type { LimitConfig } from '../../src/core/rules/limits-file.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
 import type { Check } from '../../src/core/verdict/check.ts';
@@ -19,6 +18,7 @@ import { createTimedStore } from '../counters/redis/timed-script.ts';
 import { createDice, type Dice } from '../support/dice.ts';
 import { describeWithMovedClock } from '../support/programs.ts';
 import { startFakeClockCluster, startFakeClockRedis } from '../support/redis/fake-clock-redis.ts';
+import { connectRedis } from '../support/redis/redis-access.ts';
 import { type TestDescriptor, testDescriptor, testLimit } from '../support/rules.ts';
 import { deriveSeed } from '../support/seeded.ts';
 import { type LimitResult, type ModelLimit, type ModelRule, Oracle } from './oracle.ts';
@@ -144,8 +144,7 @@ test.each<[string, StoreFactory]>([
 describeWithMovedClock('Redis', (faketime) => {
   test('agrees with the model in a Redis with a simulated clock', async () => {
     await using moved = await startFakeClockRedis(faketime, START);
-    const redis = new Redis(moved.server.port);
-    onTestFinished(() => redis.disconnect());
+    const redis = connectRedis(moved.server.port);
     const createStore: StoreFactory = (clock) => {
       const store = createTimedStore(redis, clock);
       return {

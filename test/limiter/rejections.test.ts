@@ -10,6 +10,7 @@ import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { SLOT_KEY } from '../../src/core/verdict/slots.ts';
 import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
+import { HEALTHY_DIAGNOSIS } from '../admin/problems/fixtures.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
 import { parseTestSettings } from '../support/settings.ts';
@@ -230,14 +231,7 @@ test.each([false, true])(
         rules: { current: world.rules, problem: '' },
         telemetry: createTestTelemetry().telemetry,
         replica: {
-          diagnose: async () => ({
-            problems: [],
-            unmatched: [],
-            isDraining: false,
-            traffic: [],
-            watched: [],
-            missingKeys: [],
-          }),
+          diagnose: async () => HEALTHY_DIAGNOSIS,
           role: () => null,
           whyNotReady: () => null,
         },

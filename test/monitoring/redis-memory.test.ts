@@ -54,6 +54,8 @@ test('where only clients may call INFO, a risky policy is a note until Redis fil
   await awaitMetric(/weir_problem\{kind="eviction_policy"/);
   await redis.config('SET', 'maxmemory-policy', 'noeviction');
   expect(await awaitStatus(/at least 85%.*rejects writes/)).not.toContain('volatile-lru');
+  await redis.config('SET', 'maxmemory-policy', 'volatile-ttl');
+  await expect.poll(() => awaitStatus(/^\d/)).not.toMatch(/at least 85%|volatile-lru/);
 });
 
 test('a policy that Weir cannot read is a note', async () => {

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { listMissingV8Options } from '../../src/cli/commands/serve.ts';
-import { Child, type Exit } from './child.ts';
+import { Child, type Exit, until } from './child.ts';
 import { freePort } from './free-ports.ts';
 import { forbidInUnitSuite } from './runner/suites.ts';
 
@@ -121,6 +121,13 @@ export abstract class BaseService {
     const lines = (await this.get('metrics', '/metrics')).split('\n');
     const line = lines.find((candidate) => candidate.startsWith(`${sample} `));
     return line === undefined ? 0 : Number(line.slice(sample.length + 1));
+  }
+
+  async waitForMetric(sample: string, expected: number): Promise<void> {
+    await until(
+      () => this.metric(sample),
+      (value) => value === expected,
+    );
   }
 
   /** Sums the samples of a metric that have all the given labels, each written as `name="value"`. */

@@ -8,8 +8,8 @@ import {
   startAdminReplica,
   startOwnRedis,
 } from '../../support/admin-replica.ts';
+import { connectRedis, startOwnCluster } from '../../support/redis/redis-access.ts';
 import { formatRequest } from '../../support/replica-pair.ts';
-import { connectRedis, startOwnCluster } from './redis-access.ts';
 
 const formatLimits = (domain: string): string =>
   `domain: ${domain}\ndescriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 2, block_for: 1h } }]\n`;

@@ -3,8 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { formatRequest } from '../../support/replica-pair.ts';
-import { connectRedis } from './redis-access.ts';
 
 const REASON = ['--reason', 'abuse'];
 const BLOCK = ['--limit', '0', '--for', '24h'];

@@ -4,8 +4,8 @@ import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { parseTestSettings } from '../../support/settings.ts';
-import { connectRedis } from './redis-access.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop

@@ -3,9 +3,9 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
+import { connectRedis, startOwnCluster } from '../../support/redis/redis-access.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
 import { callMethod } from './call-method.ts';
-import { connectRedis, startOwnCluster } from './redis-access.ts';
 import { awaitRereads } from './rereads.ts';
 
 type Replica = Awaited<ReturnType<typeof startReplica>>;

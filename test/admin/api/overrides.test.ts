@@ -4,8 +4,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { formatHead, sendRaw } from '../../support/clients/raw-http.ts';
 import { freePort } from '../../support/free-ports.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { callMethod } from './call-method.ts';
-import { connectRedis } from './redis-access.ts';
 
 const LIMITS = `domain: shop
 descriptors:

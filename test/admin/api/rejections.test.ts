@@ -5,8 +5,8 @@ import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
+import { startOwnCluster } from '../../support/redis/redis-access.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
-import { startOwnCluster } from './redis-access.ts';
 
 const LIMITS = `domain: shop
 customer_key: customer

@@ -1,8 +1,8 @@
 /** A reset through one replica must reach everything that another replica remembers. */
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
-import { connectRedis } from './redis-access.ts';
 import { awaitRereads } from './rereads.ts';
 
 const DAILY = 'unit: day, requests_per_unit: 10';

@@ -1,8 +1,8 @@
 /** Replicas that crash, shut down, lack an admin port or cannot read overrides, on a real Redis. */
-import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { type ServiceOptions, startService } from '../../support/service.ts';
 
 const files = {
@@ -16,8 +16,7 @@ const REGISTRY = 'weir:overrides:replicas{weir:overrides}';
 
 async function setUp() {
   const { port: redisPort } = await startOwnRedis();
-  const redis = new Redis(redisPort, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
+  const redis = connectRedis(redisPort);
   /** Starts a process without ADMIN_PORT. */
   const spawn = async (options: ServiceOptions = {}) => {
     const service = await startService({ files, redisPort, ...options });

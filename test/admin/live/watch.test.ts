@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
 
 const HTML_VALUE = '<img src=x onerror=alert(1)>';
@@ -188,13 +189,11 @@ test('reports dropped lines, idle periods and usage errors', async () => {
 
 test('the ACL in docs/guides/redis.md is sufficient', async () => {
   const { readFileSync } = await import('node:fs');
-  const { Redis } = await import('ioredis');
   const page = readFileSync(new URL('../../../docs/guides/redis.md', import.meta.url), 'utf8');
   const [, basePermissions = ''] = /ACL SETUSER weir on >password ~weir:\* (.+)/.exec(page) ?? [];
   const [, adminPermissions = ''] = /`(\+hget[^`]+)`/.exec(page) ?? [];
   const { port: redisPort } = await startOwnRedis();
-  const redis = new Redis(redisPort, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
+  const redis = connectRedis(redisPort);
   await redis.call(
     'ACL',
     'SETUSER',

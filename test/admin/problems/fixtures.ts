@@ -161,3 +161,12 @@ export class MemoryRedis {
 }
 
 export const refuse = (): Promise<never> => Promise.reject(new Error('refused'));
+
+export const HEALTHY_DIAGNOSIS = {
+  problems: [],
+  unmatched: [],
+  isDraining: false,
+  traffic: [],
+  watched: [],
+  missingKeys: [],
+};

@@ -167,7 +167,7 @@ test('a store failure makes an explanation incomplete, but a leased limit does n
 test('during a Redis outage, counts are reported as unknown and the exit code is not 0', async () => {
   const { redis, replica, server, admin } = await startFixture();
   await redis.stop();
-  await expect.poll(() => replica.explain('user=ann')).toContain('not known');
+  await until(async () => (await replica.explain('user=ann')).includes('not known'), Boolean);
   const rows: readonly (readonly [Runner, string])[] = [
     [admin, 'counter get shop user=ann'],
     [admin, 'explain shop user=ann'],

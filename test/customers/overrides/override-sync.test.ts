@@ -1,5 +1,5 @@
 import { Code, createClient, createRouterTransport } from '@connectrpc/connect';
-import { Redis } from 'ioredis';
+import type { Redis } from 'ioredis';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { mapErrors } from '../../../src/admin/api/errors.ts';
 import { MemoryHistory } from '../../../src/admin/api/history.ts';
@@ -15,6 +15,7 @@ import { SnapshotKeeper } from '../../../src/customers/replication/snapshot-keep
 import { AdminService } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { compileDomain } from '../../support/rules.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 
@@ -34,8 +35,7 @@ let faults: Record<string, 'reply lost' | 'not sent'>;
 
 beforeEach(async () => {
   const { port } = await startOwnRedis();
-  real = new Redis(port, '127.0.0.1');
-  onTestFinished(() => real.disconnect());
+  real = connectRedis(port);
   faults = {};
 });
 

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { UndoCollector, UndoLog } from '../../../src/customers/store/undo-log.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 
 function collect(count: number, descriptor = 'a=\n\u2028'): UndoCollector {
   const undo = new UndoCollector();
@@ -11,8 +11,7 @@ function collect(count: number, descriptor = 'a=\n\u2028'): UndoCollector {
 }
 
 test('the log drops the oldest imports to stay within its number and size', async () => {
-  const redis = new Redis((await startOwnRedis()).port, '127.0.0.1');
-  onTestFinished(() => redis.disconnect());
+  const redis = connectRedis((await startOwnRedis()).port);
   const log = new UndoLog('undo', { call: (command, args) => redis.call(command, ...args) });
   const save = (id: string, undo: UndoCollector) => log.save({ id, domain: 'shop' }, undo);
   const read = (id: string) => log.read({ id, domain: 'shop' });

@@ -61,8 +61,8 @@ describeWithEnvoy('a client of Envoy', (envoyPath) => {
         env: { GRPC_LISTENER: listener },
         redisPort: redis?.port,
         adapt(bootstrap) {
-          for (const listener of bootstrap.static_resources.listeners)
-            Object.assign(getConnectionConfig(listener), { max_request_headers_kb: 8192 });
+          for (const envoyListener of bootstrap.static_resources.listeners)
+            Object.assign(getConnectionConfig(envoyListener), { max_request_headers_kb: 8192 });
           // Envoy's tracer copies the client's `tracestate` into its rate limit call.
           addTracing(bootstrap, sink.port);
           // A late health check on a busy machine would make Envoy stop calling Weir.

@@ -1,6 +1,6 @@
 /** Inferred payments on real replicas. inferred-costs.test.ts has the single decisions. */
-import { Redis } from 'ioredis';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
 
 const BUDGET = 'unit: day, requests_per_unit: 5500';
@@ -30,8 +30,7 @@ describe('zero-hit checks at one replica and payments at the other', () => {
 
   test('a marker is two prefixed keys, of which one lasts at least 12 hours', async () => {
     const { a, redis } = await startReplicaPair(LIMITS, { CACHE_KEY_PREFIX: 'weir:' });
-    const client = new Redis(redis.port);
-    onTestFinished(() => client.disconnect());
+    const client = connectRedis(redis.port);
     await a.allowed('sliding=ann@0', 3);
     const keys = (await client.keys('*payments*')).toSorted();
     expect(keys).toEqual(['weir:d#payments,3:pay=sliding', 'weir:dnoon#payments,3:pay=sliding']);

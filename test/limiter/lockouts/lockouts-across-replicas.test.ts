@@ -1,7 +1,7 @@
 /** What operators see of a lockout, and how they lift it, on two replicas with a real Redis. */
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { startReplicaPair } from '../../support/replica-pair.ts';
 
 const LIMITS = `domain: shop
@@ -56,8 +56,7 @@ test('a lockout is shown everywhere, survives a credit, and is lifted by a reset
 
 test('a reset fails if it cannot read or lift the lockout', async () => {
   const { a, redis } = await startReplicaPair(LIMITS);
-  const client = new Redis(redis.port);
-  onTestFinished(() => client.disconnect());
+  const client = connectRedis(redis.port);
   const reset = async () =>
     (await a.weir('counter', 'reset', 'shop', 'user=ann', '--reason', 'test')).join('\n');
   await a.allowed('user=ann', 3);

@@ -3,11 +3,11 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { Code, type RateLimitResponse } from '../../../src/core/verdict/response.ts';
 import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
-import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
+import type { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
 import { FailingStore } from '../../counters/guarded/failing-store.ts';
-import { BUSY_TIMEOUTS } from '../../counters/redis/fixture.ts';
+import { buildStore } from '../../counters/redis/fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { TestDescriptor } from '../../support/rules.ts';
 import { testScenarios } from '../scenario.ts';
@@ -29,8 +29,7 @@ async function countAllowed(world: World, team: string, requests: number): Promi
 
 async function startRedisStore(): Promise<RedisCounterStore> {
   const server = await startRedis();
-  const address = { host: '127.0.0.1', port: server.port };
-  const store = new RedisCounterStore({ address, keyFormat: 'exact', ...BUSY_TIMEOUTS });
+  const { store } = buildStore(server.port);
   onTestFinished(async () => {
     await store.close();
     await server[Symbol.asyncDispose]();

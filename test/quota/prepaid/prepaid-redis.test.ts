@@ -1,11 +1,11 @@
 /** Two replicas prepay a counter in a real Redis. */
 import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
+import type { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { Charge, ChargeGroup, CounterStore } from '../../../src/limiter/counter-store.ts';
 import { PrepaidCounterStore } from '../../../src/quota/prepaid/prepaid-counter-store.ts';
 import { group, sendCharge, sendGroups } from '../../contract/charges.ts';
-import { BUSY_TIMEOUTS, startFixture } from '../../counters/redis/fixture.ts';
+import { buildStore, startFixture } from '../../counters/redis/fixture.ts';
 
 const LIMIT = 30_000;
 const HOT = { key: 'hot', unit: Unit.WEEK, limit: LIMIT } as const;
@@ -13,13 +13,7 @@ const HOT = { key: 'hot', unit: Unit.WEEK, limit: LIMIT } as const;
 const CONCURRENCY = 50;
 
 async function connect(port: number): Promise<RedisCounterStore> {
-  const address = { host: '127.0.0.1', port };
-  const store = new RedisCounterStore({
-    address,
-    keyFormat: 'exact',
-    ...BUSY_TIMEOUTS,
-    onEvent: () => {},
-  });
+  const { store } = buildStore(port);
   await store.start();
   return store;
 }

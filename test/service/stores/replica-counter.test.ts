@@ -1,10 +1,10 @@
 /** LOCAL_LIMITER_REPLICAS=auto. The tests fire each heartbeat themselves, and Redis uses the replicas' clock. */
-import { Redis } from 'ioredis';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Fleet } from '../../../src/admin/live/fleet.ts';
 import type { RuleSet } from '../../../src/core/rules/rule-set.ts';
 import { ReplicaCounter } from '../../../src/service/stores/replica-counter.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 
@@ -14,8 +14,7 @@ afterEach(() => void vi.useRealTimers());
 
 async function startFleet(permissions = ['+@all', '-time']) {
   const server = await startOwnRedis();
-  const redis = new Redis(server.port);
-  onTestFinished(() => redis.disconnect());
+  const redis = connectRedis(server.port);
   await redis.call('ACL', 'SETUSER', 'weir', 'on', '>secret', '~*', ...permissions);
   vi.useFakeTimers({ toFake: ['Date'] });
   const { logger, lines } = createTestLogger();

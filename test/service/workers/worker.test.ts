@@ -11,6 +11,7 @@ import type { WorkerCommand, WorkerReport } from '../../../src/service/workers/p
 import { ReceivedRuleSource } from '../../../src/service/workers/received-rules.ts';
 import { SupervisorLink } from '../../../src/service/workers/supervisor-link.ts';
 import { Worker, type WorkerDependencies } from '../../../src/service/workers/worker.ts';
+import { HEALTHY_DIAGNOSIS } from '../../admin/problems/fixtures.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
 
 /** An in-process IPC channel. */
@@ -80,14 +81,7 @@ function createWorker(deps: Partial<WorkerDependencies> = {}) {
       live: () => Promise.resolve({ decisions: {}, leftOut: {}, refused: [] }),
       // A real profile would stop coverage collection in this process. integration/workers.test.ts records one.
       profile: async (kind, seconds) => JSON.stringify({ kind, seconds }),
-      diagnose: async () => ({
-        problems: [],
-        unmatched: [],
-        isDraining: false,
-        traffic: [],
-        watched: [],
-        missingKeys: [],
-      }),
+      diagnose: async () => HEALTHY_DIAGNOSIS,
       isStoreUnresponsive: () => false,
       whyUnhealthy: () => null,
     },

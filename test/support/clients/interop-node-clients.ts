@@ -40,6 +40,21 @@ function createGrpcJsClient(port: number, { isTls }: Transport): Client {
 
 const identity = (bytes: Buffer): Buffer => bytes;
 
+function createGrpcJsCall(client: Client, name: string): Call {
+  const request = encodeClientRequest(name);
+  return (done) => {
+    const options = { deadline: Date.now() + CALL_MS_MAX };
+    client.makeUnaryRequest(
+      SHOULD_RATE_LIMIT,
+      identity,
+      identity,
+      request,
+      options,
+      (error, result) => done(error === null && result !== undefined ? result : String(error)),
+    );
+  };
+}
+
 /** Returns the size of one response message in bytes. Rejects if the call fails. */
 export async function measureResponseBytes(
   port: number,
@@ -47,25 +62,10 @@ export async function measureResponseBytes(
   name: string,
 ): Promise<number> {
   const client = createGrpcJsClient(port, transport);
-  try {
-    return await new Promise((resolve, reject) => {
-      const options = { deadline: Date.now() + CALL_MS_MAX };
-      const request = encodeClientRequest(name);
-      client.makeUnaryRequest(
-        SHOULD_RATE_LIMIT,
-        identity,
-        identity,
-        request,
-        options,
-        (error, result) => {
-          if (error === null && result !== undefined) resolve(result.length);
-          else reject(error ?? new Error('no response'));
-        },
-      );
-    });
-  } finally {
-    client.close();
-  }
+  const result = await new Promise<Uint8Array | string>(createGrpcJsCall(client, name));
+  client.close();
+  if (typeof result === 'string') throw new Error(result);
+  return result.length;
 }
 
 export async function callWithGrpcJs(
@@ -74,20 +74,7 @@ export async function callWithGrpcJs(
   calls: number,
 ): Promise<NodeReport> {
   const client = createGrpcJsClient(port, transport);
-  const request = encodeClientRequest('grpc-js');
-  const report = await makeCalls(calls, (done) => {
-    const options = { deadline: Date.now() + CALL_MS_MAX };
-    client.makeUnaryRequest(
-      SHOULD_RATE_LIMIT,
-      identity,
-      identity,
-      request,
-      options,
-      (error, result) => {
-        done(error === null && result !== undefined ? result : String(error));
-      },
-    );
-  });
+  const report = await makeCalls(calls, createGrpcJsCall(client, 'grpc-js'));
   client.close();
   return report;
 }

@@ -1,8 +1,8 @@
 /** The history of overrides and counters, which needs no Redis. */
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { MemoryHistory, recordChanges } from '../../../../src/admin/api/history.ts';
 import { startOwnRedis } from '../../../support/admin-replica.ts';
+import { connectRedis } from '../../../support/redis/redis-access.ts';
 import { AUTHOR, startShop } from './support.ts';
 
 test.each(['memory', 'Redis'])(
@@ -62,8 +62,7 @@ test('clearing an override warns if Redis rejects the history entry', async () =
   const { port: redisPort } = await startOwnRedis();
   const { weir } = await startShop({ redisPort });
   await weir('override', 'set', 'shop', 'all', '--limit', '5', '--reason', 'test');
-  const redis = new Redis(redisPort);
-  onTestFinished(() => redis.disconnect());
+  const redis = connectRedis(redisPort);
   const [key] = await redis.keys('*-history*');
   await redis.set(key as string, 'not a stream');
   const output = await weir('override', 'clear', 'shop', 'all', '--reason', 'test');

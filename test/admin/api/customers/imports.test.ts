@@ -1,7 +1,7 @@
 /** Staged imports, and listing what they stored. */
-import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../../support/admin-replica.ts';
+import { connectRedis } from '../../../support/redis/redis-access.ts';
 import { AUTHOR, type Shop, startShop } from './support.ts';
 
 async function begin(shop: Shop, replace = false): Promise<string> {
@@ -217,8 +217,7 @@ test("large imports of other customers do not push a change out of a customer's 
   }
   expect(await shop.get('customer=a')).toMatchObject({ history: [{ action: 'customer-set' }] });
   // Without the undo data, any import may have changed a customer.
-  const redis = new Redis(redisPort);
-  onTestFinished(() => redis.disconnect());
+  const redis = connectRedis(redisPort);
   await redis.del(await redis.keys('*undo*'));
   const { entries } = await shop.call('ListHistory', { domain: 'shop', descriptor: 'customer=b' });
   expect(entries.map(({ descriptor }) => descriptor)).toEqual(Array(12).fill(''));

@@ -9,6 +9,7 @@ import {
   type IamLogin,
 } from '../../../../src/counters/redis/connection/iam-token.ts';
 import { sendCharge } from '../../../contract/charges.ts';
+import { connectRedis } from '../../../support/redis/redis-access.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { type AwsMock, startAwsMock } from '../../../support/servers/aws-mock.ts';
 import { createStore } from '../fixture.ts';
@@ -210,8 +211,7 @@ test('reconnects with credentials that were rotated a moment ago', async () => {
   });
   const { store } = createStore(server.port, { iam: createLogin() });
   await store.start();
-  const admin = new Redis(server.port, '127.0.0.1');
-  onTestFinished(() => admin.disconnect());
+  const admin = connectRedis(server.port);
   await admin.acl('SETUSER', 'weir', 'resetpass', await rotate('B'));
   await admin.call('CLIENT', 'KILL', 'USER', 'weir');
   await expect.poll(() => store.reconnects).toBe(1);

@@ -47,10 +47,14 @@ test.each<[string, Roles, number[]]>([
   ['waits for it to respond', {}, [0, 0]],
   ['chooses it once it confirms its role', { 1: 'primary' }, [1, 1]],
   ['chooses none if it is a replica', { 1: 'replica', 2: 'replica' }, [0, 0]],
-  ['chooses none if it is down and no replica is promoted', { 1: 'failed', 2: 'replica' }, [0, 0]],
-  ['chooses the promoted replica if it is down', { 1: 'failed', 2: 'primary' }, [2, 2]],
-  ['chooses the promoted replica after it times out', { 2: 'primary' }, [0, 2]],
-  ['prefers it to another claim while it is healthy', OLD_AND_NEW_CLAIM, [1, 1]],
+  [
+    'chooses none if server 1 is down and no replica is promoted',
+    { 1: 'failed', 2: 'replica' },
+    [0, 0],
+  ],
+  ['chooses the promoted replica if server 1 is down', { 1: 'failed', 2: 'primary' }, [2, 2]],
+  ['chooses the promoted replica after server 1 times out', { 2: 'primary' }, [0, 2]],
+  ['prefers a healthy server 1 to another claim', OLD_AND_NEW_CLAIM, [1, 1]],
   ['chooses none if two replicas claim the role', TWO_REPLICAS_CLAIM, [0, 0]],
 ])('with server 1 as the reported primary, %s', (_, roles, ports) => {
   expect(choosePorts([report(1)], roles)).toEqual(ports);

@@ -134,7 +134,7 @@ describe.concurrent('the Sentinel list', () => {
     await using client = startStore({ primary: SENTINEL_PRIMARY, sentinels });
     await client.started;
     expect(await sendCharge(client.store, { key: 'mixed' })).toBe('0>1');
-    await expect.poll(() => client.events.map(({ row }) => row?.name)).toContain('name_not_found');
+    await until(() => client.events.some(({ row }) => row?.name === 'name_not_found'), Boolean);
     const refused = client.events.find(({ row }) => row?.name === 'refused');
     expect(refused).toMatchObject({ address: `127.0.0.1:${dead.port}`, command: 'sentinel' });
   });

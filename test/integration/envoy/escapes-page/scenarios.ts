@@ -41,7 +41,10 @@ async function useUpElsewhere({ get, redisClient }: BypassFixture, user: string)
 }
 
 const sendUntilRejected = ({ get }: BypassFixture, edge: EdgeName, user: string) =>
-  until(async () => (await get(edge, user)) === 429, Boolean);
+  until(
+    () => get(edge, user),
+    (status) => status === 429,
+  );
 
 /** Resolves when charges reach Redis again. */
 async function waitForRedis({ get, services: { weir } }: BypassFixture): Promise<void> {

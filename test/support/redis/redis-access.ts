@@ -1,7 +1,7 @@
 /** Redis clients and clusters that end with the test. */
 import { Redis } from 'ioredis';
 import { onTestFinished } from 'vitest';
-import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
+import { startClusterFixture } from './cluster-fixture.ts';
 
 export function connectRedis(port: number): Redis {
   const redis = new Redis(port, '127.0.0.1');
