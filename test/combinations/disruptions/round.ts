@@ -89,7 +89,7 @@ class Round {
     await this.#sendTraffic();
     for (let cycle = 0; cycle < cycles; cycle += 1) {
       for (const step of this.#random.shuffle(STEPS)) {
-        if (step === 'wait') this.#wait();
+        if (step === 'wait') await this.#wait();
         else if (step === 'reload') await this.#reload();
         else if (step === 'operate') await this.#operate(0.3);
         else if (step === 'outage') await this.#runOutage();
@@ -116,8 +116,10 @@ class Round {
     );
   }
 
-  #wait(): void {
+  async #wait(): Promise<void> {
     this.#deployment.moveTo(this.#deployment.now + this.#random.pick(CLOCK_STEPS_MS));
+    // A background call that is in flight during the jump times out, which starts an unplanned outage.
+    await this.#deployment.settle();
     this.#replaceClients(0.25);
   }
 
