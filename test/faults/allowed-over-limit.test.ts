@@ -1,10 +1,8 @@
 /** Checks that Redis counts requests allowed despite an exceeded limit, including those made during an outage. */
 import { expect, test } from 'vitest';
-import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { LONG_REDIS_TIMEOUT, readCounts, startShop } from './harness.ts';
-import { PROFILE } from './profile.ts';
 import { RedisFaultProxy } from './redis-fault-proxy.ts';
 
 const LIMIT = 5;
@@ -85,11 +83,7 @@ test.each(rows)(
     proxy.cut();
     for (let hit = 0; hit < OUTAGE_REQUESTS; hit += 1) await client.shouldRateLimit(request);
     proxy.restore();
-    await until(
-      () => service.metric('weir_local_ledger_counters'),
-      (counters) => counters === 0,
-      PROFILE.testMsMax / 2,
-    );
+    await service.waitForMetric('weir_local_ledger_counters', 0);
     expect((await readCounts(redis.port))[1]).toBe(counted);
   },
 );

@@ -1,22 +1,16 @@
 /** Loses individual Redis calls and replies. Each hit must still be counted once. */
 import { expect, test } from 'vitest';
-import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import type { Service } from '../support/service.ts';
 import { LONG_REDIS_TIMEOUT, readCounts, startShop, userRequest, withRedis } from './harness.ts';
-import { PROFILE } from './profile.ts';
 import { RedisFaultProxy } from './redis-fault-proxy.ts';
 
 const SEQUENCES = '*weir:sequence*';
 
 /** Resolves when no hits are left to replay or confirm. */
 async function waitForReplay(service: Service): Promise<void> {
-  await until(
-    () => service.metric('weir_local_ledger_counters'),
-    (counters) => counters === 0,
-    PROFILE.testMsMax / 2,
-  );
+  await service.waitForMetric('weir_local_ledger_counters', 0);
 }
 
 /** Longer than a sequence key's TTL and shorter than the counters'. */
