@@ -4,13 +4,13 @@
  */
 import { Redis } from 'ioredis';
 import { type DeploymentOptions, startDeployment } from '../integration/defaults/deployment.ts';
-import { buildLoadAssignment } from '../integration/envoy/adapt-bootstrap.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { parseCommand } from '../support/docs/commands.ts';
 import { freePort } from '../support/free-ports.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { formatRequest } from '../support/replica-pair.ts';
+import { buildLoadAssignment } from '../support/servers/adapt-bootstrap.ts';
 import {
   type Service,
   type ServiceOptions,

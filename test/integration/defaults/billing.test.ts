@@ -4,9 +4,9 @@ import { expect, onTestFinished, test } from 'vitest';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
+import { buildLoadAssignment, configureFilter } from '../../support/servers/adapt-bootstrap.ts';
 import { startForwarder } from '../../support/servers/forwarder.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { buildLoadAssignment, configureFilter } from '../envoy/adapt-bootstrap.ts';
 import { LONG_REDIS_TIMEOUT, startDeployment } from './deployment.ts';
 import { hangUp } from './hang-up.ts';
 

@@ -5,6 +5,7 @@
  */
 import { listMissingV8Options } from '../../../src/cli/commands/serve.ts';
 import { Child } from '../../support/child.ts';
+import { buildLoadAssignment } from '../../support/servers/adapt-bootstrap.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import {
   type Bootstrap,
@@ -21,7 +22,6 @@ import {
   ServiceDirectory,
   type ServicePorts,
 } from '../../support/service.ts';
-import { buildLoadAssignment } from '../envoy/adapt-bootstrap.ts';
 
 type Env = Readonly<Record<string, string>>;
 

@@ -4,11 +4,11 @@ import { parse } from 'yaml';
 import { parseAssignments, readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { configureFilter } from '../../support/servers/adapt-bootstrap.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { startStatsd } from '../../support/servers/statsd-server.ts';
 import { type Service, startService } from '../../support/service.ts';
-import { configureFilter } from '../envoy/adapt-bootstrap.ts';
 import { buildCluster, LONG_REDIS_TIMEOUT, startDeployment } from './deployment.ts';
 
 const PAGE = 'getting-started/migrating.md';

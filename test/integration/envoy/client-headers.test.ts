@@ -2,11 +2,11 @@
 import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { configureFilter } from '../../support/servers/adapt-bootstrap.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { buildUsageBody, GENERATION_PATH, Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { configureFilter } from './adapt-bootstrap.ts';
 import { CALLS, startEnvoy, waitForReport } from './fixture.ts';
 
 const LIMITS = `domain: token-quota

@@ -7,9 +7,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { pause } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { addTracing } from '../../support/servers/adapt-bootstrap.ts';
 import { getConnectionConfig } from '../../support/servers/envoy-listeners.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
-import { addTracing } from './adapt-bootstrap.ts';
 import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
 
 /** Limits for `envoy/basic.yaml` with a window that outlasts the tests. */

@@ -4,9 +4,9 @@ import { runAdminCli } from '../../support/admin-replica.ts';
 import { type Example, listLlmRecipes } from '../../support/docs/limits-page.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
+import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { startHttpServer } from '../http-server.ts';
-import { useRecipes } from './adapt-bootstrap.ts';
 import { startEnvoyFixture } from './fixture.ts';
 import { withWeirCalls } from './llm-client.ts';
 

@@ -5,11 +5,11 @@ import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { findRecipe } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
+import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
 import { getHttpFilters, type Listener } from '../../support/servers/envoy-listeners.ts';
 import { addRewrites } from '../../support/servers/envoy-surroundings.ts';
-import { useRecipes } from './adapt-bootstrap.ts';
 import { CALLS, startEnvoyFixture, waitForReport } from './fixture.ts';
 
 const USER = { 'x-user-id': 'ann' };

@@ -6,6 +6,7 @@ import { until } from '../../support/child.ts';
 import { buildBearer } from '../../support/clients/jwt.ts';
 import { type Example, listRecipes, runRecipe } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
+import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { ADDRESS_FILTER, getConnectionConfig } from '../../support/servers/envoy-listeners.ts';
@@ -16,7 +17,6 @@ import {
 } from '../../support/servers/envoy-surroundings.ts';
 import { GENERATION_PATH } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { useRecipes } from './adapt-bootstrap.ts';
 import {
   buildRecipeFiles,
   CALLS,

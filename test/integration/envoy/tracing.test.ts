@@ -1,8 +1,8 @@
 /** Checks that Weir continues Envoy's trace and follows its sampling decision. */
 import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/programs.ts';
+import { addTracing } from '../../support/servers/adapt-bootstrap.ts';
 import { startOtlpSink } from '../../support/servers/otlp-sink.ts';
-import { addTracing } from './adapt-bootstrap.ts';
 import { startEnvoyFixture } from './fixture.ts';
 
 const CALL = 'envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit';

@@ -5,12 +5,12 @@ import { findRecipe } from '../../support/docs/limits-page.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { getHttpFilters } from '../../support/servers/envoy-listeners.ts';
 import { buildUsageBody, GENERATION_PATH, Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { useRecipes } from './adapt-bootstrap.ts';
 import { buildRecipeFiles, CALLS, startEnvoy, waitForReport } from './fixture.ts';
 
 const KEY_DESCRIPTOR = `

@@ -1,12 +1,12 @@
 /** Builds one Envoy from `envoy/basic.yaml`, with a listener for each situation in docs/guides/security.md. */
 import { PEMS } from '../../../support/docs/certificates.ts';
+import { buildLoadAssignment } from '../../../support/servers/adapt-bootstrap.ts';
 import {
   type Bootstrap,
   createTestBootstrap,
   listHttpFilters,
 } from '../../../support/servers/envoy-bootstrap.ts';
 import { getConnectionConfig, type Listener } from '../../../support/servers/envoy-listeners.ts';
-import { buildLoadAssignment } from '../adapt-bootstrap.ts';
 
 const FILTER = 'envoy.filters.http.ratelimit';
 const TYPES = 'type.googleapis.com/envoy.extensions';

@@ -1,11 +1,11 @@
 /** Changes that several tests make to a bootstrap before Envoy gets it. */
-import { type Bootstrap, listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import { type Bootstrap, listHttpFilters } from './envoy-bootstrap.ts';
 import {
   applyRecipe,
   cloneListener,
   getConnectionConfig,
   type Listener,
-} from '../../support/servers/envoy-listeners.ts';
+} from './envoy-listeners.ts';
 
 export function buildLoadAssignment(name: string, ports: readonly number[], address = '127.0.0.1') {
   const lb_endpoints = ports.map((port_value) => ({
