@@ -1,6 +1,6 @@
 /** The RpcServer contract for sockets: listening, TLS, connection age and draining. */
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -11,6 +11,7 @@ import type { StreamHandler, UnaryCall } from '../../src/protocol/rpc-server.ts'
 import type { ServerTls } from '../../src/protocol/tls/server-tls.ts';
 import { RawClient } from '../protocol/grpc-js/raw-client.ts';
 import { bytes, echo, PATH, unary, useListeners } from '../protocol/listener-fixture.ts';
+import { readPem } from '../protocol/tls/pems.ts';
 import { Child } from '../support/child.ts';
 import { fc } from '../support/seeded.ts';
 import type { StartListener } from './rpc-server.ts';
@@ -22,8 +23,6 @@ const JUNK_RUNS = 50;
 const JUNK_MS_MAX = 200;
 
 const echoFirst: StreamHandler = (request, call) => call.send(Uint8Array.from(request));
-const readPem = (name: string): Buffer =>
-  readFileSync(new URL(`../protocol/tls/${name}.pem`, import.meta.url));
 const TLS: ServerTls = {
   cert: readPem('server'),
   key: readPem('server.key'),

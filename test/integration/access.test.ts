@@ -1,16 +1,15 @@
 /** Tests access control on the ports of a running service, and how rejections are reported. */
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, writeFileSync } from 'node:fs';
 import { request as ask } from 'node:https';
 import { join } from 'node:path';
 import { credentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { createLimitsDirectory } from '../config/support.ts';
 import { RawClient } from '../protocol/grpc-js/raw-client.ts';
+import { readPem, resolvePem } from '../protocol/tls/pems.ts';
 import { until } from '../support/child.ts';
-import { PEMS } from '../support/docs/certificates.ts';
 import { isListening, type Service, spawnService, startService } from '../support/service.ts';
 
-const pem = (name: string): Buffer => readFileSync(`${PEMS}${name}.pem`);
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 const BODY = '{"domain":"shop","descriptors":[{"entries":[{"key":"user","value":"ann"}]}]}';
 const FILES = {
@@ -31,7 +30,7 @@ class CertificateFiles {
   }
 
   put(to: string, from: string): void {
-    copyFileSync(`${PEMS}${from}.pem`, this.path(to));
+    copyFileSync(resolvePem(from), this.path(to));
   }
 
   get env(): Record<string, string> {
@@ -47,9 +46,9 @@ class CertificateFiles {
 const SERVER_FILES = { cert: 'server', key: 'server.key', ca: 'renewed/old-ca' };
 
 function createCaller(service: Service, name: string): RawClient {
-  const identity = [pem(`${name}.key`), pem(name)];
+  const identity = [readPem(`${name}.key`), readPem(name)];
   const creds = credentials.createSsl(
-    Buffer.concat([pem('ca'), pem('renewed/old-ca')]),
+    Buffer.concat([readPem('ca'), readPem('renewed/old-ca')]),
     ...identity,
   );
   const caller = new RawClient(`localhost:${service.ports.grpc}`, creds);
@@ -68,7 +67,8 @@ function requestStatus(
   identity: string | null,
   body = '',
 ): Promise<number> {
-  const pair = identity === null ? {} : { cert: pem(identity), key: pem(`${identity}.key`) };
+  const pair =
+    identity === null ? {} : { cert: readPem(identity), key: readPem(`${identity}.key`) };
   const options = { port, path, host: '127.0.0.1', rejectUnauthorized: false, agent: false };
   return new Promise((resolve, reject) => {
     ask({ ...options, ...pair, method: 'POST' }, (response) => {

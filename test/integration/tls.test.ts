@@ -1,24 +1,22 @@
 /** The gRPC port with TLS, over both listeners. */
-import { readFileSync } from 'node:fs';
 import { credentials, status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
 import { RawClient } from '../protocol/grpc-js/raw-client.ts';
-import { PEMS } from '../support/docs/certificates.ts';
+import { readPem, resolvePem } from '../protocol/tls/pems.ts';
 import { startService } from '../support/service.ts';
 
 const TLS = {
   GRPC_SERVER_USE_TLS: 'true',
-  GRPC_SERVER_TLS_CERT: `${PEMS}server.pem`,
-  GRPC_SERVER_TLS_KEY: `${PEMS}server.key.pem`,
-  GRPC_CLIENT_TLS_CACERT: `${PEMS}ca.pem`,
+  GRPC_SERVER_TLS_CERT: resolvePem('server'),
+  GRPC_SERVER_TLS_KEY: resolvePem('server.key'),
+  GRPC_CLIENT_TLS_CACERT: resolvePem('ca'),
   GRPC_CLIENT_TLS_SAN: 'envoy.test',
 };
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 const NOTHING = new Uint8Array(0);
 
 function createClient(port: number, name: string): RawClient {
-  const pem = (file: string): Buffer => readFileSync(`${PEMS}${file}.pem`);
-  const creds = credentials.createSsl(pem('ca'), pem(`${name}.key`), pem(name));
+  const creds = credentials.createSsl(readPem('ca'), readPem(`${name}.key`), readPem(name));
   return new RawClient(`localhost:${port}`, creds);
 }
 

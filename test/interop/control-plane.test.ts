@@ -2,11 +2,10 @@
  * Runs Weir as Envoy Gateway runs envoyproxy/ratelimit: limits come from go-control-plane, and requests from a real
  * Envoy.
  */
-import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ENVOY_GATEWAY } from '../integration/integrators/environments.ts';
 import { Pod } from '../integration/integrators/pod.ts';
+import { readPem } from '../protocol/tls/pems.ts';
 import { describeWithControlPlane, describeWithEnvoy } from '../support/programs.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { ControlPlane } from '../support/servers/control-plane.ts';
@@ -18,12 +17,10 @@ import { gatewayBootstrap, gatewayLimits } from './gateway-envoy.ts';
 
 const START_MS_MAX = 180_000;
 const TOKENS = 420;
-const pem = (name: string): string =>
-  readFileSync(fileURLToPath(new URL(`../protocol/tls/${name}.pem`, import.meta.url)), 'utf8');
 const FILES = {
-  'certs/ca.crt': pem('ca'),
-  'certs/tls.crt': pem('server'),
-  'certs/tls.key': pem('server.key'),
+  'certs/ca.crt': String(readPem('ca')),
+  'certs/tls.crt': String(readPem('server')),
+  'certs/tls.key': String(readPem('server.key')),
   'etc/statsd-exporter/conf.yaml': `mappings:
   - match: ratelimit.service.rate_limit.*.*.*.total_hits
     name: total_hits

@@ -1,5 +1,4 @@
 /** The connection and body memory limits of an HTTP port. */
-import { readFileSync } from 'node:fs';
 import { Agent, get } from 'node:https';
 import { connect, type Socket } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -7,6 +6,7 @@ import { BodyMemory } from '../../../src/admin/http/body-memory.ts';
 import { DEFAULT_HTTP_LIMITS, type HttpLimits } from '../../../src/admin/http/http-listener.ts';
 import { createHttpServer, type HttpServerOptions } from '../../../src/admin/http/http-server.ts';
 import type { HttpResult } from '../../../src/admin/replica/replica.ts';
+import { readPem } from '../../protocol/tls/pems.ts';
 
 const OK_RESULT: HttpResult = {
   status: 200,
@@ -91,8 +91,6 @@ describe('at the connection limit, a new connection', () => {
   });
 
   it('evicts one in a TLS handshake rather than one that was just used', async () => {
-    const readPem = (name: string): Buffer =>
-      readFileSync(new URL(`../../protocol/tls/${name}.pem`, import.meta.url));
     const tls = { cert: readPem('server'), key: readPem('server.key') };
     const { listener, port } = await serve({ connectionsMax: 2 }, { tls });
     const agent = new Agent({ keepAlive: true, maxSockets: 1, rejectUnauthorized: false });

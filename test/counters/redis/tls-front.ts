@@ -1,12 +1,8 @@
 /** A TLS-terminating proxy in front of a plain Redis, which records the SNI names of its clients. */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { createServer } from 'node:tls';
-import { fileURLToPath } from 'node:url';
-
-export const pem = (name: string) =>
-  fileURLToPath(new URL(`../../protocol/tls/${name}.pem`, import.meta.url));
+import { readPem } from '../../protocol/tls/pems.ts';
 
 export interface TlsFront extends AsyncDisposable {
   readonly port: number;
@@ -18,10 +14,7 @@ export interface TlsFront extends AsyncDisposable {
 export async function startTlsFront(redisPort: number, certificate = 'server'): Promise<TlsFront> {
   const sockets = new Set<Socket>();
   const names: string[] = [];
-  const files = {
-    cert: readFileSync(pem(certificate)),
-    key: readFileSync(pem(`${certificate}.key`)),
-  };
+  const files = { cert: readPem(certificate), key: readPem(`${certificate}.key`) };
   const server = createServer(files, (client) => {
     names.push(client.servername || '');
     const upstream = connect(redisPort, '127.0.0.1');

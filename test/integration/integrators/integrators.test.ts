@@ -5,11 +5,12 @@
 import { credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
+import { readPem } from '../../protocol/tls/pems.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { startOneNodeCluster } from '../../support/redis/one-node-cluster.ts';
 import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
 import { type StatsdServer, startStatsd } from '../../support/servers/statsd-server.ts';
-import { CERTIFICATE_FILES, MTLS, pem, startControlPlane } from './control-plane.ts';
+import { CERTIFICATE_FILES, MTLS, startControlPlane } from './control-plane.ts';
 import { ENVOY_AI_GATEWAY, ENVOY_GATEWAY, WITH_FILES } from './environments.ts';
 import { Pod } from './pod.ts';
 
@@ -80,7 +81,7 @@ test('Envoy Gateway: uses TLS for xDS and gRPC, and applies its metrics mapping'
 `,
   });
   await expect.poll(() => server.requests.at(-1)?.versionInfo).toBe('1');
-  const envoy = credentials.createSsl(pem('ca'), pem('envoy.key'), pem('envoy'));
+  const envoy = credentials.createSsl(readPem('ca'), readPem('envoy.key'), readPem('envoy'));
   const entries = [
     { key: route, value: route },
     { key: 'rule-0-match-0', value: 'ann' },

@@ -11,12 +11,13 @@ import type { ServerTls } from '../../../src/protocol/tls/server-tls.ts';
 import { PREFACE, settings } from '../../support/clients/http2-frames.ts';
 import type { RawClient } from '../grpc-js/raw-client.ts';
 import { echo, PATH, unary, useListeners } from '../listener-fixture.ts';
-import { createTlsClient, pem, startNative, TLS } from './native-fixture.ts';
+import { readPem } from '../tls/pems.ts';
+import { createTlsClient, startNative, TLS } from './native-fixture.ts';
 
-const oldCa = pem('renewed/old-ca');
-const bothCas = Buffer.concat([oldCa, pem('renewed/new-ca')]);
+const oldCa = readPem('renewed/old-ca');
+const bothCas = Buffer.concat([oldCa, readPem('renewed/new-ca')]);
 const MTLS: ServerTls = { ...TLS, clientCa: oldCa };
-const KEPT = { cert: pem('renewed/kept'), key: pem('renewed/kept.key') };
+const KEPT = { cert: readPem('renewed/kept'), key: readPem('renewed/kept.key') };
 const LOCAL = '127.0.0.1';
 
 let rejections: (TlsRejection | WireRejection)[] = [];
@@ -129,11 +130,11 @@ describe('reloading the CAs', () => {
     const opened = (): number => server.counters.http2.connectionsOpened;
     expect(opened()).toBe(2);
     // Adds and removes a CA that signed none of the clients.
-    server.reloadTls({ ...MTLS, clientCa: Buffer.concat([bothCas, pem('ca')]) });
+    server.reloadTls({ ...MTLS, clientCa: Buffer.concat([bothCas, readPem('ca')]) });
     server.reloadTls({ ...MTLS, clientCa: bothCas });
     expect([await callForCode(oldClient), await callForCode(newClient)]).toEqual([0, 0]);
     expect(opened()).toBe(2);
-    server.reloadTls({ ...MTLS, clientCa: pem('renewed/new-ca') });
+    server.reloadTls({ ...MTLS, clientCa: readPem('renewed/new-ca') });
     await expect.poll(() => server.connectionCount).toBe(1);
     expect([await callForCode(newClient), opened()]).toEqual([0, 2]);
     expect(await callForCode(oldClient)).toBe(14);
@@ -147,7 +148,7 @@ describe('reloading the CAs', () => {
     socket.write(Buffer.concat([PREFACE, settings()]));
     await expect.poll(() => frames.length).toBeGreaterThan(0);
     frames.length = 0;
-    server.reloadTls({ ...MTLS, clientCa: pem('renewed/new-ca') });
+    server.reloadTls({ ...MTLS, clientCa: readPem('renewed/new-ca') });
     // Frame type 7 is GOAWAY.
     await expect.poll(() => Buffer.concat(frames)[3]).toBe(7);
   });
@@ -155,7 +156,7 @@ describe('reloading the CAs', () => {
   it.each([
     ['empty', Buffer.alloc(0), 'contains no certificate'],
     ['truncated', oldCa.subarray(0, 300), 'has a PEM block without an END line'],
-    ['not a certificate', pem('renewed/kept.key'), 'contains no certificate'],
+    ['not a certificate', readPem('renewed/kept.key'), 'contains no certificate'],
   ])('keeps the previous CAs if the file is %s', async (_name, clientCa, reason) => {
     const { server, port } = await serve();
     expect(() => server.reloadTls({ ...MTLS, clientCa })).toThrow(
@@ -168,17 +169,17 @@ describe('reloading the CAs', () => {
 
 describe('a certificate revocation list', () => {
   it('rejects the listed clients, even after it has expired', async () => {
-    const { port } = await serve({ clientCrl: pem('renewed/overdue') });
+    const { port } = await serve({ clientCrl: readPem('renewed/overdue') });
     expect(await callForCode(createClient(port, 'kept'))).toBe(0);
     expect(await callForCode(createClient(port, 'revoked'))).toBe(14);
     expect(rejections[0]).toMatchObject({ reason: 'the client certificate is revoked' });
   });
 
   it('disconnects clients that a reloaded list revokes', async () => {
-    const { server, port } = await serve({ clientCrl: pem('renewed/none-revoked') });
+    const { server, port } = await serve({ clientCrl: readPem('renewed/none-revoked') });
     const [kept, revoked] = [createClient(port, 'kept'), createClient(port, 'revoked')];
     expect([await callForCode(kept), await callForCode(revoked)]).toEqual([0, 0]);
-    server.reloadTls({ ...MTLS, clientCrl: pem('renewed/one-revoked') });
+    server.reloadTls({ ...MTLS, clientCrl: readPem('renewed/one-revoked') });
     await expect.poll(() => server.connectionCount).toBe(1);
     expect([await callForCode(kept), await callForCode(revoked)]).toEqual([0, 14]);
   });

@@ -2,7 +2,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { UnaryHandler } from '../../../src/protocol/rpc-server.ts';
 import { runH2spec } from '../../support/clients/h2spec.ts';
 import { describeWithH2spec } from '../../support/programs.ts';
-import { pem, type StartedNative, startNative } from './native-fixture.ts';
+import { readPem } from '../tls/pems.ts';
+import { type StartedNative, startNative } from './native-fixture.ts';
 
 const PATH = '/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit';
 const METHODS = {
@@ -16,7 +17,12 @@ describeWithH2spec('the native listener, under h2spec', (program) => {
 
   beforeAll(async () => {
     const concurrentStreamsMax = CONCURRENT_STREAMS_MAX;
-    const tls = { cert: pem('server'), key: pem('server.key'), clientCa: null, clientSan: '' };
+    const tls = {
+      cert: readPem('server'),
+      key: readPem('server.key'),
+      clientCa: null,
+      clientSan: '',
+    };
     started.push(await startNative(METHODS, { concurrentStreamsMax }));
     started.push(await startNative(METHODS, { concurrentStreamsMax, tls }));
   });

@@ -1,6 +1,5 @@
 /** Starts native servers on a free loopback port. */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { credentials } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
@@ -11,7 +10,7 @@ import { TlsContext } from '../../../src/protocol/tls/tls-context.ts';
 import { PREFACE, settings } from '../../support/clients/http2-frames.ts';
 import { RawClient } from '../grpc-js/raw-client.ts';
 import { createListenerOptions } from '../listener-options.ts';
-import { resolvePem } from '../tls/pems.ts';
+import { readPem } from '../tls/pems.ts';
 
 export type NativeOverrides = Partial<
   Omit<NativeServerOptions, 'tls'> & Pick<RpcServerOptions, 'tls'>
@@ -54,16 +53,20 @@ export async function openRaw(port: number): Promise<Socket> {
   return socket;
 }
 
-export function pem(name: string): Buffer {
-  return readFileSync(resolvePem(name));
-}
-
-export const TLS = { cert: pem('server'), key: pem('server.key'), clientCa: null, clientSan: '' };
+export const TLS = {
+  cert: readPem('server'),
+  key: readPem('server.key'),
+  clientCa: null,
+  clientSan: '',
+};
 
 /** Creates a client that presents the named certificate, if any, and closes it after the test. */
 export function createTlsClient(port: number, name: string | null = null): RawClient {
-  const identity = name === null ? [] : [pem(`${name}.key`), pem(name)];
-  const client = new RawClient(`localhost:${port}`, credentials.createSsl(pem('ca'), ...identity));
+  const identity = name === null ? [] : [readPem(`${name}.key`), readPem(name)];
+  const client = new RawClient(
+    `localhost:${port}`,
+    credentials.createSsl(readPem('ca'), ...identity),
+  );
   onTestFinished(() => client.close());
   return client;
 }

@@ -7,9 +7,10 @@ import type { ServerTls } from '../../../src/protocol/tls/server-tls.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { call, callFields, PREFACE, settings } from '../../support/clients/http2-frames.ts';
 import { echo, PATH, unary, useListeners } from '../listener-fixture.ts';
-import { createNativeOptions, createTlsClient, pem, startNative, TLS } from './native-fixture.ts';
+import { readPem } from '../tls/pems.ts';
+import { createNativeOptions, createTlsClient, startNative, TLS } from './native-fixture.ts';
 
-const MTLS: ServerTls = { ...TLS, clientCa: pem('ca') };
+const MTLS: ServerTls = { ...TLS, clientCa: readPem('ca') };
 
 const { serve } = useListeners((tls: ServerTls) =>
   startNative(unary(echo), { tls, tuning: { lingerMs: 50 } }),
@@ -46,7 +47,7 @@ describe('reloading certificates', () => {
   it('applies to new connections', async () => {
     const { server, port } = await serve(MTLS);
     // Uses a CA that signed no client, and a SAN that no client has.
-    server.reloadTls({ ...MTLS, clientCa: pem('stranger'), clientSan: 'nobody' });
+    server.reloadTls({ ...MTLS, clientCa: readPem('stranger'), clientSan: 'nobody' });
     expect(await callForCode(port, 'envoy')).toBe(14);
     server.reloadTls({ ...MTLS, clientSan: 'nobody' });
     expect(await callForCode(port, 'envoy')).toBe(16);

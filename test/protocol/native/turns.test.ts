@@ -17,7 +17,8 @@ import {
 } from '../../support/clients/http2-frames.ts';
 import { countTurns } from '../../support/runner/turn-counter.ts';
 import { bytes, PATH, unary, useListeners } from '../listener-fixture.ts';
-import { openRaw, pem, startNative, TLS } from './native-fixture.ts';
+import { readPem } from '../tls/pems.ts';
+import { openRaw, startNative, TLS } from './native-fixture.ts';
 
 const CALLS = 40;
 const INFLATED_BYTES = 100_000;
@@ -54,7 +55,7 @@ it('spreads highly compressed messages over several turns', async () => {
 it('spreads small TLS records over several turns', async () => {
   const { turns, methods } = createTurnRecorder();
   const { port } = await serve(methods, { tls: TLS, tuning: { turnBytesMax: 1 } });
-  const socket = connectTls({ port, host: 'localhost', ca: pem('ca'), ALPNProtocols: ['h2'] });
+  const socket = connectTls({ port, host: 'localhost', ca: readPem('ca'), ALPNProtocols: ['h2'] });
   await once(socket, 'secureConnect');
   socket.setMaxSendFragment(512);
   const calls = Array.from({ length: CALLS }, (_, i) =>

@@ -1,6 +1,6 @@
-import { fileURLToPath } from 'node:url';
+/** The test certificates and keys in this folder (see make.sh). */
+import { readFileSync } from 'node:fs';
+import { PEMS } from '../../support/docs/certificates.ts';
 
-/** Returns the path of a test certificate or key in this folder (see make.sh). */
-export function resolvePem(name: string): string {
-  return fileURLToPath(new URL(`${name}.pem`, import.meta.url));
-}
+export const resolvePem = (name: string): string => `${PEMS}${name}.pem`;
+export const readPem = (name: string): Buffer => readFileSync(resolvePem(name));

@@ -8,11 +8,12 @@ import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { buildClientOptions } from '../../../../src/counters/redis/connection/peer-options.ts';
 import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import { sendCharge } from '../../../contract/charges.ts';
+import { resolvePem } from '../../../protocol/tls/pems.ts';
 import { until } from '../../../support/child.ts';
 import { type RedisNode, startRedisNode } from '../../../support/redis/redis-node.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { type OpenedStore, type OpenOptions, openStore } from '../fixture.ts';
-import { pem, startTlsFront } from '../tls-front.ts';
+import { startTlsFront } from '../tls-front.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'weir-as-found-'));
 afterAll(() => rmSync(home, { recursive: true }));
@@ -176,7 +177,7 @@ describe('a credential file', () => {
 
 describe('TLS', () => {
   const tls = { caPath: null, certPath: null, keyPath: null, skipsHostnameVerification: false };
-  const withCa = { ...tls, caPath: pem('ca') };
+  const withCa = { ...tls, caPath: resolvePem('ca') };
 
   test('sends SNI for a host name but not for an IP address', async () => {
     await using server = await startRedis();
@@ -204,20 +205,20 @@ describe('TLS', () => {
   test('trusts the system CAs in addition to a custom CA', async () => {
     await using server = await startRedis();
     await using front = await startTlsFront(server.port);
-    const system = { file: pem('ca') };
+    const system = { file: resolvePem('ca') };
     expect((await open(front.port, { tls: { ...tls, system } })).failure).toBeNull();
-    const folders = `/nowhere:${join(pem('ca'), '..')}`;
+    const folders = `/nowhere:${join(resolvePem('ca'), '..')}`;
     expect((await open(front.port, { tls: { ...tls, system: { folders } } })).failure).toBeNull();
-    const other = { ...tls, system, caPath: pem('stranger') };
+    const other = { ...tls, system, caPath: resolvePem('stranger') };
     expect((await open(front.port, { tls: other })).failure).toBeNull();
   });
 
   test('trusts only the custom CA if host name verification is skipped', async () => {
     await using server = await startRedis();
     await using front = await startTlsFront(server.port);
-    const value = { ...tls, system: { file: pem('ca') }, skipsHostnameVerification: true };
+    const value = { ...tls, system: { file: resolvePem('ca') }, skipsHostnameVerification: true };
     expect((await open(front.port, { tls: value })).failure).toBeNull();
-    const withOtherCa = { ...value, caPath: pem('stranger') };
+    const withOtherCa = { ...value, caPath: resolvePem('stranger') };
     const { failure, events } = await open(front.port, { tls: withOtherCa, ...REFUSED });
     expect(failure).toMatch(/certificate/);
     expect(getErrorClasses(events)).toEqual(['tls']);

@@ -9,23 +9,27 @@ import {
   readRedisTls,
 } from '../../../../src/counters/redis/connection/redis-tls.ts';
 import { sendCharge } from '../../../contract/charges.ts';
+import { resolvePem } from '../../../protocol/tls/pems.ts';
 import { Child, until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import { findRedisProgram } from '../../../support/programs.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
 import { openStore } from '../fixture.ts';
-import { pem } from '../tls-front.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'weir-redis-tls-'));
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
 const CA: RedisTls = {
-  caPath: pem('ca'),
+  caPath: resolvePem('ca'),
   certPath: null,
   keyPath: null,
   skipsHostnameVerification: false,
 };
-const WITH_CLIENT: RedisTls = { ...CA, certPath: pem('envoy'), keyPath: pem('envoy.key') };
+const WITH_CLIENT: RedisTls = {
+  ...CA,
+  certPath: resolvePem('envoy'),
+  keyPath: resolvePem('envoy.key'),
+};
 
 /** A build without TLS rejects the first option. Other builds exit on the second. */
 function hasTls(): boolean {
@@ -52,9 +56,9 @@ async function startTlsRedis(
 function buildTlsArgs(port: number, certificate: string): string[] {
   const settings = {
     'tls-port': port,
-    'tls-ca-cert-file': pem('ca'),
-    'tls-cert-file': pem(certificate),
-    'tls-key-file': pem(`${certificate}.key`),
+    'tls-ca-cert-file': resolvePem('ca'),
+    'tls-cert-file': resolvePem(certificate),
+    'tls-key-file': resolvePem(`${certificate}.key`),
   };
   return Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);
 }
@@ -82,7 +86,7 @@ describe('TLS to Redis', { skip }, () => {
   });
 
   test.each([
-    ['from another CA', 'server', { ...CA, caPath: pem('stranger') }, /certificate/],
+    ['from another CA', 'server', { ...CA, caPath: resolvePem('stranger') }, /certificate/],
     ['from an unknown CA', 'server', { ...CA, caPath: null }, /certificate/],
     ['for another name', 'envoy', CA, /does not match certificate's altnames/],
   ])('rejects a certificate %s', async (_what, certificate, tls, text) => {
@@ -99,7 +103,7 @@ describe('TLS to Redis', { skip }, () => {
     await using opened = await openStore({ port: redis.tlsPort, tls: { ...CA, ...skips } });
     expect(opened.failure).toBeNull();
     expect(await sendCharge(opened.store, { key: 'k' })).toBe('0>1');
-    const tls = { ...CA, ...skips, caPath: pem('stranger') };
+    const tls = { ...CA, ...skips, caPath: resolvePem('stranger') };
     await using stranger = await openStore({ port: redis.tlsPort, tls, ...REFUSED });
     expect(stranger.failure).toMatch(/certificate/);
   });
@@ -107,7 +111,7 @@ describe('TLS to Redis', { skip }, () => {
   test('uses rotated files on the next attempt', async () => {
     await using redis = await startTlsRedis();
     const caPath = join(home, 'rotated.pem');
-    copyFileSync(pem('stranger'), caPath);
+    copyFileSync(resolvePem('stranger'), caPath);
     const tls = { ...CA, caPath };
     await using opened = await openStore({ port: redis.tlsPort, tls, ...REFUSED, retryMaxMs: 100 });
     expect(opened.failure).not.toBeNull();
@@ -117,7 +121,7 @@ describe('TLS to Redis', { skip }, () => {
       () => opened.events.map(({ text }) => text),
       (texts) => texts.some((text) => text.includes(`${caPath}: cannot be read: ENOENT`)),
     );
-    copyFileSync(pem('ca'), caPath);
+    copyFileSync(resolvePem('ca'), caPath);
     await expect.poll(() => opened.store.isHealthy).toBe(true);
     expect(await sendCharge(opened.store, { key: 'k' })).toBe('0>1');
   });
@@ -172,7 +176,7 @@ describe('TLS files', () => {
     [{ ...WITH_CLIENT, certPath: garbage }, `REDIS_TLS_CLIENT_CERT=${garbage}: invalid PEM: `],
     [{ ...WITH_CLIENT, keyPath: garbage }, `REDIS_TLS_CLIENT_KEY=${garbage}: invalid PEM: `],
     [
-      { ...WITH_CLIENT, keyPath: pem('server.key') },
+      { ...WITH_CLIENT, keyPath: resolvePem('server.key') },
       /REDIS_TLS_CLIENT_KEY=.*: the key does not match REDIS_TLS_CLIENT_CERT/,
     ],
   ])('rejects %j with %s', (value, text) => {

@@ -1,13 +1,9 @@
 /** Loads the test certificates. */
-import { readFileSync } from 'node:fs';
 import type { PeerTls } from '../../../../src/quota/peers/transport/peer-tls.ts';
-
-const TRUSTED_FOLDER = '../../../protocol/tls';
-
-const readPem = (path: string): Buffer => readFileSync(new URL(`${path}.pem`, import.meta.url));
+import { readPem } from '../../../protocol/tls/pems.ts';
 
 /** `foreign` has the right names but an untrusted CA. `envoy` has the trusted CA but other names. */
 export function loadTls(name: string): PeerTls {
-  const path = `${name === 'foreign' ? '../tls' : TRUSTED_FOLDER}/${name}`;
-  return { cert: readPem(path), key: readPem(`${path}.key`), ca: readPem(`${TRUSTED_FOLDER}/ca`) };
+  const path = name === 'foreign' ? '../../quota/peers/tls/foreign' : name;
+  return { cert: readPem(path), key: readPem(`${path}.key`), ca: readPem('ca') };
 }
