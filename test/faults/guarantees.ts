@@ -67,6 +67,8 @@ export function expectCounts(counted: readonly number[], expected: readonly numb
 
 /** The replication lag that a sudden primary failure may lose. */
 const LAG_MS_MAX = 200;
+/** The maximum time from a promotion until the service leaves the old primary. The Sentinels report it only later. */
+const LEAVE_MS_MAX = 500;
 
 export interface FailoverResult {
   /** Counts by user on the primaries after the failover. */
@@ -74,6 +76,8 @@ export interface FailoverResult {
   readonly causedMs: number;
   /** When the final primary was promoted. Infinity if there were several promotions. */
   readonly untilMs: number;
+  /** When the service left an old primary that kept accepting writes. It may also have taken replayed hits. */
+  readonly leftMs?: number | undefined;
 }
 
 /**
@@ -84,17 +88,17 @@ export function expectCleanFailover(
   { report, monitor }: LoadResult,
   failover: FailoverResult,
 ): void {
-  const { counted, causedMs, untilMs } = failover;
+  const { counted, causedMs, untilMs, leftMs = -Infinity } = failover;
   const sent = countAnswersByUser(report, () => true);
   const doubled = counted.flatMap((count, user) =>
     count > (sent[user] as number) ? [`user-${user}: ${count} counted, ${sent[user]} sent`] : [],
   );
   expect(doubled).toEqual([]);
-  const mayBeMissing = countAnswersByUser(
-    report,
-    ({ answeredMs, degraded }) =>
-      degraded === null && answeredMs > causedMs - LAG_MS_MAX && answeredMs < untilMs + LAG_MS_MAX,
-  );
+  const mayBeMissing = countAnswersByUser(report, ({ sentMs, answeredMs, degraded }) => {
+    const isExposed = sentMs < leftMs || (degraded === null && answeredMs < untilMs + LAG_MS_MAX);
+    return isExposed && answeredMs > causedMs - LAG_MS_MAX;
+  });
+  if (untilMs !== Infinity) expectFasterThan(leftMs - untilMs, LEAVE_MS_MAX);
   const missing = sum(sent) - sum(counted);
   expect(missing).toBeLessThanOrEqual(sum(mayBeMissing));
   const reportedLost = monitor.last.sum('weir_redis_lost_hits_total');

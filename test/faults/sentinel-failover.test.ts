@@ -53,10 +53,17 @@ test.each(causes)(
     const counted = await readCounts((await fixture.waitForAgreement()).port);
     // On a busy machine, Sentinels may time out and promote a second replica, which loses more hits.
     const untilMs = listPromotions(fixture).length === 1 ? promotedMs : Infinity;
-    expectCleanFailover(result, { counted, causedMs, untilMs });
+    const leftMs = name === PLANNED ? findMoveMs(service.child.output) : undefined;
+    expectCleanFailover(result, { counted, causedMs, untilMs, leftMs });
   },
   PROFILE.testMsMax,
 );
+
+/** Returns when the service first logged a move to another primary. */
+function findMoveMs(log: string): number | undefined {
+  const time = /^time="([^"]+)".*the primary is now/m.exec(log)?.[1];
+  return time === undefined ? undefined : Date.parse(time) - performance.timeOrigin;
+}
 
 /** Returns the promotion lines from the Sentinels' logs. */
 function listPromotions(fixture: SentinelFixture): string[] {

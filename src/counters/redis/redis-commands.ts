@@ -59,6 +59,8 @@ export class RedisCommands {
   /** The latest command on `#redis`. Replies arrive in order. */
   #lastReply: Promise<unknown> = Promise.resolve();
   #connecting: Promise<Redis> | null = null;
+  /** The client that is still connecting or logging in. */
+  #opening: Redis | null = null;
   #isClosed = false;
   #node: string;
   /** The latest socket or discovery error. Every command that it fails reports it. */
@@ -183,12 +185,15 @@ export class RedisCommands {
     redis.on('end', () => {
       if (this.#redis === redis) this.#redis = null;
     });
+    this.#opening = redis;
     try {
       await redis.connect();
       await logIn(redis, this.#options);
     } catch (error) {
       redis.disconnect();
       throw error;
+    } finally {
+      if (this.#opening === redis) this.#opening = null;
     }
     return redis;
   }
@@ -200,10 +205,12 @@ export class RedisCommands {
     return address;
   }
 
+  /** Also ends a connection attempt, because a former primary may accept writes that are then lost. */
   #disconnect(): void {
     const redis = this.#redis;
     this.#redis = null;
     redis?.disconnect();
+    this.#opening?.disconnect();
   }
 
   /** Lets the previous primary answer the commands in flight, whose outcome would otherwise be unknown. */

@@ -43,8 +43,6 @@ export class SentinelSource implements PrimarySource {
   #listener: PrimaryListener = { onMoved: () => {}, onError: () => {} };
   #resolveFind: ((address: HostPort | null) => void) | null = null;
   #decisionTimer: NodeJS.Timeout | null = null;
-  /** The address of the last primary found. */
-  #currentPrimary = '';
   #isClosed = false;
 
   constructor(options: SentinelSourceOptions) {
@@ -196,11 +194,8 @@ export class SentinelSource implements PrimarySource {
   }
 
   #switchPrimary(to: HostPort): void {
-    const node = formatRedisAddress(to);
-    if (node === this.#currentPrimary) return;
-    this.#currentPrimary = node;
-    this.#view.clearPrimary();
-    this.#listener.onMoved(node);
+    this.#view.commit(to, this.#options.monotonic());
+    this.#listener.onMoved(formatRedisAddress(to));
   }
 
   #tryFinishFind(): void {
@@ -208,7 +203,6 @@ export class SentinelSource implements PrimarySource {
     const chosen = this.#view.choose(this.#options.monotonic());
     if (chosen === null) return;
     this.#view.commit(chosen, this.#options.monotonic());
-    this.#currentPrimary = formatRedisAddress(chosen);
     this.#setSentinelPeriod(IDLE_PERIOD_MS);
     if (!this.#view.isFailingOver) this.#stopRolePollers();
     this.#finishFind(chosen);

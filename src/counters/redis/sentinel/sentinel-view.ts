@@ -155,7 +155,8 @@ export class SentinelView {
     if (unreported !== null) {
       const unreportedRole = this.#roles.get(formatRedisAddress(unreported));
       if (unreportedRole === 'primary') return unreported;
-      if (unreportedRole === undefined && !isWaitOver) return null;
+      // Never fall back to the reported primary before the promoted server's poll has failed.
+      if (unreportedRole === undefined) return isWaitOver ? promoted : null;
     }
     if (this.isFailingOver) {
       if (promoted !== null) return promoted;
@@ -171,11 +172,6 @@ export class SentinelView {
     this.#chosenPrimary = chosen;
     this.#agreedAt = now;
     this.#chosenEpoch = this.newest?.epoch ?? this.#chosenEpoch;
-  }
-
-  clearPrimary(): void {
-    this.#chosenPrimary = null;
-    this.#chosenEpoch = -1;
   }
 
   /** True if no Sentinel reports the current primary and no failover is in progress. */
@@ -217,11 +213,13 @@ export class SentinelView {
 
   /**
    * Returns the current primary if it was promoted and the Sentinels have yet to report it. Weir must not switch back
-   * to the old primary, which may respond again if it was only frozen.
+   * to the old primary, which still accepts writes after a planned failover or a freeze.
    */
   #findUnreportedPrimary({ primary, epoch }: SentinelReport): HostPort | null {
     if (this.#chosenPrimary === null || isSameAddress(this.#chosenPrimary, primary)) return null;
-    return epoch <= this.#chosenEpoch ? this.#chosenPrimary : null;
+    if (epoch > this.#chosenEpoch) return null;
+    // Only candidates are polled, so no other server would ever respond.
+    return this.candidates.find((server) => isSameAddress(this.#chosenPrimary, server)) ?? null;
   }
 
   /**

@@ -56,7 +56,7 @@ function replay(records: readonly Recorded[]): string[] {
     for (const [server, role] of roles) view.recordRole(server, role);
     const other = isSearching ? null : view.findNewPrimary(now);
     if (other !== null) {
-      view.clearPrimary();
+      view.commit(other, now);
       isSearching = true;
       view.beginSearch(now);
       for (const [server, role] of roles) view.recordRole(server, role);

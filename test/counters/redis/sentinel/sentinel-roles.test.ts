@@ -1,16 +1,20 @@
 /** Tests servers whose role changes between discovery and connection. */
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { RedisCommands } from '../../../../src/counters/redis/redis-commands.ts';
+import { resolveRedisOptions } from '../../../../src/counters/redis/redis-options.ts';
 import { SentinelSource } from '../../../../src/counters/redis/sentinel/sentinel-source.ts';
 import { encodeRespArray, startFakeRedis } from '../fake-redis.ts';
 import { createStore, expireStartAfterError, openStore } from '../fixture.ts';
 
+const FAILING_OVER = 'master,failover_in_progress';
+
 /** Starts a fake Sentinel that reports the primary at `port` and the given replicas. */
-function startFakeSentinel(port: () => number, replicas: readonly number[] = []) {
-  const server = (serverPort: number) => ['ip', '127.0.0.1', 'port', String(serverPort)];
+function startFakeSentinel(port: () => number, replicas: readonly number[] = [], flags = 'master') {
+  const fields = (serverPort: number) => ['ip', '127.0.0.1', 'port', String(serverPort)];
   return startFakeRedis('', ([name, subcommand]) => {
     if (name !== 'sentinel') return undefined;
-    if (subcommand === 'master') return encodeRespArray([...server(port()), 'flags', 'master']);
-    return `*${replicas.length}\r\n${replicas.map((serverPort) => encodeRespArray(server(serverPort))).join('')}`;
+    if (subcommand === 'master') return encodeRespArray([...fields(port()), 'flags', flags]);
+    return `*${replicas.length}\r\n${replicas.map((serverPort) => encodeRespArray(fields(serverPort))).join('')}`;
   });
 }
 
@@ -22,7 +26,13 @@ function startServerWithRoles(roles: string[]) {
   });
 }
 
-const toAddress = (port: number) => ({ primary: 'rl', sentinels: [{ host: '127.0.0.1', port }] });
+const toAddress = (...ports: number[]) => ({
+  primary: 'rl',
+  sentinels: ports.map((port) => ({ host: '127.0.0.1', port })),
+});
+const server = { username: undefined, password: undefined, tls: null };
+const createSource = (...ports: number[]) =>
+  new SentinelSource({ address: toAddress(...ports), server, monotonic: () => 0 });
 const open = (port: number) => openStore({ address: toAddress(port) });
 
 test('searches again if the server has become a replica by the time it is connected', async () => {
@@ -59,11 +69,42 @@ test('disconnects from servers that are no longer candidates', async () => {
   await expect.poll(() => former.connections).toBe(0);
 });
 
+test('stays with a promoted replica while a Sentinel still reports the old primary', async () => {
+  const roles = ['slave'];
+  await using old = await startServerWithRoles(['master']);
+  await using replica = await startServerWithRoles(roles);
+  await using unaware = await startFakeSentinel(() => old.port, [replica.port]);
+  await using leader = await startFakeSentinel(() => old.port, [replica.port], FAILING_OVER);
+  const source = createSource(unaware.port, leader.port);
+  onTestFinished(() => source.close());
+  const moves: string[] = [];
+  source.start({ onMoved: (to) => moves.push(to), onError: () => {} });
+  expect((await source.find())?.port).toBe(old.port);
+  roles.push('master', 'master', 'master', 'master');
+  await expect.poll(() => roles).toEqual(['master']);
+  expect(moves).toEqual([`127.0.0.1:${replica.port}`]);
+  expect((await source.find())?.port).toBe(replica.port);
+});
+
+test('abandons a connection attempt to the old primary when a replica is promoted', async () => {
+  const roles = ['slave'];
+  // Only the connection for commands selects a database.
+  await using old = await startFakeRedis('', ([name]) => {
+    if (name === 'select') roles.push('master');
+    return name === 'select' ? '' : encodeRespArray(['master']);
+  });
+  await using replica = await startServerWithRoles(roles);
+  await using leader = await startFakeSentinel(() => old.port, [replica.port], FAILING_OVER);
+  const address = toAddress(leader.port);
+  const commands = new RedisCommands(resolveRedisOptions({ address, keyFormat: 'exact', db: 1 }));
+  onTestFinished(() => commands.close());
+  await expect(commands.call('del', ['a'])).rejects.toMatchObject({ isTimeout: false });
+  expect(await commands.call('del', ['a'])).toBe('OK');
+});
+
 test('leaves no timer running for a search that another has replaced', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
-  const server = { username: undefined, password: undefined, tls: null };
-  const address = { primary: 'rl', sentinels: [] };
-  const source = new SentinelSource({ address, server, monotonic: () => 0 });
+  const source = createSource();
   const searches = [source.find(), source.find()];
   source.close();
   const running = vi.getTimerCount();

@@ -119,13 +119,15 @@ describe('after choosing a primary', () => {
     view.commit(server(2), 1000);
     view.beginSearch(2000);
     view.recordRole('r:1', 'primary');
-    expect(view.choose(2000)).toBeNull();
+    expect([view.choose(2000), view.choose(9000)]).toEqual([null, null]);
+    view.recordRole('r:3', 'primary');
+    expect([view.choose(2000), view.choose(9000)]).toEqual([null, server(3)]);
     view.recordRole('r:2', 'primary');
     expect(view.choose(2000)).toEqual(server(2));
     view.recordRole('r:2', 'failed');
     expect(view.choose(2000)).toEqual(server(1));
-    view.recordRole('r:2', 'primary');
-    view.clearPrimary();
+    // A search does not wait for a server that the Sentinels no longer list.
+    view.commit(server(4), 2000);
     expect(view.choose(2000)).toEqual(server(1));
   });
 
@@ -147,7 +149,7 @@ describe('after choosing a primary', () => {
     view.commit(server(2), 1000);
     view.recordReport('s0', report(3, 5), 2000);
     expect(view.findNewPrimary(2000)).toEqual(server(3));
-    view.clearPrimary();
+    view.commit(server(3), 2000);
     view.beginSearch(2000);
     view.recordRole('r:2', 'primary');
     view.recordRole('r:3', 'failed');
