@@ -69,6 +69,23 @@ const POLICIES = [ChargePolicy.ALL, ChargePolicy.STOP_WHEN_OVER, ChargePolicy.AL
 /** Kept low, because each run makes several calls to a real Redis. */
 const PROPERTY_RUNS = 75;
 
+/** Starts an in-process store, whose clock moves only when a test waits for it. */
+export async function startOnSimulatedClock(
+  create: (now: () => WallMs) => CounterStore,
+): Promise<ContractFixture> {
+  let now: WallMs = Date.UTC(2026, 10, 5, 12, 30, 15, 250);
+  const store = create(() => now);
+  await store.start();
+  const reach = async (time: WallMs) => void (now = Math.max(now, time));
+  return {
+    store,
+    now: async () => now,
+    reach,
+    atomicGroupsLast: false,
+    close: () => store.close(),
+  };
+}
+
 export function counterStoreContract(
   name: string,
   createFixture: () => Promise<ContractFixture>,

@@ -5,12 +5,12 @@ import { connect as connectHttp2 } from 'node:http2';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { credentials, status } from '@grpc/grpc-js';
-import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { status } from '@grpc/grpc-js';
+import { beforeEach, describe, expect, it } from 'vitest';
 import type { StreamHandler, UnaryCall } from '../../src/protocol/rpc-server.ts';
 import type { ServerTls } from '../../src/protocol/tls/server-tls.ts';
-import { RawClient } from '../protocol/grpc-js/raw-client.ts';
 import { bytes, echo, PATH, unary, useListeners } from '../protocol/listener-fixture.ts';
+import { createTlsClient } from '../protocol/native/native-fixture.ts';
 import { readPem } from '../protocol/tls/pems.ts';
 import { Child } from '../support/child.ts';
 import { fc } from '../support/seeded.ts';
@@ -110,16 +110,6 @@ function testTls(start: StartListener): void {
     return (await serve(methods, { tls })).port;
   }
 
-  function createClient(port: number, name: string | null): RawClient {
-    const identity = name === null ? [] : [readPem(`${name}.key`), readPem(name)];
-    const client = new RawClient(
-      `localhost:${port}`,
-      credentials.createSsl(readPem('ca'), ...identity),
-    );
-    onTestFinished(() => client.close());
-    return client;
-  }
-
   it.each<[string, ServerTls, string | null, number]>([
     ['without a client CA accepts any client', TLS, null, status.OK],
     ['with a client CA accepts its certificates', WITH_CA, 'stranger', status.OK],
@@ -128,20 +118,20 @@ function testTls(start: StartListener): void {
     ['with a client name rejects other clients', WITH_NAME, 'stranger', status.UNAUTHENTICATED],
   ])('%s', async (_name, tls, identity, code) => {
     const port = await serveTls(tls);
-    expect((await createClient(port, identity).call(PATH, bytes(1))).code).toBe(code);
+    expect((await createTlsClient(port, identity).call(PATH, bytes(1))).code).toBe(code);
   });
 
   it('carries large messages', async () => {
     const message = new Uint8Array(1_000_000).fill(5);
-    const outcome = await createClient(await serveTls(TLS), null).call(PATH, message);
+    const outcome = await createTlsClient(await serveTls(TLS), null).call(PATH, message);
     expect(Buffer.compare(outcome.message as Uint8Array, message)).toBe(0);
   });
 
   it('checks the client name of streams too', async () => {
     const port = await serveTls(WITH_NAME);
-    const feed = createClient(port, 'envoy').stream(STREAM, bytes(7));
+    const feed = createTlsClient(port, 'envoy').stream(STREAM, bytes(7));
     expect([...(await feed.next())]).toEqual([7]);
-    const rejected = createClient(port, 'stranger').stream(STREAM, bytes(7));
+    const rejected = createTlsClient(port, 'stranger').stream(STREAM, bytes(7));
     expect((await rejected.ended).code).toBe(status.UNAUTHENTICATED);
   });
 

@@ -3,9 +3,9 @@
  * Envoy.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { CERTIFICATE_FILES } from '../integration/integrators/control-plane.ts';
 import { ENVOY_GATEWAY } from '../integration/integrators/environments.ts';
 import { Pod } from '../integration/integrators/pod.ts';
-import { readPem } from '../protocol/tls/pems.ts';
 import { describeWithControlPlane, describeWithEnvoy } from '../support/programs.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { ControlPlane } from '../support/servers/control-plane.ts';
@@ -18,9 +18,7 @@ import { gatewayBootstrap, gatewayLimits } from './gateway-envoy.ts';
 const START_MS_MAX = 180_000;
 const TOKENS = 420;
 const FILES = {
-  'certs/ca.crt': String(readPem('ca')),
-  'certs/tls.crt': String(readPem('server')),
-  'certs/tls.key': String(readPem('server.key')),
+  ...CERTIFICATE_FILES,
   'etc/statsd-exporter/conf.yaml': `mappings:
   - match: ratelimit.service.rate_limit.*.*.*.total_hits
     name: total_hits

@@ -21,19 +21,7 @@ async function setUp() {
   const spawn = async (options: ServiceOptions = {}) => {
     const service = await startService({ files, redisPort, ...options });
     onTestFinished(() => service[Symbol.asyncDispose]());
-    const ask = async (value: string): Promise<number> => {
-      const body = JSON.stringify({
-        domain: 'shop',
-        descriptors: [{ entries: [{ key: 'user', value }] }],
-      });
-      const response = await fetch(`http://127.0.0.1:${service.ports.http}/json`, {
-        method: 'POST',
-        body,
-      });
-      await response.arrayBuffer();
-      return response.status;
-    };
-    return { service, ask };
+    return { service, ask: (user: string) => service.check('shop', { user }) };
   };
   return { redis, spawn, startAdmin: () => startAdminReplica({ files, redisPort }) };
 }

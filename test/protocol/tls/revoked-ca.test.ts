@@ -1,6 +1,5 @@
 /** The root revokes an issuing CA. The certificates come from make-revoked-ca.sh. */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -10,16 +9,11 @@ import { expect, onTestFinished, test } from 'vitest';
 import { TlsContext } from '../../../src/protocol/tls/tls-context.ts';
 import { startInProcessService } from '../../support/in-process-service.ts';
 import { RawClient } from '../grpc-js/raw-client.ts';
-import { resolvePem } from './pems.ts';
+import { openPemFolder } from './pems.ts';
 
 const REVOKED = 'the client certificate is revoked';
 
-const findPem = (name: string): string => resolvePem(`revoked-ca/${name}`);
-
-function readPems(names: string): Buffer {
-  return Buffer.concat(names.split(' ').map((name) => readFileSync(findPem(name))));
-}
-
+const { findPem, readPems } = openPemFolder('revoked-ca');
 const key = readPems('leaf.key');
 
 function buildTls(cas: string, hasCrl = true) {

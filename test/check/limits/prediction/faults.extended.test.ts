@@ -99,16 +99,17 @@ test("in a Redis Cluster, a cut affects another replica's requests, except those
     .toMatch(/^1\n.*would newly reject [45]\d% of its requests/s);
 });
 
+/** Returns the URL of the admin API. */
+async function startRelease(main: string): Promise<string> {
+  const env = { ADMIN_PORT: String(await freePort()) };
+  const service = await startService({ main, files: { 'limits.yaml': OLD }, env });
+  onTestFinished(() => service[Symbol.asyncDispose]());
+  return `http://127.0.0.1:${env.ADMIN_PORT}`;
+}
+
 describeWithReleased('0.7.0', 'a server without a history', (main) => {
   test('is observed, and cannot pass a cut without traffic', async () => {
-    const port = await freePort();
-    const service = await startService({
-      main,
-      files: { 'limits.yaml': OLD },
-      env: { ADMIN_PORT: String(port) },
-    });
-    onTestFinished(() => service[Symbol.asyncDispose]());
-    expect(await diff(`http://127.0.0.1:${port}`, HARMLESS)).toMatch(
+    expect(await diff(await startRelease(main), HARMLESS)).toMatch(
       /^2\n.*history is not available.*Prediction from 2 s.*no requests were seen/s,
     );
   });
@@ -116,14 +117,7 @@ describeWithReleased('0.7.0', 'a server without a history', (main) => {
 
 describeWithReleased('0.6.0', 'an old server', (main) => {
   test('is compared, but cannot pass a cut', async () => {
-    const port = await freePort();
-    const service = await startService({
-      main,
-      files: { 'limits.yaml': OLD },
-      env: { ADMIN_PORT: String(port) },
-    });
-    onTestFinished(() => service[Symbol.asyncDispose]());
-    const url = `http://127.0.0.1:${port}`;
+    const url = await startRelease(main);
     expect(await diff(url, HARMLESS)).toMatch(/^2\n.*1 changed.*No prediction: /s);
     expect(await diff(url, buildLimits(99_000_000))).toMatch(/^0\n.*No prediction: /s);
   });
