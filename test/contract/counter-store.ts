@@ -76,11 +76,12 @@ export async function startOnSimulatedClock(
   let now: WallMs = Date.UTC(2026, 10, 5, 12, 30, 15, 250);
   const store = create(() => now);
   await store.start();
-  const reach = async (time: WallMs) => void (now = Math.max(now, time));
   return {
     store,
     now: async () => now,
-    reach,
+    reach: async (time) => {
+      now = Math.max(now, time);
+    },
     atomicGroupsLast: false,
     close: () => store.close(),
   };

@@ -1,8 +1,8 @@
 /** The gRPC port with TLS, over both listeners. */
-import { credentials, status } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
-import { RawClient } from '../protocol/grpc-js/raw-client.ts';
-import { readPem, resolvePem } from '../protocol/tls/pems.ts';
+import { createTlsClient } from '../protocol/native/native-fixture.ts';
+import { resolvePem } from '../protocol/tls/pems.ts';
 import { startService } from '../support/service.ts';
 
 const TLS = {
@@ -15,23 +15,16 @@ const TLS = {
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 const NOTHING = new Uint8Array(0);
 
-function createClient(port: number, name: string): RawClient {
-  const creds = credentials.createSsl(readPem('ca'), readPem(`${name}.key`), readPem(name));
-  return new RawClient(`localhost:${port}`, creds);
-}
-
 test.each([
   ['native', true],
   ['grpc-js', false],
 ])('the %s listener accepts only clients with the required SAN', async (listener, isCounted) => {
   await using service = await startService({ env: { ...TLS, GRPC_LISTENER: listener } });
-  const envoy = createClient(service.ports.grpc, 'envoy');
-  const stranger = createClient(service.ports.grpc, 'stranger');
+  const envoy = createTlsClient(service.ports.grpc, 'envoy');
+  const stranger = createTlsClient(service.ports.grpc, 'stranger');
   expect((await envoy.call(HEALTH_CHECK, NOTHING)).code).toBe(status.OK);
   expect((await stranger.call(HEALTH_CHECK, NOTHING)).code).toBe(status.UNAUTHENTICATED);
   const page = await service.get('metrics', '/metrics');
   const seen = ['weir_grpc_connections 2', 'weir_grpc_tls_reloads_total{outcome="applied"} 0'];
   for (const sample of seen) expect(page.includes(`${sample}\n`)).toBe(isCounted);
-  envoy.close();
-  stranger.close();
 });

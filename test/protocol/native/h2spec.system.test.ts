@@ -2,8 +2,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { UnaryHandler } from '../../../src/protocol/rpc-server.ts';
 import { runH2spec } from '../../support/clients/h2spec.ts';
 import { describeWithH2spec } from '../../support/programs.ts';
-import { readPem } from '../tls/pems.ts';
-import { type StartedNative, startNative } from './native-fixture.ts';
+import { type StartedNative, startNative, TLS } from './native-fixture.ts';
 
 const PATH = '/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit';
 const METHODS = {
@@ -17,14 +16,8 @@ describeWithH2spec('the native listener, under h2spec', (program) => {
 
   beforeAll(async () => {
     const concurrentStreamsMax = CONCURRENT_STREAMS_MAX;
-    const tls = {
-      cert: readPem('server'),
-      key: readPem('server.key'),
-      clientCa: null,
-      clientSan: '',
-    };
     started.push(await startNative(METHODS, { concurrentStreamsMax }));
-    started.push(await startNative(METHODS, { concurrentStreamsMax, tls }));
+    started.push(await startNative(METHODS, { concurrentStreamsMax, tls: TLS }));
   });
 
   afterAll(async () => {
