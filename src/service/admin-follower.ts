@@ -7,7 +7,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { TrafficHistory } from '../admin/problems/traffic-history.ts';
+import { TrafficHistory } from '../admin/judge/traffic-history.ts';
 import { formatHashTag } from '../core/hash-tag.ts';
 import type { DurationMs } from '../core/time.ts';
 import {

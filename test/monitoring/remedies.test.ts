@@ -4,7 +4,7 @@ import {
   buildLiftCommand,
   buildRaiseCommand,
   selectTarget,
-} from '../../src/admin/problems/remedy.ts';
+} from '../../src/admin/judge/remedy.ts';
 import { measureLimit } from '../../src/core/limit-size.ts';
 import type { EditedLimit } from '../../src/core/limits-edit.ts';
 import type { DomainRules } from '../../src/core/rules/domain-rules.ts';

@@ -20,7 +20,8 @@ const PREDICTION_TESTS = ['check/limits/prediction/*', 'cli/prediction/predict-e
 export const AREAS: readonly Area[] = [
   { folder: 'limiter', tests: LIMITER_TESTS },
   { folder: 'core/verdict', tests: LIMITER_TESTS },
-  { folder: 'admin/problems', tests: ['admin/problems/*', 'monitoring/{redis-memory,remedies}'] },
+  { folder: 'admin/judge', tests: ['admin/judge/*', 'monitoring/remedies'] },
+  { folder: 'admin/problems', tests: ['admin/problems/*', 'monitoring/redis-memory'] },
   { folder: 'config/edits', tests: ['config/edits/*', 'cli/diff'] },
   { folder: 'service/edits', tests: ['service/edits/*'] },
   { folder: 'check/limits/prediction', tests: PREDICTION_TESTS },

@@ -17,7 +17,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import type { LiveMonitor } from '../live/live-monitor.ts';
 import type { RedisInspector } from '../live/redis-inspector.ts';
 import type { ReplicaRegistry } from '../live/replica-registry.ts';
-import type { TrafficHistory } from '../problems/traffic-history.ts';
+import type { TrafficHistory } from '../judge/traffic-history.ts';
 import type { Replica } from '../replica/replica.ts';
 import { CALLER } from './domain-access.ts';
 import type { History } from './history.ts';

@@ -12,7 +12,7 @@ import { appliesToDomain, OVERRIDE_MS_MAX } from '../../customers/overrides/over
 import { parseVersion } from '../../customers/replication/version-vector.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import { pace } from '../../runtime/pacer.ts';
-import { identifyLimit } from './last-changes.ts';
+import { identifyLimit } from '../judge/last-changes.ts';
 import { findLeftoverCause, type OverriddenLimit } from './leftover.ts';
 import {
   describeRuleOverride,
@@ -20,7 +20,7 @@ import {
   OVERRIDES_SHOWN_MAX,
   type RuleOverride,
 } from './rule-overrides.ts';
-import type { TrafficHistory } from './traffic-history.ts';
+import type { TrafficHistory } from '../judge/traffic-history.ts';
 
 export interface LeftoverMonitorDependencies {
   readonly overrides: Pick<OverrideController, 'set' | 'active'>;

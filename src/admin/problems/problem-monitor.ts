@@ -14,7 +14,7 @@ import type { Telemetry } from '../../telemetry/telemetry.ts';
 import type { Replica } from '../replica/replica.ts';
 import { findLocalProblems, type NoticeDependencies } from './find-problems.ts';
 import { LeftoverMonitor } from './leftover-monitor.ts';
-import { LimitMonitor, type LimitMonitorDependencies } from './limit-monitor.ts';
+import { LimitMonitor, type LimitMonitorDependencies } from '../judge/limit-monitor.ts';
 
 /** Over a shorter time, single timeouts would start and end the problem `fallback` again and again. */
 const FALLBACK_WINDOW_MS: DurationMs = 60_000;

@@ -1,7 +1,7 @@
 /** Runs the problem monitor, and exports what it finds for the alerts and dashboards. */
 
-import { describeTime } from '../../admin/problems/describe-verdict.ts';
-import { createImportFinder } from '../../admin/problems/last-import.ts';
+import { describeTime } from '../../admin/judge/describe-verdict.ts';
+import { createImportFinder } from '../../admin/judge/last-import.ts';
 import { ProblemMonitor } from '../../admin/problems/problem-monitor.ts';
 import { PROBLEM_KINDS } from '../../core/problem-kinds.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
@@ -51,7 +51,7 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
     listen: async () => {
       if (settings.redis !== null) {
         const { openSharedRedis } = await import('../stores/shared-redis.ts');
-        const { HistoryStore } = await import('../../admin/problems/history-store.ts');
+        const { HistoryStore } = await import('../../admin/judge/history-store.ts');
         shared = openSharedRedis(settings.redis, settings);
         const { keyPrefix } = settings.counters;
         traffic.share(

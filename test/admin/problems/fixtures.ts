@@ -1,8 +1,8 @@
 /** Limits, overrides, traffic and a Redis in memory, on a clock that the test moves. */
 
 import { expect } from 'vitest';
-import { HistoryStore } from '../../../src/admin/problems/history-store.ts';
-import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
+import { HistoryStore } from '../../../src/admin/judge/history-store.ts';
+import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
 import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
 import { isError } from '../../../src/config/problem.ts';

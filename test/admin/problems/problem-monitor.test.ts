@@ -3,7 +3,7 @@ import {
   ProblemMonitor,
   type ProblemMonitorDependencies,
 } from '../../../src/admin/problems/problem-monitor.ts';
-import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
+import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
 import type { Diagnosis } from '../../../src/admin/replica/replica.ts';
 import type { ProblemSource, ServiceProblem } from '../../../src/core/problem-kinds.ts';
 import { createTestLogger } from '../../support/test-logger.ts';

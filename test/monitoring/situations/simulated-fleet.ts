@@ -4,8 +4,8 @@
  */
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll } from 'vitest';
-import type { LastImport } from '../../../src/admin/problems/describe-verdict.ts';
-import { type HistoryIndex, HistoryStore } from '../../../src/admin/problems/history-store.ts';
+import type { LastImport } from '../../../src/admin/judge/describe-verdict.ts';
+import { type HistoryIndex, HistoryStore } from '../../../src/admin/judge/history-store.ts';
 import { type LimitHistory, mergeHistories } from '../../../src/core/counting/limit-history.ts';
 import type { ServiceProblem } from '../../../src/core/problem-kinds.ts';
 import { parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';

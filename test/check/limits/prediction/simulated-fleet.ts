@@ -7,7 +7,7 @@ import { type Client, createContextValues, type HandlerContext } from '@connectr
 import type { AdminContext } from '../../../../src/admin/api/context.ts';
 import { createTrafficService } from '../../../../src/admin/api/traffic-service.ts';
 import { RequestCapture } from '../../../../src/admin/live/request-capture.ts';
-import { TrafficHistory } from '../../../../src/admin/problems/traffic-history.ts';
+import { TrafficHistory } from '../../../../src/admin/judge/traffic-history.ts';
 import type { CaptureFilter, TailFilter } from '../../../../src/admin/replica/live.ts';
 import { ChangedRules } from '../../../../src/check/limits/prediction/changed-rules.ts';
 import { createLimiterOptions, NOOP_LISTENER } from '../../../../src/check/limits/test-runner.ts';

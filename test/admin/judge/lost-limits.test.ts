@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { identifyLimit, indexLastChanges } from '../../../src/admin/problems/last-changes.ts';
-import { LostLimits, listWatchedDescriptors } from '../../../src/admin/problems/lost-limits.ts';
+import { identifyLimit, indexLastChanges } from '../../../src/admin/judge/last-changes.ts';
+import { LostLimits, listWatchedDescriptors } from '../../../src/admin/judge/lost-limits.ts';
 import type { LimitsEdit } from '../../../src/core/limits-edit.ts';
-import { edit, expectLines, formatProblem, type Row, times } from './fixtures.ts';
+import { edit, expectLines, formatProblem, type Row, times } from '../problems/fixtures.ts';
 
 const gone = (rule = 'user') => ({ rule, unlimited: [] });
 const added = (rule: string) => ({ rule, name: rule, isAdded: true }) as const;

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { deflateRawSync } from 'node:zlib';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { HistoryStore } from '../../../src/admin/problems/history-store.ts';
-import { TrafficHistory } from '../../../src/admin/problems/traffic-history.ts';
+import { HistoryStore } from '../../../src/admin/judge/history-store.ts';
+import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
 import { addCount, countAbove } from '../../../src/core/counting/count-histogram.ts';
 import {
   createCounts,
@@ -20,7 +20,7 @@ import { readSettings } from '../../../src/settings/read-settings.ts';
 import type { RedisSettings, Settings } from '../../../src/settings/settings.ts';
 import { createWorld } from '../../limiter/world.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
-import { MemoryRedis, NOW, refuse, times, toCounts } from './fixtures.ts';
+import { MemoryRedis, NOW, refuse, times, toCounts } from '../problems/fixtures.ts';
 
 const USER = { domain: 'd', rule: 'user' };
 const SIZE = { requests: 6, capacity: 6, windowMs: MINUTE_MS };

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { SecondCallWatch } from '../../../src/admin/problems/second-call.ts';
+import { SecondCallWatch } from '../../../src/admin/judge/second-call.ts';
 import type { RuleTally } from '../../../src/core/counting/rule-stats.ts';
-import { compile, limit, SLOTS } from './fixtures.ts';
+import { compile, limit, SLOTS } from '../problems/fixtures.ts';
 
 /** The first calls so far, and other totals that have changed. */
 type Poll = [seconds: number, allowedCharges: number, totals?: Partial<RuleTally>];

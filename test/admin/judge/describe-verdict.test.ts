@@ -1,9 +1,9 @@
 /** The words and commands for a wrong limit. monitoring/remedies.test.ts runs such commands. */
 import { expect, test } from 'vitest';
-import { describeVerdict } from '../../../src/admin/problems/describe-verdict.ts';
-import { indexLastChanges } from '../../../src/admin/problems/last-changes.ts';
+import { describeVerdict } from '../../../src/admin/judge/describe-verdict.ts';
+import { indexLastChanges } from '../../../src/admin/judge/last-changes.ts';
 import type { EditedLimit } from '../../../src/core/limits-edit.ts';
-import { compile, edit, limit, NOW, perMinute, SLOTS } from './fixtures.ts';
+import { compile, edit, limit, NOW, perMinute, SLOTS } from '../problems/fixtures.ts';
 
 const USER = limit('user 6/minute');
 const CLOSED = limit('user 0/minute');

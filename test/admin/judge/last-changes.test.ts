@@ -4,7 +4,7 @@ import {
   indexLastChanges,
   listBaselines,
   noteSize,
-} from '../../../src/admin/problems/last-changes.ts';
+} from '../../../src/admin/judge/last-changes.ts';
 import {
   MINUTE_MS,
   mergeHistories,
@@ -12,7 +12,7 @@ import {
 } from '../../../src/core/counting/limit-history.ts';
 import type { Rule } from '../../../src/core/rules/rule.ts';
 import { compileDomain } from '../../support/rules.ts';
-import { edit as editAgo, times } from './fixtures.ts';
+import { edit as editAgo, times } from '../problems/fixtures.ts';
 
 const compile = (requests: number, shadowMode = false) =>
   compileDomain('shop', [{ key: 'user', limit: `${requests}/minute`, shadowMode }])

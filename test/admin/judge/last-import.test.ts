@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { createImportFinder } from '../../../src/admin/problems/last-import.ts';
-import { refuse } from './fixtures.ts';
+import { createImportFinder } from '../../../src/admin/judge/last-import.ts';
+import { refuse } from '../problems/fixtures.ts';
 
 const IMPORT = { action: 'customers-imported', undoId: '1a' };
 const SET = { action: 'customer-set' };

@@ -1,6 +1,6 @@
 /** How the monitor gathers the facts for the judge, and what it reports. The expectations are model-labelled. */
 import { expect, test } from 'vitest';
-import { LimitMonitor } from '../../../src/admin/problems/limit-monitor.ts';
+import { LimitMonitor } from '../../../src/admin/judge/limit-monitor.ts';
 import type { Diagnosis, Watch } from '../../../src/admin/replica/replica.ts';
 import type { RuleTally } from '../../../src/core/counting/rule-stats.ts';
 import type { LimitsEdit } from '../../../src/core/limits-edit.ts';
@@ -23,7 +23,7 @@ import {
   times,
   toCounts,
   UNLIMITED,
-} from './fixtures.ts';
+} from '../problems/fixtures.ts';
 
 /** What happens between two updates, by default in a minute. */
 interface Step extends Minute {

@@ -5,10 +5,10 @@ import {
   judgeChange,
   type LimitFacts,
   type Verdict,
-} from '../../../src/admin/problems/harm.ts';
-import { beginsAfterChange, judgeLoss } from '../../../src/admin/problems/lost-traffic.ts';
+} from '../../../src/admin/judge/harm.ts';
+import { beginsAfterChange, judgeLoss } from '../../../src/admin/judge/lost-traffic.ts';
 import { DAY_MS, type Episode, HOUR_MS } from '../../../src/core/counting/limit-history.ts';
-import { ago, type Minute, NOW, perMinute, times, toCounts } from './fixtures.ts';
+import { ago, type Minute, NOW, perMinute, times, toCounts } from '../problems/fixtures.ts';
 
 /** `percent` is the chance of a rejection over time, which differs from the requests' in a burst. */
 type Traffic = readonly (Minute & { readonly size?: string; readonly percent?: number })[];
