@@ -70,7 +70,7 @@ const OLD_GRPC_JS_SOURCES = join(ROOT, 'test/interop/old-grpc-js');
 const OLD_GRPC_JS = `old-grpc-js-${hashFolder(OLD_GRPC_JS_SOURCES)}`;
 const FLOOD_SOURCES = join(ROOT, 'test/support/flood');
 const FLOOD = `flood-${hashFolder(FLOOD_SOURCES)}`;
-/** The releases that must interoperate with this version. */
+/** The releases whose stored data this version must open. It runs beside only the last one. */
 const WEIR_0_1 = '1fe217f7f7aa538627b5d74f39cec692cb6ab8d0';
 const WEIR_0_2 = '51eaddca3934482d147c84eb05129f385900f984';
 const WEIR_0_3 = '6a2ac9e0d41a539d2188ea6ec4967020849ec71f';
@@ -78,6 +78,7 @@ const WEIR_0_4 = '75320813da5a618373bdb8227d7dab7d114dca30';
 const WEIR_0_5 = '3c589bd91c25ac0b11f167c81adcf54aef865937';
 const WEIR_0_6 = 'ffed5cce673f4b49df3b95909bdd98d782aafa14';
 const WEIR_0_7 = 'a4dd1ec2ee2d82e93979e49f736c6d6382cb66ab';
+const WEIR_0_8 = '0bd5591647ca9434de05a08a3ff09a750db4fbc0';
 
 /** `pin` identifies the required version of a program. When it changes, the program is fetched again. */
 const PROGRAMS = {
@@ -206,13 +207,14 @@ const PROGRAMS = {
   weir05: defineReleaseProgram('Weir 0.5.0', WEIR_0_5),
   weir06: defineReleaseProgram('Weir 0.6.0', WEIR_0_6),
   weir07: defineReleaseProgram('Weir 0.7.0', WEIR_0_7),
+  weir08: defineReleaseProgram('Weir 0.8.0', WEIR_0_8),
   ghz: defineOptionalProgram('ghz', GHZ),
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
 
 /** The programs for `npm test`. A unit test that asks for another program fails (test/support/programs.ts). */
 const QUICK_PROGRAMS = ['redis', 'redis6', 'redis8', 'valkey', 'faketime'];
-const OLDER_RELEASES = ['weir01', 'weir02', 'weir03', 'weir04', 'weir05'];
+const OLDER_RELEASES = ['weir01', 'weir02', 'weir03', 'weir04', 'weir05', 'weir06', 'weir07'];
 const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
   (program) => !OLDER_RELEASES.includes(program),
 );
@@ -220,7 +222,7 @@ const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
 const GROUPS = {
   test: QUICK_PROGRAMS,
   seeds: [...QUICK_PROGRAMS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir06', 'weir07'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir08'],
   system: DEFAULT_PROGRAMS,
   faults: [
     'redis',
@@ -229,15 +231,14 @@ const GROUPS = {
     'valkey',
     'toxiproxy',
     'flood',
-    'weir06',
-    'weir07',
+    'weir08',
     'envoy',
     'prometheus',
   ],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
   kubernetes: ['redis'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'envoy', 'flood', 'weir07'],
+  bench: ['redis', 'envoy', 'flood', 'weir08'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

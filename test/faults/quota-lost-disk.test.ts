@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
-import { describeWithReleased } from '../support/programs.ts';
 import { expectTiming } from '../support/timing.ts';
 import { Fleet, type Replica } from './quota/fleet.ts';
 import { expectSound } from './quota/group-guarantees.ts';
@@ -62,12 +61,6 @@ class Traffic {
   }
 }
 
-async function restart(voter: Replica, main?: string): Promise<void> {
-  await voter.stop();
-  voter.main = main;
-  await voter.start();
-}
-
 test(
   'each voter in turn loses its disk and rejoins, and no count is lost',
   async () => {
@@ -91,32 +84,3 @@ test(
   },
   TEST_MS_MAX,
 );
-
-describeWithReleased('0.6.0', 'a group without an ID', (main) => {
-  test(
-    'gets one during a rolling upgrade, and can be rolled back',
-    async () => {
-      await using fleet = await Fleet.start({ voters: 3, lessees: 0, files: FILES, main });
-      const traffic = new Traffic(fleet);
-      await traffic.exhaust('exhausted');
-      const roll = async (version?: string): Promise<void> => {
-        for (const voter of fleet.voters.toReversed()) {
-          await restart(voter, version);
-          await traffic.sendUntilReady(voter);
-          await fleet.leader();
-        }
-      };
-      await roll();
-      const readIds = (): Set<string | null> =>
-        new Set(fleet.voters.map((voter) => voter.readGroupId()));
-      await until(readIds, (ids) => ids.size === 1 && !ids.has(null), WAIT_MS_MAX, POLL_MS);
-      await roll(main);
-      await traffic.exhaust('late');
-      expect(await traffic.send('exhausted', LIMIT / 3)).toBeLessThanOrEqual(LIMIT);
-      for (const { log } of fleet.voters)
-        expect(log).not.toMatch(/founded a new|wrong data directory/);
-      await expectSound(fleet);
-    },
-    TEST_MS_MAX,
-  );
-});

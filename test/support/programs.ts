@@ -50,6 +50,7 @@ const NAMES = {
   weir05: 'Weir 0.5.0',
   weir06: 'Weir 0.6.0',
   weir07: 'Weir 0.7.0',
+  weir08: 'Weir 0.8.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -121,6 +122,7 @@ const RELEASES = {
   '0.5.0': 'weir05',
   '0.6.0': 'weir06',
   '0.7.0': 'weir07',
+  '0.8.0': 'weir08',
 } as const;
 export type Release = keyof typeof RELEASES;
 

@@ -7,7 +7,17 @@ import type { Problem } from '../../config/problem.ts';
 import { findField } from '../../config/schema/fields.ts';
 import { CONCURRENT_PLANS, UNLIMITED_PLAN } from '../../config/yaml/tree-reader.ts';
 
-const RELEASES = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'] as const;
+const RELEASES = [
+  '0.1.0',
+  '0.2.0',
+  '0.3.0',
+  '0.4.0',
+  '0.5.0',
+  '0.6.0',
+  '0.7.0',
+  '0.8.0',
+  '0.9.0',
+] as const;
 export const COMPATIBILITY_TARGETS = [...RELEASES, 'envoyproxy/ratelimit'] as const;
 
 /** Returns one error per unsupported key, at its first occurrence in the file. */

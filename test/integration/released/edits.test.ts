@@ -13,7 +13,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'the record of edits', (main) => {
     const { redis } = connect(port);
     const readHistory = async () =>
       JSON.stringify(
-        await redis.xrange('weir:overrides:standing-history{weir:overrides}', '-', '+'),
+        await redis.xrange('weir:overrides:standing-edit-history{weir:overrides}', '-', '+'),
       );
     const files = { 'shop.yaml': buildLimits('shop', 100) };
     const env = { ADMIN_PORT: String(await freePort()) };

@@ -148,7 +148,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'one group with replicas of two versions'
 
 describeWithReleasesSince('0.1.0', 'the data directories of a stopped group', (main) => {
   test(
-    'open with the hits that the release allowed',
+    'open with the hits that the release allowed, and share one group ID',
     async () => {
       await using fleet = await Fleet.start({ voters: 3, lessees: 0, files: FILES, main });
       const admitted = await checkAllReplicas(fleet);
@@ -158,6 +158,10 @@ describeWithReleasesSince('0.1.0', 'the data directories of a stopped group', (m
       }
       await Promise.all(fleet.replicas.map((replica) => replica.start()));
       await expectRemainder(fleet, admitted + (await checkAllReplicas(fleet)));
+      // The directories of 0.6.0 and earlier have no ID until this version opens them.
+      const readIds = () => new Set(fleet.voters.map((voter) => voter.readGroupId()));
+      await until(readIds, (ids) => ids.size === 1 && !ids.has(null), READY_MS_MAX);
+      for (const { log } of fleet.voters) expect(log).not.toContain('wrong data directory');
     },
     TEST_MS_MAX,
   );

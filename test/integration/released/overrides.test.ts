@@ -28,7 +28,7 @@ function sendEverywhere(port: number | string, user: string): Promise<number[]> 
 }
 
 describeWithReleased(PREVIOUS_RELEASE, 'overrides of every domain', (main) => {
-  test('reach an old replica, or are reported, and survive its writes', async () => {
+  test('apply on both releases, whichever of them sets or clears one', async () => {
     const { port: redisPort } = await startOwnRedis();
     const current = await startAdminReplica({ files, redisPort });
     for (const user of ['eve', 'mallory']) await current.weir(...block(user));
@@ -37,24 +37,17 @@ describeWithReleased(PREVIOUS_RELEASE, 'overrides of every domain', (main) => {
     // A rollback begins.
     const env = { ADMIN_PORT: String(await freePort()) };
     await using old = await startService({ files, redisPort, main, env });
-    const readStatus = async () => (await current.weir('status')).join('\n');
-    await expect.poll(readStatus).toMatch(/^1.*the overrides of the domain '\*' do not apply on/s);
+    await expect.poll(() => sendEverywhere(old.ports.http, 'eve')).toEqual([429, 429]);
+    expect(await sendEverywhere(old.ports.http, 'mallory')).toEqual([429, 200]);
+
     expect((await runAdminCli(env, block('bob')))[0]).toBe(0);
     await expect.poll(() => sendEverywhere(current.httpPort, 'bob')).toEqual([429, 429]);
     expect(await sendEverywhere(current.httpPort, 'mallory')).toEqual([429, 200]);
-
-    const [, listed = ''] = (await runAdminCli(env, ['override', 'list'])).map(String);
-    const scope = listed.split(' ')[0] ?? '';
-    expect((await runAdminCli(env, ['override', 'clear', scope, '*=mallory', ...REASON]))[0]).toBe(
-      0,
-    );
+    expect((await runAdminCli(env, ['override', 'clear', '*', '*=mallory', ...REASON]))[0]).toBe(0);
     await expect.poll(() => sendEverywhere(current.httpPort, 'mallory')).toEqual([200, 200]);
 
-    for (const user of ['eve', '192.0.2.7'])
-      expect((await current.weir(...block(user)))[0]).toBe(0);
+    expect((await current.weir(...block('192.0.2.7')))[0]).toBe(0);
     await expect.poll(() => sendEverywhere(old.ports.http, '192.0.2.7/32')).toEqual([429, 429]);
-    expect(await sendEverywhere(old.ports.http, 'eve')).toEqual([429, 429]);
-    expect(await readStatus()).not.toContain('do not apply on');
     await current.weir('override', 'clear', '*', '*=192.0.2.7', ...REASON);
     await expect.poll(() => sendEverywhere(old.ports.http, '192.0.2.7/32')).toEqual([200, 200]);
   });
@@ -65,7 +58,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'overrides of every domain', (main) => {
     const args = ['override', 'clear', '*', '*=eve', '--server', new URL(current.url).host];
     const cli = main.replace(/main\.ts$/, 'cli/weir.ts');
     const { stdout } = await promisify(execFile)(process.execPath, [cli, ...args, ...REASON]);
-    expect(stdout).toMatch(/^cleared: a \*=eve.*\ncleared: b \*=eve/);
+    expect(stdout).toMatch(/^cleared: .*\*=eve/);
     expect(await current.weir('override', 'list')).toEqual([
       0,
       'no overrides: the limits files apply',

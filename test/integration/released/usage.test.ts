@@ -103,6 +103,8 @@ describeWithReleased(PREVIOUS_RELEASE, 'usage', (main) => {
         code === 0 && row.endsWith(',1,0,0,10,,0,partial_period canceled_hits=1,ann'),
     );
     const oldCli = [join(main, '../cli/weir.ts'), ...args, '--server', `127.0.0.1:${ADMIN_PORT}`];
-    expect(await runClient(process.execPath, oldCli)).toContain(',1,0,0,10,,0,partial_period');
+    expect(await runClient(process.execPath, oldCli)).toContain(
+      ',1,0,0,10,,0,partial_period canceled_hits=1,ann',
+    );
   });
 });

@@ -5,11 +5,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { createLimitsDirectory } from '../../../config/support.ts';
 import { runAdminCli } from '../../../support/admin-replica.ts';
 import { pause } from '../../../support/child.ts';
-import { freePort } from '../../../support/free-ports.ts';
-import { describeWithReleased } from '../../../support/programs.ts';
 import { startClusterFixture } from '../../../support/redis/cluster-fixture.ts';
 import { startReplica, startReplicaPair } from '../../../support/replica-pair.ts';
-import { startService } from '../../../support/service.ts';
 import { NO_TERMINAL } from '../../../support/terminal.ts';
 
 const buildLimits = (requests: number): string =>
@@ -97,28 +94,4 @@ test("in a Redis Cluster, a cut affects another replica's requests, except those
   await expect
     .poll(() => diff(idle.url, buildLimits(10)))
     .toMatch(/^1\n.*would newly reject [45]\d% of its requests/s);
-});
-
-/** Returns the URL of the admin API. */
-async function startRelease(main: string): Promise<string> {
-  const env = { ADMIN_PORT: String(await freePort()) };
-  const service = await startService({ main, files: { 'limits.yaml': OLD }, env });
-  onTestFinished(() => service[Symbol.asyncDispose]());
-  return `http://127.0.0.1:${env.ADMIN_PORT}`;
-}
-
-describeWithReleased('0.7.0', 'a server without a history', (main) => {
-  test('is observed, and cannot pass a cut without traffic', async () => {
-    expect(await diff(await startRelease(main), HARMLESS)).toMatch(
-      /^2\n.*history is not available.*Prediction from 2 s.*no requests were seen/s,
-    );
-  });
-});
-
-describeWithReleased('0.6.0', 'an old server', (main) => {
-  test('is compared, but cannot pass a cut', async () => {
-    const url = await startRelease(main);
-    expect(await diff(url, HARMLESS)).toMatch(/^2\n.*1 changed.*No prediction: /s);
-    expect(await diff(url, buildLimits(99_000_000))).toMatch(/^0\n.*No prediction: /s);
-  });
 });
