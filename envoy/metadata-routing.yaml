@@ -9,7 +9,6 @@
 # Rules in quota mode reject a request only when all of them are exhausted. Weir returns the metadata of the first rule
 # with remaining quota, such as `metadata: {service: service_1}`, as dynamic metadata (envoy.filters.http.ratelimit),
 # which selects the route. When the response completes, Envoy charges its tokens to that service's budget.
-# Upgrade Weir to 0.5.0 before Envoy sends the weir_cost entry.
 admin:
   # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }

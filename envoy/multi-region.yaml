@@ -8,7 +8,6 @@
 #
 # The local Weir decides each request. When an allowed request ends, Envoy reports it to the other regions without
 # waiting for their responses. Each additional region needs a filter, a typed_per_filter_config entry and a cluster.
-# Upgrade Weir to 0.5.0 in every region before Envoy sends the weir_cost entry.
 admin:
   # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }

@@ -26,7 +26,7 @@ export async function changeDomains<Response>(
 }
 
 /**
- * Changes one domain after another, for a restricted token or a replica before 0.8.0. Skips the domains that lack the
+ * Changes one domain after another, for a restricted token. Skips the domains that lack the
  * target. Throws if every domain lacks it, and at the first other error.
  */
 async function changeEachDomain<Response>(

@@ -3,8 +3,7 @@
  * Redis, and their overrides must not affect each other.
  *
  * A scope is stored instead of a domain, as `*@` and the lowest hashes of the deployment's domains. It belongs to every
- * deployment that has one of those domains. Release 0.7.0 takes it for an unknown domain, so it keeps, lists and clears
- * such an override, but does not apply it.
+ * deployment that has one of those domains.
  */
 import { crc32 } from 'node:zlib';
 import type { RuleSet } from './rules/rule-set.ts';

@@ -62,7 +62,6 @@ export const PROBLEM_KINDS = {
   replica_missing: critical('gone', 'A replica has crashed or cannot reach Redis'),
   voter_missing: warning('quota-voter', 'A quota voter is missing'),
   rules_differ: warning('rules-differ', 'Replicas have different limits'),
-  old_replicas: warning('rules-differ', 'Replicas of an old release ignore an override'),
   limit_override: info('leftover-override', 'An override changes a limit for all clients'),
   idle_limits: note('quiet-rule', 'Limits have had no request since they were loaded'),
 } as const;

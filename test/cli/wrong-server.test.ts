@@ -95,10 +95,10 @@ test('an export that fails midway says that it is incomplete', async () => {
   ]);
 });
 
-test('counter reset warns if it includes a monthly quota of a 0.6.0 server, which sends no unit', async () => {
+test('counter reset warns if it includes a monthly quota', async () => {
   const counters = [
-    { name: 'burst', allows: '5/second' },
-    { name: 'monthly', allows: '100/month' },
+    { name: 'burst', allows: '5/second', unit: 'second' },
+    { name: 'monthly', allows: '100/month', unit: 'month' },
   ];
   const reset = async (flags: string) => {
     const line = `counter reset shop a=1 --reason r${flags}`;

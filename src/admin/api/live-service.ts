@@ -68,7 +68,7 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         limitsTotal: callerRuleCounts?.reduce((sum, count) => sum + count, 0) ?? limitsTotal,
         notHeard: channelError ?? '',
         ...(domain !== '' && { suggestions: toSuggestionsMessage(reports, domain) }),
-        refused: rejectedKeys.map(({ perSecond, displayName = '', ...key }) => ({
+        refused: rejectedKeys.map(({ perSecond, displayName, ...key }) => ({
           displayName,
           target: { ...key, entries: [...key.entries] },
           refusedPerSecond: perSecond,
@@ -158,7 +158,7 @@ function toReplicaMessage({ startedMs, whyNotReady, redisMs, ...report }: Replic
     startedAt: timestampFromMs(startedMs),
     ruleSet: report.ruleSet,
     role: report.role,
-    store: report.store ?? '',
+    store: report.store,
     notReady: whyNotReady,
     requestsPerSecond: report.requestsPerSecond,
     refusedPerSecond: report.refusedPerSecond,
@@ -208,7 +208,7 @@ function toCounterMessage(
   domain: string,
   { entries, rule, degraded, ...state }: SampledCounter,
 ): Counter {
-  const { name, displayName = '', allows, capacity, used, isOver, isTrial } = state;
+  const { name, displayName, allows, capacity, used, isOver, isTrial } = state;
   return create(CounterSchema, {
     target: { domain, rule, entries: [...entries] },
     name,

@@ -1,9 +1,7 @@
 /** Translates between the API's domain `*` and the stored overrides of every domain (see domain-scope.ts). */
 import type { HandlerContext } from '@connectrpc/connect';
 import { ALL_DOMAINS, digestDomains, formatScope, isOwnScope } from '../../core/domain-scope.ts';
-import { listAddressForms } from '../../core/envoy-addresses.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
-import { findBlockedValue } from '../../core/rules/overridden-limits.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import {
   affectsDomain,
@@ -19,7 +17,7 @@ import { formatNames } from '../problems/replicas.ts';
 import { getCallerDomains } from './domain-access.ts';
 import { sharesCounter } from './match-warnings.ts';
 
-/** Release 0.7.0 stored one override for each domain, and had room for this many. */
+/** An expanded list is no longer than the longest list of stored overrides. */
 const EXPANDED_MAX = OVERRIDE_DOMAINS_MAX + OVERRIDE_RULES_MAX + OVERRIDE_DESCRIPTORS_MAX;
 
 /** Returns the sorted domains if the request's domain stands for all of them, and otherwise null. */
@@ -51,9 +49,6 @@ export function mergeDomains(
 function findReplicaObstacle(listing: RegistryListing | undefined, set: RuleSet): string | null {
   if (listing === undefined) return null;
   if (listing.kind === 'unavailable') return 'the other replicas could not be checked';
-  // A silent replica counts too, because it may only be cut off from Redis.
-  const older = listing.replicas.filter(({ domains }) => domains === undefined);
-  if (older.length > 0) return `a release before 0.8.0 runs on ${formatNames(older)}`;
   const others = listing.replicas.filter(
     ({ domains, silentMs }) =>
       silentMs < RUNNING_MS && domains !== '' && domains !== digestDomains(set),
@@ -76,23 +71,6 @@ function findTargetObstacle(each: readonly [Override, ...Override[]], set: RuleS
   return null;
 }
 
-/** Release 0.7.0 blocks only the exact value, so while it runs, each form of an address gets an override. */
-export function spellOutAddress(
-  override: Override,
-  listing: RegistryListing | undefined,
-): Override[] {
-  const { what: effect } = override;
-  const isCurrent =
-    listing === undefined ||
-    (listing.kind === 'listed' && listing.replicas.every(({ domains }) => domains !== undefined));
-  const blocked = effect.kind === 'force' || isCurrent ? null : findBlockedValue(effect);
-  if (blocked === null) return [override];
-  return listAddressForms(blocked).map((value) => ({
-    ...override,
-    what: { ...effect, descriptor: [{ key: '*', value }] },
-  }));
-}
-
 /** Returns the overrides that affect the domain, each as an override of that domain. */
 export function selectForDomain(
   overrides: readonly Override[],
@@ -108,7 +86,7 @@ export function selectForDomain(
 
 /**
  * Repeats each override of every domain for the domains that it affects, which is how programs have always seen it.
- * Returns `overrides` unchanged if the list would be longer than any that release 0.7.0 could return.
+ * Returns `overrides` unchanged if the list would exceed EXPANDED_MAX.
  */
 export async function expandScopes(
   overrides: readonly Override[],

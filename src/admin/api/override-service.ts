@@ -46,7 +46,7 @@ import { findDomain } from '../../limiter/rule-source.ts';
 import { nextTurn, pace } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import type { RegistryListing } from '../live/replica-registry.ts';
-import { describeReplicaCoverage, formatNames } from '../problems/replicas.ts';
+import { describeReplicaCoverage } from '../problems/replicas.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import { describeMeterScope } from './customers/customer-meters.ts';
 import { describeMissingLimit } from './customers/customer-target.ts';
@@ -75,7 +75,6 @@ import {
   mergeDomains,
   resolveAllDomains,
   selectForDomain,
-  spellOutAddress,
 } from './override-scope.ts';
 import { findNamedLimit, parseEffect, resolveClearedTarget } from './override-targets.ts';
 
@@ -182,11 +181,10 @@ async function setOverride(
   ]);
   const { overrides, notes } =
     domains === null ? { overrides: each, notes: [] } : mergeDomains(each, set as RuleSet, listing);
-  const stored = overrides.flatMap((added) => spellOutAddress(added, listing));
   // The check is only advice, so the override does not wait for it.
   const [historyWarnings, ...matches] = await Promise.all([
-    storeOverrides(context, stored, domains !== null, validateOnly),
-    ...each.slice(0, TRAFFIC_DOMAINS_MAX).map((added) => checkEffect(context, added, listing)),
+    storeOverrides(context, overrides, domains !== null, validateOnly),
+    ...each.slice(0, TRAFFIC_DOMAINS_MAX).map((added) => checkEffect(context, added)),
   ]);
   const outcome = validateOnly ? NOTHING_CHANGED : describePropagation(listing);
   const until = timestampFromMs(terms.untilMs);
@@ -332,18 +330,11 @@ async function requireLimit(
 async function checkEffect(
   context: OverrideContext,
   { domain, what: effect }: Override,
-  listing: RegistryListing | undefined,
 ): Promise<MatchReport> {
   const rules = findDomain(context.ruleSource, domain);
   if (rules === undefined || effect.kind === 'force') return NO_PROBLEM;
   const blockedValue = findBlockedValue(effect);
-  if (blockedValue !== null) {
-    const { warnings, notes } = await checkBlockedAddress(context, rules, blockedValue);
-    const replicas = listing?.kind === 'listed' ? listing.replicas : [];
-    const older = replicas.filter(({ signature }) => signature === undefined);
-    const warning = `releases before 0.7.0 ignore the key '*': upgrade ${formatNames(older)}`;
-    return { warnings: older.length > 0 ? [...warnings, warning] : warnings, notes };
-  }
+  if (blockedValue !== null) return checkBlockedAddress(context, rules, blockedValue);
   const { descriptor = [] } = effect;
   const match = await checkMatch(context, rules, descriptor, 'override');
   const named = match.warnings.length === 0 ? null : findNamedLimit(rules, descriptor);

@@ -35,7 +35,7 @@ export class Fleet {
     return this.#findDomains()?.signature ?? '';
   }
 
-  /** A replica without a signature, such as one that is starting or runs 0.6.0, belongs to every fleet. */
+  /** A replica without a signature, such as one that is starting, belongs to every fleet. */
   includes(signature = ''): boolean {
     const own = this.#findDomains();
     if (own === null || signature === '') return true;

@@ -21,7 +21,7 @@ export interface LiveMessage {
   readonly answer: Pick<LiveSample, 'decisions' | 'leftOut'>;
   /** The sending replica's ID. `publish` fills it in. */
   readonly id?: string;
-  /** The sender's fleet signature. `publish` fills it in. Absent before 0.7.0. */
+  /** The sender's fleet signature. `publish` fills it in. */
   readonly signature?: string;
   /**
    * For each tail, the sender's running total of matching decisions. The receiver uses it to count the decisions in

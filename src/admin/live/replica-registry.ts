@@ -38,10 +38,10 @@ interface ReplicaState {
   readonly name: string;
   /** Why the replica cannot read the shared overrides, or null. */
   readonly overridesError: string | null;
-  /** See fleet.ts. Absent before 0.7.0. */
+  /** See fleet.ts. The heartbeat fills it in. */
   readonly signature?: string;
-  /** See `digestDomains`. Absent before 0.8.0, whose replicas ignore an override of every domain. */
-  readonly domains?: string;
+  /** See `digestDomains`. */
+  readonly domains: string;
 }
 
 export interface RegisteredReplica extends ReplicaState {
@@ -144,8 +144,7 @@ export class ReplicaRegistry {
         this.#key,
         wallNow(),
         id,
-        // Without `isCounted`, release 0.6.0 would count this replica twice, and not ask it for rejections.
-        JSON.stringify({ ...state(), isCounted: true, signature: fleet.signature }),
+        JSON.stringify({ ...state(), signature: fleet.signature }),
       ]);
       if (!this.#hasPruned) await this.#prune();
       this.#isFailing = false;

@@ -50,10 +50,7 @@ export class TailBuffer {
     const total = matched?.[tailId];
     if (total === null) this.addGap(`${name} serves too many tails`);
     const cannotCapture = this.#isCapture && sampled.length === 0 && matchedInMessage > 0;
-    if (cannotCapture)
-      this.addGap(
-        `${name} cannot sample requests: it runs a release before 0.7.0, or hashes values`,
-      );
+    if (cannotCapture) this.addGap(`${name} cannot sample requests, because it hashes values`);
     const previous = this.#senders.get(id);
     // If earlier messages were lost, the sender's total has grown by more than this message accounts for.
     const matchedSincePrevious = (total ?? 0) - (previous?.matched ?? 0);

@@ -42,7 +42,7 @@ export function computeTop(
 
 function mergeLimitReports(first: LimitReport, second: LimitReport): LimitReport {
   return {
-    // A 0.6.0 replica omits some fields.
+    // Only some replicas may have applied an override yet.
     ...second,
     ...first,
     full: Math.max(first.full, second.full),

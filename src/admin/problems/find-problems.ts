@@ -19,7 +19,7 @@ import type { ReplicaReport } from '../replica/live.ts';
 import type { Replica } from '../replica/replica.ts';
 import { buildOutageNotices, buildVoterNotices } from './enforcement.ts';
 import { findIdleLimits } from './limit-notes.ts';
-import { buildOldReplicaNotices, buildReplicaNotices, mergeReportedProblems } from './replicas.ts';
+import { buildReplicaNotices, mergeReportedProblems } from './replicas.ts';
 import { listRuleOverrides } from './rule-overrides.ts';
 import { buildUnmatchedNotices } from './unmatched.ts';
 
@@ -61,9 +61,6 @@ export async function buildNotices(
     text: `other replicas are unreachable: ${channelError}`,
     kind: 'redis_unavailable',
   };
-  const hasScopes = deps.overrides.set.overrides.some(({ domain }) =>
-    isOwnScope(domain, deps.ruleSource.current),
-  );
   const listing = channelError === null ? await deps.registry?.list() : undefined;
   return [
     ...(channelError === null
@@ -71,7 +68,6 @@ export async function buildNotices(
       : [unreachable, ...buildOutageNotices(deps.ruleSource.current, canSeeDomain)]),
     ...(isComplete ? buildVoterNotices(reports) : []),
     ...(listing ? buildReplicaNotices(listing, reports) : []),
-    ...(listing && hasScopes ? buildOldReplicaNotices(listing) : []),
     ...mergeReportedProblems(reports)
       .filter(({ domain }) => domain === undefined || canSeeDomain(domain))
       .filter(({ kind }) => kind !== 'redis_unavailable' || channelError === null),

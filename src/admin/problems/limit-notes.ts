@@ -6,18 +6,18 @@ import { IDLE_LIMITS_REPORTED_MAX, type ReplicaReport } from '../replica/live.ts
 
 const NAMES_SHOWN_MAX = 10;
 
-/** Lists the limits that no replica has had a request for. A replica before 0.7.0 cannot tell. */
+/** Lists the limits that no replica has had a request for. */
 export function findIdleLimits(
   [first, ...others]: readonly Pick<ReplicaReport, 'idleLimits'>[],
   canSeeDomain: (domain: string) => boolean,
 ): ServiceProblem[] {
-  const otherSets = others.map(({ idleLimits = [] }) => new Set(idleLimits.map(formatName)));
+  const otherSets = others.map(({ idleLimits }) => new Set(idleLimits.map(formatName)));
   const names = (first?.idleLimits ?? [])
     .filter(([domain]) => canSeeDomain(domain))
     .map(formatName)
     .filter((name) => otherSets.every((set) => set.has(name)));
   if (names.length === 0) return [];
-  const isPartial = first?.idleLimits?.length === IDLE_LIMITS_REPORTED_MAX;
+  const isPartial = first?.idleLimits.length === IDLE_LIMITS_REPORTED_MAX;
   const count = `${isPartial ? 'at least ' : ''}${formatCount(names.length, 'limit')}`;
   const list = `${names.slice(0, NAMES_SHOWN_MAX).join('; ')}${names.length > NAMES_SHOWN_MAX ? '; …' : ''}`;
   const text = `${count} had no request since being loaded: ${list}`;

@@ -3,11 +3,7 @@
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { DurationMs } from '../../core/time.ts';
-import {
-  type RegistryListing,
-  RUNNING_MS,
-  STALE_ENTRY_RETENTION_MS,
-} from '../live/replica-registry.ts';
+import { type RegistryListing, STALE_ENTRY_RETENTION_MS } from '../live/replica-registry.ts';
 import type { ReplicaReport } from '../replica/live.ts';
 
 /** A replica is missing if its last heartbeat is older than this, and `weir status` has no report from it. */
@@ -42,16 +38,6 @@ export function buildReplicaNotices(
       },
     ];
   });
-}
-
-/** A rollback can start a replica that ignores the overrides of every domain. The caller knows that there are some. */
-export function buildOldReplicaNotices(listing: RegistryListing): ServiceProblem[] {
-  const older = (listing.kind === 'listed' ? listing.replicas : []).filter(
-    ({ domains, silentMs }) => domains === undefined && silentMs < RUNNING_MS,
-  );
-  if (older.length === 0) return [];
-  const text = `the overrides of the domain '*' do not apply on ${formatNames(older)}, which run a release before 0.8.0. Set those overrides again, which stores one for each domain`;
-  return [{ kind: 'old_replicas', text }];
 }
 
 /** Lists each problem that replicas have found themselves once, with the names of those replicas. */

@@ -20,7 +20,7 @@ export interface TailFilter {
   readonly entries: readonly SampledEntry[];
   readonly only: (typeof TAIL_SELECTORS)[number];
   readonly perSecond: number;
-  /** Records whole requests for `weir diff`, and replaces the other fields. Replicas before 0.7.0 ignore it. */
+  /** Records whole requests for `weir diff`, and replaces the other fields. */
   readonly capture?: CaptureFilter;
 }
 
@@ -72,8 +72,7 @@ export interface SampledCounter {
   /** `rule`, `name` and `allows` are empty if no rule matches. */
   readonly rule: string;
   readonly name: string;
-  /** Absent before 0.7.0. */
-  readonly displayName?: string;
+  readonly displayName: string;
   readonly allows: string;
   readonly capacity: number;
   readonly used: number;
@@ -89,8 +88,7 @@ export interface SampledCounter {
 export interface RejectedKey {
   readonly domain: string;
   readonly rule: string;
-  /** Absent before 0.7.0. */
-  readonly displayName?: string;
+  readonly displayName: string;
   readonly entries: readonly SampledEntry[];
   /** Requests rejected since the last poll. */
   requests: number;
@@ -128,8 +126,7 @@ export interface LimitReport {
   readonly domain: string;
   readonly rule: string;
   readonly name: string;
-  /** Absent before 0.7.0. */
-  readonly displayName?: string;
+  readonly displayName: string;
   readonly allows: string;
   /** The limit in effect, if an override changes the whole rule. */
   readonly overriddenTo?: string;
@@ -164,7 +161,7 @@ export interface ReplicaReport {
   readonly voters?: readonly string[];
   /** Empty if the replica is ready. */
   readonly whyNotReady: string;
-  /** Both rates cover the last minute, or a second before 0.8.0. */
+  /** Both rates cover the last minute. */
   readonly requestsPerSecond: number;
   readonly refusedPerSecond: number;
   /** The fraction of responses made without the shared counters, from 0 to 1. */
@@ -177,10 +174,10 @@ export interface ReplicaReport {
   readonly candidates?: readonly CandidateCounts[] | undefined;
   readonly limits: readonly LimitReport[];
   readonly limitsTotal: number;
-  /** The first limits without a request since they were loaded. Absent before 0.7.0. */
-  readonly idleLimits?: readonly (readonly [domain: string, name: string])[];
-  /** Where the counters are, such as `Redis 10.0.0.1:6379`. Absent before 0.7.0. */
-  readonly store?: string;
+  /** The first limits without a request since they were loaded. */
+  readonly idleLimits: readonly (readonly [domain: string, name: string])[];
+  /** Where the counters are, such as `Redis 10.0.0.1:6379`. */
+  readonly store: string;
   readonly refused: readonly (Omit<RejectedKey, 'requests'> & { readonly perSecond: number })[];
 }
 

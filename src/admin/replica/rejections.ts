@@ -28,8 +28,7 @@ export interface RejectionRow {
   readonly entries: readonly (SampledEntry & { readonly checksum?: number })[];
   readonly rule: string;
   readonly name: string;
-  /** Absent before 0.7.0. */
-  readonly displayName?: string;
+  readonly displayName: string;
   readonly allows: string;
   readonly cause: RejectionCause;
   readonly isShadow: boolean;

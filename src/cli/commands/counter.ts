@@ -122,9 +122,8 @@ async function credit(
 /**
  * Whether a monthly or yearly count was reset. Such counts are often used for billing, so losing one needs a warning.
  */
-function wasQuotaReset({ unit, allows, unknown }: Counter): boolean {
-  // Release 0.6.0 sends no `unit`. Its `allows` ends with the unit, and that text can no longer change.
-  return unknown === '' && /\b(?:month|year)s?$/.test(unit || allows);
+function wasQuotaReset({ unit, unknown }: Counter): boolean {
+  return unknown === '' && /\b(?:month|year)s?$/.test(unit);
 }
 
 export function buildTarget({ domain, descriptor, limit: rule = '' }: Selection) {

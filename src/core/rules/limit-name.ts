@@ -33,7 +33,7 @@ export function listLevels(position: RulePosition): RulePosition[] {
   return levels;
 }
 
-/** Returns the name to print for a limit in an API response. Replicas before 0.7.0 send no display name. */
+/** Returns the name to print for a limit in an API response. An old history entry has no display name. */
 export function getLimitName(limit: {
   readonly displayName: string;
   readonly name?: string;

@@ -57,7 +57,7 @@ interface TextSet {
   add(text: string): boolean;
 }
 
-/** The server sends only the row's count, because `--strict` of release 0.7.0 would fail on a note that it does not know. */
+/** The server sends only the row's count, and the client derives this note from it. */
 const CANCELED_NOTE = 'canceled_hits' satisfies UsageNote;
 
 /** What the pages have shown so far. */

@@ -26,9 +26,6 @@ const KINDS = [
   'set-time',
 ] as const satisfies readonly (Command['kind'] | null)[];
 
-/** The length of KINDS. Voters exchange it to learn which commands their peers can apply. */
-export const COMMAND_KIND_COUNT = KINDS.length;
-
 const QUOTA_NONE = 0;
 const QUOTA_COUNT = 1;
 const QUOTA_RATE = 2;

@@ -37,7 +37,14 @@ interface Case extends Setup {
 
 const identify = (n: number) => ({ id: `id${n}`, name: `r${n}` });
 const ALIVE = { silentMs: 0, overridesError: null, domains: '' };
-const HEALTHY = { whyNotReady: '', limitsProblem: '', degraded: 0, ruleSet: 'a', role: 'follower' };
+const HEALTHY = {
+  idleLimits: [],
+  whyNotReady: '',
+  limitsProblem: '',
+  degraded: 0,
+  ruleSet: 'a',
+  role: 'follower',
+};
 const list = (beats: Heartbeats) =>
   beats === 'unreadable'
     ? ({ kind: 'unavailable', error: 'NOPERM' } as const)
@@ -74,12 +81,11 @@ const EVICTS = { problems: [{ kind: 'evictions', domain: 'shop', text: 'full' }]
 const CUT_OFF = { problems: [{ kind: 'redis_unavailable', text: 'down' }] } as const;
 const UNSYNCED = { replicationProblems: ['NOPERM on GET'] };
 const NOPERM = { overridesError: 'NOPERM' };
-const OLD = { domains: undefined } as unknown as RegisteredReplica;
 const OPEN_ALL = { overrides: [{ ...OPEN, domain: '*' }], ...BLOG_ONLY };
 const THEIR_OPEN = { overrides: [{ ...OPEN, domain: 'theirs' }] };
 
 test.each<Row<Case>>([
-  ['is healthy', { reports: [{}, {}], beats: [{}, OLD], ...BLOG_ONLY }],
+  ['is healthy', { reports: [{}, {}], beats: [{}, {}], ...BLOG_ONLY }],
   ['is not ready', { reports: [{ whyNotReady: 'loading' }] }, /^not_ready: r0 .*: loading$/],
   ['is draining', { reports: [{ whyNotReady: 'draining' }] }],
   ['has invalid limits', INVALID, /^invalid_limits: r0: .*: line 3$/],
@@ -102,10 +108,7 @@ test.each<Row<Case>>([
   ['gets no overrides', { beats: [NOPERM] }, /^redis_unavailable: r0 .* overrides: NOPERM$/],
   ['says so itself', { beats: [NOPERM], reports: [UNSYNCED] }, /^replication: r0: NOPERM on GET$/],
   ['cannot list the others', { beats: 'unreadable', ...OPEN_ALL }, /replicas: NOPERM$/, /^mode/],
-  ['ignores overrides of *', { beats: [{}, OLD], ...OPEN_ALL }, /^old_replicas.* r1, wh/, /^mode/],
   ['applies overrides of *', { beats: [{}], ...OPEN_ALL }, /^mode/],
-  ['is old and gone', { beats: [{ ...OLD, silentMs: 5000 }], ...OPEN_ALL }, /^mode/],
-  ['is old, under an override of one domain', { beats: [OLD], overrides: [OPEN] }, /^mode/],
 ])('a replica that %s', check);
 
 const OUTAGE = { channelError: 'timeout', beats: 'unreadable' } as const;

@@ -95,7 +95,6 @@ test('hashed values are never sampled, and the command says so', async () => {
     'No prediction: VALUE_HASH_KEY_FILE hides the descriptor values of requests',
   ]);
   expect((await hashing.weir('diff', next, '--max-rejected', '10%'))[0]).toBe(2);
-  // Such a replica responds to another replica's subscription as release 0.6.0 does.
   sendUntilTestEnds(() => hashing.check('user', 'secret'));
   const output = await until(
     () => plain.weir('diff', next, '--for', '1s', '--max-rejected', '10%'),

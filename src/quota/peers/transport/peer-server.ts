@@ -27,7 +27,6 @@ import {
   type SpendRequest,
   type SpendResponse,
 } from '../../../gen/weir/peer/v1/peer_pb.ts';
-import { COMMAND_KIND_COUNT } from '../../ledger/command-codec.ts';
 import type { Membership } from '../../raft/cluster-bootstrap.ts';
 import { type GroupRecord, NO_GROUP } from '../../raft/group-identity.ts';
 import type { NodeId, Term } from '../../raft/log-entry.ts';
@@ -220,8 +219,6 @@ export class PeerServer {
           standing: encodeMembership(membership()),
           term: BigInt(term()),
           group: encodeGroup(group()),
-          // A 0.6.0 leader proposes `set-time` only if every connected voter reports this number.
-          commandKinds: COMMAND_KIND_COUNT,
         };
         stream.write(create(ExchangeResponseSchema, response));
       }

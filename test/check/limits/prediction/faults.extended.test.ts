@@ -5,6 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { createLimitsDirectory } from '../../../config/support.ts';
 import { runAdminCli } from '../../../support/admin-replica.ts';
 import { pause } from '../../../support/child.ts';
+import { freePort } from '../../../support/free-ports.ts';
 import { startClusterFixture } from '../../../support/redis/cluster-fixture.ts';
 import { startReplica, startReplicaPair } from '../../../support/replica-pair.ts';
 import { NO_TERMINAL } from '../../../support/terminal.ts';

@@ -241,7 +241,7 @@ export type ListOverridesResponse = Message<"weir.admin.v1.ListOverridesResponse
   overridesTotal: number;
 
   /**
-   * `merge_domains` would shorten the list. Replicas before 0.8.0 reject that field, and never set this one.
+   * `merge_domains` would shorten the list.
    *
    * @generated from field: bool can_merge_domains = 6;
    */
@@ -531,7 +531,7 @@ export type Counter = Message<"weir.admin.v1.Counter"> & {
   displayName: string;
 
   /**
-   * The limit's `unit`, such as `month`. Empty for a concurrency limit, in Tail responses, and before 0.7.0.
+   * The limit's `unit`, such as `month`. Empty for a concurrency limit, and in Tail responses.
    *
    * @generated from field: string unit = 16;
    */
@@ -866,7 +866,7 @@ export type Replica = Message<"weir.admin.v1.Replica"> & {
   notReady: string;
 
   /**
-   * The average over the last minute. Before 0.8.0, it covers a second.
+   * The average over the last minute.
    *
    * @generated from field: double requests_per_second = 7;
    */
@@ -908,7 +908,7 @@ export type Replica = Message<"weir.admin.v1.Replica"> & {
   clusterCallsReason: string;
 
   /**
-   * Where the counters are: `memory`, or `Redis` and its address. Empty before 0.7.0.
+   * Where the counters are: `memory`, or `Redis` and its address.
    *
    * @generated from field: string store = 13;
    */
@@ -1623,7 +1623,7 @@ export type GetCallerResponse = Message<"weir.admin.v1.GetCallerResponse"> & {
   customerKeys: { [key: string]: string };
 
   /**
-   * SetOverride and ClearOverrides accept the domain `*`. False for a restricted token, and before 0.8.0.
+   * SetOverride and ClearOverrides accept the domain `*`. False for a restricted token.
    *
    * @generated from field: bool accepts_all_domains = 8;
    */

@@ -897,7 +897,7 @@ export type BeginImportResponse = Message<"weir.admin.v1.BeginImportResponse"> &
   plans: string[];
 
   /**
-   * Rows may have `dated_values`, which replicas before 0.6.0 reject.
+   * Rows may have `dated_values`.
    *
    * @generated from field: bool accepts_dated_values = 5;
    */
