@@ -5,11 +5,11 @@ group_eval_order: [weir-objectives, weir-errors, weir-objective-alerts]
 
 tests:
   - name: a steady error ratio of 1 in 300 opens a ticket
-    interval: 5m
+    interval: 2m
     input_series:
-      - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+29900x300" }
-      - { series: 'weir_answers_total{job="weir",instance="a",answer="internal_error",degraded="false"}', values: "0+100x300" }
-      - { series: 'up{job="weir",instance="a"}', values: "1x300" }
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+29900x750" }
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="internal_error",degraded="false"}', values: "0+100x750" }
+      - { series: 'up{job="weir",instance="a"}', values: "1x750" }
     promql_expr_test:
       - eval_time: 24h
         expr: group by (alertname, severity) (ALERTS{alertstate="firing"})

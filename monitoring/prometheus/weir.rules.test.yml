@@ -22,6 +22,16 @@ tests:
     promql_expr_test:
       - { eval_time: 10m, expr: 'round(weir_slo:budget_left:ratio_30d{slo="answers"}, 0.1)', exp_samples: [{ labels: '{job="weir", slo="answers"}', value: -19 }] }
 
+  - name: an outage that has paged opens no ticket after its repair
+    interval: 1m
+    input_series:
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+600x10 6000x7 6600+600x31" }
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="store_error",degraded="false"}', values: "0x10 600+600x7 4800x31" }
+    promql_expr_test:
+      - eval_time: 50m
+        expr: group by (severity) (last_over_time(ALERTS{alertname="WeirAnswersFail",alertstate="firing"}[1h]))
+        exp_samples: [{ labels: '{severity="page"}', value: 1 }]
+
   - name: at low traffic, a single error does not page but a total failure does
     interval: 1m
     input_series:
@@ -32,10 +42,8 @@ tests:
       - { eval_time: 30m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - eval_time: 75m
         expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
-        # The ticket fires only because there is no healthy history. Alertmanager inhibits it during the page.
         exp_samples:
           - { labels: '{alertname="WeirAnswersFail", severity="page"}', value: 1 }
-          - { labels: '{alertname="WeirAnswersFail", severity="ticket"}', value: 1 }
 
   - name: a 10-minute Redis outage causes one page and one ticket that names the server, and both resolve
     interval: 1m
@@ -78,7 +86,6 @@ tests:
         expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
         exp_samples:
           - { labels: '{alertname="WeirAnswersSlow", severity="page"}', value: 1 }
-          - { labels: '{alertname="WeirAnswersSlow", severity="ticket"}', value: 1 }
 
   # Idle fleets.
   - name: an idle fleet without leased limits, whose xDS control plane has no policies
@@ -368,7 +375,7 @@ tests:
           - exp_labels: { severity: page, service: weir, job: weir, namespace: "n", domain: shop, rule: site_all }
             exp_annotations:
               summary: "The limit site=all in shop rejects traffic. It went from 100/second to 100/hour. This affects 82% of its requests"
-              action: "To restore service, revert the change, or run this in a replica's container (elsewhere, first export WEIR_SERVER=HOST:ADMIN_PORT): weir override set shop"
+              action: "To restore service, run this in a replica's container (elsewhere, first export WEIR_SERVER=HOST:ADMIN_PORT): weir override set shop"
               runbook_url: https://weir.example/docs/runbooks.md#wrong-limit
       - eval_time: 3m
         alertname: WeirProblem
@@ -388,36 +395,54 @@ tests:
   - name: a dropped filter opens a ticket until the calls return
     interval: 1m
     input_series:
-      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+360x10 3600x80 3960+360x10" }
-      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x102" }
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+600x30 18000+0x59 18600+600x49" }
+      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+600x140" }
     promql_expr_test:
-      - { eval_time: 25m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [{ labels: "{}", value: 1 }] }
+      - { eval_time: 70m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [{ labels: "{}", value: 1 }] }
       - { eval_time: 90m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [{ labels: "{}", value: 1 }] }
-      - { eval_time: 100m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [] }
+      - { eval_time: 140m, expr: 'group(last_over_time(ALERTS{alertname="WeirCallsChanged",alertstate="firing"}[45m]))', exp_samples: [] }
+
+  - name: a doubled filter opens a ticket, and its repair opens no other
+    interval: 1m
+    input_series:
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+600x30 19200+1200x59 90600+600x49" }
+      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+600x140" }
+    promql_expr_test:
+      - { eval_time: 70m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [{ labels: "{}", value: 1 }] }
+      - { eval_time: 90m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [{ labels: "{}", value: 1 }] }
+      - { eval_time: 140m, expr: 'group(last_over_time(ALERTS{alertname="WeirCallsChanged",alertstate="firing"}[45m]))', exp_samples: [] }
 
   - name: a doubled filter opens a ticket, although rejected requests make only one call
     interval: 1m
     input_series:
-      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+360x10 4185+585x20" }
-      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x31" }
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+360x30 11385+585x39" }
+      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x70" }
     promql_expr_test:
-      - { eval_time: 26m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [{ labels: "{}", value: 1 }] }
+      - { eval_time: 70m, expr: 'group(ALERTS{alertname="WeirCallsChanged",alertstate="firing"})', exp_samples: [{ labels: "{}", value: 1 }] }
+
+  - name: a shift between routes opens no ticket, however long it lasts, and neither does its end
+    interval: 1m
+    input_series:
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+600x30 18300+300x59 36600+600x39" }
+      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+1200x130" }
+    promql_expr_test:
+      - { eval_time: 130m, expr: 'group(last_over_time(ALERTS{alertname="WeirCallsChanged",alertstate="firing"}[130m]))', exp_samples: [] }
 
   - name: a flood on a route without limits does not change the calls
     interval: 1m
     input_series:
-      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+360x40" }
-      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x10 7200+3600x29" }
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+360x30 11160+360x19 18420+420x39" }
+      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x30 14400+3600x59" }
     promql_expr_test:
-      - { eval_time: 40m, expr: 'group(last_over_time(ALERTS{alertname="WeirCallsChanged",alertstate="firing"}[1h]))', exp_samples: [] }
+      - { eval_time: 90m, expr: 'group(last_over_time(ALERTS{alertname="WeirCallsChanged",alertstate="firing"}[90m]))', exp_samples: [] }
 
   - name: a flood on a limited route adds as many requests as calls
     interval: 1m
     input_series:
-      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+120x10 4920+3720x29" }
-      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x10 7560+3960x29" }
+      - { series: 'weir_answers_total{job="weir",answer="ok",degraded="false"}', values: "0+120x30 7320+3720x39" }
+      - { series: 'envoy_http_downstream_rq_total{envoy_http_conn_manager_prefix="ingress"}', values: "0+360x30 14760+3960x39" }
     promql_expr_test:
-      - { eval_time: 40m, expr: 'group(last_over_time(ALERTS{alertname="WeirCallsChanged",alertstate="firing"}[1h]))', exp_samples: [] }
+      - { eval_time: 70m, expr: 'group(last_over_time(ALERTS{alertname="WeirCallsChanged",alertstate="firing"}[70m]))', exp_samples: [] }
 
   - name: the page for a limit that fails closed says that requests are rejected
     interval: 1m

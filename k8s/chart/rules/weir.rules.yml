@@ -99,7 +99,8 @@ groups:
               and weir_slo:errors:ratio_rate5m{job="weir"} > on (slo) group_left () (1 - weir_slo:objective:ratio)
             )
           ) and avg_over_time(weir_slo:errors:rate5m{job="weir"}[1h]) * 3600 > 15
-      # Present while the burn rate needs attention during working hours.
+      # Present while the burn rate needs attention during working hours. An incident that has paged stays in these windows
+      # for 6 hours, and would otherwise open a ticket after its repair.
       - record: weir_slo:burn:ticket
         expr: |
           (
@@ -111,6 +112,7 @@ groups:
               and weir_slo:errors:ratio_rate6h{job="weir"} > on (slo) group_left () (1 - weir_slo:objective:ratio)
             )
           ) and avg_over_time(weir_slo:errors:rate5m{job="weir"}[1d]) * 86400 > 15
+          unless last_over_time(weir_slo:burn:page{job="weir"}[6h])
       - alert: WeirAnswersFail
         expr: weir_slo:errors:ratio_rate5m{job="weir",slo="answers"} and on (job, namespace, slo) weir_slo:burn:page
         labels: { severity: page, service: weir }
@@ -258,25 +260,27 @@ groups:
         expr: sum by (job, namespace) (rate(weir_answers_total{job="weir"}[5m]))
       - record: weir:calls_per_request:ratio
         expr: weir:calls:rate5m{job="weir"} / on (job) group_left () (weir:envoy_requests:rate5m{job="weir"} > 0)
-      # While the alert is active, this keeps its value from before the change.
+      # The top of the week's range, so that a repair, or a mix of routes that recurs, is no rise. While the alert is active,
+      # this keeps its value from before the change.
       - record: weir:calls_per_request:usual
         expr: |
           weir:calls_per_request:usual{job="weir"} and on (job, namespace) ALERTS{job="weir",alertname="WeirCallsChanged"}
-          or quantile_over_time(0.5, weir:calls_per_request:ratio{job="weir"}[30m] offset 5m)
-      # A flood on one route moves the ratio too, so the calls must have changed much more than the requests. After 3 days,
-      # the change is taken to be deliberate.
+          or quantile_over_time(0.9, weir:calls_per_request:ratio{job="weir"}[1w] offset 10m)
+      # The calls have about doubled, or most have stopped. A smaller change may be a shift between routes, and a larger rise is
+      # the return of a dropped filter. A flood on one route moves the ratio too, so the calls must have jumped, by much more
+      # than the requests. After 3 days, the change is taken to be deliberate.
       - alert: WeirCallsChanged
         expr: |
           (
-            weir:calls_per_request:ratio{job="weir"} / (weir:calls_per_request:usual{job="weir"} > 0) > 1.4
-            or weir:calls_per_request:ratio{job="weir"} / weir:calls_per_request:usual{job="weir"} < 1 / 1.4
+            weir:calls_per_request:ratio{job="weir"} / weir:calls_per_request:usual{job="weir"} > 1.6 < 4
+            or weir:calls_per_request:ratio{job="weir"} / weir:calls_per_request:usual{job="weir"} < 1 / 4
           )
           and on (job, namespace) (
-            abs(weir:calls:rate5m{job="weir"} - weir:calls:rate5m{job="weir"} offset 10m) > 0.5
+            abs(weir:calls:rate5m{job="weir"} - weir:calls:rate5m{job="weir"} offset 10m) - weir:calls:rate5m{job="weir"} / 4 > 0.5
               > on (job) group_left () 2 * abs(weir:envoy_requests:rate5m{job="weir"} - weir:envoy_requests:rate5m{job="weir"} offset 10m)
             or time() - ALERTS_FOR_STATE{job="weir",alertname="WeirCallsChanged"} < 3 * 86400
           )
-        for: 10m
+        for: 30m
         labels: { severity: ticket, service: weir }
         annotations:
           summary: "Envoy makes {{ $value | printf \"%.1f\" }} times as many rate limit calls per request as before. {{ if lt $value 1.0 }}Requests may not be rate limited{{ else }}Requests may be counted twice{{ end }}"
@@ -408,7 +412,7 @@ groups:
             This affects {{ $value | printf "%.2f" | humanizePercentage }} of its requests
           action: >-
             {{ $limit := printf "{job=%q,namespace=%q,domain=%q,rule=%q,undo!=''}" $labels.job $labels.namespace $labels.domain $labels.rule -}}
-            {{ with query (print "topk(1, weir_rule_edit_harm_ratio" $limit ")") }}To restore service, revert the change, or run
+            {{ with query (print "topk(1, weir_rule_edit_harm_ratio" $limit ")") }}To restore service, run
             this in a replica's container (elsewhere, first export WEIR_SERVER=HOST:ADMIN_PORT):
             {{ . | first | label "undo" }}{{ else }}Run weir status{{ end }}
           runbook_url: https://weir.example/docs/runbooks.md#wrong-limit
