@@ -62,6 +62,8 @@ const GHZ = 'github.com/bojand/ghz@v0.93.0';
 const GRPCURL = 'github.com/fullstorydev/grpcurl@v1.9.4';
 /** Debian's version predates the current Microsoft Teams receiver. */
 const ALERTMANAGER = 'github.com/prometheus/alertmanager@v0.31.1';
+/** Go modules call Prometheus 3.16 v0.316. Neither Debian 12 nor conda-forge has version 3. */
+const PROMETHEUS_3 = 'github.com/prometheus/prometheus@v0.316.0';
 const GO_CLIENT_SOURCES = join(ROOT, 'test/interop/go-client');
 const GO_CLIENT = `go-client-${hashFolder(GO_CLIENT_SOURCES)}`;
 const CONTROL_PLANE_SOURCES = join(ROOT, 'test/interop/control-plane');
@@ -157,6 +159,12 @@ const PROGRAMS = {
     sources: [() => fromPath('prometheus'), () => fromApt('prometheus', 'prometheus')],
     advice: 'Install prometheus and promtool in the same directory.',
   },
+  promtool3: {
+    name: "Prometheus 3's promtool",
+    pin: PROMETHEUS_3,
+    sources: [() => fromGo(PROMETHEUS_3, 'cmd/promtool', join(CACHE, 'bin/promtool'))],
+    advice: 'Install Go to build it from source.',
+  },
   alertmanager: {
     name: 'Alertmanager 0.31',
     pin: ALERTMANAGER,
@@ -216,7 +224,7 @@ const PROGRAMS = {
 const QUICK_PROGRAMS = ['redis', 'redis6', 'redis8', 'valkey', 'faketime'];
 const OLDER_RELEASES = ['weir01', 'weir02', 'weir03', 'weir04', 'weir05', 'weir06', 'weir07'];
 const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
-  (program) => !OLDER_RELEASES.includes(program),
+  (program) => !OLDER_RELEASES.includes(program) && program !== 'promtool3',
 );
 /** The programs that each command in package.json uses. */
 const GROUPS = {
@@ -237,6 +245,7 @@ const GROUPS = {
   ],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
   kubernetes: ['redis'],
+  prometheus3: ['redis', 'prometheus', 'promtool3'],
   dashboards: ['redis', 'envoy', 'prometheus'],
   bench: ['redis', 'envoy', 'flood', 'weir08'],
   console: ['redis', 'chromium'],

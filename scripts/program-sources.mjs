@@ -34,6 +34,8 @@ const PACKAGES_RECORD_FILE = 'packages.json';
 
 /** Long enough to download Envoy (107 MB) over a slow connection. */
 const COMMAND_MS_MAX = 10 * 60_000;
+/** promtool takes 6 minutes on two idle cores. */
+const GO_INSTALL_MS_MAX = 30 * 60_000;
 /** Every wheel that the tests need is published for this Python version. */
 const WHEEL_PYTHON = '3.11';
 
@@ -210,7 +212,10 @@ export function fromGo(requirement, packagePath, path) {
   mkdirSync(dirname(path), { recursive: true });
   const partial = mkdtempSync(`${path}.partial-`);
   try {
-    run('go', ['install', `${module}/${packagePath}@${version}`], { env: { GOBIN: partial } });
+    run('go', ['install', `${module}/${packagePath}@${version}`], {
+      env: { GOBIN: partial },
+      timeoutMs: GO_INSTALL_MS_MAX,
+    });
     renameSync(join(partial, packagePath.split('/').at(-1)), path);
   } finally {
     rmSync(partial, { recursive: true, force: true });

@@ -65,6 +65,7 @@ jobs:
           - npm run test:release -- envoy-gateway
           - npm run test:release -- releases
           - npm run test:release -- interop
+          - npm run test:release -- prometheus-3
           - npm run test:release -- extended
           - npm run test:release -- seeds
           - npm run test:release -- fuzz

@@ -1,5 +1,6 @@
 /** The drill-down dashboard for Redis, global quotas, the process, events and certificates. */
 import {
+  addZeroLine,
   type Dashboard,
   highIsGood,
   lowIsGood,
@@ -53,7 +54,7 @@ const REDIS: Row = {
       unit: 'ops',
       min: 0,
       thresholds: neutral('redis'),
-      queries: [
+      queries: addZeroLine([
         buildRateQuery('weir_redis_timeouts_total', 'redis', '{{redis}} timeouts'),
         buildRateQuery('weir_redis_overloads_total', 'redis', '{{redis}} overloads'),
         buildRateQuery('weir_redis_reconnects_total', 'redis', '{{redis}} reconnects'),
@@ -61,7 +62,7 @@ const REDIS: Row = {
           expr: `sum by (node, class) (rate(weir_redis_errors_total{${REPLICA_SELECTOR}}${RATE_INTERVAL})) > 0`,
           legend: '{{node}} {{class}}',
         },
-      ],
+      ]),
     },
     {
       kind: 'timeseries',
@@ -106,11 +107,11 @@ const REDIS: Row = {
       unit: 'ops',
       min: 0,
       thresholds: neutral('answers-degraded'),
-      queries: [
+      queries: addZeroLine([
         buildRateQuery('weir_local_hits_replayed_total', 'job', 'charged later'),
         buildRateQuery('weir_local_hits_lost_total', 'job', 'never charged'),
         buildRateQuery('weir_redis_lost_hits_total', 'redis', 'lost by {{redis}}'),
-      ],
+      ]),
     },
     {
       kind: 'timeseries',
@@ -309,9 +310,9 @@ const EVENTS_AND_CERTIFICATES: Row = {
       unit: 'ops',
       min: 0,
       thresholds: neutral('events-lost'),
-      queries: [
+      queries: addZeroLine([
         buildRateQuery('weir_events_dropped_total', 'kind, reason', '{{kind}}: {{reason}}'),
-      ],
+      ]),
     },
     {
       kind: 'bargauge',

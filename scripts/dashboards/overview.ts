@@ -1,7 +1,7 @@
 /** The on-call dashboard. Rows follow the order of triage: problems, symptoms, Envoy's view, causes, error budget. */
 import { RULE_SETS } from './names.ts';
-import { type Dashboard, highIsGood, lowIsGood, neutral, type Row } from './panel.ts';
-import { STATUS_PANELS, TILE_HEIGHT } from './status.ts';
+import { addZeroLine, type Dashboard, highIsGood, lowIsGood, neutral, type Row } from './panel.ts';
+import { STATUS_PANELS } from './status.ts';
 
 const JOB = 'job=~"$job"';
 const RATE_INTERVAL = '[$__rate_interval]';
@@ -17,8 +17,8 @@ const ENVOY_LATENCY_BUCKETS =
   `label_replace(rate(envoy_cluster_upstream_rq_time_bucket{cluster_name=~${WEIR_CLUSTER_REGEX}}${RATE_INTERVAL}), ` +
   '"envoy_cluster_name", "$1", "cluster_name", "(.*)")';
 
-const TILE = { width: 3, height: TILE_HEIGHT } as const;
-const WIDE_TILE = { ...TILE, width: 4 } as const;
+const TILE = { width: 5, height: 3 } as const;
+const PERCENTILE_COLORS = ['green', 'blue', 'purple'] as const;
 
 const RESPONSES = [
   { answer: 'ok', legend: 'allowed', color: 'green' },
@@ -79,12 +79,12 @@ const DOMAINS: Row = {
       unit: 'reqps',
       min: 0,
       thresholds: neutral('wrong-limit'),
-      queries: [
+      queries: addZeroLine([
         {
           expr: `topk(10, sum by (domain) (rate(weir_rule_rejections_total{${JOB},outcome="rejected"}${SMOOTHING_RANGE}))) > 0`,
           legend: '{{domain}}',
         },
-      ],
+      ]),
     },
     {
       kind: 'timeseries',
@@ -96,12 +96,12 @@ const DOMAINS: Row = {
       unit: 'ops',
       min: 0,
       thresholds: neutral('unknown-domain'),
-      queries: [
+      queries: addZeroLine([
         {
           expr: `topk(10, sum by (domain) (rate(weir_unmatched_descriptors_total{${JOB}}${RATE_INTERVAL}))) > 0`,
           legend: '{{domain}}',
         },
-      ],
+      ]),
     },
   ],
 };
@@ -115,7 +115,8 @@ const HEALTH: Row = {
       title: 'Requests',
       question:
         'How many rate limit requests does Weir receive? If there is no data, check the Prometheus targets, and that the data source has the same scrape interval as Prometheus.',
-      ...WIDE_TILE,
+      ...TILE,
+      width: 4,
       unit: 'reqps',
       thresholds: neutral(),
       expr: `sum(rate(weir_answers_total{${JOB}}${RATE_INTERVAL}))`,
@@ -173,16 +174,6 @@ const HEALTH: Row = {
         `(sum(rate(weir_payments_over_limit_total{${JOB}}${SMOOTHING_RANGE})) or vector(0))) / ` +
         `(sum(rate(weir_answers_total{${JOB}}${SMOOTHING_RANGE})) > 0)`,
     },
-    {
-      kind: 'bargauge',
-      title: 'Replicas by version',
-      question: 'Which versions are running?',
-      ...WIDE_TILE,
-      unit: 'none',
-      min: 0,
-      thresholds: neutral(),
-      query: { expr: `count by (version) (weir_build_info{${JOB}})`, legend: '{{version}}' },
-    },
   ],
 };
 
@@ -219,7 +210,7 @@ const TRAFFIC: Row = {
         'le',
         '',
         [0.5, 0.99, 0.999],
-      ),
+      ).map((query, index) => ({ ...query, color: PERCENTILE_COLORS[index] })),
     },
   ],
 };
@@ -270,8 +261,8 @@ const CAUSES: Row = {
       kind: 'timeseries',
       title: 'Fallback decisions',
       question: 'Which failure modes are deciding instead of Redis, and why?',
-      width: 8,
-      height: 10,
+      width: 12,
+      height: 8,
       unit: 'ops',
       min: 0,
       thresholds: neutral('answers-degraded'),
@@ -288,8 +279,8 @@ const CAUSES: Row = {
       title: 'Redis latency',
       question:
         'Is Redis slow? By default, Weir waits for Redis until just before the caller’s deadline.',
-      width: 8,
-      height: 10,
+      width: 12,
+      height: 8,
       unit: 's',
       thresholds: neutral('redis'),
       isLogarithmic: true,
@@ -304,8 +295,8 @@ const CAUSES: Row = {
       kind: 'timeseries',
       title: 'CPU per replica',
       question: 'Is a replica saturated? 100% is one full core per process.',
-      width: 8,
-      height: 10,
+      width: 12,
+      height: 8,
       unit: 'percentunit',
       min: 0,
       thresholds: lowIsGood(0.7, 0.85, 'saturated'),
@@ -343,8 +334,8 @@ const CAUSES: Row = {
       kind: 'table',
       title: 'Replicas',
       question: 'Does any replica differ from the others?',
-      width: 12,
-      height: 8,
+      width: 24,
+      height: 7,
       unit: 'none',
       thresholds: neutral('rules-differ'),
       columns: [
@@ -358,9 +349,9 @@ const CAUSES: Row = {
             { value: 1, text: 'Up', color: 'green' },
           ],
         },
-        { name: 'Replica', label: 'instance', width: 145 },
-        { name: 'Version', label: 'version', width: 70 },
-        { name: 'Rule set', label: 'rule_set', width: 115 },
+        { name: 'Replica', label: 'instance' },
+        { name: 'Version', label: 'version', width: 100 },
+        { name: 'Rule set', label: 'rule_set', width: 140 },
         {
           name: 'Build',
           expr: `max by (instance, version) (weir_build_info{${JOB}})`,

@@ -76,7 +76,14 @@ export interface Query {
   /** The series name, with labels as `{{label}}`. */
   readonly legend: string;
   /** Fixes the color of a series whose legend has no labels. */
-  readonly color?: Color;
+  readonly color?: Color | undefined;
+}
+
+/** For errors and drops, whose series exist only while they happen. Without replicas, the panel still says "No data". */
+export function addZeroLine(queries: readonly Query[]): Query[] {
+  const any = queries.map(({ expr }) => expr).join(' or ');
+  const expr = `0 * group(weir_build_info{job=~"$job"}) unless on () (${any})`;
+  return [...queries, { expr, legend: 'none', color: 'green' }];
 }
 
 interface BasePanel {

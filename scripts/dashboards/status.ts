@@ -6,8 +6,9 @@ const JOB = 'job=~"$job"';
 const RATE_INTERVAL = '[$__rate_interval]';
 const TILE_WIDTH = 4;
 /** A table of this height shows its two worst rows, and scrolls to the others. */
-const HEIGHT = 4;
-export const TILE_HEIGHT = 3;
+const HEIGHT = 5;
+/** Leaves room for two rows whose text wraps. */
+const WRAPPED_HEIGHT = 7;
 /** One edit can change thousands of limits. */
 const CHANGES_SHOWN_MAX = 10;
 
@@ -76,7 +77,7 @@ const PROBLEMS: Panel = {
   title: 'Problems',
   question:
     'What do the replicas report? Run weir status for the details. Some problems stay listed for several minutes after the fix.',
-  width: 13,
+  width: 20,
   height: HEIGHT,
   unit: 'none',
   thresholds: neutral('problems'),
@@ -102,14 +103,14 @@ const PROBLEMS: Panel = {
       ],
     },
     { name: 'Problem', label: 'summary' },
-    { name: 'Domain', label: 'domain', width: 90 },
+    { name: 'Domain', label: 'domain', width: 110 },
     {
       name: 'Replicas',
-      width: 80,
+      width: 85,
       unit: 'none',
       expr: `count by (${PROBLEM_LABELS}) (weir_problem{${JOB}})`,
     },
-    { name: 'Runbook', label: 'runbook', width: 135 },
+    { name: 'Runbook', label: 'runbook', width: 180 },
   ],
   sortedBy: 'Severity',
 };
@@ -118,7 +119,7 @@ const ALERTS: Panel = {
   kind: 'table',
   title: 'Firing alerts',
   question: 'Which alerts are firing? Search the runbooks for the name.',
-  width: 7,
+  width: 13,
   height: HEIGHT,
   unit: 'none',
   thresholds: neutral(''),
@@ -142,7 +143,7 @@ const ALERTS: Panel = {
       ],
     },
     { name: 'Alert', label: 'alertname' },
-    { name: 'Domain', label: 'domain', width: 90 },
+    { name: 'Domain', label: 'domain', width: 180 },
   ],
   sortedBy: 'Severity',
 };
@@ -166,7 +167,7 @@ const TRAFFIC_LOST: Panel = {
   question:
     'How much of the traffic that it usually allows does the most harmful limit now reject? An attack only adds rejections, so it does not count.',
   width: TILE_WIDTH,
-  height: TILE_HEIGHT,
+  height: HEIGHT,
   unit: 'percentunit',
   decimals: 0,
   // Every ratio that the rule records is harmful.
@@ -180,7 +181,7 @@ const LIMITS: Panel = {
   title: 'Harmful and recently changed limits',
   question: `Which limits reject their usual traffic, and did an edit cause that? The table also lists the last ${CHANGES_SHOWN_MAX} changes within 24 hours.`,
   width: 24,
-  height: HEIGHT,
+  height: WRAPPED_HEIGHT,
   unit: 'none',
   thresholds: neutral('wrong-limit'),
   columns: [
@@ -195,22 +196,48 @@ const LIMITS: Panel = {
         ALL_CLEAR,
       ],
     },
-    { name: 'Domain', label: 'domain', width: 80 },
+    { name: 'Domain', label: 'domain', width: 100 },
     { name: 'Rule', label: 'rule', isHidden: true },
-    { name: 'Limit', label: 'name', width: 120 },
+    { name: 'Limit', label: 'name', width: 240, isLong: true },
     {
       name: 'Rejected',
-      width: 80,
+      width: 85,
       unit: 'percentunit',
       decimals: 0,
       expr:
         `${REJECTIONS} / (${REJECTIONS} + ${sumByRule('weir_rule_allowed_total')} > 0) ` +
         `and on (domain, rule) (${LOST} or ${RECENT_CHANGES})`,
     },
-    { name: 'Last change', label: 'change', width: 440, isLong: true },
+    { name: 'Last change', label: 'change', width: 240, isLong: true },
     { name: 'Command to undo it', label: 'undo', isLong: true },
   ],
   sortedBy: 'Effect',
 };
 
-export const STATUS_PANELS: readonly Panel[] = [STATUS, PROBLEMS, ALERTS, LIMITS, TRAFFIC_LOST];
+const VERSIONS: Panel = {
+  kind: 'table',
+  title: 'Replicas by version',
+  question: 'Which versions are running?',
+  width: 7,
+  height: HEIGHT,
+  unit: 'none',
+  thresholds: neutral(),
+  columns: [
+    { name: 'Version', label: 'version' },
+    {
+      name: 'Replicas',
+      width: 100,
+      unit: 'none',
+      expr: `count by (version) (weir_build_info{${JOB}})`,
+    },
+  ],
+};
+
+export const STATUS_PANELS: readonly Panel[] = [
+  STATUS,
+  PROBLEMS,
+  LIMITS,
+  TRAFFIC_LOST,
+  ALERTS,
+  VERSIONS,
+];

@@ -66,7 +66,7 @@ const THRESHOLD_HEADROOM = 1.1;
 const PERCENT_SOFT_MAX = 0.01;
 
 /** In pixels. Grafana would fit each value to its panel, which makes the shortest number the largest. */
-const HEADLINE_SIZE = 48;
+const HEADLINE_SIZE = 32;
 const VALUE_SIZE = 22;
 
 const buildTextSize = (pixels: number) =>

@@ -35,6 +35,11 @@ export const STAGES: Readonly<Record<string, Stage>> = {
     env: { INTEROP: 'all' },
     command: 'vitest run test/interop/clients.test.ts',
   },
+  'prometheus-3': {
+    programs: 'prometheus3',
+    env: { PROMTOOL: '3' },
+    command: `vitest run test/monitoring/situations/ ${listFiles('test/monitoring/{rules,schedules,panels}.system.test.ts', [])}`,
+  },
   extended: {
     env: { EXACT_HITS: '1000000' },
     command: `npm run --silent test:extended -- ${listFiles('test/**/*.extended.test.ts', [QUOTA_FAULTS])}`,

@@ -3,7 +3,8 @@
  * that the rule comes from.
  */
 import { expect, test } from 'vitest';
-import { readDashboards } from './shipped.ts';
+import { PROBLEM_KINDS } from '../../src/core/problem-kinds.ts';
+import { readAlerts, readDashboards } from './shipped.ts';
 
 interface FieldConfig {
   readonly unit?: string;
@@ -25,11 +26,15 @@ interface FieldConfig {
 interface Panel {
   readonly type: string;
   readonly title: string;
+  readonly gridPos: { readonly w: number; readonly h: number };
   readonly panels?: readonly Panel[];
   readonly targets: readonly { readonly expr: string; readonly legendFormat?: string }[];
   readonly fieldConfig: {
     readonly defaults: FieldConfig;
-    readonly overrides: readonly { readonly matcher: { readonly options: string } }[];
+    readonly overrides: readonly {
+      readonly matcher: { readonly options: string };
+      readonly properties: readonly { readonly id: string; readonly value: unknown }[];
+    }[];
   };
   readonly options: { readonly sortBy?: readonly { readonly displayName: string }[] };
   readonly transformations: readonly {
@@ -137,6 +142,77 @@ test('table overrides and sorting name visible columns', () => {
     for (const { displayName } of options.sortBy ?? [])
       expect(visible, title).toContain(displayName);
   }
+});
+
+/** Grafana's measures in pixels, on a laptop with the menu open. */
+const CANVAS = 1100;
+const GAP = 8;
+const GRID_ROW = 38;
+const PANEL_FRAME = { width: 18, height: 50 };
+const SCROLL_BAR = 12;
+const TABLE = { header: 34, row: 36, wrappedLine: 22, cellPadding: 12, columnMin: 150 };
+/** The average character at 14 px. */
+const CHARACTER = 7;
+
+/** Returns the room for rows, and the width of each visible column. The columns without a width share the rest. */
+function measureTable({ gridPos, fieldConfig, transformations }: Panel) {
+  const organize = transformations.find(({ id }) => id === 'organize')?.options;
+  const visible = Object.entries(organize?.renameByName ?? {})
+    .filter(([field]) => organize?.excludeByName?.[field] !== true)
+    .map(([, name]) => name);
+  const columns = Array.from(new Set(visible), (name) => {
+    const { properties = [] } =
+      fieldConfig.overrides.find(({ matcher }) => matcher.options === name) ?? {};
+    const width = properties.find(({ id }) => id === 'custom.width')?.value as number | undefined;
+    return { name, width, isWrapped: JSON.stringify(properties).includes('"wrapText":true') };
+  });
+  const room = ((CANVAS + GAP) * gridPos.w) / 24 - GAP - PANEL_FRAME.width - SCROLL_BAR;
+  const rest = columns.reduce((left, { width = 0 }) => left - width, room);
+  const share = rest / columns.filter(({ width }) => width === undefined).length;
+  return {
+    height: GRID_ROW * gridPos.h - GAP - PANEL_FRAME.height - TABLE.header,
+    share,
+    columns: columns.map((column) => ({ ...column, width: column.width ?? share })),
+  };
+}
+
+const countLines = (text: string, width: number): number =>
+  Math.ceil((text.length * CHARACTER) / (width - TABLE.cellPadding));
+
+test('every table shows two rows and all of its columns', () => {
+  for (const panel of findPanels(['table'])) {
+    const { height, share, columns } = measureTable(panel);
+    expect(height, panel.title).toBeGreaterThanOrEqual(2 * TABLE.row);
+    expect(share, panel.title).toBeGreaterThanOrEqual(TABLE.columnMin);
+    expect(columns.filter(({ name, width }) => countLines(name, width) > 1)).toEqual([]);
+  }
+});
+
+const KINDS = Object.values(PROBLEM_KINDS);
+const LIMITS_TABLE = 'Harmful and recently changed limits';
+
+test.each([
+  ['Problems', 'Problem', KINDS.map(({ summary }) => summary)],
+  ['Problems', 'Runbook', KINDS.map(({ runbook }) => runbook)],
+  ['Firing alerts', 'Alert', readAlerts().map(({ alert }) => alert)],
+  ['Replicas', 'Replica', ['10.244.110.130:6070']],
+  ['Peak utilization by limit', 'Limit', ['route=checkout,remote_address']],
+  [LIMITS_TABLE, 'Limit', ['route=checkout,remote_address']],
+  [LIMITS_TABLE, 'Last change', ['went from 600/minute to 6/minute at 01:38 UTC']],
+  [
+    LIMITS_TABLE,
+    'Command to undo it',
+    [
+      "weir override set storefront requests-per-key --limit 600/minute --for 24h --reason 'wrong limit'",
+    ],
+  ],
+])('%s shows two rows with the whole text of %s', (title, heading, texts) => {
+  const panel = panels.find((candidate) => candidate.title === title) as Panel;
+  const { height, columns } = measureTable(panel);
+  const { width = 0, isWrapped } = columns.find(({ name }) => name === heading) ?? {};
+  const linesMax = isWrapped ? 1 + Math.floor((height / 2 - TABLE.row) / TABLE.wrappedLine) : 1;
+  expect(width).toBeGreaterThan(0);
+  expect(texts.filter((text) => countLines(text, width) > linesMax)).toEqual([]);
 });
 
 // An annotation's `step` is only a minimum. On a long time range, a fixed window misses the changes between two steps.

@@ -1,6 +1,6 @@
 /** Evaluates the panels that give verdicts or names with promtool, including cases in which data is missing. */
 import { spawnSync } from 'node:child_process';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { expect } from 'vitest';
 import { createLimitsDirectory } from '../config/support.ts';
 import {
@@ -8,6 +8,7 @@ import {
   listAnnotationAndVariableQueries,
   listPanelQueries,
 } from '../integration/monitoring/queries.ts';
+import { findPromtool } from '../support/programs.ts';
 
 /** Values by series, in promtool's notation. A number is constant. */
 type Series = Readonly<Record<string, number | string>>;
@@ -52,6 +53,7 @@ export const PANEL_CASES: readonly PanelCase[] = [
       Problems: {},
       'Usual traffic lost': {},
       'Unknown domains': {},
+      'Events dropped#1': {},
     },
   ],
   [
@@ -80,10 +82,27 @@ export const PANEL_CASES: readonly PanelCase[] = [
     {
       Status: { '': -1 },
       Problems: { 'summary="None"': -1 },
+      'Redis errors#4': { '': 0 },
+      'Hits during outages#3': { '': 0 },
+      'Events dropped#1': { '': 0 },
+      'Unknown domains': { '': 0 },
       'Firing alerts': { 'alertname="None"': -1 },
       'Usual traffic lost': { '': 0 },
       [LIMITS_TABLE]: { 'name="None"': -1 },
       'Rejections by limit': { [`${SITE},limit="1/hour",name="site=all"`]: 1 },
+    },
+  ],
+  [
+    'events are dropped, and Envoy sends an unknown domain',
+    {
+      ...HEALTHY,
+      [`weir_events_dropped_total{${A},kind="audit"}`]: ONE_PER_SECOND,
+      [`weir_unmatched_descriptors_total{${A},cause="domain",domain="shpo"}`]: '0+6x10',
+    },
+    {
+      'Events dropped': { 'kind="audit"': 1 },
+      'Events dropped#1': {},
+      'Unknown domains': { '': 1 },
     },
   ],
   [
@@ -152,7 +171,6 @@ function findExpression(subject: string, boards: Board[]): string {
 
 /** `severities` has the label that the alert rules use instead of `page` or `ticket`. */
 export function expectPanels(
-  prometheus: string,
   cases: readonly PanelCase[],
   boards: Board[],
   severities: Readonly<Record<string, string>> = {},
@@ -176,7 +194,7 @@ export function expectPanels(
   }));
   const folder = createLimitsDirectory({ 'test.yml': JSON.stringify({ tests }) });
   const { status, stdout, stderr } = spawnSync(
-    join(dirname(prometheus), 'promtool'),
+    findPromtool(),
     ['test', 'rules', join(folder, 'test.yml')],
     { encoding: 'utf8' },
   );

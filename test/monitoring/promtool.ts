@@ -2,9 +2,9 @@
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { listPanelQueries } from '../integration/monitoring/queries.ts';
-import { readPrograms } from '../support/programs.ts';
+import { findPromtool } from '../support/programs.ts';
 import { readRules } from './shipped.ts';
 
 /** Values by series, such as `up{job="weir"}`. */
@@ -59,7 +59,7 @@ export function evaluate(
       exp_samples: labels.map((set) => ({ labels: `{${set}}`, value: 1 })),
     })),
   };
-  const promtool = join(dirname((readPrograms().prometheus as { path: string }).path), 'promtool');
+  const promtool = findPromtool();
   const cwd = mkdtempSync(join(tmpdir(), 'weir-promtool-'));
   const settings = { rule_files: ['rules.yml'], evaluation_interval: `${evaluationSeconds}s` };
   writeFileSync(join(cwd, 'rules.yml'), JSON.stringify({ groups }));

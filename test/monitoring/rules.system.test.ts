@@ -4,7 +4,11 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { describeWithAlertmanager, describeWithPrometheus } from '../support/programs.ts';
+import {
+  describeWithAlertmanager,
+  describeWithPrometheus,
+  findPromtool,
+} from '../support/programs.ts';
 import { MONITORING, readAlerts } from './shipped.ts';
 
 const RULE_TESTS = ['weir.rules.test.yml', 'weir.rules.days.test.yml'];
@@ -16,8 +20,8 @@ function runForErrors(folder: string, program: string, ...args: string[]): strin
   return status === 0 ? '' : `${stdout}${stderr}${error ?? ''}`;
 }
 
-describeWithPrometheus('with promtool', (prometheus) => {
-  const promtool = join(dirname(prometheus), 'promtool');
+describeWithPrometheus('with promtool', () => {
+  const promtool = findPromtool();
 
   test('the rules are valid', () => {
     expect(runForErrors('prometheus', promtool, 'check', 'rules', 'weir.rules.yml')).toBe('');

@@ -47,7 +47,7 @@ test('the manual prints values that rename the severities', () => {
   ).toContainEqual(expect.objectContaining({ page: 'critical' }));
 });
 
-describeWithPrometheus('with promtool', (prometheus) => {
+describeWithPrometheus('with promtool', () => {
   test.each<ValueSet>([
     ...VALUE_SETS,
     [
@@ -68,6 +68,6 @@ describeWithPrometheus('with promtool', (prometheus) => {
       page: findSeverity('WeirGone'),
       ticket: findSeverity('WeirLimitsRefused'),
     };
-    expectPanels(prometheus, PANEL_CASES, boards, severities);
+    expectPanels(PANEL_CASES, boards, severities);
   });
 });

@@ -4,6 +4,7 @@
  * tests are skipped locally and fail in CI.
  */
 import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, test } from 'vitest';
 import { MISSING_PROGRAM } from './missing-program.ts';
@@ -39,6 +40,7 @@ const NAMES = {
   grpcurl: 'grpcurl',
   /** promtool is in the same directory. */
   prometheus: 'Prometheus',
+  promtool3: "Prometheus 3's promtool",
   /** amtool is in the same directory. */
   alertmanager: 'Alertmanager',
   chromium: 'Chromium',
@@ -107,6 +109,16 @@ export const describeWithTwemproxy = createDescribe('nutcracker');
 export const describeWithMovedClock = createDescribe('faketime');
 
 export const describeWithPrometheus = createDescribe('prometheus');
+
+/** `npm run test:release` sets PROMTOOL=3. Otherwise, this is the promtool beside the Prometheus server. */
+export function findPromtool(): string {
+  const selection = process.env['PROMTOOL'];
+  if (selection !== undefined && selection !== '3')
+    throw new Error(`invalid PROMTOOL '${selection}': use 3, or unset it`);
+  const program = readPrograms()[selection === '3' ? 'promtool3' : 'prometheus'];
+  if (program.kind === 'absent') throw new Error(program.reason);
+  return join(dirname(program.path), 'promtool');
+}
 
 export const describeWithAlertmanager = createDescribe('alertmanager');
 

@@ -91,14 +91,17 @@ describeWithEnvoy('with a real Envoy', (envoy) => {
     }
 
     test('each query of a panel returns data', async () => {
-      const queries = listPanelQueries(RANGE).map(({ source, expression }) => ({
-        source,
-        // The fixture has no data from a week ago, and panels hide the series that are 0.
-        expression: expression
-          .replaceAll(' offset 1w', '')
-          .replaceAll(':15s]', ':1s]')
-          .replace(/ > 0$/, ''),
-      }));
+      // A zero line has data only while the panel's other queries have none.
+      const queries = listPanelQueries(RANGE)
+        .filter(({ expression }) => !expression.startsWith('0 * group('))
+        .map(({ source, expression }) => ({
+          source,
+          // The fixture has no data from a week ago, and panels hide the series that are 0.
+          expression: expression
+            .replaceAll(' offset 1w', '')
+            .replaceAll(':15s]', ':1s]')
+            .replace(/ > 0$/, ''),
+        }));
       expect(queries.length).toBeGreaterThan(50);
       await expect.poll(() => findEmptyQueries(queries), POLLING).toEqual([]);
     });

@@ -147,6 +147,8 @@ function toChart(panel: GrafanaPanel): readonly [string, object] {
       visual: {
         areaOpacity: 0.1,
         lineWidth: 1.5,
+        // Like Grafana. By default, Perses derives a color from the name, and similar names get similar colors.
+        palette: { mode: 'categorical' },
         ...(options.custom?.stacking ? { stack: 'all' } : {}),
       },
       querySettings: (panel.targets ?? []).flatMap(({ legendFormat = '' }, queryIndex) => {
