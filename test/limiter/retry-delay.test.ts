@@ -26,6 +26,11 @@ const FILE = `descriptors:
     rate_limits:
       - { unit: minute, requests_per_unit: 2 }
       - { unit: hour, requests_per_unit: 2 }
+  - key: hour_first
+    quota_mode: true
+    rate_limits:
+      - { unit: hour, requests_per_unit: 2 }
+      - { unit: minute, requests_per_unit: 2 }
   - { key: fallback, quota_mode: true, rate_limit: { unit: day, requests_per_unit: 2 } }
   - key: spare
     quota_mode: true
@@ -98,6 +103,8 @@ describe('the retry delay', () => {
       'fallback=a;quota=a x2, fallback=a;quota=a rejected retry=3600',
     'compares quota groups by their slowest limit':
       'quota=a;spare=a x2, quota=a;spare=a rejected retry=1800, spare=a;quota=a rejected retry=1800',
+    'compares quota groups by their slowest limit, even if it is listed first':
+      'hour_first=a;spare=a x2, hour_first=a;spare=a rejected retry=1800',
     'ignores a full limit that allows a zero-hit check': 'd=a@3, m=a@3;d=a@0 rejected retry=60',
     'ignores a limit without a reading':
       'with cache, m=a@3 rejected, down, m=a;d=a@9 rejected retry=60',

@@ -115,6 +115,7 @@ test.each([
   [[TIMEOUT, [PER_TRY, '30']], 30],
   [[TIMEOUT, [PER_TRY, '500']], 100],
   [[TIMEOUT, [PER_TRY, 'soon']], 100],
+  [[[PER_TRY, '30']], 30],
   [[], 0],
 ] as const)('with the headers %j, an attempt times out after %d ms', (fields, timeoutMs) => {
   const { peer, cancel } = setUp();
