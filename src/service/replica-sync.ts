@@ -4,6 +4,7 @@
  */
 
 import { toHistoryNote } from '../admin/api/history.ts';
+import type { TrafficHistory } from '../admin/judge/traffic-history.ts';
 import { Fleet } from '../admin/live/fleet.ts';
 import { createLiveChannel } from '../admin/live/live-channel.ts';
 import { LiveMonitor } from '../admin/live/live-monitor.ts';
@@ -11,7 +12,6 @@ import { SAMPLE_INTERVAL_MS } from '../admin/live/minute-rates.ts';
 import { ReplicaRegistry } from '../admin/live/replica-registry.ts';
 import { ReplicaReporter } from '../admin/live/replica-report.ts';
 import { countRequests } from '../admin/live/request-totals.ts';
-import type { TrafficHistory } from '../admin/judge/traffic-history.ts';
 import type { Replica } from '../admin/replica/replica.ts';
 import { digestDomains } from '../core/domain-scope.ts';
 import type { Audit } from '../core/events/event.ts';
