@@ -2,6 +2,7 @@
  * Counts each limit's requests for the fleet's history, which collects them every few seconds. A request costs a few
  * additions, and at most a hash of its client.
  */
+import { encodeRejections } from '../core/counting/client-rejections.ts';
 import { addCount } from '../core/counting/count-histogram.ts';
 import {
   createCounts,
@@ -13,7 +14,6 @@ import {
   findOrAddClient,
   hashSampledClient,
   isSampled,
-  type SampledClient,
 } from '../core/counting/lowest-hashes.ts';
 import type { Baseline, RecordedTraffic } from '../core/counting/recorded-traffic.ts';
 import type { RuleTally } from '../core/counting/rule-stats.ts';
@@ -48,7 +48,7 @@ interface Recording extends RecordedTraffic {
 
 export class TrafficRecorder {
   readonly #recordings = new Map<RuleTally, Recording>();
-  #deferred: [Recording, Check, times: number][] = [];
+  #deferred: { recording: Recording; check: Check; times: number }[] = [];
   /** By domain and rule. */
   #baselines = new Map<string, Baseline[]>();
 
@@ -80,7 +80,8 @@ export class TrafficRecorder {
     }
     const all = [...this.#recordings.values()].flatMap((own) => [own, ...own.inherited]);
     for (const recording of this.#recordings.values()) this.#applyBaselines(recording);
-    for (const rejection of this.#deferred) countRejection(...rejection);
+    for (const { recording, check, times } of this.#deferred)
+      countRejection(recording, check, times);
     this.#deferred = [];
     const drained = all.flatMap((recording) => {
       const { domain, rule, window, counts, histogram, capped, cappedAt } = recording;
@@ -131,7 +132,7 @@ export class TrafficRecorder {
       return;
     }
     counts.rejected += times;
-    if (this.#deferred.length < DEFERRED_MAX) this.#deferred.push([recording, check, times]);
+    if (this.#deferred.length < DEFERRED_MAX) this.#deferred.push({ recording, check, times });
     else countRejection(recording, check, times);
   }
 }
@@ -165,11 +166,12 @@ function countRejection({ counts, baseline }: Recording, check: Check, times: nu
   counts.quota = Math.max(counts.quota, rule.requestsPerUnit, rule.limit.capacity);
   const hash = hashSampledClient(check.suffix);
   if (!isSampled(counts.rejectedClients, hash)) return;
-  const client: SampledClient = [hash, times - blocked, newly, blocked];
+  const rejected = times - blocked;
   // A cut that its edit does not list gets its baseline only after the first rejections, which therefore prove nothing.
   const isCompared = baseline !== undefined || rule.changedBy === 'override';
-  if (isCompared && !isNew) client.push(times - blocked);
-  addClient(counts.rejectedClients, client);
+  const overPrevious = isCompared && !isNew ? rejected : 0;
+  const rejections = { rejected, newlyRejected: newly, blocked, overPrevious };
+  addClient(counts.rejectedClients, encodeRejections(hash, rejections));
 }
 
 /** Whether an operator has singled out the client, or a failure mode or a forced mode has decided instead of the limit. */

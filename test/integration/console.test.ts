@@ -51,7 +51,7 @@ async function storePastRequests(redisPort: number): Promise<void> {
   const traffic = new TrafficHistory({ wallNow: Date.now });
   traffic.share(new HistoryStore({ ...shared, keyPrefix: '', hashValue: null }));
   const counts = { ...createCounts(), allowed: 60_000, rejected: 12_000 };
-  const recorded = { domain: '', rule: 'api', window: '', counts, histogram: [] };
+  const recorded = { firstDomain: 'api', window: '', counts, histogram: [] };
   traffic.add([recorded], Date.now() - 50 * 60_000);
   await until(
     () => traffic.sync(true).then(() => traffic.read([recorded])),

@@ -97,7 +97,7 @@ test.each<[string, string, string, Baseline?]>([
   [
     'a block as deliberate and never as new',
     'customer user=a blocked, user=a rejected',
-    'rejected=1 deliberate=1 blocked=1 rejections=0,0,1,0',
+    'rejected=1 deliberate=1 blocked=1 rejections=0,0,1',
     createBaseline(4),
   ],
   [

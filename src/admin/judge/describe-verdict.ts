@@ -9,7 +9,7 @@ import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { WallMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
-import type { Doubt, Verdict } from './harm.ts';
+import { explainDoubt } from './doubts.ts';
 import type { LastChange } from './last-changes.ts';
 import {
   buildLiftCommand,
@@ -21,13 +21,14 @@ import {
   computeTightening,
   selectTarget,
 } from './remedy.ts';
+import type { Verdict } from './verdict.ts';
 
-const DOUBTS: Readonly<Record<Doubt, string>> = {
-  exception: 'This may be deliberate, because the rule singles out one value',
-  few: 'This may be deliberate, because it affects few clients',
-  attack: 'This may be deliberate, because the rejected clients look like an attack',
-  coincidence: 'This may be an attack while users leave, because the two began at different times',
-  used_up: "This may be one customer's quota, because the traffic has not grown",
+const EFFECTS: Readonly<Record<Verdict['cause'], string>> = {
+  change: 'rejects traffic that used to be allowed',
+  lull: 'rejects traffic that used to be allowed, although less of it at the moment',
+  loss: 'rejects traffic that used to be allowed',
+  surge: 'rejects most of its regular clients, who send more than before',
+  blocks: 'rejects much of its traffic because customers are blocked',
 };
 
 export interface Subject {
@@ -63,19 +64,16 @@ export function describeVerdict(
 ): ServiceProblem {
   const { domain, rule } = subject;
   const isBlocks = cause === 'blocks';
-  const effect = isBlocks
-    ? 'rejects much of its traffic because customers are blocked'
-    : 'rejects traffic that used to be allowed';
   let commands = isBlocks ? [] : listRemedies(subject);
-  let causes = isBlocks ? ['See weir history'] : listCauses(subject, now);
+  let causes = isBlocks ? ['See weir history'] : listCauses(subject, cause, now);
   if (blamed !== null) {
     causes = [`The last change is ${describeTime({ change: 'an import' }, blamed.atMs, now)}`];
     if (blamed.undoId) commands = [buildUndoCommand(domain, blamed.undoId)];
   }
   const sentences = [
-    `${nameSubject(domain, rule)} ${effect}`,
+    `${nameSubject(domain, rule)} ${EFFECTS[cause]}`,
     ...causes,
-    ...(doubt ? [DOUBTS[doubt]] : []),
+    ...(doubt ? [explainDoubt(doubt)] : []),
     ...(commands.includes(buildOpenCommand(domain))
       ? [`The command suspends all limits in ${domain} for an hour`]
       : []),
@@ -89,12 +87,14 @@ export function describeVerdict(
   };
 }
 
-function listCauses(subject: Subject, now: WallMs): string[] {
+function listCauses(subject: Subject, cause: Verdict['cause'], now: WallMs): string[] {
   const { rule, applied, change } = subject;
   const causes = change ? [`It ${describeTime(change, change.atMs, now)}`] : [];
   if (applied && isReducedByOverride(subject))
     causes.push(`An override has lowered it to ${formatRuleLimit(applied)}`);
   if (causes.length > 0) return causes;
+  if (cause === 'surge')
+    return ['It has no recent edit, so look for a client release that polls or retries more'];
   const advice =
     rule !== null && hasSharedCounter(rule)
       ? 'and all clients share it, so find out who sends more than usual. Raise it only if the backend can take that load'

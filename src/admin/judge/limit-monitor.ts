@@ -4,6 +4,7 @@
  */
 import {
   createCounts,
+  type Episode,
   JUDGED_MINUTES,
   type LimitHistory,
   MINUTE_MS,
@@ -19,6 +20,7 @@ import type { Rule } from '../../core/rules/rule.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import type { ActiveOverrides } from '../../customers/overrides/active-overrides.ts';
+import { affectsDomain, type OverrideSet } from '../../customers/overrides/override-set.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import { pace } from '../../runtime/pacer.ts';
 import type { Diagnosis, Watch } from '../replica/replica.ts';
@@ -31,7 +33,9 @@ import {
   nameSubject,
   type Subject,
 } from './describe-verdict.ts';
-import { judgeBlocks, judgeChange, type LimitFacts, type Reduction, type Verdict } from './harm.ts';
+import type { LimitFacts, Reduction } from './facts.ts';
+import { holdVerdict, type Streak } from './incident.ts';
+import { judgeLimit } from './judge.ts';
 import {
   findUnlistedCut,
   identifyLimit,
@@ -41,19 +45,32 @@ import {
   noteSize,
 } from './last-changes.ts';
 import { LostLimits, listWatchedDescriptors } from './lost-limits.ts';
-import { beginsAfterChange, judgeLoss } from './lost-traffic.ts';
 import { SecondCallWatch } from './second-call.ts';
-import { isRejecting, type LimitName, type TrafficHistory } from './traffic-history.ts';
+import {
+  isJudged,
+  isRejecting,
+  type LimitName,
+  type TrackedLimit,
+  type TrafficHistory,
+} from './traffic-history.ts';
+import type { Verdict } from './verdict.ts';
 
 const PROBLEMS_PER_KIND_MAX = 10;
 const RULES_PER_STEP = 1000;
 /** A limit is in use for this long after a request. */
 const IDLE_MS: DurationMs = 1_800_000;
+/** A shorter history cannot show the usual traffic. */
+const KNOWN_MS: DurationMs = 2 * MINUTE_MS;
 const NO_SIZE = { requests: 0, windowMs: 0, capacity: 0 };
+/** The most important verdict comes first. */
+const VERDICT_RANKS = { harm: 0, doubt: 1, none: 2, unknown: 3 } as const;
 
 export interface LimitMonitorDependencies {
   readonly rules: Pick<RuleSource, 'current'>;
-  readonly overrides: Pick<ActiveOverrides, 'applyRuleOverride' | 'find'>;
+  readonly overrides: {
+    readonly set: OverrideSet;
+    readonly active: Pick<ActiveOverrides, 'applyRuleOverride' | 'find'>;
+  };
   readonly traffic: TrafficHistory;
   readonly listEdits: () => readonly LimitsEdit[];
   /** Resolves with null unless an import is the domain's last change to its customers. Never rejects. */
@@ -65,7 +82,7 @@ export interface LimitMonitorDependencies {
 /** What the alerts need to know about a limit that rejects requests. */
 export interface LimitVerdict extends LimitName {
   /** `harm` pages, and `doubt` opens a ticket. `unknown`: the history is too short to show usual traffic. */
-  readonly verdict: 'harm' | 'doubt' | 'none' | 'unknown';
+  readonly verdict: keyof typeof VERDICT_RANKS;
   readonly isShared: boolean;
   /** The fraction of requests that the limit wrongly rejects. It is 0 unless the verdict is `harm`. */
   readonly harmRatio: number;
@@ -73,6 +90,17 @@ export interface LimitVerdict extends LimitName {
   /** The commands that would restore service. */
   readonly undo: readonly string[];
 }
+
+/** What one update has found out about one history. */
+interface Judgment {
+  readonly verdict: LimitVerdict;
+  readonly problem?: ServiceProblem;
+  readonly streak?: Streak | undefined;
+}
+
+/** By `identifyLimit`. */
+type Subjects = ReadonlyMap<string, Subject>;
+type Changes = ReadonlyMap<string, LastChange>;
 
 export class LimitMonitor {
   readonly #deps: LimitMonitorDependencies;
@@ -82,6 +110,7 @@ export class LimitMonitor {
   #collectedMs: WallMs;
   /** What the last update found in the histories. */
   #unlistedCuts: readonly LastChange[] = [];
+  #judgments: ReadonlyMap<string, Judgment> = new Map();
   problems: readonly ServiceProblem[] = [];
   verdicts: readonly LimitVerdict[] = [];
   /** `undo` has the commands that reverse a reduction of a limit with traffic. */
@@ -94,15 +123,27 @@ export class LimitMonitor {
 
   /** `diagnose` asks the serving processes, and tells them what to compare their requests with from now on. */
   async update(diagnose: (watch: Watch) => Promise<Diagnosis>): Promise<Diagnosis> {
-    const { traffic, listEdits, monotonicNow, wallNow } = this.#deps;
+    const { traffic, listEdits } = this.#deps;
     const edits = listEdits();
     const changes = indexLastChanges(edits, this.#unlistedCuts);
     const descriptors = listWatchedDescriptors(changes);
     const diagnosis = await diagnose({ descriptors, baselines: listBaselines(changes) });
+    const subjects = await this.#record(diagnosis, changes);
+    await traffic.sync();
+    await this.#judgeAll(subjects, edits);
+    this.#publishProblems(await this.#findIneffective(subjects, changes, diagnosis));
+    this.#publishVerdicts();
+    this.#publishChanges(subjects, changes);
+    return diagnosis;
+  }
+
+  /** Adds the new counts to the histories, and returns the limits that are in use. */
+  async #record(diagnosis: Diagnosis, changes: Changes): Promise<Subjects> {
+    const { traffic, wallNow } = this.#deps;
     const recorded = [...diagnosis.traffic, ...this.#countMissingKeys(diagnosis, changes)];
     const now = wallNow();
-    const used = [...traffic.limits.values()].filter(
-      (limit) => now - limit.activeMs < IDLE_MS || isRejecting(limit, now),
+    const used = [...traffic.listLimits().values()].filter(
+      (limit) => now - limit.activeMs < IDLE_MS || isJudged(limit, now),
     );
     const subjects = await this.#findSubjects([...used, ...recorded], changes);
     for (const counts of recorded) {
@@ -112,33 +153,69 @@ export class LimitMonitor {
       await pace();
     }
     this.#collectedMs = now;
-    await traffic.sync();
-    const [verdicts, problems]: [LimitVerdict[], ServiceProblem[]] = [[], []];
+    return subjects;
+  }
+
+  /** Also looks for cuts that no edit lists, which the next update then compares with the traffic. */
+  async #judgeAll(subjects: Subjects, edits: readonly LimitsEdit[]): Promise<void> {
+    const { traffic, wallNow } = this.#deps;
+    const judgments = new Map<string, Judgment>();
     const cuts: LastChange[] = [];
-    for (const [id, subject] of subjects) {
-      const limit = traffic.limits.get(id);
-      if (limit && isRejecting(limit, now)) {
-        const history = traffic.find(limit.domain, limit.rule) as LimitHistory;
-        verdicts.push(await this.#judge(limit, subject, history, problems));
-        const own = edits.filter(({ domain }) => domain === limit.domain);
-        const cut =
-          subject.rule && history.largest && findUnlistedCut(subject.rule, history.largest, own);
-        if (cut && cut.rule === limit.rule) cuts.push(cut);
-      }
+    for (const [id, limit] of traffic.listLimits()) {
+      const subject = subjects.get(id);
+      if (subject === undefined || !isJudged(limit, wallNow())) continue;
+      const history = traffic.find(limit.domain, limit.rule);
+      if (history === undefined) continue;
+      const judgment = await this.#judge(limit, subject, history, this.#judgments.get(id)?.streak);
+      if (judgment.problem || isRejecting(limit, wallNow())) judgments.set(id, judgment);
+      const own = edits.filter(({ domain }) => domain === limit.domain);
+      const cut =
+        subject.rule && history.largest && findUnlistedCut(subject.rule, history.largest, own);
+      if (cut && cut.rule === limit.rule) cuts.push(cut);
+      await pace();
+    }
+    this.#judgments = judgments;
+    this.#unlistedCuts = cuts;
+  }
+
+  /** Finds the limits that do nothing, because they get no costs or releases, or have lost their requests. */
+  async #findIneffective(
+    subjects: Subjects,
+    changes: Changes,
+    { watched }: Diagnosis,
+  ): Promise<ServiceProblem[]> {
+    const problems: ServiceProblem[] = [];
+    for (const subject of subjects.values()) {
       if (subject.change?.inherited === undefined) problems.push(...this.#checkSecondCall(subject));
       await pace();
     }
-    this.#unlistedCuts = cuts;
     const isUsed = (id: string): boolean => subjects.has(id);
-    const watched = sumByKey(diagnosis.watched);
-    problems.push(...this.#lostLimits.update(changes, watched, isUsed, monotonicNow()));
-    if (traffic.error !== null)
+    const now = this.#deps.monotonicNow();
+    return [...problems, ...this.#lostLimits.update(changes, sumByKey(watched), isUsed, now)];
+  }
+
+  #publishProblems(ineffective: readonly ServiceProblem[]): void {
+    const harms = [...this.#judgments.values()].flatMap(({ problem }) => problem ?? []);
+    const problems = [...harms, ...ineffective];
+    const { error } = this.#deps.traffic;
+    if (error !== null)
       problems.push({
         kind: 'history_unshared',
-        text: `cannot share the history of traffic, so limits are judged by this replica's requests: ${traffic.error}`,
+        text: `cannot share the history of traffic, so limits are judged by this replica's requests: ${error}`,
       });
-    this.#publish(verdicts, problems);
-    // A limit that took over from others has several changes, but only one series.
+    this.problems = keepFirst(problems, PROBLEMS_PER_KIND_MAX, ({ kind }) => kind);
+  }
+
+  /** A limit has several verdicts if it took over from others, and the alerts get the worst. */
+  #publishVerdicts(): void {
+    const verdicts = Array.from(this.#judgments.values(), ({ verdict }) => verdict).sort(
+      (a, b) => VERDICT_RANKS[a.verdict] - VERDICT_RANKS[b.verdict] || b.harmRatio - a.harmRatio,
+    );
+    this.verdicts = keepFirst(verdicts, 1, ({ domain, rule }) => identifyLimit(domain, rule));
+  }
+
+  /** A limit that took over from others has several changes, but only one series. */
+  #publishChanges(subjects: Subjects, changes: Changes): void {
     const latest = new Map<string, (typeof this.changes)[number]>();
     for (const [id, change] of [...changes].sort(([, a], [, b]) => a.atMs - b.atMs)) {
       const subject = subjects.get(id);
@@ -146,25 +223,10 @@ export class LimitMonitor {
       latest.set(identifyLimit(change.domain, change.rule), { ...change, undo });
     }
     this.changes = [...latest.values()];
-    return diagnosis;
-  }
-
-  /** A limit has several verdicts if it took over from others, and the alerts get the worst. */
-  #publish(verdicts: LimitVerdict[], problems: readonly ServiceProblem[]): void {
-    const counts = new Map<string, number>();
-    const isWithin = (key: string, max: number): boolean =>
-      (counts.set(key, (counts.get(key) ?? 0) + 1).get(key) as number) <= max;
-    this.problems = problems.filter(({ kind }) => isWithin(kind, PROBLEMS_PER_KIND_MAX));
-    this.verdicts = verdicts
-      .sort((a, b) => b.harmRatio - a.harmRatio || b.text.length - a.text.length)
-      .filter(({ domain, rule }) => isWithin(identifyLimit(domain, rule), 1));
   }
 
   /** `required_keys` allows what the domain's limits allow. */
-  #countMissingKeys(
-    { traffic, missingKeys }: Diagnosis,
-    changes: ReadonlyMap<string, LastChange>,
-  ): RecordedTraffic[] {
+  #countMissingKeys({ traffic, missingKeys }: Diagnosis, changes: Changes): RecordedTraffic[] {
     const [before, totals] = [this.#missingKeys, sumByKey(missingKeys)];
     this.#missingKeys = totals;
     const allowedByDomain = sumByKey(traffic.map(({ domain, counts }) => [domain, counts.allowed]));
@@ -181,10 +243,7 @@ export class LimitMonitor {
   }
 
   /** Finds the active rule that decides the requests of each history. No rule is kept, because it retains its whole domain. */
-  async #findSubjects(
-    names: readonly LimitName[],
-    changes: ReadonlyMap<string, LastChange>,
-  ): Promise<Map<string, Subject>> {
+  async #findSubjects(names: readonly LimitName[], changes: Changes): Promise<Subjects> {
     const domains = this.#deps.rules.current?.domains;
     const byDomain = new Map<string, Map<string, Rule | null | undefined>>();
     const wanted = names.map(({ domain, rule }) => {
@@ -205,7 +264,7 @@ export class LimitMonitor {
     const subjects = new Map<string, Subject>();
     for (const { id, domain, change, path } of wanted) {
       const [rules, rule] = [domains?.get(domain), byDomain.get(domain)?.get(path)];
-      const applied = rule ? this.#deps.overrides.applyRuleOverride(domain, rule) : null;
+      const applied = rule ? this.#deps.overrides.active.applyRuleOverride(domain, rule) : null;
       if (rules && rule !== undefined) subjects.set(id, { domain, rules, rule, applied, change });
     }
     return subjects;
@@ -217,51 +276,51 @@ export class LimitMonitor {
     const size = applied
       ? [...Object.values(measureLimit(applied)), applied.shadowMode ? 'shadow' : '']
       : [rules.current?.domains.get(domain)?.requiredKeys?.length];
-    return [...size, overrides.find(domain)?.forced].join(' ').trim();
+    return [...size, overrides.active.find(domain)?.forced].join(' ').trim();
   }
 
-  /** Adds the verdict's problem to `problems`. */
   async #judge(
-    name: LimitName,
+    limit: TrackedLimit,
     subject: Subject,
     history: LimitHistory,
-    problems: ServiceProblem[],
-  ): Promise<LimitVerdict> {
-    const { traffic, wallNow } = this.#deps;
-    const { domain, rule } = subject;
-    const now = wallNow();
+    earlier: Streak | undefined,
+  ): Promise<Judgment> {
+    const now = this.#deps.wallNow();
     const facts = await this.#collectFacts(subject, history);
-    const [ofChange, ofLoss] = [judgeChange(facts, now), judgeLoss(facts, now)];
-    // A doubt about a change must not excuse a loss that began long after that change.
-    const isExplained = ofChange !== null && !beginsAfterChange(facts, ofLoss);
-    const found = [ofChange, isExplained ? null : ofLoss, judgeBlocks(facts, now)].filter(
-      (one) => one !== null,
-    );
-    const verdict = found.find(({ doubt }) => doubt === undefined) ?? found[0];
-    const limit = { domain, rule: rule?.path ?? REQUIRED_KEYS_RULE };
-    const common = { ...limit, isShared: facts.counters !== 'perClient', harmRatio: 0 };
-    if (verdict === undefined) {
-      const isKnown = now - history.sinceMs > 2 * MINUTE_MS;
-      return {
-        ...common,
-        verdict: isKnown ? 'none' : 'unknown',
-        text: '',
-        undo: listRemedies(subject),
-      };
+    const found = judgeLimit(facts, now);
+    const state = { incident: limit.incident, streak: earlier };
+    const version = { size: facts.size, changedMs: this.#findLastChangeTime(subject) };
+    const { verdict, incident, streak } = holdVerdict(state, found, version, now);
+    if (incident && incident !== limit.incident) this.#deps.traffic.remember(limit, { incident });
+    const episode = found?.episode;
+    if (episode && isNewer(episode, history.episode))
+      this.#deps.traffic.remember(limit, { episode });
+
+    const common = {
+      domain: subject.domain,
+      rule: subject.rule?.path ?? REQUIRED_KEYS_RULE,
+      isShared: facts.counters !== 'perClient',
+      harmRatio: 0,
+    };
+    if (verdict === null) {
+      const kind = now - history.sinceMs > KNOWN_MS ? 'none' : 'unknown';
+      return { verdict: { ...common, verdict: kind, text: '', undo: listRemedies(subject) } };
     }
-    const [next, last] = [verdict.episode, history.episode];
-    if (next && (next.doubt !== last?.doubt || next.seenMs - (last?.seenMs ?? 0) >= MINUTE_MS))
-      traffic.saveEpisode(name, next);
-    const problem = describeVerdict(
-      subject,
-      verdict,
-      await this.#blameImport(subject, verdict),
-      now,
-    );
-    problems.push(problem);
+    const blamed = await this.#blameImport(subject, verdict);
+    const problem = describeVerdict(subject, verdict, blamed, now);
     const words = { ...common, text: problem.text, undo: problem.commands ?? [] };
-    if (verdict.doubt) return { ...words, verdict: 'doubt' };
-    return { ...words, verdict: 'harm', harmRatio: verdict.ratio };
+    if (verdict.doubt) return { verdict: { ...words, verdict: 'doubt' }, problem, streak };
+    return { verdict: { ...words, verdict: 'harm', harmRatio: verdict.ratio }, problem, streak };
+  }
+
+  /** An override of single clients leaves the limit's size as it is, but may be a repair too. */
+  #findLastChangeTime({ domain, change }: Subject): WallMs {
+    const { overrides, rules } = this.#deps;
+    let lastMs = change?.atMs ?? -Infinity;
+    for (const override of overrides.set.overrides)
+      if (override.lengthMs !== undefined && affectsDomain(override, domain, rules.current))
+        lastMs = Math.max(lastMs, override.untilMs - override.lengthMs);
+    return lastMs;
   }
 
   async #collectFacts(subject: Subject, history: LimitHistory): Promise<LimitFacts> {
@@ -273,7 +332,8 @@ export class LimitMonitor {
       limit: applied ? measureLimit(applied) : NO_SIZE,
       size: this.#formatSize(subject),
       counters: rule ? counters : 'none',
-      hasPlans: !!rule?.plans || !!this.#deps.overrides.find(domain)?.customerLimits,
+      hasPlans: !!rule?.plans || !!this.#deps.overrides.active.find(domain)?.customerLimits,
+      isMetered: applied?.limit.window.isMetered === true,
       hitsPerRequest: within / allowedCharges || 1,
       reduction: await this.#findReduction(subject),
     };
@@ -281,17 +341,21 @@ export class LimitMonitor {
 
   async #findReduction(subject: Subject): Promise<Reduction | null> {
     const { domain, rule, applied, change } = subject;
+    const limit = applied ? measureLimit(applied) : NO_SIZE;
     if (change && isReducedByEdit(subject)) {
-      const { atMs, previous, splitFrom } = change;
+      const { atMs, previous, splitFrom, planFactor } = change;
+      const shortfall = applied ? computeShortfall(previous, limit) : Infinity;
       // An override that restores the previous size is a repair, except for plans, which it may leave as they are.
-      const isRestored = applied && computeShortfall(previous, measureLimit(applied)) === 1;
-      if (isRestored && change.planFactor === undefined) return null;
+      if (shortfall === 1 && planFactor === undefined) return null;
+      const factor = Math.max(shortfall, planFactor === 0 ? Infinity : (planFactor ?? 1));
       const hasOthers =
         splitFrom === undefined || (await this.#servesOthers(domain, splitFrom, atMs));
-      return { atMs, previous, isException: change.isException === true && hasOthers };
+      const isException = change.isException === true && hasOthers;
+      return { kind: 'edit', atMs, previous, factor, isException };
     }
     if (rule === null || !isReducedByOverride(subject)) return null;
-    return { atMs: 0, previous: measureLimit(rule), isException: false };
+    const previous = measureLimit(rule);
+    return { kind: 'override', previous, factor: computeShortfall(previous, limit) };
   }
 
   /** Whether a limit has other clients than the one that a rule took from it at `atMs`. */
@@ -308,7 +372,7 @@ export class LimitMonitor {
 
   /** An import explains blocks, and a loss that begins soon after it. */
   async #blameImport({ domain, change }: Subject, verdict: Verdict): Promise<LastImport | null> {
-    if (verdict.cause === 'change') return null;
+    if (verdict.cause === 'change' || verdict.cause === 'lull') return null;
     const found = await this.#deps.findLastImport(domain);
     if (found === null || verdict.episode === undefined) return found;
     const leadMs = verdict.episode.startMs + JUDGED_MINUTES * MINUTE_MS - found.atMs;
@@ -326,6 +390,23 @@ export class LimitMonitor {
       { ...found, domain, text: escapeInvisible(`${nameSubject(domain, rule)} ${found.text}`) },
     ];
   }
+}
+
+/** An ongoing episode is stored once a minute. */
+function isNewer(episode: Episode, stored: Episode | undefined): boolean {
+  if (stored === undefined || episode.doubt !== stored.doubt) return true;
+  return episode.seenMs - stored.seenMs >= MINUTE_MS;
+}
+
+/** Keeps the first `max` items of each key. */
+function keepFirst<T>(items: readonly T[], max: number, getKey: (item: T) => string): T[] {
+  const counts = new Map<string, number>();
+  return items.filter((item) => {
+    const key = getKey(item);
+    const count = (counts.get(key) ?? 0) + 1;
+    counts.set(key, count);
+    return count <= max;
+  });
 }
 
 function sumByKey(totals: Diagnosis['watched']): Map<string, number> {

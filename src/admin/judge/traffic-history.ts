@@ -4,14 +4,16 @@
  */
 import {
   DAY_MS,
-  type Episode,
   findStart,
   HISTORY_MS,
   HOUR_MS,
+  INCIDENT_MS,
+  type Incident,
   JUDGED_MINUTES,
   type LimitHistory,
   MINUTE_MS,
   mergeHistories,
+  selectIncident,
 } from '../../core/counting/limit-history.ts';
 import type { RecordedTraffic } from '../../core/counting/recorded-traffic.ts';
 import { getErrorMessage } from '../../core/error-text.ts';
@@ -23,7 +25,7 @@ import { identifyLimit } from './last-changes.ts';
 
 /** As many again are reserved for limits that reject requests. */
 const CALM_LIMITS_MAX = 1000;
-/** A history takes about 30 KB of heap. With more limits than this, only those that reject keep a copy of the fleet's. */
+/** A history takes about 30 KB of heap. With more limits than this, only those that are judged keep a copy of the fleet's. */
 const COPIES_MAX = 100;
 /** Bounds the load on Redis, whatever the traffic. The limits that have waited longest go first. */
 const EXCHANGES_PER_SYNC_MAX = 100;
@@ -38,9 +40,19 @@ export interface LimitName {
   readonly rule: string;
 }
 
-export interface TrafficReading {
+/** Names the history of all requests to a fleet. The first domain tells apart the deployments that share a Redis. */
+export interface FleetName {
+  readonly firstDomain: string;
+}
+
+type HistoryName = LimitName | FleetName;
+
+/** The requests of a few seconds. */
+export type RecordedCounts = Omit<RecordedTraffic, keyof LimitName>;
+
+export interface TrafficReading<Name extends HistoryName = LimitName> {
   /** `isShared` is false if the history has only this replica's requests. */
-  readonly limits: readonly (LimitName & { history: LimitHistory; isShared: boolean })[];
+  readonly limits: readonly (Name & { history: LimitHistory; isShared: boolean })[];
   /** Since when the fleet, or else this replica, has been recording. */
   readonly sinceMs: WallMs;
   /** Why Redis could not be read. `limits` is then what this replica remembers. */
@@ -49,18 +61,21 @@ export interface TrafficReading {
   readonly isFull: boolean;
 }
 
-export interface TrackedLimit extends LimitName {
+interface Activity {
   /** When this replica last had a request. */
-  readonly activeMs: WallMs;
+  activeMs: WallMs;
   /** When the fleet last rejected a request, as far as this replica knows. */
-  readonly rejectedMs: WallMs;
+  rejectedMs: WallMs;
+  /** The fleet's latest incident, as far as this replica knows. It outlasts a write by release 0.8.0. */
+  incident: Incident | undefined;
 }
+
+export interface TrackedLimit extends LimitName, Readonly<Activity> {}
 
 type Sizes = { readonly size?: string } & Pick<LimitHistory, 'largest'>;
 
-interface Entry extends LimitName {
-  activeMs: WallMs;
-  rejectedMs: WallMs;
+interface Entry extends Activity {
+  readonly name: HistoryName;
   /** What Redis had at `syncedMs`. That time is in the future while Redis has no place for the limit. */
   stored: LimitHistory | null;
   syncedMs: WallMs;
@@ -84,9 +99,12 @@ export class TrafficHistory {
     this.#sinceMs = wallNow();
   }
 
-  /** By `identifyLimit`. */
-  get limits(): ReadonlyMap<string, TrackedLimit> {
-    return this.#entries;
+  /** Returns the limits that this replica has had requests for, by `identifyLimit`. */
+  listLimits(): Map<string, TrackedLimit> {
+    const limits = new Map<string, TrackedLimit>();
+    for (const [id, { name, activeMs, rejectedMs, incident }] of this.#entries)
+      if ('rule' in name) limits.set(id, { ...name, activeMs, rejectedMs, incident });
+    return limits;
   }
 
   share(store: HistoryStore): void {
@@ -94,10 +112,10 @@ export class TrafficHistory {
   }
 
   /** Adds the counts of a few seconds from `atMs`. `size` identifies the limit in effect. */
-  add(recorded: readonly (RecordedTraffic & Sizes)[], atMs: WallMs): void {
-    for (const { domain, rule, window, counts, histogram, size = '', ...rest } of recorded) {
-      const { capped = 0, cappedAt = 0, largest } = rest;
-      const entry = this.#open({ domain, rule }, counts.rejected > 0);
+  add(recorded: readonly (HistoryName & RecordedCounts & Sizes)[], atMs: WallMs): void {
+    for (const added of recorded) {
+      const { window, counts, histogram, size = '', capped = 0, cappedAt = 0, largest } = added;
+      const entry = this.#open(added, counts.rejected > 0);
       if (entry === null) continue;
       const requests = counts.allowed + counts.rejected;
       const rejectedPercents = Math.round((100 * (counts.rejected - counts.deliberate)) / requests);
@@ -122,9 +140,12 @@ export class TrafficHistory {
     }
   }
 
-  saveEpisode({ domain, rule }: LimitName, episode: Episode): void {
-    const entry = this.#entries.get(identifyLimit(domain, rule));
-    if (entry) this.#addPending(entry, { sinceMs: this.#now(), minutes: [], hours: [], episode });
+  /** Stores what the judge must remember about a limit. */
+  remember(name: LimitName, memory: Pick<LimitHistory, 'episode' | 'incident'>): void {
+    const entry = this.#entries.get(identifyHistory(name));
+    if (entry === undefined) return;
+    entry.incident = selectIncident(entry.incident, memory.incident, this.#now());
+    this.#addPending(entry, { sinceMs: this.#now(), minutes: [], hours: [], ...memory });
   }
 
   find(domain: string, rule: string): LimitHistory | undefined {
@@ -133,7 +154,7 @@ export class TrafficHistory {
   }
 
   /** Reads the fleet's history, also of limits that this replica has had no request for. Never rejects. */
-  async read(names: Iterable<LimitName>): Promise<TrafficReading> {
+  async read<Name extends HistoryName>(names: Iterable<Name>): Promise<TrafficReading<Name>> {
     let error: string | null = null;
     const attempt = async <T>(read: (store: HistoryStore) => Promise<T>) => {
       if (this.#store === null || error !== null) return null;
@@ -147,11 +168,11 @@ export class TrafficHistory {
       return null;
     };
     const index = await attempt((store) => store.readIndex());
-    const limits: TrafficReading['limits'][number][] = [];
+    const limits: TrafficReading<Name>['limits'][number][] = [];
     const wanted = [...names];
-    for (const { domain, rule } of wanted) {
+    for (const name of wanted) {
       await pace();
-      const id = identifyLimit(domain, rule);
+      const id = identifyHistory(name);
       const [entry, digest] = [this.#entries.get(id), this.#store?.digest(id) ?? ''];
       const mayExist = wanted.length <= DIRECT_READS_MAX || index?.limits[digest] !== undefined;
       // Counts that are being written could otherwise be read twice.
@@ -159,7 +180,7 @@ export class TrafficHistory {
       const read = isRead ? await attempt((store) => store.read(digest)) : null;
       const stored = (entry?.sending ? null : read) ?? entry?.stored ?? null;
       const history = this.#addOwn(stored, entry);
-      if (history !== null) limits.push({ domain, rule, history, isShared: stored !== null });
+      if (history !== null) limits.push({ ...name, history, isShared: stored !== null });
     }
     const isFull = this.#now() - Math.max(this.#fullMs, index?.fullMs ?? 0) < DAY_MS;
     return { limits, sinceMs: index?.sinceMs ?? this.#sinceMs, error, isFull };
@@ -208,7 +229,8 @@ export class TrafficHistory {
       if (stored === null) return;
       const rejectedMs = stored.minutes.findLast(({ rejected }) => rejected > 0)?.startMs ?? 0;
       entry.rejectedMs = Math.max(entry.rejectedMs, rejectedMs);
-      const isKept = this.#entries.size <= COPIES_MAX || isRejecting(entry, now);
+      entry.incident = selectIncident(entry.incident, stored.incident, now);
+      const isKept = this.#entries.size <= COPIES_MAX || isJudged(entry, now);
       Object.assign(entry, { stored: isKept ? stored : null, sending: null });
     } finally {
       if (entry.sending !== null) this.#addPending(entry, entry.sending);
@@ -216,16 +238,20 @@ export class TrafficHistory {
     }
   }
 
-  #open({ domain, rule }: LimitName, isUrgent: boolean): Entry | null {
-    const id = identifyLimit(domain, rule);
+  #open(named: HistoryName, isUrgent: boolean): Entry | null {
+    const id = identifyHistory(named);
     const known = this.#entries.get(id);
     if (known !== undefined) return known;
     if (this.#entries.size >= (isUrgent ? 2 : 1) * CALM_LIMITS_MAX) {
       this.#fullMs = this.#now();
       return null;
     }
-    const times = { activeMs: 0, rejectedMs: 0, syncedMs: 0 };
-    const entry = { domain, rule, ...times, stored: null, sending: null, pending: null };
+    const name =
+      'rule' in named
+        ? { domain: named.domain, rule: named.rule }
+        : { firstDomain: named.firstDomain };
+    const activity = { activeMs: 0, rejectedMs: 0, incident: undefined };
+    const entry = { name, ...activity, syncedMs: 0, stored: null, sending: null, pending: null };
     this.#entries.set(id, entry);
     return entry;
   }
@@ -240,6 +266,16 @@ export class TrafficHistory {
       if (part) sum = mergeHistories(sum, part, this.#now());
     return sum;
   }
+}
+
+/** The ID of a limit starts with the length of its domain, which is never 0. */
+function identifyHistory(name: HistoryName): string {
+  return 'rule' in name ? identifyLimit(name.domain, name.rule) : `0:${name.firstDomain}`;
+}
+
+/** Whether the limit may have a verdict. An incident keeps one through a lull. */
+export function isJudged(limit: Readonly<Activity>, now: WallMs): boolean {
+  return isRejecting(limit, now) || now - (limit.incident?.seenMs ?? 0) < INCIDENT_MS;
 }
 
 /** Whether the limit has rejected a request in the minutes that the judge looks at. */

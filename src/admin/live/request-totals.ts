@@ -3,15 +3,14 @@
  * a request once for each limit that it matches.
  */
 import { createCounts } from '../../core/counting/limit-history.ts';
-import type { RecordedTraffic } from '../../core/counting/recorded-traffic.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { Totals } from '../../telemetry/telemetry.ts';
+import type { FleetName, RecordedCounts } from '../judge/traffic-history.ts';
 
 type Counts = Pick<Totals, 'requests' | 'rejected'>;
 
-/** No limit has an empty domain. The first domain tells apart the deployments that share a Redis. */
-export function nameRequestTotals(rules: RuleSet | null): { domain: string; rule: string } {
-  return { domain: '', rule: [...(rules?.domains.keys() ?? [])].sort()[0] ?? '' };
+export function nameRequestTotals(rules: RuleSet | null): FleetName {
+  return { firstDomain: [...(rules?.domains.keys() ?? [])].sort()[0] ?? '' };
 }
 
 /** Returns the requests between two readings of the totals. */
@@ -19,7 +18,7 @@ export function countRequests(
   before: Counts,
   after: Counts,
   rules: RuleSet | null,
-): RecordedTraffic[] {
+): (FleetName & RecordedCounts)[] {
   const [requests, rejected] = [after.requests - before.requests, after.rejected - before.rejected];
   if (requests === 0) return [];
   const counts = { ...createCounts(), allowed: requests - rejected, rejected };

@@ -13,6 +13,7 @@ import { parseVersion } from '../../customers/replication/version-vector.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import { pace } from '../../runtime/pacer.ts';
 import { identifyLimit } from '../judge/last-changes.ts';
+import type { LimitName, TrafficReading } from '../judge/traffic-history.ts';
 import { findLeftoverCause, type OverriddenLimit } from './leftover.ts';
 import {
   describeRuleOverride,
@@ -20,12 +21,11 @@ import {
   OVERRIDES_SHOWN_MAX,
   type RuleOverride,
 } from './rule-overrides.ts';
-import type { TrafficHistory } from '../judge/traffic-history.ts';
 
 export interface LeftoverMonitorDependencies {
   readonly overrides: Pick<OverrideController, 'set' | 'active'>;
   readonly ruleSource: Pick<RuleSource, 'current'>;
-  readonly traffic: Pick<TrafficHistory, 'read'>;
+  readonly traffic: { read(names: Iterable<LimitName>): Promise<TrafficReading> };
   readonly listEdits: () => readonly LimitsEdit[];
   readonly wallNow: () => WallMs;
 }

@@ -11,10 +11,10 @@ import type { ReplicationHealth } from '../../customers/replication/replication-
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
+import { LimitMonitor, type LimitMonitorDependencies } from '../judge/limit-monitor.ts';
 import type { Replica } from '../replica/replica.ts';
 import { findLocalProblems, type NoticeDependencies } from './find-problems.ts';
 import { LeftoverMonitor } from './leftover-monitor.ts';
-import { LimitMonitor, type LimitMonitorDependencies } from '../judge/limit-monitor.ts';
 
 /** Over a shorter time, single timeouts would start and end the problem `fallback` again and again. */
 const FALLBACK_WINDOW_MS: DurationMs = 60_000;
@@ -44,8 +44,8 @@ export class ProblemMonitor {
 
   constructor(deps: ProblemMonitorDependencies) {
     this.#deps = deps;
-    const { ruleSource: rules, overrides } = deps;
-    this.limits = new LimitMonitor({ ...deps, rules, overrides: overrides.active });
+    const { ruleSource: rules } = deps;
+    this.limits = new LimitMonitor({ ...deps, rules });
     deps.telemetry.addProblemSource(() => this.limits.problems);
     this.#leftovers = new LeftoverMonitor(deps);
     deps.telemetry.addProblemSource(() => this.#leftovers.problems);

@@ -14,8 +14,12 @@ export const HOUR_MS: DurationMs = 3_600_000;
 export const DAY_MS: DurationMs = 24 * HOUR_MS;
 /** The busiest hour of a day is kept for this long. */
 export const HISTORY_MS: DurationMs = 8 * DAY_MS;
-/** Harm is judged over this many minutes, and only they keep their samples of clients. */
+/** Harm is judged over this many minutes. */
 export const JUDGED_MINUTES = 15;
+/** An incident ends this long after its last harm, so that it spans the time from one daily peak to the next. */
+export const INCIDENT_MS: DurationMs = DAY_MS;
+/** Only this many keep their samples of clients: 5 with a loss, the 30 usual ones, and one that is being reported. */
+const SAMPLED_MINUTES = 36;
 /** Each change of a limit within a minute or an hour adds a row. */
 const MINUTE_ROWS_MAX = 90;
 const HOUR_ROWS_MAX = 48;
@@ -38,10 +42,7 @@ export interface TrafficCounts {
   /** The largest limit of a rejected client, in hits. */
   quota: number;
   clients: SampledClient[];
-  /**
-   * Each with its rejected, newly rejected and blocked requests, and then any that are known to exceed the previous limit
-   * too. Only the third number includes `deliberate` requests.
-   */
+  /** See client-rejections.ts. */
   rejectedClients: SampledClient[];
 }
 
@@ -68,9 +69,25 @@ export interface Episode {
   readonly startMs: WallMs;
   /** When the rejections were last seen. */
   readonly seenMs: WallMs;
-  /** Requests per minute before the rejections. Absent if they follow from a change. */
-  readonly usual?: { readonly allowed: number; readonly rejected: number };
+  /** Per minute before the rejections. Absent if they follow from a change. */
+  readonly usual?: {
+    readonly allowed: number;
+    readonly rejected: number;
+    /** The clients that had no request rejected. Absent before 0.9.0. */
+    readonly served?: number;
+  };
   /** Why the rejections may be harmless. */
+  readonly doubt?: string;
+}
+
+/** Harm by a change that has lasted long enough to notify somebody. */
+export interface Incident {
+  /** The limit that did the harm, as in `MinuteTraffic`. */
+  readonly size: string;
+  /** The start of the last minute with harm. */
+  readonly seenMs: WallMs;
+  readonly ratio: number;
+  /** Absent for a page. */
   readonly doubt?: string;
 }
 
@@ -93,6 +110,8 @@ export interface LimitHistory {
   /** The last 24 hours, and the hour with the most requests of each of the 7 days (UTC) before them, oldest first. */
   readonly hours: readonly HourTraffic[];
   readonly episode?: Episode | undefined;
+  /** Release 0.8.0 drops this field when it writes. */
+  readonly incident?: Incident | undefined;
   /** Of the last week. It reveals a cut that the record of edits does not list. */
   readonly largest?: SeenSize | undefined;
 }
@@ -167,8 +186,23 @@ export function mergeHistories(a: LimitHistory | null, b: LimitHistory, now: Wal
     minutes: pruneMinutes(minutes, findStart(now, MINUTE_MS)),
     hours: pruneHours(hours, findStart(now, HOUR_MS)),
     episode: (a?.episode?.seenMs ?? 0) > (b.episode?.seenMs ?? 0) ? a?.episode : b.episode,
+    incident: selectIncident(a?.incident, b.incident, now),
     largest: selectLargest([a?.largest, b.largest], now),
   };
+}
+
+/** Returns the later of two incidents that have not expired. Within one minute, a page wins. */
+export function selectIncident(
+  a: Incident | undefined,
+  b: Incident | undefined,
+  now: WallMs,
+): Incident | undefined {
+  const [first, second] = [a, b].filter(
+    (one) => one && one.seenMs > now - INCIDENT_MS && one.seenMs <= now + HOUR_MS,
+  );
+  if (first === undefined || second === undefined) return first;
+  if (first.seenMs === second.seenMs) return second.doubt === undefined ? second : first;
+  return first.seenMs > second.seenMs ? first : second;
 }
 
 /** A size from a clock that was far ahead would never expire, so it is dropped too. */
@@ -210,7 +244,7 @@ function mergeRows<Row extends { readonly startMs: WallMs }>(
 
 /** Rows from a clock that was far ahead would push out all others, so they are dropped too. */
 function pruneMinutes(minutes: readonly MinuteTraffic[], nowMs: WallMs): MinuteTraffic[] {
-  const sampledMs = nowMs - JUDGED_MINUTES * MINUTE_MS;
+  const sampledMs = nowMs - SAMPLED_MINUTES * MINUTE_MS;
   return minutes
     .filter(({ startMs }) => Math.abs(nowMs - startMs) <= HOUR_MS)
     .slice(-MINUTE_ROWS_MAX)

@@ -26,7 +26,12 @@ function describe(shop: string, edited: Partial<EditedLimit> | null, minutesAgo 
     applied: rules.rules[0]!,
     change,
   };
-  return describeVerdict(subject, { cause: 'loss', ratio: 1, doubt: undefined }, null, NOW);
+  return describeVerdict(
+    subject,
+    { cause: 'change', ratio: 1, doubt: undefined, lastMs: NOW },
+    null,
+    NOW,
+  );
 }
 
 test.each<[string, string, Partial<EditedLimit> | null, ...string[]]>([

@@ -2,8 +2,9 @@
 import { expect, test } from 'vitest';
 import { LimitMonitor } from '../../../src/admin/judge/limit-monitor.ts';
 import type { Diagnosis, Watch } from '../../../src/admin/replica/replica.ts';
+import { DAY_MS, HOUR_MS } from '../../../src/core/counting/limit-history.ts';
 import type { RuleTally } from '../../../src/core/counting/rule-stats.ts';
-import type { LimitsEdit } from '../../../src/core/limits-edit.ts';
+import type { EditedLimit, LimitsEdit } from '../../../src/core/limits-edit.ts';
 import {
   ago,
   createWorld,
@@ -58,7 +59,7 @@ async function run(given: Case) {
   const redis = Object.assign(new MemoryRedis(), given.onCall && { onCall: given.onCall });
   const [traffic, peer] = [redis.connect(wallNow), redis.connect(wallNow)];
   const sources = { listEdits: () => edits, findLastImport: async () => imported };
-  const monitor = new LimitMonitor({ ...world, ...sources, rules, overrides, traffic });
+  const monitor = new LimitMonitor({ ...world, ...sources, rules, traffic });
   const watches: Watch[] = [];
   let missing = 0;
   for (const { seconds = 60, rules: names = ['user'], unmatched = 0, ...step } of steps) {
@@ -85,6 +86,7 @@ const HARM = { allowed: 100, rejected: 50, newly: 50, hit: 4 };
 const HIDDEN = { allowed: 6, rejected: 894, clients: 1, hit: 1 };
 const BLOCKS = { allowed: 10, rejected: 200, blocked: 200, hit: 9 };
 const LOSS = { steps: [CALM, CALM, HIDDEN] };
+const ONE_REJECTED = { steps: [CALM, CALM, { ...HIDDEN, clients: 15 }] };
 const cut = (more = {}, ...before: Step[]) => ({
   edits: [edit(1, more)],
   steps: [...before, HARM],
@@ -114,7 +116,7 @@ const NO_COSTS = {
 };
 const OVER_QUOTA = {
   shop: limit('user 6/second'),
-  steps: [CALM, CALM, { allowed: 600, rejected: 300, hit: 1 }],
+  steps: [CALM, CALM, { allowed: 500, rejected: 400, hit: 1 }],
 };
 const importAt = (minutesAgo: number) => ({ imported: { atMs: ago(minutesAgo), undoId: '1a' } });
 const LONG_LOSS = { steps: [CALM, CALM, HIDDEN, { ...HIDDEN, seconds: 840 }, HIDDEN] };
@@ -128,6 +130,20 @@ const TWO_KEYS = { allowed: 1, reload: KEYS.shop.replace('[user]', '[user, ip]')
 const LACKING = { allowed: 100, missing: 15 };
 const LOST = edit(9, { rule: 'old', unlimited: [] });
 const NEW = edit(9, { rule: 'old', unlimited: [] }, { isAdded: true });
+const longBucketCut = (edited: Partial<EditedLimit>): Case => ({
+  ...cut(edited),
+  shop: limit('user 6/hour', 'algorithm: token_bucket'),
+  record: 'pro',
+});
+const IN_LULL = {
+  edits: [edit(400, {})],
+  steps: [...times(4, HARM), { ...QUIET, seconds: 6 * 3600 }],
+};
+const overrideAt = (minutesAgo: number): Case => {
+  const descriptor = [{ key: 'user', value: 'ann' }];
+  const terms = { untilMs: ago(minutesAgo) + DAY_MS, lengthMs: DAY_MS };
+  return { ...IN_LULL, overrides: [{ what: { ...scale(10).what, descriptor }, ...terms }] };
+};
 const ELEVEN = times(11, (n) => `k${n}`);
 
 // A row lists the verdicts with their texts and commands, and then any other problems.
@@ -164,10 +180,41 @@ test.each<Row<Case>>([
   ['an unlisted cut', { edits: [edit(2)], steps: RELOADED }, /^harm.*from 60\/minute to 6\/minute/],
   ["a cut near another domain's edit", { edits: [edit(3), ON_BLOG], steps: RELOADED }, /12:57/],
   ['hidden addresses', LOSS, /^harm.*no recent edit, so check what Envoy sends \$ .*--scale 1000/],
-  ['a smaller plan', { ...LOSS, shop: limit('user 6/minute', 'plans: { pro: 9 }') }, /^none/],
-  ["a customer's smaller limit", { ...LOSS, record: '1/minute' }, /^none/],
+  ['one of 15 clients rejected far beyond its quota', ONE_REJECTED, /^harm/],
+  [
+    'a smaller plan',
+    { ...ONE_REJECTED, shop: limit('user 6/minute', 'plans: { pro: 9 }') },
+    /^none/,
+  ],
+  ["a customer's smaller limit", { ...ONE_REJECTED, record: '1/minute' }, /^none/],
   ['a client over its quota', { ...OVER_QUOTA, tally: { within: 9, allowedCharges: 9 } }, /^none/],
   ['more than costs explain', { ...OVER_QUOTA, tally: { within: 4, allowedCharges: 2 } }, /^harm/],
+  [
+    'clients that all send more',
+    { steps: [CALM, CALM, { allowed: 1800, rejected: 1800, hit: 15 }] },
+    /^harm.*rejects most of its regular clients, who send more than before\. It has no recent edit/,
+  ],
+  [
+    'a cut of a long bucket to a half',
+    longBucketCut({ previous: { ...perMinute(12), windowMs: HOUR_MS } }),
+    /^doubt.*may have rejected these clients too/,
+  ],
+  [
+    "a deep cut of a long bucket's plan",
+    longBucketCut({ previous: { ...perMinute(6), windowMs: HOUR_MS }, planFactor: 9 }),
+    /^harm/,
+  ],
+  [
+    'a cut in a lull',
+    IN_LULL,
+    /^harm.*less of it at the moment\. It changed at .* --limit 60\/minute /,
+  ],
+  [
+    'a cut that a reload repairs in a lull',
+    { ...IN_LULL, steps: [...IN_LULL.steps, { ...QUIET, reload: limit('user 60/minute') }] },
+  ],
+  ['a cut in a lull, and an override from before the harm', overrideAt(400), /^harm/],
+  ['a cut in a lull, and an override of one client since the harm', overrideAt(1)],
   ['a loss that a ban explains', banAt(9), /^doubt/],
   ['a loss long after a ban', banAt(99), /^harm/],
   ['blocks', { steps: [BLOCKS] }, /^harm.*customers are blocked\. See weir history$/],

@@ -174,7 +174,7 @@ test('a small Redis holds few histories, and the others stay in memory', async (
   await traffic.sync();
   for (let n = 0; n < 45; n++) add(1, 1, `rejecting${n}`);
   for (let round = 0; round < 3; round++) await traffic.sync();
-  const { limits, isFull } = await traffic.read(traffic.limits.values());
+  const { limits, isFull } = await traffic.read(traffic.listLimits().values());
   const shared = limits.filter(({ isShared }) => isShared);
   expect([limits.length, shared.length, isFull]).toEqual([90, 40, true]);
   expect(shared.filter(({ rule }) => rule.startsWith('rejecting'))).toHaveLength(8);
@@ -236,7 +236,7 @@ test('a replica tracks 1,000 calm limits and as many that reject, and then forge
     );
     clock.now += laterMs;
     await traffic.sync();
-    return traffic.limits.size;
+    return traffic.listLimits().size;
   };
   expect([await track(1, 0, 8 * DAY_MS), await track(0, 0, 1)]).toEqual([1, 0]);
   expect([await track(1001, 0, HOUR_MS), await track(0, 0, 1)]).toEqual([1000, 0]);

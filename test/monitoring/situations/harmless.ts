@@ -5,14 +5,20 @@ import {
   BUCKET,
   FREE_TIER,
   file,
+  HEAVY_CUSTOMERS,
+  HOURLY_QUOTA,
   KEYS,
   LOGIN,
   limit,
+  limitDaily,
+  listCustomers,
   listLimits,
   PARTNER,
   PARTNER_TIER,
   PER_KEY,
+  PER_USER,
   PLANS,
+  PREFIXES,
   reload,
   SHARED,
   SITE,
@@ -72,7 +78,7 @@ export const HARMLESS: readonly Harmless[] = [
   },
   {
     name: 'a new limit stops an attack',
-    ticket: 'look like an attack',
+    ticket: 'only its heaviest clients',
     limits: SHARED,
     traffic: [KEYS, { ...ABUSE, clients: 5, from: ONSET - 10 }],
     events: reload('[', `[{ key: api_key, ${limit(30, 'minute')} }, `),
@@ -146,6 +152,73 @@ export const HARMLESS: readonly Harmless[] = [
     events: reload('60', '30'),
     minutes: [90, 105],
   },
+  ...PREFIXES.flatMap((prefix): Harmless[] => [
+    {
+      name: `12 of 305 customers (${prefix}N) use up their hourly quotas`,
+      limits: HOURLY_QUOTA,
+      replicas: 1,
+      traffic: [listCustomers(prefix), HEAVY_CUSTOMERS],
+      minutes: [35, 50],
+    },
+    {
+      name: `200 new bots outnumber 50 users (${prefix}N)`,
+      limits: PER_USER.replace('12', '6'),
+      traffic: [
+        { send: `user=${prefix}#`, clients: 50, rate: 1.5 },
+        { send: `user=${prefix}bot#`, clients: 200, rate: 45, from: 10 },
+      ],
+      minutes: [10, 16],
+    },
+  ]),
+  {
+    name: '100 bots slowly use up their hourly quotas beside 30 users',
+    limits: HOURLY_QUOTA.replace('1100', '100'),
+    replicas: 1,
+    traffic: [
+      { send: 'customer=c#', clients: 30, rate: 0.5 },
+      { send: 'customer=bot#', clients: 100, rate: 16, from: 30 },
+    ],
+    minutes: [30, 50],
+  },
+  ...[1, 40].map(
+    (clients): Harmless => ({
+      name: `20 users stay within their limit, which ${clients} new clients exceed`,
+      limits: PER_USER,
+      traffic: [
+        { send: 'user=u#', clients: 20, rate: 2 },
+        { send: 'user=new#', clients, rate: 16, from: 11 },
+      ],
+      minutes: [11, 17],
+    }),
+  ),
+  {
+    name: 'the traffic dips for a minute while 2 customers are over their hourly quotas',
+    limits: HOURLY_QUOTA.replace('1100', '100'),
+    replicas: 1,
+    traffic: [
+      {
+        send: 'customer=c#',
+        clients: 300,
+        rate: (minute) => (Math.floor(minute) === 40 ? 1.75 : 2.6),
+      },
+      { send: 'customer=heavy#', clients: 2, rate: (minute) => (minute < 40 ? 0.35 : 0.9) },
+    ],
+    minutes: [40, 50],
+  },
+  ...['token_bucket', 'sliding_window'].map(
+    (algorithm): Harmless => ({
+      name: `a daily ${algorithm} is cut by a fifth, and the same customers are rejected`,
+      ticket: 'may have rejected these clients too',
+      limits: limitDaily(algorithm),
+      traffic: [
+        { send: 'customer=over#', clients: 40, rate: 30, until: 1 },
+        { send: 'customer=over#', clients: 40, rate: 1.3, from: 3, until: 4 },
+        { send: 'customer=c#', clients: 1000, rate: 1.7, from: 3, until: 4 },
+      ],
+      events: { 2: (fleet) => fleet.reload('10', '8') },
+      minutes: [2, 8],
+    }),
+  ),
   {
     name: 'the largest customer exhausts a plan',
     limits: PLANS.replace('20000', '12000'),
@@ -173,7 +246,7 @@ export const HARMLESS: readonly Harmless[] = [
   },
   {
     name: 'old blocks outnumber the users at night',
-    ticket: 'few clients',
+    ticket: 'the blocks are old',
     limits: PER_KEY,
     replicas: 1,
     traffic: [
@@ -235,7 +308,6 @@ export const HARMLESS: readonly Harmless[] = [
   })),
   {
     name: 'an attack builds up, and the users leave later',
-    ticket: 'different times',
     limits: PER_KEY,
     traffic: [
       { ...KEYS, rate: (minute) => (minute < ONSET + 5 ? 15 : 5) },

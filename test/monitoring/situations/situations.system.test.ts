@@ -158,6 +158,44 @@ const COURSES: readonly Course[] = [
       [ONSET + 46, PAGING],
     ],
   },
+  ...(
+    [
+      ['a revert', (fleet) => fleet.reload(': 3,', ': 60,')],
+      ['an override', (fleet) => fleet.override({ kind: 'scale', rule: 'api_key', factor: 20 })],
+    ] satisfies [string, NonNullable<Course['events']>[number]][]
+  ).map(
+    ([name, repair]): Course => ({
+      name: `a cut pages once through two lulls and a rollout, until ${name}`,
+      limits: PER_KEY,
+      traffic: [{ ...KEYS, clients: 30, rate: (minute) => (minute % 25 < 5 ? 5 : 0.3) }],
+      events: { 1: (fleet) => fleet.reload('60', '3'), 23: (fleet) => fleet.rollOut(), 48: repair },
+      minutes: [0, 53],
+      kind: 'mass_rejections',
+      first: [60, 120],
+      last: [48 * 60 - 5, 48 * 60, 'less of it at the moment'],
+      checks: [
+        [48, PAGING, 'rule="api_key"'],
+        [50, PAGING],
+        [53, 'group(changes(ALERTS_FOR_STATE{severity="page"}[1d]) > 0)'],
+      ],
+    }),
+  ),
+  {
+    name: 'a cut that affects one client opens one ticket through a lull',
+    limits: PER_KEY,
+    traffic: [
+      { ...KEYS, rate: 0.5 },
+      { send: 'api_key=batch', rate: (minute) => (minute % 25 < 5 ? 0.8 : 0) },
+    ],
+    events: { 1: (fleet) => fleet.reload('60', '6') },
+    minutes: [0, 30],
+    kind: 'doubtful_rejections',
+    first: [60, 150],
+    checks: [
+      ticket(30, 'doubtful_rejections'),
+      [30, 'group(changes(ALERTS_FOR_STATE{kind="doubtful_rejections"}[1d]) > 0)'],
+    ],
+  },
   {
     name: 'an override opens a ticket once the file is corrected, and holds a later raise back',
     limits: PER_KEY.replace('60', '100'),
@@ -278,11 +316,11 @@ describeWithPrometheus('with promtool', () => {
     if (course.checks) expect(await check(course.checks)).toBe('');
   });
 
-  test('a page that ends in a lull returns days later, in new pods', async () => {
+  test('a page that ends after a quiet day returns days later, in new pods', async () => {
     const { problems } = await play({
       name: 'lull',
       limits: PER_KEY,
-      traffic: [{ ...KEYS, rate: (minute) => (minute < 3 || minute > 20 ? 15 : 0.1) }],
+      traffic: [{ ...KEYS, rate: (minute) => (minute < 3 || minute > 21 ? 15 : 0.1) }],
       events: {
         1: (fleet) => fleet.reload('60', '3'),
         20: (fleet) => {
@@ -290,11 +328,11 @@ describeWithPrometheus('with promtool', () => {
           return fleet.rollOut();
         },
       },
-      minutes: [0, 22],
+      minutes: [0, 23],
     });
     const findText = (minute: number) =>
       problems.find(({ seconds }) => seconds === 60 * minute)?.text;
-    expect([3, 19, 22].map(findText)).toEqual([
+    expect([3, 20.5, 23].map(findText)).toEqual([
       expect.stringMatching(/to 3\/minute at 13:01 UTC$/),
       undefined,
       expect.stringMatching(/at 13:01 UTC on 2026-03-10$/),

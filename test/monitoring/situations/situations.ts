@@ -48,6 +48,20 @@ export const BUCKET = file(
   `{ key: site, value: all, ${limit(10, 'second', ', algorithm: token_bucket')} }`,
 );
 
+/** The names of clients decide which of them are sampled, so situations that depend on the sample use each of these. */
+export const PREFIXES = ['u', 'client-'];
+export const HOURLY_QUOTA = file(`{ key: customer, ${limit(1100, 'hour')} }`);
+/** Each of these customers uses up its quota at about minute 37 of the hour. */
+export const HEAVY_CUSTOMERS: Stream = { send: 'customer=heavy#', clients: 12, rate: 6 };
+export const listCustomers = (prefix: string): Stream => ({
+  send: `customer=${prefix}#`,
+  clients: 293,
+  rate: 3,
+});
+export const PER_USER = file(`{ key: user, ${limit(12, 'minute')} }`);
+export const limitDaily = (algorithm: string): string =>
+  file(`{ key: customer, ${limit(10, 'day', `, algorithm: ${algorithm}`)} }`);
+
 /** The limit per key comes after more routes than an edit lists. */
 export function listLimits(perRoute: number, perKey: number): string {
   const route = (n: number) => `{ key: route, value: r${n}, ${limit(perRoute, 'second')} }, `;
@@ -170,6 +184,52 @@ export const OUTAGES: readonly Outage[] = [
     ...HIDDEN,
     events: { 1: (fleet) => fleet.reload('300', '100') },
     says: 'rejects traffic that used to be allowed',
+  },
+  ...PREFIXES.flatMap((prefix, index): Outage[] => [
+    {
+      name: `a release makes all users (${prefix}N) poll four times as often`,
+      limits:
+        index === 0 ? PER_USER : PER_USER.replace('minute', 'minute, algorithm: sliding_window'),
+      traffic: [{ send: `user=${prefix}#`, clients: 20, rate: (minute) => (minute < 11 ? 2 : 8) }],
+      minutes: [11, 20],
+      rule: 'user',
+      says: 'rejects most of its regular clients, who send more than before. It has no recent edit',
+      within: [90, 5],
+    },
+    {
+      name: `a proxy hides half of the clients (${prefix}N)`,
+      ...HIDDEN,
+      limits: PER_ADDRESS.replace('300', '60'),
+      traffic: [
+        { send: `remote_address=${prefix}#`, clients: 75, rate: 7.5 },
+        { send: `remote_address=${prefix}far#`, clients: 75, rate: 7.5, until: 10 },
+        { send: 'remote_address=192.0.2.1', rate: 7.5, from: 10 },
+      ],
+      minutes: [10, 18],
+    },
+  ]),
+  {
+    name: 'a load balancer hides most customers just before the others use up their quotas',
+    limits: HOURLY_QUOTA,
+    replicas: 1,
+    traffic: [
+      HEAVY_CUSTOMERS,
+      { ...listCustomers('c'), until: 35 },
+      { send: 'customer=unknown', rate: 3, from: 35 },
+    ],
+    minutes: [35, 55],
+    rule: 'customer',
+    says: 'It has no recent edit',
+    within: [8 * 60, 11],
+  },
+  {
+    name: 'a daily token bucket is 10 times too low',
+    limits: limitDaily('token_bucket'),
+    traffic: [{ send: 'customer=c#', clients: 40, rate: 2, from: 2, until: 3 }],
+    events: { 1: (fleet) => fleet.reload('10', '1') },
+    minutes: [2, 8],
+    rule: 'customer',
+    says: 'went from 10/day to 1/day',
   },
   {
     name: 'a small route gets a wrong limit',

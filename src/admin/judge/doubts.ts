@@ -1,0 +1,231 @@
+/**
+ * The reasons why heavy rejections may be harmless. The first doubt that applies lowers a page to a ticket.
+ * docs/internals/edits.md lists them in the same order.
+ */
+import {
+  DAY_MS,
+  findStart,
+  HOUR_MS,
+  JUDGED_MINUTES,
+  type LimitHistory,
+  MINUTE_MS,
+  sumMinutes,
+  type TrafficCounts,
+} from '../../core/counting/limit-history.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+import {
+  FEW_CLIENTS,
+  HARM_RATIO,
+  type LimitFacts,
+  MOST_RATIO,
+  REQUESTS_MIN,
+  type Reduction,
+} from './facts.ts';
+import {
+  averageRates,
+  findEpisode,
+  findQuartile,
+  listRates,
+  type Rates,
+  rejectsMostClients,
+} from './minutes.ts';
+
+/** A limit that is less than this many times lower mostly rejects the clients that it rejected before. */
+const DEEP_CUT_FACTOR = 3;
+/** In a new limit's first seconds, it has seen its heavy clients, but few of the others. */
+const CLIENTS_SEEN_MS: DurationMs = 30_000;
+
+interface ChangeEvidence extends LimitFacts {
+  readonly reduction: Reduction;
+  readonly now: WallMs;
+  /** The first minute under the reduced limit that the history still has. */
+  readonly startMs: WallMs;
+  /** That minute is among the judged ones. */
+  readonly isStartJudged: boolean;
+  readonly clients: number;
+  /** The rejected clients that stayed within the previous limit. */
+  readonly victims: number;
+}
+
+interface BlocksEvidence extends LimitFacts {
+  readonly now: WallMs;
+  readonly clients: number;
+  readonly blockedClients: number;
+}
+
+export interface LossEvidence extends LimitFacts {
+  /** The usual minutes, and then the `length` minutes that have the loss. */
+  readonly minutes: readonly Rates[];
+  readonly length: number;
+  readonly usual: Rates;
+  /** The sum of the minutes that have the loss. */
+  readonly counts: TrafficCounts;
+}
+
+interface Evidence {
+  readonly change: ChangeEvidence;
+  readonly blocks: BlocksEvidence;
+  readonly loss: LossEvidence;
+}
+
+/** A doubt has a test for the kind of harm that it can excuse. */
+type Tests = { readonly [Kind in keyof Evidence]?: (evidence: Evidence[Kind]) => boolean };
+
+/** Histories store the names, so they must not change. */
+export const DOUBTS = [
+  {
+    name: 'exception',
+    change: singlesOutOneValue,
+    reason: 'This may be deliberate, because the rule singles out one value',
+  },
+  {
+    name: 'uncounted',
+    change: isMildCutOfLongMeter,
+    reason: 'This may be harmless, because the previous limit may have rejected these clients too',
+  },
+  {
+    name: 'few',
+    change: harmsFewClients,
+    reason: 'This may be deliberate, because it affects few clients',
+  },
+  {
+    name: 'new_limit',
+    change: isNewLimitForHeavyClients,
+    reason: 'This may be deliberate, because the new limit affects only its heaviest clients',
+  },
+  {
+    name: 'attack',
+    change: stopsAttack,
+    reason: 'This may be deliberate, because the rejected clients look like an attack',
+  },
+  {
+    name: 'minority',
+    blocks: sparesMostClients,
+    reason: 'This may be deliberate, because at most half of the clients are blocked',
+  },
+  {
+    name: 'old_blocks',
+    blocks: areBlocksOld,
+    reason: 'This may be deliberate, because the blocks are old, and other traffic is low',
+  },
+  {
+    name: 'coincidence',
+    loss: isCoincidence,
+    reason: 'This may be an attack while users leave, because the two began at different times',
+  },
+  {
+    name: 'used_up',
+    loss: isQuotaUsedUp,
+    reason: "This may be one customer's quota, because the traffic has not grown",
+  },
+] as const satisfies readonly (Tests & { name: string; reason: string })[];
+
+export type Doubt = (typeof DOUBTS)[number]['name'];
+
+export function findDoubt<Kind extends keyof Evidence>(
+  kind: Kind,
+  evidence: Evidence[Kind],
+): Doubt | undefined {
+  return DOUBTS.find((tests: Tests) => tests[kind]?.(evidence))?.name;
+}
+
+/** Accepts any name, because a later release may have stored it. */
+export function explainDoubt(doubt: string): string {
+  return DOUBTS.find(({ name }) => name === doubt)?.reason ?? 'This may be harmless';
+}
+
+/** Nobody bans or splits off one value without wanting to reject its requests. */
+function singlesOutOneValue({ reduction }: ChangeEvidence): boolean {
+  return reduction.kind === 'edit' && reduction.isException;
+}
+
+/** Over a long window, the judged minutes cannot show whether a client had used up the previous limit too. */
+function isMildCutOfLongMeter({ counters, isMetered, limit, reduction }: ChangeEvidence): boolean {
+  const isLongMeter = isMetered && limit.windowMs > MINUTE_MS;
+  return counters === 'perClient' && isLongMeter && reduction.factor < DEEP_CUT_FACTOR;
+}
+
+/** A limit is often lowered to slow one scraper down. */
+function harmsFewClients({ counters, victims, clients }: ChangeEvidence): boolean {
+  return counters === 'perClient' && victims <= FEW_CLIENTS && victims <= MOST_RATIO * clients;
+}
+
+/** A new limit has no history that could show whether its heavy clients are new too. */
+function isNewLimitForHeavyClients(evidence: ChangeEvidence): boolean {
+  const { reduction, victims, clients } = evidence;
+  return reduction.previous === null && victims <= MOST_RATIO * clients && mayBeAttackers(evidence);
+}
+
+/** A limit that is lowered just after a surge is meant to stop that surge, also if it pauses and returns. */
+function stopsAttack(evidence: ChangeEvidence): boolean {
+  const { history, reduction, now, startMs, isStartJudged } = evidence;
+  if (!mayBeAttackers(evidence)) return false;
+  if (isStartJudged && followsSurge(history, startMs)) return true;
+  const { episode } = history;
+  if (episode?.doubt !== 'attack') return false;
+  if (findEpisode(history, now) !== undefined && episode.seenMs >= startMs) return true;
+  const wasStoppedBefore = reduction.kind === 'override' || episode.seenMs >= reduction.atMs;
+  return wasStoppedBefore && followsSurge(history, findStart(now, MINUTE_MS));
+}
+
+/** Attackers are a small part of the clients, once the limit has had time to see the others. */
+function mayBeAttackers({ counters, reduction, now, victims, clients }: ChangeEvidence): boolean {
+  const isEarly =
+    reduction.kind === 'edit' &&
+    reduction.previous === null &&
+    now - reduction.atMs < CLIENTS_SEEN_MS;
+  const isSmallPart = victims <= Math.max(FEW_CLIENTS, HARM_RATIO * clients);
+  return counters === 'perClient' && (isEarly || isSmallPart);
+}
+
+/** Whether most requests in the minute before `startMs` exceeded those of the last hour, or of earlier days' peaks. */
+function followsSurge(history: LimitHistory, startMs: WallMs): boolean {
+  const totals = listRates(history, Math.max(history.sinceMs, startMs - HOUR_MS), startMs).map(
+    ({ allowed, rejected }) => allowed + rejected,
+  );
+  const peaks = history.hours
+    .filter((hour) => hour.startMs <= startMs - DAY_MS)
+    .map(({ requests }) => (requests * MINUTE_MS) / HOUR_MS);
+  const usual = Math.min(findQuartile(totals, 'lower'), Math.max(0, ...peaks) || Infinity);
+  const surge = (totals.at(-1) ?? 0) - usual;
+  return surge >= REQUESTS_MIN && surge > MOST_RATIO * (usual + surge);
+}
+
+/** Operators block abusers, who send much. A wrong import blocks most customers. */
+function sparesMostClients({ blockedClients, clients }: BlocksEvidence): boolean {
+  return blockedClients <= MOST_RATIO * clients;
+}
+
+/** Clients that were blocked long ago can outnumber the others at night. Their traffic is steady, and small by day. */
+function areBlocksOld({ history, now }: BlocksEvidence): boolean {
+  const judgedMs = JUDGED_MINUTES * MINUTE_MS;
+  const latest = sumMinutes(history, now - judgedMs).blocked;
+  const earlier = sumMinutes(history, 0, now - 2 * judgedMs).blocked;
+  const hourly = history.hours.map(({ requests }) => requests);
+  const usual = (findQuartile(hourly, 'upper') * judgedMs) / HOUR_MS;
+  return earlier >= MOST_RATIO * latest && latest <= HARM_RATIO * usual;
+}
+
+/**
+ * Users who leave while an attack is being rejected give the same totals as harm. But harm turns allowed requests into
+ * rejected ones, so no minute since just before the rejections has most of one change without the other.
+ */
+function isCoincidence({ counters, counts, minutes, length, usual }: LossEvidence): boolean {
+  if (counters !== 'perClient' || rejectsMostClients(counts)) return false;
+  const recent = averageRates(minutes.slice(-length));
+  const measure = (minute: Rates, field: keyof Rates): number =>
+    Math.min(1, Math.max(0, (minute[field] - usual[field]) / (recent[field] - usual[field])));
+  const latest = minutes.slice(-JUDGED_MINUTES);
+  const lastCalm = latest.findLastIndex((minute) => measure(minute, 'rejected') < HARM_RATIO);
+  return latest.slice(Math.max(0, lastCalm)).some((minute) => {
+    const gap = Math.abs(measure(minute, 'allowed') - measure(minute, 'rejected'));
+    return gap > 2 * HARM_RATIO;
+  });
+}
+
+/** The usual traffic can use up a long window, and a shared counter may be one customer's own. */
+function isQuotaUsedUp({ counters, limit, minutes, length, usual }: LossEvidence): boolean {
+  const { allowed, rejected } = averageRates(minutes.slice(-length));
+  const added = 1 - (usual.allowed + usual.rejected) / (allowed + rejected);
+  return counters === 'shared' && limit.windowMs > MINUTE_MS && added <= MOST_RATIO;
+}

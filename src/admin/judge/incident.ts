@@ -1,0 +1,67 @@
+/**
+ * Makes one incident one notification. The harm of a cut comes and goes with the traffic, so its verdict is held until
+ * somebody changes the limit, or a day passes without harm. Harm without a change is not held, because only the end of
+ * its rejections shows that it was repaired.
+ */
+import { INCIDENT_MS, type Incident } from '../../core/counting/limit-history.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+import type { Doubt } from './doubts.ts';
+import type { Verdict } from './verdict.ts';
+
+/** The alerts wait this long too. A shorter verdict has notified nobody, and holding it would. */
+const CONFIRMATION_MS: DurationMs = 120_000;
+
+/** Since when one replica has found harm by a change without a break, and as severe. */
+export interface Streak {
+  readonly sinceMs: WallMs;
+  readonly isPage: boolean;
+}
+
+export interface IncidentState {
+  readonly incident: Incident | undefined;
+  readonly streak: Streak | undefined;
+}
+
+export interface LimitVersion {
+  /** See `MinuteTraffic.size`. */
+  readonly size: string;
+  /** The time of the limit's last edit, or of a later override in its domain. */
+  readonly changedMs: WallMs;
+}
+
+/** Returns the verdict to report, and the state for the next step. `incident` is a new object only if it must be stored. */
+export function holdVerdict(
+  state: IncidentState,
+  found: Verdict | null,
+  version: LimitVersion,
+  now: WallMs,
+): IncidentState & { readonly verdict: Verdict | null } {
+  const open = isOpen(state.incident, version, now) ? state.incident : undefined;
+  if (open !== undefined && rank(open) > rank(found)) {
+    const doubt = open.doubt as Doubt | undefined;
+    const verdict = { cause: 'lull', ratio: open.ratio, doubt } as const;
+    return { verdict, incident: open, streak: undefined };
+  }
+  if (found?.cause !== 'change') return { verdict: found, incident: open, streak: undefined };
+
+  const { ratio, doubt, lastMs } = found;
+  const isPage = doubt === undefined;
+  const streak = state.streak?.isPage === isPage ? state.streak : { sinceMs: now, isPage };
+  const isDue =
+    open !== undefined && rank(open) === rank(found)
+      ? lastMs > open.seenMs
+      : now - streak.sinceMs >= CONFIRMATION_MS && lastMs >= version.changedMs;
+  const next = { size: version.size, seenMs: lastMs, ratio, ...(doubt && { doubt }) };
+  return { verdict: found, incident: isDue ? next : open, streak };
+}
+
+function isOpen(incident: Incident | undefined, version: LimitVersion, now: WallMs): boolean {
+  if (incident?.size !== version.size) return false;
+  return incident.seenMs >= version.changedMs && now - incident.seenMs < INCIDENT_MS;
+}
+
+/** A page outranks a ticket, which outranks no harm. */
+function rank(harm: Verdict | Incident | null): number {
+  if (harm === null) return 0;
+  return harm.doubt === undefined ? 2 : 1;
+}

@@ -1,0 +1,63 @@
+/** How long a verdict is held. */
+import { expect, test } from 'vitest';
+import { holdVerdict, type IncidentState } from '../../../src/admin/judge/incident.ts';
+import { MINUTE_MS, selectIncident } from '../../../src/core/counting/limit-history.ts';
+import { NOW } from '../problems/fixtures.ts';
+
+/** `P` is a page and `T` a ticket for a cut, `L` is a page for a loss, and `.` is no harm. */
+function toVerdict(letter: string, now: number) {
+  const doubt = letter === 'T' ? 'few' : undefined;
+  if (letter === 'P' || letter === 'T')
+    return { cause: 'change', ratio: 0.5, doubt, lastMs: now } as const;
+  const episode = { startMs: now, seenMs: now };
+  return letter === 'L' ? ({ cause: 'loss', ratio: 0.5, doubt, episode } as const) : null;
+}
+
+/**
+ * Each letter is one step. At `r` the limit gets another size, and at `o` it keeps its size but has an override or an
+ * edit. The result has `p` and `t` where a verdict is held.
+ */
+function play(letters: string, stepMs: number): string {
+  let state: IncidentState = { incident: undefined, streak: undefined };
+  let version = { size: 'cut', changedMs: NOW };
+  const reported = [...letters].map((letter, index) => {
+    const now = NOW + index * stepMs;
+    if (letter === 'r') version = { ...version, size: 'raised' };
+    if (letter === 'o') version = { ...version, changedMs: now };
+    const { verdict, incident, streak } = holdVerdict(state, toVerdict(letter, now), version, now);
+    state = { incident: selectIncident(state.incident, incident, now), streak };
+    if (verdict?.cause !== 'lull') return verdict === null ? '.' : letter;
+    return verdict.doubt ? 't' : 'p';
+  });
+  return reported.join('');
+}
+
+test.each([
+  ['a page of 2 minutes is held through a lull', 'PPP..P.', 'PPPppPp'],
+  ['a ticket of 2 minutes is held through a lull', 'TTT..T.', 'TTTttTt'],
+  ['harm of under 2 minutes is not held', 'PP.PP.', 'PP.PP.'],
+  ['a ticket does not shorten the wait for a page', 'TTPP.', 'TTPP.'],
+  ['a page is held through a doubt', 'PPPTTT.', 'PPPpppp'],
+  ['a ticket becomes a page', 'TTTPPP.', 'TTTPPPp'],
+  ['a ticket returns after a brief page', 'TTTP.', 'TTTPt'],
+  ['a loss without a change is not held', 'LLLL.', 'LLLL.'],
+  ['a loss pages during a held ticket', 'TTTLLL.', 'TTTLLLt'],
+  ['a new size ends the hold', 'PPP.r.', 'PPPp..'],
+  ['an override or an edit that keeps the size ends the hold', 'PPP.o.', 'PPPp..'],
+  ['harm after a failed repair is held again', 'PPPoPPP.', 'PPP.PPPp'],
+])('%s', (_, found, expected) => {
+  expect(play(found, MINUTE_MS)).toBe(expected);
+});
+
+test('a hold ends a day after the last harm', () => {
+  expect(play('PP.P...', 8 * 60 * MINUTE_MS)).toBe('PPpPpp.');
+});
+
+test('of two incidents in the same minute, the page wins in any order', () => {
+  const page = { size: 'cut', seenMs: NOW, ratio: 0.5 };
+  const ticket = { ...page, doubt: 'few' };
+  expect([selectIncident(page, ticket, NOW), selectIncident(ticket, page, NOW)]).toEqual([
+    page,
+    page,
+  ]);
+});
