@@ -29,6 +29,15 @@ static_resources:
                 merge_slashes: true
                 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
                 route_config:
+                  typed_per_filter_config:
+                    envoy.filters.http.cors:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.CorsPolicy
+                      allow_origin_string_match: [{ exact: "https://app.example" }] # The origins of your web pages.
+                      allow_methods: "*"
+                      allow_headers: "*"
+                      expose_headers: "*,retry-after" # Browsers ignore * if a request has cookies.
+                      max_age: "600"
+                      forward_not_matching_preflights: false # Otherwise, the preflights of other origins are counted.
                   virtual_hosts:
                     - name: all
                       domains: ["*"]
@@ -49,6 +58,11 @@ static_resources:
                               - actions:
                                   - generic_key: { descriptor_key: route, descriptor_value: api }
                 http_filters:
+                  # Keep this filter first. It answers the preflights of browsers, so that no limit counts them, and it lets
+                  # the script of a web page read a 429.
+                  - name: envoy.filters.http.cors
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.Cors
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
@@ -60,6 +74,8 @@ static_resources:
                       # cluster.application.ratelimit.failure_mode_allowed. `true` fails closed with status_on_error
                       # (default: 500). Use `true` for limits that protect spending or a fragile upstream.
                       failure_mode_deny: false
+                      # A rejected gRPC call ends with RESOURCE_EXHAUSTED instead of UNAVAILABLE, which looks like an outage.
+                      rate_limited_as_resource_exhausted: true
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:

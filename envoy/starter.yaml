@@ -21,14 +21,29 @@ static_resources:
                 merge_slashes: true
                 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
                 route_config:
+                  typed_per_filter_config:
+                    envoy.filters.http.cors:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.CorsPolicy
+                      allow_origin_string_match: [{ exact: "https://app.example" }] # The origins of your web pages.
+                      allow_methods: "*"
+                      allow_headers: "*"
+                      expose_headers: "*,retry-after" # Browsers ignore * if a request has cookies.
+                      max_age: "600"
+                      forward_not_matching_preflights: false # Otherwise, the preflights of other origins are counted.
                   virtual_hosts:
                     - name: all
                       domains: ["*"]
                       routes:
-                        - match: { prefix: /login, case_sensitive: false }
+                        # A login needs no API key. No filter then overwrites x-api-key-id, so the route removes that header.
+                        - match: { path: /login, case_sensitive: false }
                           route: { cluster: application }
+                          request_headers_to_remove: [x-api-key-id]
                           typed_per_filter_config:
-                            envoy.filters.http.ratelimit/address:
+                            envoy.filters.http.api_key_auth: &disabled
+                              "@type": type.googleapis.com/envoy.config.route.v3.FilterConfig
+                              disabled: true
+                            envoy.filters.http.ratelimit: *disabled
+                            envoy.filters.http.ratelimit/address: &login-limits
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
                               rate_limits:
                                 # This list replaces the address filter's own list, so it repeats that item.
@@ -39,23 +54,37 @@ static_resources:
                                     - generic_key: { descriptor_key: limit, descriptor_value: failed-logins }
                                     - masked_remote_address: { v6_prefix_mask_len: 64 }
                                   hits_addend: { number: 0 }
-                                # After the login, count a 401 from the application or from authentication.
+                                # After the login, count a failure. The challenge that starts a Basic or Digest login is none.
                                 - actions:
                                     - generic_key: { descriptor_key: limit, descriptor_value: failed-logins }
                                     - masked_remote_address: { v6_prefix_mask_len: 64 }
                                     - generic_key: { descriptor_key: weir_cost, descriptor_value: reported }
-                                  hits_addend: { format: "%CEL(response.code == 401 ? '1' : '')%" }
+                                  hits_addend:
+                                    format: >-
+                                      %CEL((response.code == 401 || response.grpc_status == 16) &&
+                                      ('authorization' in request.headers || !('www-authenticate' in response.headers) ||
+                                      !response.headers['www-authenticate'].matches('^(?i)(basic|digest) ')) ? '1' : '')%
                                   apply_on_stream_done: true
+                        # Other spellings, such as /login.json, need a key and share the lockout.
+                        - match: { prefix: /login, case_sensitive: false }
+                          route: { cluster: application }
+                          typed_per_filter_config:
+                            envoy.filters.http.ratelimit/address: *login-limits
                         - match: { prefix: / }
                           route: { cluster: application }
                 http_filters:
-                  # 1. Limit addresses before authentication, so that wrong keys count too.
+                  # 1. Answer the preflights of browsers, which have no key, and let scripts read a 401 or 429.
+                  - name: envoy.filters.http.cors
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.Cors
+                  # 2. Limit addresses before authentication, so that wrong keys count too.
                   - name: envoy.filters.http.ratelimit/address
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: starter
                       timeout: 0.1s
                       failure_mode_deny: false
+                      rate_limited_as_resource_exhausted: true
                       rate_limits:
                         - actions:
                             - masked_remote_address: { v6_prefix_mask_len: 64 }
@@ -72,7 +101,7 @@ static_resources:
                                 typed_config:
                                   "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
                             host_selection_retry_max_attempts: 10
-                  # 2. Respond with 401 unless the key is valid. Then overwrite x-api-key-id with the key's ID, and remove the key.
+                  # 3. Respond with 401 unless the key is valid. Then overwrite x-api-key-id with the key's ID, and remove the key.
                   - name: envoy.filters.http.api_key_auth
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.api_key_auth.v3.ApiKeyAuth
@@ -82,13 +111,14 @@ static_resources:
                         - { key: demo-key-2, client: k2 }
                       key_sources: [{ header: x-api-key }]
                       forwarding: { header: x-api-key-id, hide_credentials: true }
-                  # 3. Limit keys after authentication, so that clients cannot choose their counter.
+                  # 4. Limit keys after authentication, so that clients cannot choose their counter.
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: starter
                       timeout: 0.1s
                       failure_mode_deny: false
+                      rate_limited_as_resource_exhausted: true
                       rate_limits:
                         - actions:
                             - request_headers: { header_name: x-api-key-id, descriptor_key: api_key }

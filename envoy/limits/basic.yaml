@@ -1,5 +1,6 @@
 # Limits for envoy/basic.yaml.
 domain: basic
+on_limit: { problem: true } # A 429 says why, and when to retry.
 descriptors:
   # A limit per user: each value of `user` has its own counter.
   - key: user

@@ -4,6 +4,7 @@
 # Weir returns the `metadata` of the rules that allowed the request. If two rules set the same key,
 # the descriptor that Envoy sent first wins.
 domain: metadata-routing
+on_limit: { problem: true } # A 429 says why, and when to retry.
 costs: upfront # Applies to costs without the weir_cost entry.
 descriptors:
   # Token budgets for two services, charged after each response. The check costs nothing and fails only

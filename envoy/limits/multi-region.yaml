@@ -1,5 +1,6 @@
 # Limits for envoy/multi-region.yaml. Deploy the same file to every region.
 domain: multi-region
+on_limit: { problem: true } # A 429 says why, and when to retry.
 costs: upfront # Applies to costs without the weir_cost entry.
 descriptors:
   # The total across all regions. Any algorithm works, as do multiple limits. Don't set `charge: all`, which would also

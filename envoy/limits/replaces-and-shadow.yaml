@@ -1,5 +1,6 @@
 # Limits for envoy/replaces-and-shadow.yaml.
 domain: replaces-and-shadow
+on_limit: { problem: true } # A 429 says why, and when to retry.
 descriptors:
   # A limit of 0 blocks this client.
   - key: client

@@ -1,12 +1,12 @@
 # The limits of envoy/starter.yaml. See docs/getting-started/starter.md.
 domain: starter
 costs: upfront
-on_limit:
-  headers: { retry-after: "{seconds}" }
+on_limit: { problem: true } # A 429 says why, and when to retry.
 descriptors:
-  # Every request, even with a wrong key. An IPv6 /64 counts as one address.
+  # Every request, even with a wrong key. An IPv6 /64 counts as one address. The address limits are hidden, so that
+  # rate limit headers describe only the key's limit.
   - key: masked_remote_address
-    rate_limit: { name: per-address, unit: minute, requests_per_unit: 300, algorithm: sliding_window }
+    rate_limit: { name: per-address, unit: minute, requests_per_unit: 300, algorithm: sliding_window, hidden: true }
 
   # Requests with a valid API key.
   - key: api_key
@@ -22,4 +22,10 @@ descriptors:
       - key: masked_remote_address
         charge: all
         rate_limit:
-          { name: failed-logins, unit: minute, unit_multiplier: 10, requests_per_unit: 5, algorithm: sliding_window, block_for: 1h }
+          name: failed-logins
+          unit: minute
+          unit_multiplier: 10
+          requests_per_unit: 5
+          algorithm: sliding_window
+          block_for: 1h
+          hidden: true

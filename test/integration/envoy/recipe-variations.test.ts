@@ -1,6 +1,7 @@
 /** Runs the recipes with requests and surroundings that the samples on their pages don't show. */
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
+import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { findRecipe } from '../../support/docs/limits-page.ts';
@@ -16,7 +17,7 @@ const USER = { 'x-user-id': 'ann' };
 
 const repeat = (count: number, status: number): number[] => Array(count).fill(status);
 
-/** Returns the status. Unlike `fetch`, it sends the path and the headers as given. */
+/** Returns the status, or 429 for MCP's tool error. Unlike `fetch`, it sends the path and the headers as given. */
 async function send(
   { url }: Envoy,
   options: { path?: string; method?: string; headers?: Record<string, string> },
@@ -24,8 +25,7 @@ async function send(
 ): Promise<number> {
   const sent = request(url, { ...options, agent: false }).end(body);
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
-  await once(response.resume(), 'end');
-  return response.statusCode as number;
+  return (await text(response)).includes('"isError":true') ? 429 : (response.statusCode as number);
 }
 
 /** Sends sequential requests. After each allowed one, waits for Envoy's second call. */

@@ -88,7 +88,7 @@ class Client {
     this.#headers = others;
     this.#target = recipe.envoy.includes('token.usage')
       ? { method: 'POST', path: GENERATION_PATH }
-      : { method: tool || others['content-length'] ? 'POST' : 'GET', path };
+      : { method: tool || others['content-length'] ? 'POST' : 'GET', path: tool ? '/mcp' : path };
     if (sub)
       others.authorization = buildBearer({
         iss: 'https://login.shop.example',
@@ -113,7 +113,10 @@ class Client {
     await once(answer.resume(), 'end');
     // The connection still owes the announced body, so it cannot carry another request.
     if ('content-length' in this.#headers) this.#agent.destroy();
-    return answer.statusCode as number;
+    // The MCP recipe rejects with a tool error, whose status is 200.
+    return 'x-envoy-ratelimited' in answer.headers && this.#body
+      ? 429
+      : (answer.statusCode as number);
   }
 
   [Symbol.dispose](): void {

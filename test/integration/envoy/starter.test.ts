@@ -4,7 +4,6 @@ import { readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { parse } from 'yaml';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
@@ -13,14 +12,14 @@ import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
-import { type Bootstrap, readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import { getConnectionConfig, type Listener } from '../../support/servers/envoy-listeners.ts';
+import { readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { CALLS, SHIPPED_LIMITS, startEnvoy, startEnvoyFixture, waitForReport } from './fixture.ts';
 
 const PAGE = readFileSync('docs/getting-started/starter.md', 'utf8');
 const KEY = { 'x-api-key': 'demo-key-2' };
+const WRONG_PASSWORD = { 'x-answer': '401' };
 /** The shadow limit is lowered, so that the page's requests exceed it. */
 const LIMITS = (SHIPPED_LIMITS['starter.yaml'] as string)
   .replaceAll('unit: minute', 'unit: day')
@@ -108,7 +107,7 @@ describeWithEnvoy('the starter', (envoyPath) => {
     expect(await envoy.statuses(10, '/login', KEY)).toEqual(repeat(10, 200));
 
     for (let attempt = 0; attempt < 5; attempt++)
-      expect(await logIn(envoy, { 'x-api-key': 'wrong' })).toBe(401);
+      expect(await logIn(envoy, WRONG_PASSWORD)).toBe(401);
     expect(await run(logins)).toBe('10 429');
 
     await second.child.stop('SIGTERM');
@@ -122,7 +121,7 @@ describeWithEnvoy('the starter', (envoyPath) => {
     expect(await run(guesses)).toBe('173 401 27 429');
   });
 
-  async function start(adapt: (bootstrap: Bootstrap) => void = () => {}) {
+  async function start() {
     await ensureTimeInWindow(86_400, 120);
     const upstreams = { application: await startApplication() };
     const files = { 'starter.yaml': LIMITS };
@@ -131,18 +130,16 @@ describeWithEnvoy('the starter', (envoyPath) => {
       bootstrap: 'starter.yaml',
       upstreams,
       files,
-      adapt,
     });
   }
 
-  test('limits a client that guesses keys', { timeout: 300_000 }, async () => {
+  test('limits a client that guesses passwords and keys', { timeout: 300_000 }, async () => {
     await using fixture = await start();
     const { envoy } = fixture;
     const logins: number[] = [];
-    for (let guess = 0; guess < 20; guess++)
-      logins.push(await logIn(envoy, { 'x-api-key': `guess-${guess}` }));
+    for (let guess = 0; guess < 20; guess++) logins.push(await logIn(envoy, WRONG_PASSWORD));
     expect(logins).toEqual([...repeat(5, 401), ...repeat(15, 429)]);
-    const { headers } = await envoy.get('/login');
+    const { headers } = await envoy.get('/login.json', KEY);
     expect(Number(headers.get('retry-after'))).toBeGreaterThan(3000);
     const others: number[] = [];
     for (let guess = 0; guess < 400; guess++)
@@ -150,20 +147,12 @@ describeWithEnvoy('the starter', (envoyPath) => {
     expect(others).toEqual([...repeat(295, 401), ...repeat(105, 429)]);
   });
 
-  test("a login that needs no key keeps its lockout, and cannot use up a key's limit", async () => {
-    const [, auth = '', limiter = '', disabled = ''] =
-      /set both `(.+?)` and `(.+?)` to `(.+?)`/.exec(PAGE) ?? [];
-    await using fixture = await start(({ static_resources }) => {
-      const { route_config } = getConnectionConfig(static_resources.listeners[0] as Listener);
-      const login = route_config.virtual_hosts[0]?.routes[0] as { typed_per_filter_config: object };
-      for (const name of [auth, limiter])
-        Object.assign(login.typed_per_filter_config, { [name]: parse(disabled) });
-    });
+  test("only /login needs no key, and it cannot use up a key's limit", async () => {
+    await using fixture = await start();
     const { envoy } = fixture;
     expect(await envoy.statuses(101, '/login', { 'x-api-key-id': 'k2' })).toEqual(repeat(101, 200));
     expect(await envoy.statuses(1, '/', KEY)).toEqual([200]);
-    for (let attempt = 0; attempt < 5; attempt++)
-      expect(await logIn(envoy, { 'x-answer': '401' })).toBe(401);
-    expect(await envoy.statuses(1, '/login')).toEqual([429]);
+    for (const path of ['/login-history', '/login/..;/admin'])
+      expect(await envoy.statuses(1, path), path).toEqual([401]);
   });
 });

@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { until } from '../child.ts';
 import { ensureTimeInWindow } from '../window.ts';
+import { readCodeBlock } from './code-blocks.ts';
 
 const read = (path: string): string =>
   readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
@@ -54,9 +55,15 @@ function parseExamples(page: string): Example[] {
 }
 
 export const listLimitsExamples = (): Example[] => parseExamples(LIMITS_PAGE);
-export const listLlmRecipes = (): Example[] => parseExamples(LLM_PAGE);
-export const listRecipes = (): Example[] =>
-  [RECIPES_PAGE, IP_PAGE, LLM_PAGE].flatMap(parseExamples);
+
+/** The lines that start every recipe's limits file. */
+const SHARED_DEFAULTS = readCodeBlock('guides/recipes.md', 'on_limit:');
+
+const parseRecipes = (page: string): Example[] =>
+  parseExamples(page).map((recipe) => ({ ...recipe, limits: SHARED_DEFAULTS + recipe.limits }));
+
+export const listLlmRecipes = (): Example[] => parseRecipes(LLM_PAGE);
+export const listRecipes = (): Example[] => [RECIPES_PAGE, IP_PAGE, LLM_PAGE].flatMap(parseRecipes);
 
 export function findRecipe(title: string): Example {
   const recipe = listRecipes().find((candidate) => candidate.title === title);

@@ -7,6 +7,7 @@ import { readCodeBlock } from '../docs/code-blocks.ts';
 import { type Bootstrap, listHttpFilters, readBootstrap } from './envoy-bootstrap.ts';
 
 const FILTER = 'envoy.filters.http.ratelimit';
+export const CORS_FILTER = 'envoy.filters.http.cors';
 export const ADDRESS_FILTER = `${FILTER}/address`;
 
 /** The fields of `HttpConnectionManager` that recipes change. */
@@ -24,20 +25,26 @@ export function getConnectionConfig(listener: Listener): HttpConnectionConfig {
 export const getHttpFilters = (listener: Listener): ReturnType<typeof listHttpFilters> =>
   listener.filter_chains[0]?.filters[0]?.typed_config.http_filters ?? [];
 
-/** Puts the filter of docs/guides/ip-addresses.md first, with the domain and the timeout of the listener's other filter. */
+/** Puts filters as early as the guide allows, which is after the CORS filter. */
+function prependFilters(listener: Listener, added: ReturnType<typeof listHttpFilters>): void {
+  const filters = getHttpFilters(listener);
+  filters.splice(filters.findIndex(({ name }) => name === CORS_FILTER) + 1, 0, ...added);
+}
+
+/** Adds the filter of docs/guides/ip-addresses.md, with the domain and the timeout of the listener's other filter. */
 function addAddressFilter(listener: Listener): void {
   const filters = getHttpFilters(listener);
   const { domain, timeout } = filters.find(({ name }) => name === FILTER)?.typed_config ?? {};
   const [filter] = parse(readCodeBlock('guides/ip-addresses.md', 'http_filters:')).http_filters;
   Object.assign(filter.typed_config, { domain, timeout });
-  filters.unshift(filter);
+  prependFilters(listener, [filter]);
 }
 
 /** Returns a copy of the listener that uses, and is named after, another rate limit domain. */
 export function cloneListener(domain: string, template: Listener): Listener {
   const listener = { ...structuredClone(template), name: domain };
   for (const { name, typed_config } of listHttpFilters(listener)) {
-    if (name === FILTER) typed_config['domain'] = domain;
+    if (name.startsWith(FILTER)) typed_config['domain'] = domain;
   }
   return listener;
 }
@@ -50,14 +57,16 @@ function addUsageFilter(listener: Listener): void {
   listener.filter_chains[0]?.filters[0]?.typed_config.http_filters.splice(-1, 0, ...lua);
 }
 
-/** Replaces the `routes` or `virtual_hosts` of a listener of envoy/basic.yaml, and puts any `http_filters` first. */
+/** Replaces the `routes` or `virtual_hosts` of a listener of envoy/basic.yaml, and adds the recipe's other keys. */
 export function applyRecipe(listener: Listener, envoyYaml: string): void {
   const {
     routes,
     virtual_hosts,
     http_filters = [],
+    ...settings
   } = parse(envoyYaml.replace('{ filename: jwks.json }', JSON.stringify(LOCAL_JWKS)));
-  listener.filter_chains[0]?.filters[0]?.typed_config.http_filters.unshift(...http_filters);
+  Object.assign(getConnectionConfig(listener), settings);
+  prependFilters(listener, http_filters);
   if (envoyYaml.includes('token.usage')) addUsageFilter(listener);
   if (envoyYaml.includes(ADDRESS_FILTER)) addAddressFilter(listener);
   const { route_config } = getConnectionConfig(listener);

@@ -2,6 +2,7 @@
 import { LOCAL_JWKS } from '../clients/jwt.ts';
 import {
   ADDRESS_FILTER,
+  CORS_FILTER,
   getConnectionConfig,
   getHttpFilters,
   type Listener,
@@ -35,7 +36,8 @@ const AUTHENTICATION = {
 export function addAuthentication(listener: Listener): void {
   const filters = getHttpFilters(listener);
   if (filters.some(({ name }) => name === AUTHENTICATION.name)) return;
-  filters.splice(filters.findIndex(({ name }) => name === ADDRESS_FILTER) + 1, 0, AUTHENTICATION);
+  const earlier = filters.findLastIndex(({ name }) => [CORS_FILTER, ADDRESS_FILTER].includes(name));
+  filters.splice(earlier + 1, 0, AUTHENTICATION);
 }
 
 /** Makes every route rewrite the path and the host, and replace each identity header. */

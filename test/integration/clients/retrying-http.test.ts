@@ -1,0 +1,48 @@
+/** Crosses the recipes with ky, an HTTP client that retries a 429 after its `retry-after`. */
+import ky, { HTTPError } from 'ky';
+import { describeWithEnvoy } from '../../support/programs.ts';
+import { startApplication } from '../../support/servers/application.ts';
+import { Gateway } from './gateway.ts';
+import { type Client, listVariants, type Reply, testPairs } from './pairs.ts';
+import { type Recipe, selectRecipes } from './recipes.ts';
+
+const RECIPES = selectRecipes({
+  'MCP has its own clients': ({ kind }) => kind === 'mcp',
+  "models are called through their providers' SDKs": ({ kind }) => kind === 'llm',
+});
+
+function connect(url: string, { kind, sample }: Recipe): Client {
+  let inFlight = new AbortController();
+  const send = async (options: { retry?: number }): Promise<Reply> => {
+    try {
+      const { status } = await ky(url + sample.path, {
+        headers: { ...sample.headers, ...(sample.isConcurrent && { 'x-seconds': '600' }) },
+        ...(kind === 'upload' && { method: 'put', body: 'a small file' }),
+        signal: inFlight.signal,
+        timeout: false,
+        ...options,
+      });
+      return { status, message: '', delaySeconds: null };
+    } catch (error) {
+      if (!(error instanceof HTTPError)) throw error;
+      const { status, headers } = error.response;
+      const message = await error.response.text();
+      return { status, message, delaySeconds: Number(headers.get('retry-after')) || null };
+    }
+  };
+  const release = (): void => {
+    inFlight.abort();
+    inFlight = new AbortController();
+  };
+  return {
+    send: () => send({ retry: 0 }),
+    sendWithRetries: async () => (await send({})).status,
+    release,
+    [Symbol.asyncDispose]: async () => release(),
+  };
+}
+
+describeWithEnvoy('a retrying HTTP client', (envoyPath) => {
+  const gateway = new Gateway(envoyPath, { recipes: listVariants(RECIPES), startApplication });
+  testPairs(gateway, RECIPES, { connect: (recipe) => connect(gateway.getUrl(recipe), recipe) });
+});
