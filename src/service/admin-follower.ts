@@ -33,17 +33,28 @@ const RECOVERY_PROBES = 3;
 const FIRST_PROBE_TIMEOUT_MS: DurationMs = 1000;
 /** The reply of PTTL for a key that does not exist. */
 const NO_KEY = -2;
+const RECORDS_DENIED =
+  'Redis has refused this replica since it started (noperm). The REDIS_AUTH user may not read the customer records: docs/guides/redis.md lists the required commands.';
+
+interface Follower extends SideListener {
+  /** `isLate` means that Redis had nothing to follow when this replica started. */
+  listen(isLate?: boolean): Promise<number>;
+}
 
 /**
  * `customerFollower` is the task that loads the customer limits and follows their changes. It does nothing without
  * Redis or behind a Redis proxy. Startup waits for the limits to load, except in the supervisor process, which serves
  * no requests.
+ *
+ * A new replica is not ready while it may not read the limits, because it would ignore plans and blocks. A replica that
+ * started before there were any stays ready, or the first one would take all replicas out of service together.
  */
 export function createReplication(
   settings: Settings,
-  { telemetry, overrides, logger }: Pick<ReplicaContext, 'telemetry' | 'overrides' | 'logger'>,
+  context: Pick<ReplicaContext, 'telemetry' | 'overrides' | 'logger' | 'health'>,
   role: 'single' | 'worker' | 'supervisor',
-): { replication: Replication; customerFollower: SideListener[] } {
+): { replication: Replication; customerFollower: Follower[] } {
+  const { telemetry, overrides, logger } = context;
   const health = new ReplicationHealth();
   telemetry.register('weir_replication_problem', () =>
     REPLICATION_PROBLEMS.map((problem) => ({
@@ -59,9 +70,12 @@ export function createReplication(
       customerFollower: [],
     };
   const proxy = getRedisProxy(redis);
-  const startFeed = async () => {
+  const onDenied = (isDenied: boolean): void =>
+    context.health?.setRecordRefusal(isDenied ? RECORDS_DENIED : null);
+  const startFeed = async (isLate: boolean) => {
     const { openSharedRedis } = await import('./stores/shared-redis.ts');
     const { CustomerLimitFeed } = await import('../customers/store/feed.ts');
+    const { isPermissionError } = await import('../counters/redis/redis-commands.ts');
     const shared = openSharedRedis(redis, settings);
     const snapshot = directory === '' ? null : { directory, isReadOnly: role === 'worker' };
     const feed = new CustomerLimitFeed({
@@ -70,14 +84,15 @@ export function createReplication(
       snapshot,
       health,
       logger,
+      ...(!isLate && { access: { isPermissionError, onDenied } }),
     });
     return { feed, shared, loaded: feed.start() };
   };
   let started: ReturnType<typeof startFeed> | undefined;
-  const startOnce = () => (started ??= startFeed());
-  const listen = async (): Promise<number> => {
+  const startOnce = (isLate = false) => (started ??= startFeed(isLate));
+  const listen = async (isLate?: boolean): Promise<number> => {
     if (proxy.splitsKeys) return 0;
-    const { loaded } = await startOnce();
+    const { loaded } = await startOnce(isLate);
     if (role !== 'supervisor') await loaded;
     return 0;
   };
@@ -88,6 +103,7 @@ export function createReplication(
   };
   proxy.onKeysSplit(() => {
     void close().then(() => {
+      onDenied(false);
       for (const problem of ['customers_out_of_sync', 'customers_lost'] as const)
         health.report(problem, null);
     });
@@ -113,7 +129,7 @@ export function createReplicaFollower(settings: Settings, context: ReplicaContex
  * Delays `followers` until some replica on the same Redis has an admin port. There is no delay if this replica has an
  * admin port itself, or has a snapshot file of overrides or customer limits to load.
  */
-export function deferUntilAdminSeen(settings: Settings, followers: SideListener[]): SideListener[] {
+export function deferUntilAdminSeen(settings: Settings, followers: Follower[]): SideListener[] {
   if (settings.server.admin !== null) return followers;
   if (settings.redis === null || followers.length === 0) return [];
   const { snapshotDirectory: directory } = settings;
@@ -127,14 +143,15 @@ export function deferUntilAdminSeen(settings: Settings, followers: SideListener[
 class AdminProbe implements SideListener {
   readonly #redis: RedisSettings;
   readonly #settings: Settings;
-  readonly #followers: readonly SideListener[];
+  readonly #followers: readonly Follower[];
   #shared: SharedRedis | null = null;
   #timer: NodeJS.Timeout | undefined;
   /** Null until the followers are started. */
   #started: Promise<unknown> | null = null;
+  #hasSeenNoAdmin = false;
   #isClosed = false;
 
-  constructor(redis: RedisSettings, settings: Settings, followers: readonly SideListener[]) {
+  constructor(redis: RedisSettings, settings: Settings, followers: readonly Follower[]) {
     this.#redis = redis;
     this.#settings = settings;
     this.#followers = followers;
@@ -165,17 +182,21 @@ class AdminProbe implements SideListener {
     // admin port. The registry alone is not enough, because it expires, while the records still apply.
     const keys = [`${key}:replicas${tag}`, key, `${key}:standing${tag}`];
     const probed = number <= 0 ? keys : keys.slice(0, 1);
-    // Errors are not logged, because the counter store already does when Redis is unavailable.
-    const ttls = await Promise.all(
-      probed.map((name) => redis.call('PTTL', [name]).catch(() => null)),
-    );
+    // Errors are not logged, because the counter store already does when Redis is unavailable. A user that may not
+    // probe cannot rule out an admin port, so the followers start and report what they are denied.
+    const { isPermissionError } = await import('../counters/redis/redis-commands.ts');
+    const toReply = (error: unknown) => (isPermissionError(error) ? 'denied' : null);
+    const ttls = await Promise.all(probed.map((name) => redis.call('PTTL', [name]).catch(toReply)));
     if (!this.#isClosed && ttls.every((ttl) => ttl === NO_KEY || ttl === null)) {
+      this.#hasSeenNoAdmin ||= !ttls.includes(null);
       const next = ttls.includes(null) ? -RECOVERY_PROBES : (number + 1) % FULL_PROBE_INTERVAL;
       this.#timer = setTimeout(() => void this.#probe(shared, next), PROBE_INTERVAL_MS).unref();
       return;
     }
     redis.close();
     if (this.#isClosed) return;
-    this.#started = Promise.all(this.#followers.map((follower) => follower.listen()));
+    this.#started = Promise.all(
+      this.#followers.map((follower) => follower.listen(this.#hasSeenNoAdmin)),
+    );
   }
 }

@@ -28,6 +28,7 @@ import type { CustomerStore } from '../customers/store/customer-store.ts';
 import { HistoryStream } from '../customers/store/history-stream.ts';
 import { formatKeys } from '../customers/store/redis-layout.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
+import type { HealthState } from '../protocol/handlers/health-state.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
@@ -54,6 +55,8 @@ export interface ReplicaContext {
   readonly edits: EditRecorder;
   /** Absent in the supervisor process, because only its workers have counters. */
   readonly memory?: MemoryCounterStore;
+  /** Absent in the supervisor process, whose health is that of its workers. */
+  readonly health?: Pick<HealthState, 'setRecordRefusal'>;
   readonly logger: Logger;
   readonly audit: Audit;
   readonly replication: Replication;

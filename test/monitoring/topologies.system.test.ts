@@ -1,8 +1,9 @@
 /** Real replicas reach one verdict from their shared history, and record an edit once, on each kind of Redis deployment. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
+import { COUNTING_RULES } from '../support/docs/redis-user.ts';
 import { describeWithEnvoy, describeWithReleased, PREVIOUS_RELEASE } from '../support/programs.ts';
 import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startEnvoyProxy } from '../support/redis/redis-proxies.ts';
@@ -55,9 +56,7 @@ describe('replicas', { concurrent: true }, () => {
     });
   });
 
-  test('with workers, hashed values and the documented ACL', async () => {
-    const page = readFileSync(new URL('../../docs/guides/redis.md', import.meta.url), 'utf8');
-    const [, acl = ''] = /^ACL (SETUSER .*\+evalsha.*)$/m.exec(page) ?? [];
+  test('with workers, hashed values and a user that can only count', async () => {
     const env = {
       REDIS_AUTH: 'weir:password',
       CACHE_KEY_PREFIX: 'weir:',
@@ -66,7 +65,7 @@ describe('replicas', { concurrent: true }, () => {
       VALUE_HASH_KEY_FILE: writeTemporary('key', '0123456789abcdef'),
     };
     await using fleet = await startFleet({ ...SHOP, env, replicas: [] });
-    await fleet.redis.call('ACL', ...acl.split(' '));
+    await fleet.redis.call('ACL', 'SETUSER', 'weir', ...COUNTING_RULES);
     fleet.replicas.push(await fleet.start(), await fleet.start());
     await expectHarm(fleet);
     const keys = await fleet.redis.keys('weir:weir:traffic:*');

@@ -51,6 +51,10 @@ export function getErrorReply(error: unknown): string {
   return error instanceof RedisCommandError ? (error.replyError ?? '') : '';
 }
 
+export function isPermissionError(error: unknown): boolean {
+  return classifyReplyError(getErrorReply(error)).name === 'noperm';
+}
+
 export class RedisCommands {
   readonly #options: ResolvedRedisOptions;
   readonly #source: PrimarySource;

@@ -16,7 +16,7 @@ import { CustomerSnapshot } from './customer-snapshot.ts';
 import { WriteConflict } from './record-table.ts';
 import { describeRecovery } from './recovery.ts';
 import { RedisCustomerStore } from './redis-customer-store.ts';
-import type { RedisCaller } from './redis-layout.ts';
+import { formatKeys, type RedisCaller } from './redis-layout.ts';
 import { OutOfSyncError, RestoreError } from './replicator.ts';
 
 const POLL_INTERVAL_MS: DurationMs = 1000;
@@ -31,6 +31,8 @@ const RESTORE_PAUSE_MS_MAX: DurationMs = 16_000;
  */
 const CONFLICTS_TOLERATED = 5;
 const POLLS_PER_CLEANUP = 60;
+/** The reply of PTTL for a key that does not exist. */
+const NO_KEY = -2;
 
 export interface CustomerLimitFeedOptions extends ActivationTarget {
   readonly key: string;
@@ -38,6 +40,14 @@ export interface CustomerLimitFeedOptions extends ActivationTarget {
   readonly snapshot: Pick<SnapshotOptions, 'directory' | 'isReadOnly'> | null;
   readonly health: ReplicationHealth;
   readonly logger: Pick<Logger, 'info' | 'warn'>;
+  readonly access?: {
+    isPermissionError(error: unknown): boolean;
+    /**
+     * Receives true while Redis has records that this process has never been permitted to read. It receives false, and
+     * nothing more, once the process has read them or has found that none exist.
+     */
+    onDenied(isDenied: boolean): void;
+  };
 }
 
 export class CustomerLimitFeed {
@@ -49,6 +59,7 @@ export class CustomerLimitFeed {
   #polls = 0;
   #consecutiveFailures = 0;
   #isFailureLogged = false;
+  #hasKnownRecords = false;
   #isStopped = false;
   #timer: NodeJS.Timeout | undefined;
 
@@ -106,6 +117,7 @@ export class CustomerLimitFeed {
     let pauseMs = POLL_INTERVAL_MS;
     try {
       await this.store.sync();
+      this.#reportAccess(false);
       this.#consecutiveFailures = 0;
       this.#isFailureLogged = false;
       this.#options.health.report('customers_out_of_sync', null);
@@ -117,12 +129,26 @@ export class CustomerLimitFeed {
         pauseMs = Math.min(pauseMs * 2 ** this.#consecutiveFailures, RESTORE_PAUSE_MS_MAX);
       this.#consecutiveFailures += 1;
       if (!this.#isStopped) this.#reportFailure(error);
+      if (!this.#hasKnownRecords && this.#options.access?.isPermissionError(error))
+        this.#reportAccess(await this.#mayHaveRecords());
     }
     if (this.#isStopped) return;
     this.#reportLoss();
     this.#reportRecovery();
     this.#snapshot?.offer();
     this.#timer = setTimeout(() => void this.#poll(), pauseMs).unref();
+  }
+
+  /** A user that may only count still has PTTL. */
+  async #mayHaveRecords(): Promise<boolean> {
+    const { records } = formatKeys(this.#options.key);
+    return (await this.#call('PTTL', [records]).catch(() => null)) !== NO_KEY;
+  }
+
+  #reportAccess(isDenied: boolean): void {
+    if (this.#hasKnownRecords || this.#isStopped) return;
+    this.#hasKnownRecords = !isDenied;
+    this.#options.access?.onDenied(isDenied);
   }
 
   /** A Redis outage has its own alerts, so it is only logged, and not reported as a replication problem. */

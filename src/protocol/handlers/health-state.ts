@@ -32,6 +32,7 @@ export class HealthState {
   #isUnconfigured = false;
   #isStoreHealthy: boolean;
   #storeRefusal: string | null = null;
+  #recordRefusal: string | null = null;
   #isDraining = false;
   readonly #listeners: HealthListener[] = [];
 
@@ -42,13 +43,13 @@ export class HealthState {
   }
 
   get isHealthy(): boolean {
-    const isStoreUsable = this.#isStoreHealthy && this.#storeRefusal === null;
+    const isStoreUsable = this.#isStoreHealthy && this.storeRefusal === null;
     return (this.#hasRules || !this.#needsRules) && isStoreUsable && !this.#isDraining;
   }
 
   /** Why Redis has refused this replica since it started, or null. */
   get storeRefusal(): string | null {
-    return this.#storeRefusal;
+    return this.#storeRefusal ?? this.#recordRefusal;
   }
 
   get isReady(): boolean {
@@ -66,7 +67,7 @@ export class HealthState {
   /** The reason to show an operator, or '' if the replica is ready. */
   get whyNotReady(): string {
     if (this.#isDraining) return 'draining';
-    if (this.#storeRefusal !== null) return this.#storeRefusal;
+    if (this.storeRefusal !== null) return this.storeRefusal;
     if (!this.#hasRules) return RULES_MISSING;
     return this.#isStoreHealthy ? '' : 'no connection to Redis';
   }
@@ -88,6 +89,13 @@ export class HealthState {
   setStoreRefusal(reason: string | null): void {
     const wasServing = this.isServing;
     this.#storeRefusal = reason;
+    this.#notifyIfChanged(wasServing);
+  }
+
+  /** Like `setStoreRefusal`, for the customer records. */
+  setRecordRefusal(reason: string | null): void {
+    const wasServing = this.isServing;
+    this.#recordRefusal = reason;
     this.#notifyIfChanged(wasServing);
   }
 

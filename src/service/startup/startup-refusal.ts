@@ -1,7 +1,7 @@
 /**
  * Detects a Redis setting that has never worked. The health checks then fail, which stops a rollout before its replicas
- * replace working ones and count alone. A setting has worked once Redis has accepted a write of a counter. After that,
- * every failure is an outage, which the failure modes handle.
+ * replace working ones and count alone. A setting has worked once Redis has accepted a write of a counter, and no server
+ * refuses one. After that, every failure is an outage, which the failure modes handle.
  */
 import type { KeyFormat } from '../../core/rules/key-format.ts';
 import type { Rule } from '../../core/rules/rule.ts';
@@ -19,7 +19,7 @@ import { OTHER_NODE } from '../../counters/redis/error-counts.ts';
 import type { RedisErrorRow } from '../../counters/redis/redis-error-rows.ts';
 import { classifyFailure } from '../../counters/redis/redis-errors.ts';
 import type { RedisEvent } from '../../counters/redis/redis-options.ts';
-import type { ChargeGroup } from '../../limiter/counter-store.ts';
+import type { Charge, ChargeGroup } from '../../limiter/counter-store.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import { pause } from '../../runtime/waits.ts';
@@ -54,8 +54,12 @@ const PRIMARY_FAULTS: ReadonlySet<string> = new Set(['oom', 'misconf', 'noreplic
 const RETRY_INTERVAL_MS: DurationMs = 500;
 const WRITE_MS_MAX: DurationMs = 2000;
 const FIRST_WRITES_MAX = 5;
-/** With this many keys, a write is unlikely to reach only one server of a cluster or proxy. */
-const SHARDED_KEYS = 16;
+/** A proxy hides which server has a key. This many keys miss a given one of 10 servers in 1 of 850 cases. */
+const PROXY_KEYS = 64;
+/** The search for a key on each primary of a cluster. It misses a given one of 256 bins in 1 of 9 million cases. */
+const CLUSTER_KEYS_TRIED_MAX = 4096;
+/** The source of a refusal that concerns the connection to Redis, and no particular primary or key. */
+const CONNECTION = '';
 const DESCRIPTOR_KEY = 'weir:ready';
 const NO_CREDENTIALS =
   'This replica has no AWS credentials for Redis (aws_credentials). The log names the failed lookup.';
@@ -71,9 +75,11 @@ export interface RefusalOptions {
 
 export class StartupRefusal {
   readonly #options: RefusalOptions;
-  /** Aborted by the first accepted write, or by `stop`. */
+  /** Aborted once the settings have worked, or by `stop`. */
   readonly #done = new AbortController();
-  #reason: string | null = null;
+  /** The current refusals by source: CONNECTION, a cluster node's address, or the number of a test key. */
+  readonly #reasons = new Map<string, string>();
+  #hasWritten = false;
   #hasReachedPrimary = false;
 
   constructor(options: RefusalOptions) {
@@ -82,17 +88,18 @@ export class StartupRefusal {
 
   /** An outage does not end a refusal, so that it cannot let the rollout continue. */
   get reason(): string | null {
-    return this.#reason;
+    return this.#reasons.values().next().value ?? null;
   }
 
-  /** Resolves after the first write, whatever its result. Further writes follow until Redis accepts one. */
+  /** Resolves after the first write, whatever its result. Further writes follow until the settings have worked. */
   async start(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<void> {
-    if (this.#options.redis.iam !== null) this.#setReason(this.#reason ?? NO_CREDENTIALS);
+    if (this.#options.redis.iam !== null)
+      this.#setReason(CONNECTION, this.reason ?? NO_CREDENTIALS);
     const startMs = monotonicNow();
     for (let attempt = 0; attempt < FIRST_WRITES_MAX; attempt++) {
       const classes = await this.#write(backend, rules);
       // Redis disconnects a proxy that has not logged in, and the proxy may report that instead of the reason.
-      const isUnexplained = classes.includes('behind_proxy') && this.#reason === null;
+      const isUnexplained = classes.includes('behind_proxy') && this.reason === null;
       if (!isUnexplained || monotonicNow() - startMs > RETRY_INTERVAL_MS) break;
     }
     void this.#retry(backend, rules);
@@ -102,19 +109,26 @@ export class StartupRefusal {
     this.#done.abort();
   }
 
-  observe({ row, text }: Pick<RedisEvent, 'row' | 'text'>): void {
-    if (row !== undefined && this.#isWrongSetting(row)) this.#setReason(this.#describe(row, text));
+  observe({ row, text, address }: Pick<RedisEvent, 'row' | 'text' | 'address'>): void {
+    const source =
+      this.#options.redis.target.kind === 'cluster' && row?.name !== 'aws_credentials'
+        ? address
+        : CONNECTION;
+    if (row !== undefined && this.#isWrongSetting(row))
+      this.#setReason(source, this.#describe(row, text));
   }
 
   async #retry(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<void> {
     const { signal } = this.#done;
-    while (!signal.aborted) {
-      const hasNewCredentials = this.#reason === NO_CREDENTIALS && (await this.#lookUp(backend));
+    const lacksCredentials = (): boolean => this.#reasons.get(CONNECTION) === NO_CREDENTIALS;
+    while (!signal.aborted && (!this.#hasWritten || this.reason !== null)) {
+      const hasNewCredentials = lacksCredentials() && (await this.#lookUp(backend));
       // The pause also gives Redis time to refuse the new credentials.
       await pause(RETRY_INTERVAL_MS, signal);
       await this.#write(backend, rules);
-      if (hasNewCredentials && this.#reason === NO_CREDENTIALS) this.#setReason(null);
+      if (hasNewCredentials && lacksCredentials()) this.#setReason(CONNECTION, null);
     }
+    this.stop();
   }
 
   /** A connection looks up credentials only after it has reached Redis, so it cannot tell during an outage. */
@@ -133,19 +147,24 @@ export class StartupRefusal {
   /** Returns the error classes of the keys that failed. */
   async #write(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<string[]> {
     if (!backend.store.isHealthy || this.#done.signal.aborted) return [];
-    const keys = backend.isSharded() ? SHARDED_KEYS : 1;
-    const groups = createWrites(keys, rules, this.#options.keyFormat);
+    const writes = selectWrites(backend, createWriteFactory(rules, this.#options.keyFormat));
+    const groups = [...writes.values()];
     await new Promise((onComplete) => backend.store.charge(groups, { onComplete }));
     const failures = groups.flatMap(({ failure }) => failure ?? []);
     const classes = failures.map((failure) => classifyFailure(failure).name);
     if (classes.some((name) => PRIMARY_FAULTS.has(name))) this.#hasReachedPrimary = true;
-    const wrong = failures.find((failure) => this.#isWrongSetting(classifyFailure(failure)));
-    if (failures.length < groups.length) {
-      this.#setReason(null);
-      this.stop();
-    } else if (wrong !== undefined) this.observe({ row: classifyFailure(wrong), text: wrong.text });
-    // Another error reply, as from a full Redis, shows that an earlier refusal is over.
-    else if (failures.some(({ code }) => code === 'refused')) this.#setReason(null);
+    this.#hasWritten ||= failures.length < groups.length;
+    const admitted = new Set<string>();
+    for (const [source, { failure }] of writes) {
+      if (failure !== null && this.#isWrongSetting(classifyFailure(failure)))
+        this.#setReason(source, this.#describe(classifyFailure(failure), failure.text));
+      // Another error reply, as from a full Redis, also shows that an earlier refusal is over.
+      else if (failure === null || failure.code === 'refused') admitted.add(source);
+    }
+    // The other sources are the connection, and cluster nodes that hold no counters.
+    for (const source of this.#reasons.keys())
+      if (admitted.has(source) || (admitted.size > 0 && !writes.has(source)))
+        this.#setReason(source, null);
     return classes;
   }
 
@@ -165,9 +184,10 @@ export class StartupRefusal {
     return `Redis has refused this replica since it started (${name}). ${fix}${detail}`;
   }
 
-  #setReason(reason: string | null): void {
+  #setReason(source: string, reason: string | null): void {
     if (this.#done.signal.aborted) return;
-    this.#reason = reason;
+    if (reason === null) this.#reasons.delete(source);
+    else this.#reasons.set(source, reason);
     this.#options.onRefusalChange();
   }
 }
@@ -183,15 +203,35 @@ function isCounted({ limit }: Rule): boolean {
   return limit.window !== NO_WINDOW;
 }
 
+/** Returns a write for each primary of a cluster, by its address. Outside a cluster, the writes are numbered. */
+function selectWrites(
+  backend: RedisBackend,
+  createWrite: (index: number) => ChargeGroup,
+): Map<string, ChargeGroup> {
+  const { cluster } = backend;
+  if (cluster === null) {
+    const length = backend.isSharded() ? PROXY_KEYS : 1;
+    return new Map(Array.from({ length }, (_, index) => [String(index), createWrite(index)]));
+  }
+  const { bins } = cluster;
+  const owners = new Set(bins.routes.map(({ bin }) => cluster.getOwner(bin)));
+  const writes = new Map<string, ChargeGroup>();
+  for (let index = 0; index < CLUSTER_KEYS_TRIED_MAX && owners.size > 0; index++) {
+    const write = createWrite(index);
+    const owner = cluster.getOwner(bins.getBin(write.charges[0] as Charge));
+    if (owners.delete(owner) && owner !== null) writes.set(owner.address, write);
+  }
+  return writes;
+}
+
 /**
  * The keys begin like the counters of a real rule, because an ACL can cover Weir's internal keys without its counters,
  * or only some domains.
  */
-function createWrites(
-  count: number,
+function createWriteFactory(
   { current }: Pick<RuleSource, 'current'>,
   format: KeyFormat,
-): ChargeGroup[] {
+): (index: number) => ChargeGroup {
   const sample = [...(current?.domains.values() ?? [])].find(({ rules }) => rules.some(isCounted));
   const domain = sample?.domain ?? DESCRIPTOR_KEY;
   const { window } = sample?.rules.find(isCounted)?.limit ?? HOURLY_LIMIT;
@@ -201,11 +241,11 @@ function createWrites(
   const second = EPOCH_CALENDAR.getWindow(Unit.SECOND);
   const lifetime = createRetentionWindow(second, second.findStart(wallNow()), 0, 'value');
   const limit = { ...HOURLY_LIMIT, window: lifetime };
-  return Array.from({ length: count }, (_, index) => {
+  return (index) => {
     const key = start + format.formatValuePart(String(index), true);
     return createBackgroundGroup(
       [createInternalCharge({ key }, limit, 1)],
       monotonicNow() + WRITE_MS_MAX,
     );
-  });
+  };
 }

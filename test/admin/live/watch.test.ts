@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
+import { PREFIXED_RULES } from '../../support/docs/redis-user.ts';
 import { connectRedis } from '../../support/redis/redis-access.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
 
@@ -188,22 +189,8 @@ test('reports dropped lines, idle periods and usage errors', async () => {
 });
 
 test('the ACL in docs/guides/redis.md is sufficient', async () => {
-  const { readFileSync } = await import('node:fs');
-  const page = readFileSync(new URL('../../../docs/guides/redis.md', import.meta.url), 'utf8');
-  const [, basePermissions = ''] = /ACL SETUSER weir on >password ~weir:\* (.+)/.exec(page) ?? [];
-  const [, adminPermissions = ''] = /`(\+hget[^`]+)`/.exec(page) ?? [];
   const { port: redisPort } = await startOwnRedis();
-  const redis = connectRedis(redisPort);
-  await redis.call(
-    'ACL',
-    'SETUSER',
-    'weir',
-    'on',
-    '>password',
-    '~weir:*',
-    ...basePermissions.split(' '),
-    ...adminPermissions.split(' '),
-  );
+  await connectRedis(redisPort).call('ACL', 'SETUSER', 'weir', ...PREFIXED_RULES);
   const env = { REDIS_AUTH: 'weir:password', CACHE_KEY_PREFIX: 'weir:' };
   const start = () => startAdminReplica({ files: FILES, redisPort, env });
   const [first, second] = await Promise.all([start(), start()]);

@@ -51,8 +51,10 @@ interface Scene {
   send(...command: [string, ...string[]]): Promise<unknown>;
   /** Like `send`, when the test has finished. */
   undo(...command: [string, ...string[]]): void;
-  /** Replaces the permissions of the user that counts. */
-  grant(rules: string): Promise<unknown>;
+  /** Replaces the permissions of the user that counts, on all servers or on the first few. */
+  grant(rules: string, servers?: number): Promise<unknown>;
+  /** Shuts down the first server. */
+  stopFirst(): Promise<unknown>;
 }
 
 interface Row {
@@ -186,7 +188,18 @@ const ROWS: readonly Row[] = [
     },
     only: ['single', 'proxy'],
   },
-  // This row must be the last one.
+  {
+    name: 'a user for other keys on one server',
+    prepare: ({ grant }) => grant('~other:* +@all', 1),
+    refusal: /\(noperm\)/,
+    only: ['cluster', 'proxy'],
+  },
+  // These rows must be the last ones.
+  {
+    name: 'one dead server',
+    prepare: ({ stopFirst }) => stopFirst(),
+    only: ['cluster', 'proxy'],
+  },
   {
     name: 'an unreachable Redis',
     prepare: ({ send }) => send('SHUTDOWN', 'NOSAVE').catch(() => {}),
@@ -195,10 +208,13 @@ const ROWS: readonly Row[] = [
 
 const ALL_ROWS = [...WRONG_HANDSHAKES, ...ROWS];
 
+const stoppedPorts = new Set<number>();
+
 async function createScene({
   kind,
-  ports,
+  ports: allPorts,
 }: Topology): Promise<Scene & { listKeys(): Promise<string[]> }> {
+  const ports = allPorts.filter((port) => !stoppedPorts.has(port));
   const open = () =>
     ports.map((port) =>
       new Redis(port, '127.0.0.1', { username: 'admin', password: 'a', retryStrategy: null }).on(
@@ -219,12 +235,17 @@ async function createScene({
   // The proxies log in as nobody, which makes them the default user.
   const user =
     kind === 'proxy' ? ['default', 'reset', 'on', 'nopass'] : ['weir', 'reset', 'on', '>secret'];
-  const grant = (rules: string) => send('ACL', 'SETUSER', ...user, ...rules.split(' '));
+  const grant: Scene['grant'] = (rules, servers) =>
+    sendTo(admins.slice(0, servers), ['ACL', 'SETUSER', ...user, ...rules.split(' ')]);
   await grant('~* +@all');
   return {
     kind,
     send,
     grant,
+    stopFirst: () => {
+      stoppedPorts.add(ports[0] as number);
+      return sendTo(admins.slice(0, 1), ['SHUTDOWN', 'NOSAVE']).catch(() => {});
+    },
     undo: (...command) => onTestFinished(async () => void (await sendTo(undoers, command))),
     listKeys: async () => (await sendTo(admins, ['KEYS', '*'])).flat() as string[],
   };

@@ -1,20 +1,24 @@
 /** A Redis setting that has never worked fails the health checks. An outage does not. readiness.extended.test.ts covers every topology. */
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
+import { BINS_DEFAULT, Bins } from '../../../src/counters/redis/cluster/bins.ts';
 import { computeSlot } from '../../../src/counters/redis/cluster/slots.ts';
 import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
 import type { RedisSettings } from '../../../src/settings/settings.ts';
 import { resolvePem as pem } from '../../protocol/tls/pems.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
+import { COUNTING_RULES, DOCUMENTED_RULES } from '../../support/docs/redis-user.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
+import type { RedisNode } from '../../support/redis/redis-node.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 import { expectTiming } from '../../support/timing.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
-descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 5 } }]`,
+customer_key: user
+descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 5, plans: { pro: 1000 } } }]`,
 };
 const HEALTHY = ['200 OK', '200 OK', '200 OK'];
 
@@ -167,6 +171,71 @@ test('a cluster node fails the health checks unless it has the slot of a tagged 
     if (port === owner.port) expect(await replica.probe()).toEqual(HEALTHY);
     else await expectRefusal(replica, 'set REDIS_TYPE=CLUSTER');
     await replica.stop();
+  }
+});
+
+test.each([
+  ['lacks the user', null, 'wrongpass'],
+  ['denies the keys', ['on', '>password', '~other:*', '+@all'], 'noperm'],
+])('a replica is not ready while one primary of a cluster %s', async (_, rules, cause) => {
+  await using cluster = await startClusterFixture({ hasReplicas: false });
+  const [first, second, last] = cluster.nodes() as [RedisNode, RedisNode, RedisNode];
+  const grant = (node: RedisNode) => node.call('ACL', 'SETUSER', 'weir', ...DOCUMENTED_RULES);
+  await Promise.all([first, second].map(grant));
+  if (rules !== null) await last.call('ACL', 'SETUSER', 'weir', ...rules);
+  const env = { REDIS_TYPE: 'CLUSTER', REDIS_AUTH: 'weir:password' };
+  const replica = await startReplica(first.port, env);
+  await expectRefusal(replica, cause);
+  await grant(last);
+  await expect.poll(replica.probe).toEqual(HEALTHY);
+  await replica.stop();
+});
+
+test('a cluster node with REDIS_TYPE=PROXY fails the health checks', async () => {
+  await using cluster = await startClusterFixture({ hasReplicas: false });
+  const replica = await startReplica(cluster.nodes()[0]?.port as number, { REDIS_TYPE: 'PROXY' });
+  await expectRefusal(replica, 'moved');
+  await replica.stop();
+});
+
+test('a replica is ready with migrating slots or a dead shard', async () => {
+  await using cluster = await startClusterFixture({ hasReplicas: false });
+  const [from, to, dead] = cluster.nodes() as [RedisNode, RedisNode, RedisNode];
+  const [fromId = '', toId = ''] = await Promise.all(
+    [from, to].map((node) => node.text('CLUSTER', 'MYID')),
+  );
+  for (const slot of new Bins(BINS_DEFAULT, '').slots.filter((slot) => slot < 5000)) {
+    await to.call('CLUSTER', 'SETSLOT', slot, 'IMPORTING', fromId);
+    await from.call('CLUSTER', 'SETSLOT', slot, 'MIGRATING', toId);
+  }
+  for (const isShardDead of [false, true]) {
+    if (isShardDead) await dead.kill();
+    const replica = await startReplica(from.port, { REDIS_TYPE: 'CLUSTER' });
+    expect(await replica.probe()).toEqual(HEALTHY);
+    await replica.stop();
+  }
+});
+
+test('a user that can only count fails the health checks of replicas that start after a plan is set', async () => {
+  const { port, admin } = await startServer('');
+  await admin.acl('SETUSER', 'weir', ...COUNTING_RULES);
+  const startLimited = (env: Record<string, string>) =>
+    startReplica(port, { REDIS_AUTH: 'weir:password', CACHE_KEY_PREFIX: 'weir:', ...env });
+  const startBoth = async () => [await startLimited({ ADMIN_PORT: '' }), await startLimited({})];
+  const earlier = await startBoth();
+  const { weir } = await startReplica(port, { CACHE_KEY_PREFIX: 'weir:' });
+  await weir('customer', 'set', 'shop', 'user=acme', '--plan', 'pro', '--reason', 'upgrade');
+  const later = await startBoth();
+  for (const replica of later) await expectRefusal(replica, 'may not read the customer records');
+  for (const { probe, metrics } of earlier) {
+    await expect.poll(metrics).toContain('{problem="customers_out_of_sync"} 1');
+    expect(await probe()).toEqual(HEALTHY);
+  }
+
+  await admin.acl('SETUSER', 'weir', ...DOCUMENTED_RULES);
+  for (const { probe, check } of later) {
+    await expect.poll(probe).toEqual(HEALTHY);
+    expect(await check('user', 'acme', 20)).toBe(200);
   }
 });
 

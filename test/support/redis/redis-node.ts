@@ -2,6 +2,8 @@
  * One server of a replicated Redis, with a control connection for the test. Commands time out, so a hung or dead server
  * cannot block a test.
  */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { Child, type Exit, pause } from '../child.ts';
 import { freePort } from '../free-ports.ts';
@@ -139,6 +141,9 @@ export async function pollForPromotion(candidates: readonly RedisNode[]): Promis
 
 /** Returns the arguments for a server that has no persistence and syncs new replicas without delay. */
 export function buildServerArgs(port: number, directory: string): string[] {
+  // CONFIG REWRITE needs a file.
+  const file = join(directory, `redis-${port}.conf`);
+  writeFileSync(file, '');
   const settings = {
     port,
     bind: '127.0.0.1',
@@ -147,7 +152,10 @@ export function buildServerArgs(port: number, directory: string): string[] {
     appendonly: 'no',
     'repl-diskless-sync-delay': 0,
   };
-  return Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);
+  return [
+    file,
+    ...Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]),
+  ];
 }
 
 /** Queries the candidates concurrently. A hung node delays the result by at most the command timeout. */

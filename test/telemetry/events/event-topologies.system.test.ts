@@ -9,6 +9,7 @@ import { GroupReader } from '../../../src/telemetry/events/group-reader.ts';
 import { FROM_NOW, StreamReader } from '../../../src/telemetry/events/stream-reader.ts';
 import { resolvePem } from '../../protocol/tls/pems.ts';
 import { until } from '../../support/child.ts';
+import { COUNTING_RULES, PREFIXED_RULES } from '../../support/docs/redis-user.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithTwemproxy, findRedisProgram } from '../../support/programs.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
@@ -129,7 +130,6 @@ describe('slot owner discovery', () => {
 });
 
 const page = readFileSync(new URL('../../../docs/guides/events.md', import.meta.url), 'utf8');
-const redisPage = readFileSync(new URL('../../../docs/guides/redis.md', import.meta.url), 'utf8');
 const findAclRules = (text: string, marker: RegExp): string[] => {
   const line =
     text.split('\n').find((candidate) => candidate.startsWith('ACL') && marker.test(candidate)) ??
@@ -147,9 +147,7 @@ describe('the documented ACL rules', () => {
   }
 
   test('allow writing', async () => {
-    const permissions = [...findAclRules(redisPage, /evalsha/), ...findAclRules(page, /xadd/)];
-    // The rules in docs/guides/redis.md cover every key with the prefix.
-    const { target, redis } = await startFixtureWithUser('weir', permissions);
+    const { target, redis } = await startFixtureWithUser('weir', PREFIXED_RULES);
     const source = new Replica(target, { stream: DOCUMENTED_STREAM });
     source.audit(1, 2);
     await source.waitForWritten(1);
@@ -161,7 +159,7 @@ describe('the documented ACL rules', () => {
   });
 
   test('without xadd, writes fail with a permission error', async () => {
-    const { target } = await startFixtureWithUser('weir', findAclRules(redisPage, /evalsha/));
+    const { target } = await startFixtureWithUser('weir', COUNTING_RULES);
     const source = new Replica(target, { stream: DOCUMENTED_STREAM });
     source.audit(1);
     await source.waitForError('noperm');
@@ -170,7 +168,7 @@ describe('the documented ACL rules', () => {
 
   test.each([
     ['reader', findAclRules(page, /reader/)],
-    ['weir', [...findAclRules(redisPage, /evalsha/), ...findAclRules(page, /xadd/)]],
+    ['weir', PREFIXED_RULES],
   ])('allow %s to read with and without a group', async (user, permissions) => {
     const { target, redis, replica } = await startFixtureWithUser(user, permissions);
     const source = replica({ stream: DOCUMENTED_STREAM });

@@ -1,5 +1,4 @@
-/** Checks that the ACL permissions in docs/guides/redis.md are both sufficient and necessary. */
-import { readFileSync } from 'node:fs';
+/** Checks that the ACL permissions that the guide of 0.8.0 listed for counting are both sufficient and necessary. */
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { Unit } from '../../../../src/core/rules/unit.ts';
@@ -18,12 +17,11 @@ import {
   sendGroups,
   stopGroup,
 } from '../../../contract/charges.ts';
+import { COUNTING_RULES } from '../../../support/docs/redis-user.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { createStore, expireStartAfterError, listCounterKeys } from '../fixture.ts';
 
-const page = readFileSync(new URL('../../../../docs/guides/redis.md', import.meta.url), 'utf8');
-const [line = ''] = /^ACL SETUSER .*\+evalsha.*$/m.exec(page) ?? [];
-const [userName = '', ...rules] = line.split(' ').slice(2);
+const [userName, rules] = ['weir', COUNTING_RULES];
 const LOGIN = { username: userName, password: 'password' };
 const PREFIX = 'weir:';
 const BUCKET = createMeter('token_bucket', 9, Unit.HOUR);

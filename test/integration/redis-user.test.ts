@@ -1,0 +1,125 @@
+/** Follows docs/guides/redis.md on Sentinel and on a cluster, with only its printed blocks, and then fails over. */
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { startAdminReplica } from '../support/admin-replica.ts';
+import { until } from '../support/child.ts';
+import { parseAssignments, readCodeBlock } from '../support/docs/code-blocks.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
+import type { RedisNode } from '../support/redis/redis-node.ts';
+import { SENTINEL_PRIMARY, startSentinelFixture } from '../support/redis/sentinel-fixture.ts';
+
+const PAGE = 'guides/redis.md';
+const FILES = {
+  'shop.yaml': `domain: shop
+customer_key: customer
+descriptors:
+  - key: customer
+    rate_limit: { name: yearly, unit: year, requests_per_unit: 5, plans: { pro: 1000 }, keep_periods: 1 }
+  - key: login
+    rate_limit: { unit: year, requests_per_unit: 1, block_for: 1h }
+`,
+};
+const CUSTOMERS = Array.from({ length: 12 }, (_, index) => `c${index}`);
+const FAILOVER_MS_MAX = 60_000;
+
+type Replica = Awaited<ReturnType<typeof startAdminReplica>>;
+
+interface Deployment {
+  /** The settings of the guide's example, with this deployment's REDIS_URL. */
+  readonly env: Record<string, string>;
+  readonly servers: readonly RedisNode[];
+  /** Replaces the primaries with their replicas. */
+  failOver(): Promise<unknown>;
+}
+
+/** Pastes the block that contains `text` into redis-cli, and checks that a restart would keep the user. */
+async function paste(text: string, nodes: readonly RedisNode[]): Promise<void> {
+  const input = readCodeBlock(PAGE, text);
+  for (const node of nodes) {
+    const output = execFileSync('redis-cli', ['-p', String(node.port)], { input }).toString();
+    expect(output).toBe(input.replace(/.+/g, 'OK'));
+    const [, file = ''] = /^config_file:(\S+)/m.exec(await node.text('INFO', 'server')) ?? [];
+    expect(readFileSync(file, 'utf8')).toMatch(/^user weir on /m);
+  }
+}
+
+function readSettings(type: string, url: string): Record<string, string> {
+  const lines = readCodeBlock(PAGE, type).split('\n');
+  return { ...parseAssignments(lines.find((line) => line.startsWith(type)) ?? ''), REDIS_URL: url };
+}
+
+async function countAllowed(replica: Replica, customer: string, requests: number) {
+  const statuses: number[] = [];
+  for (let sent = 0; sent < requests; sent++)
+    statuses.push(await replica.check('customer', customer));
+  return statuses.filter((status) => status === 200).length;
+}
+
+async function expectFailover({ env, servers, failOver }: Deployment): Promise<void> {
+  const start = async (own: Record<string, string>): Promise<Replica> => {
+    const settings = { ...env, REDIS_TIMEOUT: '5s', EVENTS_STREAM: 'weir:events', ...own };
+    const replica = await startAdminReplica({ files: FILES, env: settings });
+    expect(await (await fetch(`http://127.0.0.1:${replica.httpPort}/ready`)).text()).toBe('OK');
+    return replica;
+  };
+  const first = await start({});
+  const run = async (command: string): Promise<void> => {
+    const [code, ...lines] = await first.weir(...command.split(' '));
+    expect(code, `${command}: ${lines.join('\n')}`).toBe(0);
+  };
+  await run('customer set shop customer=acme --plan pro --reason upgrade');
+  for (const customer of CUSTOMERS) expect(await countAllowed(first, customer, 2)).toBe(2);
+  for (const hits of [1, 1]) await first.check('login', 'eve', hits);
+  await run('override set shop customer=c0 --limit 5/year --reason test');
+  await run('lockout lift shop --all --limit login --reset --reason test');
+  await run('usage shop --limit yearly');
+  await run('history shop');
+
+  await failOver();
+  const second = await start({ ADMIN_PORT: '' });
+  expect(await countAllowed(second, 'acme', 20)).toBe(20);
+  for (const customer of CUSTOMERS) expect(await countAllowed(second, customer, 5)).toBe(3);
+  // The first replica's connection may still lead to a former primary.
+  const [, , row] = await until(
+    () => first.weir('counter', 'get', 'shop', 'customer=acme'),
+    ([code]) => code === 0,
+    FAILOVER_MS_MAX,
+  );
+  expect(row).toMatch(/^yearly +1000\/year +20 /);
+  for (const server of servers) expect(await server.call('ACL', 'LOG')).toEqual([]);
+  await Promise.all([first.stop(), second.stop()]);
+}
+
+test('Sentinel', async () => {
+  await using fixture = await startSentinelFixture();
+  await fixture.tolerateDelays();
+  await paste('+evalsha', fixture.nodes);
+  await paste('+sentinel|master', fixture.sentinels);
+  await expectFailover({
+    env: readSettings('REDIS_TYPE=SENTINEL', `${SENTINEL_PRIMARY},${fixture.sentinelAddresses()}`),
+    servers: [...fixture.nodes, ...fixture.sentinels],
+    failOver: async () => {
+      await fixture.failover();
+      await fixture.waitForPromotion();
+      await fixture.waitForAgreement();
+    },
+  });
+});
+
+test('a cluster', async () => {
+  await using cluster = await startClusterFixture();
+  await cluster.tolerateDelays();
+  const servers = cluster.nodes();
+  await paste('+evalsha', servers);
+  await expectFailover({
+    env: readSettings('REDIS_TYPE=CLUSTER', servers.map(({ address }) => address).join()),
+    servers,
+    failOver: async () => {
+      for (const primary of await cluster.primaries()) {
+        await cluster.failover(cluster.getPartner(primary));
+        await cluster.waitForPromotion(primary);
+      }
+    },
+  });
+});
