@@ -26,7 +26,7 @@ function readFolder(folder: string): SourceFile[] {
 
 const sources = readFolder('src');
 const files = [...sources, ...readFolder('test'), ...readFolder('scripts')];
-const page = readFileSync(join(ROOT, 'docs/internals/architecture.md'), 'utf8');
+const readPage = (name: string): string => readFileSync(join(ROOT, 'docs/internals', name), 'utf8');
 
 describe('the import reader', () => {
   test.each([
@@ -147,7 +147,7 @@ describe('the file checker', () => {
 });
 
 describe('the project', () => {
-  const layers = parseLayers(page);
+  const layers = parseLayers(readPage('extending.md'));
   const edges = sources.flatMap((file) =>
     listImports(file)
       .filter(({ isPackage }) => !isPackage)
@@ -189,10 +189,12 @@ describe('the project', () => {
 });
 
 describe('the architecture page', () => {
-  test('names every folder of src', () => {
-    const folders = new Set(sources.map(({ path }) => posix.dirname(path).replace(/^src\/?/, '')));
+  const page = readPage('architecture.md');
+
+  test('names every top folder of src', () => {
+    const folders = new Set(sources.map(({ path }) => getTopFolder(path)));
     expect(folders.size).toBeGreaterThan(1);
-    expect([...folders].filter((name) => name !== '' && !page.includes(`\`${name}\``))).toEqual([]);
+    expect([...folders].filter((name) => !page.includes(`\`${name}\``))).toEqual([]);
   });
 
   test('shows exactly the counter stores that exist', () => {

@@ -1,4 +1,4 @@
-/** Checks imports against the table under "Layers" in docs/internals/architecture.md, and finds import cycles. */
+/** Checks imports against the table under "Layers" in docs/internals/extending.md, and finds import cycles. */
 import { isBuiltin } from 'node:module';
 import { type Import, listImports, type SourceFile } from './source-file.ts';
 
