@@ -1,6 +1,8 @@
-/** Follows "Cut over in shadow mode". Weir with KEY_FORMAT=reference, or SERVICE_COMMAND, is the old service. */
+/** Follows the migration guide. Weir with KEY_FORMAT=reference, or SERVICE_COMMAND, is the old service. */
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { parseAssignments, readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
@@ -33,6 +35,23 @@ async function send(envoy: Envoy, user: string): Promise<unknown[]> {
   const { status, headers } = await envoy.get('/', { 'x-user': user });
   return [status, headers.get('x-ratelimit-remaining'), headers.get('ratelimit-remaining')];
 }
+
+test("the Compose example loads the mounted files, and doesn't continue the old counts", async () => {
+  const { volumes, environment } = parse(readCodeBlock(PAGE, 'services:')).services.ratelimit;
+  const [, mountPoint] = volumes[0].split(':');
+  const root = createLimitsDirectory({ [join('.', mountPoint, 'shop.yaml')]: limits });
+  await using redis = await startRedis();
+  const env = {
+    ...environment,
+    RUNTIME_ROOT: join(root, environment.RUNTIME_ROOT),
+    REDIS_URL: `127.0.0.1:${redis.port}`,
+  };
+  await using old = await startService({ env: { ...env, KEY_FORMAT: 'reference' } });
+  expect(await old.check('shop', { user: 'ann' }, 5)).toBe(200);
+  await using weir = await startService({ env });
+  expect(await weir.check('shop', { user: 'ann' }, 5)).toBe(200);
+  expect(await weir.check('shop', { user: 'ann' })).toBe(429);
+});
 
 describeWithEnvoy('the shadow cut-over', (envoyPath) => {
   test('repeats no header and no statistic, and keeps the counts', async () => {
