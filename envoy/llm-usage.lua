@@ -10,33 +10,48 @@
 --   token.usage:model        the model that the response names, or "" if it names none or several
 --   token.usage:cost         the value for the weir_cost entry: "reported", or "estimated" if the tokens may be wrong
 --
--- A POST costs the usage that its response reports, so that a new endpoint is not free. On a path that neither list
--- below has, that usage may repeat an earlier one, so it counts as an estimate. Other requests cost 0 tokens.
+-- If the route's filter_context has `refuse_uncounted: true`, the filter refuses every upgrade, and every POST to a path
+-- that no list below has. On other routes, such a POST costs the usage that its response reports. That usage may repeat
+-- an earlier one, so it counts as an estimate. Other methods cost 0 tokens.
 
--- The endings of the paths that generate tokens. A client can disconnect at any time, so the metadata holds an estimate
--- until the model reports the usage.
+-- The endings of the paths that generate tokens, where one * stands for any text. A client can disconnect at any time, so
+-- the metadata holds an estimate until the model reports the usage.
 local METERED_PATHS = {
-  "/completions", "/responses", "/responses/compact", "/embeddings", -- OpenAI
+  "/*/completions", "/*/embeddings", "/responses", "/responses/compact", -- OpenAI
   "/v1/messages", ":rawPredict", ":streamRawPredict", -- Anthropic, also on Vertex AI
   ":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents", "/interactions", -- Gemini
-  "/converse", "/converse-stream", "/invoke", "/invoke-with-response-stream", -- Bedrock
+  "/model/*/converse", "/model/*/converse-stream", "/model/*/invoke", "/model/*/invoke-with-response-stream", -- Bedrock
 }
+-- These endings are metered too, but their requests may be large files, which the filter neither buffers nor reads.
+local MEDIA_PATHS = {
+  "/images/generations", "/images/edits", "/images/variations", "/audio/speech", "/audio/transcriptions", "/audio/translations",
+}
+-- Without a prefix such as /v1, some servers answer these paths in a format that has no usage. They are metered only on
+-- a route that refuses nothing, unless you add them to METERED_PATHS.
+local UNPREFIXED_PATHS = { "/completions", "/embeddings" }
 -- Vertex AI counts Anthropic's tokens on this path, which is not metered despite its ending.
 local VERTEX_COUNT_PATH = "/models/count%-tokens:rawpredict$"
 -- Lua patterns for the lowercase paths that cost nothing. Their responses may count tokens or repeat an earlier usage.
 local FREE_PATHS = {
-  "/count_tokens$", ":counttokens$", "/input_tokens$", "/tokenize$",
-  "/cancel$", "/archive$", "/chat/completions/chatcmpl%-[^/]+$", "/v1/sessions/[^/:]+$", "/threads/[^/]+/runs/[^/]+$",
+  "/count_tokens$", ":counttokens$", "/count%-tokens$", VERTEX_COUNT_PATH, "/input_tokens$", "/tokenize$", "/detokenize$",
+  "/files$", "/uploads$", "/uploads/[^/]+/parts$", "/uploads/[^/]+/complete$", "/moderations$",
+  "[/:]cancel$", "/archive$", "/chat/completions/chatcmpl%-[^/]+$", "/v1/sessions/[^/:]+$", "/threads/[^/]+/runs/[^/]+$",
 }
 -- A completion stream reports usage only on request. Set this to false if your server rejects stream_options.
 local ADD_STREAM_OPTIONS = true
+-- Some servers, such as llama.cpp, report the usage of only one choice if a request has n > 1 or several prompts, so
+-- refuse_uncounted refuses such a request. Set this to true if your server reports all of them, as OpenAI does.
+local ALLOW_SEVERAL_CHOICES = false
 
 local NAMESPACE = "token.usage"
--- Tells envoy_on_response that a request is neither metered nor free.
-local UNLISTED_NAMESPACE = "token.unlisted"
+-- Tells envoy_on_response how to read the response. A free or rejected request has no such metadata.
+local REQUEST_NAMESPACE = "token.request"
 local BYTES_PER_TOKEN = 4
 -- The size of an image or a file says little about its tokens, so each adds at most this to an estimate.
-local MEDIA_BYTES_MAX = 1000 * BYTES_PER_TOKEN
+local MEDIA_TOKENS = 1000
+local MEDIA_BYTES_MAX = MEDIA_TOKENS * BYTES_PER_TOKEN
+-- Far longer than the event that reports a stream's usage. The filter holds back no more of an unfinished event.
+local HELD_BYTES_MAX = 16384
 -- Longer than any key or number that the filter reads, even if each letter is escaped.
 local TEXT_BYTES_MAX = 128
 -- The depth of `usage.iterations[].input_tokens`.
@@ -55,15 +70,19 @@ end
 local USAGE_PATHS = set_of("usage message.usage response.usage interaction.usage usageMetadata .usageMetadata")
 local DETAIL_PATHS = set_of("usage.prompt_tokens_details usage.input_tokens_details response.usage.input_tokens_details")
 local MODEL_PATHS = { [""] = true, message = true, response = true, interaction = true }
--- Converse counts as Anthropic does, under other names.
-local CONVERSE_KEYS = {
+-- Bedrock counts as Anthropic does, under other names.
+local BEDROCK_KEYS = {
   inputTokens = "input_tokens", outputTokens = "output_tokens", totalTokens = "total_tokens",
   cacheReadInputTokens = "cache_read_input_tokens", cacheWriteInputTokens = "cache_creation_input_tokens",
+  cacheReadInputTokenCount = "cache_read_input_tokens", cacheWriteInputTokenCount = "cache_creation_input_tokens",
 }
 local ITERATION_PATH = "usage.iterations."
+local BOOLEANS = set_of("true false")
+local CHOICE_COUNT_KEYS = set_of("n n_cmpl")
 local ERROR_TYPES = set_of("error response.failed")
 local OUTPUT_KEYS = set_of("content text delta arguments partial_json refusal thinking reasoning reasoning_content")
-local MEDIA_KEYS = set_of("url image_url data file_data")
+-- Each of Bedrock's models has its own names, so any key that contains "image" or "base64" also holds media.
+local MEDIA_KEYS = set_of("url data file_data bytes mask")
 -- A response with such a content type reports no usage.
 local MEDIA_TYPES = set_of("audio image video")
 -- Bedrock streams in binary frames, which the scanner would misread.
@@ -95,20 +114,30 @@ local function is_free_path(path)
   return false
 end
 
--- Returns the normalized path if any reading of the URL is metered. Otherwise returns nil, and whether every reading is free.
-local function classify_url(url)
+local function has_ending(path, endings)
+  for _, ending in ipairs(endings) do
+    local before, after = ending:lower():match("^(.*)%*(.*)$")
+    after = after or ending:lower()
+    if path:sub(-#after) == after and path:sub(1, -#after - 1):find(before or "", 1, true) then return true end
+  end
+  return false
+end
+
+-- Returns "metered" or "media", and the normalized path, if any reading of the URL is such a path. Otherwise returns "free"
+-- if every reading is free, or else "unlisted".
+local function classify_url(url, refuses_uncounted)
   local is_free = true
   for _ = 1, URL_DECODINGS_MAX do
     url = url:match("^[^?#]*"):gsub("%%(%x%x)", decode_byte)
     for _, segment_pattern in ipairs(SEGMENT_PATTERNS) do
       local path = normalize_path(url, segment_pattern)
-      for _, ending in ipairs(METERED_PATHS) do
-        if path:sub(-#ending) == ending:lower() and not path:find(VERTEX_COUNT_PATH) then return path end
-      end
+      local is_metered = has_ending(path, METERED_PATHS) or not refuses_uncounted and has_ending(path, UNPREFIXED_PATHS)
+      if is_metered and not path:find(VERTEX_COUNT_PATH) then return "metered", path end
+      if has_ending(path, MEDIA_PATHS) then return "media", path end
       is_free = is_free and is_free_path(path)
     end
   end
-  return nil, is_free
+  return is_free and "free" or "unlisted"
 end
 
 -- The characters at which the scanner stops. It skips the commas of an array, so an embedding takes one step.
@@ -129,10 +158,15 @@ end
 
 -- Returns a function that takes JSON or server-sent events, in chunks that may end anywhere. For each member of an
 -- object, it calls on_value(path of the object, key, start of the text, length of the text), where the text of an object
--- or array is empty. It returns the key and the length of a string that the chunk leaves unfinished.
-local function create_scanner(on_value)
-  local depth, path, key = 0, {}, nil
+-- or array is empty. For each string, object or array in an array, it calls on_item(key of the array, depth, length of the
+-- text), if given. It returns whether the chunk ends outside any JSON value, and the key and the length of a string that
+-- the chunk leaves unfinished.
+local function create_scanner(on_value, on_item)
+  local depth, path, is_array, key = 0, {}, {}, nil
   local text, bytes, in_string, is_escaped = "", 0, false, false
+  local function report_item()
+    if on_item and is_array[depth - 1] then on_item(path[depth - 1], depth, bytes) end
+  end
   local function on_punctuation(mark)
     if mark ~= ":" and key and depth > 0 then
       on_value(depth <= PATH_DEPTH_MAX and table.concat(path, ".", 1, depth - 1) or "?", key, text, bytes)
@@ -140,7 +174,9 @@ local function create_scanner(on_value)
     if mark == ":" then
       key = text:find("\\", 1, true) and text:gsub("\\u00(%x%x)", decode_byte) or text
     elseif mark == "{" or mark == "[" then
-      if depth <= PATH_DEPTH_MAX then path[depth] = key or "" end
+      bytes = 0
+      report_item()
+      if depth <= PATH_DEPTH_MAX then path[depth], is_array[depth] = key or "", mark == "[" end
       depth, key = depth + 1, nil
     else
       if mark ~= "," then depth = math.max(depth - 1, 0) end
@@ -161,6 +197,7 @@ local function create_scanner(on_value)
       if in_string then
         in_string, is_escaped = mark ~= '"', mark == "\\"
         append(chunk, start, is_escaped and stop or stop - 1)
+        if not in_string then report_item() end
       elseif mark == '"' then
         in_string, text, bytes = depth > 0, "", 0
       else
@@ -170,7 +207,7 @@ local function create_scanner(on_value)
       end
       start = stop + 1
     end
-    if in_string then return key, bytes end
+    return depth == 0, in_string and key, bytes
   end
 end
 
@@ -190,36 +227,91 @@ local function publish(handle, usage)
   metadata:set(NAMESPACE, "cost", usage.is_estimate and "estimated" or "reported")
 end
 
-function envoy_on_request(request)
-  local headers = request:headers()
-  local metered_path, is_free = classify_url(headers:get(":path") or "")
-  publish(request, {})
-  if metered_path and headers:get("upgrade") then
-    return request:respond(
-      { [":status"] = "400", ["content-type"] = "application/json" },
-      '{"error":{"message":"Cannot count tokens over a WebSocket. Send a POST request.","code":"unsupported_upgrade"}}'
-    )
+-- The SDKs of OpenAI and Google show error.message, and those of Anthropic and Bedrock the outer message.
+local function refuse(request, status, code, message)
+  local form = '{"type":"error","message":"%s","error":{"type":"invalid_request_error","code":"%s","message":"%s"}}'
+  request:respond({ [":status"] = status, ["content-type"] = "application/json" }, form:format(message, code, message))
+end
+
+local function is_media_key(key)
+  return MEDIA_KEYS[key] or key:lower():find("image", 1, true) or key:lower():find("base64", 1, true)
+end
+
+-- Returns the estimated `tokens` of a request body, `is_streamed`, `is_background`, `has_several_choices`, and its boolean
+-- stream `options`.
+local function read_prompt(json)
+  local prompt, text_bytes, prompt_count = { options = {} }, #json, 0
+  local function discount_media(key, bytes)
+    if bytes > MEDIA_BYTES_MAX and is_media_key(key) then text_bytes = text_bytes - bytes + MEDIA_BYTES_MAX end
   end
-  if is_free or headers:get(":method"):upper() ~= "POST" then return end
-  -- The filter cannot read a compressed response.
-  headers:replace("accept-encoding", "identity")
-  -- Only an estimate needs the request body, so an upload is not buffered.
-  if not metered_path then return request:streamInfo():dynamicMetadata():set(UNLISTED_NAMESPACE, "post", true) end
+  create_scanner(function(path, key, text, bytes)
+    discount_media(key, bytes)
+    if path == "stream_options" and key:find("^[%w_]+$") then prompt.options[key] = BOOLEANS[text] and text end
+    if path ~= "" then return end
+    -- Some servers also accept 1 or "yes".
+    local is_set = text ~= "false" and text ~= "null"
+    if key == "stream" then prompt.is_streamed = is_set end
+    if key == "background" then prompt.is_background = is_set end
+    if key == "stream_options" then prompt.options = {} end
+    if CHOICE_COUNT_KEYS[key] and is_set and tonumber(text) ~= 1 then prompt.has_several_choices = true end
+  end, function(key, depth, bytes)
+    discount_media(key, bytes)
+    if key == "prompt" and depth == 2 then prompt_count = prompt_count + 1 end
+  end)(json)
+  prompt.has_several_choices = prompt.has_several_choices or prompt_count > 1
+  prompt.tokens = math.ceil(text_bytes / BYTES_PER_TOKEN)
+  return prompt
+end
+
+-- Makes a completion stream report its usage. Returns whether that changed the request.
+local function ask_for_usage(body, json, options)
+  local unclosed = options.include_usage ~= "true" and json:match("^(.*)}")
+  if not unclosed then return false end
+  options.include_usage = "true"
+  local members = {}
+  for key, text in pairs(options) do table.insert(members, '"' .. key .. '":' .. text) end
+  -- Of duplicate keys, JSON parsers keep the last.
+  body:setBytes(unclosed .. ',"stream_options":{' .. table.concat(members, ",") .. "}}")
+  return true
+end
+
+local function meter_request(request, path, refuses_uncounted)
   local body = request:body()
   local json = body and body:getBytes(0, body:length()) or ""
-  local prompt_bytes, is_streamed, has_usage = #json, false, false
-  create_scanner(function(path, key, text, bytes)
-    if MEDIA_KEYS[key] then prompt_bytes = prompt_bytes - math.max(bytes - MEDIA_BYTES_MAX, 0) end
-    -- Some servers also accept 1 or "yes".
-    if path == "" and key == "stream" then is_streamed = text ~= "false" and text ~= "null" end
-    if path == "" and key == "stream_options" then has_usage = false end
-    if path == "stream_options" and key == "include_usage" then has_usage = text == "true" end
-  end)(json)
-  local needs_option = ADD_STREAM_OPTIONS and metered_path:find("/completions$") and is_streamed and not has_usage
-  -- Of duplicate keys, JSON parsers keep the last.
-  local unclosed = needs_option and json:match("^(.*)}")
-  if unclosed then body:setBytes(unclosed .. ',"stream_options":{"include_usage":true}}') end
-  publish(request, { total = math.ceil(prompt_bytes / BYTES_PER_TOKEN), is_estimate = true })
+  local prompt = read_prompt(json)
+  if refuses_uncounted and prompt.is_background and not prompt.is_streamed then
+    return refuse(request, "400", "uncounted_request", "Cannot count the tokens of a background request. Set stream to true.")
+  end
+  if refuses_uncounted and prompt.has_several_choices and not ALLOW_SEVERAL_CHOICES then
+    return refuse(request, "400", "uncounted_request", "Cannot count the tokens of several choices or prompts. "
+      .. "Send one per request, or ask the gateway's operator to set ALLOW_SEVERAL_CHOICES in llm-usage.lua.")
+  end
+  if ADD_STREAM_OPTIONS and prompt.is_streamed and path:find("/completions$") and ask_for_usage(body, json, prompt.options) then
+    request:streamInfo():dynamicMetadata():set(REQUEST_NAMESPACE, "hides_usage", true)
+  end
+  publish(request, { total = prompt.tokens, is_estimate = true })
+end
+
+function envoy_on_request(request)
+  local headers = request:headers()
+  -- Older versions of Envoy have no filterContext.
+  local refuses_uncounted = request.filterContext and request:filterContext():get("refuse_uncounted")
+  local kind, path = classify_url(headers:get(":path") or "", refuses_uncounted)
+  publish(request, {})
+  -- After a 426, clients such as Codex fall back to a POST at once.
+  if headers:get("upgrade") and (refuses_uncounted or kind == "metered") then
+    return refuse(request, "426", "unsupported_upgrade", "Cannot count tokens over a WebSocket. Send a POST request.")
+  end
+  if kind == "free" or headers:get(":method"):upper() ~= "POST" then return end
+  if kind == "unlisted" and refuses_uncounted then
+    return refuse(request, "400", "uncounted_request", "Cannot count the tokens of this path. "
+      .. "To allow it, the gateway's operator can add it to METERED_PATHS or FREE_PATHS in llm-usage.lua.")
+  end
+  -- The filter cannot read a compressed response.
+  headers:replace("accept-encoding", "identity")
+  request:streamInfo():dynamicMetadata():set(REQUEST_NAMESPACE, "kind", kind)
+  if kind == "metered" then return meter_request(request, path, refuses_uncounted) end
+  if kind == "media" and refuses_uncounted then publish(request, { total = MEDIA_TOKENS, is_estimate = true }) end
 end
 
 local function add_piece(size, bytes) size.pieces, size.bytes = size.pieces + 1, size.bytes + bytes end
@@ -236,7 +328,7 @@ local function observe(seen, path, key, text, bytes)
     if path == ITERATION_PATH then
       seen.iterations[key] = (seen.iterations[key] or 0) + count
     else
-      seen.usage[CONVERSE_KEYS[key] or key] = count
+      seen.usage[BEDROCK_KEYS[key] or key] = count
     end
   elseif DETAIL_PATHS[path] and (key == "cached_tokens" or key == "cache_write_tokens") then
     seen.usage[key] = tonumber(text:match("^%d+$") or 0)
@@ -267,6 +359,16 @@ local function read_model(seen)
   return seen.model
 end
 
+-- Returns the input tokens with the cached ones. Anthropic's input count omits those and OpenAI's includes them, and
+-- compatible servers mix the names of both, so the numbers have to decide.
+local function read_input(seen, output)
+  local input = seen.usage.prompt_tokens or read_count(seen, "input_tokens")
+  local read, written = read_count(seen, "cache_read_input_tokens"), read_count(seen, "cache_creation_input_tokens")
+  local sum, total = input + read + written, seen.usage.total_tokens
+  if total == sum + output or not total and not seen.usage.prompt_tokens or input < read then return sum end
+  return input < read + written and input + written or input
+end
+
 -- Returns the reported input and output tokens. 0 means that the model has not reported them.
 local function read_reported(seen)
   local function get(key) return read_count(seen, key) end
@@ -278,16 +380,18 @@ local function read_reported(seen)
     local output = get("total_output_tokens") + get("total_thought_tokens")
     return math.max(get("total_input_tokens"), get("total_tokens") - output), output
   end
-  local cached = get("cache_creation_input_tokens") + get("cache_read_input_tokens")
-  return (seen.usage.prompt_tokens or get("input_tokens")) + cached, seen.usage.completion_tokens or get("output_tokens")
+  local output = seen.usage.completion_tokens or get("output_tokens")
+  return read_input(seen, output), output
 end
 
 -- Returns the total tokens, the output tokens, and whether they include an estimate. An estimate needs `estimated_prompt`.
 local function count_tokens(seen, estimated_prompt, unfinished_bytes)
   local input, output = read_reported(seen)
-  local reported = seen.usage.total_tokens
-  -- Some servers count thinking only in the total.
-  if reported then return reported, input > 0 and math.max(output, reported - input) or output, false end
+  if seen.usage.total_tokens then
+    -- Some servers count thinking only in the total, and some leave cached tokens out of it.
+    local total = math.max(seen.usage.total_tokens, input + output)
+    return total, input > 0 and total - input or output, false
+  end
   local size = seen.output
   local estimated_output = math.max(size.pieces, math.ceil((size.bytes + unfinished_bytes) / BYTES_PER_TOKEN))
   if seen.has_failed and output + estimated_output == 0 then return 0, 0, false end
@@ -297,16 +401,39 @@ local function count_tokens(seen, estimated_prompt, unfinished_bytes)
   return total, all_output, total > input + output
 end
 
+-- Tells the event that include_usage adds from others without choices, such as an error or Azure's first event.
+local function is_usage_event(event)
+  return event:find('data:%s*{') and event:find('"usage"%s*:%s*{')
+    and not event:find('"choices"%s*:%s*%[%s*{') and not event:find('"error"%s*:%s*[{"]')
+end
+
+-- Returns a function that takes the chunks of a completion stream, and returns them without the usage event. It holds back
+-- an event only until its JSON ends, because Envoy doesn't say which chunk is the last.
+local function create_usage_remover()
+  local held = ""
+  return function(chunk, is_outside_json)
+    local text, start, kept = held .. chunk, 1, {}
+    for stop in text:gmatch("\n\r?\n()") do
+      local event = text:sub(start, stop - 1)
+      -- Leading line breaks end the previous event.
+      table.insert(kept, is_usage_event(event) and event:match("^[\r\n]*") or event)
+      start = stop
+    end
+    local breaks, rest = text:match("^([\r\n]*)(.*)", start)
+    local is_ready = #rest > HELD_BYTES_MAX or is_outside_json and rest:find("[}%]]%s*$") and not is_usage_event(rest)
+    held = is_ready and "" or rest
+    return table.concat(kept) .. breaks .. (is_ready and rest or "")
+  end
+end
+
 function envoy_on_response(response)
   local headers, metadata = response:headers(), response:streamInfo():dynamicMetadata()
-  local usage = metadata:get(NAMESPACE)
-  local estimated_prompt = usage and usage.cost == "estimated" and usage.total
-  -- An earlier filter rejected the request, or the request is free.
-  if not estimated_prompt and not metadata:get(UNLISTED_NAMESPACE) then return end
+  local request, usage = metadata:get(REQUEST_NAMESPACE), metadata:get(NAMESPACE)
+  if not request then return end
   if tonumber(headers:get(":status")) >= 300 then return publish(response, {}) end
   local content_type = headers:get("content-type") or ""
-  if content_type:find(EVENT_STREAM_TYPE, 1, true) then return end
-  if not estimated_prompt and MEDIA_TYPES[content_type:match("^%a*")] then return end
+  if content_type:find(EVENT_STREAM_TYPE, 1, true) or MEDIA_TYPES[content_type:match("^%a*")] then return end
+  local estimated_prompt = usage.cost == "estimated" and usage.total
 
   -- `iterations` holds sums over the array. `output` is whichever of `texts` and `deltas` measures the output.
   local seen = {
@@ -314,13 +441,19 @@ function envoy_on_response(response)
   }
   seen.output = seen.texts
   local scan = create_scanner(function(path, key, text, bytes) observe(seen, path, key, text, bytes) end)
+  local remove_usage
   if (headers:get("content-encoding") or "identity") ~= "identity" then
     response:logWarn("cannot read token usage: the upstream ignored accept-encoding. Turn off its compression.")
+    if request.kind ~= "metered" then return end
     scan = function(chunk) add_piece(seen.texts, #chunk * BYTES_PER_TOKEN) end
+  elseif request.hides_usage and content_type:find("text/event-stream", 1, true) then
+    headers:remove("content-length")
+    remove_usage = create_usage_remover()
   end
 
   for chunk in response:bodyChunks() do
-    local open_key, open_bytes = scan(chunk:getBytes(0, chunk:length()))
+    local bytes = chunk:getBytes(0, chunk:length())
+    local is_outside_json, open_key, open_bytes = scan(bytes)
     local is_output = open_key == "delta" or OUTPUT_KEYS[open_key] and seen.output == seen.texts
     local total, output, is_estimate = count_tokens(seen, estimated_prompt, is_output and open_bytes or 0)
     publish(response, {
@@ -329,7 +462,8 @@ function envoy_on_response(response)
       cache_read = read_count(seen, "cache_read_input_tokens", "cached_tokens", "cachedContentTokenCount", "total_cached_tokens"),
       cache_write = read_count(seen, "cache_creation_input_tokens", "cache_write_tokens"),
       model = read_model(seen),
-      is_estimate = is_estimate or not estimated_prompt and total > 0,
+      is_estimate = is_estimate or request.kind == "unlisted" and total > 0,
     })
+    if remove_usage then chunk:setBytes(remove_usage(bytes, is_outside_json)) end
   end
 end

@@ -37,10 +37,19 @@ static_resources:
                       request_body_buffer_limit: 8388608
                       routes:
                         - match: { prefix: / }
-                          route: { cluster: application, timeout: 600s } # The default of 15 s would cut streams.
-                          # hits_addend and apply_on_stream_done work in this per-route filter configuration, but not in
-                          # route.rate_limits.
+                          route:
+                            cluster: application
+                            timeout: 600s # The default of 15 s would cut streams.
+                            idle_timeout: 600s # The default of 300 s would cut an answer that is not streamed.
+                            # Lets the Lua filter answer an upgrade with 426. Envoy's own 403 makes clients retry.
+                            upgrade_configs: [{ upgrade_type: websocket }]
                           typed_per_filter_config:
+                            envoy.filters.http.lua:
+                              "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.LuaPerRoute
+                              # Refuses upgrades, and any POST to a path that llm-usage.lua doesn't list.
+                              filter_context: { refuse_uncounted: true }
+                            # hits_addend and apply_on_stream_done work in this per-route filter configuration, but not in
+                            # route.rate_limits.
                             envoy.filters.http.ratelimit:
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
                               rate_limits:
@@ -48,6 +57,13 @@ static_resources:
                                     - metadata:
                                         descriptor_key: user
                                         metadata_key: { key: identity, path: [{ key: user }] }
+                                    # Skips the check for requests that must work without a budget: reads and cancellations.
+                                    - header_value_match:
+                                        descriptor_key: weir_cost
+                                        descriptor_value: upfront
+                                        headers:
+                                          - { name: ":method", string_match: { exact: POST, ignore_case: true } }
+                                          - { name: ":path", string_match: { safe_regex: { regex: '[\w/-]+[/:]cancel(\?.*)?' } }, invert_match: true }
                                   hits_addend: { number: 0 }
                                 - actions:
                                     - metadata:

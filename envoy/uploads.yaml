@@ -33,7 +33,8 @@ static_resources:
                       domains: ["*"]
                       routes:
                         - match: { prefix: / }
-                          route: { cluster: application }
+                          # As long as a slot lasts. The default is 15 s. For a longer timeout, set idle_timeout too.
+                          route: { cluster: application, timeout: 300s }
                           # hits_addend and apply_on_stream_done work in this per-route filter configuration, but not in
                           # route.rate_limits.
                           typed_per_filter_config:

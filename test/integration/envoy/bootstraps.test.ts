@@ -106,7 +106,8 @@ describe('bootstraps and limits files', () => {
       return value;
     });
     for (const { actions, apply_on_stream_done = false } of costs) {
-      expect(JSON.stringify(actions).includes('weir_cost')).toBe(apply_on_stream_done);
+      const text = JSON.stringify(actions);
+      expect(text.includes('weir_cost') && !text.includes('"upfront"')).toBe(apply_on_stream_done);
       expect(parse(limits).costs).toBe('upfront');
     }
   });

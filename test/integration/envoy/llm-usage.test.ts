@@ -1,20 +1,9 @@
-/** Runs envoy/llm-usage.lua in a real Envoy, and reads the metadata that it sets from the access log. */
-import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
-import type { AddressInfo, Socket } from 'node:net';
-import { text } from 'node:stream/consumers';
+/** What envoy/llm-usage.lua charges for each kind of response. */
+import { randomUUID } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import OpenAI, { toFile } from 'openai';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/programs.ts';
-import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import {
-  cloneListener,
-  getConnectionConfig,
-  type Listener,
-} from '../../support/servers/envoy-listeners.ts';
 import {
   ANTHROPIC_START,
   ANTHROPIC_USAGE,
@@ -31,101 +20,20 @@ import {
   toEvents,
   USAGE,
 } from '../../support/servers/llm-responses.ts';
-import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
-import { until } from '../../support/waiting.ts';
+import LLAMA_CPP from './llama-cpp-responses.json' with { type: 'json' };
 import { readToEnd } from './llm-client.ts';
+import { FREE, PROMPT, REPORTED, useLlmFilter } from './llm-filter.ts';
+import { MIXED_USAGES } from './mixed-usages.ts';
 
-const ACCESS_LOG = {
-  name: 'stdout',
-  typed_config: {
-    '@type': 'type.googleapis.com/envoy.extensions.access_loggers.stream.v3.StdoutAccessLog',
-    log_format: {
-      text_format_source: { inline_string: 'usage %REQ(x-id)% %DYNAMIC_METADATA(token.usage)%\n' },
-    },
-  },
-};
-
-/** 40 bytes, which the filter estimates as 10 tokens. */
-const PROMPT = '{"messages":[{"content":"How are you"}]}';
-const REPORTED = { total: 4690, output: 4567, cost: 'reported' };
-const UNSURE = { ...REPORTED, cost: 'estimated' };
-const FREE = { total: 0, output: 0, cost: 'reported' };
 const PARTS = { ...REPORTED, uncached: 100, cache_read: 3, cache_write: 20, model: 'a-1' };
 const READS_ONLY = { uncached: 120, cache_write: 0 };
+/** 750 KB in base64. */
+const PICTURE = 'A'.repeat(1_000_000);
 const LONG_PROMPT = 'word '.repeat(40_000);
 
-function cloneWithoutStreamOptions(listener: Listener): Listener {
-  const source = readFileSync(new URL('../../../envoy/llm-usage.lua', import.meta.url), 'utf8');
-  const inline_string = source.replace('ADD_STREAM_OPTIONS = true', 'ADD_STREAM_OPTIONS = false');
-  return JSON.parse(JSON.stringify(cloneListener('strict', listener)), (key, value) =>
-    key === 'default_source_code' ? { inline_string } : value,
-  );
-}
-
 describeWithEnvoy('the LLM usage filter', (envoyPath) => {
-  const resources = new AsyncDisposableStack();
-  const model = createServer(KEEP_IDLE_CONNECTIONS);
-  let envoy: Envoy;
-  let lastId = 0;
-
-  beforeAll(async () => {
-    await once(resources.use(model).listen(0, '127.0.0.1'), 'listening');
-    const { port } = model.address() as AddressInfo;
-    // The requests have no x-user-id, so Envoy never calls Weir.
-    const bootstrap = createTestBootstrap('token-quota.yaml', { application: [port], weir: [] });
-    const listener = bootstrap.static_resources.listeners[0] as Listener;
-    Object.assign(getConnectionConfig(listener), {
-      access_log: [ACCESS_LOG],
-      upgrade_configs: [{ upgrade_type: 'websocket' }],
-      // The filter must not depend on these settings, which a gateway may lack.
-      normalize_path: false,
-      merge_slashes: false,
-      path_with_escaped_slashes_action: 'KEEP_UNCHANGED',
-    });
-    bootstrap.static_resources.listeners.push(cloneWithoutStreamOptions(listener));
-    envoy = resources.use(await Envoy.start(envoyPath, bootstrap));
-  });
-  afterAll(() => resources.disposeAsync());
-
-  async function readUsage(id: number): Promise<unknown> {
-    const line = new RegExp(`^usage ${id} (.*)\n`, 'm');
-    const match = await until(() => line.exec(envoy.child.output), Boolean);
-    return JSON.parse(match?.[1] as string);
-  }
-
-  /** Sends a request, and resolves when the model has received it. */
-  async function start(body = PROMPT, path = '/v1/chat/completions', url = envoy.url) {
-    const id = ++lastId;
-    const headers = { 'x-id': id, 'accept-encoding': 'gzip' };
-    const client = request(url, { path, method: 'POST', headers, agent: false }).end(body);
-    const [received, response] = (await once(model, 'request')) as [
-      IncomingMessage,
-      ServerResponse,
-    ];
-    const receivedBody = await text(received);
-    return {
-      receivedHeaders: received.headers,
-      receivedBody,
-      response,
-      /** Sends each chunk after the client has received the previous one, so that Envoy cannot merge them. */
-      async send(chunks: Iterable<string | Buffer>): Promise<void> {
-        response.flushHeaders();
-        const [incoming] = (await once(client, 'response')) as [IncomingMessage];
-        for (const chunk of chunks) {
-          response.write(chunk);
-          await once(incoming, 'data');
-        }
-      },
-      finish(): Promise<unknown> {
-        response.end();
-        return readUsage(id);
-      },
-      disconnect(): Promise<unknown> {
-        client.once('error', () => {}).destroy();
-        return readUsage(id);
-      },
-    };
-  }
+  const filter = useLlmFilter(envoyPath);
+  const { start } = filter;
 
   test.each(Object.entries(COMPLETE_RESPONSES))(
     'reads %s, whole or byte by byte',
@@ -240,6 +148,31 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     expect(await call.disconnect()).toMatchObject({ total: 1006, output: 0, cost: 'estimated' });
   });
 
+  const source = { bytes: PICTURE };
+  test.each([
+    ['converse-stream', { messages: [{ content: [{ image: { source } }] }] }, 1016],
+    ['invoke', { inputImage: PICTURE }, 1005],
+    ['invoke', { imageVariationParams: { images: [PICTURE, PICTURE] } }, 2011],
+    ['invoke', { texts: [PICTURE] }, 250_004],
+  ])("estimates the pictures of a request to Bedrock's %s (%#)", async (operation, body, total) => {
+    const call = await start(JSON.stringify(body), `/model/m/${operation}`);
+    await call.send(['{"embedding":[0.1],"inputTextTokenCount":0}']);
+    expect(await call.finish()).toMatchObject({ total, cost: 'estimated' });
+  });
+
+  test.each(LLAMA_CPP.calls)('charges what llama.cpp counted for $name', async (recorded) => {
+    const call = await start('{"stream":true}', recorded.path);
+    expect(await call.stream([recorded.response])).not.toContain('"choices":[]');
+    expect(await call.finish()).toMatchObject({ ...recorded.counted, cost: 'reported' });
+  });
+
+  test.each(MIXED_USAGES)('counts each token once for $server', async ({ events, expected }) => {
+    const call = await start();
+    await call.send([toEvents(...events)]);
+    const total = Object.values(expected).reduce((sum, count) => sum + count);
+    expect(await call.finish()).toMatchObject({ ...expected, total, cost: 'reported' });
+  });
+
   test.each([
     [500, '{"error":{"text":"overloaded"}}'],
     [307, 'Moved'],
@@ -286,6 +219,22 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
       0,
     ],
     [
+      'a picture',
+      (sdk) => sdk.images.generate({ prompt: 'A weir' }),
+      { data: [{ b64_json: PICTURE }], usage: RESPONSES_USAGE },
+      4690,
+    ],
+    [
+      'a transcription beyond the buffer limit',
+      async (sdk) =>
+        sdk.audio.transcriptions.create({
+          file: await toFile(Buffer.alloc(9_000_000), 'a'),
+          model: 'a',
+        }),
+      { text: TEXT, usage: { type: 'tokens', ...RESPONSES_USAGE } },
+      4690,
+    ],
+    [
       'a stream that fails at once',
       async (sdk) => readToEnd(await sdk.responses.create({ input: LONG_PROMPT, stream: true })),
       toEvents(
@@ -321,8 +270,8 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
       77,
     ],
   ])("bills OpenAI's SDK correctly for %s", async (_, call, reply, total) => {
-    const id = ++lastId;
-    model.once('request', (received, response) => {
+    const id = randomUUID();
+    filter.model.once('request', (received, response) => {
       response.setHeader('content-type', 'application/json');
       received
         .resume()
@@ -330,65 +279,12 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     });
     await call(
       new OpenAI({
-        baseURL: `${envoy.url}/v1`,
+        baseURL: `${filter.envoy.url}/v1`,
         apiKey: 'unused',
-        defaultHeaders: { 'x-id': String(id) },
+        defaultHeaders: { 'x-id': id },
       }),
     );
-    expect(await readUsage(id)).toMatchObject({ total, cost: 'reported' });
-  });
-
-  test.each([
-    ['/v1/messages?beta=/count_tokens', REPORTED],
-    ['//V1//Messages/', REPORTED],
-    ['/v1%2f%256dessages%20', REPORTED],
-    ['/v1/messages%3Fa/b', REPORTED],
-    ['/v1/./messages/count_tokens/%2e%2e', REPORTED],
-    ['/v1;a\\messages;b', REPORTED],
-    ['/openai/deployments/a%3Fb/chat/completions', REPORTED],
-    ['/v1beta/models/gemini%3AstreamGenerateContent?alt=sse', REPORTED],
-    ['/v1beta/models/My%20Gemini:generateContent/', REPORTED],
-    ['/v1beta/models/Gemini;a:generateContent', REPORTED],
-    ['/v1beta/models/gemini:countTokens', FREE],
-    ['/v1beta/interactions', REPORTED],
-    ['/v1/chat/completions/batch', UNSURE],
-    ['/v2/a-new-endpoint', UNSURE],
-    ['/v2/a-new-endpoint%3F/count_tokens', UNSURE],
-    ['/model/m/converse', REPORTED],
-    ['/model/m/invoke', REPORTED],
-    ['/v1/models/claude:streamRawPredict', REPORTED],
-    ['/v1/sessions/sesn_1', FREE],
-    ['/v1/sessions/sesn_1/archive', FREE],
-    ['/v1/sessions/sesn_1/completions', REPORTED],
-    ['/v1/threads/T/runs/R', FREE],
-    ['/v1/threads/T/runs', UNSURE],
-    ['/v1/threads/T/runs/R/submit_tool_outputs', UNSURE],
-    ['/v1/responses/resp_1/cancel', FREE],
-    ['/v1/chat/completions/chatcmpl-1', FREE],
-    ['/v1/responses/input_tokens?/responses', FREE],
-  ])('a POST to %s costs %j', async (path, expected) => {
-    const call = await start(PROMPT, path);
-    await call.send([JSON.stringify({ usage: USAGE })]);
-    expect(await call.finish()).toMatchObject(expected);
-  });
-
-  test.each([
-    { path: '/v1beta/interactions', usage: { total: 15, output: 5, cost: 'estimated' } },
-    { path: '/v1/threads/1/messages', usage: FREE },
-    { path: '/v1/publishers/anthropic/models/count-tokens:rawPredict', usage: FREE },
-  ])('a POST to $path that reports no usage costs $usage', async ({ path, usage }) => {
-    const call = await start(PROMPT, path);
-    await call.send([toEvents({ delta: { text: TEXT } })]);
-    expect([call.receivedHeaders['accept-encoding'], await call.disconnect()]).toMatchObject([
-      'identity',
-      usage,
-    ]);
-  });
-
-  test('charges input and output without a total on an unlisted path', async () => {
-    const call = await start(PROMPT, '/invocations');
-    await call.send([ANTHROPIC_START, toEvents({ usage: { output_tokens: 4567 } })]);
-    expect(await call.finish()).toMatchObject(UNSURE);
+    expect(await filter.readUsage(id)).toMatchObject({ total, cost: 'reported' });
   });
 
   test.each(['converse-stream', 'invoke-with-response-stream'])(
@@ -401,35 +297,6 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     },
   );
 
-  test('refuses a WebSocket on a metered path, and passes one on another path', async () => {
-    const upgrade = (path: string) =>
-      request(envoy.url + path, {
-        headers: { connection: 'upgrade', upgrade: 'websocket' },
-        agent: false,
-      }).end();
-    const [refusal] = (await once(upgrade('/v1/responses'), 'response')) as [IncomingMessage];
-    expect([refusal.statusCode, await text(refusal)]).toEqual([
-      400,
-      expect.stringContaining('WebSocket'),
-    ]);
-
-    model.once('upgrade', (_, socket) => {
-      socket.write(
-        'HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n',
-      );
-      socket.once('data', (data) => socket.end(data));
-    });
-    const [, socket] = (await once(upgrade('/notifications'), 'upgrade')) as [unknown, Socket];
-    socket.write('echo');
-    expect(await text(socket)).toBe('echo');
-  });
-
-  test('leaves the request unchanged if ADD_STREAM_OPTIONS is false', async () => {
-    const call = await start('{"stream":true}', undefined, envoy.urls.get('strict'));
-    await call.send([toEvents({ usage: USAGE })]);
-    expect([call.receivedBody, await call.finish()]).toMatchObject(['{"stream":true}', REPORTED]);
-  });
-
   test('requests no compression, and charges a compressed response by its size', async () => {
     const call = await start();
     expect(call.receivedHeaders['accept-encoding']).toBe('identity');
@@ -437,28 +304,6 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     call.response.setHeader('content-encoding', 'gzip');
     await call.send([body]);
     expect(await call.finish()).toMatchObject({ output: body.length, cost: 'estimated' });
-    expect(envoy.child.output).toContain('the upstream ignored accept-encoding');
-  });
-
-  test.each([
-    { body: '{ "stream" : true }\n', isAdded: true },
-    { body: '{"stream":true,"stream_options":{"include_usage":false}}', isAdded: true },
-    { body: '{"stream":true,"metadata":{"stream_options":{"include_usage":true}}}', isAdded: true },
-    {
-      body: '{"stream":true,"stream_options":{"include_usage":true},"stream_options":{}}',
-      isAdded: true,
-    },
-    { body: '{"stre\\u0061m":1}', path: '/v1/chat/%63ompletions', isAdded: true },
-    { body: '{"stream":true,"stream_options":{"include_usage":true}}', isAdded: false },
-    { body: '{"stream":false,"metadata":{"stream":true}}', isAdded: false },
-    { body: '{"stream":true}', path: '/v1/messages?/completions', isAdded: false },
-    { body: '}]"not JSON', isAdded: false },
-  ])('include_usage is added to $body: $isAdded', async ({ body, path, isAdded }) => {
-    const call = await start(body, path);
-    await call.send([]);
-    await call.finish();
-    if (!isAdded) return expect(call.receivedBody).toBe(body);
-    const stream_options = { include_usage: true };
-    expect(JSON.parse(call.receivedBody)).toEqual({ ...JSON.parse(body), stream_options });
+    expect(filter.envoy.child.output).toContain('the upstream ignored accept-encoding');
   });
 });

@@ -24,6 +24,12 @@ const cached = {
   cache_creation_input_tokens: 8000,
   output_tokens: 1000,
 };
+const nova = {
+  inputTokens: 100,
+  outputTokens: 200,
+  totalTokens: 10_300,
+  cacheReadInputTokenCount: 10_000,
+};
 const iterate = (model: string) => ({
   iterations: [{ input_tokens: 50 }, { model, output_tokens: 950 }],
 });
@@ -49,7 +55,8 @@ const CALLS: [path: string, request: object, response: object, charge: string][]
   ['/v1/messages', {}, { model: 'large', usage: cached }, '241000'],
   [CHAT, { model: 'small' }, { model: 'new', usage }, '38500 estimated'],
   [CHAT, { model: 'small' }, { usage }, '38500 estimated'],
-  ['/new-endpoint', {}, { model: 'small', usage }, '1925 estimated'],
+  ['/v1/audio/speech', {}, { model: 'small' }, '500 estimated'],
+  ['/model/m/invoke', {}, { usage: nova }, '19000 estimated'],
   ['/v1/messages', {}, { model: 'small', usage: iterate('small') }, '1925'],
   ['/v1/messages', {}, { model: 'small', usage: iterate('large') }, '38500 estimated'],
 ];

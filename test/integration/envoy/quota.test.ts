@@ -59,6 +59,13 @@ describeWithEnvoy('quotas through Envoy', (envoyPath) => {
     const expected = [...Object.keys(BUDGETS), 'token-quota'].map((domain) => [domain, 3]);
     expect(passed).toEqual(Object.fromEntries(expected));
     expect(application.served).toBe(3 * expected.length);
+
+    const shipped = fixture.envoy.urls.get('token-quota') as string;
+    const headers = { 'x-user-id': 'ann' };
+    const rejection = await fetch(shipped + GENERATION_PATH, { method: 'POST', headers });
+    expect(rejection.headers.get('x-should-retry')).toBe('false');
+    expect(await rejection.text()).toContain('Budget tokens-per-user is exhausted until');
+    expect((await fetch(`${shipped}/v1/models`, { headers })).status).toBe(200);
   });
 
   test('routes by metadata to the first service with tokens left, then rejects', async () => {
