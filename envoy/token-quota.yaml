@@ -30,6 +30,15 @@ static_resources:
                 merge_slashes: true
                 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
                 route_config:
+                  typed_per_filter_config:
+                    envoy.filters.http.cors:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.CorsPolicy
+                      allow_origin_string_match: [{ exact: "https://app.example" }] # The origins of your web pages.
+                      allow_methods: "*"
+                      allow_headers: "*"
+                      expose_headers: "*,retry-after" # Browsers ignore * if a request has cookies.
+                      max_age: "600"
+                      forward_not_matching_preflights: false # Otherwise, the preflights of other origins are counted.
                   virtual_hosts:
                     - name: all
                       domains: ["*"]
@@ -77,6 +86,10 @@ static_resources:
                                   hits_addend: { format: "%DYNAMIC_METADATA(token.usage:total)%" }
                                   apply_on_stream_done: true
                 http_filters:
+                  # Keep this filter first. See basic.yaml.
+                  - name: envoy.filters.http.cors
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.Cors
                   # Put authentication before this filter. The second call sees the request as it went upstream, so both
                   # calls read the user from this copy, which a route cannot change.
                   - name: envoy.filters.http.header_to_metadata

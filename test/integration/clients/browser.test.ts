@@ -75,7 +75,7 @@ function connect(page: Page, url: string, { title, sample }: Recipe): Client {
   return { send, sendWithRetries, release, [Symbol.asyncDispose]: release };
 }
 
-test.each(['basic.yaml', 'starter.yaml'])('%s handles CORS as the guide shows', (file) => {
+test.each(['basic.yaml', 'starter.yaml', 'token-quota.yaml'])('%s handles CORS as the guide shows', (file) => {
   const { route_config, http_filters } = parse(readCodeBlock('guides/recipes.md', 'CorsPolicy'));
   const listener = readBootstrap(file).static_resources.listeners[0] as Listener;
   expect(getConnectionConfig(listener).route_config).toMatchObject(route_config);

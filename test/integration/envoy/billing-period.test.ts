@@ -13,7 +13,8 @@ import { type Service, startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { startEnvoy } from './fixture.ts';
 import { LlmClient, MODES, readToEnd, withWeirCalls } from './llm-client.ts';
-import { PROMPT_TOKENS, StandInModel, TOKENS_BEFORE_PAUSE } from './stand-in-model.ts';
+import { PROMPT_TOKENS } from './model-apis.ts';
+import { StandInModel, TOKENS_BEFORE_PAUSE } from './stand-in-model.ts';
 
 const GUIDE = 'guides/llm-tokens.md';
 const [SET_PLAN = '', LIST_TOKENS = ''] = readCodeBlock(GUIDE, 'weir usage')

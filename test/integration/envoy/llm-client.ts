@@ -1,7 +1,7 @@
 /** OpenAI's SDK as the client of a recipe behind Envoy. */
 import OpenAI, { type ClientOptions } from 'openai';
 import type { Envoy } from '../../support/servers/envoy.ts';
-import { PROMPT_TOKENS } from './stand-in-model.ts';
+import { PROMPT_TOKENS } from './model-apis.ts';
 
 const COMPLETED_CALLS = 'cluster.weir.upstream_rq_completed';
 const CALLS_IN_FLIGHT = 'cluster.weir.upstream_rq_active';

@@ -1,7 +1,7 @@
-/** Runs the recipes of docs/guides/llm-tokens.md with OpenAI's SDK, against a stand-in for the model behind Envoy. */
+/** When OpenAI's SDK retries the LLM recipes that have two limits. clients/llm-sdks.test.ts covers every recipe. */
 import { RateLimitError } from 'openai';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { listLlmRecipes } from '../../support/docs/limits-page.ts';
+import { findRecipe } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
@@ -19,8 +19,7 @@ const RATE_EXHAUSTED = 'Plans, with one request a second';
 const CALLS_MAX = 20;
 
 function withRequestLimit(title: string, unit: string) {
-  const recipe = listLlmRecipes().find((candidate) => candidate.title === PLANS);
-  if (recipe === undefined) throw new Error(`the guide has no recipe '${PLANS}'`);
+  const recipe = findRecipe(PLANS);
   const limits = recipe.limits.replace(
     'unit: minute, requests_per_unit: 60',
     `unit: ${unit}, requests_per_unit: 1`,
@@ -31,7 +30,7 @@ function withRequestLimit(title: string, unit: string) {
 /** Each recipe has its own domain and listener. */
 const toDomain = (title: string): string => title.replaceAll(/\W+/g, '-');
 const RECIPES = [
-  ...listLlmRecipes(),
+  findRecipe(RESERVE),
   withRequestLimit(BOTH_EXHAUSTED, 'year'),
   withRequestLimit(RATE_EXHAUSTED, 'second'),
 ].map((recipe) => ({ ...recipe, domain: toDomain(recipe.title) }));
@@ -74,30 +73,13 @@ describeWithEnvoy("OpenAI's SDK", (envoyPath) => {
     }
   }
 
-  const exhausted = (name: string): RegExp =>
-    new RegExp(`^429 Budget ${name} is exhausted until 2[-\\d]+T[:\\d]+Z\\.$`);
-  const BUDGETS = [
-    { title: 'Charge after the response', tokens: 1000, allowed: 6, message: exhausted('daily') },
-    { title: PLANS, tokens: 2000, allowed: 3, message: exhausted('tokens') },
-    { title: 'Budget per billing period', tokens: 2000, allowed: 3, message: exhausted('monthly') },
-    {
-      title: 'Charge prompt and completion separately',
-      tokens: 2000,
-      allowed: 3,
-      message: /too few tokens/,
-    },
-    { title: BOTH_EXHAUSTED, tokens: 6000, allowed: 1, message: exhausted('tokens') },
-  ];
-
-  test.each(BUDGETS)('$title: limits streams, and fails without a retry', async (budget) => {
-    const client = connect(budget.title, 'ann');
-    const error = await exhaustBudget(client, budget.tokens, 'stream without usage');
-    expect(error).toBeInstanceOf(RateLimitError);
-    expect(error).toMatchObject({
+  test('fails without a retry if both limits of a plan are exhausted', async () => {
+    const client = connect(BOTH_EXHAUSTED, 'ann');
+    expect(await exhaustBudget(client, 6000, 'stream without usage')).toMatchObject({
       code: 'insufficient_quota',
-      message: expect.stringMatching(budget.message),
+      message: expect.stringContaining('Budget tokens is exhausted'),
     });
-    expect(client.statuses).toEqual([...Array.from({ length: budget.allowed }, () => 200), 429]);
+    expect(client.statuses).toEqual([200, 429]);
   });
 
   test.each([

@@ -1,25 +1,35 @@
-/** A model with OpenAI's Chat Completions API, which keeps its own record of the tokens that it delivered. */
+/**
+ * A model with OpenAI's Chat Completions, Completions and Responses APIs and Anthropic's Messages API. It keeps its own
+ * record of the tokens that it delivered.
+ */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
+import { setTimeout } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
-import type { ChatCompletionCreateParams } from 'openai/resources';
 import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
+import { MODEL_APIS, type ModelApi, PROMPT_TOKENS } from './model-apis.ts';
 
-/** The cost of every prompt. */
-export const PROMPT_TOKENS = 50;
 /** The number of tokens that a stream delivers before it pauses, if its prompt is `pause`. */
 export const TOKENS_BEFORE_PAUSE = 20;
-const TOKEN = 'ha ';
+export const TOKEN = 'ha ';
 const TOKENS_PER_EVENT = 10;
 
-function buildUsage(completion_tokens: number) {
-  const total_tokens = PROMPT_TOKENS + completion_tokens;
-  return { prompt_tokens: PROMPT_TOKENS, completion_tokens, total_tokens };
+/** The fields of all four APIs that the model reads. */
+interface Prompt {
+  readonly max_completion_tokens?: number;
+  readonly max_output_tokens?: number;
+  readonly max_tokens?: number;
+  readonly messages?: readonly { content: string }[];
+  readonly stream?: boolean;
+  readonly stream_options?: { include_usage?: boolean };
 }
 
-/** Each completion uses all of the request's `max_completion_tokens`. */
+const readTokens = (prompt: Prompt): number =>
+  prompt.max_completion_tokens ?? prompt.max_output_tokens ?? (prompt.max_tokens as number);
+
+/** Each answer uses all of the request's maximum of output tokens, and starts after the milliseconds in `x-delay`. */
 export class StandInModel {
   /** Prompt and completion tokens by `x-customer`. */
   readonly delivered = new Map<string, number>();
@@ -44,41 +54,44 @@ export class StandInModel {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const body = (await json(request)) as ChatCompletionCreateParams;
+    response.setHeader('content-type', 'application/json');
+    const api = MODEL_APIS[request.url as string];
+    // This answer suits both a list of models and a cancellation.
+    if (api === undefined)
+      return void response.end('{"data":[{"id":"stand-in"}],"status":"cancelled"}');
+    const prompt = (await json(request)) as Prompt;
     const customer = String(request.headers['x-customer']);
     const record = (tokens: number): unknown =>
       this.delivered.set(customer, (this.delivered.get(customer) ?? 0) + tokens);
     record(PROMPT_TOKENS);
-    if (body.stream) return this.#stream(body, response, record);
+    await setTimeout(Number(request.headers['x-delay'] ?? 0));
+    if (prompt.stream) return this.#stream(api, prompt, response, record);
 
-    const tokens = body.max_completion_tokens as number;
+    const tokens = readTokens(prompt);
     record(tokens);
-    const choices = [{ message: { content: TOKEN.repeat(tokens) } }];
-    const text = JSON.stringify({ choices, usage: buildUsage(tokens) }, null, 2);
-    response.setHeader('content-type', 'application/json');
+    const text = JSON.stringify(api.buildAnswer(TOKEN.repeat(tokens), tokens), null, 2);
     if (!request.headers['accept-encoding']?.includes('gzip')) return void response.end(text);
     response.setHeader('content-encoding', 'gzip').end(gzipSync(text));
   }
 
   async #stream(
-    body: ChatCompletionCreateParams,
+    api: ModelApi,
+    prompt: Prompt,
     response: ServerResponse,
     record: (tokens: number) => unknown,
   ): Promise<void> {
-    const tokens = body.max_completion_tokens as number;
-    const send = (event: object): boolean => response.write(`data: ${JSON.stringify(event)}\n\n`);
-    response.setHeader('content-type', 'text/event-stream');
+    const tokens = readTokens(prompt);
+    response.setHeader('content-type', 'text/event-stream').write(api.start);
     for (let sent = 0; sent < tokens; sent += TOKENS_PER_EVENT) {
-      if (sent === TOKENS_BEFORE_PAUSE && body.messages[0]?.content === 'pause') {
+      if (sent === TOKENS_BEFORE_PAUSE && prompt.messages?.[0]?.content === 'pause') {
         await new Promise<void>((resolve) => this.#paused.push(resolve));
         if (response.destroyed) return;
       }
       const count = Math.min(TOKENS_PER_EVENT, tokens - sent);
-      send({ choices: [{ delta: { content: TOKEN.repeat(count) } }], usage: null });
+      response.write(api.formatPiece(TOKEN.repeat(count)));
       record(count);
     }
-    if (body.stream_options?.include_usage) send({ choices: [], usage: buildUsage(tokens) });
-    response.end('data: [DONE]\n\n');
+    response.end(api.formatEnd(tokens, prompt.stream_options?.include_usage === true));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
