@@ -21,7 +21,6 @@ import {
   ConfigurationError,
   InterruptedError,
   NoResponseError,
-  UnsupportedMethodError,
 } from './errors.ts';
 
 /** GetStatus and GetTop measure rates for 2 s, and other methods wait for Redis. */
@@ -104,7 +103,7 @@ function createTransport(
           response.status === 404 && !response.headers.get('content-type')?.includes('json');
         if (isUnknownPath && service.name === 'TrafficService') {
           await response.body?.cancel();
-          throw new UnsupportedMethodError(
+          throw new CommandError(
             `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir 0.7.0 or later`,
           );
         }

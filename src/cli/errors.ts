@@ -34,9 +34,6 @@ export class ApiError extends CommandError {
 /** The server is unreachable, or its response is not from the admin API. */
 export class NoResponseError extends CommandError {}
 
-/** The server lacks a method that the command needs. */
-export class UnsupportedMethodError extends CommandError {}
-
 /** SIGINT or SIGTERM interrupted a request. The error has a message only if the command was changing something. */
 export class InterruptedError extends CommandError {}
 

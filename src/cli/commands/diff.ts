@@ -30,7 +30,7 @@ const OPTIONS = {
   exitCode: { help: 'exit with 1 if anything changes' },
   maxRejected: {
     value: 'percent',
-    help: 'exit with 1 if a limit would newly reject more than this share of its requests, such as 10%',
+    help: 'exit with 1 if a limit would newly reject more than this share of its requests, such as 20%',
   },
   for: {
     value: 'duration',
@@ -143,12 +143,7 @@ async function predictEffects(edit: Omit<Edit, 'durationMs'>, options: Options, 
   const durationMs = options.durationMs ?? (isDecided && !json ? 0 : null);
   const prediction = await predictEdit({ ...edit, durationMs }, options, context);
   if (!json && prediction !== null) printSection(formatPrediction(prediction), context.output);
-  const {
-    clients = NO_CLIENTS,
-    isServerTooOld: _,
-    isOutdated: __,
-    ...predicted
-  } = prediction ?? {};
+  const { clients = NO_CLIENTS, isOutdated: _, ...predicted } = prediction ?? {};
   const { limits, gaps } = history;
   const gate = maxShare === null ? null : checkMaxRejected(history, prediction, maxShare);
   return {
@@ -160,10 +155,8 @@ async function predictEffects(edit: Omit<Edit, 'durationMs'>, options: Options, 
 /** A program that reads only `wouldBeRefused` would take an empty list for a pass. */
 function checkClientLists(prediction: EditPrediction | null, isJson: boolean) {
   const [gap] = prediction?.isOnlyLoosened === false ? prediction.gaps : [];
-  const isUnknown =
-    (gap !== undefined && prediction?.isServerTooOld) || prediction?.clients.countUnknown.length;
   return {
-    code: isUnknown ? ExitCode.USAGE : ExitCode.OK,
+    code: prediction?.clients.countUnknown.length ? ExitCode.USAGE : ExitCode.OK,
     reasons: gap !== undefined && isJson ? [`wouldBeRefused is incomplete: ${gap}`] : [],
   };
 }
@@ -199,7 +192,7 @@ function parsePredictionOptions({
   const percent = Number(/^(\d+(?:\.\d+)?)%$/.exec(maxRejected)?.[1]);
   if (!(percent <= 100))
     throw new UsageError(
-      `invalid --max-rejected '${maxRejected}': expected a percentage, such as 10%`,
+      `invalid --max-rejected '${maxRejected}': expected a percentage, such as 20%`,
     );
   return { durationMs, maxShare: percent / 100 };
 }

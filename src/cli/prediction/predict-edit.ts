@@ -23,7 +23,7 @@ import {
 } from '../admin-client.ts';
 import type { Context } from '../command.ts';
 import { CUSTOMER_PAGE_SIZE, type CustomerClient, connectCustomers } from '../customers/connect.ts';
-import { ApiError, UnsupportedMethodError } from '../errors.ts';
+import { ApiError } from '../errors.ts';
 import { withProgress } from '../output/progress.ts';
 import {
   type Observation,
@@ -33,9 +33,8 @@ import {
 } from './observe-traffic.ts';
 import { type EditHistory, readHistory } from './read-history.ts';
 
-/** Part of the JSON output of `weir diff`, except for `clients` and the optional fields. */
+/** Part of the JSON output of `weir diff`, except for `clients` and `isOutdated`. */
 export interface EditPrediction extends Prediction {
-  readonly isServerTooOld?: boolean;
   /** The server's limits changed during the observation. */
   readonly isOutdated?: boolean;
   readonly observedSeconds: number;
@@ -121,10 +120,9 @@ export async function observeEdit(edit: Edit, server: Server): Promise<EditPredi
       isOutdated: true,
     };
   } catch (error) {
-    if (!(error instanceof UnsupportedMethodError || error instanceof ApiError)) throw error;
+    if (!(error instanceof ApiError)) throw error;
     const clients = { wouldPass: [], wouldBeRefused: [], countUnknown: [] };
     return {
-      isServerTooOld: error instanceof UnsupportedMethodError,
       observedSeconds: 0,
       sampledOneIn: 1,
       gaps: [error.message],

@@ -5,7 +5,7 @@ import type { ChangedRule, ChangedRules } from '../../check/limits/prediction/ch
 import { computePastEffect, type PastEffect } from '../../check/limits/prediction/past-effect.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
-import { ApiError, UnsupportedMethodError } from '../errors.ts';
+import { ApiError } from '../errors.ts';
 
 export interface EditHistory {
   readonly limits: readonly PastEffect[];
@@ -15,6 +15,8 @@ export interface EditHistory {
   readonly error: string | null;
   /** The changes for which the history is conclusive, so that they need no observation. */
   readonly settled: readonly ChangedRule[];
+  /** The limits that the history cannot settle, with the name of their change in a prediction. */
+  readonly unsettled: readonly { readonly rule: string; readonly effect: PastEffect }[];
   /** All other changes only loosen limits. */
   readonly isConclusive: boolean;
 }
@@ -29,7 +31,6 @@ export async function readHistory(
   changed: ChangedRules,
 ): Promise<EditHistory> {
   const effects = new Map<Rule, PastEffect>();
-  const gaps: string[] = [];
   let failure: string | null = null;
   try {
     for (const [domain, wanted] of splitIntoCalls(changed)) {
@@ -43,25 +44,31 @@ export async function readHistory(
           sinceMs: timestampMs(since),
           nowMs: timestampMs(response.now),
           hours: hours.map((hour) => ({ ...hour, startMs: timestampMs(hour.start ?? since) })),
+          lacksReplicas: response.error !== '',
         };
-        const effect = computePastEffect(limit, recording);
-        effects.set(limit.after, response.error ? { ...effect, isConclusive: false } : effect);
+        effects.set(limit.after, computePastEffect(limit, recording));
       }
     }
   } catch (error) {
-    if (!(error instanceof UnsupportedMethodError || error instanceof ApiError)) throw error;
-    if (error instanceof ApiError) failure = error.message;
-    else gaps.push('it requires a server with Weir 0.8.0');
+    if (!(error instanceof ApiError)) throw error;
+    failure = error.message;
   }
-  if (failure !== null) gaps.push(failure);
   const settled = changed.all.filter(
     ({ stricter }) =>
       stricter.length > 0 && stricter.every((limit) => effects.get(limit)?.isConclusive),
   );
+  const unsettled = changed.all.flatMap(({ change, stricter }) =>
+    stricter
+      .flatMap((limit) => effects.get(limit) ?? [])
+      .filter((effect) => !effect.isConclusive)
+      .map((effect) => ({ rule: change.rule, effect })),
+  );
   const isConclusive =
     changed.stricterDomains.length === 0 &&
     changed.all.every((rule) => rule.isOnlyLoosened || settled.includes(rule));
-  return { limits: [...effects.values()], gaps, error: failure, settled, isConclusive };
+  const gaps = failure === null ? [] : [failure];
+  const limits = [...effects.values()];
+  return { limits, gaps, error: failure, settled, unsettled, isConclusive };
 }
 
 function* splitIntoCalls({ domains, tightened }: ChangedRules) {

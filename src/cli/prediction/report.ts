@@ -2,8 +2,10 @@
 
 import {
   findWorstPeriod,
+  hasUpperBound,
   type PastEffect,
   type PastPeriod,
+  type Uncertainty,
 } from '../../check/limits/prediction/past-effect.ts';
 import type {
   LimitPrediction,
@@ -27,6 +29,18 @@ const CAUSES: Readonly<Record<UnpredictedLimit['cause'], string>> = {
   no_requests: 'no requests were seen',
   unknown_duration: 'only an active concurrency limit shows how long requests last',
 };
+const UNCERTAINTIES: Readonly<Record<Uncertainty, string>> = {
+  other_counters: 'it changes more than the number',
+  token_bucket: "a bucket's recorded levels miss clients that send steadily",
+  lockout: 'a lockout rejects later requests too',
+  other_replicas: "the other replicas' counts are missing",
+  long_window: 'the window is longer than the history, or than a day',
+  few_requests: 'too few requests were counted',
+  sliding_window: 'a sliding window rejects more of a burst than of steady traffic',
+  uncounted: 'an earlier limit did not count what it rejected',
+};
+/** An observation with less than this fraction of the peak's traffic says little about the peak. */
+const PEAK_RATIO_MIN = 0.5;
 
 export function formatHistory({ limits, gaps }: EditHistory): string[] {
   const shown = limits.toSorted((a, b) => getWorst(b) - getWorst(a)).slice(0, LIMITS_SHOWN_MAX);
@@ -45,30 +59,43 @@ function getWorst(limit: PastEffect): number {
 }
 
 function describePast(limit: PastEffect): string[] {
-  const { day, isConclusive } = limit;
+  const { day, isConclusive, uncertainty } = limit;
   const worst = findWorstPeriod(limit, 'low');
-  const lengthMs = Date.parse(day.end) - Date.parse(day.start);
-  const periods = new Set([day, worst, findWorstPeriod(limit, isConclusive ? 'high' : 'low')]);
-  const rate = (1000 * worst.requests) / (Date.parse(worst.end) - Date.parse(worst.start));
-  return [
-    ...(isConclusive || worst.newlyRejected.low > 0
-      ? [...periods].map(
-          (period) => `${describeLoss(limit, period)} (${formatCount(period.requests, 'request')})`,
-        )
-      : [
-          `cannot predict this edit. Compare the observed traffic with its peak: ${formatRate(rate)} requests/s ${formatPeriod(limit, worst)}`,
-        ]),
-    ...(lengthMs < DAY_MS
-      ? ['the history covers less than a day, so it may lack the daily peak']
-      : []),
-  ];
+  const periods = [...new Set([day, worst, findWorstPeriod(limit, isConclusive ? 'high' : 'low')])];
+  const because = uncertainty === null ? '' : `because ${UNCERTAINTIES[uncertainty]}`;
+  const lines = [];
+  if (isConclusive || worst.newlyRejected.low > 0) {
+    for (const period of periods)
+      lines.push(`${describeLoss(limit, period)} (${formatCount(period.requests, 'request')})`);
+    if (!isConclusive) lines.push(`the real share may be higher, ${because}`);
+    else if (periods.some(({ newlyRejected }) => isShownAsRange(newlyRejected)))
+      lines.push(`this is a range, ${because}`);
+  } else lines.push(`cannot predict this edit, ${because}`, `the peak was ${describePeak(limit)}`);
+  if (Date.parse(day.end) - Date.parse(day.start) < DAY_MS)
+    lines.push('the history covers less than a day, so it may lack the daily peak');
+  return lines;
 }
 
 /** For example, `would have rejected 64% on Monday from 14:00 to 15:00 UTC`. */
 function describeLoss(limit: PastEffect, period: PastPeriod): string {
   const { newlyRejected: range } = period;
-  const share = limit.isConclusive ? formatRange(range) : `at least ${formatShare(range.low)}`;
+  const qualifier = limit.uncertainty === 'token_bucket' ? 'an estimated' : 'at least';
+  const share = limit.isConclusive ? formatRange(range) : `${qualifier} ${formatShare(range.low)}`;
   return `would have rejected ${share} ${formatPeriod(limit, period)}`;
+}
+
+function findPeak({ day, hours }: PastEffect): PastPeriod {
+  return hours.reduce((a, b) => (computeRate(b) > computeRate(a) ? b : a), day);
+}
+
+/** Returns requests per second. */
+function computeRate({ requests, start, end }: PastPeriod): number {
+  return (1000 * requests) / (Date.parse(end) - Date.parse(start) || 1);
+}
+
+function describePeak(limit: PastEffect): string {
+  const peak = findPeak(limit);
+  return `${formatRequestRate(computeRate(peak))} requests/s ${formatPeriod(limit, peak)}`;
 }
 
 function formatPeriod({ day }: PastEffect, period: PastPeriod): string {
@@ -90,7 +117,7 @@ export function formatPrediction(prediction: EditPrediction): string[] {
     ['LIMIT', '>REQUESTS/S', '>REJECTED NOW', '>AFTERWARD'],
     shown.map((limit) => [
       formatLabel(limit, limits),
-      limit.requestsPerSecond < 0.1 ? '<0.1' : formatRate(limit.requestsPerSecond),
+      formatRequestRate(limit.requestsPerSecond),
       formatRange(limit.rejectedNow),
       limit.unlimitedPerSecond === limit.requestsPerSecond
         ? 'no limit'
@@ -140,8 +167,8 @@ function listNotes(limit: LimitPrediction, observedSeconds: number): string[] {
       : '';
   return [
     worst.length > 0 && `most affected: ${worst.join(', ')}${more}`,
-    after.high > after.low &&
-      'the higher share applies if the current clients keep sending at this rate',
+    isShownAsRange(after) &&
+      'this is a range, because the clients may stop or keep sending after the observation',
     limit.lacksHistory &&
       `the counters are new, so clients that return after more than ${observedSeconds} s are not predicted`,
     unlimitedPerSecond > 0 &&
@@ -163,19 +190,12 @@ export function checkMaxRejected(
   const settled = new Set(history.settled.map(({ change }) => `${change.domain} ${change.rule}`));
   const isOpen = ({ domain, rule }: NamedLimit): boolean => !settled.has(`${domain} ${rule}`);
   const limits = prediction?.limits.filter(isOpen) ?? [];
+  const describeNewRejections = (limit: LimitPrediction): string =>
+    `${formatLabel(limit, limits)} would newly reject ${formatRange(limit.newlyRejected)} of its requests`;
   const listAbove = (end: keyof Range): string[] =>
     [
-      ...history.limits.flatMap((limit) => {
-        const worst = findWorstPeriod(limit, end);
-        if (worst.newlyRejected[end] <= max || (end === 'high' && !limit.isConclusive)) return [];
-        return [`${formatLabel(limit, history.limits)} ${describeLoss(limit, worst)}`];
-      }),
-      ...limits
-        .filter(({ newlyRejected }) => newlyRejected[end] > max)
-        .map(
-          (limit) =>
-            `${formatLabel(limit, limits)} would newly reject ${formatRange(limit.newlyRejected)} of its requests`,
-        ),
+      ...history.limits.flatMap((limit) => describeExcess(limit, end, max, history)),
+      ...limits.filter(({ newlyRejected }) => newlyRejected[end] > max).map(describeNewRejections),
     ].slice(0, NAMES_SHOWN_MAX);
   const over = listAbove('low').map((reason) => `${reason}, more than ${flag}`);
   if (over.length > 0) return { code: ExitCode.FAILED, reasons: over };
@@ -185,6 +205,7 @@ export function checkMaxRejected(
     prediction ?? {};
   const doubts = [
     ...listAbove('high'),
+    ...listQuietLimits(history, limits).slice(0, NAMES_SHOWN_MAX),
     ...(history.error === null ? [] : [`cannot read the traffic history: ${history.error}`]),
     ...limits
       .filter(
@@ -202,6 +223,34 @@ export function checkMaxRejected(
   return { code: doubts.length > 0 ? ExitCode.USAGE : ExitCode.OK, reasons };
 }
 
+/** Describes the worst period of a history, if that end of its range is above `max`. */
+function describeExcess(
+  limit: PastEffect,
+  end: keyof Range,
+  max: number,
+  { limits }: EditHistory,
+): string[] {
+  const worst = findWorstPeriod(limit, end);
+  if (worst.newlyRejected[end] <= max || (end === 'high' && !hasUpperBound(limit))) return [];
+  const loss =
+    end === 'low'
+      ? describeLoss(limit, worst)
+      : `would have rejected ${formatRange(worst.newlyRejected)} ${formatPeriod(limit, worst)}`;
+  return [`${formatLabel(limit, limits)} ${loss}`];
+}
+
+/** Describes the limits that only the observation could pass, although it saw far less than their peak. */
+function listQuietLimits(history: EditHistory, observed: readonly LimitPrediction[]): string[] {
+  return history.unsettled.flatMap(({ rule, effect }) => {
+    const row = observed.find((limit) => limit.domain === effect.domain && limit.rule === rule);
+    const peakRate = computeRate(findPeak(effect));
+    if (row === undefined || row.requestsPerSecond >= PEAK_RATIO_MIN * peakRate) return [];
+    return [
+      `${formatLabel(effect, history.limits)} has ${formatRequestRate(row.requestsPerSecond)} requests/s now, but had ${describePeak(effect)}. Run the command at a busier time`,
+    ];
+  });
+}
+
 /** Adds the rule if several have the same name. */
 function formatLabel(limit: NamedLimit, all: readonly NamedLimit[]): string {
   const { domain, name, rule } = limit;
@@ -215,6 +264,14 @@ function formatNames(limits: readonly UnpredictedLimit[]): string {
   const names = limits.slice(0, NAMES_SHOWN_MAX).map((limit) => formatLabel(limit, limits));
   const more = limits.length - names.length;
   return `${names.join('; ')}${more > 0 ? ` and ${formatInteger(more)} more` : ''}`;
+}
+
+function formatRequestRate(perSecond: number): string {
+  return perSecond < 0.1 ? '<0.1' : formatRate(perSecond);
+}
+
+function isShownAsRange({ low, high }: Range): boolean {
+  return formatShare(low) !== formatShare(high);
 }
 
 function formatRange({ low, high }: Range): string {

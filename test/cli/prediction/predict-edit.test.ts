@@ -2,7 +2,7 @@
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { expect, test } from 'vitest';
-import { ApiError, NoResponseError, UnsupportedMethodError } from '../../../src/cli/errors.ts';
+import { ApiError, NoResponseError } from '../../../src/cli/errors.ts';
 import { observeTraffic } from '../../../src/cli/prediction/observe-traffic.ts';
 import { observeEdit, type Server } from '../../../src/cli/prediction/predict-edit.ts';
 import { checkMaxRejected, formatPrediction } from '../../../src/cli/prediction/report.ts';
@@ -72,7 +72,7 @@ function observe(edit: string, setup: Setup, durationMs: number | null) {
 
 const [CUT, HARM, RAISE] = ['9/s -> 2/s', '9/s -> 1/s', '1/s -> 9/s'];
 const SILENT = { page: { silentReplicas: ['weir-3'] } };
-const TOO_OLD = { tailError: new UnsupportedMethodError('too old') };
+const REFUSED = { tailError: new ApiError('unknown', 'hidden') };
 const failing = (code: string) => ({ customerError: new ApiError(code, 'no Redis') });
 const set = (effect: NonNullable<NonNullable<Setup['override']>['effect']>, target = {}) => ({
   override: { target: { domain: 'shop', rule: 'user', ...target }, effect },
@@ -106,19 +106,24 @@ test.each<[string, string, Setup, number, string]>([
   ['a server without customers', CUT, failing('failed_precondition'), 0, 'user 2 0% 0%'],
   ['unreadable customers', CUT, failing('unavailable'), 2, 'limits are not applied: no Redis'],
   ['a reload that may turn a raise into a cut', RAISE, { isCurrent: false }, 2, 'limits changed'],
-  ['an old server', CUT, TOO_OLD, 2, 'No prediction: too old'],
-  ['an old server and a raise', RAISE, TOO_OLD, 0, 'No prediction: too old'],
-  ['a refusal', CUT, { tailError: new ApiError('unknown', 'hidden') }, 2, 'No prediction: hidden'],
+  ['a refusal', CUT, REFUSED, 2, 'No prediction: hidden'],
+  ['a refusal and a raise', RAISE, REFUSED, 0, 'No prediction: hidden'],
 ])('%s', async (_, edit, setup, expectedCode, expected) => {
   const prediction = await observe(edit, setup, 2000);
-  const history = { limits: [], gaps: [], error: null, settled: [], isConclusive: edit === RAISE };
+  const history = {
+    limits: [],
+    gaps: [],
+    error: null,
+    settled: [],
+    unsettled: [],
+    isConclusive: edit === RAISE,
+  };
   const text = prediction && formatPrediction(prediction).join().replaceAll(/ +/g, ' ');
   const { code } = checkMaxRejected(history, prediction, 0.1);
   expect([code, text]).toEqual([expectedCode, expect.stringContaining(expected)]);
   expect(prediction?.clients.countUnknown).toEqual([]);
   expect(prediction?.isShadowMode).toBe(setup.page?.isShadowMode === true);
   expect(prediction?.isOnlyLoosened).toBe(edit === RAISE && setup.isCurrent !== false);
-  expect(prediction?.isServerTooOld === true).toBe(setup === TOO_OLD);
 });
 
 test('a server that stops ends the command', async () => {

@@ -1,7 +1,7 @@
 /**
  * Counts what a tightened limit would have rejected in the hours of the traffic history. A fixed window rejects a request
  * exactly if the count that it reaches is above the limit, so the history settles every lower number. For other edits
- * it gives only bounds.
+ * it gives only bounds or an estimate.
  */
 import { countAbove } from '../../../core/counting/count-histogram.ts';
 import {
@@ -18,6 +18,20 @@ import type { TightenedLimit } from './changed-rules.ts';
 import { type Range, toRange } from './predict.ts';
 import { computeMemoryMs, computeSustainedRate } from './projection.ts';
 
+/**
+ * Why the history does not give the exact share. With the first three, it gives no upper bound either. With the next
+ * three, it may lack the peak. The last two make the share a range.
+ */
+export type Uncertainty =
+  | 'other_counters'
+  | 'token_bucket'
+  | 'lockout'
+  | 'other_replicas'
+  | 'long_window'
+  | 'few_requests'
+  | 'sliding_window'
+  | 'uncounted';
+
 /** Part of the JSON output of `weir diff`. Times are in RFC 3339. */
 export interface PastEffect {
   readonly domain: string;
@@ -27,6 +41,8 @@ export interface PastEffect {
   readonly since: string;
   /** Otherwise the limit may reject more than the history shows, so the history can fail the edit, but not pass it. */
   readonly isConclusive: boolean;
+  /** Null if the shares are exact. */
+  readonly uncertainty: Uncertainty | null;
   readonly day: PastPeriod;
   /** Those with at least REQUESTS_MIN requests, oldest first. */
   readonly hours: readonly PastPeriod[];
@@ -44,6 +60,8 @@ export interface Recording {
   readonly sinceMs: WallMs;
   readonly nowMs: WallMs;
   readonly hours: readonly Omit<HourTraffic, 'window'>[];
+  /** The server could not read Redis. */
+  readonly lacksReplicas: boolean;
 }
 
 /** A share of fewer requests is mostly chance. */
@@ -84,17 +102,16 @@ export function computePastEffect(limit: TightenedLimit, recording: Recording): 
   };
   const dayStartMs = Math.max(sinceMs, findStart(nowMs - DAY_MS, HOUR_MS));
   const day = hours.filter(({ startMs }) => startMs >= dayStartMs);
-  const recordedMs = nowMs - sinceMs;
+  const gap = findUnbounded(limit) ?? findGap(after, recording, sum(hours, 'counted'));
+  const isRange = hours.some(({ low, high }) => high > low);
+  const rangeCause = getAlgorithm(after) === 'sliding_window' ? 'sliding_window' : 'uncounted';
   return {
     domain,
     rule: after.path,
     name: formatLimitName(after),
     since: new Date(Math.min(dayStartMs, hours[0]?.startMs ?? nowMs)).toISOString(),
-    isConclusive:
-      isBounded(limit) &&
-      // Counts peak at the end of a window.
-      computeMemoryMs(after.limit) <= Math.min(recordedMs, DAY_MS) &&
-      sum(hours, 'counted') >= (recordedMs >= DAY_MS ? 1 : REQUESTS_MIN),
+    isConclusive: gap === null,
+    uncertainty: gap ?? (isRange ? rangeCause : null),
     day: toPeriod(day, dayStartMs, nowMs),
     hours: hours
       .filter(({ requests }) => requests >= REQUESTS_MIN)
@@ -109,16 +126,35 @@ export function findWorstPeriod({ day, hours }: PastEffect, end: keyof Range): P
   return periods.reduce((a, b) => (b.newlyRejected[end] > a.newlyRejected[end] ? b : a));
 }
 
-/** Whether the new limit would reject only requests that reached a count above it. A lockout rejects others too. */
-function isBounded({ after, isOnlyResized }: TightenedLimit): boolean {
-  return isOnlyResized && after.limit.lockoutMs === 0 && getAlgorithm(after) !== 'token_bucket';
+/** Otherwise the upper end of each range is all requests. */
+export function hasUpperBound({ uncertainty }: PastEffect): boolean {
+  return !['other_counters', 'token_bucket', 'lockout'].includes(uncertainty ?? '');
+}
+
+/** Returns null if the new limit would reject only requests that reached a count above it. */
+function findUnbounded({ after, isOnlyResized }: TightenedLimit): Uncertainty | null {
+  if (!isOnlyResized) return 'other_counters';
+  if (getAlgorithm(after) === 'token_bucket') return 'token_bucket';
+  return after.limit.lockoutMs > 0 ? 'lockout' : null;
+}
+
+/** Returns null if the history has enough of the limit's traffic. `counted` is the requests whose count it has. */
+function findGap({ limit }: Rule, recording: Recording, counted: number): Uncertainty | null {
+  const recordedMs = recording.nowMs - recording.sinceMs;
+  if (recording.lacksReplicas) return 'other_replicas';
+  // Counts peak at the end of a window.
+  if (computeMemoryMs(limit) > Math.min(recordedMs, DAY_MS)) return 'long_window';
+  return counted < (recordedMs >= DAY_MS ? 1 : REQUESTS_MIN) ? 'few_requests' : null;
 }
 
 function getAlgorithm({ limit }: Rule): string {
   return limit.window.meter?.algorithm ?? 'fixed_window';
 }
 
-/** Returns the least and the most requests that the old limit allows and the new one rejects. */
+/**
+ * Returns the least and the most requests that the old limit allows and the new one rejects. For a token bucket, the
+ * former is an estimate: the counts are the bucket's levels, which a slower refill would have raised.
+ */
 function countNewRejections(
   limit: TightenedLimit,
   { requests, counts, capped, cappedAt }: Recording['hours'][number],
@@ -135,6 +171,7 @@ function countNewRejections(
   const slidingLosses = SLIDING_LOSSES.map((loss) => countOver(capacity / (1 - loss)));
   const byCounts = {
     fixed_window: over,
+    token_bucket: over,
     sliding_window: slidingLosses.reduce((total, count) => total + count) / slidingLosses.length,
   }[getAlgorithm(after)];
   // Whatever its window and algorithm, a single counter allows no more than this.
@@ -144,5 +181,5 @@ function countNewRejections(
   const unknown = isEnforced && cappedAt >= before.limit.capacity ? 0 : capped;
   const known = cappedAt >= capacity && !isEnforced && isOnlyResized ? unknown : 0;
   const low = Math.max(0, byTotals, isOnlyResized ? (byCounts ?? 0) : 0) + known;
-  return { low, high: isBounded(limit) ? Math.max(low, over + unknown) : requests };
+  return { low, high: findUnbounded(limit) === null ? Math.max(low, over + unknown) : requests };
 }

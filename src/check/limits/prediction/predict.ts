@@ -75,8 +75,6 @@ export interface Prediction {
 
 const MOST_AFFECTED_MAX = 3;
 const CLIENTS_LISTED_MAX = 100;
-/** An observation is too short to resolve a narrower range, so it gives the lower end. */
-const RANGE_WIDTH_MIN = 0.05;
 /** A smaller difference between two shares is no effect. */
 const EFFECT_MIN = 0.01;
 
@@ -288,8 +286,7 @@ function average(
         0,
       ) / countRequests(outcomes),
   );
-  const { low, high } = toRange(first, second);
-  return { low, high: high - low < RANGE_WIDTH_MIN ? low : high };
+  return toRange(first, second);
 }
 
 export function toRange(...ends: [number, number]): Range {

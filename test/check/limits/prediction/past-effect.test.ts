@@ -4,7 +4,7 @@ import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { expect, test } from 'vitest';
 import { RUNNING_MS } from '../../../../src/admin/live/replica-registry.ts';
 import { buildOverrides } from '../../../../src/check/limits/prediction/live-overrides.ts';
-import { ApiError, NoResponseError, UnsupportedMethodError } from '../../../../src/cli/errors.ts';
+import { ApiError, NoResponseError } from '../../../../src/cli/errors.ts';
 import { readHistory } from '../../../../src/cli/prediction/read-history.ts';
 import { checkMaxRejected, formatHistory } from '../../../../src/cli/prediction/report.ts';
 import { formatChange, formatTotals } from '../../../../src/config/edits/format-comparison.ts';
@@ -80,10 +80,65 @@ test.each<[string, string, number, Hour[], number, string]>([
   ['capped in shadow mode', 'shadow 32/m -> 32/m', 1, stopped(32), 1, 'rejected 20% in'],
   ['capped below the new limit', 'shadow 32/m -> 33/m', 1, stopped(32), 2, 'rejected 0% to 20%'],
   ['capped in another window', 'shadow 32/m -> 32/s', 1, stopped(32), 2, 'cannot predict'],
-  ['a token bucket', BUCKET, 0.5, [hour(0, 3600, 3000)], 2, 'its peak: 2 requests/s in the last'],
+  ['a token bucket', BUCKET, 1, BUSY, 1, 'rejected an estimated 20% in the last 60 minutes, more'],
+  [
+    "a bucket's estimate cannot pass",
+    BUCKET,
+    1,
+    [hour(0, 100, 7)],
+    2,
+    "higher, because a bucket's recorded levels miss",
+  ],
+  [
+    'a bucket with low levels',
+    BUCKET,
+    0.5,
+    [hour(0, 3600)],
+    2,
+    'steadily|    the peak was 2 requests/s in the last',
+  ],
+  [
+    'why a sliding window has a range',
+    sliding(600, 32),
+    1,
+    BUSY,
+    2,
+    'range, because a sliding window rejects',
+  ],
+  [
+    'why capped requests give a range',
+    CUT,
+    1,
+    stopped(599),
+    2,
+    'range, because an earlier limit did not count',
+  ],
+  [
+    'why a short history predicts nothing',
+    '600/d -> 32/d',
+    23,
+    QUIET,
+    2,
+    'edit, because the window is longer',
+  ],
+  [
+    'why a few requests predict nothing',
+    CUT,
+    1,
+    [hour(0, 99)],
+    2,
+    'edit, because too few requests',
+  ],
   ['a lockout can fail', LOCKOUT, 1, BUSY, 1, 'at least 20%'],
   ['a lockout cannot pass', LOCKOUT, 1, [hour(0, 100, 7)], 2, 'at least 7% in the last'],
-  ['another window', '600/m -> 32/h', 1, BUSY, 2, 'cannot predict this edit'],
+  [
+    'another window',
+    '600/m -> 32/h',
+    1,
+    BUSY,
+    2,
+    'cannot predict this edit, because it changes more',
+  ],
   ['a shared counter', 'a=b 32/m -> a=b 100/h', 1, [hour(0, 1000, 300)], 1, 'at least 50%'],
   ['no history', 'ip 600/m -> ip 32/m', 1, QUIET, 2, '--for 0 skips the observation|'],
   ['a longer limit of the rule too', `${pair(60)} -> ${pair(30, 999)}`, 1, QUIET, 2, '--for 0'],
@@ -99,7 +154,6 @@ test.each<[string, string, number, Hour[], number, string]>([
 test.each([
   ['lacks other replicas', 'Redis timed out', 'cannot read the traffic history: Redis timed out'],
   ['is refused', new ApiError('unavailable', 'no Redis'), 'read the traffic history: no Redis'],
-  ['is not supported', new UnsupportedMethodError(), 'not available: it requires a server with'],
 ])('a history that %s settles nothing', async (_, error, expected) => {
   const { code, text, history } = await recall(CUT, 1, QUIET, error);
   expect([code, text]).toEqual([2, expect.stringContaining(expected)]);
@@ -144,11 +198,11 @@ test('prints what the README and the guide show', async () => {
   const [old, next] = ['600/m name: users', '36/m name: users'];
   const peak = paced((ms) => (Math.floor(ms / HOUR_MS) === 14 ? 100 : 2));
   const fleet = record(limits(old), peak, DAY_MS + 3 * HOUR_MS);
-  const { code, lines } = await fleet.check(limits(next), 0);
+  const { code, lines } = await fleet.check(limits(next), 0, 0.2);
   const { comparison } = parseEdit(`${old} -> ${next}`);
   const changes = [...comparison.changes.flatMap(formatChange), formatTotals(comparison)];
   for (const page of ['README.md', 'docs/guides/testing-limits.md']) {
-    const command = readCommands(page).find(({ line }) => line.endsWith('--max-rejected 10%'));
+    const command = readCommands(page).find(({ line }) => line.endsWith('--max-rejected 20%'));
     expect([code, ...changes, '', ...lines]).toEqual([1, ...(command?.output ?? [])]);
   }
 });
@@ -192,6 +246,61 @@ test.each([
   const source = paced((ms) => (ms < 2 * MINUTE_MS ? before : during));
   const { code } = await record(limits('900/m'), source, 2 * MINUTE_MS).check(limits(next), 2000);
   expect(code).toBe(expected);
+});
+
+/** For 15 s, 5 clients send 10 requests at the start of each second. Afterward, 2 clients send 1 request/s. */
+const bursts: TrafficSource = (atMs) => {
+  const [clients, requests] = atMs < MONDAY + 15_000 ? [5, 10] : [2, 1];
+  return Array.from({ length: clients * requests }, (_, n) => ({
+    atMs,
+    descriptors: [`user=c${n % clients}`],
+  }));
+};
+/** One client sends 600 requests per minute for an hour, and then `later`. */
+const fallingTo = (later: number) => paced((ms) => (ms < HOUR_MS ? 600 : later));
+const HOUR_OF_600 = HOUR_MS + MINUTE_MS;
+
+test.each<[string, string, TrafficSource, number, number, RegExp]>([
+  [
+    'a bucket is cut below its bursts',
+    '30/s bucket -> 3/s bucket',
+    bursts,
+    20_000,
+    1,
+    /an estimated 6\d% /,
+  ],
+  ['a bucket is raised after bursts', '30/s bucket -> 60/s bucket', bursts, 20_000, 0, /^$/],
+  [
+    'a bucket is cut below a steady peak',
+    '900/m bucket -> 90/m bucket',
+    fallingTo(30),
+    HOUR_OF_600,
+    2,
+    /has 0.5 requests\/s now, but had 10 requests\/s today from 00:00 to 01:00 UTC. Run the command at a busier time/,
+  ],
+  [
+    'a window changes at under half of the peak',
+    '900/m -> 14/s',
+    fallingTo(240),
+    HOUR_OF_600,
+    2,
+    /busier time/,
+  ],
+  ['a window changes at half of the peak', '900/m -> 14/s', fallingTo(300), HOUR_OF_600, 0, /^$/],
+])('with an observation, %s', async (_, edit, source, recordedMs, expectedCode, expected) => {
+  const [old = '', next = ''] = edit.split(' -> ');
+  const { code, reasons } = await record(limits(old), source, recordedMs).check(
+    limits(next),
+    10_000,
+  );
+  expect([code, reasons.join()]).toEqual([expectedCode, expect.stringMatching(expected)]);
+});
+
+test('a range above the maximum does not pass, although the history is too short to be conclusive', async () => {
+  const source = paced((ms) => (ms < MINUTE_MS ? 60 : 0));
+  const fleet = record(limits('600/h sliding'), source, 2 * MINUTE_MS);
+  const { reasons } = await fleet.check(limits('48/h sliding'), 0);
+  expect(reasons[0]).toMatch(/^cannot check .* would have rejected \d% to 20% /);
 });
 
 test.each([

@@ -32,14 +32,14 @@ function send(request: string, options: Options = {}): CallGroup {
 }
 
 const COMPLETE = { oneIn: 1, gaps: [], isShadowMode: false };
-const NO_HISTORY = { limits: [], gaps: [], error: null, settled: [] };
+const NO_HISTORY = { limits: [], gaps: [], error: null, settled: [], unsettled: [] };
 
-function diff(edit: string, calls: readonly CallGroup[], what?: Override['what']) {
+function diff(edit: string, calls: readonly CallGroup[], what?: Override['what'], max = 0.1) {
   const [changed, traffic] = [parseEdit(edit), buildTraffic(calls, 60_000)];
   const overrides = buildOverrides(what ? [{ domain: 'shop', what }] : [], []);
   const prediction = buildPrediction(changed, { ...COMPLETE, traffic }, overrides);
   const history = { ...NO_HISTORY, isConclusive: changed.isOnlyLoosened };
-  const { code, reasons } = checkMaxRejected(history, prediction, 0.1);
+  const { code, reasons } = checkMaxRejected(history, prediction, max);
   const lines = [...formatPrediction(prediction), ...reasons.map((reason) => `weir: ${reason}`)];
   return { changed, prediction, code, lines, text: `${lines.join('|').replaceAll(/ +/g, ' ')}|` };
 }
@@ -48,11 +48,16 @@ test('prints what the guide shows', () => {
   const rates = Object.entries({ globex: 2, acme: 5, initech: 1, hooli: 1 });
   const calls = rates.map(([key, rate]) => send(`api_key=${key}`, { rate }));
   const edit = 'api_key 600/m name: api-keys; path=/export 300/m -> api_key 1/s name: api-keys';
-  const { changed, code, lines } = diff(edit, [...calls, send('path=/export', { rate: 3 })]);
+  const { changed, code, lines } = diff(
+    edit,
+    [...calls, send('path=/export', { rate: 3 })],
+    undefined,
+    0.2,
+  );
   const { comparison } = changed;
   const changes = [...comparison.changes.flatMap(formatChange), formatTotals(comparison)];
   const commands = readCommands('docs/guides/testing-limits.md');
-  const command = commands.findLast(({ line }) => line.endsWith('--max-rejected 10%'));
+  const command = commands.findLast(({ line }) => line.endsWith('--max-rejected 20%'));
   expect([code, ...changes, '', ...lines]).toEqual([1, ...(command?.output ?? [])]);
 });
 
@@ -151,7 +156,7 @@ test.each<Row>([
   ['is nearly used up', '9000/d -> 100/d', [ann({ to: 10, used: 95 })], 1, ' 0.2 0% 50%|'],
   ['is used up', '99999/d -> 100/d', [ann({ used: 101 })], 1, ' 1 0% 100%|'],
   ['is used up on a sliding window', sliding(100), [ann({ used: 101 })], 1, ' 1 0% 100%|'],
-  ['will slide out', sliding(90_720), [ann({ used: 90_720 })], 0, ' 1 0% 0%|'],
+  ['will slide out', sliding(90_720), [ann({ used: 90_720 })], 0, ' 1 0% 0% to 5%|'],
   ['the observation outlasts', '90/m -> 60/m', [ann({ to: 10, used: 60 })], 0, ' 0% 0%|'],
   ['an hour averages out', '9000/h -> 1800/h', [ann({ used: 1800, resetMs: 18e5 })], 1, ' 0% 50%|'],
   ['is unread', '99/d -> 98/d', [ann({ to: 1, used: undefined })], 0, 'user=ann was not compared'],
@@ -169,10 +174,15 @@ test.each<Row>([
   ['a shared limit that is used up', '-> site=all 30/h', [SITE], 1, ' 1 0% >99%|'],
   ['a steady excess', '-> site=all 2880/h', [SITE], 1, ' 1 0% 20%|'],
   ['an excess that may be chance', '-> site=all 2880/h', UNEVEN, 2, 'newly reject 0% to 20% of'],
-  ['a range of 5 points', '-> site=all 3420/h', UNEVEN, 0, ' 1 0% 0% to 5%|'],
-  ['a narrower range', '-> site=all 3456/h', UNEVEN, 0, ' 1 0% 0%|'],
+  ['a range below the maximum', '-> site=all 3456/h', UNEVEN, 0, ' 1 0% 0% to 4%|'],
   ['an excess beyond chance', '-> site=all 2700/h', UNEVEN, 1, ' 1 0% 25%|'],
-  ['a client that may stay', '-> 8640/d', [ANN], 2, 'user=ann (0% to 90%)| the higher share'],
+  [
+    'a client that may stay',
+    '-> 8640/d',
+    [ANN],
+    2,
+    'user=ann (0% to 90%)| this is a range, because',
+  ],
   [
     'a client that just arrived',
     '-> 600/h',
@@ -186,6 +196,13 @@ test.each<Row>([
   ['a visitor in shadow mode', '-> shadow 20/d', [ONCE], 0, 'return after more than 60 s are not'],
   ['a visitor of a short window', '-> 1/m', [ONCE], 0, ' 0% 0%|'],
 ])('beyond the observation: %s', check);
+
+test('a narrow range that reaches above the maximum does not pass', () => {
+  const edit = '999999/d -> 2000/d';
+  const visitors = Array.from({ length: 1440 }, (_, n) => send(`user=${n}`, { to: 1 }));
+  const { code, text } = diff(edit, [ANN, ...visitors], undefined, 0.01);
+  expect([code, text]).toEqual([2, expect.stringContaining('would newly reject 0% to 4% of')]);
+});
 
 const LOCKOUT = 'block_for: 1h';
 const lockedOut = (resetMs: number) => [ann({ isLockedOut: true, resetMs })];

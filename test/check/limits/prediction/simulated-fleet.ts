@@ -6,8 +6,8 @@ import { create } from '@bufbuild/protobuf';
 import { type Client, createContextValues, type HandlerContext } from '@connectrpc/connect';
 import type { AdminContext } from '../../../../src/admin/api/context.ts';
 import { createTrafficService } from '../../../../src/admin/api/traffic-service.ts';
-import { RequestCapture } from '../../../../src/admin/live/request-capture.ts';
 import { TrafficHistory } from '../../../../src/admin/judge/traffic-history.ts';
+import { RequestCapture } from '../../../../src/admin/live/request-capture.ts';
 import type { CaptureFilter, TailFilter } from '../../../../src/admin/replica/live.ts';
 import { ChangedRules } from '../../../../src/check/limits/prediction/changed-rules.ts';
 import { createLimiterOptions, NOOP_LISTENER } from '../../../../src/check/limits/test-runner.ts';
@@ -163,11 +163,11 @@ export class SimulatedFleet {
     this.#activate(domains);
   }
 
-  /** Checks `--max-rejected 10%` as `weir diff` does if it observes for `durationMs`. */
-  async check(next: Domains, durationMs: number) {
+  /** Checks `--max-rejected` as `weir diff` does if it observes for `durationMs`. */
+  async check(next: Domains, durationMs: number, max = 0.1) {
     const history = await this.readHistory(next);
     const prediction = durationMs === 0 ? null : await this.predict(next, durationMs);
-    const { code, reasons } = checkMaxRejected(history, prediction, 0.1);
+    const { code, reasons } = checkMaxRejected(history, prediction, max);
     const sections = [formatHistory(history), prediction ? formatPrediction(prediction) : []];
     const lines = [...sections.flat(), ...reasons.map((reason) => `weir: ${reason}`)];
     return { code, reasons, lines, history, prediction };
