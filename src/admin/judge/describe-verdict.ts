@@ -25,7 +25,7 @@ import type { Verdict } from './verdict.ts';
 
 const EFFECTS: Readonly<Record<Verdict['cause'], string>> = {
   change: 'rejects traffic that used to be allowed',
-  lull: 'rejects traffic that used to be allowed, although less of it at the moment',
+  lull: 'has rejected traffic that used to be allowed, and has not been raised since',
   loss: 'rejects traffic that used to be allowed',
   surge: 'rejects most of its regular clients, who send more than before',
   blocks: 'rejects much of its traffic because customers are blocked',

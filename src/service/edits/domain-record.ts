@@ -1,4 +1,22 @@
-/** What the fleet remembers about one domain, and how a replica adds its edits. These functions are pure. */
+/**
+ * What the fleet remembers about one domain, and how a replica adds its edits. These functions are pure.
+ *
+ * Invariants of a stored record:
+ *
+ * 1. Each edit is recorded once, however many replicas load it. The first replica to write it gives it its ID and its
+ *    time. The others find that twin by its fingerprint, within PROPAGATION_MS_MAX (`selectUnrecorded`).
+ * 2. A recorded edit stands for at most one transition of each replica. So A, B, A, B is three edits.
+ * 3. Edits are in the order of their writes, which compare and set the whole record. Their times may be out of order.
+ * 4. `fingerprint` is that of the last transition written. A transition without an effect changes only that field, so the
+ *    last edit may have another fingerprint.
+ * 5. A limit's `previous` is the size that clients relied on, and never a brief raise (`carryBaselines`). Carrying the
+ *    baselines again changes nothing.
+ * 6. Trimming keeps each limit's last change of the week, and each earlier one from a larger size, until the record is
+ *    full. It then drops the oldest edits (`trimEdits`).
+ * 7. A replica is judged only by the edits that led to its own limits (`selectEditsUpTo`).
+ *
+ * If Redis loses the record or its end, the next replica to publish restores its own copy (edit-publisher.ts).
+ */
 import type { EditSummary } from '../../config/edits/summarize-edit.ts';
 import { computeShortfall } from '../../core/limit-size.ts';
 import {

@@ -20,7 +20,7 @@ function toVerdict(letter: string, now: number) {
 function play(letters: string, stepMs: number): string {
   let state: IncidentState = { incident: undefined, streak: undefined };
   let version = { size: 'cut', changedMs: NOW };
-  const reported = [...letters].map((letter, index) => {
+  const reported = letters.split('').map((letter, index) => {
     const now = NOW + index * stepMs;
     if (letter === 'r') version = { ...version, size: 'raised' };
     if (letter === 'o') version = { ...version, changedMs: now };

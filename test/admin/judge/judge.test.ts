@@ -1,5 +1,7 @@
 /** How the judge chooses between several kinds of harm. The expectations are model-labelled. */
-import { test } from 'vitest';
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { DOUBTS } from '../../../src/admin/judge/doubts.ts';
 import { judgeLimit } from '../../../src/admin/judge/judge.ts';
 import { times } from '../problems/fixtures.ts';
 import { type Case, checkWith, cut, OVERRIDE, type Traffic } from './histories.ts';
@@ -31,3 +33,9 @@ test.each<Case>([
   ['a doubt about an override does not cover a later loss', lossAfter(15), LOWERED, 'page'],
   ['a loss without a change pages', lossAfter(30), {}, 'page'],
 ])('%s', checkWith(judgeLimit));
+
+test('the manual lists the doubts in the order in which the judge tries them', () => {
+  const page = readFileSync(new URL('../../../docs/internals/edits.md', import.meta.url), 'utf8');
+  const names = Array.from(page.matchAll(/^\| `(\w+)` \|/gm), ([, name]) => name);
+  expect(names).toEqual(DOUBTS.map(({ name }) => name));
+});

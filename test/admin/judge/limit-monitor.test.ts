@@ -207,7 +207,7 @@ test.each<Row<Case>>([
   [
     'a cut in a lull',
     IN_LULL,
-    /^harm.*less of it at the moment\. It changed at .* --limit 60\/minute /,
+    /^harm.*has not been raised since\. It changed at .* --limit 60\/minute /,
   ],
   [
     'a cut that a reload repairs in a lull',

@@ -20,7 +20,11 @@ const START: Poll = [1, 0];
 
 test.each<Row<[LimitsEdit[], ...Poll[]]>>([
   ['gets 4 more requests', [[REMOVED], [0, 4]]],
-  ['gets 5', [[REMOVED], [0, 5]], /^limit_lost shop: .*'user' in shop, which changed at [^.]*$/],
+  [
+    'gets 5',
+    [[REMOVED], [0, 5]],
+    /^limit_lost shop: .*'user' in shop, which changed at 12:51 UTC$/,
+  ],
   ['gets no more after 5 minutes', [[REMOVED], [0, 5], [315, 5]]],
   ['has returned', [RETURNED, [0, 5]]],
   ['is no longer recorded', [[], [0, 5]]],

@@ -1,8 +1,9 @@
 /** Replicas on a simulated clock, which share their histories through Redis. */
 import { readFileSync } from 'node:fs';
-import { deflateRawSync } from 'node:zlib';
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { HistoryStore } from '../../../src/admin/judge/history-store.ts';
+import { judgeLimit } from '../../../src/admin/judge/judge.ts';
 import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
 import { addCount, countAbove } from '../../../src/core/counting/count-histogram.ts';
 import {
@@ -316,6 +317,40 @@ test('new counts add up with a stored history, and its client stays the same', a
   expect(await read()).toMatchObject({
     minutes: [{ allowed: 6, rejected: 4, rejectedClients: [[expect.any(Number), 4, 0, 0]] }],
     hours: [{ window: 'm', requests: 10, counts: [0, 2, 2, 2, 2, 2] }],
+  });
+});
+
+// stored-loss.json has what 0.8.0 stores 3 minutes after a proxy hid 10 clients, and must never be regenerated.
+test("a stored history opens whole with its loss, and so do the fleet's totals", async () => {
+  const { fleet, redis, start } = await startFleet();
+  const text = readFileSync(new URL('./stored-loss.json', import.meta.url), 'utf8');
+  const pairs = Object.entries<string>(JSON.parse(text));
+  for (const pair of pairs) await redis.call('SET', pair);
+  const stored = pairs
+    .filter(([key]) => !key.includes(':index'))
+    .map(([, value]) => inflateRawSync(Buffer.from(value.replace(/^\d+/, ''), 'base64')))
+    .map((json) => JSON.parse(json.toString()));
+  fleet.now = NOW;
+  const names = [{ firstDomain: 'shop' }, { domain: 'shop', rule: 'user' }];
+  const histories = (await start().traffic.read(names)).limits.map(({ history }) => history);
+  expect(histories).toEqual(stored);
+
+  const limit = { ...SIZE, requests: 12, capacity: 12 };
+  const facts = {
+    limit,
+    size: '12 60000 12',
+    hasPlans: false,
+    isMetered: false,
+    hitsPerRequest: 1,
+  };
+  const history = histories[1] as LimitHistory;
+  expect(
+    judgeLimit({ ...facts, history, counters: 'perClient', reduction: null }, NOW),
+  ).toMatchObject({
+    cause: 'loss',
+    ratio: 0.9,
+    doubt: undefined,
+    episode: { startMs: NOW - 3 * MINUTE_MS },
   });
 });
 

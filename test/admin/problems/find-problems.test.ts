@@ -30,7 +30,7 @@ interface Case extends Setup {
   readonly isComplete?: boolean;
   /** The domains of a restricted token. */
   readonly sees?: string[];
-  /** A domain, and the records of its users u0, u1 and so on. Another deployment serves every domain but `gone`. */
+  /** A domain, and the records of its users u0, u1 and so on. Another deployment serves `theirs`. */
   readonly records?: [domain: string, ...records: string[]];
   readonly counter?: Partial<CounterReading> | 'unreadable';
 }
@@ -68,7 +68,7 @@ async function check(_name: string, given: Case, ...expected: RegExp[]): Promise
     (own, n) => ({ ...identify(n), ...HEALTHY, ...own }) as ReplicaReport,
   );
   const registry = beats ? { list: async () => list(beats) } : null;
-  const isServedElsewhere = async (name: string) => name !== 'gone';
+  const isServedElsewhere = async (name: string) => name === 'theirs';
   const deps = { ...world, registry, isServedElsewhere, replica: { counters } };
   const fleet = { reports: completed, channelError, isComplete };
   expectLines((await buildNotices(fleet, deps, given.sees ?? null)).map(formatProblem), expected);
@@ -102,7 +102,11 @@ test.each<Row<Case>>([
   ['shares it with 10 others', { reports: times(11, EVICTS) }, /r8, r9 and 1 more: full$/],
   ['has a problem in a secret domain', { reports: [EVICTS, CUT_OFF], ...BLOG_ONLY }, /r1: down$/],
   ['has been silent for 2 s', { beats: [{}, { silentMs: 2000 }] }],
-  ['is missing', { beats: [{}, { silentMs: 2001 }] }, /^replica_missing: r1 .* for 3 s: /],
+  [
+    'is missing',
+    { beats: [{}, { silentMs: 2001 }] },
+    /^replica_missing: r1 .* 3 s: .* 10 minutes$/,
+  ],
   ['is missing for long', { beats: [{}, { silentMs: 570_000 }] }, /10 minutes: .* in 30 s$/],
   ['reports without a heartbeat', { beats: [{ silentMs: 9000 }] }],
   ['gets no overrides', { beats: [NOPERM] }, /^redis_unavailable: r0 .* overrides: NOPERM$/],
@@ -120,7 +124,13 @@ const idle = (...names: string[]) => ({ idleLimits: names.map((name) => ['shop',
 const manyIdle = (count: number) => ({ reports: [idle(...times(count, (n) => `l${n}`))] });
 
 test.each<Row<Case>>([
-  ['no Redis', { ...OUTAGE, shop: FAILING }, UNREACHABLE, / 2 limits are .*local/, / is .*closed/],
+  [
+    'no Redis',
+    { ...OUTAGE, shop: FAILING },
+    UNREACHABLE,
+    / 2 limits are .*local\)$/,
+    / 1 limit is .*closed\)$/,
+  ],
   ['no Redis, for one domain', { ...OUTAGE, ...BLOG_ONLY }, UNREACHABLE, /^redis_unav.* 1 limit/],
   ['no Redis and no limits', { ...OUTAGE, shop: null, reports: [CUT_OFF] }, UNREACHABLE],
   ['no Redis and more', { ...OUTAGE, shop: null, reports: [EVICTS] }, UNREACHABLE, /^evictions/],
@@ -158,7 +168,11 @@ test.each<Row<Case>>([
   ['selects no limit anywhere', set(inAll(scale(2, 'x'))), /in every domain matches no limit/],
   ['selects only secret limits', { ...set(inAll(scale(2))), ...BLOG_ONLY }],
   ['is one of 11', set(...times(11, scale(2))), ...times(10, /holds/), /further overrides \(1\)/],
-  ['ends for a client at its limit', set(ENDING), /shop user=u0 .* in 10 minutes, .* 6 allowed$/],
+  [
+    'ends for a client at its limit',
+    set(ENDING),
+    /^override_exp.* shop user=u0 .* 10 minutes, .*6 a/,
+  ],
   ['ends in every domain', set(inAll(ENDING)), /^override_expiring shop: /],
   ['is one of 11 that end', set(...times(11, ENDING)), ...times(10, /^override_expiring/)],
   ['ends in 10 minutes', set({ ...U0, untilMs: NOW + 600_000 })],
@@ -188,7 +202,11 @@ test.each<Row<Case>>([
     /records \(1\)/,
   ],
   ['are secret', { ...plans('pro'), ...BLOG_ONLY }],
-  ['have lost their domain', { records: ['gone', 'pro'] }, /^orphaned_records gone: .*no limits f/],
+  [
+    'have lost their domain',
+    { records: ['gone', 'pro'] },
+    /^orphaned_records gone: .* no limits file/,
+  ],
   ["are another deployment's", { records: ['theirs', 'pro'] }],
 ])('customer records that %s', check);
 
@@ -216,7 +234,11 @@ test.each<Row<Case>>([
   ['no limits yet', { ...sent('shop x'), shop: null }],
   ['an unknown domain', sent('shoq a', 'shoq b'), /^unknown_domain: .*'shoq' .*domain is 'shop' /],
   ['6 unknown domains', sent(...'abcdef'.split('')), /'a'/, /'b'/, /'c'/, /'d'/, /'e'/],
-  ['secret domains', { ...sent('x', 'sho\x1b'), sees: ['sho\x1b'] }, /'sho\\u001b' .* it \(last/],
+  [
+    'secret domains',
+    { ...sent('x', 'sho\x1bp'), sees: ['sho\x1bp'] },
+    /'sho\\u001bp' .* it \(last/,
+  ],
   ['a name of 200 characters', sent(LONG), /'a{100}b{100}'/],
   ['a longer name, whose end matters', sent(`${LONG}c`), /'a{99,100}…b{99}c'/],
 ])('requests with %s', check);

@@ -210,6 +210,7 @@ export const HARMLESS: readonly Harmless[] = [
       name: `a daily ${algorithm} is cut by a fifth, and the same customers are rejected`,
       ticket: 'may have rejected these clients too',
       limits: limitDaily(algorithm),
+      replicas: 1,
       traffic: [
         { send: 'customer=over#', clients: 40, rate: 30, until: 1 },
         { send: 'customer=over#', clients: 40, rate: 1.3, from: 3, until: 4 },
@@ -246,7 +247,7 @@ export const HARMLESS: readonly Harmless[] = [
   },
   {
     name: 'old blocks outnumber the users at night',
-    ticket: 'the blocks are old',
+    ticket: 'at most half of the clients are blocked',
     limits: PER_KEY,
     replicas: 1,
     traffic: [

@@ -172,7 +172,7 @@ const COURSES: readonly Course[] = [
       minutes: [0, 53],
       kind: 'mass_rejections',
       first: [60, 120],
-      last: [48 * 60 - 5, 48 * 60, 'less of it at the moment'],
+      last: [48 * 60 - 5, 48 * 60, 'has not been raised since'],
       checks: [
         [48, PAGING, 'rule="api_key"'],
         [50, PAGING],
