@@ -13,6 +13,8 @@ data:
   DRAIN_DELAY: 5s
   # Recycles Envoy's connections, so that new replicas receive traffic.
   GRPC_MAX_CONNECTION_AGE: 5m
+  # A BackendTrafficPolicy has no on_limit, so this setting tells a rejected client when to retry.
+  LIMIT_RETRY_AFTER: "true"
   DEBUG_HOST: 127.0.0.1
   # Enables `weir status` and the other admin commands inside the pod.
   ADMIN_PORT: "6071"

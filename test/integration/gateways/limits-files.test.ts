@@ -77,6 +77,28 @@ describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
     },
   );
 
+  test.each(['istio', 'envoy-gateway-patch', 'envoy-gateway-patch-v2'] as const)(
+    '%s counts no preflight, and lets a script read the 429 of the address filter',
+    async (name) => {
+      await ensureTimeInWindow(86_400, 120);
+      const { gateway } = await start(readRecording(name), buildLimits(SCENARIOS[name]().gateway));
+      for (const [index, site] of ORIGINS.slice(0, 2).entries()) {
+        const url = `${site}/login`;
+        const page = { origin: 'https://app.example', 'x-forwarded-for': `192.0.2.${index + 1}` };
+        const preflight = { ...page, 'access-control-request-method': 'POST' };
+        const stranger = { ...preflight, origin: 'https://other.example' };
+        expect(await gateway.send(6, url, preflight)).toEqual(repeat(6, 200));
+        await gateway.send(6, url, stranger);
+        expect(await gateway.send(6, url, page)).toEqual([...repeat(5, 200), 429]);
+        expect((await gateway.open(url, page)).resume().headers).toMatchObject({
+          'access-control-allow-origin': page.origin,
+          'access-control-expose-headers': expect.stringContaining('retry-after'),
+          'retry-after': expect.any(String),
+        });
+      }
+    },
+  );
+
   test('Istio counts LLM tokens on every listener', async () => {
     await ensureTimeInWindow(86_400, 120);
     const recording = JSON.parse(JSON.stringify(readRecording('istio-tokens')), (key, value) =>

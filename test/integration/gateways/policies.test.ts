@@ -119,6 +119,8 @@ describeWithEnvoy('recorded Envoy Gateway with policies', (envoyPath) => {
       const actual = await gateway.send(statuses.length, `http://shop.example/${path}`, headers);
       expect(actual, `${path} ${JSON.stringify(headers)}`).toEqual(statuses);
     }
+    const { headers } = (await gateway.open('http://shop.example/shared', ANN)).resume();
+    expect(Number(headers['retry-after'])).toBeGreaterThan(0);
     const status = (await runAdminCli({ ADMIN_PORT }, ['status'])).join('\n');
     expect(status).toContain('1 replica');
     expect(status).not.toContain('not limited');

@@ -90,10 +90,11 @@ export class ReplayedGateway {
   /** Resolves with the response headers. The caller must consume or destroy the body. */
   async open(url: string, headers: Record<string, string>): Promise<IncomingMessage> {
     const { protocol, host, pathname } = new URL(url);
+    const method = pathname === GENERATION_PATH ? 'POST' : 'GET';
     const request = (protocol === 'https:' ? sendHttps : sendHttp)({
       host: '127.0.0.1',
       port: this.#findPort(protocol),
-      method: pathname === GENERATION_PATH ? 'POST' : 'GET',
+      method: 'access-control-request-method' in headers ? 'OPTIONS' : method,
       path: pathname,
       headers: { host, ...headers },
       rejectUnauthorized: false,

@@ -184,18 +184,25 @@ function buildPatchScenario(nameScheme: 1 | 2): Scenario {
   if (nameScheme === 2) {
     config.runtimeFlags = { enabled: ['XDSNameSchemeV2'] };
     for (const { spec } of [upload, login])
-      for (const [index, name] of ['tcp-80', 'tcp-443', 'http-80'].entries())
-        spec.jsonPatches[index].name = name;
+      for (const patch of spec.jsonPatches) {
+        const isHttps = patch.name.endsWith('https');
+        if (patch.type.endsWith('Listener')) patch.name = isHttps ? 'tcp-443' : 'tcp-80';
+        else if (!isHttps) patch.name = 'http-80';
+      }
   }
   const signin = adaptLoginPatch(login, 'signin');
-  // The listeners already have the filter.
-  signin.spec.jsonPatches.splice(0, 2);
+  // The listeners already have the filters.
+  signin.spec.jsonPatches = signin.spec.jsonPatches.filter(
+    ({ type }: Resource) => !type.endsWith('Listener'),
+  );
+  const security = parseGuideBlock('envoy-gateway', 'kind: SecurityPolicy');
+  Object.assign(security.spec, AUTHENTICATION['envoy-gateway'].spec);
   const uploadRoute = buildRoute('upload');
   const requestHeaderModifier = { set: [{ name: 'x-tenant-id', value: 'upstream-key' }] };
   uploadRoute.spec.rules[0].filters = [{ type: 'RequestHeaderModifier', requestHeaderModifier }];
   const resources = [
     ...buildSite([buildRoute('login'), buildRoute('signin'), uploadRoute]),
-    AUTHENTICATION['envoy-gateway'],
+    security,
     ...readObjects(MANIFESTS['envoy-gateway']).filter(({ kind }) => kind === 'EnvoyPatchPolicy'),
     upload,
     login,
