@@ -1,7 +1,7 @@
 /** Crosses the recipes with `fetch` in Chromium, on a page whose origin is not Envoy's. */
 import type { Browser, Page } from 'playwright-core';
 import { expect, test } from 'vitest';
-import { parse } from 'yaml';
+import { parse, stringify } from 'yaml';
 import { launchBrowser } from '../../support/console-page.ts';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { describeWithChromium, describeWithEnvoy } from '../../support/programs.ts';
@@ -23,7 +23,15 @@ const RECIPES = selectRecipes({
 });
 const MCP = findRecipe('Limit per MCP tool');
 const LOGINS = copyRecipe(findRecipe("The starter's failed-logins"), 'with valid logins');
+const FORM = addHtmlRejection(copyRecipe(findRecipe('Limit failed logins'), 'with a form'));
 const RETRIES_MAX = 2;
+
+function addHtmlRejection(recipe: Recipe): Recipe {
+  const limits = parse(recipe.limits);
+  const html = parse(readCodeBlock('guides/ip-addresses.md', 'text/html'));
+  Object.assign(limits.descriptors[0].descriptors[0], html);
+  return { ...recipe, limits: stringify(limits) };
+}
 
 interface PageRequest {
   readonly url: string;
@@ -88,9 +96,9 @@ describeWithChromium('a page on another origin', (chromiumPath) =>
     let page: Page;
     let site: Upstream;
     const gateway = new Gateway(envoyPath, {
-      recipes: [...listVariants(RECIPES), MCP, LOGINS],
+      recipes: [...listVariants(RECIPES), MCP, LOGINS, FORM],
       startApplication: async (resources) => {
-        site = resources.use(await Upstream.start());
+        site = resources.use(await Upstream.start({ headers: { 'content-type': 'text/html' } }));
         browser = resources.adopt(await launchBrowser(chromiumPath), (own) => own.close());
         page = await browser.newPage();
         await page.goto(`http://127.0.0.1:${site.port}`);
@@ -116,6 +124,22 @@ describeWithChromium('a page on another origin', (chromiumPath) =>
       expect(await gateway.envoy.stat(CALLS)).toBe(calls);
       for (let login = 0; login < 6; login++)
         expect(await page.evaluate(fetchInPage, request)).toMatchObject({ status: 200 });
+    });
+
+    test('a form shows its user the lockout as a page', async () => {
+      const tab = await browser.newPage({ extraHTTPHeaders: FORM.sample.headers });
+      const action = `${gateway.getUrl(FORM)}/login`;
+      const submit = async (): Promise<void> => {
+        await tab.goto(`http://127.0.0.1:${site.port}`);
+        await tab.setContent(
+          `<form method="post" action="${action}"><button>Log in</button></form>`,
+        );
+        await tab.getByRole('button').click();
+        await tab.waitForURL(action);
+      };
+      for (let sent = 0; sent < FORM.sample.allowed; sent++) await gateway.withReport(submit);
+      await submit();
+      expect(await tab.getByRole('heading').allInnerTexts()).toEqual(['Too many failed logins']);
     });
 
     test("a script reads MCP's tool error", async () => {
