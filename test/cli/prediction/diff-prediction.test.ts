@@ -175,7 +175,7 @@ test('rejects invalid options and requests', async () => {
   }
 });
 
-test('a server without TailRequests, such as 0.6.0, cannot pass a cut with an empty list', async () => {
+test('a server before 0.8.0 ends the command, and cannot pass a cut with an empty list', async () => {
   const { url } = await startAdminReplica({ files: OLD });
   const { address: server } = await startHttpServer((request, response) => {
     if (request.url?.includes('TrafficService')) return void response.writeHead(404).end();
@@ -186,13 +186,9 @@ test('a server without TailRequests, such as 0.6.0, cannot pass a cut with an em
       ),
     );
   });
-  const diff = (files: typeof OLD, ...flags: string[]) =>
-    runAdminCli({}, ['diff', createLimitsDirectory(files), '--server', server, ...flags]);
-  const [code, ...lines] = await diff(NEXT, '--json');
-  expect([code, lines.at(-1)]).toEqual([
+  const args = ['diff', createLimitsDirectory(NEXT), '--server', server, '--json'];
+  expect(await runAdminCli({}, args)).toEqual([
     2,
-    expect.stringMatching(/^weir: wouldBeRefused is incomplete: .* does not support TailRequests/),
+    expect.stringMatching(/does not support GetTrafficHistory: .* Weir 0\.8\.0 or later$/),
   ]);
-  expect((await diff(NEXT, '--json', '--for', '0'))[0]).toBe(0);
-  expect((await diff(limits(0, 2_000_000, EXPORT), '--json'))[0]).toBe(0);
 });
