@@ -44,7 +44,8 @@ const PROCESS = `
 ## Process and runtime
 
 The \`process_*\` and \`nodejs_*\` metrics come from prom-client and cover CPU time, memory, file descriptors and garbage
-collection. \`nodejs_eventloop_lag_*\` is the earliest sign that one core is not enough.
+collection. \`nodejs_eventloop_lag_*\` is the earliest sign that one core is not enough. It is sampled every 10 ms from
+500 requests/s, and otherwise every 200 ms, which can miss shorter delays.
 `;
 
 const STATSD = `

@@ -20,7 +20,7 @@ const JOURNAL_WAIT_MS_MAX = 2000;
 const LEAVE_RETRY_MS = 100;
 /** A shorter pause of this process cannot make a timeout of 20 ms, Envoy's default, look like a client that hung up. */
 const STALL_MS_MIN = 5;
-/** A pause can begin long after the last call. Watching for pauses takes a fast timer, so an idle process stops after this time. */
+/** A pause can begin long after the last call. Watching for pauses takes a timer, so an idle process stops after this time. */
 const STALL_WATCH_MS = 60_000;
 const PROXY_OBSTACLE = 'a Redis proxy cannot list keys';
 

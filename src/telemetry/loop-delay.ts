@@ -1,6 +1,6 @@
 /**
  * Exports event loop delay under prom-client's metric names. prom-client's monitor always wakes the process 100 times
- * per second. The monitor in this file slows to 5 times per second after a minute without requests.
+ * per second. The monitor in this file does so only under load, and otherwise 5 times per second.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
@@ -9,9 +9,11 @@ type Delays = ReturnType<typeof monitorEventLoopDelay>;
 
 const BUSY_INTERVAL_MS = 10;
 const IDLE_INTERVAL_MS = 200;
+/** From this many requests per poll, frequent samples add little to the cost of the requests. */
+const BUSY_REQUESTS_MIN = 500;
 const POLL_INTERVAL_MS = 1000;
 /**
- * Sampling slows down after this many polls without a request. Changing the rate discards the samples, so the wait is
+ * Sampling slows down after this many polls with fewer requests. Changing the rate discards the samples, so the wait is
  * longer than a scrape interval. Prometheus then still sees the end of a busy period.
  */
 const IDLE_AFTER_POLLS = 60;
@@ -89,7 +91,7 @@ export class LoopDelayMonitor {
 
   #poll(): void {
     const requests = this.#requests();
-    this.#idlePolls = requests === this.#seenRequests ? this.#idlePolls + 1 : 0;
+    this.#idlePolls = requests - this.#seenRequests < BUSY_REQUESTS_MIN ? this.#idlePolls + 1 : 0;
     this.#seenRequests = requests;
     if (this.#idlePolls === 0) this.#setSamplingInterval(BUSY_INTERVAL_MS);
     else if (this.#idlePolls >= IDLE_AFTER_POLLS) this.#setSamplingInterval(IDLE_INTERVAL_MS);

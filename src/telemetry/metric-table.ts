@@ -169,7 +169,7 @@ export const WEIR_METRICS = [
     help: 'Times that a Redis circuit breaker opened.',
   }),
   counter('weir_event_loop_stalls_total', [], {
-    help: 'Times that the event loop was blocked for more than 2.5 ms, or a quarter of an explicit REDIS_TIMEOUT.',
+    help: 'Times that the event loop was blocked for more than 2.5 ms, or a quarter of an explicit REDIS_TIMEOUT. Below 500 Redis calls/s, stalls under 200 ms can go uncounted until a call is slow or fails.',
   }),
   gauge('weir_overloaded', [], {
     workerAggregation: 'max',

@@ -10,14 +10,16 @@ beforeEach(() => {
 });
 afterEach(() => vi.useRealTimers());
 
-test('samples frequently during requests and for a minute afterward, otherwise rarely', () => {
+test('samples frequently under load and for a minute afterward, otherwise rarely', () => {
   const monitor = new LoopDelayMonitor(() => requests);
   const getIntervalAfter = (seconds: number): number => {
     vi.advanceTimersByTime(seconds * 1000);
     return monitor.intervalMs;
   };
   expect(getIntervalAfter(5)).toBe(200);
-  requests += 1;
+  requests += 499;
+  expect(getIntervalAfter(1)).toBe(200);
+  requests += 500;
   expect([getIntervalAfter(1), getIntervalAfter(59), getIntervalAfter(1)]).toEqual([10, 10, 200]);
 });
 
@@ -30,7 +32,7 @@ test('reports the same delay for a healthy loop at either sampling interval', as
     return minimum;
   };
   const idle = await readMinimum();
-  requests += 1;
+  requests += 500;
   vi.advanceTimersByTime(1000);
   const busy = await readMinimum();
   // Both are near 10 ms. After a late timer, the next interval can be shorter.
