@@ -22,16 +22,19 @@ import { pace } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import type { HistoryStore } from './history-store.ts';
 import { identifyLimit } from './last-changes.ts';
+import { mayBeginHarm, mayDoHarm } from './suspicion.ts';
 
 /** As many again are reserved for limits that reject requests. */
 const CALM_LIMITS_MAX = 1000;
 /** A history takes about 30 KB of heap. With more limits than this, only those that are judged keep a copy of the fleet's. */
 const COPIES_MAX = 100;
-/** Bounds the load on Redis, whatever the traffic. The limits that have waited longest go first. */
+/** Bounds the load on Redis, for suspect limits and again for the others. Those that have waited longest go first. */
 const EXCHANGES_PER_SYNC_MAX = 100;
 /** The index only saves calls, and Redis may have evicted it, so a reading of this few limits does not rely on it. */
 const DIRECT_READS_MAX = 100;
-/** How long the judge and a shutdown wait for Redis, and how long a reading does for each call. */
+/** Replicas that stop together can lose many conflicts in a row. */
+const FLUSH_ATTEMPTS_MAX = 3;
+/** How long the judge waits for Redis, and how long a reading and a shutdown do for each limit. */
 const REDIS_WAIT_MS: DurationMs = 1000;
 
 export interface LimitName {
@@ -90,6 +93,7 @@ export class TrafficHistory {
   readonly #sinceMs: WallMs;
   #store: HistoryStore | null = null;
   #syncing: Promise<void> | null = null;
+  #isStopping = false;
   #fullMs: WallMs = -Infinity;
   /** Why the last exchange with Redis failed, or null. */
   error: string | null = null;
@@ -187,36 +191,68 @@ export class TrafficHistory {
   }
 
   /**
-   * Exchanges counts with Redis: for a limit that rejects requests on every call, and for any other once a minute or if
-   * `isFinal` is set. A replica without requests makes no call. Never rejects, and does not wait long for Redis.
+   * Exchanges counts with Redis: on every call for a limit that may be doing harm, and otherwise once a minute. A replica
+   * without requests makes no call. Never rejects, and does not wait long for Redis.
    */
-  async sync(isFinal = false): Promise<void> {
-    this.#syncing ??= this.#syncDue(isFinal).finally(() => {
+  async sync(): Promise<void> {
+    this.#forgetIdleLimits();
+    this.#syncing ??= this.#syncDue().finally(() => {
       this.#syncing = null;
     });
     await awaitWithin(this.#syncing, REDIS_WAIT_MS);
   }
 
-  async #syncDue(isFinal: boolean): Promise<void> {
-    const [store, now] = [this.#store, this.#now()];
+  /**
+   * Writes the counts of every limit, and ends the syncs for good. It gives up if Redis is slow or keeps failing, and
+   * after about `timeoutMs`. Never rejects.
+   */
+  async flush(timeoutMs: DurationMs): Promise<void> {
+    this.#isStopping = true;
+    const timeout = AbortSignal.timeout(Math.ceil(Math.max(timeoutMs, REDIS_WAIT_MS)));
+    // A limit must not have two writes in flight.
+    const synced = Promise.resolve(this.#syncing).then(() => true);
+    if (!(await awaitWithin(synced, REDIS_WAIT_MS))) return;
+    for (const [id, entry] of this.#entries) {
+      let isSaved: boolean | undefined = entry.pending === null;
+      for (let attempt = 0; isSaved === false && attempt < FLUSH_ATTEMPTS_MAX; attempt += 1)
+        isSaved = await awaitWithin(this.#tryExchange(id, entry), REDIS_WAIT_MS);
+      if (!isSaved || timeout.aborted) return;
+    }
+  }
+
+  #forgetIdleLimits(): void {
+    const now = this.#now();
     // A full table makes room sooner, and Redis still has what it drops.
     const idleMs = this.#entries.size < CALM_LIMITS_MAX ? HISTORY_MS : HOUR_MS;
     for (const [id, { activeMs }] of this.#entries)
       if (now - activeMs > idleMs) this.#entries.delete(id);
-    if (store === null) return;
-    const isDue = (entry: Entry): boolean =>
-      (entry.syncedMs <= now && isRejecting(entry, now)) ||
-      (entry.pending !== null && (isFinal || entry.syncedMs < findStart(now, MINUTE_MS)));
-    const due = [...this.#entries].filter(([, entry]) => isDue(entry));
-    due.sort(([, a], [, b]) => a.syncedMs - b.syncedMs);
+  }
+
+  async #syncDue(): Promise<void> {
+    const now = this.#now();
+    const due = { urgent: [] as [string, Entry][], calm: [] as [string, Entry][] };
+    for (const [id, entry] of this.#entries) {
+      if (entry.syncedMs <= now && isSuspect(entry, now)) due.urgent.push([id, entry]);
+      else if (entry.pending !== null && entry.syncedMs < findStart(now, MINUTE_MS))
+        due.calm.push([id, entry]);
+    }
+    for (const limits of [due.urgent, due.calm]) {
+      limits.sort(([, a], [, b]) => a.syncedMs - b.syncedMs);
+      for (const [id, entry] of limits.slice(0, EXCHANGES_PER_SYNC_MAX))
+        if (this.#isStopping || !(await this.#tryExchange(id, entry))) return;
+    }
+  }
+
+  /** Resolves with false if Redis failed, or is not configured. */
+  async #tryExchange(id: string, entry: Entry): Promise<boolean> {
+    if (this.#store === null) return false;
     try {
-      for (const [id, entry] of due.slice(0, EXCHANGES_PER_SYNC_MAX)) {
-        await this.#exchange(store, store.digest(id), entry);
-        this.error = null;
-      }
+      await this.#exchange(this.#store, this.#store.digest(id), entry);
+      this.error = null;
     } catch (error) {
       this.error = getErrorMessage(error);
     }
+    return this.error === null;
   }
 
   /** A write whose reply is lost is repeated, which counts its requests twice but hardly changes a ratio. */
@@ -284,4 +320,10 @@ export function isRejecting(
   now: WallMs,
 ): boolean {
   return now - rejectedMs <= (JUDGED_MINUTES + 1) * MINUTE_MS;
+}
+
+function isSuspect(entry: Entry, now: WallMs): boolean {
+  if (!isRejecting(entry, now)) return false;
+  const { stored, pending } = entry;
+  return (stored !== null && mayDoHarm(stored, now)) || (pending?.minutes ?? []).some(mayBeginHarm);
 }

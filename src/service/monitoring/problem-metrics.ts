@@ -63,9 +63,9 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
       poller.start(POLL_INTERVAL_MS);
       return 0;
     },
-    close: async () => {
+    close: async (graceMs) => {
       poller.stop();
-      await traffic.sync(true);
+      await traffic.flush(graceMs);
       shared?.redis.close();
     },
   };

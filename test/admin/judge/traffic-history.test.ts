@@ -21,6 +21,7 @@ import { readSettings } from '../../../src/settings/read-settings.ts';
 import type { RedisSettings, Settings } from '../../../src/settings/settings.ts';
 import { createWorld } from '../../limiter/world.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
+import { ENDLESS_GRACE_MS } from '../../support/waiting.ts';
 import { MemoryRedis, NOW, refuse, times, toCounts } from '../problems/fixtures.ts';
 
 const USER = { domain: 'd', rule: 'user' };
@@ -70,7 +71,7 @@ test.each([0, 1, 7, 8, 9, 10, 16, 100, 4096, 2 ** 31, 2 ** 33, 1e15])(
 test('concurrent replicas lose no count, and a new replica reads their sum', async () => {
   const { start } = await startFleet();
   const replicas = Array.from({ length: 8 }, start);
-  for (const { add } of replicas) add(10, 1);
+  for (const { add } of replicas) add(10, 3);
   for (let round = 0; round < 3; round++)
     await Promise.all(replicas.map(({ traffic }) => traffic.sync()));
   expect(await start().countAllowed()).toBe(80);
@@ -93,6 +94,54 @@ test('a calm limit is written once a minute whatever its traffic, and an idle on
   expect([...calls, await countCalls(0)]).toEqual([2, 2, 2, 0]);
 });
 
+test.each([
+  ['1% of its requests', { allowed: 990, rejected: 10 }, 1],
+  ['a tenth', { allowed: 90, rejected: 10 }, 1],
+  ['a fifth', { allowed: 80, rejected: 20 }, 12],
+  ['a fifth of few requests', { allowed: 4, rejected: 1 }, 12],
+])('a limit that rejects %s is exchanged as often as it may harm', async (_, each, writes) => {
+  const { fleet, start } = createFleet(new MemoryRedis());
+  const { traffic, add } = start();
+  for (let poll = 0; poll < 24; poll++, fleet.now += 5000) {
+    if (poll === 12) fleet.calls = 0;
+    add(each.allowed, each.rejected);
+    await traffic.sync();
+  }
+  expect(fleet.calls).toBe(2 * writes);
+});
+
+test.each([
+  [{ rejected: 2 }, false],
+  [{ rejected: 3 }, true],
+  [{ rejected: 1, newlyRejected: 1 }, true],
+  [{ rejected: 1, blocked: 1 }, true],
+  [{ rejected: 1, newlyRejected: 1, allowed: 9 }, false],
+])('whether %j is written before the minute ends', async (rejections, isWritten) => {
+  const { fleet, start } = createFleet(new MemoryRedis());
+  const { traffic, add } = start();
+  add(1);
+  await traffic.sync();
+  const counts = { ...createCounts(), ...rejections };
+  traffic.add([{ ...USER, window: 'm', counts, histogram: [] }], fleet.now);
+  await traffic.sync();
+  expect(sumMinutes(await start().read(), 0).rejected > 0).toBe(isWritten);
+});
+
+test("a replica that rejects nothing follows the fleet's rejections until they are old", async () => {
+  const { fleet, start } = createFleet(new MemoryRedis());
+  const [rejecting, calm] = [start(), start()];
+  rejecting.add(0, 10);
+  await rejecting.traffic.sync();
+  calm.add(1);
+  const countCalls = async (laterMs: number): Promise<number> => {
+    [fleet.now, fleet.calls] = [fleet.now + laterMs, 0];
+    await calm.traffic.sync();
+    return fleet.calls;
+  };
+  const calls = [await countCalls(0), await countCalls(5000), await countCalls(15 * MINUTE_MS)];
+  expect([...calls, await countCalls(MINUTE_MS)]).toEqual([2, 1, 1, 0]);
+});
+
 test('the history keeps 24 hours and the busiest hour of 7 earlier days', async () => {
   const { fleet, start } = createFleet(new MemoryRedis());
   const { traffic, add, read } = start();
@@ -109,7 +158,7 @@ test('the history keeps 24 hours and the busiest hour of 7 earlier days', async 
 test('counts wait while Redis rejects writes, and a replica restores what Redis has lost', async () => {
   const { redis, start } = await startFleet();
   const { traffic, add } = start();
-  add(5, 1);
+  add(5, 10);
   await traffic.sync();
   await redis.call('CONFIG', ['SET', 'min-replicas-to-write', '1']);
   add(7, 1);
@@ -173,7 +222,7 @@ test('a small Redis holds few histories, and the others stay in memory', async (
   const { traffic, add } = start();
   for (let n = 0; n < 45; n++) add(1, 0, `calm${n}`);
   await traffic.sync();
-  for (let n = 0; n < 45; n++) add(1, 1, `rejecting${n}`);
+  for (let n = 0; n < 45; n++) add(1, 3, `rejecting${n}`);
   for (let round = 0; round < 3; round++) await traffic.sync();
   const { limits, isFull } = await traffic.read(traffic.listLimits().values());
   const shared = limits.filter(({ isShared }) => isShared);
@@ -253,16 +302,29 @@ test("a minute has the chance of a rejection, without an operator's", () => {
   expect(traffic.find('d', 'user')?.minutes).toMatchObject([{ readings: 2, rejectedPercents: 60 }]);
 });
 
-test('a shutdown writes the counts of the current minute', async () => {
-  const { start } = createFleet(new MemoryRedis());
+test('a shutdown writes the current minute of every limit, even during a sync and after conflicts', async () => {
+  const { fleet, redis, start } = createFleet(new MemoryRedis());
   const { traffic, add } = start();
-  const stored: number[] = [];
-  for (const isFinal of [false, false, true]) {
-    add(1);
-    await traffic.sync(isFinal);
-    stored.push(await start().countAllowed());
-  }
-  expect(stored).toEqual([1, 1, 3]);
+  const names = times(250, (n) => ({ domain: 'd', rule: `r${n}` }));
+  for (const { rule } of names) add(1, 0, rule);
+  await traffic.sync();
+  for (const { rule } of names) add(1, 0, rule);
+  const [key, text] = [...redis.values].at(-1) as [string, string];
+  let conflicts = 0;
+  const syncing = traffic.sync();
+  const flushing = traffic.flush(ENDLESS_GRACE_MS);
+  redis.onCall = async (isWrite) => {
+    const isLastStored = traffic.find('d', 'r98') === undefined;
+    if (isWrite && isLastStored && conflicts < 7) redis.values.set(key, `${++conflicts}0${text}`);
+  };
+  await Promise.all([syncing, flushing]);
+  const { limits } = await start().traffic.read(names);
+  const saved = limits.map(({ history }) => sumMinutes(history, 0).allowed);
+  expect([saved, conflicts]).toEqual([times(250, 2), 7]);
+  [redis.onCall, fleet.calls] = [refuse, 0];
+  for (const { rule } of names) add(1, 0, rule);
+  await traffic.flush(ENDLESS_GRACE_MS);
+  expect(fleet.calls, 'an outage does not hold up the shutdown').toBe(3);
 });
 
 test('counts on their way to Redis are read once, and conflicts end after 5 attempts', async () => {
@@ -277,7 +339,7 @@ test('counts on their way to Redis are read once, and conflicts end after 5 atte
     seen.push(await countAllowed());
     redis.values.set(key, `${seen.length}0${text}`);
   };
-  add(7, 1);
+  add(7, 3);
   await traffic.sync();
   expect([seen, traffic.error]).toEqual([times(5, 12), 'other replicas keep writing']);
 });
