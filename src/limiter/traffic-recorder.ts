@@ -51,6 +51,8 @@ export class TrafficRecorder {
   #deferred: { recording: Recording; check: Check; times: number }[] = [];
   /** By domain and rule. */
   #baselines = new Map<string, Baseline[]>();
+  /** The list from which `#baselines` was built. */
+  #indexed: readonly Baseline[] = [];
 
   /** `times` is the number of identical requests that received this response. */
   record(decision: Decision, times: number): void {
@@ -73,11 +75,7 @@ export class TrafficRecorder {
 
   /** Returns the counts since the last call. `baselines` replaces the earlier ones. */
   drain(baselines: readonly Baseline[] = []): RecordedTraffic[] {
-    this.#baselines = new Map();
-    for (const baseline of baselines) {
-      const id = formatId(baseline);
-      this.#baselines.set(id, [...(this.#baselines.get(id) ?? []), baseline]);
-    }
+    if (baselines !== this.#indexed) this.#indexBaselines(baselines);
     const all = [...this.#recordings.values()].flatMap((own) => [own, ...own.inherited]);
     for (const recording of this.#recordings.values()) this.#applyBaselines(recording);
     for (const { recording, check, times } of this.#deferred)
@@ -93,6 +91,15 @@ export class TrafficRecorder {
     for (const [tally, { idleCollections }] of this.#recordings)
       if (idleCollections > IDLE_COLLECTIONS_MAX) this.#recordings.delete(tally);
     return drained;
+  }
+
+  #indexBaselines(baselines: readonly Baseline[]): void {
+    this.#indexed = baselines;
+    this.#baselines = new Map();
+    for (const baseline of baselines) {
+      const id = formatId(baseline);
+      this.#baselines.set(id, [...(this.#baselines.get(id) ?? []), baseline]);
+    }
   }
 
   #open(domain: string, check: Check, isRejected: boolean): Recording | null {

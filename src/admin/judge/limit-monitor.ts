@@ -24,6 +24,7 @@ import { affectsDomain, type OverrideSet } from '../../customers/overrides/overr
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import { pace } from '../../runtime/pacer.ts';
 import type { Diagnosis, Watch } from '../replica/replica.ts';
+import { type ChangeIndex, updateChangeIndex } from './change-index.ts';
 import {
   describeVerdict,
   isReducedByEdit,
@@ -36,15 +37,8 @@ import {
 import type { LimitFacts, Reduction } from './facts.ts';
 import { holdVerdict, type Streak } from './incident.ts';
 import { judgeLimit } from './judge.ts';
-import {
-  findUnlistedCut,
-  identifyLimit,
-  indexLastChanges,
-  type LastChange,
-  listBaselines,
-  noteSize,
-} from './last-changes.ts';
-import { LostLimits, listWatchedDescriptors } from './lost-limits.ts';
+import { findUnlistedCut, identifyLimit, type LastChange, noteSize } from './last-changes.ts';
+import { LostLimits } from './lost-limits.ts';
 import { SecondCallWatch } from './second-call.ts';
 import {
   isJudged,
@@ -72,6 +66,7 @@ export interface LimitMonitorDependencies {
     readonly active: Pick<ActiveOverrides, 'applyRuleOverride' | 'find'>;
   };
   readonly traffic: TrafficHistory;
+  /** An edit that has not changed must be the same object each time. */
   readonly listEdits: () => readonly LimitsEdit[];
   /** Resolves with null unless an import is the domain's last change to its customers. Never rejects. */
   readonly findLastImport: (domain: string) => Promise<LastImport | null>;
@@ -110,11 +105,12 @@ export class LimitMonitor {
   #collectedMs: WallMs;
   /** What the last update found in the histories. */
   #unlistedCuts: readonly LastChange[] = [];
+  #index: ChangeIndex | null = null;
   #judgments: ReadonlyMap<string, Judgment> = new Map();
   problems: readonly ServiceProblem[] = [];
   verdicts: readonly LimitVerdict[] = [];
   /** `undo` has the commands that reverse a reduction of a limit with traffic. */
-  changes: readonly (LastChange & Pick<LimitVerdict, 'undo'>)[] = [];
+  changes: readonly ({ readonly change: LastChange } & Pick<LimitVerdict, 'undo'>)[] = [];
 
   constructor(deps: LimitMonitorDependencies) {
     this.#deps = deps;
@@ -124,16 +120,16 @@ export class LimitMonitor {
   /** `diagnose` asks the serving processes, and tells them what to compare their requests with from now on. */
   async update(diagnose: (watch: Watch) => Promise<Diagnosis>): Promise<Diagnosis> {
     const { traffic, listEdits } = this.#deps;
-    const edits = listEdits();
-    const changes = indexLastChanges(edits, this.#unlistedCuts);
-    const descriptors = listWatchedDescriptors(changes);
-    const diagnosis = await diagnose({ descriptors, baselines: listBaselines(changes) });
+    const index = await updateChangeIndex(this.#index, listEdits(), this.#unlistedCuts);
+    this.#index = index;
+    const { changes, watch } = index;
+    const diagnosis = await diagnose(watch);
     const subjects = await this.#record(diagnosis, changes);
     await traffic.sync();
-    await this.#judgeAll(subjects, edits);
+    await this.#judgeAll(subjects, index);
     this.#publishProblems(await this.#findIneffective(subjects, changes, diagnosis));
     this.#publishVerdicts();
-    this.#publishChanges(subjects, changes);
+    this.#publishChanges(subjects, index);
     return diagnosis;
   }
 
@@ -157,7 +153,7 @@ export class LimitMonitor {
   }
 
   /** Also looks for cuts that no edit lists, which the next update then compares with the traffic. */
-  async #judgeAll(subjects: Subjects, edits: readonly LimitsEdit[]): Promise<void> {
+  async #judgeAll(subjects: Subjects, { editsByDomain }: ChangeIndex): Promise<void> {
     const { traffic, wallNow } = this.#deps;
     const judgments = new Map<string, Judgment>();
     const cuts: LastChange[] = [];
@@ -168,7 +164,7 @@ export class LimitMonitor {
       if (history === undefined) continue;
       const judgment = await this.#judge(limit, subject, history, this.#judgments.get(id)?.streak);
       if (judgment.problem || isRejecting(limit, wallNow())) judgments.set(id, judgment);
-      const own = edits.filter(({ domain }) => domain === limit.domain);
+      const own = editsByDomain.get(limit.domain) ?? [];
       const cut =
         subject.rule && history.largest && findUnlistedCut(subject.rule, history.largest, own);
       if (cut && cut.rule === limit.rule) cuts.push(cut);
@@ -214,15 +210,11 @@ export class LimitMonitor {
     this.verdicts = keepFirst(verdicts, 1, ({ domain, rule }) => identifyLimit(domain, rule));
   }
 
-  /** A limit that took over from others has several changes, but only one series. */
-  #publishChanges(subjects: Subjects, changes: Changes): void {
-    const latest = new Map<string, (typeof this.changes)[number]>();
-    for (const [id, change] of [...changes].sort(([, a], [, b]) => a.atMs - b.atMs)) {
+  #publishChanges(subjects: Subjects, { latest }: ChangeIndex): void {
+    this.changes = latest.map(([id, change]) => {
       const subject = subjects.get(id);
-      const undo = subject && isReducedByEdit(subject) ? listRemedies(subject) : [];
-      latest.set(identifyLimit(change.domain, change.rule), { ...change, undo });
-    }
-    this.changes = [...latest.values()];
+      return { change, undo: subject && isReducedByEdit(subject) ? listRemedies(subject) : [] };
+    });
   }
 
   /** `required_keys` allows what the domain's limits allow. */

@@ -3,6 +3,7 @@
  * It runs in the process that loads the limits, so workers add no entries. The log needs no Redis.
  */
 import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import type { Change } from '../../admin/api/history.ts';
 import {
   captureVersion,
@@ -54,6 +55,11 @@ export interface EditHistory {
   readonly isShared: boolean;
 }
 
+interface ListedDomain extends LocalDomain {
+  /** The edits of `base` and `pending`. They stay the same objects until one of them changes. */
+  readonly edits: readonly RecordedEdit[];
+}
+
 export class EditRecorder {
   readonly #options: EditRecorderOptions;
   /** The versions that loads have compiled since the last activation. */
@@ -61,7 +67,7 @@ export class EditRecorder {
   /** A load that fails leaves versions in `#compiled`, so a version counts only if its domain has new rules. */
   readonly #activated = new WeakSet<DomainRules>();
   /** The active domains, and the removed ones while they have recent edits. The least recently published is first. */
-  readonly #domains = new Map<string, LocalDomain>();
+  readonly #domains = new Map<string, ListedDomain>();
   /** The domains to publish. */
   readonly #due = new Set<string>();
   /** By ID, what the history lacks. `isFirst` is unset until Redis has confirmed that no other replica records it. */
@@ -100,7 +106,7 @@ export class EditRecorder {
   list(): LimitsEdit[] {
     const since = this.#options.wallNow() - EDIT_RETENTION_MS;
     return [...this.#domains.values()]
-      .flatMap(({ base, pending }) => carryBaselines([...base.edits, ...listEdits(pending)]))
+      .flatMap(({ edits }) => edits)
       .filter(({ atMs }) => atMs > since);
   }
 
@@ -167,7 +173,7 @@ export class EditRecorder {
       if (old.fingerprint === version.fingerprint) continue;
       if (this.#isStarted)
         this.#addTransition({ ...(await this.#compare(domain, old, version)), atMs }, version);
-      else this.#domains.set(domain, createLocalDomain(version));
+      else this.#domains.set(domain, withEdits(createLocalDomain(version)));
       this.#due.add(domain);
     }
     this.#isStarted = true;
@@ -190,7 +196,7 @@ export class EditRecorder {
       fingerprint: (dropped.at(-1) ?? local.base).fingerprint,
       edits: trimEdits([...local.base.edits, ...listEdits(dropped)], transition.atMs),
     };
-    this.#domains.set(transition.domain, { ...local, version, base, pending });
+    this.#domains.set(transition.domain, withEdits({ ...local, version, base, pending }));
     this.#report(transition);
   }
 
@@ -212,13 +218,13 @@ export class EditRecorder {
   async #publishDomain(
     publisher: EditPublisher,
     domain: string,
-    local: LocalDomain,
+    local: ListedDomain,
   ): Promise<boolean> {
     const { base, seen, recorded, wasLost, isLatest } = await publisher.publish(domain, local);
     const current = this.#domains.get(domain) ?? local;
     const pending = current.pending.filter((transition) => !local.pending.includes(transition));
     this.#domains.delete(domain);
-    this.#domains.set(domain, { ...current, base, seen, pending });
+    this.#domains.set(domain, withEdits({ ...current, base, seen, pending }, current.edits));
     for (const transition of recorded) {
       if (transition.isStart) this.#report(transition);
       const entry = this.#unrecorded.get(transition.id);
@@ -296,6 +302,12 @@ function createLocalDomain(version: LimitsVersion): LocalDomain {
     pending: [],
     seen: null,
   };
+}
+
+/** Keeps the `known` edits if they are equal, so that the renewal of a record does not look like an edit to the judge. */
+function withEdits(local: LocalDomain, known: readonly RecordedEdit[] = []): ListedDomain {
+  const edits = carryBaselines([...local.base.edits, ...listEdits(local.pending)]);
+  return { ...local, edits: isDeepStrictEqual(edits, known) ? known : edits };
 }
 
 function listEdits(transitions: readonly Transition[]): RecordedEdit[] {

@@ -108,15 +108,15 @@ export function registerProblemMetrics(
   );
   telemetry.register('weir_rule_change_timestamp_seconds', () =>
     monitor.changes
-      .toSorted((a, b) => b.atMs - a.atMs)
+      .toSorted((a, b) => b.change.atMs - a.change.atMs)
       .slice(0, SERIES_MAX)
-      .map((change) => ({
+      .map(({ change, undo }) => ({
         labels: {
           ...buildPathLabels(change.domain, change.rule),
           name: toRuleLabel(change.name),
           change: escapeInvisible(describeTime(change, change.atMs, now())),
           effect: change.unlimited === undefined ? 'changed' : 'unlimited',
-          undo: toCommandLabel(change.undo),
+          undo: toCommandLabel(undo),
         },
         value: change.atMs / 1000,
       })),

@@ -276,7 +276,9 @@ test.each<[string, Case, number]>([
   ['a cut after a takeover', { ...cut(), edits: [edit(9, {}), edit(5, TAKEOVER), edit(1, {})] }, 1],
 ])('%s is one change, with a command only if it can harm', async (_, given, commands) => {
   const { changes } = (await run(given)).monitor;
-  expect(changes).toMatchObject([{ rule: 'user', atMs: ago(1), undo: { length: commands } }]);
+  expect(changes).toMatchObject([
+    { change: { rule: 'user', atMs: ago(1) }, undo: { length: commands } },
+  ]);
 });
 
 test.each<[Setup, string]>([

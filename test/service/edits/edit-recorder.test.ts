@@ -48,6 +48,15 @@ test('an edit of 60 domains is recorded once for each, and a new pod knows all o
   expect([...pair, pod].flatMap(({ recorded }) => recorded)).toHaveLength(60);
 });
 
+test('the renewal of a record lists the same edit objects, so the judge indexes nothing again', async () => {
+  const { port } = await startStore();
+  const { recorder, load } = await startRecorder(port, shop(9));
+  await load(shop(3));
+  const [before] = recorder.list();
+  await recorder.sync();
+  expect(recorder.list().map((edit) => edit === before)).toEqual([true]);
+});
+
 test('deployments with one domain in common invent no edit when they restart', async () => {
   const { port } = await startStore();
   for (const own of ['shop', 'search', 'shop', 'search']) {

@@ -1,0 +1,57 @@
+/** Keeps what follows from the record of edits between polls, because a week of edits takes long to index. */
+import { isDeepStrictEqual } from 'node:util';
+import type { LimitsEdit } from '../../core/limits-edit.ts';
+import { pace } from '../../runtime/pacer.ts';
+import type { Watch } from '../replica/replica.ts';
+import { identifyLimit, indexLastChanges, type LastChange, listBaselines } from './last-changes.ts';
+import { listWatchedDescriptors } from './lost-limits.ts';
+
+export interface ChangeIndex {
+  readonly edits: readonly LimitsEdit[];
+  readonly unlistedCuts: readonly LastChange[];
+  readonly editsByDomain: ReadonlyMap<string, readonly LimitsEdit[]>;
+  /** See `indexLastChanges`. */
+  readonly changes: ReadonlyMap<string, LastChange>;
+  /** The entries of `changes`, but only the latest for a limit that took over from others. */
+  readonly latest: readonly (readonly [id: string, LastChange])[];
+  readonly watch: Watch;
+}
+
+/** Returns `index` itself if it has the same edit objects, and equal cuts. */
+export async function updateChangeIndex(
+  index: ChangeIndex | null,
+  edits: readonly LimitsEdit[],
+  unlistedCuts: readonly LastChange[],
+): Promise<ChangeIndex> {
+  if (index?.edits.length === edits.length && isDeepStrictEqual(index.unlistedCuts, unlistedCuts)) {
+    const known = new Set(index.edits);
+    if (edits.every((edit) => known.has(edit))) return index;
+  }
+  const [editsByDomain, cutsByDomain] = [groupByDomain(edits), groupByDomain(unlistedCuts)];
+  const changes = new Map<string, LastChange>();
+  const latest = new Map<string, readonly [string, LastChange]>();
+  for (const [domain, own] of editsByDomain) {
+    await pace();
+    const found = [...indexLastChanges(own, cutsByDomain.get(domain))];
+    for (const [id, change] of found) changes.set(id, change);
+    for (const entry of found.sort(([, a], [, b]) => a.atMs - b.atMs))
+      latest.set(identifyLimit(domain, entry[1].rule), entry);
+  }
+  await pace();
+  const watch = { descriptors: listWatchedDescriptors(changes), baselines: listBaselines(changes) };
+  await pace();
+  const inputs = { edits: [...edits], unlistedCuts };
+  return { ...inputs, editsByDomain, changes, latest: [...latest.values()], watch };
+}
+
+function groupByDomain<T extends { readonly domain: string }>(
+  items: readonly T[],
+): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const group = groups.get(item.domain) ?? [];
+    groups.set(item.domain, group);
+    group.push(item);
+  }
+  return groups;
+}
