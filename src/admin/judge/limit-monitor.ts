@@ -5,6 +5,7 @@
 import {
   createCounts,
   type Episode,
+  findStart,
   JUDGED_MINUTES,
   type LimitHistory,
   MINUTE_MS,
@@ -48,6 +49,7 @@ import {
   type TrafficHistory,
 } from './traffic-history.ts';
 import type { Verdict } from './verdict.ts';
+import { REPORTING_MS } from './without-change.ts';
 
 const PROBLEMS_PER_KIND_MAX = 10;
 const RULES_PER_STEP = 1000;
@@ -104,9 +106,11 @@ export class LimitMonitor {
   #missingKeys: ReadonlyMap<string, number> = new Map();
   #collectedMs: WallMs;
   /** What the last update found in the histories. */
-  #unlistedCuts: readonly LastChange[] = [];
+  #unlistedCuts: Changes = new Map();
   #index: ChangeIndex | null = null;
   #judgments: ReadonlyMap<string, Judgment> = new Map();
+  /** What `#judgments` depend on, besides the histories. */
+  #judgedInputs: readonly unknown[] = [];
   problems: readonly ServiceProblem[] = [];
   verdicts: readonly LimitVerdict[] = [];
   /** `undo` has the commands that reverse a reduction of a limit with traffic. */
@@ -120,7 +124,9 @@ export class LimitMonitor {
   /** `diagnose` asks the serving processes, and tells them what to compare their requests with from now on. */
   async update(diagnose: (watch: Watch) => Promise<Diagnosis>): Promise<Diagnosis> {
     const { traffic, listEdits } = this.#deps;
-    const index = await updateChangeIndex(this.#index, listEdits(), this.#unlistedCuts);
+    const index = await updateChangeIndex(this.#index, listEdits(), [
+      ...this.#unlistedCuts.values(),
+    ]);
     this.#index = index;
     const { changes, watch } = index;
     const diagnosis = await diagnose(watch);
@@ -152,26 +158,38 @@ export class LimitMonitor {
     return subjects;
   }
 
-  /** Also looks for cuts that no edit lists, which the next update then compares with the traffic. */
-  async #judgeAll(subjects: Subjects, { editsByDomain }: ChangeIndex): Promise<void> {
-    const { traffic, wallNow } = this.#deps;
+  /**
+   * Also looks for cuts that no edit lists, which the next update then compares with the traffic. A harmless limit that
+   * rejects little keeps its verdict until the next minute is reported, or somebody changes something.
+   */
+  async #judgeAll(subjects: Subjects, index: ChangeIndex): Promise<void> {
+    const { traffic, overrides, wallNow } = this.#deps;
+    const inputs = [index, overrides.set, findStart(wallNow() - REPORTING_MS, MINUTE_MS)];
+    const isUnchanged = inputs.every((input, at) => input === this.#judgedInputs[at]);
     const judgments = new Map<string, Judgment>();
-    const cuts: LastChange[] = [];
+    const cuts = new Map<string, LastChange>();
     for (const [id, limit] of traffic.listLimits()) {
-      const subject = subjects.get(id);
+      const [subject, earlier] = [subjects.get(id), this.#judgments.get(id)];
       if (subject === undefined || !isJudged(limit, wallNow())) continue;
+      if (isUnchanged && earlier?.verdict.verdict === 'none' && !traffic.isSuspect(id)) {
+        judgments.set(id, earlier);
+        const known = this.#unlistedCuts.get(id);
+        if (known) cuts.set(id, known);
+        continue;
+      }
       const history = traffic.find(limit.domain, limit.rule);
       if (history === undefined) continue;
-      const judgment = await this.#judge(limit, subject, history, this.#judgments.get(id)?.streak);
-      if (judgment.problem || isRejecting(limit, wallNow())) judgments.set(id, judgment);
-      const own = editsByDomain.get(limit.domain) ?? [];
+      const judgment = await this.#judge(limit, subject, history, earlier?.streak);
+      const own = index.editsByDomain.get(limit.domain) ?? [];
       const cut =
         subject.rule && history.largest && findUnlistedCut(subject.rule, history.largest, own);
-      if (cut && cut.rule === limit.rule) cuts.push(cut);
+      if (cut && cut.rule === limit.rule) cuts.set(id, cut);
+      if (judgment.problem || isRejecting(limit, wallNow())) judgments.set(id, judgment);
       await pace();
     }
-    this.#judgments = judgments;
     this.#unlistedCuts = cuts;
+    this.#judgments = judgments;
+    this.#judgedInputs = inputs;
   }
 
   /** Finds the limits that do nothing, because they get no costs or releases, or have lost their requests. */

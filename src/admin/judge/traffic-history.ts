@@ -152,6 +152,15 @@ export class TrafficHistory {
     this.#addPending(entry, { sinceMs: this.#now(), minutes: [], hours: [], ...memory });
   }
 
+  /** Whether the limit with this ID may be doing harm, so that each sync exchanges its history. */
+  isSuspect(id: string): boolean {
+    const [entry, now] = [this.#entries.get(id), this.#now()];
+    if (entry === undefined || !isRejecting(entry, now)) return false;
+    const { stored, sending, pending } = entry;
+    if (stored !== null && mayDoHarm(stored, now)) return true;
+    return [sending, pending].some((own) => own?.minutes.some(mayBeginHarm));
+  }
+
   find(domain: string, rule: string): LimitHistory | undefined {
     const entry = this.#entries.get(identifyLimit(domain, rule));
     return entry && (this.#addOwn(entry.stored, entry) ?? undefined);
@@ -232,7 +241,7 @@ export class TrafficHistory {
     const now = this.#now();
     const due = { urgent: [] as [string, Entry][], calm: [] as [string, Entry][] };
     for (const [id, entry] of this.#entries) {
-      if (entry.syncedMs <= now && isSuspect(entry, now)) due.urgent.push([id, entry]);
+      if (entry.syncedMs <= now && this.isSuspect(id)) due.urgent.push([id, entry]);
       else if (entry.pending !== null && entry.syncedMs < findStart(now, MINUTE_MS))
         due.calm.push([id, entry]);
     }
@@ -320,10 +329,4 @@ export function isRejecting(
   now: WallMs,
 ): boolean {
   return now - rejectedMs <= (JUDGED_MINUTES + 1) * MINUTE_MS;
-}
-
-function isSuspect(entry: Entry, now: WallMs): boolean {
-  if (!isRejecting(entry, now)) return false;
-  const { stored, pending } = entry;
-  return (stored !== null && mayDoHarm(stored, now)) || (pending?.minutes ?? []).some(mayBeginHarm);
 }

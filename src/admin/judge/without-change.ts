@@ -32,8 +32,8 @@ import type { LossVerdict } from './verdict.ts';
 /** One minute covers a whole window of a per-minute limit. Sparse traffic needs the longer period. */
 const PERIODS_IN_MINUTES = [1, 5];
 const USUAL_MINUTES = 30;
-/** Replicas that reject nothing report a minute at their next poll, so until then its allowed requests seem lost. */
-const REPORTING_MS: DurationMs = 10_000;
+/** Replicas that reject little report a minute at their next poll, so until then its allowed requests seem lost. */
+export const REPORTING_MS: DurationMs = 10_000;
 
 type Usual = NonNullable<Episode['usual']>;
 

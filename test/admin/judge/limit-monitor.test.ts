@@ -1,6 +1,7 @@
 /** How the monitor gathers the facts for the judge, and what it reports. The expectations are model-labelled. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { LimitMonitor } from '../../../src/admin/judge/limit-monitor.ts';
+import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
 import type { Diagnosis, Watch } from '../../../src/admin/replica/replica.ts';
 import { DAY_MS, HOUR_MS } from '../../../src/core/counting/limit-history.ts';
 import type { RuleTally } from '../../../src/core/counting/rule-stats.ts';
@@ -256,6 +257,20 @@ test.each([
     verdicts: [{ harmRatio }],
   });
   expect(watches).toMatchObject([{ baselines: [{ rule: 'user', previous: perMinute(60) }] }]);
+});
+
+test('a limit that rejects little is judged once a minute, and at once when it rejects much', async () => {
+  const find = vi.spyOn(TrafficHistory.prototype, 'find');
+  onTestFinished(() => find.mockRestore());
+  const little = { allowed: 99, rejected: 1, hit: 1 };
+  const countJudged = async (last: Step): Promise<number> => {
+    find.mockClear();
+    await run({ steps: [...times(4, little), ...times(12, { ...last, seconds: 5 })] });
+    // The four long steps and `run` itself read the history too.
+    return find.mock.calls.length - 5;
+  };
+  const counts = [await countJudged(little), await countJudged({ ...little, rejected: 99 })];
+  expect(counts).toEqual([1, 12]);
 });
 
 test('11 cuts are 10 problems, but each has a verdict, and the worst comes first', async () => {
