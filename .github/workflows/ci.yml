@@ -23,7 +23,7 @@ jobs:
           - { name: ci, command: .ci/run }
           - { name: extended, command: npm run test:extended }
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 75
     # The tests need root on Debian, and Go. Podman and the network namespaces need the privileges.
     container:
       image: golang:1.26-bookworm

@@ -12,9 +12,9 @@ export interface Stage {
 
 /** These files are in the faults and extended suites. Only `quota-faults` runs them. */
 const QUOTA_FAULTS = 'test/faults/quota-*.test.ts';
-/** FAULTS=long adds no load or check to these files, and `.ci/run` has run them. */
+/** FAULTS=long adds no load or check to these files, and `.ci/run` or `extended` has run them. */
 const WITHOUT_LONG_FORM =
-  'test/faults/{allowed-over-limit,clock,flood,hostile-keys,known-counts,lost-calls,quota-lost-disk}.*';
+  'test/faults/{allowed-over-limit,clock,flood,hostile-keys,known-counts,lost-calls}.*';
 
 /** Lists the matching files as arguments, because vitest does not apply `--exclude` to projects. */
 function listFiles(pattern: string, exclude: readonly string[]): string {
@@ -54,7 +54,7 @@ export const STAGES: Readonly<Record<string, Stage>> = {
   'quota-faults': {
     programs: 'faults',
     env: { FAULTS: 'long' },
-    command: `vitest run ${listFiles(QUOTA_FAULTS, [WITHOUT_LONG_FORM])} test/integration/released/one-group`,
+    command: `vitest run ${listFiles(QUOTA_FAULTS, [])} test/integration/released/one-group`,
   },
   'redis-faults': {
     programs: 'faults',

@@ -1,5 +1,5 @@
 /**
- * Configurations whose effect shows only in traffic. traffic.test.ts checks the findings, and traffic.system.test.ts counts
+ * Configurations whose effect shows only in traffic. traffic.test.ts checks the findings, and traffic.extended.test.ts counts
  * the requests that a real Envoy and Weir allow.
  */
 import { buildBearer, LOCAL_JWKS } from '../../support/clients/jwt.ts';

@@ -1,4 +1,7 @@
-/** Replaces replicas in turn under load. Clients must not notice. */
+/**
+ * Replaces replicas in turn under load. Clients must not notice.
+ * Cheaper tests are test/integration/lifecycle.test.ts and test/integration/defaults/slow-redis.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';

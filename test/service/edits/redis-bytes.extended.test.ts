@@ -1,4 +1,7 @@
-/** Nothing that operators do repeatedly may accumulate in Redis, where it would evict counters. */
+/**
+ * Nothing that operators do repeatedly may accumulate in Redis, where it would evict counters.
+ * A cheaper test is test/service/edits/edit-recorder.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { connect } from '../../customers/store/connect.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';

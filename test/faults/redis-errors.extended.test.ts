@@ -1,4 +1,7 @@
-/** Tests each kind of Redis error reply under load. */
+/**
+ * Tests each kind of Redis error reply under load.
+ * A cheaper test is test/counters/redis/redis-errors.test.ts.
+ */
 import { randomUUID } from 'node:crypto';
 import type { Redis } from 'ioredis';
 import { expect, test } from 'vitest';

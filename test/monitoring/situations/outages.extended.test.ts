@@ -1,4 +1,7 @@
-/** Checks that each outage pages, and what `weir status` says about it. */
+/**
+ * Checks that each outage pages, and what `weir status` says about it.
+ * Cheaper tests are test/admin/judge/judge.test.ts and test/monitoring/situations/situations.system.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { describeWithPrometheus } from '../../support/programs.ts';
 import { everFired, PAGING } from '../promtool.ts';

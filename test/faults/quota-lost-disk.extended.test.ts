@@ -1,4 +1,7 @@
-/** Replaces the disks of real voters with empty ones. */
+/**
+ * Replaces the disks of real voters with empty ones.
+ * Cheaper tests are test/simulation/simulation.test.ts and test/integration/voter-status.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';

@@ -1,4 +1,7 @@
-/** The routine events of a month, one after another. None of them may change a bill or fail `weir usage --strict`. */
+/**
+ * The routine events of a month, one after another. None of them may change a bill or fail `weir usage --strict`.
+ * Cheaper tests are test/integration/defaults/billing.test.ts and test/integration/defaults/slow-redis.test.ts.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';

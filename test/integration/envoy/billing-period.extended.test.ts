@@ -1,4 +1,7 @@
-/** A billing period of the plans recipe, through a real Envoy, two replicas and Redis, with OpenAI's SDK. */
+/**
+ * A billing period of the plans recipe, through a real Envoy, two replicas and Redis, with OpenAI's SDK.
+ * Cheaper tests are test/integration/envoy/openai.test.ts and test/customers/usage/invoices.test.ts.
+ */
 import { parse } from 'csv-parse/sync';
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';

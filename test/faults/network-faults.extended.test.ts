@@ -1,4 +1,7 @@
-/** Tests a slow, stalled or resetting network between Weir and a healthy Redis. */
+/**
+ * Tests a slow, stalled or resetting network between Weir and a healthy Redis.
+ * Cheaper tests are test/counters/redis/redis-faults.test.ts and test/faults/lost-calls.test.ts.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { pause } from '../support/child.ts';
 import { describeWithToxiproxy } from '../support/programs.ts';

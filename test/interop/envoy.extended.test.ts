@@ -1,4 +1,7 @@
-/** Uses a real Envoy as the client, with and without TLS. No request may fail open. */
+/**
+ * Uses a real Envoy as the client, with and without TLS. No request may fail open.
+ * Cheaper tests are test/interop/clients.test.ts and test/integration/envoy/limits.test.ts.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import {
   CA_PATH,

@@ -1,4 +1,7 @@
-/** Features in combination, through a real Envoy that balances its calls over two replicas with one Redis. */
+/**
+ * Features in combination, through a real Envoy that balances its calls over two replicas with one Redis.
+ * Cheaper tests are test/combinations/combinations.test.ts and test/integration/envoy/recipes-page.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { findRecipe } from '../../support/docs/limits-page.ts';

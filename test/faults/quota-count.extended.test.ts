@@ -1,4 +1,7 @@
-/** Tests a per-window leased limit that all replicas exhaust together. */
+/**
+ * Tests a per-window leased limit that all replicas exhaust together.
+ * Cheaper tests are test/simulation/simulation.test.ts and test/faults/quota-failover.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { pause, until } from '../support/child.ts';
 import { expectTiming } from '../support/timing.ts';

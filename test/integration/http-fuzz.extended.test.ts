@@ -1,4 +1,8 @@
-/** Sends seeded valid and invalid requests to every HTTP port of a real process. FUZZ_RUNS and TEST_SEED select other cases. */
+/**
+ * Sends seeded valid and invalid requests to every HTTP port of a real process. FUZZ_RUNS and TEST_SEED select other
+ * cases.
+ * A cheaper test is test/admin/http/http-servers.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { computeFuzzTimeoutMs, getFuzzRuns } from '../protocol/fuzzing.ts';
 import { generateCase } from '../support/clients/http-fuzz-cases.ts';

@@ -1,4 +1,8 @@
-/** Checks that replicas share counters behind a sharding Redis proxy. */
+/**
+ * Checks that replicas share counters behind a sharding Redis proxy.
+ * Cheaper tests are test/counters/redis/proxy/proxied-store.system.test.ts and
+ * test/integration/detected-proxy.test.ts.
+ */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../config/support.ts';

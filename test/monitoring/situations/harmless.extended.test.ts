@@ -1,4 +1,7 @@
-/** Checks that harmless situations open at most a ticket. */
+/**
+ * Checks that harmless situations open at most a ticket.
+ * Cheaper tests are test/admin/judge/judge.test.ts and test/monitoring/situations/situations.system.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { describeWithPrometheus } from '../../support/programs.ts';
 import { everFired } from '../promtool.ts';

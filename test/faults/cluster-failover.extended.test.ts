@@ -1,4 +1,7 @@
-/** Fails over one of three Redis Cluster shards under load. The other two must be unaffected. */
+/**
+ * Fails over one of three Redis Cluster shards under load. The other two must be unaffected.
+ * A cheaper test is test/counters/redis/cluster/cluster-store.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
 import { type ClusterFixture, startClusterFixture } from '../support/redis/cluster-fixture.ts';

@@ -1,4 +1,7 @@
-/** This test runs alone, because on a busy machine the responses really are late, and an alert is then correct. */
+/**
+ * This test runs alone, because on a busy machine the responses really are late, and an alert is then correct.
+ * Cheaper tests are test/integration/defaults/slow-redis.test.ts and test/monitoring/rules.system.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { describeWithEnvoy, describeWithPrometheus } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';

@@ -1,4 +1,7 @@
-/** Lockouts through a real Envoy, with two replicas on a Redis Cluster. */
+/**
+ * Lockouts through a real Envoy, with two replicas on a Redis Cluster.
+ * A cheaper test is test/limiter/lockouts/lockouts-across-replicas.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';

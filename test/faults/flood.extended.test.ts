@@ -1,4 +1,7 @@
-/** Overloads one process. Low-rate clients must get responses, and clients over their limit must be rejected. */
+/**
+ * Overloads one process. Low-rate clients must get responses, and clients over their limit must be rejected.
+ * A cheaper test is test/protocol/simulation/overload.system.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
 import { FLOOD_LIMITS, runFlood } from '../support/clients/flood.ts';

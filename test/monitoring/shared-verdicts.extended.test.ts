@@ -1,4 +1,8 @@
-/** Real replicas reach one verdict from their shared history, and record an edit once, on each kind of Redis deployment. */
+/**
+ * Real replicas reach one verdict from their shared history, and record an edit once, on each kind of Redis
+ * deployment.
+ * Cheaper tests are test/admin/judge/traffic-history.test.ts and test/monitoring/situations/situations.system.test.ts.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

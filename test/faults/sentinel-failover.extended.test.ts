@@ -1,4 +1,7 @@
-/** Fails over a Sentinel primary under load: planned, after a kill and after a freeze. */
+/**
+ * Fails over a Sentinel primary under load: planned, after a kill and after a freeze.
+ * A cheaper test is test/counters/redis/sentinel/sentinel.test.ts.
+ */
 import { test } from 'vitest';
 import {
   SENTINEL_PRIMARY,

@@ -1,4 +1,7 @@
-/** Confirms on a real Envoy and Weir that each reported mistake breaks the limit, and that its correction works. */
+/**
+ * Confirms on a real Envoy and Weir that each reported mistake breaks the limit, and that its correction works.
+ * A cheaper test is test/check/envoy/traffic.test.ts.
+ */
 import { once } from 'node:events';
 import { Agent, get, type IncomingMessage } from 'node:http';
 import { expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** Compares each prediction with what two simulated replicas reject after the reload. */
+/**
+ * Compares each prediction with what two simulated replicas reject after the reload.
+ * A cheaper test is test/check/limits/prediction/report.test.ts.
+ */
 import { describe, expect, test } from 'vitest';
 import {
   buildOverrides,

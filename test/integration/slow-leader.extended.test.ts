@@ -1,4 +1,7 @@
-/** Tests leased limits when the leader's disk takes 300 ms per entry, which is longer than a request waits. */
+/**
+ * Tests leased limits when the leader's disk takes 300 ms per entry, which is longer than a request waits.
+ * A cheaper test is test/quota/store/leased-store.test.ts.
+ */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../config/support.ts';
