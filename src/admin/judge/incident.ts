@@ -29,30 +29,40 @@ export interface LimitVersion {
   readonly changedMs: WallMs;
 }
 
-/** Returns the verdict to report, and the state for the next step. `incident` is a new object only if it must be stored. */
+export interface IncidentStep extends IncidentState {
+  /** The verdicts to report, the worst first. A ticket stays open beside a page until that page is held too. */
+  readonly verdicts: readonly Verdict[];
+}
+
+/** The result's `incident` is a new object only if it must be stored. */
 export function holdVerdict(
   state: IncidentState,
   found: Verdict | null,
   version: LimitVersion,
   now: WallMs,
-): IncidentState & { readonly verdict: Verdict | null } {
+): IncidentStep {
   const open = isOpen(state.incident, version, now) ? state.incident : undefined;
-  if (open !== undefined && rank(open) > rank(found)) {
-    const doubt = open.doubt as Doubt | undefined;
-    const verdict = { cause: 'lull', ratio: open.ratio, doubt } as const;
-    return { verdict, incident: open, streak: undefined };
-  }
-  if (found?.cause !== 'change') return { verdict: found, incident: open, streak: undefined };
+  if (open !== undefined && rank(open) > rank(found))
+    return { verdicts: [toLull(open)], incident: open, streak: undefined };
+  if (found === null) return { verdicts: [], incident: undefined, streak: undefined };
+
+  const isContinued = open !== undefined && rank(open) === rank(found);
+  const verdicts = open === undefined || isContinued ? [found] : [found, toLull(open)];
+  if (found.cause !== 'change') return { verdicts, incident: open, streak: undefined };
 
   const { ratio, doubt, lastMs } = found;
   const isPage = doubt === undefined;
   const streak = state.streak?.isPage === isPage ? state.streak : { sinceMs: now, isPage };
-  const isDue =
-    open !== undefined && rank(open) === rank(found)
-      ? lastMs > open.seenMs
-      : now - streak.sinceMs >= CONFIRMATION_MS && lastMs >= version.changedMs;
-  const next = { size: version.size, seenMs: lastMs, ratio, ...(doubt && { doubt }) };
-  return { verdict: found, incident: isDue ? next : open, streak };
+  const isDue = isContinued
+    ? lastMs > open.seenMs
+    : now - streak.sinceMs >= CONFIRMATION_MS && lastMs >= version.changedMs;
+  if (!isDue) return { verdicts, incident: open, streak };
+  const incident = { size: version.size, seenMs: lastMs, ratio, ...(doubt && { doubt }) };
+  return { verdicts: [found], incident, streak };
+}
+
+function toLull({ ratio, doubt }: Incident): Verdict {
+  return { cause: 'lull', ratio, doubt: doubt as Doubt | undefined };
 }
 
 function isOpen(incident: Incident | undefined, version: LimitVersion, now: WallMs): boolean {

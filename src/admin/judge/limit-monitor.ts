@@ -91,7 +91,7 @@ export interface LimitVerdict extends LimitName {
 /** What one update has found out about one history. */
 interface Judgment {
   readonly verdict: LimitVerdict;
-  readonly problem?: ServiceProblem;
+  readonly problems: readonly ServiceProblem[];
   readonly streak?: Streak | undefined;
 }
 
@@ -184,7 +184,8 @@ export class LimitMonitor {
       const cut =
         subject.rule && history.largest && findUnlistedCut(subject.rule, history.largest, own);
       if (cut && cut.rule === limit.rule) cuts.set(id, cut);
-      if (judgment.problem || isRejecting(limit, wallNow())) judgments.set(id, judgment);
+      if (judgment.problems.length > 0 || isRejecting(limit, wallNow()))
+        judgments.set(id, judgment);
       await pace();
     }
     this.#unlistedCuts = cuts;
@@ -209,7 +210,7 @@ export class LimitMonitor {
   }
 
   #publishProblems(ineffective: readonly ServiceProblem[]): void {
-    const harms = [...this.#judgments.values()].flatMap(({ problem }) => problem ?? []);
+    const harms = [...this.#judgments.values()].flatMap(({ problems }) => problems);
     const problems = [...harms, ...ineffective];
     const { error } = this.#deps.traffic;
     if (error !== null)
@@ -300,7 +301,7 @@ export class LimitMonitor {
     const found = judgeLimit(facts, now);
     const state = { incident: limit.incident, streak: earlier };
     const version = { size: facts.size, changedMs: this.#findLastChangeTime(subject) };
-    const { verdict, incident, streak } = holdVerdict(state, found, version, now);
+    const { verdicts, incident, streak } = holdVerdict(state, found, version, now);
     if (incident && incident !== limit.incident) this.#deps.traffic.remember(limit, { incident });
     const episode = found?.episode;
     if (episode && isNewer(episode, history.episode))
@@ -312,15 +313,18 @@ export class LimitMonitor {
       isShared: facts.counters !== 'perClient',
       harmRatio: 0,
     };
-    if (verdict === null) {
+    const [verdict, ...others] = verdicts;
+    if (verdict === undefined) {
       const kind = now - history.sinceMs > KNOWN_MS ? 'none' : 'unknown';
-      return { verdict: { ...common, verdict: kind, text: '', undo: listRemedies(subject) } };
+      const undo = listRemedies(subject);
+      return { verdict: { ...common, verdict: kind, text: '', undo }, problems: [] };
     }
     const blamed = await this.#blameImport(subject, verdict);
     const problem = describeVerdict(subject, verdict, blamed, now);
+    const problems = [problem, ...others.map((held) => describeVerdict(subject, held, null, now))];
     const words = { ...common, text: problem.text, undo: problem.commands ?? [] };
-    if (verdict.doubt) return { verdict: { ...words, verdict: 'doubt' }, problem, streak };
-    return { verdict: { ...words, verdict: 'harm', harmRatio: verdict.ratio }, problem, streak };
+    if (verdict.doubt) return { verdict: { ...words, verdict: 'doubt' }, problems, streak };
+    return { verdict: { ...words, verdict: 'harm', harmRatio: verdict.ratio }, problems, streak };
   }
 
   /** An override of single clients leaves the limit's size as it is, but may be a repair too. */

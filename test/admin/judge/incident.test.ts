@@ -15,7 +15,7 @@ function toVerdict(letter: string, now: number) {
 
 /**
  * Each letter is one step. At `r` the limit gets another size, and at `o` it keeps its size but has an override or an
- * edit. The result has `p` and `t` where a verdict is held.
+ * edit. The result has `p` and `t` where a verdict is held, and `+` between two verdicts of one step.
  */
 function play(letters: string, stepMs: number): string {
   let state: IncidentState = { incident: undefined, streak: undefined };
@@ -24,10 +24,12 @@ function play(letters: string, stepMs: number): string {
     const now = NOW + index * stepMs;
     if (letter === 'r') version = { ...version, size: 'raised' };
     if (letter === 'o') version = { ...version, changedMs: now };
-    const { verdict, incident, streak } = holdVerdict(state, toVerdict(letter, now), version, now);
+    const { verdicts, incident, streak } = holdVerdict(state, toVerdict(letter, now), version, now);
     state = { incident: selectIncident(state.incident, incident, now), streak };
-    if (verdict?.cause !== 'lull') return verdict === null ? '.' : letter;
-    return verdict.doubt ? 't' : 'p';
+    const held = (doubt: string | undefined): string => (doubt ? 't' : 'p');
+    return (
+      verdicts.map(({ cause, doubt }) => (cause === 'lull' ? held(doubt) : letter)).join('+') || '.'
+    );
   });
   return reported.join('');
 }
@@ -38,10 +40,10 @@ test.each([
   ['harm of under 2 minutes is not held', 'PP.PP.', 'PP.PP.'],
   ['a ticket does not shorten the wait for a page', 'TTPP.', 'TTPP.'],
   ['a page is held through a doubt', 'PPPTTT.', 'PPPpppp'],
-  ['a ticket becomes a page', 'TTTPPP.', 'TTTPPPp'],
-  ['a ticket returns after a brief page', 'TTTP.', 'TTTPt'],
+  ['a ticket becomes a page', 'TTTPPP.', 'TTTP+tP+tPp'],
+  ['a ticket stays open through a brief page', 'TTTP.', 'TTTP+tt'],
   ['a loss without a change is not held', 'LLLL.', 'LLLL.'],
-  ['a loss pages during a held ticket', 'TTTLLL.', 'TTTLLLt'],
+  ['a loss pages during a held ticket', 'TTTLLL.', 'TTTL+tL+tL+tt'],
   ['a new size ends the hold', 'PPP.r.', 'PPPp..'],
   ['an override or an edit that keeps the size ends the hold', 'PPP.o.', 'PPPp..'],
   ['harm after a failed repair is held again', 'PPPoPPP.', 'PPP.PPPp'],

@@ -211,6 +211,15 @@ test.each<Row<Case>>([
     /^harm.*has not been raised since\. It changed at .* --limit 60\/minute /,
   ],
   [
+    'a held ticket and a new page',
+    {
+      edits: IN_LULL.edits,
+      steps: [...times(4, { ...HARM, hit: 3 }), { ...QUIET, seconds: 3600 }, HARM],
+    },
+    /^harm/,
+    /^doubtful_rejections shop: .*few clients/,
+  ],
+  [
     'a cut that a reload repairs in a lull',
     { ...IN_LULL, steps: [...IN_LULL.steps, { ...QUIET, reload: limit('user 60/minute') }] },
   ],
