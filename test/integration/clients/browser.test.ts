@@ -83,12 +83,15 @@ function connect(page: Page, url: string, { title, sample }: Recipe): Client {
   return { send, sendWithRetries, release, [Symbol.asyncDispose]: release };
 }
 
-test.each(['basic.yaml', 'starter.yaml', 'token-quota.yaml'])('%s handles CORS as the guide shows', (file) => {
-  const { route_config, http_filters } = parse(readCodeBlock('guides/recipes.md', 'CorsPolicy'));
-  const listener = readBootstrap(file).static_resources.listeners[0] as Listener;
-  expect(getConnectionConfig(listener).route_config).toMatchObject(route_config);
-  expect(getHttpFilters(listener).slice(0, 1)).toEqual(http_filters);
-});
+test.each(['basic.yaml', 'starter.yaml', 'token-quota.yaml'])(
+  '%s handles CORS as the guide shows',
+  (file) => {
+    const { route_config, http_filters } = parse(readCodeBlock('guides/recipes.md', 'CorsPolicy'));
+    const listener = readBootstrap(file).static_resources.listeners[0] as Listener;
+    expect(getConnectionConfig(listener).route_config).toMatchObject(route_config);
+    expect(getHttpFilters(listener).slice(0, 1)).toEqual(http_filters);
+  },
+);
 
 describeWithChromium('a page on another origin', (chromiumPath) =>
   describeWithEnvoy('behind Envoy', (envoyPath) => {
