@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
-import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
+import { KEEP_IDLE_CONNECTIONS } from '../../../support/servers/upstream.ts';
 import { MODEL_APIS, type ModelApi, PROMPT_TOKENS } from './model-apis.ts';
 
 /** The number of tokens that a stream delivers before it pauses, if its prompt is `pause`. */

@@ -1,13 +1,13 @@
 /** When OpenAI's SDK retries the LLM recipes that have two limits. clients/llm-sdks.test.ts covers every recipe. */
 import { RateLimitError } from 'openai';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { findRecipe } from '../../support/docs/limits-page.ts';
-import { describeWithEnvoy } from '../../support/programs.ts';
-import { startRedis } from '../../support/redis/redis-server.ts';
-import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
-import type { Envoy } from '../../support/servers/envoy.ts';
-import { ensureTimeInWindow } from '../../support/window.ts';
-import { buildRecipeFiles, startEnvoyFixture } from './fixture.ts';
+import { findRecipe } from '../../../support/docs/limits-page.ts';
+import { describeWithEnvoy } from '../../../support/programs.ts';
+import { startRedis } from '../../../support/redis/redis-server.ts';
+import { useRecipes } from '../../../support/servers/adapt-bootstrap.ts';
+import type { Envoy } from '../../../support/servers/envoy.ts';
+import { ensureTimeInWindow } from '../../../support/window.ts';
+import { buildRecipeFiles, startEnvoyFixture } from '../fixture.ts';
 import { LlmClient, type Mode, readToEnd, withWeirCalls } from './llm-client.ts';
 import { StandInModel } from './stand-in-model.ts';
 

@@ -1,6 +1,6 @@
 /** OpenAI's SDK as the client of a recipe behind Envoy. */
 import OpenAI, { type ClientOptions } from 'openai';
-import type { Envoy } from '../../support/servers/envoy.ts';
+import type { Envoy } from '../../../support/servers/envoy.ts';
 import { PROMPT_TOKENS } from './model-apis.ts';
 
 const COMPLETED_CALLS = 'cluster.weir.upstream_rq_completed';

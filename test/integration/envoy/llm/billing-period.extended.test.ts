@@ -1,20 +1,20 @@
 /**
  * A billing period of the plans recipe, through a real Envoy, two replicas and Redis, with OpenAI's SDK.
- * Cheaper tests are test/integration/envoy/openai.test.ts and test/customers/usage/invoices.test.ts.
+ * Cheaper tests are test/integration/envoy/llm/openai.test.ts and test/customers/usage/invoices.test.ts.
  */
 import { parse } from 'csv-parse/sync';
 import { expect, test } from 'vitest';
-import { runAdminCli } from '../../support/admin-replica.ts';
-import { readCodeBlock } from '../../support/docs/code-blocks.ts';
-import { freePort } from '../../support/free-ports.ts';
-import { describeWithEnvoy } from '../../support/programs.ts';
-import { startRedis } from '../../support/redis/redis-server.ts';
-import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
-import type { Envoy } from '../../support/servers/envoy.ts';
-import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import { type Service, startService } from '../../support/service.ts';
-import { ensureTimeInWindow } from '../../support/window.ts';
-import { startEnvoy } from './fixture.ts';
+import { runAdminCli } from '../../../support/admin-replica.ts';
+import { readCodeBlock } from '../../../support/docs/code-blocks.ts';
+import { freePort } from '../../../support/free-ports.ts';
+import { describeWithEnvoy } from '../../../support/programs.ts';
+import { startRedis } from '../../../support/redis/redis-server.ts';
+import { useRecipes } from '../../../support/servers/adapt-bootstrap.ts';
+import type { Envoy } from '../../../support/servers/envoy.ts';
+import type { Bootstrap } from '../../../support/servers/envoy-bootstrap.ts';
+import { type Service, startService } from '../../../support/service.ts';
+import { ensureTimeInWindow } from '../../../support/window.ts';
+import { startEnvoy } from '../fixture.ts';
 import { LlmClient, MODES, readToEnd, withWeirCalls } from './llm-client.ts';
 import { PROMPT_TOKENS } from './model-apis.ts';
 import { StandInModel, TOKENS_BEFORE_PAUSE } from './stand-in-model.ts';

@@ -1,13 +1,13 @@
 /** Prices single responses with the recipe "Budget in money", on a route that replaces the user's header. */
 import { expect, test } from 'vitest';
-import { runAdminCli } from '../../support/admin-replica.ts';
-import { type Example, listLlmRecipes } from '../../support/docs/limits-page.ts';
-import { freePort } from '../../support/free-ports.ts';
-import { describeWithEnvoy } from '../../support/programs.ts';
-import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
-import { ensureTimeInWindow } from '../../support/window.ts';
-import { startHttpServer } from '../http-server.ts';
-import { startEnvoyFixture } from './fixture.ts';
+import { runAdminCli } from '../../../support/admin-replica.ts';
+import { type Example, listLlmRecipes } from '../../../support/docs/limits-page.ts';
+import { freePort } from '../../../support/free-ports.ts';
+import { describeWithEnvoy } from '../../../support/programs.ts';
+import { useRecipes } from '../../../support/servers/adapt-bootstrap.ts';
+import { ensureTimeInWindow } from '../../../support/window.ts';
+import { startHttpServer } from '../../http-server.ts';
+import { startEnvoyFixture } from '../fixture.ts';
 import { withWeirCalls } from './llm-client.ts';
 
 const RECIPE = listLlmRecipes().find(({ title }) => title === 'Budget in money') as Example;

@@ -4,14 +4,14 @@ import { type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
-import { describeWithEnvoy } from '../../support/programs.ts';
+import { describeWithEnvoy } from '../../../support/programs.ts';
 import {
   ANTHROPIC_START,
   TEXT,
   toDelta,
   toEvents,
   USAGE,
-} from '../../support/servers/llm-responses.ts';
+} from '../../../support/servers/llm-responses.ts';
 import { FREE, PROMPT, REPORTED, type Setup, UNSURE, useLlmFilter } from './llm-filter.ts';
 
 const STREAMED = '{"stream":true}';

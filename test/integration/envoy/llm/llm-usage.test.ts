@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import OpenAI, { toFile } from 'openai';
 import { expect, test } from 'vitest';
-import { describeWithEnvoy } from '../../support/programs.ts';
+import { describeWithEnvoy } from '../../../support/programs.ts';
 import {
   ANTHROPIC_START,
   ANTHROPIC_USAGE,
@@ -19,7 +19,7 @@ import {
   toDelta,
   toEvents,
   USAGE,
-} from '../../support/servers/llm-responses.ts';
+} from '../../../support/servers/llm-responses.ts';
 import LLAMA_CPP from './llama-cpp-responses.json' with { type: 'json' };
 import { readToEnd } from './llm-client.ts';
 import { FREE, PROMPT, REPORTED, useLlmFilter } from './llm-filter.ts';

@@ -6,15 +6,15 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll } from 'vitest';
-import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { Envoy } from '../../../support/servers/envoy.ts';
+import { createTestBootstrap } from '../../../support/servers/envoy-bootstrap.ts';
 import {
   cloneListener,
   getConnectionConfig,
   type Listener,
-} from '../../support/servers/envoy-listeners.ts';
-import { GENERATION_PATH, KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
-import { EVENT_MS_MAX, until } from '../../support/waiting.ts';
+} from '../../../support/servers/envoy-listeners.ts';
+import { GENERATION_PATH, KEEP_IDLE_CONNECTIONS } from '../../../support/servers/upstream.ts';
+import { EVENT_MS_MAX, until } from '../../../support/waiting.ts';
 
 const ACCESS_LOG = {
   name: 'stdout',
@@ -62,7 +62,7 @@ function buildBootstrap(modelPort: number) {
   Object.assign(getConnectionConfig(undeclared), {
     upgrade_configs: [{ upgrade_type: 'websocket' }],
   });
-  const source = readFileSync(new URL('../../../envoy/llm-usage.lua', import.meta.url), 'utf8');
+  const source = readFileSync(new URL('../../../../envoy/llm-usage.lua', import.meta.url), 'utf8');
   const inline_string = source
     .replace('ADD_STREAM_OPTIONS = true', 'ADD_STREAM_OPTIONS = false')
     .replace('ALLOW_SEVERAL_CHOICES = false', 'ALLOW_SEVERAL_CHOICES = true');
