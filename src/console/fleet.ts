@@ -109,7 +109,7 @@ function assessHealth({ status, top }: Snapshot): Health {
   if (top.notHeard !== '') return { level: 'critical', title: 'Redis is unavailable', notices };
   if (notices.length === 0) return { level: 'healthy', title: 'Healthy', notices };
   return notices.some(({ severity }) => severity === 'critical')
-    ? { level: 'critical', title: 'Degraded', notices }
+    ? { level: 'critical', title: 'Critical', notices }
     : { level: 'warning', title: formatCount(notices.length, 'warning'), notices };
 }
 

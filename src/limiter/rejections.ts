@@ -27,13 +27,12 @@ export interface OverLimitMonitor {
   ): void;
 }
 
-/** Receives the rejected requests of each counter, for `weir top`. It must not throw. */
-export type RejectionListener = (
-  domain: string,
-  check: Check,
-  descriptor: Descriptor,
-  requests: number,
-) => void;
+/** Receives the traffic of each client, for `weir top`. It must not throw. */
+export interface ClientLog {
+  /** `times` is the number of identical requests. */
+  recordHits(decision: Decision, times: number): void;
+  recordRejections(domain: string, check: Check, descriptor: Descriptor, requests: number): void;
+}
 
 /** Remembers which limits rejected which descriptors. It must not throw. */
 export interface RejectionLog {
@@ -53,8 +52,7 @@ export interface RejectionOptions extends GlobalModes {
   readonly rejectionLog?: RejectionLog;
   /** Null when neither events nor per-key metrics are enabled. */
   readonly overLimitMonitor: OverLimitMonitor | null;
-  /** `onRejected` is null while no operator is watching live decisions. */
-  readonly decisionObserver?: { readonly onRejected: RejectionListener | null };
+  readonly clientLog?: ClientLog;
   /** Called for each payment whose response is OVER_LIMIT. */
   readonly onPaymentOverLimit?: () => void;
   readonly usageRecorder?: Pick<UsageRecorder, 'record' | 'recordFailure'>;
@@ -123,9 +121,8 @@ function countPerKey(
   times: number,
   isEndOfStreamCall: boolean,
 ): void {
-  const { overLimitMonitor } = options;
-  const onRejected = options.decisionObserver?.onRejected ?? null;
-  if (overLimitMonitor === null && onRejected === null) return;
+  const { overLimitMonitor, clientLog } = options;
+  if (overLimitMonitor === null && clientLog === undefined) return;
   const { statuses, request } = decision;
   const counted = statuses.length > 1 ? new Set<string>() : null;
   for (const [index, check] of statuses.entries()) {
@@ -134,7 +131,7 @@ function countPerKey(
     const requests = isEndOfStreamCall || counted?.has(key) ? 0 : times;
     counted?.add(key);
     const descriptor = request.descriptors[index] as Descriptor;
-    if (requests > 0) onRejected?.(request.domain, check, descriptor, requests);
+    if (requests > 0) clientLog?.recordRejections(request.domain, check, descriptor, requests);
     // A rejection by a failure mode or a forced mode says nothing about the client's usage, so the monitor does not
     // receive it.
     if (overLimitMonitor === null || degraded !== null) continue;

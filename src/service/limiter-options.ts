@@ -58,6 +58,7 @@ type LimiterDependencies = Pick<
   | 'decisionObserver'
   | 'unmatched'
   | 'rejectionLog'
+  | 'clientLog'
   | 'rejectedClients'
   | 'traffic'
   | 'pressure'

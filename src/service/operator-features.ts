@@ -40,7 +40,13 @@ export interface OperatorFeatures {
   /** All that the limiter knows of these features: it reads the overrides, and reports its decisions to the others. */
   readonly limiterHooks: Pick<
     LimiterOptions,
-    'overrides' | 'decisionObserver' | 'unmatched' | 'rejectionLog' | 'rejectedClients' | 'traffic'
+    | 'overrides'
+    | 'decisionObserver'
+    | 'unmatched'
+    | 'rejectionLog'
+    | 'clientLog'
+    | 'rejectedClients'
+    | 'traffic'
   >;
   /** Builds the parts that query the limiter. Call it once, before the service starts. */
   connect(path: RequestPath): Promise<{ replica: Replica; sideListeners: SideListener[] }>;
@@ -72,7 +78,7 @@ export function attachOperatorFeatures(
       overrides,
       decisionObserver: sampler,
       unmatched: sampler.unmatched,
-      ...(hasRejectionReader && { rejectionLog: sampler.rejections }),
+      ...(hasRejectionReader && { rejectionLog: sampler.rejections, clientLog: sampler }),
       rejectedClients,
       traffic,
     },

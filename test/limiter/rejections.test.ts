@@ -1,6 +1,5 @@
 /** Rejected requests are counted per limit and per key, regardless of their cost. */
 import { describe, expect, test } from 'vitest';
-import { DecisionSampler } from '../../src/admin/live/decision-sampler.ts';
 import { ReplicaReporter } from '../../src/admin/live/replica-report.ts';
 import { AbuseMonitor } from '../../src/core/events/abuse-monitor.ts';
 import type { NewEvent } from '../../src/core/events/event.ts';
@@ -47,10 +46,14 @@ function createLimiter(options: Partial<LimiterOptions> = {}) {
   const events: NewEvent[] = [];
   const abuse = new AbuseMonitor((event) => events.push(event));
   const keys = new LimitedKeys(5);
-  const watch = new DecisionSampler(null, 0);
+  const top: [string, number][] = [];
   let payments = 0;
   const world = createWorld(RULES, {
-    decisionObserver: watch,
+    clientLog: {
+      recordHits: () => {},
+      recordRejections: (_, __, { entries: [entry] }, requests) =>
+        top.push([`${entry?.key}=${entry?.value}`, requests]),
+    },
     overLimitMonitor: {
       recordOverLimit: (domain, counter, now, descriptor) => {
         abuse.recordOverLimit(domain, counter, now);
@@ -60,7 +63,6 @@ function createLimiter(options: Partial<LimiterOptions> = {}) {
     onPaymentOverLimit: () => payments++,
     ...options,
   });
-  watch.poll({ tails: {} });
   const rules = world.rules.domains.get('d')?.rules ?? [];
   const call = (...descriptors: Descriptor[]) => world.ask('', { descriptors });
   /** Sends `descriptors`, such as `a=1;b=2`, with this cost for each. */
@@ -70,13 +72,10 @@ function createLimiter(options: Partial<LimiterOptions> = {}) {
     sumByName(rules.map(({ name, path, tally }) => [name || path, tally?.[field] ?? 0]));
   const counts = () => {
     abuse.sweep(world.clock + 60_000);
-    const { refused } = watch.poll({ tails: {} });
     return {
       limits: perLimit('rejections'),
       shadowed: perLimit('shadowRejections'),
-      top: sumByName(
-        refused.map(({ entries: [e], requests }) => [`${e?.key}=${e?.value}`, requests]),
-      ),
+      top: sumByName(top.splice(0)),
       metric: sumByName(keys.list(world.clock).map(({ key, requests }) => [key, requests])),
       events: events.reduce((sum, { details }) => sum + Number(details['requests']), 0),
       payments,
@@ -238,14 +237,14 @@ test.each([false, true])(
       },
     );
     world.overrides.set('d', { kind: 'limit', rule: 'fixed', requests: 0 }, AUTHOR);
-    await reporter.report([]);
+    await reporter.report();
     for (const cost of [30, 0, 0]) send('fixed=a', cost);
-    const { limits = [] } = (await reporter.report([])) ?? {};
+    const { limits = [] } = (await reporter.report()) ?? {};
     expect(limits).toMatchObject([{ rule: 'fixed', full: 0, isTrial: isGlobalShadowMode }]);
     // The interval's length cancels out: 3 requests for 30 hits.
     expect(limits.map((limit) => limit.refusedPerSecond / limit.hitsPerSecond)).toEqual([
       expect.closeTo(0.1),
     ]);
-    expect((await reporter.report([]))?.limits).toEqual([]);
+    expect((await reporter.report())?.limits).toEqual([]);
   },
 );

@@ -14,10 +14,10 @@ import type { AdminService } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import type { TrafficHistory } from '../judge/traffic-history.ts';
 import type { LiveMonitor } from '../live/live-monitor.ts';
 import type { RedisInspector } from '../live/redis-inspector.ts';
 import type { ReplicaRegistry } from '../live/replica-registry.ts';
-import type { TrafficHistory } from '../judge/traffic-history.ts';
 import type { Replica } from '../replica/replica.ts';
 import { CALLER } from './domain-access.ts';
 import type { History } from './history.ts';
@@ -52,6 +52,8 @@ export interface AdminContext {
   /** The display name of this deployment: the values of EXTRA_TAGS. It may be empty. */
   readonly fleet: string;
   readonly hasOverLimitCache: boolean;
+  /** The value of STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT. */
+  readonly stopsIncrementWhenOver?: boolean;
   readonly wallNow: () => WallMs;
   /** `announce` logs changes regardless of LOG_LEVEL. */
   readonly logger: Pick<Logger, 'announce'>;

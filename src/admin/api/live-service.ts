@@ -56,7 +56,7 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         throw createNotFoundError(`no active limits file defines the domain '${domain}'`);
       }
       const { reports, channelError } = await live.collectReports();
-      const { limits, limitsTotal, rejectedKeys } = computeTop(
+      const { limits, limitsTotal, busyClients, rejectedClients } = computeTop(
         reports,
         selectDomains(call, domain),
       );
@@ -68,7 +68,11 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         limitsTotal: callerRuleCounts?.reduce((sum, count) => sum + count, 0) ?? limitsTotal,
         notHeard: channelError ?? '',
         ...(domain !== '' && { suggestions: toSuggestionsMessage(reports, domain) }),
-        refused: rejectedKeys.map(({ perSecond, displayName, ...key }) => ({
+        clients: busyClients.map(({ domain: name, entries, perSecond }) => ({
+          target: { domain: name, entries: [...entries] },
+          hitsPerSecond: perSecond,
+        })),
+        refused: rejectedClients.map(({ perSecond, displayName, ...key }) => ({
           displayName,
           target: { ...key, entries: [...key.entries] },
           refusedPerSecond: perSecond,

@@ -77,6 +77,7 @@ import {
   selectForDomain,
 } from './override-scope.ts';
 import { findNamedLimit, parseEffect, resolveClearedTarget } from './override-targets.ts';
+import { describeSharedLimits } from './shared-limit-notes.ts';
 
 const MESSAGES_PER_TURN = 200;
 const MODE_DESCRIPTIONS: Readonly<Record<ForcedMode, string>> = {
@@ -104,6 +105,7 @@ type OverrideContext = Pick<
   | 'history'
   | 'logger'
   | 'isShadowMode'
+  | 'stopsIncrementWhenOver'
 > &
   MatchContext;
 
@@ -439,7 +441,7 @@ async function describeDescriptor(
     describeRequestLimits(domain, effect, context),
     describeLockouts(context, domain, effect.descriptor),
   ]);
-  return texts.flat();
+  return [...texts.flat(), ...describeSharedLimits(context, domain, effect)];
 }
 
 /** Describes the limits that Envoy recently sent with this descriptor (request-supplied limits). Never throws. */

@@ -1,9 +1,10 @@
 /**
  * Samples this process's decisions for `weir tail`, `top`, `diff` and the decision log. A tail is one subscriber with its
- * filter. Except for rejections and the keys of unmatched descriptors, nothing is collected or formatted unless a client
- * is polling or the log is enabled.
+ * filter. Except for the clients' rates, rejections and the keys of unmatched descriptors, nothing is collected or
+ * formatted unless a client is polling or the log is enabled.
  */
 
+import { isSharedByAll } from '../../core/counting/shared-counter.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import type { ValueHasher } from '../../core/rules/key-format.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
@@ -12,20 +13,19 @@ import { getListedPath } from '../../core/rules/rule.ts';
 import type { DurationMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { Code } from '../../core/verdict/response.ts';
-import { truncate } from '../../core/visible-text.ts';
 import type { DecisionFailure } from '../../limiter/decide.ts';
 import type { Decision } from '../../limiter/decision.ts';
 import type { DecisionObserver } from '../../limiter/limiter.ts';
-import type { RejectionListener } from '../../limiter/rejections.ts';
+import type { ClientLog } from '../../limiter/rejections.ts';
 import { monotonicNow, TurnClock, wallNow } from '../../runtime/clocks.ts';
 import type {
   LiveQuery,
   LiveSample,
-  RejectedKey,
   SampledCounter,
   SampledDecision,
   TailFilter,
 } from '../replica/live.ts';
+import { ClientRates, toSampledEntries } from './client-rates.ts';
 import { RejectionTable } from './rejection-table.ts';
 import { RequestCapture } from './request-capture.ts';
 import { UnmatchedLog } from './unmatched-log.ts';
@@ -35,32 +35,26 @@ const IDLE_TIMEOUT_MS: DurationMs = 3000;
 const TAILS_MAX = 16;
 /** The total for all tails. Sampling at this rate costs about 2% of a core. */
 const DECISIONS_PER_SECOND_MAX = 1000;
-/** At most this many rejected counter keys are tracked between two polls. */
-const REJECTED_KEYS_MAX = 1024;
-const REJECTED_KEYS_REPORTED_MAX = 20;
-/**
- * Longer keys and values are truncated. Overrides have the same maximum, so any value that an override can target
- * appears in full in `weir tail`.
- */
-const VALUE_LENGTH_MAX = 1000;
+/** A domain's hits are counted exactly for this many descriptors in 5 s, and then estimated from a sample. */
+const EXACT_DESCRIPTORS_MAX = 1000;
 const SECOND_MS = 1000;
 const POLLS_PER_SECOND = 2;
 
 /** `dropped` is the number of decisions that were not logged since the previous call. */
 export type DecisionLog = (decision: SampledDecision, dropped: number) => void;
 
-export class DecisionSampler implements DecisionObserver {
+export class DecisionSampler implements DecisionObserver, ClientLog {
   onDecision: DecisionObserver['onDecision'] = null;
-  onRejected: DecisionObserver['onRejected'] = null;
   readonly unmatched = new UnmatchedLog(monotonicNow);
   readonly rejections: RejectionTable;
+  readonly #hitRates: ClientRates;
+  readonly #rejectionRates: ClientRates;
   readonly #logTail: Tail | null;
   readonly #log: DecisionLog | null;
   readonly #hashValue: ValueHasher | null;
   #tails: ReadonlyMap<string, Tail | RequestCapture> = new Map();
   /** The values of `#tails` as an array, for the request path. */
   #tailList: readonly (Tail | RequestCapture)[] = [];
-  #rejectedKeys = new Map<string, RejectedKey>();
   #idleTimer: NodeJS.Timeout | undefined;
 
   /**
@@ -71,6 +65,8 @@ export class DecisionSampler implements DecisionObserver {
     this.#log = log;
     this.#hashValue = hashValue;
     this.rejections = new RejectionTable(new TurnClock(wallNow).now, hashValue);
+    this.#hitRates = new ClientRates(hashValue, monotonicNow(), EXACT_DESCRIPTORS_MAX);
+    this.#rejectionRates = new ClientRates(hashValue, monotonicNow());
     this.#logTail = log && new Tail({ domain: '', entries: [], only: '', perSecond }, perSecond);
     if (this.#logTail === null) return;
     this.onDecision = this.#sample;
@@ -94,19 +90,35 @@ export class DecisionSampler implements DecisionObserver {
     });
     this.#tails = new Map(results.map(({ id, tail }) => [id, tail]));
     this.#tailList = [...this.#tails.values()];
-    const rejectedKeys = [...this.#rejectedKeys.values()].toSorted(
-      (a, b) => b.requests - a.requests,
-    );
-    this.#rejectedKeys = new Map();
-    this.onRejected = this.#countRejected;
     this.onDecision = this.#sample;
     return {
       decisions: Object.fromEntries(results.map(({ id, decisions }) => [id, decisions])),
       leftOut: Object.fromEntries(results.map(({ id, leftOut: dropped }) => [id, dropped])),
-      refused: rejectedKeys.slice(0, REJECTED_KEYS_REPORTED_MAX),
+      refused: this.#rejectionRates.list(monotonicNow()),
+      clients: this.#hitRates.list(monotonicNow()),
       unmatched: this.unmatched.list(),
     };
   };
+
+  recordHits({ request, checks }: Decision, times: number): void {
+    const { domain, descriptors } = request;
+    this.#hitRates.advance(monotonicNow());
+    for (let index = 0; index < descriptors.length; index++) {
+      const { rule, hits, isRefund } = checks[index] as Check;
+      if (rule !== null && hits > 0 && !isRefund && !isSharedByAll(rule))
+        this.#hitRates.add(domain, descriptors[index] as Descriptor, null, hits * times);
+    }
+  }
+
+  recordRejections(
+    domain: string,
+    { rule }: Check,
+    descriptor: Descriptor,
+    requests: number,
+  ): void {
+    this.#rejectionRates.advance(monotonicNow());
+    this.#rejectionRates.add(domain, descriptor, rule, requests);
+  }
 
   /** A capture holds plain descriptor values, so a process that hashes them only counts the requests. */
   #createTail(filter: TailFilter, sampleBudget: number): Tail | RequestCapture {
@@ -118,8 +130,6 @@ export class DecisionSampler implements DecisionObserver {
   #stopSampling(): void {
     this.#tails = new Map();
     this.#tailList = [];
-    this.#rejectedKeys = new Map();
-    this.onRejected = null;
     if (this.#logTail === null) this.onDecision = null;
   }
 
@@ -138,21 +148,6 @@ export class DecisionSampler implements DecisionObserver {
       toSampledDecision(decision, failure, this.#hashValue),
       this.#logTail.take().leftOut,
     );
-  };
-
-  readonly #countRejected: RejectionListener = (domain, { key, rule }, descriptor, requests) => {
-    const existing = this.#rejectedKeys.get(key);
-    if (existing !== undefined) existing.requests += requests;
-    else if (this.#rejectedKeys.size < REJECTED_KEYS_MAX) {
-      const entries = toSampledEntries(descriptor, this.#hashValue);
-      this.#rejectedKeys.set(key, {
-        domain,
-        rule: rule === null ? '' : getListedPath(rule),
-        displayName: rule === null ? '' : formatLimitName(rule),
-        entries,
-        requests,
-      });
-    }
   };
 }
 
@@ -252,7 +247,7 @@ function toSampledCounter(
   const { rule, code, isShadowOver, hasNoReading, degraded } = check;
   const isCounted = rule !== null && !rule.unlimited;
   return {
-    entries: toSampledEntries(descriptor, hashValue),
+    entries: toSampledEntries(descriptor.entries, hashValue),
     rule: rule === null ? '' : getListedPath(rule),
     name: rule?.name ?? '',
     displayName: rule === null ? '' : formatLimitName(rule),
@@ -271,17 +266,4 @@ function computeUsage({ isKnownOver, limit, hits, before, after }: Check): numbe
   if (isKnownOver) return limit.capacity;
   // A rejected zero-hit check adds nothing to the counter, but its `after` is `before + 1`.
   return hits === 0 && after === before + 1 ? before : after;
-}
-
-function toSampledEntries(
-  { entries }: Descriptor,
-  hashValue: ValueHasher | null,
-): SampledCounter['entries'] {
-  return entries.map((entry) => ({
-    key: truncate(entry.key, VALUE_LENGTH_MAX),
-    value: truncate(
-      hashValue?.(getPrintableValue(entry)) ?? getPrintableValue(entry),
-      VALUE_LENGTH_MAX,
-    ),
-  }));
 }

@@ -10,7 +10,7 @@ import { createInvalidError, OperationError } from '../../core/operation-error.t
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
-import type { LiveSample, RejectedKey, ReplicaReport, TailFilter } from '../replica/live.ts';
+import type { LiveSample, ReplicaReport, TailFilter } from '../replica/live.ts';
 import type { RejectionQuery, RejectionReport } from '../replica/rejections.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { LiveChannel, LiveMessage } from './live-channel.ts';
@@ -38,7 +38,7 @@ export interface LiveMonitorDependencies {
     readonly id: string;
     readonly name: string;
     resetBaseline(): void;
-    report(rejectedKeys: readonly RejectedKey[]): Promise<ReplicaReport | null>;
+    report(): Promise<Omit<ReplicaReport, 'refused'> | null>;
   };
   /** Null without Redis. */
   readonly channel: LiveChannel | null;
@@ -78,7 +78,6 @@ export class LiveMonitor {
   /** When the first of the current clients arrived. Infinity while this replica has no client. */
   #watchedSince: MonotonicMs = Infinity;
   #reportedAt: MonotonicMs = -Infinity;
-  #rejectedKeys: RejectedKey[] = [];
   #timer: NodeJS.Timeout | undefined;
   #isShutDown = false;
   #pendingSync: ReturnType<LiveChannel['syncSubscriptions']> | null = null;
@@ -284,7 +283,8 @@ export class LiveMonitor {
   }
 
   async #buildReport({
-    refused: rejectedKeys,
+    refused,
+    clients,
     clusterCalls,
     candidates,
     unmatched,
@@ -292,18 +292,11 @@ export class LiveMonitor {
     const { reporter, monotonicNow } = this.#deps;
     const now = monotonicNow();
     // Rates are measured from the previous report (the baseline). After an idle period, that report is too old.
-    if (now - this.#reportedAt > IDLE_TIMEOUT_MS) {
-      reporter.resetBaseline();
-      this.#rejectedKeys = [];
-    } else if (now - this.#reportedAt < REPORT_INTERVAL_MS) {
-      this.#rejectedKeys.push(...rejectedKeys);
-      return null;
-    }
+    if (now - this.#reportedAt > IDLE_TIMEOUT_MS) reporter.resetBaseline();
+    else if (now - this.#reportedAt < REPORT_INTERVAL_MS) return null;
     this.#reportedAt = now;
-    const all = [...this.#rejectedKeys, ...rejectedKeys];
-    this.#rejectedKeys = [];
-    const report = await reporter.report(all);
-    return report && { ...report, clusterCalls, candidates, unmatched };
+    const report = await reporter.report();
+    return report && { ...report, refused, clients, clusterCalls, candidates, unmatched };
   }
 
   #receive(message: LiveMessage): void {

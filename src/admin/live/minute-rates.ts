@@ -3,7 +3,7 @@ import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { Totals } from '../../telemetry/telemetry.ts';
 import type { ReplicaReport } from '../replica/live.ts';
 
-const SPAN_MS: DurationMs = 60_000;
+export const SPAN_MS: DurationMs = 60_000;
 /** The rates cover up to this much more than a minute. */
 export const SAMPLE_INTERVAL_MS: DurationMs = 5000;
 

@@ -23,7 +23,6 @@ import { RuleSetHash } from '../inspect/rule-set-hash.ts';
 import {
   IDLE_LIMITS_REPORTED_MAX,
   type LimitReport,
-  type RejectedKey,
   type ReplicaReport,
   selectBusiest,
 } from '../replica/live.ts';
@@ -89,7 +88,7 @@ export class ReplicaReporter {
   }
 
   /** Measures the time since the previous call. The first call only sets the baseline and returns null. */
-  async report(rejectedKeys: readonly RejectedKey[]): Promise<ReplicaReport | null> {
+  async report(): Promise<Omit<ReplicaReport, 'refused'> | null> {
     const { rules, telemetry, replica, replication } = this.#deps;
     const { current } = rules;
     if (current !== null && current !== this.#hashedRuleSet) {
@@ -127,10 +126,6 @@ export class ReplicaReporter {
       degraded: requests > 0 ? (currentTotals.degraded - previousTotals.degraded) / requests : 0,
       redisMs: calls > 0 ? (currentTotals.storeMs - previousTotals.storeMs) / calls : null,
       ...limits,
-      refused: rejectedKeys.map(({ requests: count, ...key }) => ({
-        ...key,
-        perSecond: count / seconds,
-      })),
     };
   }
 

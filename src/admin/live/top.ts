@@ -1,14 +1,20 @@
-/** Merges the replicas' busiest limits and most rejected keys for `weir top`. */
-import { type LimitReport, type ReplicaReport, selectBusiest } from '../replica/live.ts';
+/** Merges the replicas' busiest limits, busiest clients and most rejected clients for `weir top`. */
+import {
+  type ClientRate,
+  type LimitReport,
+  type ReplicaReport,
+  selectBusiest,
+} from '../replica/live.ts';
 
-const REJECTED_KEYS_SHOWN_MAX = 20;
-
-type RejectedKeyRate = ReplicaReport['refused'][number];
+const CLIENTS_SHOWN_MAX = 20;
+const BUSY_CLIENTS_PER_DOMAIN_MAX = 10;
 
 export interface Top {
   readonly limits: readonly LimitReport[];
   readonly limitsTotal: number;
-  readonly rejectedKeys: readonly RejectedKeyRate[];
+  /** Grouped by domain, in the order of `limits`, so that the clients of a crowded limit come first. */
+  readonly busyClients: readonly ClientRate[];
+  readonly rejectedClients: readonly ClientRate[];
 }
 
 export function computeTop(
@@ -16,28 +22,37 @@ export function computeTop(
   hasDomain: (domain: string) => boolean,
 ): Top {
   const isIncluded = (item: { readonly domain: string }): boolean => hasDomain(item.domain);
-  const limits = new Map<string, LimitReport>();
-  const rejectedKeys = new Map<string, RejectedKeyRate>();
-  for (const report of reports) {
-    for (const limit of report.limits.filter(isIncluded)) {
-      const key = JSON.stringify([limit.domain, limit.rule, limit.name, limit.allows]);
-      const existing = limits.get(key);
-      limits.set(key, existing === undefined ? limit : mergeLimitReports(existing, limit));
-    }
-    for (const rejected of report.refused.filter(isIncluded)) {
-      const key = JSON.stringify([rejected.domain, rejected.rule, rejected.entries]);
-      const known = rejectedKeys.get(key);
-      const perSecond = (known?.perSecond ?? 0) + rejected.perSecond;
-      rejectedKeys.set(key, { ...known, ...rejected, perSecond });
-    }
+  const merged = new Map<string, LimitReport>();
+  for (const limit of reports.flatMap(({ limits }) => limits).filter(isIncluded)) {
+    const key = JSON.stringify([limit.domain, limit.rule, limit.name, limit.allows]);
+    const existing = merged.get(key);
+    merged.set(key, existing === undefined ? limit : mergeLimitReports(existing, limit));
   }
+  const limits = selectBusiest([...merged.values()]);
+  const busy = sumClientRates(reports.flatMap(({ clients = [] }) => clients).filter(isIncluded));
+  const rejected = sumClientRates(reports.flatMap(({ refused }) => refused).filter(isIncluded));
+  const domains = new Set([...limits, ...busy].map(({ domain }) => domain));
   return {
-    limits: selectBusiest([...limits.values()]),
+    limits,
     limitsTotal: Math.max(0, ...reports.map(({ limitsTotal }) => limitsTotal)),
-    rejectedKeys: [...rejectedKeys.values()]
-      .toSorted((a, b) => b.perSecond - a.perSecond)
-      .slice(0, REJECTED_KEYS_SHOWN_MAX),
+    busyClients: [...domains]
+      .flatMap((name) =>
+        busy.filter(({ domain }) => domain === name).slice(0, BUSY_CLIENTS_PER_DOMAIN_MAX),
+      )
+      .slice(0, CLIENTS_SHOWN_MAX),
+    rejectedClients: rejected.slice(0, CLIENTS_SHOWN_MAX),
   };
+}
+
+/** Returns the highest rate first. */
+function sumClientRates(rates: readonly ClientRate[]): ClientRate[] {
+  const sums = new Map<string, ClientRate>();
+  for (const rate of rates) {
+    const key = JSON.stringify([rate.domain, rate.rule, rate.entries]);
+    const known = sums.get(key);
+    sums.set(key, { ...known, ...rate, perSecond: (known?.perSecond ?? 0) + rate.perSecond });
+  }
+  return [...sums.values()].sort((a, b) => b.perSecond - a.perSecond);
 }
 
 function mergeLimitReports(first: LimitReport, second: LimitReport): LimitReport {

@@ -85,13 +85,13 @@ export interface SampledCounter {
   readonly degraded: string;
 }
 
-export interface RejectedKey {
+/** A descriptor's hits or rejected requests over the last minute, or over a second before 0.9.0. */
+export interface ClientRate {
   readonly domain: string;
   readonly rule: string;
   readonly displayName: string;
   readonly entries: readonly SampledEntry[];
-  /** Requests rejected since the last poll. */
-  requests: number;
+  readonly perSecond: number;
 }
 
 /** The keys of a descriptor that matched no limit. `keys` is empty if no limits file defined the domain. */
@@ -114,7 +114,9 @@ export interface LiveSample {
   readonly decisions: Readonly<Record<string, readonly SampledDecision[]>>;
   /** Per tail, the number of matching decisions that were dropped. */
   readonly leftOut: Readonly<Record<string, number>>;
-  readonly refused: readonly RejectedKey[];
+  /** Both lists cover the last minute, regardless of polls. */
+  readonly refused: readonly ClientRate[];
+  readonly clients?: readonly ClientRate[] | undefined;
   /** Covers the last few minutes, regardless of polls. */
   readonly unmatched?: readonly UnmatchedKeys[] | undefined;
   /** Totals since the process started. */
@@ -178,7 +180,9 @@ export interface ReplicaReport {
   readonly idleLimits: readonly (readonly [domain: string, name: string])[];
   /** Where the counters are, such as `Redis 10.0.0.1:6379`. */
   readonly store: string;
-  readonly refused: readonly (Omit<RejectedKey, 'requests'> & { readonly perSecond: number })[];
+  readonly refused: readonly ClientRate[];
+  /** The clients with the most hits. `rule` is empty. Absent before 0.9.0. */
+  readonly clients?: readonly ClientRate[] | undefined;
 }
 
 /** Merges the poll results of several workers. */
@@ -192,6 +196,7 @@ export function mergeSamples(
     decisions: mapTails((id) => samples.flatMap(({ decisions }) => decisions[id] ?? [])),
     leftOut: mapTails((id) => samples.reduce((sum, { leftOut }) => sum + (leftOut[id] ?? 0), 0)),
     refused: samples.flatMap(({ refused }) => refused),
+    clients: samples.flatMap(({ clients = [] }) => clients),
     unmatched: samples.flatMap(({ unmatched = [] }) => unmatched),
     candidates: mergeCandidateCounts(samples.flatMap(({ candidates = [] }) => candidates)),
     clusterCalls: mergeClusterCalls(samples.map(({ clusterCalls }) => clusterCalls)),

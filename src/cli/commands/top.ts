@@ -12,8 +12,9 @@ const REFRESH_MS = 2000;
 
 export const topCommand = defineCommand({
   name: 'top',
-  summary: 'Show the most used limits and the most rejected clients',
-  details: 'In a terminal, the display refreshes every 2 seconds until you press Ctrl-C.',
+  summary: 'Show the most used limits, and the busiest and most rejected clients',
+  details:
+    'The lists of clients cover the last minute. In a terminal, the display refreshes every 2 seconds until you press Ctrl-C.',
   arguments: { domain: { help: 'show only this domain', optional: true } },
   options: ADMIN_OPTIONS,
   exitCodes: { 0: 'success', 1: 'the request failed, or other replicas are unreachable' },
@@ -37,7 +38,7 @@ export const topCommand = defineCommand({
 });
 
 function formatTop(
-  { limits, limitsTotal, refused, notHeard }: GetTopResponse,
+  { limits, limitsTotal, clients, refused, notHeard }: GetTopResponse,
   width: number,
 ): string[] {
   const limitRows = limits.map(({ target, allows, overriddenTo, isTrial: isShadow, ...usage }) => [
@@ -47,17 +48,30 @@ function formatTop(
     formatRate(usage.hitsPerSecond),
     isShadow ? `(${formatRate(usage.refusedPerSecond)})` : formatRate(usage.refusedPerSecond),
   ]);
-  const clientRows = refused.map(({ target, refusedPerSecond }) => [
+  const busyRows = clients.map(({ target, hitsPerSecond }) => [
+    formatTarget({ ...target, rule: '' }),
+    formatRate(hitsPerSecond),
+  ]);
+  const rejectedRows = refused.map(({ target, refusedPerSecond }) => [
     formatTarget({ ...target, rule: '' }),
     formatRate(refusedPerSecond),
   ]);
   return [
-    ...(notHeard === '' ? [] : [`! other replicas are unreachable: ${notHeard}`, '']),
+    ...(notHeard === ''
+      ? []
+      : [
+          `! other replicas are unreachable: ${notHeard}`,
+          'The lists cover only this replica.',
+          '',
+        ]),
     ...formatTable(['LIMIT', 'ALLOWS', '>MAX USAGE', '>HITS/S', '>REJECTED/S'], limitRows, width),
     `${limits.length} of ${limitsTotal} limits`,
     '',
+    ...(clients.length === 0
+      ? []
+      : [...formatTable(['BUSIEST CLIENTS, LAST MINUTE', '>HITS/S'], busyRows, width), '']),
     ...(refused.length === 0
-      ? ['no requests were rejected in the last 2 s']
-      : formatTable(['MOST REJECTED', '>REJECTED/S'], clientRows, width)),
+      ? [`no limit rejected a client in the last minute${notHeard && ' on this replica'}`]
+      : formatTable(['MOST REJECTED, LAST MINUTE', '>REJECTED/S'], rejectedRows, width)),
   ];
 }

@@ -3,7 +3,12 @@ import { h, type JSX } from 'preact';
 import { formatCount } from '../../core/format-count.ts';
 import { formatTarget, getLimitName } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
-import type { BusyLimit, RefusedKey, Replica } from '../../gen/weir/admin/v1/admin_pb.ts';
+import type {
+  BusyClient,
+  BusyLimit,
+  GetTopResponse,
+  Replica,
+} from '../../gen/weir/admin/v1/admin_pb.ts';
 import { RateChart } from '../components/chart.ts';
 import {
   renderBadge,
@@ -36,6 +41,7 @@ export function OverviewView({ fleet: { snapshot, health } }: ViewProps): JSX.El
   const heading = renderHeading('Overview', subtitle);
   if (snapshot === undefined) return el('div.stack', heading, el('div.card', renderLoading()));
   const { status, top, samples } = snapshot;
+  const scope = top.notHeard === '' ? '' : ' on this replica';
   return el(
     'div.stack',
     heading,
@@ -48,15 +54,16 @@ export function OverviewView({ fleet: { snapshot, health } }: ViewProps): JSX.El
     el(
       'div.columns',
       renderCard(
-        'Busiest limits',
+        `Busiest limits${scope}`,
         el('a', { href: formatLink('limits') }, 'All limits'),
         renderBusiestLimits(top.limits),
       ),
-      renderCard(
-        'Most rejected clients',
-        el('a', { href: formatLink('live', { only: 'over' }) }, 'Watch live'),
-        renderRejectedClients(top.refused),
-      ),
+      renderCard(`Busiest clients${scope}`, 'Last minute', renderBusiestClients(top.clients)),
+    ),
+    renderCard(
+      `Most rejected clients${scope}`,
+      el('a', { href: formatLink('live', { only: 'over' }) }, 'Watch live'),
+      renderRejectedClients(top),
     ),
     renderCard('Replicas', null, renderReplicas(status.replicas)),
     status.notes.map((note) => renderNote('neutral', toSentence(note))),
@@ -140,14 +147,43 @@ function renderBusiestLimits(limits: readonly BusyLimit[]): JSX.Element {
   });
 }
 
-function renderRejectedClients(keys: readonly RefusedKey[]): JSX.Element {
-  const rows = keys
+function renderBusiestClients(clients: readonly BusyClient[]): JSX.Element {
+  const rows = clients
+    .slice(0, TOP_ROWS)
+    .flatMap(({ target, hitsPerSecond }) =>
+      target === undefined ? [] : [{ target, hitsPerSecond }],
+    );
+  return renderTable({
+    rows,
+    getKey: ({ target }) => formatTarget(target),
+    empty: renderEmpty('No clients', 'No per-client limit was used in the last minute.'),
+    columns: [
+      {
+        title: 'Client',
+        render: ({ target }) => [
+          renderCustomerLink(target.domain, formatDescriptor(target.entries)),
+          el('small', target.domain),
+        ],
+      },
+      { title: 'Hits/s', kind: 'number', render: ({ hitsPerSecond }) => formatRate(hitsPerSecond) },
+    ],
+  });
+}
+
+function renderRejectedClients({ refused, notHeard }: GetTopResponse): JSX.Element {
+  const rows = refused
     .slice(0, TOP_ROWS)
     .flatMap(({ target, ...key }) => (target === undefined ? [] : [{ ...key, target }]));
   return renderTable({
     rows,
     getKey: ({ target }) => formatTarget(target),
-    empty: renderEmpty('No rejections', 'No client is being rejected.'),
+    empty:
+      notHeard === ''
+        ? renderEmpty('No rejections', 'No limit rejected a client in the last minute.')
+        : renderEmpty(
+            'Other replicas may be rejecting clients',
+            'On this replica, no limit rejected a client in the last minute.',
+          ),
     columns: [
       {
         title: 'Client',

@@ -9,3 +9,14 @@ export function hasSharedCounter({ position }: Pick<Rule, 'position'>): boolean 
   const node = position as RuleNode | undefined;
   return node !== undefined && !node.hasDynamicKey && node.dynamicEntryIndexes.length === 0;
 }
+
+/**
+ * Whether the rule's descriptor stands for everyone, as `route=api` does. A value that has a default beside it, as
+ * `tenant=acme` beside `tenant`, is one client among others.
+ */
+export function isSharedByAll(rule: Pick<Rule, 'position'>): boolean {
+  if (!hasSharedCounter(rule)) return false;
+  for (let node = rule.position as RuleNode; node.parent !== null; node = node.parent)
+    if (node.parent.hasDefault(node.spec.key)) return false;
+  return true;
+}

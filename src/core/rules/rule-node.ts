@@ -150,6 +150,10 @@ export class RuleNode {
     return wildcards?.values ?? NO_NODES;
   }
 
+  hasDefault(key: string): boolean {
+    return (this.#byKey?.get(key)?.fallback ?? null) !== null;
+  }
+
   listNetworks(key: string): Iterable<RuleNode> {
     return this.#byKey?.get(key)?.networks?.values() ?? [];
   }

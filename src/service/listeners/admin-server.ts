@@ -140,6 +140,7 @@ export class AdminServer implements SideListener {
       hasQuotaPeers: this.#settings.quota.peers.length > 1,
       isShadowMode: this.#settings.modes.shadow,
       fleet: metrics.tags.map(([, value]) => value).join(' '),
+      stopsIncrementWhenOver: counters.stopIncrementWhenOver,
       hasOverLimitCache: counters.overLimitCacheBytes > 0,
       wallNow,
       logger,

@@ -37,10 +37,9 @@ test('applies each tail filter', () => {
 });
 
 test('shares one budget among all tails and counts dropped decisions', () => {
-  const { decisions, leftOut, refused } = sampleRequests({ x: { ...ALL, perSecond: 4 }, y: ALL });
+  const { decisions, leftOut } = sampleRequests({ x: { ...ALL, perSecond: 4 }, y: ALL });
   expect([decisions['x']?.length, leftOut['x']]).toEqual([2, 3]);
   expect([decisions['y']?.length, leftOut['y']]).toEqual([5, 0]);
-  expect(refused).toMatchObject([{ rule: 'a', requests: 1 }]);
   const greedy = sampleRequests({
     x: { ...ALL, perSecond: 1_000_000 },
     y: { ...ALL, perSecond: 2 },

@@ -55,14 +55,14 @@ test('reports the local replica regardless of when a hanging Redis call fails', 
   await vi.advanceTimersByTimeAsync(0);
   await vi.advanceTimersByTimeAsync(5000);
   for (const { reports, channelError } of await Promise.all(results)) {
-    expect(reports).toEqual([{ id: 'a' }]);
+    expect(reports).toEqual([{ id: 'a', refused: [] }]);
     expect(channelError).toMatch(/./);
   }
 });
 
 test.each([
-  ['measures again after a stall', [1200], [{ id: 'a' }]],
-  ['measures again after a stall at the end of the wait', [2100], [{ id: 'a' }]],
+  ['measures again after a stall', [1200], [{ id: 'a', refused: [] }]],
+  ['measures again after a stall at the end of the wait', [2100], [{ id: 'a', refused: [] }]],
   ['fails after a second stall', [1200, 2200], 'unavailable'],
 ])('%s, instead of listing no replica', async (_, stallsAfterMs, expected) => {
   useFakeTimers();

@@ -127,7 +127,7 @@ export class SimulatedFleet {
       return new Limiter({
         ...options,
         traffic: this.#recorder,
-        decisionObserver: { onDecision, onRejected: null },
+        decisionObserver: { onDecision },
       });
     });
   }

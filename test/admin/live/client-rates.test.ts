@@ -1,0 +1,48 @@
+import { expect, test } from 'vitest';
+import { ClientRates } from '../../../src/admin/live/client-rates.ts';
+import { testDescriptor } from '../../support/rules.ts';
+
+const MINUTE_MS = 60_000;
+
+/** The process is a minute old at the time 0. */
+function createRates(exactMax?: number) {
+  const rates = new ClientRates(null, -MINUTE_MS, exactMax);
+  const add = (now: number, user: string, amount = 1, domain = 'shop'): void => {
+    rates.advance(now);
+    rates.add(domain, testDescriptor(`user=${user}`), null, amount);
+  };
+  const list = (now: number) =>
+    rates.list(now).map(({ entries: [entry], perSecond }) => [entry?.value, perSecond] as const);
+  return { add, list };
+}
+
+test('a burst is listed for a minute', () => {
+  const { add, list } = createRates();
+  add(0, 'ann', 60);
+  add(30_000, 'bob', 120);
+  expect(list(MINUTE_MS)).toEqual([
+    ['bob', 2],
+    ['ann', 1],
+  ]);
+  expect(list(MINUTE_MS + 5000)).toEqual([['bob', 2]]);
+  expect(list(2 * MINUTE_MS)).toEqual([]);
+});
+
+test('a young process divides by its age', () => {
+  const { add, list } = createRates();
+  add(1000 - MINUTE_MS, 'ann', 30);
+  expect(list(10_000 - MINUTE_MS)).toEqual([['ann', 3]]);
+});
+
+test.each([
+  ['counted', Infinity],
+  ['sampled', 1000],
+])('a flood of %s clients hides neither the busiest one nor another domain', (_, exactMax) => {
+  const { add, list } = createRates(exactMax);
+  for (let now = 0; now < MINUTE_MS; now++) add(now, now % 10 === 0 ? 'globex' : `u${now}`);
+  add(MINUTE_MS - 1, 'ann', 6, 'blog');
+  const [[name, rate] = [], second, ...rest] = list(MINUTE_MS);
+  expect([name, second, rest.length]).toEqual(['globex', ['ann', 0.1], 19]);
+  // The sample's standard error is 2 hits/s.
+  expect(Math.abs(Number(rate) - 100)).toBeLessThan(15);
+});
