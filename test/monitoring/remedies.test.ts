@@ -1,6 +1,7 @@
 /** Runs the commands that `weir status` prints for a wrong limit, and checks who is allowed afterward. */
 import { expect, onTestFinished, test } from 'vitest';
 import {
+  buildClearCommand,
   buildLiftCommand,
   buildRaiseCommand,
   selectTarget,
@@ -40,6 +41,17 @@ test.each([
   expect(await send(client, 3)).toBe(1);
   await run(raise);
   await run(buildLiftCommand(target));
+  expect(await send(client, 1)).toBe(1);
+});
+
+test.each([
+  ['key: site, value: all', '--scale=site=all=0', 'site_all', 'site=all'],
+  ['key: -tier', '--scale=-tier=0', '-tier', '-tier=a'],
+])('the command clears a wrong override of { %s }', async (matcher, effect, name, client) => {
+  const { send, run } = await start(`${matcher}, ${limit(9)}`, 1);
+  await run(`weir override set shop ${effect} --reason test`);
+  expect(await send(client, 1)).toBe(0);
+  await run(buildClearCommand({ domain: 'shop', name }));
   expect(await send(client, 1)).toBe(1);
 });
 

@@ -7,16 +7,17 @@ import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
+import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import { explainDoubt } from './doubts.ts';
 import type { LastChange } from './last-changes.ts';
 import {
+  buildClearCommand,
   buildLiftCommand,
   buildMaximumCommand,
   buildOpenCommand,
   buildRaiseCommand,
-  buildScaleCommand,
   buildUndoCommand,
   computeTightening,
   selectTarget,
@@ -38,6 +39,8 @@ export interface Subject {
   readonly rule: Rule | null;
   /** `rule` after any override of the whole rule. */
   readonly applied: Rule | null;
+  /** The name by which that override selects the rule. */
+  readonly overrideTarget?: string | undefined;
   readonly change: LastChange | undefined;
 }
 
@@ -64,7 +67,7 @@ export function describeVerdict(
 ): ServiceProblem {
   const { domain, rule } = subject;
   const isBlocks = cause === 'blocks';
-  let commands = isBlocks ? [] : listRemedies(subject);
+  let commands = isBlocks ? [] : listRemedies(subject, cause);
   let causes = isBlocks ? ['See weir history'] : listCauses(subject, cause, now);
   if (blamed !== null) {
     causes = [`The last change is ${describeTime({ change: 'an import' }, blamed.atMs, now)}`];
@@ -97,7 +100,7 @@ function listCauses(subject: Subject, cause: Verdict['cause'], now: WallMs): str
     return ['It has no recent edit, so look for a client release that polls or retries more'];
   const advice =
     rule !== null && hasSharedCounter(rule)
-      ? 'and all clients share it, so find out who sends more than usual. Raise it only if the backend can take that load'
+      ? 'and all clients share it, so find the busiest client with weir top. Raise it only if the backend can take that load'
       : 'so check what Envoy sends';
   return [`It has no recent edit, ${advice}`];
 }
@@ -108,16 +111,21 @@ export function describeTime(change: { change: string }, atMs: WallMs, now: Wall
   return describeEdit(change, atMs) + date;
 }
 
-/** Returns the commands that would restore service. */
-export function listRemedies(subject: Subject): string[] {
-  const { domain, rules, rule, applied, change } = subject;
+/**
+ * Returns the commands that would restore service. It returns none for an unchanged limit that holds back real load,
+ * because only the operator knows how much more the backend can take.
+ */
+export function listRemedies(subject: Subject, cause?: Verdict['cause']): string[] {
+  const { domain, rules, rule, applied, overrideTarget, change } = subject;
   if (rule === null) return [buildOpenCommand(domain)];
   const target = selectTarget(rules, rule, applied !== rule);
-  let raise: string;
-  if (change && isReducedByEdit(subject)) raise = buildRaiseCommand(target, change);
-  else if (isReducedByOverride(subject)) raise = buildScaleCommand(target, 1);
-  else raise = buildMaximumCommand(target);
-  return rule.limit.lockoutMs > 0 ? [raise, buildLiftCommand(target)] : [raise];
+  const lift = rule.limit.lockoutMs > 0 ? [buildLiftCommand(target)] : [];
+  if (change && isReducedByEdit(subject)) return [buildRaiseCommand(target, change), ...lift];
+  if (overrideTarget !== undefined && isReducedByOverride(subject))
+    return [buildClearCommand({ domain, name: overrideTarget }), ...lift];
+  const protectsBackend =
+    cause === 'surge' || hasSharedCounter(rule) || isConcurrencyWindow(rule.limit.window);
+  return protectsBackend ? [] : [buildMaximumCommand(target), ...lift];
 }
 
 export function nameSubject(domain: string, rule: Rule | null): string {

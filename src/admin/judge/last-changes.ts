@@ -19,6 +19,8 @@ export interface LastChange extends EditedLimit {
   readonly atMs: WallMs;
   /** The limits that the same edit added. */
   readonly additions: readonly EditedLimit[];
+  /** When an edit gave these requests their first limit. Absent if no known edit did. */
+  readonly introducedMs?: WallMs | undefined;
 }
 
 export function identifyLimit(domain: string, rule: string): string {
@@ -46,7 +48,10 @@ export function indexLastChanges(
       const id = identifyLimit(domain, nameHistory(limit));
       const removed = limit.inherited && identifyLimit(domain, limit.predecessor ?? '');
       if (removed) takeovers.set(removed, [...(takeovers.get(removed) ?? []), id]);
-      changes.set(id, joinChanges(changes.get(id), { ...limit, domain, atMs, additions }));
+      const earlier = changes.get(id);
+      const isFirst = earlier === undefined && limit.isAdded && limit.previous === null;
+      const introducedMs = isFirst ? atMs : earlier?.introducedMs;
+      changes.set(id, joinChanges(earlier, { ...limit, domain, atMs, additions, introducedMs }));
     }
   }
   for (const cut of unlistedCuts) {

@@ -65,7 +65,7 @@ export interface LimitMonitorDependencies {
   readonly rules: Pick<RuleSource, 'current'>;
   readonly overrides: {
     readonly set: OverrideSet;
-    readonly active: Pick<ActiveOverrides, 'applyRuleOverride' | 'find'>;
+    readonly active: Pick<ActiveOverrides, 'applyRuleOverride' | 'findRuleChange' | 'find'>;
   };
   readonly traffic: TrafficHistory;
   /** An edit that has not changed must be the same object each time. */
@@ -275,8 +275,11 @@ export class LimitMonitor {
     const subjects = new Map<string, Subject>();
     for (const { id, domain, change, path } of wanted) {
       const [rules, rule] = [domains?.get(domain), byDomain.get(domain)?.get(path)];
-      const applied = rule ? this.#deps.overrides.active.applyRuleOverride(domain, rule) : null;
-      if (rules && rule !== undefined) subjects.set(id, { domain, rules, rule, applied, change });
+      if (rules === undefined || rule === undefined) continue;
+      const { active } = this.#deps.overrides;
+      const applied = rule && active.applyRuleOverride(domain, rule);
+      const overrideTarget = rule ? active.findRuleChange(domain, rule)?.rule : undefined;
+      subjects.set(id, { domain, rules, rule, applied, overrideTarget, change });
     }
     return subjects;
   }

@@ -14,6 +14,8 @@ const REQUESTS_MIN = 5;
 /** A limit that is narrowed to 1% of its traffic gets none of this many requests in 1 of 23,000 cases. */
 const NARROWED_REQUESTS_MIN = 1000;
 const WINDOW_MS: DurationMs = 300_000;
+/** Removing a younger limit reverts the edit that added it, and Envoy may send its descriptor for a while longer. */
+const ESTABLISHED_MS: DurationMs = 3_600_000;
 
 interface Watch {
   readonly arrivals: RecentIncrease;
@@ -27,8 +29,10 @@ export function listWatchedDescriptors(
   changes: ReadonlyMap<string, LastChange>,
 ): WatchedDescriptor[] {
   return [...changes]
-    .flatMap(([id, { domain, atMs, unlimited }]) =>
-      unlimited === undefined ? [] : [{ id, domain, atMs, entries: unlimited }],
+    .flatMap(([id, { domain, atMs, unlimited, introducedMs = -Infinity }]) =>
+      unlimited === undefined || atMs - introducedMs < ESTABLISHED_MS
+        ? []
+        : [{ id, domain, atMs, entries: unlimited }],
     )
     .toSorted((a, b) => b.atMs - a.atMs)
     .slice(0, WATCHED_MAX);

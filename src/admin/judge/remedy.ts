@@ -70,6 +70,7 @@ export function buildRaiseCommand(target: Target, edit: EditedLimit): string {
   return buildLimitCommand(target, restored ?? GENEROUS_REQUESTS);
 }
 
+/** For a per-client limit that counts many clients as one. No smaller factor is known to be enough. */
 export function buildMaximumCommand(target: Target): string {
   return target.rule.requestsPerUnit === 0 && target.rule.plans === null
     ? buildLimitCommand(target, GENEROUS_REQUESTS)
@@ -86,8 +87,15 @@ function buildLimitCommand(target: Target, wanted: number): string {
   return buildOverrideCommand(target, '--limit', value);
 }
 
-export function buildScaleCommand(target: Target, factor: number): string {
+function buildScaleCommand(target: Target, factor: number): string {
   return buildOverrideCommand(target, '--scale', String(factor));
+}
+
+/** `name` is the override's own target, because a narrower one would not clear it. */
+export function buildClearCommand({ domain, name }: Omit<Target, 'rule'>): string {
+  // After an `=`, the command expects a value, which it ignores.
+  const target = needsFlag(name) ? `--limit=${name}=0` : name;
+  return formatCommand(['override', 'clear', domain, target, '--reason', 'wrong override']);
 }
 
 export function buildOpenCommand(domain: string): string {
@@ -104,9 +112,13 @@ export function buildLiftCommand({ domain, name }: Target): string {
 }
 
 function buildOverrideCommand({ domain, name }: Target, flag: string, value: string): string {
-  // As an argument of its own, such a name would be read as a descriptor or a flag.
-  const effect = /^-|=/.test(name) ? [`${flag}=${name}=${value}`] : [name, flag, value];
+  const effect = needsFlag(name) ? [`${flag}=${name}=${value}`] : [name, flag, value];
   return formatCommand(['override', 'set', domain, ...effect, ...OVERRIDE_FLAGS, ...REASON_FLAGS]);
+}
+
+/** As an argument of its own, such a name would be read as a descriptor or a flag. */
+function needsFlag(name: string): boolean {
+  return /^-|=/.test(name);
 }
 
 function formatCommand(args: readonly string[]): string {

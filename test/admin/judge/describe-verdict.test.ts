@@ -54,7 +54,7 @@ test.each<[string, string, Partial<EditedLimit> | null, ...string[]]>([
   ['a cut in shadow mode', USER.replace('{', '{ shadow_mode: true,'), was(60), 'user --scale 1000'],
   ['a limit of 0 without an edit', CLOSED, null, 'user --limit 1000000000/minute'],
   ['only plans, without an edit', ONLY_PLANS, null, 'user --scale 1000'],
-  ['a value', limit('site=all 6/minute'), null, '--scale=site=all=1000'],
+  ['a value', limit('site=all 6/minute'), was(60), '--limit=site=all=60/minute'],
   ['a key like a flag', limit('-a 6/minute'), null, '--scale=-a=1000'],
   ['a key with a dash', limit('a-b 6/minute'), null, 'a-b --scale 1000'],
   ['a name', NAMED, null, 'n --scale 1000'],
@@ -67,6 +67,13 @@ test.each<[string, string, Partial<EditedLimit> | null, ...string[]]>([
   ];
   const expected = commands.map((command) => `${command} --reason 'wrong limit'`);
   expect(describe(shop, edited).commands).toEqual(expected);
+});
+
+test.each([
+  ['all clients share', limit('site=all 6/minute')],
+  ['counts concurrent requests', SLOTS],
+])('no command raises an unchanged limit that %s', (_, shop) => {
+  expect(describe(shop, null).commands).toBeUndefined();
 });
 
 test.each([

@@ -164,7 +164,11 @@ test.each<Row<Case>>([
   ['a cut that an override has eased', { ...cut(), overrides: [scale(2)] }, /^harm.*user.rate_l/],
   ['a cut of a plan', PLAN_CUT, /^unknown/],
   ['a cut of a plan in use', { ...PLAN_CUT, record: 'pro' }, /^harm/],
-  ['a lowering override', { ...LOWERED, steps: [HARM] }, /^harm.*to 6\/minute \$ .*--scale 1 /],
+  [
+    'a lowering override',
+    { ...LOWERED, steps: [HARM] },
+    /^harm.*to 6\/minute \$ weir override clear shop user /,
+  ],
   ['that override after a raise', { ...LOWERED, ...cut({ previous: perMinute(5) }) }, /^harm/],
   ['a raising override', { overrides: [scale(2)], steps: [HARM] }, /^unknown/],
   ['a limit that is now unlimited', { ...cut(), shop: UNLIMITED }],

@@ -51,6 +51,18 @@ test.each<Row<[LimitsEdit[], ...Poll[]]>>([
   expectLines(results.at(-1) ?? [], expected);
 });
 
+const NEW = { ...added('user'), previous: null };
+
+test.each([
+  ['existed for 59 minutes', [edit(60, NEW), edit(1, gone())], 0],
+  ['existed for an hour', [edit(61, NEW), edit(1, gone())], 1],
+  ['was added and resized within the hour', [edit(12, NEW), edit(6, {}), edit(1, gone())], 0],
+  ['had just replaced another', [edit(12, added('user')), edit(1, gone())], 1],
+  ['had just been restored', [edit(20, gone()), edit(12, NEW), edit(1, gone())], 1],
+])('whether a removed limit is watched that %s', (_, edits, watched) => {
+  expect(listWatchedDescriptors(indexLastChanges(edits))).toHaveLength(watched);
+});
+
 test('the 20 limits that were removed last are watched', () => {
   const edits = [...times(21, (n) => edit(30 - n, gone(`r${n}`))), edit(1, {})];
   const ids = listWatchedDescriptors(indexLastChanges(edits)).map(({ id }) => id);

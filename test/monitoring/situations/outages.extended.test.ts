@@ -18,9 +18,9 @@ describeWithPrometheus('with promtool', () => {
     expect.soft(harms[0]?.seconds).toBeGreaterThanOrEqual(0);
     expect.soft(harms[0]?.seconds).toBeLessThanOrEqual(seconds);
     expect.soft(harms[0]?.text).toContain(outage.says);
-    expect
-      .soft(harms[0]?.commands?.join('\n'))
-      .toContain(outage.command ?? 'weir override set shop');
+    const { command = 'weir override set shop' } = outage;
+    if (command === null) expect.soft(harms[0]?.commands).toBeUndefined();
+    else expect.soft(harms[0]?.commands?.join('\n')).toContain(command);
     const label = `rule="${outage.rule}"`;
     const complaints = await check([
       [onset, everFired('rule', 'severity="page"')],

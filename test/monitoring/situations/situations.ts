@@ -6,7 +6,8 @@ export interface Outage extends Situation {
   readonly rule: string;
   /** What `weir status` says about the cause. */
   readonly says: string;
-  readonly command?: string;
+  /** Null if only the operator can decide to raise the limit. */
+  readonly command?: string | null;
   /** The seconds within which `weir status` reports the harm, and the minutes within which the page fires. */
   readonly within?: readonly [seconds: number, minutes: number];
 }
@@ -194,6 +195,7 @@ export const OUTAGES: readonly Outage[] = [
       minutes: [11, 20],
       rule: 'user',
       says: 'rejects most of its regular clients, who send more than before. It has no recent edit',
+      command: null,
       within: [90, 5],
     },
     {
@@ -339,7 +341,7 @@ export const OUTAGES: readonly Outage[] = [
       [ONSET]: (fleet) => fleet.override({ kind: 'scale', rule: 'site_all', factor: 0.02 }),
     },
     says: 'An override has lowered it to 2/second',
-    command: '--scale 1 ',
+    command: 'weir override clear shop site_all',
   },
   {
     name: "a deleted rule's clients fall through to a lower limit, while other traffic rises",
@@ -369,6 +371,7 @@ export const OUTAGES: readonly Outage[] = [
     ],
     rule: 'site_all',
     says: 'It has no recent edit, and all clients share it',
+    command: null,
   },
   {
     name: 'concurrency slots leak slowly',
@@ -378,6 +381,7 @@ export const OUTAGES: readonly Outage[] = [
     within: [15 * 60, 20],
     rule: 'tenant.concurrent',
     says: 'It has no recent edit',
+    command: null,
   },
   {
     name: 'the addresses are hidden during an attack, and clients retry',
@@ -464,6 +468,7 @@ export const OUTAGES: readonly Outage[] = [
     ],
     minutes: [2, 10],
     rule: 'route_checkout',
+    command: null,
     says: 'all clients share it',
   },
   {
