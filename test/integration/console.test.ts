@@ -404,7 +404,12 @@ describeWithChromium('the console', (executablePath) => {
 
   test('shows a banner with a runbook during a Redis outage, and when Weir is gone', async () => {
     await visit('Overview');
+    await second.check('api', { customer: 'globex' }, 5000);
+    for (const title of ['Busiest clients', 'Most rejected clients'])
+      await see('customer=globex', page.locator('.card').filter({ hasText: title }));
     await redis.kill();
+    await see('Most rejected clients on this replica');
+    await see('Other replicas may be rejecting clients');
     await page.getByRole('alert').getByText('Redis is unavailable').waitFor();
     await page.locator('.banner').getByText('enforced approximately').waitFor();
     await audit();

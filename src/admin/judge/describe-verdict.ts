@@ -123,8 +123,10 @@ export function listRemedies(subject: Subject, cause?: Verdict['cause']): string
   if (change && isReducedByEdit(subject)) return [buildRaiseCommand(target, change), ...lift];
   if (overrideTarget !== undefined && isReducedByOverride(subject))
     return [buildClearCommand({ domain, name: overrideTarget }), ...lift];
+  // A lockout guards against guessing, whatever the load, and its clients need the lift.
+  const isSurge = cause === 'surge' && lift.length === 0;
   const protectsBackend =
-    cause === 'surge' || hasSharedCounter(rule) || isConcurrencyWindow(rule.limit.window);
+    isSurge || hasSharedCounter(rule) || isConcurrencyWindow(rule.limit.window);
   return protectsBackend ? [] : [buildMaximumCommand(target), ...lift];
 }
 

@@ -37,6 +37,11 @@ export const topCommand = defineCommand({
   },
 });
 
+/** One request in a minute must not show as 0. */
+function formatClientRate(rate: number): string {
+  return rate > 0 && rate < 0.1 ? rate.toFixed(2) : formatRate(rate);
+}
+
 function formatTop(
   { limits, limitsTotal, clients, refused, notHeard }: GetTopResponse,
   width: number,
@@ -50,11 +55,11 @@ function formatTop(
   ]);
   const busyRows = clients.map(({ target, hitsPerSecond }) => [
     formatTarget({ ...target, rule: '' }),
-    formatRate(hitsPerSecond),
+    formatClientRate(hitsPerSecond),
   ]);
   const rejectedRows = refused.map(({ target, refusedPerSecond }) => [
     formatTarget({ ...target, rule: '' }),
-    formatRate(refusedPerSecond),
+    formatClientRate(refusedPerSecond),
   ]);
   return [
     ...(notHeard === ''

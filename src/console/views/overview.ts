@@ -34,14 +34,15 @@ const TOP_ROWS = 8;
 const DEGRADED_RATIO_MIN = 0.01;
 
 export function OverviewView({ fleet: { snapshot, health } }: ViewProps): JSX.Element {
+  const isAlone = Boolean(snapshot?.top.notHeard);
   const subtitle =
     health.level === 'healthy'
       ? 'Weir has found no problems.'
-      : 'Traffic and health of all replicas.';
+      : `Traffic and health of ${isAlone ? 'this replica only' : 'all replicas'}.`;
   const heading = renderHeading('Overview', subtitle);
   if (snapshot === undefined) return el('div.stack', heading, el('div.card', renderLoading()));
   const { status, top, samples } = snapshot;
-  const scope = top.notHeard === '' ? '' : ' on this replica';
+  const scope = isAlone ? ' on this replica' : '';
   return el(
     'div.stack',
     heading,
@@ -94,7 +95,7 @@ function renderStats({ status: { replicas }, top }: Snapshot): JSX.Element {
     renderStat(
       'Rejection rate',
       formatPercent(requests === 0 ? 0 : rejected / requests),
-      'Of all requests',
+      areOtherReplicasUnreachable ? 'This replica only' : 'Of all requests',
     ),
     renderStat(
       'Replicas ready',
@@ -147,6 +148,11 @@ function renderBusiestLimits(limits: readonly BusyLimit[]): JSX.Element {
   });
 }
 
+/** One request in a minute must not show as 0. */
+function formatClientRate(rate: number): string {
+  return rate < 0.1 ? rate.toFixed(2) : formatRate(rate);
+}
+
 function renderBusiestClients(clients: readonly BusyClient[]): JSX.Element {
   const rows = clients
     .slice(0, TOP_ROWS)
@@ -165,7 +171,11 @@ function renderBusiestClients(clients: readonly BusyClient[]): JSX.Element {
           el('small', target.domain),
         ],
       },
-      { title: 'Hits/s', kind: 'number', render: ({ hitsPerSecond }) => formatRate(hitsPerSecond) },
+      {
+        title: 'Hits/s',
+        kind: 'number',
+        render: ({ hitsPerSecond }) => formatClientRate(hitsPerSecond),
+      },
     ],
   });
 }
@@ -195,7 +205,7 @@ function renderRejectedClients({ refused, notHeard }: GetTopResponse): JSX.Eleme
       {
         title: 'Rejected/s',
         kind: 'number',
-        render: ({ refusedPerSecond }) => renderRejectionRate(refusedPerSecond),
+        render: ({ refusedPerSecond }) => el('span.error', formatClientRate(refusedPerSecond)),
       },
     ],
   });
