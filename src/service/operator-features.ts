@@ -105,6 +105,7 @@ export function attachOperatorFeatures(
         rules,
         edits,
         audit,
+        health,
         logger,
         telemetry,
       });

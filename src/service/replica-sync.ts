@@ -55,8 +55,8 @@ export interface ReplicaContext {
   readonly edits: EditRecorder;
   /** Absent in the supervisor process, because only its workers have counters. */
   readonly memory?: MemoryCounterStore;
-  /** Absent in the supervisor process, whose health is that of its workers. */
-  readonly health?: Pick<HealthState, 'setRecordRefusal'>;
+  /** Null in the supervisor process, whose health is that of its workers. */
+  readonly health: Pick<HealthState, 'setRecordRefusal'> | null;
   readonly logger: Logger;
   readonly audit: Audit;
   readonly replication: Replication;

@@ -87,6 +87,11 @@ async function expectFailover({ env, servers, failOver }: Deployment): Promise<v
     FAILOVER_MS_MAX,
   );
   expect(row).toMatch(/^yearly +1000\/year +20 /);
+  await until(
+    () => first.weir('status'),
+    ([code, summary = '']) => code === 0 && summary.startsWith('2 replicas'),
+    FAILOVER_MS_MAX,
+  );
   for (const server of servers) expect(await server.call('ACL', 'LOG')).toEqual([]);
   await Promise.all([first.stop(), second.stop()]);
 }

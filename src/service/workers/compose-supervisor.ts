@@ -102,6 +102,7 @@ export async function composeSupervisor(settings: Settings, launch: WorkerLaunch
       audit,
       telemetry,
       replica,
+      health: null,
     }),
     reporter: statsdReporter,
     openPort: (onConnection) => new AcceptPort({ listen, onConnection, log }),
