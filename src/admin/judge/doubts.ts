@@ -53,7 +53,7 @@ interface BlocksEvidence extends LimitFacts {
   readonly blockedClients: number;
 }
 
-export interface LossEvidence extends LimitFacts {
+interface LossEvidence extends LimitFacts {
   /** The usual minutes, and then the `length` minutes that have the loss. */
   readonly minutes: readonly Rates[];
   readonly length: number;

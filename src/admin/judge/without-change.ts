@@ -14,7 +14,7 @@ import {
 } from '../../core/counting/limit-history.ts';
 import { countClients } from '../../core/counting/lowest-hashes.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
-import { type Doubt, findDoubt, type LossEvidence } from './doubts.ts';
+import { type Doubt, findDoubt } from './doubts.ts';
 import { FEW_CLIENTS, HARM_RATIO, type LimitFacts, MOST_RATIO, REQUESTS_MIN } from './facts.ts';
 import {
   average,
@@ -34,15 +34,22 @@ const PERIODS_IN_MINUTES = [1, 5];
 const USUAL_MINUTES = 30;
 /** Replicas that reject little report a minute at their next poll, so until then its allowed requests seem lost. */
 export const REPORTING_MS: DurationMs = 10_000;
+/** The sample of one minute can be far off, so a loss of clients must show in this many before it is held. */
+const CONFIRMING_MINUTES = 2;
 
 type Usual = NonNullable<Episode['usual']>;
 
 /** Returns null unless the limit rejects traffic that it usually allows. */
 export function judgeLoss(facts: LimitFacts, now: WallMs): LossVerdict | null {
-  const endMs = findStart(now - (facts.counters === 'shared' ? 0 : REPORTING_MS), MINUTE_MS);
+  const endMs = findReportedEnd(facts, now);
   let verdict = continueLoss(facts, endMs, now);
   for (const length of PERIODS_IN_MINUTES) verdict ??= findNewLoss(facts, length, endMs, now);
   return verdict;
+}
+
+/** Returns the end of the last minute that can be judged at `atMs`. */
+function findReportedEnd({ counters }: LimitFacts, atMs: WallMs): WallMs {
+  return findStart(atMs - (counters === 'shared' ? 0 : REPORTING_MS), MINUTE_MS);
 }
 
 /** Compares the `length` minutes before `endMs` with the usual ones before them. */
@@ -62,22 +69,18 @@ function findNewLoss(
   const rates = findUsualRates(minutes.slice(0, -length), length);
   const counts = sumMinutes(history, startMs, endMs);
   const recent = isolateRegulars(facts, rates, counts, averageRates(minutes.slice(-length)));
-  const isMuch = (perMinute: number): boolean =>
-    perMinute > HARM_RATIO * rates.allowed && perMinute * length >= REQUESTS_MIN;
   const rise = recent.rejected - rates.rejected;
-  if (!isMuch(rise)) return null;
+  if (!isMuch(rise, rates, length)) return null;
 
   const served = findUsual(listServed(history, fromMs, startMs), length, 'lower');
   const usual = { ...rates, served };
-  const evidence = { ...facts, minutes, length, usual, counts };
-  const fall = usual.allowed - recent.allowed;
   const missing =
     counters === 'perClient'
-      ? Math.max(measureUnserved(history, usual, startMs, endMs), subtractQuotas(evidence, fall))
-      : fall;
-  if (!isMuch(missing)) return null;
+      ? measureClientLoss(facts, usual, startMs, endMs)
+      : usual.allowed - recent.allowed;
+  if (!isMuch(missing, usual, length)) return null;
 
-  const doubt = findDoubt('loss', evidence);
+  const doubt = findDoubt('loss', { ...facts, minutes, length, usual, counts });
   const cause = findCause(usual, recent, counts);
   const ratio =
     cause === 'surge'
@@ -97,6 +100,7 @@ function continueLoss(facts: LimitFacts, endMs: WallMs, now: WallMs): LossVerdic
   const ongoing = findEpisode(history, now);
   if (ongoing?.usual === undefined || now - ongoing.startMs > DAY_MS) return null;
   const { usual, startMs } = ongoing;
+  if (counters === 'perClient' && !isConfirmed(facts, { ...ongoing, usual }, endMs)) return null;
   const counts = sumLatest(history, size, endMs);
   const rejected = counts.rejected - counts.deliberate;
   const ratio =
@@ -115,6 +119,24 @@ function continueLoss(facts: LimitFacts, endMs: WallMs, now: WallMs): LossVerdic
   const doubt = rejectsMostClients(counts) ? undefined : (ongoing.doubt as Doubt | undefined);
   const episode = { startMs, seenMs: now, usual, ...(doubt && { doubt }) };
   return { cause: findCause(usual, last, counts), ratio, doubt, episode };
+}
+
+/** Whether the loss has shown in enough minutes, or is still showing in the first of them. */
+function isConfirmed(
+  facts: LimitFacts,
+  episode: Episode & { usual: Usual },
+  endMs: WallMs,
+): boolean {
+  const { usual, startMs, seenMs } = episode;
+  const confirmedMs = startMs + CONFIRMING_MINUTES * MINUTE_MS;
+  if (findReportedEnd(facts, seenMs) >= confirmedMs) return true;
+  if (endMs > confirmedMs) return false;
+  return isMuch(measureClientLoss(facts, usual, endMs - MINUTE_MS, endMs), usual, 1);
+}
+
+/** Whether so many requests per minute, for `length` minutes, are enough to be harm. */
+function isMuch(perMinute: number, usual: Rates, length: number): boolean {
+  return perMinute > HARM_RATIO * usual.allowed && perMinute * length >= REQUESTS_MIN;
 }
 
 /** Rejected clients that get as many requests through as usual must be sending more. */
@@ -168,6 +190,19 @@ function isolateRegulars(
   return isCrowded ? { allowed: sent - rejected, rejected } : recent;
 }
 
+/** Returns the usual requests per minute that a per-client limit has lost, apart from the clients' own quotas. */
+function measureClientLoss(
+  facts: LimitFacts,
+  usual: Usual,
+  startMs: WallMs,
+  endMs: WallMs,
+): number {
+  return Math.max(
+    measureUnserved(facts.history, usual, startMs, endMs),
+    measureBeyondQuotas(facts, usual, startMs, endMs),
+  );
+}
+
 /**
  * If most clients are no longer served, their usual requests per minute are lost. It does not matter whether they are
  * rejected, or hidden behind another address. An attack adds clients, and leaves the served ones alone.
@@ -190,14 +225,22 @@ function measureUnserved(
  * Returns the part of a fall in allowed requests that the rejected clients' own quotas cannot explain. The sample shows
  * whether most clients are gone, but only this finds a proxy that hides some of them.
  */
-function subtractQuotas(evidence: LossEvidence, fall: number): number {
-  const { limit, hasPlans, hitsPerRequest, minutes, length, counts } = evidence;
+function measureBeyondQuotas(
+  facts: LimitFacts,
+  usual: Usual,
+  startMs: WallMs,
+  endMs: WallMs,
+): number {
+  const { history, limit, hasPlans, hitsPerRequest } = facts;
+  const counts = sumMinutes(history, startMs, endMs);
+  const fall = usual.allowed - (counts.allowed * MINUTE_MS) / (endMs - startMs);
   const clients = countRejectedClients(counts.rejectedClients);
   // A customer who was moved to a smaller plan had more than the limit now allows, and slots have no rate.
   if (hasPlans) return 0;
   if (limit.windowMs === 0) return clients > FEW_CLIENTS ? fall : 0;
   // A client can have had the limit's rate, and one more quota spread over most of the usual minutes.
-  const lastedMinutes = Math.max(1, MOST_RATIO * (minutes.length - length));
+  const knownMinutes = (startMs - findStart(history.sinceMs, MINUTE_MS)) / MINUTE_MS;
+  const lastedMinutes = Math.max(1, MOST_RATIO * Math.min(USUAL_MINUTES, knownMinutes));
   const perMinute = counts.quota * (MINUTE_MS / limit.windowMs + 1 / lastedMinutes);
   return fall - (clients * perMinute) / hitsPerRequest;
 }

@@ -120,7 +120,7 @@ const OVER_QUOTA = {
   steps: [CALM, CALM, { allowed: 500, rejected: 400, hit: 1 }],
 };
 const importAt = (minutesAgo: number) => ({ imported: { atMs: ago(minutesAgo), undoId: '1a' } });
-const LONG_LOSS = { steps: [CALM, CALM, HIDDEN, { ...HIDDEN, seconds: 840 }, HIDDEN] };
+const LONG_LOSS = { steps: [CALM, CALM, HIDDEN, HIDDEN, { ...HIDDEN, seconds: 780 }, HIDDEN] };
 const KEYS = { shop: `${limit('user 6/minute')}\nrequired_keys: [user]` };
 const keyEdit = (...steps: Step[]) => ({
   ...KEYS,

@@ -315,6 +315,12 @@ const ongoing = (more = {}, usual = {}): Given => ({
 });
 const STILL_HIDDEN = times(60, HIDDEN);
 const DOUBTED = ongoing({ doubt: 'coincidence' });
+/** The loss was found in one minute, which began `minutesAgo`. */
+const young = (minutesAgo: number): Given => ({
+  ...ongoing({ startMs: ago(minutesAgo), seenMs: ago(minutesAgo - 1) + 10_000 }, { served: 15 }),
+  ...limitOf(400),
+});
+const OWN_QUOTAS = times(9, lose({ rejected: 400, hit: 2 }));
 const SERVING = ongoing({}, { served: 12 });
 
 test.each<Case>([
@@ -366,6 +372,15 @@ test.each<Case>([
   ['outlasts a pause of 15 minutes', STILL_HIDDEN, ongoing({ seenMs: ago(15) + 20_000 }), 'page'],
   ['ends after a pause of over 15 minutes', STILL_HIDDEN, ongoing({ seenMs: ago(15) }), null],
   ["does not continue a change's episode", STILL_HIDDEN, ongoing({ usual: undefined }), null],
+  ['of one minute continues if the next one shows it too', times(9, HIDDEN), young(2), 'page'],
+  ['of one minute ends if own quotas explain the next one', OWN_QUOTAS, young(2), null],
+  ['of one minute is not confirmed by a later one', times(9, HIDDEN), young(3), null],
+  [
+    'of two minutes continues although own quotas could explain it',
+    OWN_QUOTAS,
+    ongoing({ startMs: ago(3), seenMs: ago(1) + 10_000 }),
+    'page',
+  ],
   ['keeps its doubt', STILL_HIDDEN, DOUBTED, 'coincidence'],
   [
     'loses its doubt if most clients are rejected',
