@@ -171,7 +171,7 @@ test.each<Row<Case>>([
   [
     'ends for a client at its limit',
     set(ENDING),
-    /^override_exp.* shop user=u0 .* 10 minutes, .*6 a/,
+    /^override_expiring.* shop user=u0 .* 10 minutes, .*6 a/,
   ],
   ['ends in every domain', set(inAll(ENDING)), /^override_expiring shop: /],
   ['is one of 11 that end', set(...times(11, ENDING)), ...times(10, /^override_expiring/)],

@@ -1,6 +1,6 @@
 import { test } from 'vitest';
-import { LeftoverMonitor } from '../../../src/admin/problems/leftover-monitor.ts';
 import type { LimitName, TrafficReading } from '../../../src/admin/judge/traffic-history.ts';
+import { LeftoverMonitor } from '../../../src/admin/problems/leftover-monitor.ts';
 import type { LimitsEdit } from '../../../src/core/limits-edit.ts';
 import {
   ago,

@@ -1,9 +1,9 @@
 import { test } from 'vitest';
+import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
 import {
   ProblemMonitor,
   type ProblemMonitorDependencies,
 } from '../../../src/admin/problems/problem-monitor.ts';
-import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
 import type { Diagnosis } from '../../../src/admin/replica/replica.ts';
 import type { ProblemSource, ServiceProblem } from '../../../src/core/problem-kinds.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
