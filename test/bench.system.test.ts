@@ -7,9 +7,10 @@ import { measureLoads, type Session } from './bench/measure.ts';
 import { deriveCosts, predict } from './bench/plan-model.ts';
 import { FLOOR, type Programs } from './bench/programs.ts';
 import { formatReport } from './bench/report.ts';
-import { LOAD_ROWS, type Results } from './bench/rows.ts';
+import { LOAD_ROWS, type Results, TYPICAL_ROWS } from './bench/rows.ts';
 import { parsePeer } from './bench/running-peer.ts';
 import { formatLimits } from './bench/traffic.ts';
+import { measureTypical } from './bench/typical.ts';
 import { describeWithEnvoy } from './support/programs.ts';
 import { SERVICE_MAIN, startService } from './support/service.ts';
 
@@ -84,6 +85,22 @@ describe('a row', { skip: process.platform !== 'linux' }, () => {
     expect(columns?.['weir']).toMatchObject([{ uncounted: 0 }]);
   });
 
+  test('rejects 1% of the calls to a typical replica', async () => {
+    const results: Results = {};
+    await measureTypical(TYPICAL_ROWS.slice(-1), {
+      programs: { weir: { command, env: { REDIS_TIMEOUT: '5s', GRPC_OVERLOAD_CONTROL: 'false' } } },
+      rounds: 1,
+      roundMs: 12.5,
+      values: 0,
+      onResults: (finished) => Object.assign(results, finished),
+      onFailure: expect.unreachable,
+    });
+    const [round] = results['typical-200']?.['weir'] ?? [];
+    expect(round).toMatchObject({ rejectedPercent: 1, uncounted: 0 });
+    for (const figure of ['totalUs', 'writtenBytesPerSecond', 'stallMs'] as const)
+      expect(round?.[figure], figure).toBeGreaterThan(0);
+  });
+
   test('measures a running peer', async () => {
     await using peer = await startService({ files: { 'limits.yaml': formatLimits() } });
     const address = `127.0.0.1:${peer.ports.grpc},${peer.child.pid}`;
@@ -117,6 +134,16 @@ test('compares with the baseline round by round', () => {
   expect(formatReport({ saturation: { weir, baseline, twin: baseline } })).toContain(
     '| Saturation | 1.10 (1.00 to 2.00) | 1.00 (1.00 to 1.00) |',
   );
+});
+
+test("a flood's share of timely decisions is the quotient of the two rows above it", () => {
+  const weir = [
+    { capacity: 46_000, timelyPerSecond: 11_500, timelyPercent: 25 },
+    { capacity: 50_000, timelyPerSecond: 22_500, timelyPercent: 45 },
+    { capacity: 16_000, timelyPerSecond: 11_200, timelyPercent: 70 },
+  ];
+  const cells = formatReport({ flood: { weir } }).match(/(?<=Plain: (capacity|timely).*\| )\d+/g);
+  expect(cells).toEqual(['50', '23', '45']);
 });
 
 test('names a column that does not keep up with the mesh', () => {

@@ -6,8 +6,8 @@
  * - `--peer HOST:PORT[,PID[,REDIS_PID]]` compares with a service that is already running (see running-peer.ts).
  * - `--baseline DIR` compares with another checkout instead of the previous release. That checkout runs twice, to show
  *   the noise. `--baseline none` omits the comparison.
- * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `flood`, `flood-b3`, `import`,
- *   `customers` and `cpu-limit`, which needs root, run only if named.
+ * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `typical-10`, `typical-50`,
+ *   `typical-200`, `flood`, `flood-b3`, `import`, `customers` and `cpu-limit`, which needs root, run only if named.
  * - `--report` measures nothing, and formats the saved results again.
  * - `--quick` is short for `--rows 2000,saturation --rounds 1`, and `--customers` for `--rows customers`.
  * - `--leased [--control MAIN]` measures leased limits instead, beside another build's `main.js`.
@@ -36,14 +36,23 @@ import { describePinning, pinGenerator } from './one-core.ts';
 import { measureBackgroundLoad } from './process-usage.ts';
 import { buildPrograms, PREVIOUS } from './programs.ts';
 import { formatProgress, formatReport } from './report.ts';
-import { FLOOD_ROWS, IMPORT_ROW, LOAD_ROWS, type Results, type Tracing } from './rows.ts';
+import {
+  FLOOD_ROWS,
+  IMPORT_ROW,
+  LOAD_ROWS,
+  type Results,
+  type Tracing,
+  TYPICAL_ROWS,
+} from './rows.ts';
 import { parsePeer } from './running-peer.ts';
+import { measureTypical } from './typical.ts';
 
 const SAVED = fileURLToPath(new URL('../../.cache/bench-results', import.meta.url));
 const DEFAULT_ROWS = ['idle', ...LOAD_ROWS.map(({ id }) => id)];
 const QUICK_ROWS = ['2000', 'saturation'];
 const ALL_ROWS = [
   ...DEFAULT_ROWS,
+  ...TYPICAL_ROWS.map(({ id }) => id),
   ...FLOOD_ROWS.map(({ id }) => id),
   IMPORT_ROW.id,
   'customers',
@@ -126,7 +135,12 @@ async function measure(): Promise<void> {
   if (rows.includes('idle')) await measureIdle(session).catch(fail('idle'));
   const loadRows = LOAD_ROWS.filter(({ id }) => rows.includes(id));
   const floodRows = [...FLOOD_ROWS, IMPORT_ROW].filter(({ id }) => rows.includes(id));
-  const headers = await recordAllHeaders([...loadRows, ...floodRows].map((row) => row.tracing));
+  const typicalRows = TYPICAL_ROWS.filter(({ id }) => rows.includes(id));
+  const headers = await recordAllHeaders([
+    ...[...loadRows, ...floodRows].map((row) => row.tracing),
+    ...typicalRows.map((): Tracing => 'plain'),
+  ]);
+  await measureTypical(typicalRows, { ...session, headers }).catch(fail('typical'));
   await measureLoads(loadRows, { ...session, headers });
   if (floodRows.length > 0)
     await measureFloods(floodRows, { ...session, headers }).catch(fail('flood'));

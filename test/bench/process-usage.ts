@@ -13,6 +13,10 @@ export function readCpuMs(pid: number | null): number {
   }
 }
 
+export function readMainThreadCpuMs(pid: number): number {
+  return taskCpuNs(pid, String(pid)) / 1e6;
+}
+
 /** Uses schedstat, because /proc/PID/stat has a resolution of only 10 ms. */
 function taskCpuNs(pid: number, task: string): number {
   try {

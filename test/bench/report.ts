@@ -9,9 +9,11 @@ import {
   type Figure,
   type Figures,
   FLOOD_ROWS,
+  findMedianRound,
   LOAD_ROWS,
   type Results,
   readMedian,
+  TYPICAL_ROWS,
 } from './rows.ts';
 
 const TITLES: Readonly<Record<Column, string>> = {
@@ -36,7 +38,15 @@ const listLoads = (figure: Figure): Line[] =>
     ({ id, title }) => [title, id, figure, 1],
   );
 
+const listTypical = (title: string, figure: Figure, unit = 1): Line[] =>
+  TYPICAL_ROWS.map(({ id, perSecond }) => [`${title}, ${perSecond} requests/s`, id, figure, unit]);
+
 const TABLES: Readonly<Record<string, readonly Line[]>> = {
+  'Typical replica': [
+    ...listTypical('CPU with Redis (µs/request)', 'totalUs'),
+    ...listTypical('Writes to Redis (KB/s)', 'writtenBytesPerSecond', 1000),
+    ...listTypical('Longest stall (ms)', 'stallMs'),
+  ],
   'Service CPU (µs/request)': listLoads('serviceUs'),
   'Redis CPU (µs/request)': listLoads('redisUs'),
   'p99 latency (ms)': listLoads('p99Ms'),
@@ -79,7 +89,24 @@ const FLOOD_TABLES: typeof TABLES = {
   ],
 };
 
-export function formatReport(results: Results): string {
+/** A flood's capacity, timely decisions and their ratio agree only if they come from the same round. */
+function keepMedianFloods(results: Results): Results {
+  const floods = FLOOD_ROWS.map(({ id }) => {
+    const columns = Object.entries(results[id] ?? {}).map(([column, rounds]) => {
+      const { capacity, timelyPerSecond, timelyPercent } =
+        findMedianRound(rounds, 'timelyPercent') ?? {};
+      return [
+        column,
+        rounds.map((round) => ({ ...round, capacity, timelyPerSecond, timelyPercent })),
+      ];
+    });
+    return [id, Object.fromEntries(columns)];
+  });
+  return { ...results, ...Object.fromEntries(floods) };
+}
+
+export function formatReport(measured: Results): string {
+  const results = keepMedianFloods(measured);
   const tables = Object.entries({ ...TABLES, ...FLOOD_TABLES }).map(([heading, lines]) => {
     const columns = COLUMNS.filter(
       (column) => column === 'weir' || lines.some(([, row]) => results[row]?.[column]),
@@ -111,8 +138,8 @@ export function formatProgress(results: Results): string {
   const lines = Object.entries(results).flatMap(([row, columns]) =>
     Object.entries(columns).map(([column, rounds]) => {
       const values = rounds.map(
-        ({ timelyPercent, latePercent, serviceUs, startMs, seconds }) =>
-          timelyPercent ?? latePercent ?? serviceUs ?? startMs ?? seconds,
+        ({ timelyPercent, latePercent, totalUs, serviceUs, startMs, seconds }) =>
+          timelyPercent ?? latePercent ?? totalUs ?? serviceUs ?? startMs ?? seconds,
       );
       return `${row}, ${column}: ${values.map(formatNumber).join(' ')}`;
     }),

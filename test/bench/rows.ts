@@ -65,7 +65,7 @@ function defineRow(id: string, title: string, load: Load, rest: Partial<LoadRow>
 
 /** Rows that can share their processes are adjacent. */
 export const LOAD_ROWS: readonly LoadRow[] = [
-  defineRow('200', '200 requests/s', atRate(200)),
+  defineRow('200', '200 requests/s', atRate(200), FOR_PLAN),
   defineRow('2000', '2,000 requests/s', atRate(2000)),
   defineRow('1000', '1,000 requests/s', atRate(1000), FOR_PLAN),
   defineRow('10000', '10,000 requests/s', atRate(10_000), FOR_PLAN),
@@ -115,6 +115,19 @@ export const LOAD_ROWS: readonly LoadRow[] = [
   defineRow('cluster-saturation', 'Cluster, saturation', SATURATION, ON_CLUSTER),
 ];
 
+export interface TypicalRow {
+  readonly id: string;
+  readonly perSecond: number;
+  /** Light rows run at the same time, which shortens the benchmark. */
+  readonly runsWith?: string;
+}
+
+export const TYPICAL_ROWS: readonly TypicalRow[] = [
+  { id: 'typical-10', perSecond: 10 },
+  { id: 'typical-50', perSecond: 50, runsWith: 'typical-10' },
+  { id: 'typical-200', perSecond: 200 },
+];
+
 export type FloodRow = Pick<LoadRow, 'id' | 'title' | 'tracing'>;
 
 export const FLOOD_ROWS: readonly FloodRow[] = [
@@ -128,6 +141,14 @@ export const IMPORT_ROW: FloodRow = { id: 'import', title: 'Import', tracing: 'p
 export interface Figures {
   readonly serviceUs?: number;
   readonly redisUs?: number;
+  /** The sum of the two. */
+  readonly totalUs?: number;
+  /** What Redis received. */
+  readonly writtenBytesPerSecond?: number;
+  readonly wakeUpsPerSecond?: number;
+  readonly rejectedPercent?: number;
+  /** The most CPU time that the main thread used while one call waited. */
+  readonly stallMs?: number;
   readonly serviceNetBytes?: number;
   readonly redisNetBytes?: number;
   readonly p99Ms?: number;
@@ -164,6 +185,12 @@ export type Figure = keyof Figures;
 
 /** The rounds by row ID, and then by column. The `customers` row has steps instead of columns. */
 export type Results = Record<string, Record<string, Figures[]>>;
+
+/** Returns the round with the median of `figure`, or the lower of the two middle rounds. */
+export function findMedianRound(rounds: readonly Figures[], figure: Figure): Figures | undefined {
+  const sorted = rounds.toSorted((a, b) => Number(a[figure]) - Number(b[figure]));
+  return sorted[(sorted.length - 1) >> 1];
+}
 
 /** Returns the median of the rounds, or NaN if the figure was not measured. */
 export function readMedian(results: Results, row: string, column: string, figure: Figure): number {
