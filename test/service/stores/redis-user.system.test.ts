@@ -2,12 +2,12 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { startAdminReplica } from '../support/admin-replica.ts';
-import { until } from '../support/child.ts';
-import { parseAssignments, readCodeBlock } from '../support/docs/code-blocks.ts';
-import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
-import type { RedisNode } from '../support/redis/redis-node.ts';
-import { SENTINEL_PRIMARY, startSentinelFixture } from '../support/redis/sentinel-fixture.ts';
+import { startAdminReplica } from '../../support/admin-replica.ts';
+import { until } from '../../support/child.ts';
+import { parseAssignments, readCodeBlock } from '../../support/docs/code-blocks.ts';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
+import type { RedisNode } from '../../support/redis/redis-node.ts';
+import { SENTINEL_PRIMARY, startSentinelFixture } from '../../support/redis/sentinel-fixture.ts';
 
 const PAGE = 'guides/redis.md';
 const FILES = {
