@@ -18,6 +18,7 @@ const [BLOCK = [], THROTTLE = []] = Array.from(
     '--reason=test',
   ],
 );
+const throttleTo = (limit: string) => THROTTLE.with(THROTTLE.indexOf('--limit') + 1, limit);
 const NOTE = /still use up the other limits that they match, such as route.api:/;
 
 type Replica = Awaited<ReturnType<typeof startAdminReplica>>;
@@ -58,7 +59,7 @@ test('weir top names the tenant after the traffic has ended, and says what it co
 
 test.each([
   { name: 'a throttle', command: THROTTLE, rejected: 84 },
-  { name: 'a limit of 0', command: THROTTLE.with(-2, '0'), rejected: 84 },
+  { name: 'a limit of 0', command: throttleTo('0'), rejected: 84 },
   { name: 'a block', command: BLOCK, rejected: 0 },
   {
     name: 'a customer block',
@@ -89,6 +90,6 @@ test.each([
 
 test('raising a limit gets no note', async () => {
   const { weir } = await startAdminReplica({ files: { 'shop.yaml': LIMITS } });
-  const [code, ...lines] = await weir(...THROTTLE.with(-2, '2000/year'));
+  const [code, ...lines] = await weir(...throttleTo('2000/year'));
   expect([code, NOTE.test(lines.join())]).toEqual([0, false]);
 });

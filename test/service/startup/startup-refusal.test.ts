@@ -204,7 +204,7 @@ test('a replica is ready with migrating slots or a dead shard', async () => {
   const [fromId = '', toId = ''] = await Promise.all(
     [from, to].map((node) => node.text('CLUSTER', 'MYID')),
   );
-  for (const slot of new Bins(BINS_DEFAULT, '').slots.filter((slot) => slot < 5000)) {
+  for (const slot of new Bins(BINS_DEFAULT, '').slots.filter((number) => number < 5000)) {
     await to.call('CLUSTER', 'SETSLOT', slot, 'IMPORTING', fromId);
     await from.call('CLUSTER', 'SETSLOT', slot, 'MIGRATING', toId);
   }
