@@ -1,4 +1,4 @@
-import { test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
 import {
   ProblemMonitor,
@@ -94,10 +94,12 @@ test('the gauge includes forced modes and leftover overrides', async () => {
 });
 
 test('the log has each start, end and failure once, and polls do not overlap', async () => {
-  const { poll, lines } = start();
+  const { monitor, poll, lines } = start();
   const found = { problems: [{ ...lost('shop'), commands: ['a', 'b'] }] };
   for (const state of [found, found, { fails: true } as const, {}]) await poll(state);
-  await Promise.all([poll({}), poll(found)]);
+  const update = vi.spyOn(monitor.limits, 'update');
+  await Promise.all([poll({}), poll({})]);
+  expect(update).toHaveBeenCalledOnce();
   expectLines(lines, [
     /problem started.*limit_lost.*shop.*lost.*a && b.*docs\/runbooks.md#lost-limit/,
     /cannot check for problems.*refused/,
