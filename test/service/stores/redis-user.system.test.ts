@@ -1,5 +1,4 @@
 /** Follows docs/guides/redis.md on Sentinel and on a cluster, with only its printed blocks, and then fails over. */
-import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { startAdminReplica } from '../../support/admin-replica.ts';
@@ -33,12 +32,12 @@ interface Deployment {
   failOver(): Promise<unknown>;
 }
 
-/** Pastes the block that contains `text` into redis-cli, and checks that a restart would keep the user. */
+/** Runs the block that contains `text` on each node, and checks that a restart would keep the user. */
 async function paste(text: string, nodes: readonly RedisNode[]): Promise<void> {
-  const input = readCodeBlock(PAGE, text);
+  const lines = readCodeBlock(PAGE, text).trim().split('\n');
   for (const node of nodes) {
-    const output = execFileSync('redis-cli', ['-p', String(node.port)], { input }).toString();
-    expect(output).toBe(input.replace(/.+/g, 'OK'));
+    for (const [command = '', ...args] of lines.map((line) => line.split(' ')))
+      expect(await node.text(command, ...args)).toBe('OK');
     const [, file = ''] = /^config_file:(\S+)/m.exec(await node.text('INFO', 'server')) ?? [];
     expect(readFileSync(file, 'utf8')).toMatch(/^user weir on /m);
   }
