@@ -494,10 +494,13 @@ spec:
     - name: weir-rules
       rules:
         # A replica without limits is harmless while it gets no traffic. It may be waiting for its files or for the first
-        # policy from an xDS control plane.
+        # policy from an xDS control plane. An empty directory loads as a rule set without domains.
         - alert: WeirNoRules
           expr: |
-            weir_rule_set_version{job="weir"} == 0
+            (
+              weir_rule_set_version{job="weir"} == 0
+              or on (job, namespace, instance) sum without (state) (weir_domains{job="weir"}) == 0
+            )
             and on (job, namespace, instance) sum by (job, namespace, instance) (rate(weir_answers_total{job="weir"}[5m])) > 0
           for: 2m
           labels: { severity: page, service: weir }
