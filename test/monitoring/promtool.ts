@@ -15,7 +15,8 @@ export type Check = readonly [minute: number, expr: string, ...labels: string[]]
 export const SCRAPE_SECONDS = 30;
 export const GROUPS = readRules().groups;
 export const PAGING = 'group by (rule) (ALERTS{severity="page",alertstate="firing"})';
-const SAMPLE = /^(up|weir_\w+|process_\w+|envoy_\w+_ratelimit_\w+)(?:\{(.*)\})? (\S+)$/gm;
+const SAMPLE =
+  /^(up|weir_\w+|process_\w+|envoy_\w+_ratelimit_\w+|envoy_http_downstream_rq_total)(?:\{(.*)\})? (\S+)$/gm;
 
 /** Selects the alerts that have fired at any time. */
 export const everFired = (labels: string, selector = ''): string =>

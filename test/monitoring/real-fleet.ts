@@ -15,6 +15,7 @@ import {
   type Service,
   type ServiceOptions,
   type ServicePorts,
+  spawnService,
   startService,
 } from '../support/service.ts';
 import { EVENT_MS_MAX, until } from '../support/waiting.ts';
@@ -23,6 +24,8 @@ import { type Check, evaluate, parsePage, SCRAPE_SECONDS, type Scrape } from './
 export interface ReplicaOptions extends ServiceOptions {
   /** The text of shop.yaml. Defaults to 1,000 requests per user. */
   readonly limits?: string;
+  /** Does not wait for the replica to become healthy. */
+  readonly isUnhealthy?: true;
 }
 
 export interface FleetOptions extends ReplicaOptions {
@@ -58,7 +61,8 @@ async function startReplica({ limits = buildLimits(1000), ...options }: ReplicaO
   // Many tests end with pending writes and without a Redis.
   const env = { ADMIN_PORT: String(await freePort()), DRAIN_TIMEOUT: '1s', ...options.env };
   // Coverage sees only the test's own process, and the unit suite cannot start another.
-  const start = process.env['TEST_SUITE'] === 'unit' ? startInProcessService : startService;
+  const startProcess = options.isUnhealthy ? spawnService : startService;
+  const start = process.env['TEST_SUITE'] === 'unit' ? startInProcessService : startProcess;
   const service = await start({ files: { 'shop.yaml': limits }, ...options, env });
   const metrics = () => service.get('metrics', '/metrics');
   /** Runs a command line, and returns a line with the exit code, followed by the output. */
@@ -96,6 +100,41 @@ async function startReplica({ limits = buildLimits(1000), ...options }: ReplicaO
   };
 }
 
+/** Turns the scrapes before and after a minute's traffic into any number of such minutes. */
+class Recording {
+  readonly scrapes: Scrape[] = [];
+  /** By counter, its last real value, and what repeated minutes and earlier processes have added to it. */
+  readonly #counters = new Map<string, { readonly last: number; readonly offset: number }>();
+
+  /** A gauge keeps its value, and a counter keeps its rate. */
+  repeat(minutes: number, before: Scrape, after: Scrape): void {
+    const added = Array.from(
+      { length: (60 * minutes) / SCRAPE_SECONDS },
+      () => new Map<string, number>(),
+    );
+    for (const [series, last] of after) {
+      const isCounter = COUNTER.test(series);
+      const first = isCounter ? (before.get(series) ?? 0) : last;
+      const known = this.#counters.get(series) ?? { last: 0, offset: 0 };
+      const offset = known.offset + (first < known.last ? known.last : 0);
+      const perMinute = last - first;
+      for (const [index, samples] of added.entries())
+        samples.set(series, first + offset + (perMinute * index * SCRAPE_SECONDS) / 60);
+      if (isCounter)
+        this.#counters.set(series, { last, offset: offset + perMinute * (minutes - 1) });
+    }
+    this.scrapes.push(...added);
+  }
+}
+
+function scrapeReplica({ metrics, service }: Replica): Promise<[string, number][]> {
+  const labels = `job="weir",namespace="limits",instance="${service.ports.metrics}"`;
+  return metrics().then(
+    (page) => parsePage(page, labels),
+    () => [[`up{${labels},}`, 0]],
+  );
+}
+
 export async function startFleet({ redisArgs = [], ...options }: FleetOptions = {}) {
   await using starting = new AsyncDisposableStack();
   const server = starting.use(await startRedis({ args: redisArgs }));
@@ -111,30 +150,33 @@ export async function startFleet({ redisArgs = [], ...options }: FleetOptions = 
   const replicas: Replica[] = [];
   for (const own of options.replicas ?? [{}]) replicas.push(await start(own));
   let envoy: Awaited<ReturnType<typeof startDeployment>>['envoy'] | undefined;
-  const scrapes: Scrape[] = [];
-  /** By counter, what the repeated minutes have added to the real value. */
-  const repeated = new Map<string, number>();
+  const recording = new Recording();
 
   async function scrape(): Promise<Scrape> {
-    const pages = replicas.map(async ({ metrics, service }) =>
-      parsePage(
-        await metrics(),
-        `job="weir",namespace="limits",instance="${service.ports.metrics}"`,
-      ),
-    );
+    const pages = replicas.map(scrapeReplica);
     const ofEnvoy = envoy ? parsePage(await envoy.prometheus(), 'job="envoy"') : [];
     return new Map([...(await Promise.all(pages)).flat(), ...ofEnvoy]);
   }
 
   const started = starting.move();
   return {
-    a: replicas[0] as Replica,
-    b: replicas[1] as Replica,
+    get a() {
+      return replicas[0] as Replica;
+    },
+    get b() {
+      return replicas[1] as Replica;
+    },
     replicas,
     server,
     redis,
     /** Starts a replica that is not in `replicas`, and stops with the fleet. */
     start,
+    /** Replaces a replica with one on the same ports, which differs from the fleet only by `own`. */
+    async restart(index: number, own: ReplicaOptions = {}): Promise<void> {
+      const { service, child } = replicas[index] as Replica;
+      await child?.stop('SIGTERM');
+      replicas[index] = await start({ ports: service.ports, ...own });
+    },
     async edit(text: string): Promise<void> {
       await Promise.all(replicas.map((replica) => replica.edit(text)));
     },
@@ -150,25 +192,14 @@ export async function startFleet({ redisArgs = [], ...options }: FleetOptions = 
       envoy = resources.use(await startDeployment(onlyEnvoy)).envoy;
       return envoy;
     },
-    /** Records `traffic` as one minute, which repeats: a gauge keeps its value, and a counter keeps its rate. */
+    /** Records `traffic` as one minute, which repeats. */
     async record(minutes: number, traffic: () => Promise<unknown>): Promise<void> {
       const before = await scrape();
       await traffic();
-      const added = Array.from(
-        { length: (60 * minutes) / SCRAPE_SECONDS },
-        () => new Map<string, number>(),
-      );
-      for (const [series, last] of await scrape()) {
-        const first = COUNTER.test(series) ? (before.get(series) ?? 0) : last;
-        const [offset, perMinute] = [repeated.get(series) ?? 0, last - first];
-        for (const [index, samples] of added.entries())
-          samples.set(series, first + offset + (perMinute * index * SCRAPE_SECONDS) / 60);
-        repeated.set(series, offset + perMinute * (minutes - 1));
-      }
-      scrapes.push(...added);
+      recording.repeat(minutes, before, await scrape());
     },
     /** Evaluates every shipped rule on the recorded minutes. */
-    check: (checks: readonly Check[]) => evaluate(scrapes, checks),
+    check: (checks: readonly Check[]) => evaluate(recording.scrapes, checks),
     [Symbol.asyncDispose]: () => started.disposeAsync(),
   };
 }

@@ -76,10 +76,7 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
   'a rolling restart': {
     replicas: PAIR,
     begin: async (fleet) => {
-      for (const [index, { service, child }] of fleet.replicas.entries()) {
-        await child?.stop('SIGTERM');
-        fleet.replicas[index] = await fleet.start({ ports: service.ports });
-      }
+      for (const index of fleet.replicas.keys()) await fleet.restart(index);
       // The recording would make a passing count last.
       await fleet.awaitMetric(/weir_store_replicas 2$/);
     },

@@ -1,0 +1,47 @@
+/** Incidents in which responses are late. */
+import { createBugEnv } from '../../support/planted-bug.ts';
+import type { RealFix } from './run-fix.ts';
+
+/** Stands in for a replica with little CPU: each decision blocks the event loop, without loading the machine. */
+const slowDown = (decisionMs: number) => ({
+  GRPC_OVERLOAD_CONTROL: 'true',
+  ...createBugEnv({
+    file: 'limiter/limiter.ts',
+    right: 'const failure = match(decision, options);',
+    wrong: `if (request.domain === 'shop') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${decisionMs});
+      const failure = match(decision, options);`,
+  }),
+});
+
+const TIMEOUT = { envoyTimeout: '0.9s' };
+
+export const CAPACITY_FIXES: readonly RealFix[] = [
+  {
+    name: 'a replica with too little CPU responds late',
+    pages: ['WeirAnswersSlow'],
+    follows: ['answers-slow: If only Response latency'],
+    envoy: TIMEOUT,
+    cause: ({ fleet }) => fleet.restart(0, { env: slowDown(100) }),
+    repair: ({ fleet }) => fleet.restart(0),
+  },
+  {
+    name: 'Redis is slower than a fixed REDIS_TIMEOUT allows',
+    pages: ['WeirAnswersSlow'],
+    follows: ['answers-slow: If both panels rise'],
+    envoy: TIMEOUT,
+    cause: async (scene) =>
+      scene.fleet.restart(0, { redisPort: await scene.delay(scene.fleet.server.port, 1200) }),
+    repair: ({ fleet }) => fleet.restart(0, { env: { REDIS_TIMEOUT: 'auto' } }),
+  },
+  {
+    name: "Redis is too far away for Envoy's timeout",
+    pages: ['WeirAnswersDegraded'],
+    follows: ['answers-degraded: timeout'],
+    cause: async (scene) => {
+      const redisPort = await scene.delay(scene.fleet.server.port, 45);
+      await scene.fleet.restart(0, { redisPort, env: { REDIS_TIMEOUT: 'auto' } });
+      await scene.deployEnvoy({ envoyTimeout: '0.05s' });
+    },
+    repair: (scene) => scene.deployEnvoy(TIMEOUT),
+  },
+];

@@ -1,0 +1,94 @@
+/** Incidents in the quota group. Envoy calls only the first voter. */
+import { rmSync } from 'node:fs';
+import { createDataDirectory } from '../../quota/peers/support/data-directory.ts';
+import { PEMS } from '../../support/docs/certificates.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { until } from '../../support/waiting.ts';
+import type { ReplicaOptions } from '../real-fleet.ts';
+import type { RealFix, Step } from './run-fix.ts';
+import { AMPLE, buildFile, type Scene } from './scene.ts';
+
+const useCertificate = (path: string) => ({
+  QUOTA_TLS_CERT: `${path}.pem`,
+  QUOTA_TLS_KEY: `${path}.key.pem`,
+  QUOTA_TLS_CA: `${PEMS}ca.pem`,
+});
+/** Leased limits are few and large, so the clients share one counter. */
+const LEASED = buildFile(`${AMPLE}, quota: leased`).replace(
+  'key: user,',
+  "key: user, value: 'u*', share_threshold: true,",
+);
+const ALL = [0, 1, 2];
+const MAJORITY = [1, 2];
+
+/** The settings of each scene's voters. */
+const voters = new WeakMap<Scene, readonly Record<string, string>[]>();
+const getEnv = (scene: Scene, index: number) => voters.get(scene)?.[index] ?? {};
+
+const startGroup: Step = async (scene) => {
+  const { fleet, resources } = scene;
+  const data = createDataDirectory('weir-');
+  resources.defer(() => rmSync(data, { recursive: true, force: true, maxRetries: 5 }));
+  const peers = await Promise.all(ALL.map(async (n) => `v${n}=127.0.0.1:${await freePort()}`));
+  const common = { QUOTA_PEERS: peers.join(), ...useCertificate(`${PEMS}server`) };
+  const envs = ALL.map((n) => ({
+    ...common,
+    QUOTA_NODE_ID: `v${n}`,
+    QUOTA_DATA_DIR: `${data}/v${n}`,
+  }));
+  voters.set(scene, envs);
+  fleet.replicas.push(...(await Promise.all(envs.map((env) => fleet.start({ env })))));
+};
+
+const restart =
+  (indexes: readonly number[], own: ReplicaOptions = {}): Step =>
+  (scene) =>
+    Promise.all(
+      indexes.map((n) =>
+        scene.fleet.restart(n, { ...own, env: { ...getEnv(scene, n), ...own.env } }),
+      ),
+    );
+
+async function stop({ fleet }: Scene, indexes: readonly number[]): Promise<void> {
+  for (const n of indexes) await fleet.replicas[n]?.child?.stop('SIGKILL');
+}
+
+/** Sends requests until the first voter's metric is above 0. */
+const awaitCount = (scene: Scene, name: string, ...labels: string[]) =>
+  until(
+    () => scene.send().then(() => scene.fleet.a.service.metricSum(name, ...labels)),
+    (count) => count > 0,
+    undefined,
+    1000,
+  );
+
+const GROUP = {
+  fleet: { replicas: [], limits: LEASED, env: { QUOTA_TIMEOUT: '1s' } },
+  envoy: { calledReplicas: 1 },
+  prepare: startGroup,
+} satisfies Partial<RealFix>;
+
+const loseLeader = (cause: Step) => ({
+  ...GROUP,
+  pages: ['WeirQuotaNoLeader', 'WeirAnswersDegraded'],
+  announced: ['WeirQuotaUnsteady'],
+  cause: async (scene: Scene) => {
+    await cause(scene);
+    await scene.fleet.a.awaitMetric(/weir_quota_leader 0$/);
+    await awaitCount(scene, 'weir_degraded_charges_total', 'reason="lease"');
+    await awaitCount(scene, 'weir_quota_lease_requests_total', 'outcome="no_leader"');
+  },
+});
+
+export const QUOTA_FIXES: readonly RealFix[] = [
+  {
+    name: 'two of three voters crash',
+    follows: [
+      'quota-no-leader: If voters are down',
+      'answers-degraded: lease',
+      'gone: If the replica is a voter',
+    ],
+    ...loseLeader((scene) => stop(scene, MAJORITY)),
+    repair: restart(MAJORITY),
+  },
+];
