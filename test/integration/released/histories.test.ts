@@ -27,7 +27,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'the traffic history', (main) => {
     const traffic = new TrafficHistory({ wallNow: Date.now });
     traffic.share(new HistoryStore({ ...shared, keyPrefix: '', hashValue: null }));
     const exchange = async () => {
-      await traffic.sync(true);
+      await traffic.sync();
       return (await traffic.read([USER])).limits[0];
     };
     const now = Date.now();
@@ -47,6 +47,8 @@ describeWithReleased(PREVIOUS_RELEASE, 'the traffic history', (main) => {
     for (let n = 0; n < 5; n++) await fetch(`http://127.0.0.1:${old.ports.http}/json`, request);
     const sum = async () => sumMinutes((await exchange())?.history ?? { minutes: [] }, 0);
     await expect.poll(sum, { timeout: 30_000 }).toMatchObject({ allowed: 1003, rejected: 3 });
+    traffic.add([{ ...USER, window: '', counts, histogram: [] }], Date.now());
+    await traffic.flush(30_000);
     expect((await exchange())?.history.episode).toEqual(episode);
     expect([...traffic.listLimits().values()]).toMatchObject([{ incident }]);
     expect(old.child.output).not.toContain('cannot check for problems');
