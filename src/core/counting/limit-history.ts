@@ -17,7 +17,7 @@ export const HISTORY_MS: DurationMs = 8 * DAY_MS;
 /** Harm is judged over this many minutes. */
 export const JUDGED_MINUTES = 15;
 /** An incident ends this long after its last harm, so that it spans the time from one daily peak to the next. */
-export const INCIDENT_MS: DurationMs = DAY_MS;
+export const INCIDENT_MS: DurationMs = 24 * HOUR_MS;
 /** Only this many keep their samples of clients: 5 with a loss, the 30 usual ones, and one that is being reported. */
 const SAMPLED_MINUTES = 36;
 /** Each change of a limit within a minute or an hour adds a row. */
