@@ -10,7 +10,7 @@
 # completes. Envoy doesn't wait for the second call, so the response that exceeds the budget is still delivered, and the
 # next request is rejected. Concurrent requests are all allowed and all charged.
 #
-# Clients must not be able to choose x-user-id. Upgrade Weir to 0.5.0 before Envoy sends the weir_cost entry.
+# Clients must not be able to choose x-user-id.
 admin:
   # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
