@@ -19,6 +19,7 @@ export const SEVERITIES = {
   unpaired: 'warning',
   'patch-ignored': 'warning',
   'cluster-address': 'warning',
+  'calls-itself': 'warning',
   'counted-twice': 'warning',
   'required-key': 'warning',
   unverified: 'warning',

@@ -7,6 +7,7 @@ import { indexLines, normalizeLineBreaks } from '../../config/yaml/yaml-text.ts'
 import { type Chain, type Clusters, FILTER_TYPE, readFilter } from './filters.ts';
 import { DUMP_ADVICE, DUMP_COMMANDS, type Findings } from './findings.ts';
 import { checkIstioPatches } from './istio-selectors.ts';
+import { isIstioListener, reportSelfCalls } from './istio-sidecars.ts';
 import { InputError, type Locate, type Location, Message, type Value } from './message.ts';
 import { NamedResources, type Place, toPlace } from './named-resources.ts';
 import { parseDocuments } from './parse-documents.ts';
@@ -108,6 +109,7 @@ export class Inventory {
       if (first !== undefined) this.#findings.add('assumed', first, message);
     }
     checkIstioPatches(this.#objects, this.#findings);
+    reportSelfCalls(this.#objects, this.#findings);
   }
 
   #addFile(file: string, text: string, isOptional: boolean): void {
@@ -314,7 +316,7 @@ export class Inventory {
     for (const filter of chains.flatMap((chain) => chain.getList('filters'))) {
       if (readFilter(filter) !== null) yield { ...common, filters: [filter] };
       const manager = filter.getChild('typed_config') ?? filter.getChild('config');
-      if (manager?.has('http_filters') !== true) continue;
+      if (manager?.has('http_filters') !== true || isIstioListener(listener, manager)) continue;
       const filters = manager.getList('http_filters').map((own) => {
         const discovered =
           own.has('config_discovery') &&

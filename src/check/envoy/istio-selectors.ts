@@ -10,15 +10,20 @@ import { changesRateLimiting } from './relevance.ts';
 export type Objects = ReadonlyMap<string, readonly Message[]>;
 
 const CONTRADICTS = 'does not have the namespace and gRPC port of its Service in the input';
+const NAMES_SHOWN_MAX = 3;
+const UNKNOWN_NAMESPACE = 'NAMESPACE';
 const MANAGER = 'envoy.filters.network.http_connection_manager';
 /** The names that Istio once accepted for the HTTP filters that it generates. */
 const OLD_FILTER_NAME = /^envoy\.(router|cors|fault|grpc_web|ext_authz)$/;
 
-const getName = (object: Message): string => object.getChild('metadata')?.getText('name') ?? '';
+export const getName = (object: Message): string =>
+  object.getChild('metadata')?.getText('name') ?? '';
+export const getNamespace = (object: Message): string =>
+  object.getChild('metadata')?.getText('namespace') ?? '';
 const getOperation = (patch: Message): string =>
   patch.getChild('patch')?.getText('operation') ?? '';
 const getProtocol = (port: Message): string => port.getText('app_protocol') || port.getText('name');
-const listInSpecs = (objects: readonly Message[] | undefined, field: string): Message[] =>
+export const listInSpecs = (objects: readonly Message[] | undefined, field: string): Message[] =>
   (objects ?? []).flatMap((object) => object.getChild('spec')?.getList(field) ?? []);
 const listHosts = (owner: Message | undefined): string[] =>
   [owner?.get('hosts') ?? []]
@@ -58,7 +63,7 @@ function checkPatch(
   report(findGatewayMismatch(patch, objects));
   const route = patch.getChild('match', 'route_configuration', 'vhost', 'route')?.getText('name');
   if (route && target === 'HTTP_ROUTE' && !added.has(route))
-    report(findRouteMismatch(route, patch, objects, findings));
+    report(findRouteMismatch(route, { owner, patch }, objects, findings));
 }
 
 function findFilterMistake(target: string, patch: Message): string | null {
@@ -162,7 +167,7 @@ function findGatewayMismatch(patch: Message, objects: Objects): string | null {
 /** Istio names a route after its entry in a VirtualService, followed by the name of the match, if that has one. */
 function findRouteMismatch(
   route: string,
-  patch: Message,
+  { owner, patch }: { readonly owner: Message; readonly patch: Message },
   objects: Objects,
   findings: Findings,
 ): string | null {
@@ -180,21 +185,54 @@ function findRouteMismatch(
     });
   const names = listNames(services);
   const hasDelegates = listInSpecs(services, 'http').some((entry) => entry.has('delegate'));
-  if (services.length === 0 || hasDelegates || names.includes(route)) return null;
+  const gatewayRoutes = ['HTTPRoute', 'GRPCRoute'].flatMap((kind) => objects.get(kind) ?? []);
+  const isNamed = names.includes(route) || gatewayRoutes.some((own) => hasRule(own, route));
+  if (services.length + gatewayRoutes.length === 0 || hasDelegates || isNamed) return null;
   const longer = names.find((name) => name.startsWith(`${route}.`));
   if (longer !== undefined) return `Istio appends the name of the match. Use '${longer}'`;
   const [host] = splitHostName(patch);
-  const owner = services.find(
+  const meant = services.find(
     (service) => getName(service) === route || listHosts(service.getChild('spec')).includes(host),
   );
-  if (owner !== undefined)
-    return `the VirtualService '${getName(owner)}' has no route named '${route}'. Use the name of an entry under http`;
+  if (meant !== undefined)
+    return `the VirtualService '${getName(meant)}' has no route named '${route}'. Use the name of an entry under http`;
+  const rules = findIntendedRoutes(route, owner, gatewayRoutes).flatMap(listRuleNames);
+  if (rules.length > 0)
+    return `no HTTPRoute in the input has a rule named '${route}'. Give the rule that name, or use one of Istio's names, such as '${rules.slice(0, NAMES_SHOWN_MAX).join("' or '")}'`;
   findings.add(
     'assumed',
     patch,
-    `no VirtualService in the input has a route named '${route}'. After deploying, check the output of: ${DUMP_COMMANDS.istio}`,
+    `no VirtualService or HTTPRoute in the input has a route named '${route}'. After deploying, check the output of: ${DUMP_COMMANDS.istio}`,
   );
   return null;
+}
+
+/** Istio names a route of the Gateway API after its rule, or NAMESPACE.ROUTE.INDEX if the rule has no name. */
+function listRuleNames(route: Message): string[] {
+  const prefix = `${getNamespace(route) || UNKNOWN_NAMESPACE}.${getName(route)}`;
+  return listInSpecs([route], 'rules').map(
+    (rule, index) => rule.getText('name') || `${prefix}.${index}`,
+  );
+}
+
+/** A route without a namespace can be applied in any. */
+const hasRule = (route: Message, name: string): boolean =>
+  listRuleNames(route).some(
+    (own) => own === name || own === name.replace(/^[^.]+/, UNKNOWN_NAMESPACE),
+  );
+
+/** Returns the routes that `name` mentions, or else those of the Gateways that the EnvoyFilter selects. */
+function findIntendedRoutes(name: string, owner: Message, routes: readonly Message[]): Message[] {
+  const mentioned = routes.filter((route) => `.${name}.`.includes(`.${getName(route)}.`));
+  if (mentioned.length > 0) return mentioned;
+  const labels = owner.getChild('spec', 'workload_selector', 'labels');
+  const gateways = [
+    labels?.getText('gateway.networking.k8s.io/gateway-name'),
+    ...listInSpecs([owner], 'target_refs').map((target) => target.getText('name')),
+  ];
+  return routes.filter((route) =>
+    listInSpecs([route], 'parent_refs').some((parent) => gateways.includes(parent.getText('name'))),
+  );
 }
 
 /** Returns what is wrong with the name of a cluster that Istio generates for a Service, or null. */
@@ -226,12 +264,11 @@ function findGrpcAddress(
   port: string,
   objects: Objects,
 ): { readonly host: string; readonly port: string; readonly isHeadless: boolean } | null {
-  const [, name, namespace = 'NAMESPACE', suffix = '.cluster.local'] =
+  const [, name, namespace = UNKNOWN_NAMESPACE, suffix = '.cluster.local'] =
     /^([\w-]+)(?:\.([\w-]+)(?:\.svc(\..+)?)?)?$/.exec(host) ?? [];
-  const getNamespace = (object: Message): string =>
-    object.getChild('metadata')?.getText('namespace') || namespace;
+  const locate = (object: Message): string => getNamespace(object) || namespace;
   const named = objects.get('Service')?.filter((service) => getName(service) === name) ?? [];
-  const service = named.find((own) => getNamespace(own) === namespace) ?? named[0];
+  const service = named.find((own) => locate(own) === namespace) ?? named[0];
   const isExternal = objects
     .get('ServiceEntry')
     ?.some((entry) => listHosts(entry.getChild('spec')).includes(host));
@@ -241,7 +278,7 @@ function findGrpcAddress(
   const called = ports.find((own) => own.getText('port') === port);
   const isHttp1 = called !== undefined && /^http(?:-|$)/i.test(getProtocol(called));
   return {
-    host: `${name}.${getNamespace(service)}.svc${suffix}`,
+    host: `${name}.${locate(service)}.svc${suffix}`,
     port: (isHttp1 ? (grpc ?? called) : (called ?? grpc ?? ports[0]))?.getText('port') ?? port,
     isHeadless: service.getChild('spec')?.getText('clusterIP') === 'None',
   };

@@ -1,6 +1,7 @@
 /** Translates Istio's EnvoyFilters and Envoy Gateway's EnvoyPatchPolicies into one form. */
 import { readFilter } from './filters.ts';
 import { DUMP_COMMANDS, type Findings } from './findings.ts';
+import { findRemovedFromWeir, ROOT_NAMESPACE } from './istio-sidecars.ts';
 import { Message, toSnakeCase, type Value } from './message.ts';
 import type { Patch, Selector } from './patch-chains.ts';
 import { changesRateLimiting } from './relevance.ts';
@@ -15,8 +16,6 @@ const ISTIO_TARGETS: ReadonlyMap<string, Patch['target']> = new Map([
 ]);
 const KNOWN_OPERATION =
   /^(?:ADD|MERGE(?:_AND_REPLACE_LIST)?|REPLACE|INSERT_(?:BEFORE|AFTER|FIRST))$/;
-/** By default, an EnvoyFilter in this namespace applies to every namespace. */
-const ROOT_NAMESPACE = 'istio-system';
 
 function createSelector(conditions: Record<string, string | undefined>): Selector {
   return new Map(
@@ -48,6 +47,7 @@ export function* readEnvoyFilter(object: Message, findings: Findings): Generator
     const target = ISTIO_TARGETS.get(patch.getText('apply_to'));
     const isMerge = operation.startsWith('MERGE');
     if (target === 'cluster' && operation !== 'ADD') continue;
+    if (findRemovedFromWeir(object, patch) !== null) continue;
     if (
       value === undefined ||
       target === undefined ||

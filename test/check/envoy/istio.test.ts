@@ -330,3 +330,92 @@ test.each<[string[], string[], string[]]>([
   );
   expect(report.codes).toEqual(codes);
 });
+
+const httpRoute = (name: string, ...rules: object[]): object =>
+  object('HTTPRoute', name, { parentRefs: [{ name: 'api' }], rules });
+const UPLOAD = httpRoute('upload', {}, { name: 'large' });
+const ON_API = { targetRefs: [{ kind: 'Gateway', name: 'api' }] };
+const NO_RULE = "^patch-ignored: .*'limits.upload.0' or 'large'$";
+
+test.each<[string, object[], object, ...string[]]>([
+  ['limits.upload.0', [UPLOAD], ON_API],
+  ['large', [UPLOAD], ON_API],
+  ['upload', [UPLOAD], ON_API, NO_RULE],
+  ['upload', [UPLOAD], selecting(LABELS), NO_RULE],
+  ['limits.upload.1', [UPLOAD], selecting(LABELS), NO_RULE],
+  ['shop.upload.0', [UPLOAD], ON_API, NO_RULE],
+  ['shop.upload.0', [{ ...UPLOAD, metadata: { name: 'upload' } }], ON_API],
+  ['lrage', [UPLOAD], ON_API, NO_RULE],
+  ['lrage', [UPLOAD], selecting({ 'gateway.networking.k8s.io/gateway-name': 'api' }), NO_RULE],
+  ['cart', [UPLOAD], selecting(LABELS), '^assumed: no VirtualService or HTTPRoute'],
+  ['login', [UPLOAD, ...SITE], ON_API],
+  ['shop', [httpRoute('a', { name: 'shop' }), ...SITE], ON_API],
+  ['limits.rpc.0', [UPLOAD, { ...httpRoute('rpc', {}), kind: 'GRPCRoute' }], ON_API],
+])('a patch for the route %s, with HTTPRoutes (%#)', (route, objects, spec, ...texts) => {
+  expectFindings(checkObjects(...objects, envoyFilter([insert(), limitRoute(route)], spec)), texts);
+});
+
+const onSidecar = (match: object = {}): object[] => [
+  insert({ ...ROUTER, ...SIDECAR }),
+  patch('VIRTUAL_HOST', 'MERGE', LIST, { ...SIDECAR, ...match }),
+];
+const onInbound = (port: number): object[] =>
+  onSidecar({ routeConfiguration: { vhost: { name: `inbound|http|${port}` } } });
+const OWN_LIST = buildFilter({ ...callCluster(CLUSTER), ...LIST });
+const SELF = '^calls-itself: .*workloadSelector';
+
+test.each<[string, string, object[], object, ...string[]]>([
+  ['every sidecar', 'istio-system', onSidecar(), {}, SELF],
+  ['every proxy', 'istio-system', BARE.spec.configPatches, {}, SELF],
+  ["Weir's namespace", 'limits', onSidecar(), {}, SELF],
+  ["Weir's label", 'limits', onSidecar(), selecting({ app: 'weir' }), SELF],
+  ["Weir's port", 'istio-system', onInbound(8081), {}, SELF],
+  ['a filter with its own list', 'istio-system', [insert(SIDECAR, OWN_LIST)], {}, SELF],
+  ['another namespace', 'shop', onSidecar(), {}],
+  ['another label', 'istio-system', onSidecar(), selecting({ app: 'orders' })],
+  ['a Gateway', 'istio-system', BARE.spec.configPatches, ON_API],
+  ['every gateway', 'istio-system', [insert(), ALL], {}],
+  ["another port's routes", 'istio-system', onInbound(9080), {}],
+  ["another port's listener", 'istio-system', onSidecar().with(0, onPort(9080, SIDECAR)), {}],
+])("Weir's own sidecar, and patches for %s", (_, namespace, patches, spec, ...texts) => {
+  const filter = { ...envoyFilter(patches, spec), metadata: { name: 'limits', namespace } };
+  const own = object('Service', 'weir', { selector: { app: 'weir' } });
+  expectFindings(checkObjects(own, filter), texts);
+});
+
+test.each<[string, string, string, ...string[]]>([
+  [FILTER, 'limits', 'weir'],
+  ['other', 'limits', 'weir', SELF],
+  [FILTER, 'shop', 'weir', SELF],
+  [FILTER, 'limits', 'orders', UNVERIFIED, SELF],
+])(
+  'every sidecar has the filter, and a patch removes %s in %s from %s',
+  (name, namespace, pods, ...texts) => {
+    const removal = {
+      ...insert({ ...before(MANAGER, name), ...SIDECAR }),
+      patch: { operation: 'REMOVE' },
+    };
+    const spec = selecting({ 'app.kubernetes.io/name': pods });
+    const report = checkObjects(
+      { ...envoyFilter(onSidecar(), {}), metadata: { name: 'limits', namespace: 'istio-system' } },
+      { ...envoyFilter([removal], spec), metadata: { name: 'weir-sidecar', namespace } },
+    );
+    expectFindings(report, texts);
+  },
+);
+
+const onAddress = (port: number): object => ({ address: { socket_address: { port_value: port } } });
+const NO_FILTER = '^evasion: this listener has no rate limit filter';
+
+test.each<[object, string, ...string[]]>([
+  [onAddress(15_021), 'agent'],
+  [onAddress(15_090), 'stats'],
+  [onAddress(15_090), 'http', NO_FILTER],
+  [onAddress(8080), 'agent', NO_FILTER],
+  [{ traffic_direction: 'OUTBOUND', bind_to_port: false }, 'sidecar'],
+  [{ traffic_direction: 'OUTBOUND' }, 'gateway', NO_FILTER],
+])('the listener %j has no filter, and the prefix %s', (fields, prefix, ...texts) => {
+  const manager = { stat_prefix: prefix, http_filters: [], route_config: {} };
+  const listener = { ...fields, filter_chains: [{ filters: [{ typed_config: manager }] }] };
+  expectFindings(analyze(shop(rule('user')), COPY, listener), texts);
+});

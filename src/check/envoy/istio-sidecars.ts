@@ -1,0 +1,103 @@
+/** What the check knows about Istio's proxies: their own listeners, and the patches that would reach Weir's sidecar. */
+import { readFilter } from './filters.ts';
+import type { Findings } from './findings.ts';
+import { getName, getNamespace, listInSpecs, type Objects } from './istio-selectors.ts';
+import type { Message } from './message.ts';
+import { changesRateLimiting } from './relevance.ts';
+
+/** By default, an EnvoyFilter in this namespace applies to every namespace. */
+export const ROOT_NAMESPACE = 'istio-system';
+/** The chart and the Kustomize base give Weir's pods this label. */
+const [NAME_LABEL, WEIR_NAME] = ['app.kubernetes.io/name', 'weir'];
+/** The `stat_prefix` of the listeners in Istio's bootstrap, which serve the proxy's metrics and readiness. */
+const OWN_STAT_PREFIX = /^(?:agent|(?:secure_(?:merged_)?)?stats)$/;
+/** Istio reserves ports in this range. */
+const OWN_PORT = /^15\d{3}$/;
+
+interface Pods {
+  /** Empty if the filter's cluster doesn't name a Service. */
+  readonly namespace: string;
+  readonly port: string;
+  readonly labels: Message['fields'];
+}
+
+/** Whether Istio added this listener, which serves no client: it has the proxy's own port, or a sidecar's outbound calls. */
+export function isIstioListener(listener: Message, manager: Message): boolean {
+  const port = listener.getChild('address', 'socket_address')?.getText('port_value') ?? '';
+  const isOwn = OWN_PORT.test(port) && OWN_STAT_PREFIX.test(manager.getText('stat_prefix'));
+  const isOutbound =
+    listener.getText('traffic_direction') === 'OUTBOUND' && listener.isFalse('bind_to_port');
+  return (isOwn || isOutbound) && !changesRateLimiting(manager);
+}
+
+/** Returns the name of the HTTP filter that a patch removes from Weir's own pods, or null. */
+export function findRemovedFromWeir(owner: Message, patch: Message): string | null {
+  const isRemoval =
+    patch.getText('apply_to') === 'HTTP_FILTER' &&
+    patch.getChild('patch')?.getText('operation') === 'REMOVE' &&
+    owner.getChild('spec', 'workload_selector', 'labels')?.getText(NAME_LABEL) === WEIR_NAME;
+  const filter = patch.getChild('match', 'listener', 'filter_chain', 'filter', 'sub_filter');
+  return isRemoval && filter ? filter.getText('name') : null;
+}
+
+/** Reports each rate limit filter that Weir's own sidecar would get, together with descriptors to send. */
+export function reportSelfCalls(objects: Objects, findings: Findings): void {
+  const patches = (objects.get('EnvoyFilter') ?? []).flatMap((owner) =>
+    listInSpecs([owner], 'config_patches').map((patch) => ({ owner, patch })),
+  );
+  const lists = patches.filter(
+    ({ patch }) =>
+      /^(?:VIRTUAL_HOST|HTTP_ROUTE)$/.test(patch.getText('apply_to')) && changesRateLimiting(patch),
+  );
+  for (const { owner, patch } of patches) {
+    const value = patch.getChild('patch', 'value');
+    const filter = value && patch.getText('apply_to') === 'HTTP_FILTER' ? readFilter(value) : null;
+    if (filter === null) continue;
+    const weir = findPods(filter.service, objects);
+    const applies = (own: (typeof patches)[number]): boolean =>
+      selectsPods(own.owner, weir) && selectsInboundCalls(own.patch, weir.port);
+    const hasItems = filter.config.has('rate_limits') || lists.some(applies);
+    const isRemoved = patches
+      .filter(applies)
+      .some((own) => findRemovedFromWeir(own.owner, own.patch) === filter.name);
+    if (applies({ owner, patch }) && hasItems && !isRemoved)
+      findings.add(
+        'calls-itself',
+        patch,
+        'if Weir is in the mesh, its own sidecar gets this filter and asks Weir about every call to Weir, so nothing is counted. Add a workloadSelector, or remove the filter as weir-sidecar does in k8s/gateways/istio.yaml',
+      );
+  }
+}
+
+/** Without Weir's Service in the input, this assumes the port and the label of the chart. */
+function findPods(cluster: string, objects: Objects): Pods {
+  const [, port = '8081', name, namespace = ''] =
+    /^outbound\|(\d+)\|[^|]*\|([\w-]+)\.([\w-]+)/.exec(cluster) ?? [];
+  const service = objects.get('Service')?.find((own) => getName(own) === name);
+  const labels = service?.getChild('spec', 'selector')?.fields;
+  return { namespace, port, labels: labels ?? { [NAME_LABEL]: WEIR_NAME } };
+}
+
+function selectsPods(owner: Message, { namespace, labels }: Pods): boolean {
+  const wanted = owner.getChild('spec', 'workload_selector', 'labels')?.fields ?? {};
+  return (
+    [ROOT_NAMESPACE, namespace || ROOT_NAMESPACE].includes(getNamespace(owner)) &&
+    listInSpecs([owner], 'target_refs').length === 0 &&
+    Object.entries(wanted).every(([name, value]) => labels[name] === value)
+  );
+}
+
+function selectsInboundCalls(patch: Message, port: string): boolean {
+  const match = patch.getChild('match');
+  const routes = match?.getChild('route_configuration');
+  const allows = (parent: Message | undefined, field: string, ...values: string[]): boolean =>
+    ['', ...values].includes(parent?.getText(field) ?? '');
+  return (
+    allows(match, 'context', 'ANY', 'SIDECAR_INBOUND') &&
+    allows(match?.getChild('listener'), 'port_number', port) &&
+    allows(routes, 'port_number', port) &&
+    allows(routes, 'gateway') &&
+    allows(routes?.getChild('vhost'), 'name', `inbound|http|${port}`) &&
+    allows(routes?.getChild('vhost', 'route'), 'name', 'default')
+  );
+}
