@@ -116,7 +116,7 @@ drainDelaySeconds: 40
 connectionAge: 5m          # Recycles Envoy's connections at this interval, so that new replicas receive traffic.
 
 podLabels: {}
-podAnnotations: {}
+podAnnotations: {}         # Unless set here, traffic.sidecar.istio.io/excludeInboundPorts is 9090, the metrics port.
 nodeSelector: {}
 tolerations: []
 affinity: {}

@@ -12,6 +12,7 @@ import {
   installKubernetesTools,
   type Manifest,
   renderChart,
+  renderChartNotes,
   renderKustomization,
   validate,
 } from './kubernetes-tools.ts';
@@ -28,6 +29,9 @@ const findManifest = (manifests: readonly Manifest[], kind: string, name: string
   if (found === undefined) throw new Error(`no ${kind} ${name}`);
   return found;
 };
+const EXCLUDED_PORTS = 'traffic.sidecar.istio.io/excludeInboundPorts';
+const getPodAnnotations = (workload: Manifest): Manifest =>
+  workload['spec'].template.metadata.annotations;
 const getPodSpec = (workload: Manifest): Manifest => workload['spec'].template.spec;
 
 /** Returns the container's literal environment variables, without `valueFrom` entries. */
@@ -108,7 +112,8 @@ describe('the chart', () => {
     const server = findManifest(manifests, 'Deployment', 'w-weir');
     expect(server['spec'].replicas).toBeUndefined();
     expect(getPodSpec(server)['volumes']).toContainEqual({ name: 'weir-snapshot', emptyDir: {} });
-    expect(server['spec'].template.metadata.annotations).toMatchObject({
+    expect(getPodAnnotations(server)).toMatchObject({
+      [EXCLUDED_PORTS]: '9090',
       'cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes': 'weir-snapshot',
     });
     expect(getPodSpec(server)['containers'][0].image).toMatch(/^registry\.example\/weir@sha256:a/);
@@ -128,6 +133,18 @@ describe('the chart', () => {
     const { spec } = findManifest(manifests, 'Certificate', 'w-weir-voter');
     expect(spec.dnsNames).toContain(first?.host);
     expect(spec.dnsNames).toContain(getEnv(server)['QUOTA_PEER_NAMES']);
+  });
+
+  test("keeps the user's list of ports that bypass Istio's sidecar", async () => {
+    const podAnnotations = { [EXCLUDED_PORTS]: '' };
+    const server = findManifest(await renderChart({ podAnnotations }), 'Deployment', 'w-weir');
+    expect(getPodAnnotations(server)).toEqual(podAnnotations);
+  });
+
+  test("prints no Envoy cluster for a gateway's ConfigMap", async () => {
+    const notes = await renderChartNotes({ limits: { existingConfigMap: 'gateway-limits' } });
+    expect(notes).toContain('helm test');
+    expect(notes).not.toMatch(/cluster/);
   });
 
   test('renders the alerts with its own job name and a custom runbook URL', async () => {
@@ -247,6 +264,7 @@ describe('the kustomize base', () => {
         QUOTA_NODE_ID: id,
       });
       expect(settings.quota.peers).toHaveLength(3);
+      expect(getPodAnnotations(findManifest(manifests, kind, name))[EXCLUDED_PORTS]).toBe('9090');
     }
   });
 });

@@ -65,6 +65,9 @@
 {{- /* Without a claim, a voter keeps the snapshot on its own volume. */ -}}
 {{- $hasSnapshotVolume := and (or $values.redis.url $values.redis.existingSecret) (or $snapshotClaim (ne .role "voter")) -}}
 {{- $annotations := deepCopy ($values.podAnnotations | default dict) -}}
+{{- /* Prometheus scrapes in plaintext, which an Istio sidecar refuses under strict mTLS. */ -}}
+{{- $excluded := "traffic.sidecar.istio.io/excludeInboundPorts" -}}
+{{- if not (hasKey $annotations $excluded) }}{{ $_ := set $annotations $excluded "9090" }}{{ end -}}
 {{- /* By default, the cluster autoscaler never removes a node that runs a pod with an emptyDir. */ -}}
 {{- $evictable := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" -}}
 {{- if and $hasSnapshotVolume (not $snapshotClaim) -}}
@@ -75,15 +78,13 @@ metadata:
     {{- include "weir.labels" $ | nindent 4 }}
     app.kubernetes.io/component: {{ .role }}
     {{- with $values.podLabels }}{{ toYaml . | nindent 4 }}{{ end }}
-  {{- if or $annotations $values.metrics.annotations }}
   annotations:
     {{- if $values.metrics.annotations }}
     prometheus.io/scrape: "true"
     prometheus.io/port: "9090"
     prometheus.io/path: /metrics
     {{- end }}
-    {{- with $annotations }}{{ toYaml . | nindent 4 }}{{ end }}
-  {{- end }}
+    {{- toYaml $annotations | nindent 4 }}
 spec:
   {{- with $values.imagePullSecrets }}
   imagePullSecrets: {{ toYaml . | nindent 4 }}

@@ -11,6 +11,8 @@ spec:
   template:
     metadata:
       labels: { app.kubernetes.io/component: server }
+      # Prometheus scrapes in plaintext, which an Istio sidecar refuses under strict mTLS.
+      annotations: { traffic.sidecar.istio.io/excludeInboundPorts: "9090" }
     spec:
       automountServiceAccountToken: false
       # Otherwise, a Service named statsd or grpc would inject STATSD_PORT or GRPC_PORT.
