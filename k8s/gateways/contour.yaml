@@ -19,6 +19,8 @@ metadata:
 data:
   contour.yaml: |
     domain: contour
+    # Tells a rejected client when to retry.
+    on_limit: { problem: true }
     descriptors:
       # One counter per client IP address.
       - key: remote_address

@@ -9,6 +9,8 @@ metadata:
 data:
   emissary.yaml: |
     domain: ambassador
+    # Tells a rejected client when to retry.
+    on_limit: { problem: true }
     descriptors:
       # One counter per client IP address.
       - key: remote_address

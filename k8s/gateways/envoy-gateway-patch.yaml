@@ -26,6 +26,8 @@ data:
     # This must equal the filter's domain below. Recipes say `shop`.
     domain: envoy-gateway
     costs: upfront
+    # Tells a rejected client when to retry.
+    on_limit: { problem: true }
     descriptors:
       # One counter per user.
       - key: user
@@ -114,6 +116,7 @@ items:
                 domain: envoy-gateway
                 timeout: 0.1s
                 failure_mode_deny: false # Fail open if the call to Weir fails.
+                rate_limited_as_resource_exhausted: true # Otherwise, gRPC clients see a rejection as an outage.
                 # These descriptors apply to every route of the listener, so routes need no patches.
                 rate_limits:
                   - actions:

@@ -1,8 +1,9 @@
-# Adds Envoy's rate limit filter to an Istio ingress gateway. See docs/getting-started/istio.md.
+# Adds Envoy's rate limit filter to an Istio ingress gateway. docs/getting-started/istio.md has the steps, and the changes for
+# a Gateway API gateway or a service's sidecar.
 #
 # Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits.
-# Istio balances across the pods, so it doesn't need the headless Service. The calls are plaintext, because
-# these steps don't add Weir's pods to the mesh.
+# Istio balances across the pods, so it doesn't need the headless Service. The calls use mTLS if Weir's pods have sidecars,
+# and are plaintext otherwise.
 #
 # Also apply istio-values.yaml. Without its proxyStatsMatcher, Istio drops Envoy's rate limit statistics and the
 # WeirBypassed alert cannot fire.
@@ -22,6 +23,8 @@ data:
     # This must equal the filter's domain below. Recipes say `shop`.
     domain: istio
     costs: upfront
+    # Tells a rejected client when to retry.
+    on_limit: { problem: true }
     descriptors:
       # One counter per user.
       - key: user
@@ -62,14 +65,17 @@ spec:
             domain: istio
             timeout: 0.1s
             failure_mode_deny: false # Fail open if the call to Weir fails.
+            rate_limited_as_resource_exhausted: true # Otherwise, gRPC clients see a rejection as an outage.
             rate_limit_service:
               transport_api_version: V3
               grpc_service:
                 envoy_grpc:
                   cluster_name: outbound|8081||weir.weir.svc.cluster.local
                   authority: weir.weir.svc.cluster.local
+                # Retry only the calls that Weir never saw. weir-sidecar below marks those that a sidecar could not deliver.
+                initial_metadata: [{ key: x-envoy-retriable-header-names, value: x-weir-undelivered }]
                 retry_policy:
-                  retry_on: connect-failure,refused-stream,reset-before-request
+                  retry_on: connect-failure,refused-stream,reset-before-request,retriable-headers
                   num_retries: 3
                   retry_back_off: { base_interval: 0.005s, max_interval: 10s }
                   retry_host_predicate:
@@ -113,3 +119,42 @@ spec:
       minHealthPercent: 1
       baseEjectionTime: 1s
       maxEjectionPercent: 100
+---
+# Applies only if Weir's pods have sidecars.
+apiVersion: networking.istio.io/v1alpha3
+kind: EnvoyFilter
+metadata:
+  name: weir-sidecar
+  namespace: weir
+spec:
+  workloadSelector:
+    labels: { app.kubernetes.io/name: weir }
+  configPatches:
+    # When a replica crashes, its sidecar still accepts calls and fails them as UNAVAILABLE. Retrying that status could count a
+    # request twice, because a call that Weir has counted can end with it too. So the sidecar adds a header if it could not
+    # connect to Weir (the response flag UF), and the filter retries only those calls.
+    - applyTo: NETWORK_FILTER
+      match:
+        context: SIDECAR_INBOUND
+        listener:
+          portNumber: 8081
+          filterChain: { filter: { name: envoy.filters.network.http_connection_manager } }
+      patch:
+        operation: MERGE
+        value:
+          typed_config:
+            "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+            local_reply_config:
+              mappers:
+                - filter: { response_flag_filter: { flags: [UF] } }
+                  headers_to_add: [{ header: { key: x-weir-undelivered, value: "true" } }]
+    # With a filter for every sidecar in the mesh, Weir's own would ask Weir about each call to Weir.
+    - applyTo: HTTP_FILTER
+      match:
+        context: SIDECAR_INBOUND
+        listener:
+          filterChain:
+            filter:
+              name: envoy.filters.network.http_connection_manager
+              subFilter: { name: envoy.filters.http.ratelimit }
+      patch: { operation: REMOVE }

@@ -9,6 +9,8 @@ metadata:
 data:
   kgateway.yaml: |
     domain: kgateway
+    # Tells a rejected client when to retry.
+    on_limit: { problem: true }
     descriptors:
       # One counter per client IP address. With the default `externalTrafficPolicy: Cluster`, Envoy sees a node's
       # address instead.

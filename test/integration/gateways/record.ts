@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
 import { getErrorMessage } from '../../../src/core/error-text.ts';
+import { buildGoProgram } from './go-build.ts';
 import {
   computeDigest,
   type Gateway,
@@ -58,11 +59,9 @@ function record(name: string, scenario: Scenario): void {
   console.log(`recorded ${name}`);
 }
 
-function recordGateway(gateway: Gateway): void {
+async function recordGateway(gateway: Gateway): Promise<void> {
   const sources = fileURLToPath(new URL(`./recorders/${gateway}`, import.meta.url));
-  execFileSync('go', ['build', '-C', sources, '-o', join(CACHE, gateway), '.'], {
-    stdio: 'inherit',
-  });
+  await buildGoProgram(sources, '.', join(CACHE, gateway));
   for (const [name, build] of Object.entries(SCENARIOS)) {
     const scenario = build();
     if (scenario.gateway === gateway) record(name, scenario);
@@ -78,7 +77,7 @@ if (selected.length === 0) {
 mkdirSync(CACHE, { recursive: true });
 for (const gateway of selected) {
   try {
-    recordGateway(gateway);
+    await recordGateway(gateway);
   } catch (error) {
     console.error(`cannot record ${gateway}: ${getErrorMessage(error)}`);
     console.error(

@@ -81,9 +81,16 @@ export function buildLimits(gateway: Gateway): Resource {
 }
 
 function addRoutePatches(shipped: Resource[]): Resource[] {
-  const [filter, login] = parseGuideBlock('istio', 'ratelimit/address');
-  const upload = parseGuideBlock('istio', 'weir_place');
-  return [...shipped, ...upload, filter, login, adaptLoginPatch(login, 'signin.page')];
+  const [cors, upload, address] = ['CorsPolicy', 'weir_place', 'ratelimit/address'].map((text) =>
+    parseGuideBlock('istio', text),
+  );
+  return [
+    ...shipped,
+    ...cors,
+    ...upload,
+    ...address,
+    adaptLoginPatch(address.at(-1), 'signin.page'),
+  ];
 }
 
 /** Both gateways respond with 401 to a wrong token, and let requests without a token pass. */
@@ -121,11 +128,23 @@ function addTokenPatches(shipped: Resource[]): Resource[] {
   return [...kept, ...parseGuideBlock('istio', 'llm-usage.lua')];
 }
 
+/** Returns the annotation in istio-values.yaml, as the guide leaves it for limits per address. */
+export function buildProxyConfig(): string {
+  const [{ podAnnotations }] = readObjects('k8s/gateways/istio-values.yaml');
+  return podAnnotations['proxy.istio.io/config'].replace('# gatewayTopology', 'gatewayTopology');
+}
+
 function buildIstioScenario(editPatches: (shipped: Resource[]) => Resource[]): Scenario {
   const objects = readObjects(MANIFESTS.istio).filter(({ kind }) => kind !== 'ConfigMap');
   const { spec } = objects.find(({ kind }) => kind === 'EnvoyFilter');
   spec.configPatches = editPatches(spec.configPatches);
-  const mesh = { enableAutoMtls: false, ...parseGuideBlock('istio', 'gatewayTopology') };
+  // The recorder's gateway has no pod to annotate, so it gets this setting from the mesh's defaults.
+  const { gatewayTopology } = parse(buildProxyConfig());
+  const mesh = {
+    enableAutoMtls: false,
+    ...parseGuideBlock('istio', 'pathNormalization'),
+    defaultConfig: { gatewayTopology },
+  };
   return {
     gateway: 'istio',
     files: [
