@@ -63,6 +63,7 @@ jobs:
           - npm run test:release -- footprint
           - npm run test:release -- kubernetes
           - npm run test:release -- envoy-gateway
+          - npm run test:release -- istio
           - npm run test:release -- releases
           - npm run test:release -- interop
           - npm run test:release -- prometheus-3

@@ -24,7 +24,11 @@ function listFiles(pattern: string, exclude: readonly string[]): string {
 export const STAGES: Readonly<Record<string, Stage>> = {
   footprint: { command: 'npm run --silent test:footprint --' },
   kubernetes: { programs: 'kubernetes', command: 'vitest run --project=kubernetes' },
-  'envoy-gateway': { programs: 'system', command: 'vitest run --project=gateway' },
+  'envoy-gateway': {
+    programs: 'gateway',
+    command: 'vitest run --project=gateway kubernetes/envoy-gateway/',
+  },
+  istio: { programs: 'gateway', command: 'vitest run --project=gateway kubernetes/istio/' },
   releases: {
     programs: 'releases',
     env: { RELEASES: 'older' },

@@ -2,8 +2,6 @@
  * Runs the Envoy Gateway guide with the real controller and chart in a real Kubernetes cluster. Run
  * `npm run test:release -- envoy-gateway` as root on Debian.
  */
-import { mkdirSync } from 'node:fs';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import {
@@ -13,9 +11,10 @@ import {
   PREVIOUS_RELEASE,
 } from '../../support/programs.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { buildClusterOptions } from '../gateways/programs.ts';
 import { runScenario } from '../run-scenario.ts';
-import { buildImageArchive, PAUSE_IMAGE } from './images.ts';
-import { HOME, installPrograms } from './programs.ts';
+import { buildImages } from './images.ts';
+import { installPrograms } from './programs.ts';
 
 const SCENARIO = fileURLToPath(new URL('./scenario.ts', import.meta.url));
 const SCENARIO_MS_MAX = 40 * 60_000;
@@ -27,17 +26,10 @@ describeWithEnvoy('Envoy Gateway in Kubernetes', (envoy) =>
     test(
       'the guide swaps the service, keeps its settings and counts, and leads back',
       async () => {
-        mkdirSync(HOME, { recursive: true });
         const programs = await installPrograms();
         const redis = findRedisProgram();
-        const options = {
-          programs: programs.bin,
-          kubelet: programs.kubelet,
-          kubectl: join(programs.bin, 'kubectl'),
-          images: await buildImageArchive({ ...programs, envoy, redis, previousRelease }),
-          pauseImage: PAUSE_IMAGE,
-          state: join(HOME, 'envoy-gateway-state'),
-        };
+        const images = await buildImages(programs.controller, { envoy, redis, previousRelease });
+        const options = buildClusterOptions('envoy-gateway', programs, images);
         await ensureTimeInWindow(86_400, SCENARIO_MS_MAX / 1000);
         const results = await runScenario(SCENARIO, [options, programs], SCENARIO_MS_MAX);
         expect(results['tallyThroughChanges'].sent).toBeGreaterThan(500);

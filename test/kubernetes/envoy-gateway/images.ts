@@ -1,100 +1,20 @@
-/** Builds every image that the Envoy Gateway test runs. The cluster cannot pull any. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { basename, dirname, join } from 'node:path';
-import { ensureBaseImage } from '../../../scripts/image/base-image.ts';
-import { buildImage } from '../../../scripts/image/build-image.ts';
-import { Podman } from '../../../scripts/image/podman.ts';
-import { fromPath } from '../../../scripts/program-sources.mjs';
-import { readObjects } from '../../integration/gateways/scenarios.ts';
+/** Builds the images of Envoy Gateway's controller and proxy. */
+import { dirname } from 'node:path';
 import { buildProgramImage } from '../../shipped/program-image.ts';
-import { HOME } from './programs.ts';
+import { buildFromLines, buildImageArchive, type ImagePrograms } from '../gateways/images.ts';
 
-const readImage = (valuesFile: string): string =>
-  readObjects(valuesFile)[0].config.envoyGateway.provider.kubernetes.rateLimitDeployment.container
-    .image;
-
-export const USER_VALUES = 'test/integration/gateways/inputs/envoy-gateway-user-values.yaml';
-export const WEIR_IMAGE = readImage('k8s/gateways/envoy-gateway-values.yaml');
-export const OLD_IMAGE = readImage(USER_VALUES);
-export const PAUSE_IMAGE = 'localhost/pause:1';
-
-export interface ImagePrograms {
-  readonly controller: string;
-  readonly envoy: string;
-  readonly redis: string;
-  /** The `src/main.ts` of the previous release. */
-  readonly previousRelease: string;
-}
-
-/** Returns the path of an archive with all images. */
-export async function buildImageArchive(programs: ImagePrograms): Promise<string> {
-  const podman = new Podman();
-  const base = await ensureBaseImage(podman);
-  await buildImage(podman, base, WEIR_IMAGE);
-  const programImages = {
-    'redis:7': { program: programs.redis, command: ['redis-server'] },
-    'envoy:1': { program: programs.envoy, command: ['envoy'] },
-    'pause:1': { program: '/usr/bin/sleep', command: ['sleep', 'infinity'] },
-  };
-  for (const [name, program] of Object.entries(programImages))
-    await buildProgramImage(podman, base, name, program);
-  await buildFromLines(podman, 'localhost/envoy-gateway:1', dirname(programs.controller), [
-    'FROM scratch',
-    'COPY envoy-gateway /usr/local/bin/',
-    'ENV PATH=/usr/local/bin',
-    'USER 65532:65532',
-    'ENTRYPOINT ["/usr/local/bin/envoy-gateway"]',
-  ]);
-  await buildOldService(podman, base, programs.previousRelease);
-  const archive = join(HOME, 'envoy-gateway-images.tar');
-  rmSync(archive, { force: true });
-  const names = [...Object.keys(programImages), 'envoy-gateway:1'].map(
-    (name) => `localhost/${name}`,
-  );
-  const flags = ['--quiet', '--multi-image-archive', `--output=${archive}`];
-  await podman.run('save', ...flags, WEIR_IMAGE, OLD_IMAGE, ...names);
-  return archive;
-}
-
-/** Without envoyproxy/ratelimit on the PATH, the previous release stands in for it, and writes the same keys. */
-async function buildOldService(podman: Podman, base: string, main: string): Promise<void> {
-  const reference = findReference();
-  if (reference !== null) {
-    const lines = [`FROM ${base}`, `COPY ${basename(reference)} /bin/ratelimit`];
-    return buildFromLines(podman, OLD_IMAGE, dirname(reference), lines);
-  }
-  return buildFromLines(podman, OLD_IMAGE, dirname(dirname(main)), [
-    `FROM ${base}`,
-    'COPY . /old/',
-    'ENV KEY_FORMAT=reference',
-    `RUN printf '#!/bin/sh\\nexec node /old/src/main.ts\\n' > /bin/ratelimit && chmod -R a+rX /old && chmod 755 /bin/ratelimit`,
-  ]);
-}
-
-function findReference(): string | null {
-  try {
-    return fromPath('ratelimit');
-  } catch {
-    return null;
-  }
-}
-
-async function buildFromLines(
-  podman: Podman,
-  name: string,
-  context: string,
-  lines: readonly string[],
-): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-image-'));
-  try {
-    writeFileSync(join(folder, 'Containerfile'), lines.join('\n'));
-    // The context's own ignore file is for another build.
-    writeFileSync(join(folder, 'ignore'), 'test\ndocs\n');
-    const files = [`--file=${folder}/Containerfile`, `--ignorefile=${folder}/ignore`];
-    const flags = ['--isolation=chroot', '--pull=never', '--layers=false'];
-    await podman.run('build', ...files, ...flags, `--tag=${name}`, context);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+/** Returns the path of an archive with every image that the test runs. */
+export function buildImages(controller: string, programs: ImagePrograms): Promise<string> {
+  return buildImageArchive('envoy-gateway', programs, async (podman, base) => {
+    const proxy = { program: programs.envoy, command: ['envoy'] };
+    await buildProgramImage(podman, base, 'envoy:1', proxy);
+    await buildFromLines(podman, 'localhost/envoy-gateway:1', dirname(controller), [
+      'FROM scratch',
+      'COPY envoy-gateway /usr/local/bin/',
+      'ENV PATH=/usr/local/bin',
+      'USER 65532:65532',
+      'ENTRYPOINT ["/usr/local/bin/envoy-gateway"]',
+    ]);
+    return ['localhost/envoy:1', 'localhost/envoy-gateway:1'];
+  });
 }

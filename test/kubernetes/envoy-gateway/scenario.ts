@@ -10,10 +10,11 @@ import { readProjectFile } from '../../integration/gateways/scenarios.ts';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { Cluster, type ClusterOptions, type Manifest, until } from '../cluster.ts';
 import { isReady } from '../dns.ts';
-import { OLD_IMAGE, USER_VALUES, WEIR_IMAGE } from './images.ts';
-import { GATEWAY_IP, Operator, REDIS_IP } from './operator.ts';
+import { OLD_IMAGE, USER_VALUES, WEIR_IMAGE } from '../gateways/images.ts';
+import { GATEWAY_IP, Operator } from '../gateways/operator.ts';
+import { runSteps } from '../gateways/run-steps.ts';
+import { Tally, type TallyResult } from '../gateways/tally.ts';
 import { type Programs, PUBLISHED_CHART } from './programs.ts';
-import { Tally, type TallyResult } from './tally.ts';
 
 const HERE = 'test/kubernetes/envoy-gateway';
 const KUBECTL = 'kubectl --namespace envoy-gateway-system';
@@ -21,6 +22,8 @@ const HELM = 'helm --namespace envoy-gateway-system';
 const WEIR = `${KUBECTL} exec deployment/envoy-ratelimit -- weir`;
 const RESTART_CONTROLLER = `${KUBECTL} rollout restart deployment/envoy-gateway
   ${KUBECTL} rollout status deployment/envoy-gateway`;
+/** The address of the Service in redis.yaml. */
+const REDIS_IP = '198.18.12.201';
 const DAILY = 'http://shop.example/daily';
 const TALLY = `http://${GATEWAY_IP}/tally`;
 const TALLY_LIMIT = 1_000_000;
@@ -35,7 +38,12 @@ const POLICY = readCodeBlock('getting-started/envoy-gateway.md', 'kind: BackendT
 
 const [options, programs] = JSON.parse(process.argv[2] ?? '') as [ClusterOptions, Programs];
 const cluster = await Cluster.start(options);
-const operator = new Operator(programs, cluster.kubeconfig);
+const operator = new Operator({
+  guide: 'getting-started/envoy-gateway.md',
+  kubeconfig: cluster.kubeconfig,
+  path: [programs.bin],
+  replacement: [PUBLISHED_CHART, programs.chart],
+});
 
 /** Applies the guide's policy to another route, with a daily limit. */
 function limitRoute(name: string, requests: number): Promise<string> {
@@ -251,8 +259,7 @@ async function installAnew(): Promise<TallyResult> {
   return tally.stop();
 }
 
-const results: Record<string, unknown> = {};
-for (const step of [
+const STEPS = {
   installOldGateway,
   swap,
   tallyThroughChanges,
@@ -262,16 +269,6 @@ for (const step of [
   addOwnLimits,
   goBack,
   installAnew,
-]) {
-  try {
-    results[step.name] = (await step()) ?? 'ok';
-  } catch (error) {
-    const state = `kubectl get pods --all-namespaces
-      ${KUBECTL} logs --selector app.kubernetes.io/name=envoy-ratelimit --prefix --tail=30 || true`;
-    process.stderr.write(`${await operator.run(state)}\n`);
-    throw error;
-  }
-  process.stderr.write(`${step.name}: ${JSON.stringify(results[step.name])}\n`);
-}
-process.stdout.write(JSON.stringify(results));
-process.exit(0);
+};
+const LOGS = `${KUBECTL} logs --selector app.kubernetes.io/name=envoy-ratelimit --prefix --tail=30`;
+await runSteps(STEPS, operator, LOGS);

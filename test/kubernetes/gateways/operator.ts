@@ -4,29 +4,42 @@ import { writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
-import { type Programs, PUBLISHED_CHART } from './programs.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-/** The addresses of the Services in site.yaml and redis.yaml. */
+/** Each fixture gives the gateway's Service this address. */
 export const GATEWAY_IP = '198.18.12.200';
-export const REDIS_IP = '198.18.12.201';
 const COMMAND_MS_MAX = 10 * 60_000;
 const OUTPUT_BYTES_MAX = 2 ** 26;
 
+export interface OperatorOptions {
+  /** The page that `follow` reads, relative to docs/. */
+  readonly guide: string;
+  readonly kubeconfig: string;
+  /** Directories to add to the PATH. */
+  readonly path: readonly string[];
+  /** The one text in the commands that the test cannot use, and its replacement. */
+  readonly replacement: readonly [string, string];
+}
+
 export class Operator {
-  readonly #chart: string;
+  readonly #options: OperatorOptions;
   readonly #env: NodeJS.ProcessEnv;
 
-  constructor({ bin, chart }: Programs, kubeconfig: string) {
+  constructor(options: OperatorOptions) {
+    const { kubeconfig, path } = options;
     const HOME = dirname(kubeconfig);
     writeFileSync(join(HOME, '.curlrc'), `insecure\nconnect-to = "shop.example::${GATEWAY_IP}:"\n`);
-    this.#chart = chart;
-    this.#env = { HOME, KUBECONFIG: kubeconfig, PATH: `${bin}${delimiter}${process.env['PATH']}` };
+    this.#options = options;
+    this.#env = {
+      HOME,
+      KUBECONFIG: kubeconfig,
+      PATH: [...path, process.env['PATH']].join(delimiter),
+    };
   }
 
   /** Returns stdout. Rejects with the output at the first command that fails. */
   run(script: string, input = ''): Promise<string> {
-    const args = ['-eo', 'pipefail', '-c', script.replaceAll(PUBLISHED_CHART, this.#chart)];
+    const args = ['-eo', 'pipefail', '-c', script.replaceAll(...this.#options.replacement)];
     const options = {
       cwd: ROOT,
       env: this.#env,
@@ -44,12 +57,12 @@ export class Operator {
 
   /** Runs the guide's first code block that contains `text`. `setup` sets the variables that the guide asks for. */
   follow(text: string, setup = ''): Promise<string> {
-    return this.run(`${setup}\n${readCodeBlock('getting-started/envoy-gateway.md', text)}`);
+    return this.run(`${setup}\n${readCodeBlock(this.#options.guide, text)}`);
   }
 
   /** Returns the status of each request, separated by spaces. */
-  async send(count: number, url: string, user: string): Promise<string> {
-    const curl = `curl -so /dev/null -w '%{http_code} ' -H 'x-user-id: ${user}'`;
+  async send(count: number, url: string, user: string, flags = ''): Promise<string> {
+    const curl = `curl -so /dev/null -w '%{http_code} ' -H 'x-user-id: ${user}' ${flags}`;
     return this.run(`${curl} '${url}?[1-${count}]'`);
   }
 }
