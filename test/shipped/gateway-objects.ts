@@ -16,7 +16,8 @@ export function findDescriptors(object: unknown): GatewayEntry[][] {
   return entries.length === object.length ? [entries] : nested;
 }
 
-function toEntry(action: Manifest): GatewayEntry | null {
+function toEntry(action: Manifest | string): GatewayEntry | null {
+  if (typeof action === 'string') return null;
   if (action['type'] === 'RemoteAddress') return { key: 'remote_address' };
   if (action['type'] === 'Header') return { key: action['header'] };
   if (action['type'] === 'Generic') return action['generic'];
