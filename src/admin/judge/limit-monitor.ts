@@ -302,7 +302,8 @@ export class LimitMonitor {
     const now = this.#deps.wallNow();
     const facts = await this.#collectFacts(subject, history);
     const found = judgeLimit(facts, now);
-    const state = { incident: limit.incident, streak: earlier };
+    // A replica that loads a revert late records harm after the revert's time, and a plan's revert keeps the size.
+    const state = { incident: facts.reduction ? limit.incident : undefined, streak: earlier };
     const version = { size: facts.size, changedMs: this.#findLastChangeTime(subject) };
     const { verdicts, incident, streak } = holdVerdict(state, found, version, now);
     if (incident && incident !== limit.incident) this.#deps.traffic.remember(limit, { incident });

@@ -33,6 +33,8 @@ interface Step extends Minute {
   /** The limits that each get the traffic. */
   readonly rules?: string[];
   readonly reload?: string;
+  /** An edit that this replica learns of only now. */
+  readonly lateEdit?: LimitsEdit;
   /** Requests without a required key, and without a limit, in each of two workers. */
   readonly missing?: number;
   readonly unmatched?: number;
@@ -50,7 +52,8 @@ interface Case extends Setup {
 }
 
 async function run(given: Case) {
-  const { steps, edits = [], record, imported = null } = given;
+  const { steps, record, imported = null } = given;
+  const edits = [...(given.edits ?? [])];
   const world = createWorld(given);
   const { clock, wallNow, ruleSource: rules } = world;
   const overrides = world.overrides.active;
@@ -65,6 +68,7 @@ async function run(given: Case) {
   let missing = 0;
   for (const { seconds = 60, rules: names = ['user'], unmatched = 0, ...step } of steps) {
     if (step.reload) world.load(step.reload);
+    if (step.lateEdit) edits.push(step.lateEdit);
     const common = { domain: 'shop', window: 'm', counts: toCounts(step), histogram: [] };
     const recorded = names.map((rule) => ({ ...common, rule }));
     if (step.isOnPeer) peer.add(recorded.splice(0), clock.now);
@@ -307,6 +311,18 @@ test.each([
     verdicts: [{ harmRatio }],
   });
   expect(watches).toMatchObject([{ baselines: [{ rule: 'user', previous: perMinute(60) }] }]);
+});
+
+test.each([
+  ['is held through a lull', undefined, ['mass_rejections']],
+  ['ends with a revert that reaches this replica late', edit(18, { previous: perMinute(6) }), []],
+])('the page for a cut of a plan %s', async (_, lateEdit, kinds) => {
+  const { monitor } = await run({
+    record: 'pro',
+    edits: [edit(22, { previous: perMinute(6), planFactor: 9 })],
+    steps: [...times(6, HARM), { ...CALM, ...(lateEdit && { lateEdit }) }, ...times(14, CALM)],
+  });
+  expect(monitor.problems.map(({ kind }) => kind)).toEqual(kinds);
 });
 
 test('a limit that rejects little is judged once a minute, and at once when it rejects much', async () => {
