@@ -14,6 +14,8 @@ import { SAMPLE_INTERVAL_MS, SPAN_MS } from './minute-rates.ts';
 
 /** The domains of one period share this many rows, but each gets at least twice LEADERS_MAX. */
 const ROWS_MAX = 1024;
+/** Beyond this many additions for a domain in one period, only a thinning random sample of them is examined. */
+const EXACT_ADDITIONS_MAX = 1000;
 /** Per domain. */
 const LEADERS_MAX = 20;
 /** Per period. */
@@ -45,33 +47,27 @@ interface Period {
 
 export class ClientRates {
   readonly #hashValue: ValueHasher | null;
-  readonly #exactMax: number;
   readonly #createdAt: MonotonicMs;
   /** Random, so that clients cannot choose values that collide. */
   readonly #seed = (Math.random() * 2 ** 30) | 0;
   #current: Period;
   #past: Period[] = [];
 
-  /** Beyond `exactMax` additions for a domain in one period, only a thinning random sample of them is examined. */
-  constructor(hashValue: ValueHasher | null, now: MonotonicMs, exactMax = Infinity) {
+  constructor(hashValue: ValueHasher | null, now: MonotonicMs) {
     this.#hashValue = hashValue;
-    this.#exactMax = exactMax;
     this.#createdAt = now;
     this.#current = { startedAt: now, domains: new Map() };
   }
 
-  /** Call it before `add`. */
-  advance(now: MonotonicMs): void {
-    if (now - this.#current.startedAt < SAMPLE_INTERVAL_MS) return;
-    for (const tally of this.#current.domains.values())
-      tally.rows = new Map(rank(tally.rows).slice(0, LEADERS_MAX));
-    this.#past.push(this.#current);
-    this.#current = { startedAt: now, domains: new Map() };
-    this.#expire(now);
-  }
-
   /** A client gets a row for each `rule`. */
-  add(domain: string, { entries }: Descriptor, rule: Rule | null, amount: number): void {
+  add(
+    domain: string,
+    { entries }: Descriptor,
+    rule: Rule | null,
+    amount: number,
+    now: MonotonicMs,
+  ): void {
+    this.#advance(now);
     const { domains } = this.#current;
     let tally = domains.get(domain);
     if (tally === undefined) {
@@ -79,7 +75,7 @@ export class ClientRates {
       tally = { rows: new Map(), additions: 0 };
       domains.set(domain, tally);
     }
-    const weight = 1 + Math.floor(tally.additions++ / this.#exactMax);
+    const weight = 1 + Math.floor(tally.additions++ / EXACT_ADDITIONS_MAX);
     if ((weight > 1 && Math.random() * weight >= 1) || entries.length > ENTRIES_MAX) return;
     const path = rule === null ? '' : getListedPath(rule);
     const hash = hashEntries(entries, hashClient(path, this.#seed));
@@ -101,7 +97,7 @@ export class ClientRates {
 
   /** Lists every domain's first client before any second one, so that a busy domain cannot hide the others. */
   list(now: MonotonicMs): ClientRate[] {
-    this.advance(now);
+    this.#advance(now);
     this.#expire(now);
     const periods = [...this.#past, this.#current];
     const sums = new Map<string, Map<number, Row>>();
@@ -118,6 +114,15 @@ export class ClientRates {
       .sort(([a], [b]) => a - b)
       .slice(0, LISTED_MAX)
       .map(([, [, { client, amount }]]) => ({ ...client, perSecond: amount / seconds }));
+  }
+
+  #advance(now: MonotonicMs): void {
+    if (now - this.#current.startedAt < SAMPLE_INTERVAL_MS) return;
+    for (const tally of this.#current.domains.values())
+      tally.rows = new Map(rank(tally.rows).slice(0, LEADERS_MAX));
+    this.#past.push(this.#current);
+    this.#current = { startedAt: now, domains: new Map() };
+    this.#expire(now);
   }
 
   #expire(now: MonotonicMs): void {

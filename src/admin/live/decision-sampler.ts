@@ -35,8 +35,6 @@ const IDLE_TIMEOUT_MS: DurationMs = 3000;
 const TAILS_MAX = 16;
 /** The total for all tails. Sampling at this rate costs about 2% of a core. */
 const DECISIONS_PER_SECOND_MAX = 1000;
-/** A domain's hits are counted exactly for this many descriptors in 5 s, and then estimated from a sample. */
-const EXACT_DESCRIPTORS_MAX = 1000;
 const SECOND_MS = 1000;
 const POLLS_PER_SECOND = 2;
 
@@ -47,6 +45,7 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
   onDecision: DecisionObserver['onDecision'] = null;
   readonly unmatched = new UnmatchedLog(monotonicNow);
   readonly rejections: RejectionTable;
+  readonly #now = new TurnClock(monotonicNow).now;
   readonly #hitRates: ClientRates;
   readonly #rejectionRates: ClientRates;
   readonly #logTail: Tail | null;
@@ -65,7 +64,7 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
     this.#log = log;
     this.#hashValue = hashValue;
     this.rejections = new RejectionTable(new TurnClock(wallNow).now, hashValue);
-    this.#hitRates = new ClientRates(hashValue, monotonicNow(), EXACT_DESCRIPTORS_MAX);
+    this.#hitRates = new ClientRates(hashValue, monotonicNow());
     this.#rejectionRates = new ClientRates(hashValue, monotonicNow());
     this.#logTail = log && new Tail({ domain: '', entries: [], only: '', perSecond }, perSecond);
     if (this.#logTail === null) return;
@@ -102,11 +101,11 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
 
   recordHits({ request, checks }: Decision, times: number): void {
     const { domain, descriptors } = request;
-    this.#hitRates.advance(monotonicNow());
+    const now = this.#now();
     for (let index = 0; index < descriptors.length; index++) {
       const { rule, hits, isRefund } = checks[index] as Check;
       if (rule !== null && hits > 0 && !isRefund && !isSharedByAll(rule))
-        this.#hitRates.add(domain, descriptors[index] as Descriptor, null, hits * times);
+        this.#hitRates.add(domain, descriptors[index] as Descriptor, null, hits * times, now);
     }
   }
 
@@ -116,8 +115,7 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
     descriptor: Descriptor,
     requests: number,
   ): void {
-    this.#rejectionRates.advance(monotonicNow());
-    this.#rejectionRates.add(domain, descriptor, rule, requests);
+    this.#rejectionRates.add(domain, descriptor, rule, requests, this.#now());
   }
 
   /** A capture holds plain descriptor values, so a process that hashes them only counts the requests. */

@@ -165,8 +165,8 @@ function decodeMessage([, [, text = '{}']]: StreamEntry): LiveMessage {
 }
 
 /**
- * Drops some decisions and rejections if the message is too long. They contain descriptor values from requests,
- * which can be long.
+ * Drops some decisions, clients and rejections if the message is too long. They contain descriptor values from
+ * requests, which can be long.
  */
 function encodeMessage(id: string, message: LiveMessage): string {
   const text = JSON.stringify({ id, ...message });
@@ -180,7 +180,11 @@ function encodeMessage(id: string, message: LiveMessage): string {
     decisions[name] = retained;
     leftOut[name] = (message.answer.leftOut[name] ?? 0) + sampled.length - retained.length;
   }
-  const report = message.report && { ...message.report, refused: shorten(message.report.refused) };
+  const report = message.report && {
+    ...message.report,
+    refused: shorten(message.report.refused),
+    clients: shorten(message.report.clients ?? []),
+  };
   const rejections: Record<string, RejectionReport> = {};
   for (const [name, { rows, ...rest }] of Object.entries(message.rejections ?? {}))
     rejections[name] = { ...rest, rows: shorten(rows), isTruncated: rows.length > 0 };

@@ -5,11 +5,10 @@ import { testDescriptor } from '../../support/rules.ts';
 const MINUTE_MS = 60_000;
 
 /** The process is a minute old at the time 0. */
-function createRates(exactMax?: number) {
-  const rates = new ClientRates(null, -MINUTE_MS, exactMax);
+function createRates() {
+  const rates = new ClientRates(null, -MINUTE_MS);
   const add = (now: number, user: string, amount = 1, domain = 'shop'): void => {
-    rates.advance(now);
-    rates.add(domain, testDescriptor(`user=${user}`), null, amount);
+    rates.add(domain, testDescriptor(`user=${user}`), null, amount, now);
   };
   const list = (now: number) =>
     rates.list(now).map(({ entries: [entry], perSecond }) => [entry?.value, perSecond] as const);
@@ -34,11 +33,8 @@ test('a young process divides by its age', () => {
   expect(list(10_000 - MINUTE_MS)).toEqual([['ann', 3]]);
 });
 
-test.each([
-  ['counted', Infinity],
-  ['sampled', 1000],
-])('a flood of %s clients hides neither the busiest one nor another domain', (_, exactMax) => {
-  const { add, list } = createRates(exactMax);
+test('a flood of clients hides neither the busiest one nor another domain', () => {
+  const { add, list } = createRates();
   for (let now = 0; now < MINUTE_MS; now++) add(now, now % 10 === 0 ? 'globex' : `u${now}`);
   add(MINUTE_MS - 1, 'ann', 6, 'blog');
   const [[name, rate] = [], second, ...rest] = list(MINUTE_MS);

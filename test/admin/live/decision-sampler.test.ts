@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { DecisionSampler } from '../../../src/admin/live/decision-sampler.ts';
 import type { TailFilter } from '../../../src/admin/replica/live.ts';
+import { Check } from '../../../src/core/verdict/check.ts';
 import { createWorld } from '../../limiter/world.ts';
 import { parseTestDescriptors } from '../../support/limits-text.ts';
 import { testDescriptor } from '../../support/rules.ts';
@@ -34,6 +35,19 @@ test('applies each tail filter', () => {
   expect(sampled({ domain: 'other' })).toEqual([]);
   expect(sampled({ entries: [{ key: 'a', value: '' }] })).toHaveLength(3);
   expect(sampled({ entries: [{ key: 'a', value: '2' }] })).toEqual(['ok a=2']);
+});
+
+test('a flood of rejected clients is sampled, so that few of them cost a hash of their value', () => {
+  let hashes = 0;
+  const sampler = new DecisionSampler(null, 0, (value) => {
+    hashes += 1;
+    return value;
+  });
+  const check = new Check();
+  for (let client = 0; client < 20_000; client++)
+    sampler.recordRejections('d', check, testDescriptor(`a=${client}`), 1);
+  // About 3,600 are expected in one period.
+  expect(hashes).toBeLessThan(10_000);
 });
 
 test('shares one budget among all tails and counts dropped decisions', () => {

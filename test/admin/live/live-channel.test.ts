@@ -5,7 +5,7 @@ import { createLiveChannel } from '../../../src/admin/live/live-channel.ts';
 import type { ReplicaReport } from '../../../src/admin/replica/live.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 
-test('drops rejected keys from a message that is too long', async () => {
+test.each(['refused', 'clients'])('shortens `%s` in a message that is too long', async (list) => {
   const server = await startRedis();
   const client = new Redis(server.port);
   onTestFinished(async () => {
@@ -27,11 +27,11 @@ test('drops rejected keys from a message that is too long', async () => {
   await listener.receive();
 
   const entries = Array.from({ length: 10 }, () => ({ key: 'k', value: 'v'.repeat(1000) }));
-  const refused = Array.from({ length: 20 }, () => ({ entries }));
-  const report = { refused } as unknown as ReplicaReport;
+  const rows = Array.from({ length: 20 }, () => ({ entries }));
+  const report = { refused: [], [list]: rows } as unknown as ReplicaReport;
   await openChannel('b').publish({ name: 'b', report, answer: { decisions: {}, leftOut: {} } });
 
   expect(await listener.receive()).toMatchObject([
-    { name: 'b', report: { refused: refused.slice(0, 4) } },
+    { name: 'b', report: { [list]: rows.slice(0, 4) } },
   ]);
 });

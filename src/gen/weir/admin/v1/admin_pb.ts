@@ -960,7 +960,7 @@ export type GetTopResponse = Message<"weir.admin.v1.GetTopResponse"> & {
   limitsTotal: number;
 
   /**
-   * The keys that were rejected most in the last minute.
+   * The keys that were rejected most in the last minute. Under heavy traffic, they are estimated from a sample.
    *
    * @generated from field: repeated weir.admin.v1.RefusedKey refused = 3;
    */
