@@ -8,6 +8,7 @@
  * or `customer_key`, or use one key both for a descriptor and in `starts_on`. The later file gets the
  * error.
  */
+import { groupBy } from '../core/group-by.ts';
 import { listCompositeKeys } from './descriptors/matchers.ts';
 import { MergedStartKeys } from './descriptors/starts-on.ts';
 import type { ChargeMode, ParsedLimits } from './parsed-limits.ts';
@@ -29,7 +30,7 @@ export function findCrossFileProblems(
   merge: boolean,
 ): ReadonlyMap<string, readonly Problem[]> {
   const problemsByFile = new Map<string, readonly Problem[]>();
-  for (const [domain, group] of groupByDomain(declarations)) {
+  for (const [domain, group] of groupBy(declarations, (declared) => declared.domain)) {
     if (group.length < 2) continue;
     if (merge) checkMergedFiles(group, problemsByFile);
     else {
@@ -42,18 +43,6 @@ export function findCrossFileProblems(
     }
   }
   return problemsByFile;
-}
-
-function groupByDomain(
-  declarations: readonly DomainDeclaration[],
-): ReadonlyMap<string, readonly DomainDeclaration[]> {
-  const groups = new Map<string, DomainDeclaration[]>();
-  for (const declaration of declarations) {
-    const group = groups.get(declaration.domain);
-    if (group === undefined) groups.set(declaration.domain, [declaration]);
-    else group.push(declaration);
-  }
-  return groups;
 }
 
 function createDuplicateDomainProblem(

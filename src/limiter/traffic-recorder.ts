@@ -17,6 +17,7 @@ import {
 } from '../core/counting/lowest-hashes.ts';
 import type { Baseline, RecordedTraffic } from '../core/counting/recorded-traffic.ts';
 import type { RuleTally } from '../core/counting/rule-stats.ts';
+import { groupBy } from '../core/group-by.ts';
 import { isAllowedBefore } from '../core/limit-size.ts';
 import { compilePatterns } from '../core/rules/entry-patterns.ts';
 import type { Descriptor, Entry } from '../core/rules/request.ts';
@@ -75,7 +76,8 @@ export class TrafficRecorder {
 
   /** Returns the counts since the last call. `baselines` replaces the earlier ones. */
   drain(baselines: readonly Baseline[] = []): RecordedTraffic[] {
-    if (baselines !== this.#indexed) this.#indexBaselines(baselines);
+    if (baselines !== this.#indexed) this.#baselines = groupBy(baselines, formatId);
+    this.#indexed = baselines;
     const all = [...this.#recordings.values()].flatMap((own) => [own, ...own.inherited]);
     for (const recording of this.#recordings.values()) this.#applyBaselines(recording);
     for (const { recording, check, times } of this.#deferred)
@@ -91,15 +93,6 @@ export class TrafficRecorder {
     for (const [tally, { idleCollections }] of this.#recordings)
       if (idleCollections > IDLE_COLLECTIONS_MAX) this.#recordings.delete(tally);
     return drained;
-  }
-
-  #indexBaselines(baselines: readonly Baseline[]): void {
-    this.#indexed = baselines;
-    this.#baselines = new Map();
-    for (const baseline of baselines) {
-      const id = formatId(baseline);
-      this.#baselines.set(id, [...(this.#baselines.get(id) ?? []), baseline]);
-    }
   }
 
   #open(domain: string, check: Check, isRejected: boolean): Recording | null {

@@ -1,5 +1,6 @@
 /** Keeps what follows from the record of edits between polls, because a week of edits takes long to index. */
 import { isDeepStrictEqual } from 'node:util';
+import { groupBy } from '../../core/group-by.ts';
 import type { LimitsEdit } from '../../core/limits-edit.ts';
 import { pace } from '../../runtime/pacer.ts';
 import type { Watch } from '../replica/replica.ts';
@@ -27,7 +28,8 @@ export async function updateChangeIndex(
     const known = new Set(index.edits);
     if (edits.every((edit) => known.has(edit))) return index;
   }
-  const [editsByDomain, cutsByDomain] = [groupByDomain(edits), groupByDomain(unlistedCuts)];
+  const editsByDomain = groupBy(edits, ({ domain }) => domain);
+  const cutsByDomain = groupBy(unlistedCuts, ({ domain }) => domain);
   const changes = new Map<string, LastChange>();
   const latest = new Map<string, readonly [string, LastChange]>();
   for (const [domain, own] of editsByDomain) {
@@ -42,16 +44,4 @@ export async function updateChangeIndex(
   await pace();
   const inputs = { edits: [...edits], unlistedCuts };
   return { ...inputs, editsByDomain, changes, latest: [...latest.values()], watch };
-}
-
-function groupByDomain<T extends { readonly domain: string }>(
-  items: readonly T[],
-): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const group = groups.get(item.domain) ?? [];
-    groups.set(item.domain, group);
-    group.push(item);
-  }
-  return groups;
 }

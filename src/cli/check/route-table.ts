@@ -1,6 +1,7 @@
 /** Lists the routes of `weir check --envoy`, grouped by what they send. Long text is wrapped, never cut. */
 
 import type { DescriptorReport, RouteReport } from '../../check/envoy/check-envoy.ts';
+import { groupBy } from '../../core/group-by.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 
 const WIDTH = 120;
@@ -22,16 +23,6 @@ export function wrap(text: string, first: string, indent: string): string[] {
     rest = rest.slice(end).trimStart();
   }
   return lines;
-}
-
-function groupBy<T>(items: readonly T[], getKey: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const key = getKey(item);
-    if (!groups.has(key)) groups.set(key, []);
-    groups.get(key)?.push(item);
-  }
-  return groups;
 }
 
 export function formatRoutes(routes: readonly RouteReport[]): string[] {
