@@ -115,6 +115,12 @@ describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
       });
       expect(statuses, origin).toEqual([200, 200, 200, 429]);
     }
+    for (const origin of ORIGINS) {
+      const user = { 'x-user-id': origin };
+      const upgrade = { ...user, connection: 'upgrade', upgrade: 'websocket' };
+      expect(await gateway.send(1, `${origin}/v1/models`, user), origin).toEqual([200]);
+      expect(await gateway.send(1, `${origin}/v1/realtime`, upgrade), origin).toEqual([426]);
+    }
   });
 
   test("weir status explains why a recipe's unchanged domain limits nothing", async () => {
