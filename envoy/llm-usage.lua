@@ -275,6 +275,8 @@ local function ask_for_usage(body, json, options)
   return true
 end
 
+local function is_compressed(headers) return (headers:get("content-encoding") or "identity") ~= "identity" end
+
 local function meter_request(request, path, refuses_uncounted)
   local body = request:body()
   local json = body and body:getBytes(0, body:length()) or ""
@@ -286,7 +288,9 @@ local function meter_request(request, path, refuses_uncounted)
     return refuse(request, "400", "uncounted_request", "Cannot count the tokens of several choices or prompts. "
       .. "Send one per request, or ask the gateway's operator to set ALLOW_SEVERAL_CHOICES in llm-usage.lua.")
   end
-  if ADD_STREAM_OPTIONS and prompt.is_streamed and path:find("/completions$") and ask_for_usage(body, json, prompt.options) then
+  -- A short compressed body can contain its JSON verbatim, and an edit would corrupt it.
+  local is_editable = ADD_STREAM_OPTIONS and not is_compressed(request:headers())
+  if is_editable and prompt.is_streamed and path:find("/completions$") and ask_for_usage(body, json, prompt.options) then
     request:streamInfo():dynamicMetadata():set(REQUEST_NAMESPACE, "hides_usage", true)
   end
   publish(request, { total = prompt.tokens, is_estimate = true })
@@ -442,7 +446,7 @@ function envoy_on_response(response)
   seen.output = seen.texts
   local scan = create_scanner(function(path, key, text, bytes) observe(seen, path, key, text, bytes) end)
   local remove_usage
-  if (headers:get("content-encoding") or "identity") ~= "identity" then
+  if is_compressed(headers) then
     response:logWarn("cannot read token usage: the upstream ignored accept-encoding. Turn off its compression.")
     if request.kind ~= "metered" then return end
     scan = function(chunk) add_piece(seen.texts, #chunk * BYTES_PER_TOKEN) end

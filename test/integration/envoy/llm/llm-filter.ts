@@ -94,9 +94,15 @@ export function useLlmFilter(envoyPath: string) {
   }
 
   /** Sends a request, and resolves when the model has received it. */
-  async function start(body = PROMPT, path = GENERATION_PATH, setup: Setup = 'shipped') {
+  async function start(
+    body: string | Buffer = PROMPT,
+    path = GENERATION_PATH,
+    setup: Setup = 'shipped',
+    ownHeaders: Record<string, string> = {},
+  ) {
     const id = randomUUID();
-    const options = { path, method: 'POST', headers: { 'x-id': id, 'accept-encoding': 'gzip' } };
+    const headers = { 'x-id': id, 'accept-encoding': 'gzip', ...ownHeaders };
+    const options = { path, method: 'POST', headers };
     const client = request(envoy.urls.get(setup) as string, { ...options, agent: false }).end(body);
     const [received, response] = (await once(model, 'request')) as [
       IncomingMessage,

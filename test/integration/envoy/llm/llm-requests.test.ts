@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { zstdCompressSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../../support/programs.ts';
 import {
@@ -220,6 +221,15 @@ describeWithEnvoy('requests through the LLM usage filter', (envoyPath) => {
     if (!isAdded) return expect(call.receivedBody).toBe(body);
     const stream_options = { include_usage: true };
     expect(JSON.parse(call.receivedBody)).toEqual({ ...JSON.parse(body), stream_options });
+  });
+
+  test('leaves a compressed request unchanged, although a short one contains its JSON', async () => {
+    const body = zstdCompressSync(STREAMED);
+    expect(body.includes(STREAMED)).toBe(true);
+    const call = await start(body, undefined, 'shipped', { 'content-encoding': 'zstd' });
+    await call.stream([toData(toDelta('Hi')), DONE]);
+    expect(call.receivedBody).toBe(body.toString());
+    expect(await call.finish()).toMatchObject({ cost: 'estimated' });
   });
 
   test("keeps the client's other stream options", async () => {
