@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
 import { ClientRates } from '../../../src/admin/live/client-rates.ts';
+import { computeTop } from '../../../src/admin/live/top.ts';
+import type { ReplicaReport } from '../../../src/admin/replica/live.ts';
 import { testDescriptor } from '../../support/rules.ts';
 
 const MINUTE_MS = 60_000;
@@ -41,4 +43,16 @@ test('a flood of clients hides neither the busiest one nor another domain', () =
   expect([name, second, rest.length]).toEqual(['globex', ['ann', 0.1], 19]);
   // The sample's standard error is 2 hits/s.
   expect(Math.abs(Number(rate) - 100)).toBeLessThan(15);
+});
+
+test("the replicas' rates add up, and a report of 0.8.0 lists only rejected clients", () => {
+  const rates = new ClientRates(null, -MINUTE_MS);
+  rates.add('shop', testDescriptor('user=ann'), null, 60, 0);
+  const clients = rates.list(0);
+  const old: Partial<ReplicaReport> = { limits: [], limitsTotal: 0, refused: clients };
+  const reports = [old, { ...old, clients }, { ...old, clients }] as ReplicaReport[];
+  expect(computeTop(reports, () => true)).toMatchObject({
+    busyClients: [{ perSecond: 2 }],
+    rejectedClients: [{ perSecond: 3 }],
+  });
 });
