@@ -63,7 +63,7 @@ static_resources:
                                     format: >-
                                       %CEL((response.code == 401 || response.grpc_status == 16) &&
                                       ('authorization' in request.headers || !('www-authenticate' in response.headers) ||
-                                      !response.headers['www-authenticate'].matches('^(?i)(basic|digest) ')) ? '1' : '')%
+                                      !response.headers['www-authenticate'].matches('^(?i)(basic|digest)')) ? '1' : '')%
                                   apply_on_stream_done: true
                         # Other spellings, such as /login.json, need a key and share the lockout.
                         - match: { prefix: /login, case_sensitive: false }

@@ -76,8 +76,11 @@ describeWithEnvoy('curl', (envoyPath) => {
   });
 
   test.each(LOGINS.map(withBearer))(
-    '$title: a wrong password in the body counts',
+    '$title: a wrong password in the body counts, but not a Basic challenge without a realm',
     async (recipe) => {
+      const challenge = { 'x-answer': 401, 'x-challenge': 'Basic' };
+      for (let sent = 0; sent <= recipe.sample.allowed; sent++)
+        expect((await curl(recipe, challenge)).status).toBe(401);
       const headers = { 'x-answer': 401, 'x-challenge': 'Bearer' };
       const logIn = async () => (await curl(recipe, headers, '-d', 'password=wrong')).status;
       for (let sent = 0; sent < recipe.sample.allowed; sent++)
