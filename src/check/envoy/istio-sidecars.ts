@@ -87,11 +87,13 @@ function selectsPods(owner: Message, { namespace, labels }: Pods): boolean {
   );
 }
 
+/** An absent condition selects everything. */
+const allows = (parent: Message | undefined, field: string, ...values: string[]): boolean =>
+  ['', ...values].includes(parent?.getText(field) ?? '');
+
 function selectsInboundCalls(patch: Message, port: string): boolean {
   const match = patch.getChild('match');
   const routes = match?.getChild('route_configuration');
-  const allows = (parent: Message | undefined, field: string, ...values: string[]): boolean =>
-    ['', ...values].includes(parent?.getText(field) ?? '');
   return (
     allows(match, 'context', 'ANY', 'SIDECAR_INBOUND') &&
     allows(match?.getChild('listener'), 'port_number', port) &&
