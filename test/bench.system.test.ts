@@ -136,16 +136,6 @@ test('compares with the baseline round by round', () => {
   );
 });
 
-test("a flood's share of timely decisions is the quotient of the two rows above it", () => {
-  const weir = [
-    { capacity: 46_000, timelyPerSecond: 11_500, timelyPercent: 25 },
-    { capacity: 50_000, timelyPerSecond: 22_500, timelyPercent: 45 },
-    { capacity: 16_000, timelyPerSecond: 11_200, timelyPercent: 70 },
-  ];
-  const cells = formatReport({ flood: { weir } }).match(/(?<=Plain: (capacity|timely).*\| )\d+/g);
-  expect(cells).toEqual(['50', '23', '45']);
-});
-
 test('names a column that does not keep up with the mesh', () => {
   const mesh = { floor: [{ countedPerSecond: 14_900 }], peer: [{ countedPerSecond: 1200 }] };
   expect(formatReport({ mesh }).split('Checks:')[1]?.trim()).toBe(

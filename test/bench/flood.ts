@@ -146,7 +146,6 @@ async function measureFlood(
   return {
     capacity,
     degradedPercent: (100 * (after.degraded - before.degraded)) / (after.all - before.all),
-    timelyPerSecond: flood.ok / FLOOD_S,
     timelyPercent: (100 * flood.ok) / FLOOD_S / capacity,
     politePercent: (100 * polite.over) / polite.due,
     politeAllowed: polite.ok,

@@ -9,7 +9,6 @@ import {
   type Figure,
   type Figures,
   FLOOD_ROWS,
-  findMedianRound,
   LOAD_ROWS,
   type Results,
   readMedian,
@@ -75,8 +74,6 @@ const TABLES: Readonly<Record<string, readonly Line[]>> = {
 /** Separate from TABLES, in which a lower figure is always better. */
 const FLOOD_TABLES: typeof TABLES = {
   'Flood at 4× the capacity': FLOOD_ROWS.flatMap(({ id, title }): Line[] => [
-    [`${title}: capacity (1,000 calls/s)`, id, 'capacity', 1000],
-    [`${title}: timely decisions (1,000/s)`, id, 'timelyPerSecond', 1000],
     [`${title}: timely decisions (% of capacity)`, id, 'timelyPercent', 1],
     [`${title}: decisions without Redis (%)`, id, 'degradedPercent', 1],
     [`${title}: polite client rejected in time (%)`, id, 'politePercent', 1],
@@ -89,24 +86,7 @@ const FLOOD_TABLES: typeof TABLES = {
   ],
 };
 
-/** A flood's capacity, timely decisions and their ratio agree only if they come from the same round. */
-function keepMedianFloods(results: Results): Results {
-  const floods = FLOOD_ROWS.map(({ id }) => {
-    const columns = Object.entries(results[id] ?? {}).map(([column, rounds]) => {
-      const { capacity, timelyPerSecond, timelyPercent } =
-        findMedianRound(rounds, 'timelyPercent') ?? {};
-      return [
-        column,
-        rounds.map((round) => ({ ...round, capacity, timelyPerSecond, timelyPercent })),
-      ];
-    });
-    return [id, Object.fromEntries(columns)];
-  });
-  return { ...results, ...Object.fromEntries(floods) };
-}
-
-export function formatReport(measured: Results): string {
-  const results = keepMedianFloods(measured);
+export function formatReport(results: Results): string {
   const tables = Object.entries({ ...TABLES, ...FLOOD_TABLES }).map(([heading, lines]) => {
     const columns = COLUMNS.filter(
       (column) => column === 'weir' || lines.some(([, row]) => results[row]?.[column]),

@@ -171,9 +171,8 @@ export interface Figures {
   readonly latePercent?: number;
   readonly shedPercent?: number;
   readonly throttledPeriods?: number;
-  /** Timely decisions per second before a flood, during it, and the second rate as a percentage of the first. */
+  /** Timely decisions per second before a flood, and those during it as a percentage of that. */
   readonly capacity?: number;
-  readonly timelyPerSecond?: number;
   readonly timelyPercent?: number;
   /** The decisions, timely or not, that the failure mode made because Redis timed out. */
   readonly degradedPercent?: number;
@@ -185,12 +184,6 @@ export type Figure = keyof Figures;
 
 /** The rounds by row ID, and then by column. The `customers` row has steps instead of columns. */
 export type Results = Record<string, Record<string, Figures[]>>;
-
-/** Returns the round with the median of `figure`, or the lower of the two middle rounds. */
-export function findMedianRound(rounds: readonly Figures[], figure: Figure): Figures | undefined {
-  const sorted = rounds.toSorted((a, b) => Number(a[figure]) - Number(b[figure]));
-  return sorted[(sorted.length - 1) >> 1];
-}
 
 /** Returns the median of the rounds, or NaN if the figure was not measured. */
 export function readMedian(results: Results, row: string, column: string, figure: Figure): number {

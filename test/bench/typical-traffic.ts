@@ -53,10 +53,7 @@ export function buildTypicalCalls(): Uint8Array[] {
   const random = createSeededRandom(1);
   return Array.from({ length: CALLS }, (_, call) => {
     const first = random(LIMITS);
-    const keys = Array.from(
-      { length: DESCRIPTORS },
-      (_, n) => KEYS[(first + n) % LIMITS] as string,
-    );
+    const keys = [...KEYS, ...KEYS].slice(first, first + DESCRIPTORS);
     const isHeavy = call % CALLS_PER_REJECTION === 0;
     return encodeCall(keys, isHeavy ? HEAVY_CLIENT : `client-${random(CLIENTS)}`);
   });
