@@ -68,6 +68,8 @@ export interface LimitMonitorDependencies {
     readonly active: Pick<ActiveOverrides, 'applyRuleOverride' | 'findRuleChange' | 'find'>;
   };
   readonly traffic: TrafficHistory;
+  /** With SHADOW_MODE, no limit rejects anything. */
+  readonly isShadowMode: boolean;
   /** An edit that has not changed must be the same object each time. */
   readonly listEdits: () => readonly LimitsEdit[];
   /** Resolves with null unless an import is the domain's last change to its customers. Never rejects. */
@@ -303,7 +305,8 @@ export class LimitMonitor {
     const facts = await this.#collectFacts(subject, history);
     const found = judgeLimit(facts, now);
     // A replica that loads a revert late records harm after the revert's time, and a plan's revert keeps the size.
-    const state = { incident: facts.reduction ? limit.incident : undefined, streak: earlier };
+    const canHarm = facts.reduction !== null && !this.#deps.isShadowMode;
+    const state = { incident: canHarm ? limit.incident : undefined, streak: earlier };
     const version = { size: facts.size, changedMs: this.#findLastChangeTime(subject) };
     const { verdicts, incident, streak } = holdVerdict(state, found, version, now);
     if (incident && incident !== limit.incident) this.#deps.traffic.remember(limit, { incident });

@@ -30,6 +30,7 @@ export interface ProblemMonitorDependencies extends NoticeDependencies {
   readonly traffic: LimitMonitorDependencies['traffic'];
   readonly findLastImport: LimitMonitorDependencies['findLastImport'];
   readonly listEdits: LimitMonitorDependencies['listEdits'];
+  readonly isShadowMode: boolean;
   readonly monotonicNow: () => MonotonicMs;
 }
 

@@ -42,6 +42,7 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
     traffic,
     findLastImport: async (domain) => (await findLastImport?.(domain)) ?? null,
     isServedElsewhere,
+    isShadowMode: settings.modes.shadow,
     monotonicNow,
     wallNow,
   });

@@ -39,6 +39,8 @@ interface Step extends Minute {
   readonly missing?: number;
   readonly unmatched?: number;
   readonly isOnPeer?: true;
+  /** The replica is replaced by one that has SHADOW_MODE on. */
+  readonly startsShadowMode?: true;
 }
 
 interface Case extends Setup {
@@ -63,11 +65,14 @@ async function run(given: Case) {
   const redis = Object.assign(new MemoryRedis(), given.onCall && { onCall: given.onCall });
   const [traffic, peer] = [redis.connect(wallNow), redis.connect(wallNow)];
   const sources = { listEdits: () => edits, findLastImport: async () => imported };
-  const monitor = new LimitMonitor({ ...world, ...sources, rules, traffic });
+  const start = (isShadowMode: boolean) =>
+    new LimitMonitor({ ...world, ...sources, rules, traffic, isShadowMode });
+  let monitor = start(false);
   const watches: Watch[] = [];
   let missing = 0;
   for (const { seconds = 60, rules: names = ['user'], unmatched = 0, ...step } of steps) {
     if (step.reload) world.load(step.reload);
+    if (step.startsShadowMode) monitor = start(true);
     if (step.lateEdit) edits.push(step.lateEdit);
     const common = { domain: 'shop', window: 'm', counts: toCounts(step), histogram: [] };
     const recorded = names.map((rule) => ({ ...common, rule }));
@@ -322,6 +327,15 @@ test.each([
     edits: [edit(22, { previous: perMinute(6), planFactor: 9 })],
     steps: [...times(6, HARM), { ...CALM, ...(lateEdit && { lateEdit }) }, ...times(14, CALM)],
   });
+  expect(monitor.problems.map(({ kind }) => kind)).toEqual(kinds);
+});
+
+test.each([
+  ['is held through a lull', CALM, ['mass_rejections']],
+  ['ends with SHADOW_MODE', { ...CALM, startsShadowMode: true as const }, []],
+])('the page for a cut of a limit %s', async (_, next, kinds) => {
+  const steps = [...times(6, HARM), next, ...times(14, CALM)];
+  const { monitor } = await run({ edits: [edit(22, {})], steps });
   expect(monitor.problems.map(({ kind }) => kind)).toEqual(kinds);
 });
 

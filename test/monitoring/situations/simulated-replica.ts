@@ -1,9 +1,10 @@
 /** A replica of the simulated fleet, with the real limiter, metrics, record of edits and problem monitor. */
-import { UnmatchedLog } from '../../../src/admin/live/unmatched-log.ts';
+
 import type { LastImport } from '../../../src/admin/judge/describe-verdict.ts';
 import type { HistoryStore } from '../../../src/admin/judge/history-store.ts';
-import { ProblemMonitor } from '../../../src/admin/problems/problem-monitor.ts';
 import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
+import { UnmatchedLog } from '../../../src/admin/live/unmatched-log.ts';
+import { ProblemMonitor } from '../../../src/admin/problems/problem-monitor.ts';
 import { createLimiterOptions } from '../../../src/check/limits/test-runner.ts';
 import { parseLimits } from '../../../src/config/parse-limits.ts';
 import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
@@ -85,6 +86,7 @@ export function createReplica(name: string, shared: Shared) {
     replica: { diagnose, counters: async () => [], whyNotReady: () => null },
     replication: { health: { messages: [] } },
     isServedElsewhere: async () => false,
+    isShadowMode: false,
     findLastImport: async () => shared.lastImport,
     listEdits: () => edits.list(),
   });
