@@ -223,7 +223,9 @@ const hasRule = (route: Message, name: string): boolean =>
 
 /** Returns the routes that `name` mentions, or else those of the Gateways that the EnvoyFilter selects. */
 function findIntendedRoutes(name: string, owner: Message, routes: readonly Message[]): Message[] {
-  const mentioned = routes.filter((route) => `.${name}.`.includes(`.${getName(route)}.`));
+  // A route is often named after its namespace, with which every generated name begins.
+  const ownName = /^[^.]+\.(.+)\.\d+$/.exec(name)?.[1] ?? name;
+  const mentioned = routes.filter((route) => `.${ownName}.`.includes(`.${getName(route)}.`));
   if (mentioned.length > 0) return mentioned;
   const labels = owner.getChild('spec', 'workload_selector', 'labels');
   const gateways = [

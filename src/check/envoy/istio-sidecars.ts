@@ -30,12 +30,20 @@ export function isIstioListener(listener: Message, manager: Message): boolean {
   return (isOwn || isOutbound) && !changesRateLimiting(manager);
 }
 
-/** Returns the name of the HTTP filter that a patch removes from Weir's own pods, or null. */
-export function findRemovedFromWeir(owner: Message, patch: Message): string | null {
+const getSelector = (owner: Message): Message['fields'] =>
+  owner.getChild('spec', 'workload_selector', 'labels')?.fields ?? {};
+/** Istio applies the EnvoyFilters with the lowest priority first. */
+const getPriority = (owner: Message): number => Number(owner.getChild('spec')?.getText('priority'));
+
+/** Whether a patch removes an HTTP filter from only Weir's own pods, so that it changes no client's limits. */
+export const isRemovalFromWeir = (owner: Message, patch: Message): boolean =>
+  findRemovedFilter(patch) !== null && getSelector(owner)[NAME_LABEL] === WEIR_NAME;
+
+/** Returns the name of the HTTP filter that a patch removes, or null. */
+function findRemovedFilter(patch: Message): string | null {
   const isRemoval =
     patch.getText('apply_to') === 'HTTP_FILTER' &&
-    patch.getChild('patch')?.getText('operation') === 'REMOVE' &&
-    owner.getChild('spec', 'workload_selector', 'labels')?.getText(NAME_LABEL) === WEIR_NAME;
+    patch.getChild('patch')?.getText('operation') === 'REMOVE';
   const filter = patch.getChild('match', 'listener', 'filter_chain', 'filter', 'sub_filter');
   return isRemoval && filter ? filter.getText('name') : null;
 }
@@ -57,14 +65,22 @@ export function reportSelfCalls(objects: Objects, findings: Findings): void {
     const applies = (own: (typeof patches)[number]): boolean =>
       selectsPods(own.owner, weir) && selectsInboundCalls(own.patch, weir.port);
     const hasItems = filter.config.has('rate_limits') || lists.some(applies);
-    const isRemoved = patches
-      .filter(applies)
-      .some((own) => findRemovedFromWeir(own.owner, own.patch) === filter.name);
+    const removals = patches.filter(
+      (own) =>
+        findRemovedFilter(own.patch) === filter.name &&
+        maySelectPods(own.owner, weir) &&
+        selectsInboundCalls(own.patch, weir.port),
+    );
+    const isRemoved = removals.some((own) => getPriority(own.owner) >= getPriority(owner));
+    const fix =
+      removals.length > 0
+        ? `Give the EnvoyFilter that removes the filter a priority above ${getPriority(owner)}, so that Istio applies it later`
+        : 'Add a workloadSelector, or remove the filter as weir-sidecar does in k8s/gateways/istio.yaml';
     if (applies({ owner, patch }) && hasItems && !isRemoved)
       findings.add(
         'calls-itself',
         patch,
-        'if Weir is in the mesh, its own sidecar gets this filter and asks Weir about every call to Weir, so nothing is counted. Add a workloadSelector, or remove the filter as weir-sidecar does in k8s/gateways/istio.yaml',
+        `if Weir is in the mesh, its own sidecar gets this filter and asks Weir about every call to Weir, so nothing is counted. ${fix}`,
       );
   }
 }
@@ -79,13 +95,28 @@ function findPods(cluster: string, objects: Objects): Pods {
 }
 
 function selectsPods(owner: Message, { namespace, labels }: Pods): boolean {
-  const wanted = owner.getChild('spec', 'workload_selector', 'labels')?.fields ?? {};
   return (
     [ROOT_NAMESPACE, namespace || ROOT_NAMESPACE].includes(getNamespace(owner)) &&
-    listInSpecs([owner], 'target_refs').length === 0 &&
-    Object.entries(wanted).every(([name, value]) => labels[name] === value)
+    selectsLabels(owner, labels)
   );
 }
+
+/**
+ * Like `selectsPods`, but assumes what the input leaves open: a namespace, or the further labels of an EnvoyFilter that
+ * names Weir. A Service's selector has only some of its pods' labels.
+ */
+function maySelectPods(owner: Message, pods: Pods): boolean {
+  const [namespace, wanted] = [getNamespace(owner), getSelector(owner)];
+  const labels = { ...(wanted[NAME_LABEL] === WEIR_NAME && wanted), ...pods.labels };
+  return (
+    (pods.namespace === '' || ['', ROOT_NAMESPACE, pods.namespace].includes(namespace)) &&
+    selectsLabels(owner, labels)
+  );
+}
+
+const selectsLabels = (owner: Message, labels: Pods['labels']): boolean =>
+  listInSpecs([owner], 'target_refs').length === 0 &&
+  Object.entries(getSelector(owner)).every(([name, value]) => labels[name] === value);
 
 /** An absent condition selects everything. */
 const allows = (parent: Message | undefined, field: string, ...values: string[]): boolean =>
@@ -97,6 +128,8 @@ function selectsInboundCalls(patch: Message, port: string): boolean {
   return (
     allows(match, 'context', 'ANY', 'SIDECAR_INBOUND') &&
     allows(match?.getChild('listener'), 'port_number', port) &&
+    allows(match?.getChild('listener', 'filter_chain'), 'destination_port', port) &&
+    allows(routes, 'name', `inbound|${port}||`) &&
     allows(routes, 'port_number', port) &&
     allows(routes, 'gateway') &&
     allows(routes?.getChild('vhost'), 'name', `inbound|http|${port}`) &&

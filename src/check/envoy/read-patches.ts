@@ -1,7 +1,7 @@
 /** Translates Istio's EnvoyFilters and Envoy Gateway's EnvoyPatchPolicies into one form. */
 import { readFilter } from './filters.ts';
 import { DUMP_COMMANDS, type Findings } from './findings.ts';
-import { findRemovedFromWeir, ROOT_NAMESPACE } from './istio-sidecars.ts';
+import { isRemovalFromWeir, ROOT_NAMESPACE } from './istio-sidecars.ts';
 import { Message, toSnakeCase, type Value } from './message.ts';
 import type { Patch, Selector } from './patch-chains.ts';
 import { changesRateLimiting } from './relevance.ts';
@@ -47,7 +47,7 @@ export function* readEnvoyFilter(object: Message, findings: Findings): Generator
     const target = ISTIO_TARGETS.get(patch.getText('apply_to'));
     const isMerge = operation.startsWith('MERGE');
     if (target === 'cluster' && operation !== 'ADD') continue;
-    if (findRemovedFromWeir(object, patch) !== null) continue;
+    if (isRemovalFromWeir(object, patch)) continue;
     if (
       value === undefined ||
       target === undefined ||

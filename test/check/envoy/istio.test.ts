@@ -348,6 +348,7 @@ test.each<[string, object[], object, ...string[]]>([
   ['lrage', [UPLOAD], ON_API, NO_RULE],
   ['lrage', [UPLOAD], selecting({ 'gateway.networking.k8s.io/gateway-name': 'api' }), NO_RULE],
   ['cart', [UPLOAD], selecting(LABELS), '^assumed: no VirtualService or HTTPRoute'],
+  ['limits.cart.0', [httpRoute('limits', {})], selecting(LABELS), '^assumed: no VirtualService'],
   ['login', [UPLOAD, ...SITE], ON_API],
   ['shop', [httpRoute('a', { name: 'shop' }), ...SITE], ON_API],
   ['limits.rpc.0', [UPLOAD, { ...httpRoute('rpc', {}), kind: 'GRPCRoute' }], ON_API],
@@ -361,6 +362,10 @@ const onSidecar = (match: object = {}): object[] => [
 ];
 const onInbound = (port: number): object[] =>
   onSidecar({ routeConfiguration: { vhost: { name: `inbound|http|${port}` } } });
+const onRoutes = (port: number): object[] =>
+  onSidecar({ routeConfiguration: { name: `inbound|${port}||` } });
+const onChain = (destinationPort: number): object[] =>
+  onSidecar().with(0, insert({ ...SIDECAR, listener: { filterChain: { destinationPort } } }));
 const OWN_LIST = buildFilter({ ...callCluster(CLUSTER), ...LIST });
 const SELF = '^calls-itself: .*workloadSelector';
 
@@ -377,6 +382,10 @@ test.each<[string, string, object[], object, ...string[]]>([
   ['every gateway', 'istio-system', [insert(), ALL], {}],
   ["another port's routes", 'istio-system', onInbound(9080), {}],
   ["another port's listener", 'istio-system', onSidecar().with(0, onPort(9080, SIDECAR)), {}],
+  ["Weir's route configuration", 'istio-system', onRoutes(8081), {}, SELF],
+  ["another port's route configuration", 'istio-system', onRoutes(9080), {}],
+  ["Weir's filter chain", 'istio-system', onChain(8081), {}, SELF],
+  ["another port's filter chain", 'istio-system', onChain(9080), {}],
 ])("Weir's own sidecar, and patches for %s", (_, namespace, patches, spec, ...texts) => {
   const filter = { ...envoyFilter(patches, spec), metadata: { name: 'limits', namespace } };
   const own = object('Service', 'weir', { selector: { app: 'weir' } });
@@ -403,6 +412,56 @@ test.each<[string, string, string, ...string[]]>([
     expectFindings(report, texts);
   },
 );
+
+const WEIR_LABEL = { 'app.kubernetes.io/name': 'weir' };
+const RELEASE_A = { ...WEIR_LABEL, release: 'a' };
+const USUAL_MESH = {
+  cluster: CLUSTER,
+  priority: 0,
+  serviceSelector: WEIR_LABEL as object,
+  removalNamespace: 'limits',
+  removalSpec: {},
+};
+
+test.each<[string, boolean, Partial<typeof USUAL_MESH>]>([
+  ['the filter calls a cluster that a patch adds', false, { cluster: 'rate_limit_cluster' }],
+  ['the removal has no namespace yet', false, { removalNamespace: '' }],
+  ["the removal covers Weir's namespace", false, { removalSpec: selecting({}) }],
+  ['the removal has a label that the Service omits', false, { removalSpec: selecting(RELEASE_A) }],
+  ['Kustomize has yet to label the Service', false, { serviceSelector: { component: 'server' } }],
+  [
+    "the pods kept the old service's label",
+    false,
+    { serviceSelector: { app: 'ratelimit' }, removalSpec: selecting({ app: 'ratelimit' }) },
+  ],
+  [
+    'the removal is for another release',
+    true,
+    { serviceSelector: { release: 'b' }, removalSpec: selecting(RELEASE_A) },
+  ],
+  ['the removal is for a Gateway', true, { removalSpec: { ...selecting({}), ...ON_API } }],
+  ['Istio adds the filter after the removal', true, { priority: 10 }],
+  ['both have one priority', false, { priority: 10, removalSpec: { priority: 10 } }],
+])("if %s, Weir's sidecar keeps the mesh's filter: %s", (_, isKept, changes) => {
+  const mesh = { ...USUAL_MESH, ...changes };
+  const patches = onSidecar().with(0, insert({ ...ROUTER, ...SIDECAR }, calling(mesh.cluster)));
+  const removal = {
+    ...insert({ ...before(MANAGER, FILTER), ...SIDECAR }),
+    patch: { operation: 'REMOVE' },
+  };
+  const { codes } = checkObjects(
+    object('Service', 'weir', { selector: mesh.serviceSelector }),
+    {
+      ...envoyFilter(patches, { priority: mesh.priority }),
+      metadata: { name: 'limits', namespace: 'istio-system' },
+    },
+    {
+      ...envoyFilter([removal], { ...selecting(WEIR_LABEL), ...mesh.removalSpec }),
+      metadata: { name: 'weir-sidecar', namespace: mesh.removalNamespace },
+    },
+  );
+  expect(codes.includes('calls-itself')).toBe(isKept);
+});
 
 const onAddress = (port: number): object => ({ address: { socket_address: { port_value: port } } });
 const NO_FILTER = '^evasion: this listener has no rate limit filter';
