@@ -3,6 +3,7 @@ import { timestampMs } from '@bufbuild/protobuf/wkt';
 import type { Client } from '@connectrpc/connect';
 import type { ChangedRule, ChangedRules } from '../../check/limits/prediction/changed-rules.ts';
 import { computePastEffect, type PastEffect } from '../../check/limits/prediction/past-effect.ts';
+import { groupBy } from '../../core/group-by.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
 import { ApiError } from '../errors.ts';
@@ -15,10 +16,16 @@ export interface EditHistory {
   readonly error: string | null;
   /** The changes for which the history is conclusive, so that they need no observation. */
   readonly settled: readonly ChangedRule[];
-  /** The limits that the history cannot settle, with the name of their change in a prediction. */
-  readonly unsettled: readonly { readonly rule: string; readonly effect: PastEffect }[];
+  readonly unsettled: readonly UnsettledLimit[];
   /** All other changes only loosen limits. */
   readonly isConclusive: boolean;
+}
+
+/** A limit whose history cannot settle the edit, but shows how busy an observation must be. */
+interface UnsettledLimit {
+  /** The rows of a prediction that have the limit's requests. */
+  readonly rules: ReadonlySet<string>;
+  readonly effect: PastEffect;
 }
 
 /** The maximum of GetTrafficHistory. */
@@ -31,13 +38,15 @@ export async function readHistory(
   changed: ChangedRules,
 ): Promise<EditHistory> {
   const effects = new Map<Rule, PastEffect>();
+  const unsettled: UnsettledLimit[] = [];
+  const tightened = groupBy(changed.tightened, ({ domain, before }) => `${domain} ${before.path}`);
   let failure: string | null = null;
   try {
     for (const [domain, wanted] of splitIntoCalls(changed)) {
-      const rules = wanted.map(({ before }) => before.path);
-      const response = await client.getTrafficHistory({ domain, rules });
+      const paths = wanted.map(({ before }) => before.path);
+      const response = await client.getTrafficHistory({ domain, rules: paths });
       if (response.error !== '') failure = response.error;
-      for (const [index, limit] of wanted.entries()) {
+      for (const [index, { before, rules }] of wanted.entries()) {
         const { since, hours = [] } = response.limits[index] ?? {};
         if (since === undefined || response.now === undefined) continue;
         const recording = {
@@ -46,7 +55,12 @@ export async function readHistory(
           hours: hours.map((hour) => ({ ...hour, startMs: timestampMs(hour.start ?? since) })),
           lacksReplicas: response.error !== '',
         };
-        effects.set(limit.after, computePastEffect(limit, recording));
+        const [limit] = tightened.get(`${domain} ${before.path}`) ?? [];
+        // If the counts do not apply to the edit, only the effect's numbers of requests are used.
+        const unchanged = { domain, before, after: before, isOnlyResized: false };
+        const effect = computePastEffect(limit ?? unchanged, recording);
+        if (limit !== undefined) effects.set(limit.after, effect);
+        if (!effect.isConclusive) unsettled.push({ rules, effect });
       }
     }
   } catch (error) {
@@ -57,12 +71,6 @@ export async function readHistory(
     ({ stricter }) =>
       stricter.length > 0 && stricter.every((limit) => effects.get(limit)?.isConclusive),
   );
-  const unsettled = changed.all.flatMap(({ change, stricter }) =>
-    stricter
-      .flatMap((limit) => effects.get(limit) ?? [])
-      .filter((effect) => !effect.isConclusive)
-      .map((effect) => ({ rule: change.rule, effect })),
-  );
   const isConclusive =
     changed.stricterDomains.length === 0 &&
     changed.all.every((rule) => rule.isOnlyLoosened || settled.includes(rule));
@@ -71,11 +79,9 @@ export async function readHistory(
   return { limits, gaps, error: failure, settled, unsettled, isConclusive };
 }
 
-function* splitIntoCalls({ domains, tightened }: ChangedRules) {
-  for (const domain of domains) {
-    const limits = tightened
-      .filter((limit) => limit.domain === domain)
-      .slice(0, LIMITS_PER_DOMAIN_MAX);
+function* splitIntoCalls(changed: ChangedRules) {
+  for (const domain of changed.domains) {
+    const limits = changed.listSuperseded(domain).slice(0, LIMITS_PER_DOMAIN_MAX);
     while (limits.length > 0) yield [domain, limits.splice(0, LIMITS_PER_CALL_MAX)] as const;
   }
 }

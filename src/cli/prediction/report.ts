@@ -241,12 +241,13 @@ function describeExcess(
 
 /** Describes the limits that only the observation could pass, although it saw far less than their peak. */
 function listQuietLimits(history: EditHistory, observed: readonly LimitPrediction[]): string[] {
-  return history.unsettled.flatMap(({ rule, effect }) => {
-    const row = observed.find((limit) => limit.domain === effect.domain && limit.rule === rule);
+  return history.unsettled.flatMap(({ rules, effect }) => {
+    const rows = observed.filter(({ domain, rule }) => domain === effect.domain && rules.has(rule));
+    const rate = rows.reduce((sum, row) => sum + row.requestsPerSecond, 0);
     const peakRate = computeRate(findPeak(effect));
-    if (row === undefined || row.requestsPerSecond >= PEAK_RATIO_MIN * peakRate) return [];
+    if (rows.length === 0 || rate >= PEAK_RATIO_MIN * peakRate) return [];
     return [
-      `${formatLabel(effect, history.limits)} has ${formatRequestRate(row.requestsPerSecond)} requests/s now, but had ${describePeak(effect)}. Run the command at a busier time`,
+      `${formatLabel(effect, history.limits)} has ${formatRequestRate(rate)} requests/s now, but had ${describePeak(effect)}. Run the command at a busier time`,
     ];
   });
 }

@@ -7,6 +7,7 @@ import {
   requiresMoreKeys,
 } from '../../../config/edits/compare-limits.ts';
 import type { Domains } from '../../../config/edits/samples.ts';
+import { groupBy } from '../../../core/group-by.ts';
 import { computeShortfall, measureLimit } from '../../../core/limit-size.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { formatLimitName, listLevels } from '../../../core/rules/limit-name.ts';
@@ -42,6 +43,13 @@ export interface TightenedLimit {
   readonly after: Rule;
   /** The counters and settings are the same, apart from the size, the lockout and shadow mode. */
   readonly isOnlyResized: boolean;
+}
+
+/** An active limit that the edit tightens, or removes in favor of a stricter one. */
+export interface SupersededLimit {
+  readonly before: Rule;
+  /** The `rule` of each change that gets some of its requests, such as one for each listed value or new exception. */
+  readonly rules: ReadonlySet<string>;
 }
 
 export class ChangedRules {
@@ -108,6 +116,21 @@ export class ChangedRules {
       .filter(({ domain, after }) =>
         [after.path, after.name].every((id) => !this.#rerouted.has(`${domain} ${id}`)),
       );
+  }
+
+  /** Includes the limits whose counts predict nothing, because their histories still show the peak of the traffic. */
+  listSuperseded(domain: string): SupersededLimit[] {
+    const kept = new Set(this.ruleSets.next.get(domain)?.rules.rules.map(({ path }) => path));
+    const uses = this.all
+      .filter(({ change }) => change.domain === domain)
+      .flatMap(({ change, old, stricter }) => old.map((before) => ({ change, before, stricter })));
+    return [...groupBy(uses, ({ before }) => before.path)].flatMap(([path, own]) => {
+      const cut = own.find(({ stricter }) =>
+        stricter.some((after) => after.path === path || !kept.has(path)),
+      );
+      const rules = new Set(own.map(({ change }) => change.rule));
+      return cut ? [{ before: cut.before, rules }] : [];
+    });
   }
 
   /** Returns the changes that apply to a client, the most specific first. An edit can both add and remove its rule. */

@@ -13,7 +13,7 @@ import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../src/core/counting/limit-
 import { EMPTY_RECORD } from '../../../../src/customers/records/customer-record.ts';
 import { GetTrafficHistoryResponseSchema } from '../../../../src/gen/weir/admin/v1/traffic_pb.ts';
 import { readCommands } from '../../../support/docs/commands.ts';
-import { limits, pair, parseEdit } from './short-limits.ts';
+import { limits, pair, parseEdit, rule as perMinuteRule } from './short-limits.ts';
 import { SimulatedFleet, type TrafficSource } from './simulated-fleet.ts';
 
 const MONDAY = Date.UTC(2026, 5, 1);
@@ -294,6 +294,38 @@ test.each<[string, string, TrafficSource, number, number, RegExp]>([
     10_000,
   );
   expect([code, reasons.join()]).toEqual([expectedCode, expect.stringMatching(expected)]);
+});
+
+const LISTED = 'key: user, values: [ann, bob, cy]';
+
+test.each([
+  ['a cut with new exceptions', '900/m -> 200/m; user=ann 900/m; user=bob 900/m'],
+  ['a fall to a lower limit', 'user=ann 900/m; 200/m -> 200/m'],
+  ['a cut of a concurrency limit', '90 slots -> 9 slots'],
+  [
+    'another window for a list of values',
+    `${perMinuteRule(900, LISTED)} -> ${perMinuteRule(9, LISTED).replace('minute', 'second')}`,
+  ],
+])('an observation passes %s at the peak, but not at a quiet time', async (_, edit) => {
+  const [old = '', next = ''] = edit.split(' -> ');
+  const checkAt = async (perMinute: number) => {
+    const source: TrafficSource = (secondMs) =>
+      ['ann', 'bob', 'cy'].flatMap((name) =>
+        paced((ms) => (ms < 5 * MINUTE_MS ? 120 : perMinute), [`user=${name}`])(secondMs),
+      );
+    return await record(limits(old), source, 6 * MINUTE_MS).check(limits(next), MINUTE_MS);
+  };
+  expect.soft(await checkAt(120)).toMatchObject({ code: 0, reasons: [] });
+  expect(await checkAt(12)).toMatchObject({
+    code: 2,
+    reasons: [expect.stringContaining('Run the command at a busier time')],
+  });
+});
+
+test('the history settles a lower number for a list of values', async () => {
+  const edit = `${perMinuteRule(600, LISTED)} -> ${perMinuteRule(32, LISTED)}`;
+  const { code, history } = await recall(edit, 1, QUIET);
+  expect([code, history.limits.length]).toEqual([0, 1]);
 });
 
 test('a range above the maximum does not pass, although the history is too short to be conclusive', async () => {
