@@ -47,27 +47,23 @@ interface Period {
 
 export class ClientRates {
   readonly #hashValue: ValueHasher | null;
+  readonly #now: () => MonotonicMs;
   readonly #createdAt: MonotonicMs;
   /** Random, so that clients cannot choose values that collide. */
   readonly #seed = (Math.random() * 2 ** 30) | 0;
   #current: Period;
   #past: Period[] = [];
 
-  constructor(hashValue: ValueHasher | null, now: MonotonicMs) {
+  constructor(hashValue: ValueHasher | null, now: () => MonotonicMs) {
     this.#hashValue = hashValue;
-    this.#createdAt = now;
-    this.#current = { startedAt: now, domains: new Map() };
+    this.#now = now;
+    this.#createdAt = now();
+    this.#current = { startedAt: this.#createdAt, domains: new Map() };
   }
 
   /** A client gets a row for each `rule`. */
-  add(
-    domain: string,
-    { entries }: Descriptor,
-    rule: Rule | null,
-    amount: number,
-    now: MonotonicMs,
-  ): void {
-    this.#advance(now);
+  add(domain: string, { entries }: Descriptor, rule: Rule | null, amount: number): void {
+    this.#advance(this.#now());
     const { domains } = this.#current;
     let tally = domains.get(domain);
     if (tally === undefined) {
@@ -96,7 +92,8 @@ export class ClientRates {
   }
 
   /** Lists every domain's first client before any second one, so that a busy domain cannot hide the others. */
-  list(now: MonotonicMs): ClientRate[] {
+  list(): ClientRate[] {
+    const now = this.#now();
     this.#advance(now);
     this.#expire(now);
     const periods = [...this.#past, this.#current];

@@ -45,7 +45,6 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
   onDecision: DecisionObserver['onDecision'] = null;
   readonly unmatched = new UnmatchedLog(monotonicNow);
   readonly rejections: RejectionTable;
-  readonly #now = new TurnClock(monotonicNow).now;
   readonly #hitRates: ClientRates;
   readonly #rejectionRates: ClientRates;
   readonly #logTail: Tail | null;
@@ -64,8 +63,9 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
     this.#log = log;
     this.#hashValue = hashValue;
     this.rejections = new RejectionTable(new TurnClock(wallNow).now, hashValue);
-    this.#hitRates = new ClientRates(hashValue, monotonicNow());
-    this.#rejectionRates = new ClientRates(hashValue, monotonicNow());
+    const { now } = new TurnClock(monotonicNow);
+    this.#hitRates = new ClientRates(hashValue, now);
+    this.#rejectionRates = new ClientRates(hashValue, now);
     this.#logTail = log && new Tail({ domain: '', entries: [], only: '', perSecond }, perSecond);
     if (this.#logTail === null) return;
     this.onDecision = this.#sample;
@@ -93,19 +93,18 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
     return {
       decisions: Object.fromEntries(results.map(({ id, decisions }) => [id, decisions])),
       leftOut: Object.fromEntries(results.map(({ id, leftOut: dropped }) => [id, dropped])),
-      refused: this.#rejectionRates.list(monotonicNow()),
-      clients: this.#hitRates.list(monotonicNow()),
+      refused: this.#rejectionRates.list(),
+      clients: this.#hitRates.list(),
       unmatched: this.unmatched.list(),
     };
   };
 
   recordHits({ request, checks }: Decision, times: number): void {
     const { domain, descriptors } = request;
-    const now = this.#now();
     for (let index = 0; index < descriptors.length; index++) {
       const { rule, hits, isRefund } = checks[index] as Check;
       if (rule !== null && hits > 0 && !isRefund && !isSharedByAll(rule))
-        this.#hitRates.add(domain, descriptors[index] as Descriptor, null, hits * times, now);
+        this.#hitRates.add(domain, descriptors[index] as Descriptor, null, hits * times);
     }
   }
 
@@ -115,7 +114,7 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
     descriptor: Descriptor,
     requests: number,
   ): void {
-    this.#rejectionRates.add(domain, descriptor, rule, requests, this.#now());
+    this.#rejectionRates.add(domain, descriptor, rule, requests);
   }
 
   /** A capture holds plain descriptor values, so a process that hashes them only counts the requests. */

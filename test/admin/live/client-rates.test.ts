@@ -8,13 +8,19 @@ const MINUTE_MS = 60_000;
 
 /** The process is a minute old at the time 0. */
 function createRates() {
-  const rates = new ClientRates(null, -MINUTE_MS);
+  let clock = -MINUTE_MS;
+  const rates = new ClientRates(null, () => clock);
   const add = (now: number, user: string, amount = 1, domain = 'shop'): void => {
-    rates.add(domain, testDescriptor(`user=${user}`), null, amount, now);
+    clock = now;
+    rates.add(domain, testDescriptor(`user=${user}`), null, amount);
   };
-  const list = (now: number) =>
-    rates.list(now).map(({ entries: [entry], perSecond }) => [entry?.value, perSecond] as const);
-  return { add, list };
+  const list = (now: number) => {
+    clock = now;
+    return rates
+      .list()
+      .map(({ entries: [entry], perSecond }) => [entry?.value, perSecond] as const);
+  };
+  return { rates, add, list };
 }
 
 test('a burst is listed for a minute', () => {
@@ -46,9 +52,9 @@ test('a flood of clients hides neither the busiest one nor another domain', () =
 });
 
 test("the replicas' rates add up, and a report of 0.8.0 lists only rejected clients", () => {
-  const rates = new ClientRates(null, -MINUTE_MS);
-  rates.add('shop', testDescriptor('user=ann'), null, 60, 0);
-  const clients = rates.list(0);
+  const { rates, add } = createRates();
+  add(0, 'ann', 60);
+  const clients = rates.list();
   const old: Partial<ReplicaReport> = { limits: [], limitsTotal: 0, refused: clients };
   const reports = [old, { ...old, clients }, { ...old, clients }] as ReplicaReport[];
   expect(computeTop(reports, () => true)).toMatchObject({
