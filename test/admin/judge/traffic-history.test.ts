@@ -219,6 +219,9 @@ test.each([
 test('a small Redis holds few histories, and the others stay in memory', async () => {
   const { redis, start } = await startFleet();
   await redis.call('CONFIG', ['SET', 'maxmemory', '8000000']);
+  // On a busy machine, a sync would otherwise stop waiting before its last exchange.
+  vi.useFakeTimers({ toFake: ['setTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
   const { traffic, add } = start();
   for (let n = 0; n < 45; n++) add(1, 0, `calm${n}`);
   await traffic.sync();
