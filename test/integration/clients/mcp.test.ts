@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { buffer } from 'node:stream/consumers';
 import {
   Client,
   exchangeAuthorization,
@@ -47,11 +46,12 @@ const handler = createMcpHandler(createShop);
 
 async function startApplication(resources: AsyncDisposableStack): Promise<{ port: number }> {
   const serveMcp = toNodeHandler(handler);
-  const server = createServer(KEEP_IDLE_CONNECTIONS, async (request, response) => {
-    if (request.url === '/mcp') return await serveMcp(request as never, response);
-    await buffer(request);
-    response.setHeader('content-type', 'application/json');
-    response.end(JSON.stringify(OAUTH_RESPONSES[request.url as string]));
+  const server = createServer(KEEP_IDLE_CONNECTIONS, (request, response) => {
+    if (request.url === '/mcp') return void serveMcp(request as never, response);
+    request.resume().on('end', () => {
+      response.setHeader('content-type', 'application/json');
+      response.end(JSON.stringify(OAUTH_RESPONSES[request.url as string]));
+    });
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   resources.defer(() => server.close().closeAllConnections());
