@@ -125,6 +125,8 @@ const allows = (parent: Message | undefined, field: string, ...values: string[])
 function selectsInboundCalls(patch: Message, port: string): boolean {
   const match = patch.getChild('match');
   const routes = match?.getChild('route_configuration');
+  // The input doesn't show a proxy's metadata, so a patch that requires some is taken to be for other pods.
+  if (match?.getChild('proxy')?.has('metadata')) return false;
   return (
     allows(match, 'context', 'ANY', 'SIDECAR_INBOUND') &&
     allows(match?.getChild('listener'), 'port_number', port) &&

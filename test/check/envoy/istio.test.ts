@@ -367,6 +367,7 @@ const onRoutes = (port: number): object[] =>
 const onChain = (destinationPort: number): object[] =>
   onSidecar().with(0, insert({ ...SIDECAR, listener: { filterChain: { destinationPort } } }));
 const OWN_LIST = buildFilter({ ...callCluster(CLUSTER), ...LIST });
+const WITH_METADATA = { proxy: { metadata: { RATE_LIMITED: 'true' } } };
 const SELF = '^calls-itself: .*workloadSelector';
 
 test.each<[string, string, object[], object, ...string[]]>([
@@ -386,6 +387,7 @@ test.each<[string, string, object[], object, ...string[]]>([
   ["another port's route configuration", 'istio-system', onRoutes(9080), {}],
   ["Weir's filter chain", 'istio-system', onChain(8081), {}, SELF],
   ["another port's filter chain", 'istio-system', onChain(9080), {}],
+  ['proxies with their own metadata', 'istio-system', onSidecar(WITH_METADATA), {}],
 ])("Weir's own sidecar, and patches for %s", (_, namespace, patches, spec, ...texts) => {
   const filter = { ...envoyFilter(patches, spec), metadata: { name: 'limits', namespace } };
   const own = object('Service', 'weir', { selector: { app: 'weir' } });
