@@ -38,14 +38,8 @@ spec:
         - record: weir_slo:requests:rate5m
           expr: sum by (job, namespace) (rate(weir_answer_duration_seconds_count{job="weir"}[5m]))
           labels: { slo: latency }
-        # Replicas before 0.6.0 do not count missed deadlines, so Envoy's default timeout of 20 ms applies to them.
         - record: weir_slo:errors:rate5m
-          expr: |
-            sum by (job, namespace) (
-              rate(weir_answers_late_total{job="weir"}[5m])
-              or rate(weir_answer_duration_seconds_count{job="weir"}[5m])
-                - ignoring (le) rate(weir_answer_duration_seconds_bucket{job="weir",le="0.02"}[5m])
-            )
+          expr: sum by (job, namespace) (rate(weir_answers_late_total{job="weir"}[5m]))
           labels: { slo: latency }
         - record: weir_slo:requests:rate5m
           expr: sum by (job, namespace) (rate(weir_answers_total{job="weir",answer!="refused"}[5m]))
@@ -408,7 +402,7 @@ spec:
             max by (job, namespace, domain, rule) (weir_rule_edit_harm_ratio{job="weir"}) > 0
             or max by (job, namespace, domain, rule) (max_over_time(weir_rule_edit_harm_ratio{job="weir"}[1m])) > 0
               and on (job, namespace, domain, rule) ALERTS{job="weir",alertname="WeirRejectsManyClients",alertstate="firing"}
-        # The annotations look up the words. As labels, they would start a new alert whenever they change. 0.7.0 exports none.
+        # The annotations look up the words. As labels, they would start a new alert whenever they change.
         - alert: WeirRejectsManyClients
           expr: weir:rule_lost:ratio{job="weir"}
           for: 2m

@@ -74,19 +74,6 @@ tests:
         expr: group by (alertname) (ALERTS{alertstate="firing",severity="page"})
         exp_samples: [{ labels: '{alertname="WeirAnswersSlow"}', value: 1 }]
 
-  - name: before 0.6.0, responses that exceed Envoy's default timeout page
-    interval: 1m
-    input_series:
-      - { series: 'weir_answer_duration_seconds_count{job="weir",instance="a"}', values: "0+6000x60" }
-      - { series: 'weir_answer_duration_seconds_bucket{job="weir",instance="a",le="0.02"}', values: "0+6000x20 120000+5700x40" }
-      - { series: 'up{job="weir",instance="a"}', values: "1x60" }
-    promql_expr_test:
-      - { eval_time: 20m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
-      - eval_time: 40m
-        expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
-        exp_samples:
-          - { labels: '{alertname="WeirAnswersSlow", severity="page"}', value: 1 }
-
   # Idle fleets.
   - name: an idle fleet without leased limits, whose xDS control plane has no policies
     interval: 1m
@@ -96,7 +83,7 @@ tests:
       - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0x120" }
       - { series: 'weir_answers_total{job="weir",instance="a",answer="over_limit",degraded="false"}', values: "0x120" }
       - { series: 'weir_answer_duration_seconds_count{job="weir",instance="a"}', values: "0x120" }
-      - { series: 'weir_answer_duration_seconds_bucket{job="weir",instance="a",le="0.02"}', values: "0x120" }
+      - { series: 'weir_answers_late_total{job="weir",instance="a"}', values: "0x120" }
       - { series: 'weir_rule_set_version{job="weir",instance="a"}', values: "0x120" }
       - { series: 'weir_rule_set_version{job="weir",instance="b"}', values: "0x120" }
       - { series: 'weir_xds_connected{job="weir",instance="a"}', values: "1x120" }

@@ -54,7 +54,6 @@ interface Annotation {
   readonly expr: string;
   /** The value is the time of the event. By default, each sample is an event. */
   readonly isValueTimeMs?: true;
-  readonly isToggleHidden?: true;
 }
 
 /** Annotations on every chart, to correlate an incident with a change. */
@@ -66,13 +65,6 @@ const ANNOTATIONS: readonly Annotation[] = [
     title: '{{name}} in {{domain}} {{change}}',
     expr: 'min by (domain, name, change) (last_over_time(weir_rule_change_timestamp_seconds{job=~"$job"}[$__rate_interval])) * 1000',
     isValueTimeMs: true,
-  },
-  {
-    name: 'Reloads before 0.7.0',
-    color: 'blue',
-    title: 'Limits changed',
-    expr: 'sum by (job) (changes(weir_rule_set_version{job=~"$job"}[$__rate_interval]) unless on (job, instance) weir_rule_set_info{job=~"$job"}) > 0',
-    isToggleHidden: true,
   },
   {
     name: 'Restarts',
@@ -109,17 +101,9 @@ export function renderDashboard(dashboard: Dashboard): string {
       new DatasourceVariableBuilder('datasource').label('Prometheus').type('prometheus'),
     );
   for (const name of variables) builder.withVariable(buildVariable(name));
-  for (const {
-    name,
-    color,
-    title: titleFormat,
-    expr,
-    isValueTimeMs,
-    isToggleHidden,
-  } of ANNOTATIONS) {
+  for (const { name, color, title: titleFormat, expr, isValueTimeMs } of ANNOTATIONS) {
     const annotation = new AnnotationQueryBuilder().name(name).datasource(DATA_SOURCE).enable(true);
     if (isValueTimeMs) annotation.useValueForTime(true);
-    if (isToggleHidden) annotation.hide(true);
     builder.annotation(annotation.iconColor(color).expr(expr).titleFormat(titleFormat).step('15s'));
   }
   let id = 0;

@@ -23,14 +23,14 @@ const ONE_PER_SECOND = '0+60x10';
 
 const RULES: Series = { 'weir_slo:objective:ratio{slo="answers"}': 0.999 };
 const TRAFFIC: Series = { [`weir_answers_total{${A},answer="ok"}`]: ONE_PER_SECOND };
-const OLD_REPLICA: Series = {
+const UNNAMED_REPLICA: Series = {
   [`weir_build_info{${A}}`]: 1,
   [`weir_answers_late_total{${A}}`]: 0,
   [`weir_rule_set_hash{${A}}`]: 255,
   [`weir_rule_rejections_total{${A},${SITE},limit="1/hour",outcome="rejected"}`]: ONE_PER_SECOND,
 };
 const REPLICA: Series = {
-  ...OLD_REPLICA,
+  ...UNNAMED_REPLICA,
   [`weir_rule_set_info{${A},rule_set="0000000000ff"}`]: 1,
   [`weir_rule_info{${A},${SITE},limit="1/hour",name="site=all"}`]: 1,
 };
@@ -137,22 +137,21 @@ export const PANEL_CASES: readonly PanelCase[] = [
     },
   ],
   [
-    'all replicas are of 0.6.0',
-    { ...RULES, ...OLD_REPLICA, ...TRAFFIC },
+    'a limit has no name any more',
+    { ...RULES, ...UNNAMED_REPLICA, ...TRAFFIC },
     {
       'Usual traffic lost': {},
       [LIMITS_TABLE]: {},
       'Rejections by limit': { [`${SITE},limit="1/hour",name="site_all"`]: 1 },
-      'Replicas#2': { 'instance="a",rule_set="255"': 1 },
     },
   ],
   [
-    'one replica is of 0.6.0',
-    { ...HEALTHY, [`weir_rule_set_hash{${B}}`]: 255 },
+    'the replicas have different rules',
+    { ...HEALTHY, [`weir_rule_set_info{${B},rule_set="0000000000aa"}`]: 1 },
     {
       'Replicas#2': {
         'instance="a",rule_set="0000000000ff"': 1,
-        'instance="b",rule_set="0000000000ff"': 1,
+        'instance="b",rule_set="0000000000aa"': 1,
       },
     },
   ],
