@@ -245,7 +245,8 @@ local function read_prompt(json)
     if bytes > MEDIA_BYTES_MAX and is_media_key(key) then text_bytes = text_bytes - bytes + MEDIA_BYTES_MAX end
   end
   create_scanner(function(path, key, text, bytes)
-    discount_media(key, bytes)
+    -- The Responses API takes a generated image back as an item's `result`. Elsewhere, that key holds text.
+    discount_media(path == "input." and key == "result" and "image" or key, bytes)
     if path == "stream_options" and key:find("^[%w_]+$") then prompt.options[key] = BOOLEANS[text] and text end
     if path ~= "" then return end
     -- Some servers also accept 1 or "yes".

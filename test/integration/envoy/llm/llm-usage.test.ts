@@ -148,6 +148,14 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     expect(await call.disconnect()).toMatchObject({ total: 1006, output: 0, cost: 'estimated' });
   });
 
+  test.each([
+    ['a generated image', { input: [{ type: 'image_generation_call', result: PICTURE }] }, 1014],
+    ["a tool's text", { functionResponse: { response: { result: PICTURE } } }, 250_012],
+  ])('estimates %s that the client sends back as a result', async (_, body, total) => {
+    const call = await start(JSON.stringify(body), '/v1/responses');
+    expect(await call.disconnect()).toMatchObject({ total, cost: 'estimated' });
+  });
+
   const source = { bytes: PICTURE };
   test.each([
     ['converse-stream', { messages: [{ content: [{ image: { source } }] }] }, 1016],
