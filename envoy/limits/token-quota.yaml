@@ -6,4 +6,4 @@ descriptors:
     rate_limit: { name: tokens-per-user, unit: day, requests_per_unit: 2000 }
     on_limit:
       headers: { x-should-retry: "false", content-type: application/json }
-      body: '{"error":{"message":"Budget {name} is exhausted until {time}.","code":"insufficient_quota"}}'
+      body: '{"message":"Budget {name} is exhausted until {time}.","error":{"message":"Budget {name} is exhausted until {time}.","code":"insufficient_quota"}}'

@@ -1,5 +1,6 @@
 /** Crosses the LLM recipes with the SDKs of OpenAI and Anthropic, which keep their default retries and timeouts. */
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { request } from 'node:http';
 import Anthropic from '@anthropic-ai/sdk';
 import OpenAI from 'openai';
@@ -68,6 +69,16 @@ const CALLS = {
 
 /** Its listener has short default timeouts, which a stall of the machine could reach in the other tests. */
 const withSlowModel = (recipe: Recipe): Recipe => copyRecipe(recipe, 'with a slow model');
+
+test.each([
+  ...RECIPES,
+  { title: 'token-quota.yaml', limits: readFileSync('envoy/limits/token-quota.yaml', 'utf8') },
+])("$title: each rejection has the outer message, which Bedrock's SDK shows", ({ limits }) => {
+  const bodies = limits.match(/(?<=body: ').*(?=')/g) ?? [];
+  expect(bodies).not.toEqual([]);
+  for (const { message, error } of bodies.map((body) => JSON.parse(body)))
+    expect(message).toBe(error.message);
+});
 
 describeWithEnvoy('the SDKs of model providers', (envoyPath) => {
   const slowRecipes = RECIPES.map(withSlowModel);
