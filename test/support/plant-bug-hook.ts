@@ -2,12 +2,13 @@
 import { registerHooks } from 'node:module';
 import { plantBug, type SourceBug } from './planted-bug.ts';
 
-const bug = JSON.parse(process.env['WEIR_TEST_BUG'] ?? '') as SourceBug;
+const bugs = JSON.parse(process.env['WEIR_TEST_BUG'] ?? '') as SourceBug[];
 
 registerHooks({
   load(url, context, nextLoad) {
     const loaded = nextLoad(url, context);
-    if (!url.endsWith(bug.file)) return loaded;
+    const bug = bugs.find(({ file }) => url.endsWith(file));
+    if (bug === undefined) return loaded;
     return { ...loaded, source: plantBug(String(loaded.source), bug) };
   },
 });

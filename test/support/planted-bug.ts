@@ -11,9 +11,9 @@ export interface SourceBug {
 
 const PRELOAD = fileURLToPath(new URL('./plant-bug-hook.ts', import.meta.url));
 
-/** Returns the environment variables that make a process load its source with the bug. */
-export function createBugEnv(bug: SourceBug): Record<string, string> {
-  return { NODE_OPTIONS: `--import=${PRELOAD}`, WEIR_TEST_BUG: JSON.stringify(bug) };
+/** Returns the environment variables that make a process load its source with the bugs, at most one per file. */
+export function createBugEnv(...bugs: SourceBug[]): Record<string, string> {
+  return { NODE_OPTIONS: `--import=${PRELOAD}`, WEIR_TEST_BUG: JSON.stringify(bugs) };
 }
 
 /** Throws unless the original text occurs exactly once, because a bug that was not planted proves nothing. */

@@ -6,26 +6,14 @@ import { REAL_FIXES } from './real-fixes.ts';
 import { SIMULATED_FIXES } from './simulated-fixes.ts';
 
 const FIXES = [...REAL_FIXES, ...SIMULATED_FIXES];
-/** No test follows this advice yet. test/faults covers shedding and lost disks, but not the alerts. */
-const UNCAUSED_PAGES = ['WeirOverloaded', 'WeirQuotaBroken'];
-const UNFOLLOWED = [
-  'overloaded: If all replicas shed',
-  'overloaded: If only some shed',
-  'overloaded: If the status reports CPU throttling',
-  'overloaded: Against an attack',
-  'answers-fail: internal_error with shed calls',
-  'quota-no-leader: If voters refuse',
-  'quota-no-leader: If a majority has lost',
-  'quota-broken: Remove quota: leased',
-];
-const FOLLOWED = [...FIXES.flatMap(({ follows }) => follows), ...UNFOLLOWED];
+const FOLLOWED = FIXES.flatMap(({ follows }) => follows);
 
-test('a test causes and ends every page, except the listed ones', () => {
-  const caused = new Set([...FIXES.flatMap(({ pages }) => pages), ...UNCAUSED_PAGES]);
+test('a test causes and ends every page', () => {
+  const caused = new Set(FIXES.flatMap(({ pages }) => pages));
   expect(caused).toEqual(new Set(listPages().map(({ alert }) => alert)));
 });
 
-test("a test follows every fix in a page's runbook, except the listed ones", () => {
+test("a test follows every fix in a page's runbook", () => {
   const isFollowed = (advice: string) => FOLLOWED.some((start) => advice.startsWith(start));
   expect(listAdvice().filter((advice) => !isFollowed(advice))).toEqual([]);
 });

@@ -1,19 +1,21 @@
 /** Incidents in which responses are late. */
-import { createBugEnv } from '../../support/planted-bug.ts';
+import { createBugEnv, type SourceBug } from '../../support/planted-bug.ts';
 import type { RealFix } from './run-fix.ts';
 
 /** Stands in for a replica with little CPU: each decision blocks the event loop, without loading the machine. */
-const slowDown = (decisionMs: number) => ({
-  GRPC_OVERLOAD_CONTROL: 'true',
-  ...createBugEnv({
-    file: 'limiter/limiter.ts',
-    right: 'const failure = match(decision, options);',
-    wrong: `if (request.domain === 'shop') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${decisionMs});
-      const failure = match(decision, options);`,
-  }),
+export const slowDown = (
+  decisionMs: number,
+  condition = "request.domain === 'shop'",
+): SourceBug => ({
+  file: 'limiter/limiter.ts',
+  right: 'const failure = match(decision, options);',
+  wrong: `if (${condition}) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${decisionMs});
+    const failure = match(decision, options);`,
 });
 
-const TIMEOUT = { envoyTimeout: '0.9s' };
+export const SHEDDING = { GRPC_OVERLOAD_CONTROL: 'true' };
+/** Weir sheds no call with a timeout of 1 s or more. */
+export const TIMEOUT = { envoyTimeout: '0.9s' };
 
 export const CAPACITY_FIXES: readonly RealFix[] = [
   {
@@ -21,7 +23,8 @@ export const CAPACITY_FIXES: readonly RealFix[] = [
     pages: ['WeirAnswersSlow'],
     follows: ['answers-slow: If only Response latency'],
     envoy: TIMEOUT,
-    cause: ({ fleet }) => fleet.restart(0, { env: slowDown(100) }),
+    cause: ({ fleet }) =>
+      fleet.restart(0, { env: { ...SHEDDING, ...createBugEnv(slowDown(100)) } }),
     repair: ({ fleet }) => fleet.restart(0),
   },
   {

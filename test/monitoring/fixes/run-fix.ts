@@ -17,6 +17,8 @@ export interface RealFix extends FollowsAdvice {
   readonly cause: Step;
   /** One minute's worth of requests from the incident on. Defaults to one for each client. */
   readonly traffic?: Step;
+  /** Replaces `traffic` in the minutes that must page. */
+  readonly incidentTraffic?: Step;
   /** What the first replica reports before the operator acts. */
   readonly problems?: readonly ProblemKind[];
   /** What the runbook says to do until the cause is repaired. */
@@ -116,7 +118,7 @@ export async function runFix(envoyPath: string, fix: RealFix): Promise<string> {
     ROUND_MS,
   );
   await pause(NEXT_POLL_MS);
-  await fleet.record(PHASE_MINUTES, traffic);
+  await fleet.record(PHASE_MINUTES, () => fix.incidentTraffic?.(scene) ?? traffic());
   const pagedAt = HEALTHY_MINUTES + PHASE_MINUTES;
 
   if (meanwhile) {

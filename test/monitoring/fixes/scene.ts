@@ -50,10 +50,11 @@ export class Scene {
 
   /** Sends one request for each client at once, and returns the statuses. */
   send(): Promise<number[]> {
-    const users = Array.from({ length: CLIENTS }, (_, n) => `u${n}`);
-    return Promise.all(
-      users.map(async (user) => (await this.envoy.get('/', { 'x-user': user })).status),
-    );
+    const clients = Array.from({ length: CLIENTS }, (_, n) => ({
+      'x-user': `u${n}`,
+      'x-forwarded-for': `192.0.2.${n}`,
+    }));
+    return Promise.all(clients.map(async (headers) => (await this.envoy.get('/', headers)).status));
   }
 
   /** Returns a port that leads to `port` over a slow network. */
