@@ -333,7 +333,7 @@ tests:
           - { labels: '{alertname="WeirQuotaUntracked", severity="ticket"}', value: 1 }
           - { labels: '{alertname="WeirQuotaPeerRefused", severity="ticket"}', value: 1 }
 
-  # Problems. test/integration/monitoring/incidents.test.ts replays real ones.
+  # Problems. test/integration/monitoring/dashboard-incidents.extended.test.ts replays real ones.
   - name: alerts name the cause, link to its runbook and keep the namespace
     interval: 1m
     input_series:

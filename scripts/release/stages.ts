@@ -42,7 +42,7 @@ export const STAGES: Readonly<Record<string, Stage>> = {
   'prometheus-3': {
     programs: 'prometheus3',
     env: { PROMTOOL: '3' },
-    command: `vitest run test/monitoring/situations/ ${listFiles('test/monitoring/{rules,schedules,panels}.system.test.ts', [])}`,
+    command: `vitest run test/monitoring/situations/ ${listFiles('test/monitoring/{rules,schedules,panels}.*.test.ts', [])}`,
   },
   extended: {
     env: { EXACT_HITS: '1000000' },

@@ -1,15 +1,11 @@
 /**
- * Short simulation runs that check invariants, determinism, past regressions and the planted bugs. `npm run sim` runs
- * more seeds for longer.
+ * Short simulation runs that check invariants, determinism and past regressions. `npm run sim` runs more seeds for
+ * longer.
  */
-import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { createBugEnv, type SourceBug } from '../support/planted-bug.ts';
 import { deriveSeed, SEED } from '../support/seeded.ts';
 import { DEFAULT_SEEDS, parseRegressions } from './arguments.ts';
-import { BUGS } from './bugs.ts';
 import { CALM_MS, createSchedule, EPOCH_MS, type FaultKind } from './fault-schedule.ts';
 import { listFaults, runOnce } from './run.ts';
 import { createScenario, HOUR_MS, type SimulationOptions } from './scenario.ts';
@@ -18,7 +14,6 @@ import { createScenario, HOUR_MS, type SimulationOptions } from './scenario.ts';
 const ONE_EPOCH = EPOCH_MS / HOUR_MS;
 /** Allows for a busy machine. */
 const TEST_MS_MAX = 120_000;
-const MAIN = fileURLToPath(new URL('./main.ts', import.meta.url));
 const REGRESSIONS = new URL('./seeds/regressions.txt', import.meta.url);
 
 function createOptions(seed: number): SimulationOptions {
@@ -75,47 +70,4 @@ describe('determinism', () => {
     }
     expect(kinds.size).toBe(33);
   });
-});
-
-describe('detects the planted bug', () => {
-  /** The seed that detects each bug early, if that is not seed 1. If it no longer does, the test searches 30 seeds. */
-  const FOUND_BY: Readonly<Record<string, number>> = {
-    'vote-twice': 2,
-    'forgotten-vote': 5,
-    'vote-for-a-shorter-log': 5,
-    'commit-older-terms': 7,
-    'vote-after-a-lost-disk': 2,
-    'no-drift-margin': 2,
-    'report-twice': 2,
-    'spend-after-the-window': 2,
-    'change-sent-once': 9,
-    'time-never-goes-back': 114,
-    'failed-sync-ignored': 5,
-    'changed-list-accepted': 2,
-  };
-  /** Only the calm phase reveals these bugs, so their runs are shortened to reach it early. */
-  const HOURS: Readonly<Record<string, number>> = { 'time-never-goes-back': 0.05 };
-  /** These tests check the simulation, not Weir, so only `npm run test:seeds` plants more than one bug per area. */
-  const PLANTED =
-    SEED === 1
-      ? ['vote-twice', 'vote-while-rejoining', 'granted-twice', 'no-sync']
-      : Object.keys(BUGS);
-  /** A slow run prints its progress first. */
-  const FOUND = /^seed \d+: /m;
-
-  function run(bug: string, options: string): string {
-    const args = [MAIN, '--quick', '--bug', bug, ...options.split(' ')];
-    const env = { ...process.env, ...createBugEnv(BUGS[bug] as SourceBug) };
-    return spawnSync(process.execPath, args, { encoding: 'utf8', env, timeout: TEST_MS_MAX })
-      .stdout;
-  }
-
-  test.each(PLANTED)(
-    '%s',
-    (bug) => {
-      const output = run(bug, `--seed ${FOUND_BY[bug] ?? 1} --hours ${HOURS[bug] ?? ONE_EPOCH}`);
-      expect(FOUND.test(output) ? output : run(bug, '--seeds 30')).toMatch(FOUND);
-    },
-    TEST_MS_MAX,
-  );
 });

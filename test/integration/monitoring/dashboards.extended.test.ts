@@ -22,7 +22,7 @@ const RANGE = '2m';
 const POLLING = { interval: 1000 };
 /** These selectors need an incident, or more than 5 minutes of history. */
 const STAGED_ELSEWHERE = [
-  // In incidents.test.ts.
+  // In dashboard-incidents.extended.test.ts.
   'kind=~"evictions',
   // In the simulated situations.
   'alertname="WeirRuleQuiet"',

@@ -2,6 +2,7 @@
  * Nothing that operators do repeatedly may accumulate in Redis, where it would evict counters.
  * A cheaper test is test/service/edits/edit-recorder.test.ts.
  */
+import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { connect } from '../../customers/store/connect.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
@@ -54,4 +55,25 @@ test('Redis holds as much after 1,000 edits, 100 restarts and 100 ended override
   expect(Object.keys(late).sort()).toEqual(Object.keys(early).sort());
   // The overrides' version vector grows until it lists 32 processes.
   expect(sum(late) - sum(early), JSON.stringify({ early, late })).toBeLessThan(1500);
+});
+
+test('edits of a large file leave one copy, and evict no counter from a small Redis', async () => {
+  const { port } = await startOwnRedis();
+  const { redis } = connect(port);
+  await redis.config('SET', 'maxmemory', '8mb', 'maxmemory-policy', 'volatile-ttl');
+  await redis.set('counter', 10, 'EX', 86_400);
+  const keys = Array.from({ length: 20_012 }, (_, n) =>
+    createHash('md5').update(`${n}`).digest('hex'),
+  );
+  const build = (edits: number) => [
+    buildLimits(
+      'shop',
+      5,
+      `, { key: api_key, values: [k${keys.slice(0, 20_000 + edits).join(', k')}] }`,
+    ),
+  ];
+  const { load } = await startRecorder(port, build(0));
+  for (let edits = 1; edits <= 12; edits += 1) await load(build(edits));
+  expect(await redis.get('counter')).toBe('10');
+  expect(await redis.keys('weir:limits*')).toHaveLength(2);
 });

@@ -79,7 +79,7 @@ function createWorker(deps: Partial<WorkerDependencies> = {}) {
       counters: () => Promise.reject(createNotFoundError('no limit')),
       rejections: () => Promise.reject(new Error('not expected')),
       live: () => Promise.resolve({ decisions: {}, leftOut: {}, refused: [] }),
-      // A real profile would stop coverage collection in this process. integration/workers.test.ts records one.
+      // A real profile would stop coverage collection in this process. workers.extended.test.ts records one.
       profile: async (kind, seconds) => JSON.stringify({ kind, seconds }),
       diagnose: async () => HEALTHY_DIAGNOSIS,
       isStoreUnresponsive: () => false,

@@ -1,4 +1,7 @@
-/** Tests WORKERS=n, where several processes serve one port. */
+/**
+ * Tests WORKERS=n, where several processes serve one port.
+ * A cheaper test is test/service/workers/supervisor.system.test.ts.
+ */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createLimitsDirectory } from '../config/support.ts';

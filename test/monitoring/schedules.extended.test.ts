@@ -1,4 +1,7 @@
-/** Evaluates the alerts that compare with the past on two weeks of traffic that follows a schedule. */
+/**
+ * Evaluates the alerts that compare with the past on two weeks of traffic that follows a schedule.
+ * A cheaper test is test/monitoring/rules.system.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { describeWithPrometheus } from '../support/programs.ts';
 import { type Check, evaluate, GROUPS } from './promtool.ts';

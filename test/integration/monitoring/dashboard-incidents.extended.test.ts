@@ -1,4 +1,7 @@
-/** Stages incidents with a real Weir, Redis and Envoy, and checks which alerts fire and what the dashboards show. */
+/**
+ * Stages incidents with a real Weir, Redis and Envoy, and checks which alerts fire and what the dashboards show.
+ * A cheaper test is test/monitoring/situations/situations.system.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { buildLimits, PAIR, startFleet } from '../../monitoring/real-fleet.ts';
 import { describeWithEnvoy, describeWithPrometheus } from '../../support/programs.ts';

@@ -1,4 +1,7 @@
-/** Runs the service on each Redis topology. */
+/**
+ * Runs the service on each Redis topology.
+ * A cheaper test is test/service/stores/redis-user.system.test.ts.
+ */
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';

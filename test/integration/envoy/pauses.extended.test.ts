@@ -1,6 +1,7 @@
 /**
  * Freezes Weir behind a real Envoy. Calls that time out must not leak concurrency slots, and requests in flight must
  * keep theirs.
+ * A cheaper test is test/protocol/grpc/unread-responses.test.ts.
  */
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
