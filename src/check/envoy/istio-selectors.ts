@@ -16,8 +16,7 @@ const MANAGER = 'envoy.filters.network.http_connection_manager';
 /** The names that Istio once accepted for the HTTP filters that it generates. */
 const OLD_FILTER_NAME = /^envoy\.(router|cors|fault|grpc_web|ext_authz)$/;
 
-export const getName = (object: Message): string =>
-  object.getChild('metadata')?.getText('name') ?? '';
+const getName = (object: Message): string => object.getChild('metadata')?.getText('name') ?? '';
 export const getNamespace = (object: Message): string =>
   object.getChild('metadata')?.getText('namespace') ?? '';
 const getOperation = (patch: Message): string =>
@@ -260,6 +259,16 @@ export function findEndpointMismatch(cluster: Message, objects: Objects): string
     : `${CONTRADICTS}. Use ${found.host}:${found.port}`;
 }
 
+/** Prefers a Service that is in `namespace` or can be applied there. Otherwise, the namespace is probably a mistake. */
+export function findService(
+  name: string | undefined,
+  namespace: string,
+  objects: Objects,
+): Message | undefined {
+  const named = objects.get('Service')?.filter((service) => getName(service) === name) ?? [];
+  return named.find((service) => ['', namespace].includes(getNamespace(service))) ?? named[0];
+}
+
 /** Returns the address of the Service that `host` means, or null if the input has no such Service. */
 function findGrpcAddress(
   host: string,
@@ -268,9 +277,7 @@ function findGrpcAddress(
 ): { readonly host: string; readonly port: string; readonly isHeadless: boolean } | null {
   const [, name, namespace = UNKNOWN_NAMESPACE, suffix = '.cluster.local'] =
     /^([\w-]+)(?:\.([\w-]+)(?:\.svc(\..+)?)?)?$/.exec(host) ?? [];
-  const locate = (object: Message): string => getNamespace(object) || namespace;
-  const named = objects.get('Service')?.filter((service) => getName(service) === name) ?? [];
-  const service = named.find((own) => locate(own) === namespace) ?? named[0];
+  const service = findService(name, namespace, objects);
   const isExternal = objects
     .get('ServiceEntry')
     ?.some((entry) => listHosts(entry.getChild('spec')).includes(host));
@@ -280,7 +287,7 @@ function findGrpcAddress(
   const called = ports.find((own) => own.getText('port') === port);
   const isHttp1 = called !== undefined && /^http(?:-|$)/i.test(getProtocol(called));
   return {
-    host: `${name}.${locate(service)}.svc${suffix}`,
+    host: `${name}.${getNamespace(service) || namespace}.svc${suffix}`,
     port: (isHttp1 ? (grpc ?? called) : (called ?? grpc ?? ports[0]))?.getText('port') ?? port,
     isHeadless: service.getChild('spec')?.getText('clusterIP') === 'None',
   };

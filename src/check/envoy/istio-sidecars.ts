@@ -1,7 +1,7 @@
 /** What the check knows about Istio's proxies: their own listeners, and the patches that would reach Weir's sidecar. */
 import { readFilter } from './filters.ts';
 import type { Findings } from './findings.ts';
-import { getName, getNamespace, listInSpecs, type Objects } from './istio-selectors.ts';
+import { findService, getNamespace, listInSpecs, type Objects } from './istio-selectors.ts';
 import type { Message } from './message.ts';
 import { changesRateLimiting } from './relevance.ts';
 
@@ -89,8 +89,7 @@ export function reportSelfCalls(objects: Objects, findings: Findings): void {
 function findPods(cluster: string, objects: Objects): Pods {
   const [, port = '8081', name, namespace = ''] =
     /^outbound\|(\d+)\|[^|]*\|([\w-]+)\.([\w-]+)/.exec(cluster) ?? [];
-  const service = objects.get('Service')?.find((own) => getName(own) === name);
-  const labels = service?.getChild('spec', 'selector')?.fields;
+  const labels = findService(name, namespace, objects)?.getChild('spec', 'selector')?.fields;
   return { namespace, port, labels: labels ?? { [NAME_LABEL]: WEIR_NAME } };
 }
 

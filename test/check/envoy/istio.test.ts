@@ -394,6 +394,19 @@ test.each<[string, string, object[], object, ...string[]]>([
   expectFindings(checkObjects(own, filter), texts);
 });
 
+test.each<[string, ...string[]]>([['weir', SELF], ['staging']])(
+  "another namespace has a Service of Weir's name, and patches select the pods of %s",
+  (app, ...texts) => {
+    const namesake = {
+      ...object('Service', 'weir', { selector: { app: 'staging' } }),
+      metadata: { name: 'weir', namespace: 'staging' },
+    };
+    const own = object('Service', 'weir', { selector: { app: 'weir' } });
+    const filter = envoyFilter(onSidecar(), selecting({ app }));
+    expectFindings(checkObjects(namesake, own, filter), texts);
+  },
+);
+
 test.each<[string, string, string, ...string[]]>([
   [FILTER, 'limits', 'weir'],
   ['other', 'limits', 'weir', SELF],
