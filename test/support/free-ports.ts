@@ -9,7 +9,9 @@ const PORTS_PER_WORKER = 2_000;
 const WORKERS = 10;
 const ATTEMPTS_MAX = 200;
 
-const worker = Number(process.env['VITEST_POOL_ID'] ?? 0) % WORKERS;
+/** `.ci/run` runs the shipped suite beside the unit suite, and each numbers its workers from 1. */
+const workerOffset = process.env['TEST_SUITE'] === 'shipped' ? WORKERS / 2 : 0;
+const worker = (workerOffset + Number(process.env['VITEST_POOL_ID'] ?? 0)) % WORKERS;
 let next = Math.floor(Math.random() * PORTS_PER_WORKER);
 
 function isFree(port: number): Promise<boolean> {
