@@ -48,6 +48,9 @@ test('the manual prints values that rename the severities', () => {
 });
 
 describeWithPrometheus('with promtool', () => {
+  /** Most values render the same dashboards, which promtool needs to accept only once. */
+  const accepted = new Set<string>();
+
   test.each<ValueSet>([
     ...VALUE_SETS,
     [
@@ -68,6 +71,8 @@ describeWithPrometheus('with promtool', () => {
       page: findSeverity('WeirGone'),
       ticket: findSeverity('WeirLimitsRefused'),
     };
-    expectPanels(PANEL_CASES, boards, severities);
+    const rendered = JSON.stringify([boards, severities]);
+    if (!accepted.has(rendered)) expectPanels(PANEL_CASES, boards, severities);
+    accepted.add(rendered);
   });
 });
