@@ -14,6 +14,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withFileLock } from './exclusive.mjs';
 import {
+  buildRelease,
   findGoBuild,
   fromApt,
   fromC,
@@ -202,9 +203,11 @@ const PROGRAMS = {
   },
   chromium: {
     name: 'Chromium',
+    // The headless shell has the same engine, and spends no CPU time on the browser's own interface.
     sources: [
+      () => fromPath('chromium-headless-shell'),
+      () => fromApt('chromium-headless-shell', 'chromium-headless-shell'),
       () => fromPath('chromium', 'google-chrome', 'chrome'),
-      () => fromApt('chromium', 'chromium'),
     ],
     advice: 'Install chromium.',
   },
@@ -215,7 +218,7 @@ const PROGRAMS = {
   weir05: defineReleaseProgram('Weir 0.5.0', WEIR_0_5),
   weir06: defineReleaseProgram('Weir 0.6.0', WEIR_0_6),
   weir07: defineReleaseProgram('Weir 0.7.0', WEIR_0_7),
-  weir08: defineReleaseProgram('Weir 0.8.0', WEIR_0_8),
+  weir08: defineReleaseProgram('Weir 0.8.0', WEIR_0_8, { isBundled: true }),
   ghz: defineOptionalProgram('ghz', GHZ),
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
@@ -255,12 +258,17 @@ const GROUPS = {
   early: ['envoy', 'h2spec', 'toxiproxy', 'alertmanager', 'goClient', 'controlPlane', 'chromium'],
 };
 
-function defineReleaseProgram(name, commit) {
+/** Only the previous release starts often enough to repay a build. */
+function defineReleaseProgram(name, commit, { isBundled = false } = {}) {
   const folder = join(CACHE, `weir-${commit.slice(0, 7)}`);
+  const install = () => {
+    const source = fromHistory(commit, ROOT, folder, 'src/main.ts');
+    return isBundled ? buildRelease(folder, ROOT) : source;
+  };
   return {
     name,
     pin: commit,
-    sources: [() => fromHistory(commit, ROOT, folder, 'src/main.ts')],
+    sources: [install],
     advice: 'It is installed from the Git history: run `git fetch --unshallow`.',
   };
 }

@@ -18,6 +18,7 @@ import {
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { basename, delimiter, dirname, join } from 'node:path';
@@ -335,6 +336,29 @@ export function fromHistory(commit, repository, folder, program) {
   } finally {
     rmSync(partial, { recursive: true, force: true });
   }
+  return path;
+}
+
+/**
+ * Bundles a release that `fromHistory` installed, with its own build script and packages. The bundle is what users run,
+ * and it starts much faster than the source.
+ *
+ * @param {string} folder
+ * @param {string} repository lends its bundler, because the release has no development packages
+ */
+export function buildRelease(folder, repository) {
+  const path = join(folder, 'dist/main.js');
+  if (isProgram(path)) return path;
+  const bundler = join(folder, 'node_modules/rolldown');
+  rmSync(bundler, { force: true });
+  symlinkSync(join(repository, 'node_modules/rolldown'), bundler);
+  try {
+    run(findProjectNode(), [join(folder, 'scripts/build.mjs')]);
+  } finally {
+    rmSync(bundler);
+  }
+  // This marks the build as complete for `isProgram`.
+  chmodSync(path, 0o755);
   return path;
 }
 

@@ -44,7 +44,7 @@ const NAMES = {
   /** amtool is in the same directory. */
   alertmanager: 'Alertmanager',
   chromium: 'Chromium',
-  /** The `src/main.ts` of each earlier release. */
+  /** The entry point of each earlier release: `src/main.ts`, or `dist/main.js` if it is bundled. */
   weir01: 'Weir 0.1.0',
   weir02: 'Weir 0.2.0',
   weir03: 'Weir 0.3.0',
@@ -150,7 +150,7 @@ export function selectReleases(): readonly Release[] {
   throw new Error(`invalid RELEASES '${selection}': use previous, older or all`);
 }
 
-/** `body` receives the path of the release's `main.ts`, for `startService`. */
+/** `body` receives the path of the release's entry point, for `startService`. */
 export function describeWithReleased(
   release: Release,
   name: string,
@@ -158,6 +158,10 @@ export function describeWithReleased(
 ): void {
   describeWith(RELEASES[release], `${name} (${release})`, body);
 }
+
+/** Returns the CLI that belongs to a release's entry point. */
+export const findReleasedCli = (main: string): string =>
+  main.replace(/main(\.[jt]s)$/, 'cli/weir$1');
 
 /** Declares the tests once for each selected release from `first` on. Only PREVIOUS_RELEASE may run beside this version. */
 export function describeWithReleasesSince(

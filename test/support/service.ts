@@ -47,7 +47,7 @@ export interface ServiceOptions {
   readonly env?: Readonly<Record<string, string>> | undefined;
   /** Set this to restart on the same ports. Defaults to free ports. */
   readonly ports?: ServicePorts;
-  /** The path of another release's `main.ts`. */
+  /** The path of another release's entry point. */
   readonly main?: string | undefined;
   /** Starts another compatible program, like SERVICE_COMMAND. */
   readonly command?: readonly string[];

@@ -8,6 +8,7 @@ import { RlsClient } from '../../support/clients/rls-client.ts';
 import {
   describeWithReleased,
   describeWithReleasesSince,
+  findReleasedCli,
   PREVIOUS_RELEASE,
 } from '../../support/programs.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
@@ -99,7 +100,7 @@ async function readAuditEvents(
   main: string,
   redis: Readonly<Record<string, string>>,
 ): Promise<string> {
-  const args = [main.replace(/main(\.[jt]s)$/, 'cli/weir$1'), 'events', '--kind', 'audit'];
+  const args = [findReleasedCli(main), 'events', '--kind', 'audit'];
   const env = { ...redis, ...STREAM, REDIS_SOCKET_TYPE: 'tcp', NODE_COMPILE_CACHE };
   return (await promisify(execFile)(process.execPath, args, { env })).stdout;
 }

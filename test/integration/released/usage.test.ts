@@ -1,7 +1,6 @@
 /** Checks that the previous release and this version record usage side by side, and that each lists the other's. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { join } from 'node:path';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
 import { RateLimitRequestSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
@@ -20,7 +19,7 @@ import {
 } from '../../support/clients/http2-frames.ts';
 import { runClient } from '../../support/clients/interop.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
+import { describeWithReleased, findReleasedCli, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startService } from '../../support/service.ts';
 import { until } from '../../support/waiting.ts';
@@ -102,7 +101,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'usage', (main) => {
       ([code, , row = '']) =>
         code === 0 && row.endsWith(',1,0,0,10,,0,partial_period canceled_hits=1,ann'),
     );
-    const oldCli = [join(main, '../cli/weir.ts'), ...args, '--server', `127.0.0.1:${ADMIN_PORT}`];
+    const oldCli = [findReleasedCli(main), ...args, '--server', `127.0.0.1:${ADMIN_PORT}`];
     expect(await runClient(process.execPath, oldCli)).toContain(
       ',1,0,0,10,,0,partial_period canceled_hits=1,ann',
     );

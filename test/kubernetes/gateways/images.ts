@@ -22,7 +22,7 @@ export const REDIS_IMAGE = 'localhost/redis:7';
 export interface ImagePrograms {
   readonly envoy: string;
   readonly redis: string;
-  /** The `src/main.ts` of the previous release. */
+  /** The entry point of the previous release. */
   readonly previousRelease: string;
 }
 
