@@ -1,4 +1,7 @@
-/** The console reaches the same conclusions when the texts in the API's responses are reworded. */
+/**
+ * The console reaches the same conclusions when the texts in the API's responses are reworded.
+ * A cheaper test, with the real texts, is test/integration/console-support.test.ts.
+ */
 import { type DescMessage, fromBinary, type MessageShape, toBinary } from '@bufbuild/protobuf';
 import { expect, onTestFinished, test } from 'vitest';
 import { GetCountersResponseSchema } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
