@@ -14,6 +14,8 @@ const TEST_MS_MAX = 180_000;
 const EVENT_MS_MAX = 60_000;
 /** The long form of the fault tests takes measurements, so each file must run alone. */
 const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 3;
+/** A larger heap needs fewer collections, and the other workers leave no core for V8's background threads. */
+const LESS_GC = ['--initial-old-space-size=512', '--min-semi-space-size=32', '--v8-pool-size=1'];
 
 /**
  * Without isolation, test files share processes, so that modules are loaded only a few times. Each test must then stop
@@ -21,8 +23,9 @@ const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 3;
  * away from the suites that check response times.
  */
 const SCHEDULING: Record<Suite, TestProjectInlineConfiguration['test']> = {
-  unit: { isolate: false, sequence: { groupOrder: 1 } },
-  combinations: { isolate: false, sequence: { groupOrder: 1 } },
+  unit: { isolate: false, execArgv: LESS_GC, sequence: { groupOrder: 1 } },
+  property: { isolate: false, execArgv: LESS_GC, sequence: { groupOrder: 1 } },
+  combinations: { isolate: false, execArgv: LESS_GC, sequence: { groupOrder: 1 } },
   system: { isolate: false, sequence: { groupOrder: 1 } },
   faults: { isolate: false, maxWorkers: FAULT_WORKERS_MAX, sequence: { groupOrder: 2 } },
   serial: { maxWorkers: 1, sequence: { groupOrder: 3 } },

@@ -37,7 +37,7 @@ export async function startCounterServers(
 
 /**
  * Across bins, a cluster charges dependent counters separately and refunds them after the response, which the oracle
- * does not model (test/limiter/oracle.test.ts covers it). So each domain gets one bin here, and the concurrent scenarios
+ * does not model (test/limiter/oracle.property.test.ts covers it). So each domain gets one bin here, and the concurrent scenarios
  * of different domains share node calls. Returns a function that undoes this change.
  */
 function assignBinsByDomain(): () => void {

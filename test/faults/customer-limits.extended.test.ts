@@ -1,7 +1,7 @@
 /**
  * Customer limits survive Redis failures, with replicas as real processes. STORE_FAULTS=all runs larger tables on
  * Redis 7, Redis 8 and Valkey, and adds real Sentinel and Cluster failovers.
- * A cheaper test is test/customers/store/simulation/simulation.test.ts.
+ * A cheaper test is test/customers/store/simulation/simulation.property.test.ts.
  */
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';

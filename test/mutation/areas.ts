@@ -3,7 +3,7 @@
 export interface Area {
   /** A folder in `src`. */
   readonly folder: string;
-  /** Patterns in `test`, without `.test.ts`. Only the files of the unit suite count. */
+  /** Patterns in `test`, without `.test.ts`. Only the files of the unit and property suites count. */
   readonly tests: readonly string[];
 }
 

@@ -19,9 +19,7 @@ test('every test file belongs to exactly one suite', () => {
 });
 
 test('no file name has a misspelled suite', () => {
-  const name = new RegExp(
-    `^[^.]+(\\.(contract|property))?(\\.(${SUITES.join('|')}))?\\.test\\.ts$`,
-  );
+  const name = new RegExp(`^[^.]+(\\.contract)?(\\.(${SUITES.join('|')}))?\\.test\\.ts$`);
   const misspelled = FILES.filter((file) => !name.test(basename(file)));
   expect(misspelled, `the suites are ${SUITES.join(', ')}`).toEqual([]);
 });
@@ -34,6 +32,6 @@ test('a unit test that needs a service process or Envoy fails with renaming advi
 
 test('`npm run test:seeds` finds the seeded tests', () => {
   const found = listSeededTests(ROOT);
-  expect(found).toContain('test/protocol/rls/fuzz.test.ts');
+  expect(found).toContain('test/protocol/rls/fuzz.property.test.ts');
   expect(found).not.toContain('test/architecture.test.ts');
 });

@@ -4,6 +4,7 @@
  */
 const FOLDERS = {
   unit: [],
+  property: [],
   combinations: ['combinations'],
   system: ['conformance', 'integration', 'interop', 'simulation'],
   faults: ['faults'],
@@ -20,6 +21,9 @@ export type Suite = keyof typeof FOLDERS;
 
 export const SUITES = Object.keys(FOLDERS) as readonly Suite[];
 
+/** The suites that need no program other than Redis and faketime, and start no service process. */
+export const UNIT_SUITES: readonly string[] = ['unit', 'property'] satisfies Suite[];
+
 /** Returns glob patterns, relative to the repository root. */
 export function selectFiles(suite: Suite): { include: string[]; exclude: string[] } {
   const folders =
@@ -32,12 +36,12 @@ export function selectFiles(suite: Suite): { include: string[]; exclude: string[
   };
 }
 
-function buildSuffixPattern(suite: Suite): string {
+export function buildSuffixPattern(suite: Suite): string {
   return `test/**/*.${suite}.test.ts`;
 }
 
 /** Fails a misplaced test, which would otherwise pass on any machine that has what the test needs. */
 export function forbidInUnitSuite(action: string): void {
-  if (process.env['TEST_SUITE'] !== 'unit') return;
+  if (!UNIT_SUITES.includes(process.env['TEST_SUITE'] ?? '')) return;
   throw new Error(`a unit test cannot ${action}: rename the file to NAME.system.test.ts`);
 }
