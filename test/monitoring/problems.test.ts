@@ -1,6 +1,7 @@
 /** Follows the runbooks and the printed commands on live replicas, and checks what `weir status` says before and after. */
 import { expect, test } from 'vitest';
 import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
 import { buildLimits, PAIR, readEdits, startFleet, WITHOUT_REDIS } from './real-fleet.ts';
 import { readRunbooks } from './shipped.ts';
 
@@ -43,6 +44,7 @@ test('the runbook for a wrong limit ends its lockouts and leaves no override', a
 test('the runbook for lost usage finds the loss and exports the rest', async () => {
   const step = (words: string) => findCommand(readRunbooks().get('lost-usage'), words);
   const limits = buildLimits('100, name: monthly, keep_periods: 2').replace('year', 'month');
+  await ensureTimeInWindow(86_400, 60);
   await using fleet = await startFleet({ limits, replicas: PAIR });
   const { a } = fleet;
   const usage = 'weir usage shop --limit monthly --format csv';

@@ -13,16 +13,19 @@ const RECIPES = selectRecipes({
 
 function connect(url: string, { kind, sample }: Recipe): Client {
   let inFlight = new AbortController();
+  // Node cancels the body of a response that is garbage collected, which would release its slot.
+  const held = new Set<Response>();
   const send = async (options: { retry?: number }): Promise<Reply> => {
     try {
-      const { status } = await ky(url + sample.path, {
+      const response = await ky(url + sample.path, {
         headers: { ...sample.headers, ...(sample.isConcurrent && { 'x-seconds': '600' }) },
         ...(kind === 'upload' && { method: 'put', body: 'a small file' }),
         signal: inFlight.signal,
         timeout: false,
         ...options,
       });
-      return { status, message: '', delaySeconds: null };
+      held.add(response);
+      return { status: response.status, message: '', delaySeconds: null };
     } catch (error) {
       if (!(error instanceof HTTPError)) throw error;
       const { status, headers } = error.response;
@@ -32,6 +35,7 @@ function connect(url: string, { kind, sample }: Recipe): Client {
   };
   const release = (): void => {
     inFlight.abort();
+    held.clear();
     inFlight = new AbortController();
   };
   return {

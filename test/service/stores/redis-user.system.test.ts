@@ -79,10 +79,10 @@ async function expectFailover({ env, servers, failOver }: Deployment): Promise<v
   const second = await start({ ADMIN_PORT: '' });
   expect(await countAllowed(second, 'acme', 20)).toBe(20);
   for (const customer of CUSTOMERS) expect(await countAllowed(second, customer, 5)).toBe(3);
-  // The first replica's connection may still lead to a former primary.
+  // The first replica's connection may still lead to a former primary, which has none of these hits.
   const [, , row] = await until(
     () => first.weir('counter', 'get', 'shop', 'customer=acme'),
-    ([code]) => code === 0,
+    ([code, , counts = '']) => code === 0 && !/\/year +0 /.test(counts),
     FAILOVER_MS_MAX,
   );
   expect(row).toMatch(/^yearly +1000\/year +20 /);
