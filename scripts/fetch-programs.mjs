@@ -203,11 +203,13 @@ const PROGRAMS = {
   },
   chromium: {
     name: 'Chromium',
+    pin: 'headless-shell',
     // The headless shell has the same engine, and spends no CPU time on the browser's own interface.
     sources: [
       () => fromPath('chromium-headless-shell'),
       () => fromApt('chromium-headless-shell', 'chromium-headless-shell'),
       () => fromPath('chromium', 'google-chrome', 'chrome'),
+      () => fromApt('chromium', 'chromium'),
     ],
     advice: 'Install chromium.',
   },
@@ -267,9 +269,10 @@ function defineReleaseProgram(name, commit, { isBundled = false } = {}) {
   };
   return {
     name,
-    pin: commit,
+    pin: isBundled ? `${commit}-bundled` : commit,
     sources: [install],
-    advice: 'It is installed from the Git history: run `git fetch --unshallow`.',
+    advice:
+      'It is installed from the Git history. In a shallow clone, run `git fetch --unshallow`.',
   };
 }
 
