@@ -10,6 +10,7 @@ import { freePort } from '../support/free-ports.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { formatRequest } from '../support/replica-pair.ts';
+import { isUnitSuite } from '../support/runner/suites.ts';
 import { buildLoadAssignment } from '../support/servers/adapt-bootstrap.ts';
 import {
   type Service,
@@ -62,7 +63,7 @@ async function startReplica({ limits = buildLimits(1000), ...options }: ReplicaO
   const env = { ADMIN_PORT: String(await freePort()), DRAIN_TIMEOUT: '1s', ...options.env };
   // Coverage sees only the test's own process, and the unit suite cannot start another.
   const startProcess = options.isUnhealthy ? spawnService : startService;
-  const start = process.env['TEST_SUITE'] === 'unit' ? startInProcessService : startProcess;
+  const start = isUnitSuite() ? startInProcessService : startProcess;
   const service = await start({ files: { 'shop.yaml': limits }, ...options, env });
   const metrics = () => service.get('metrics', '/metrics');
   /** Runs a command line, and returns a line with the exit code, followed by the output. */

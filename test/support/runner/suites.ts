@@ -40,8 +40,10 @@ export function buildSuffixPattern(suite: Suite): string {
   return `test/**/*.${suite}.test.ts`;
 }
 
+export const isUnitSuite = (): boolean => UNIT_SUITES.includes(process.env['TEST_SUITE'] ?? '');
+
 /** Fails a misplaced test, which would otherwise pass on any machine that has what the test needs. */
 export function forbidInUnitSuite(action: string): void {
-  if (!UNIT_SUITES.includes(process.env['TEST_SUITE'] ?? '')) return;
+  if (!isUnitSuite()) return;
   throw new Error(`a unit test cannot ${action}: rename the file to NAME.system.test.ts`);
 }
