@@ -1,7 +1,7 @@
 /**
  * Installs the native binding of rolldown, the bundler, if npm skipped it. The binding is an optional dependency whose
  * `engines` requires Node 20.19, so npm silently omits it on older versions. Weir supports Node 20.15, where the pinned
- * binding still works (test/shipped/git-package.extended.test.ts checks this).
+ * binding still works (test/shipped/package.test.ts checks this).
  *
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  */

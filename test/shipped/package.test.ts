@@ -1,10 +1,117 @@
-/** Installs and runs the tarball that `npm pack` makes. */
+/**
+ * Installs the package into an empty directory and runs `npx weir serve`, on the minimum and the current Node.js
+ * version.
+ */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { definePackageTests } from './installed-package.ts';
+import { fileURLToPath } from 'node:url';
+import { Redis } from 'ioredis';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { freePort } from '../support/free-ports.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
+import { readBillOfMaterials } from './bill-of-materials.ts';
+import { copyAsRepository, installOldestNode, listInstalled, UserProject } from './user-project.ts';
 
-const ROOT = join(import.meta.dirname, '../..');
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const INSTALL_MS_MAX = 15 * 60_000;
+const START_MS_MAX = 90_000;
+/** The example limits allow five of these requests per minute. */
+const CHECKOUT =
+  '{"domain":"example","descriptors":[{"entries":[{"key":"path","value":"/checkout"}]}]}';
 
-definePackageTests(async (source) => {
-  const packed = await source.npm(process.execPath, 'pack', '--json', ROOT);
-  return join(source.folder, JSON.parse(packed)[0].filename);
+const source = new UserProject();
+const repository = join(source.folder, 'weir');
+let node20: string;
+beforeAll(async () => {
+  await copyAsRepository(repository);
+  node20 = await installOldestNode(source);
+}, INSTALL_MS_MAX);
+afterAll(() => source[Symbol.dispose]());
+
+const OLDEST_NODE = ['the minimum Node version', () => node20] as const;
+const THIS_NODE = ['this Node', () => process.execPath] as const;
+
+/** `get` returns the argument for `npm install`. */
+const PACKAGES = [
+  {
+    name: 'a packed tarball',
+    nodes: [OLDEST_NODE, THIS_NODE],
+    get: async () => {
+      const packed = await source.npm(process.execPath, 'pack', '--json', ROOT);
+      return join(source.folder, JSON.parse(packed)[0].filename);
+    },
+  },
+  {
+    name: 'a git URL',
+    nodes: [OLDEST_NODE],
+    get: () => Promise.resolve(`git+file://${repository}`),
+  },
+];
+
+describe.each(PACKAGES)('installed from $name', ({ get, nodes }) => {
+  let user: UserProject;
+  beforeAll(async () => {
+    user = new UserProject();
+    await user.npm(node20, 'install', await get());
+  }, INSTALL_MS_MAX);
+  afterAll(() => user[Symbol.dispose]());
+
+  test('contains the runtime files and no bundled Node.js', () => {
+    // Messages refer to pages in docs.
+    const names = ['LICENSE', 'README.md', 'config', 'dist', 'docs', 'package.json', 'proto'];
+    expect(listInstalled(user, 'weir')).toEqual(names);
+    expect(listInstalled(user, '.bin')).not.toContain('node');
+  });
+
+  test('includes the admin API definition and the third-party notices', () => {
+    expect(listInstalled(user, 'weir/proto/weir/admin/v1')).toContain('admin.proto');
+    expect(listInstalled(user, 'weir/dist')).toContain('THIRD_PARTY_NOTICES.txt');
+    expect(listInstalled(user, 'weir/dist/console')).toEqual(
+      expect.arrayContaining(['page.js', 'runbooks.md']),
+    );
+  });
+
+  test('matches the bill of materials exactly', async () => {
+    // Versions are ignored, because npm picks the newest matching transitive dependencies.
+    const stripVersion = (purl: string): string => decodeURIComponent(purl).replace(/@[^@]*$/, '');
+    const listed = new Set((await readBillOfMaterials()).map(stripVersion));
+    const record = join(user.folder, 'node_modules/.package-lock.json');
+    const { packages } = JSON.parse(readFileSync(record, 'utf8'));
+    const installedNames = Object.keys(packages).map((path) =>
+      path.replace(/.*node_modules\//, 'pkg:npm/'),
+    );
+    expect(new Set([...listed, 'pkg:npm/weir'])).toEqual(new Set(installedNames));
+  });
+
+  test.each(nodes)(
+    '`npx weir serve` counts in Redis on %s',
+    async (_name, node) => {
+      await using redis = await startRedis();
+      const port = await freePort();
+      const weir = user.serve(node(), {
+        PORT: String(port),
+        GRPC_PORT: '0',
+        DEBUG_PORT: '0',
+        REDIS_URL: `redis://127.0.0.1:${redis.port}/0`,
+        REDIS_TIMEOUT: '10s',
+      });
+      const fetchStatus = async (path: string, init?: RequestInit) =>
+        (await fetch(`http://127.0.0.1:${port}/${path}`, init)).status;
+      try {
+        await weir.ready(async () => (await fetchStatus('healthcheck')) === 200, START_MS_MAX);
+        await ensureTimeInWindow(60, 20);
+        const codes: number[] = [];
+        while (codes.length < 6)
+          codes.push(await fetchStatus('json', { method: 'POST', body: CHECKOUT }));
+        expect(codes).toEqual([200, 200, 200, 200, 200, 429]);
+        const client = new Redis(redis.port);
+        expect((await client.keys('*')).join()).toContain('/checkout');
+        client.disconnect();
+      } finally {
+        await weir.stop();
+      }
+    },
+    START_MS_MAX + 60_000,
+  );
 });
