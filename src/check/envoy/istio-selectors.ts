@@ -259,14 +259,15 @@ export function findEndpointMismatch(cluster: Message, objects: Objects): string
     : `${CONTRADICTS}. Use ${found.host}:${found.port}`;
 }
 
-/** Prefers a Service that is in `namespace` or can be applied there. Otherwise, the namespace is probably a mistake. */
+/** Prefers the Service in `namespace`, and then one without a namespace, which can be applied there. */
 export function findService(
   name: string | undefined,
   namespace: string,
   objects: Objects,
 ): Message | undefined {
   const named = objects.get('Service')?.filter((service) => getName(service) === name) ?? [];
-  return named.find((service) => ['', namespace].includes(getNamespace(service))) ?? named[0];
+  const find = (wanted: string) => named.find((service) => getNamespace(service) === wanted);
+  return find(namespace) ?? find('') ?? named[0];
 }
 
 /** Returns the address of the Service that `host` means, or null if the input has no such Service. */

@@ -394,12 +394,17 @@ test.each<[string, string, object[], object, ...string[]]>([
   expectFindings(checkObjects(own, filter), texts);
 });
 
-test.each<[string, ...string[]]>([['weir', SELF], ['staging']])(
-  "another namespace has a Service of Weir's name, and patches select the pods of %s",
-  (app, ...texts) => {
+test.each<[string, string, ...string[]]>([
+  ['staging', 'weir', SELF],
+  ['staging', 'staging'],
+  ['', 'weir', SELF],
+  ['', 'staging'],
+])(
+  "the namespace '%s' also has a Service of Weir's name, and patches select the pods of %s",
+  (namespace, app, ...texts) => {
     const namesake = {
       ...object('Service', 'weir', { selector: { app: 'staging' } }),
-      metadata: { name: 'weir', namespace: 'staging' },
+      metadata: { name: 'weir', namespace },
     };
     const own = object('Service', 'weir', { selector: { app: 'weir' } });
     const filter = envoyFilter(onSidecar(), selecting({ app }));
