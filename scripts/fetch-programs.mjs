@@ -13,6 +13,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withFileLock } from './exclusive.mjs';
+import { installPackages } from './install-packages.mjs';
 import {
   buildRelease,
   findGoBuild,
@@ -263,9 +264,11 @@ const GROUPS = {
 /** Only the previous release starts often enough to repay a build. */
 function defineReleaseProgram(name, commit, { isBundled = false } = {}) {
   const folder = join(CACHE, `weir-${commit.slice(0, 7)}`);
-  const install = () => {
+  const install = async () => {
     const source = fromHistory(commit, ROOT, folder, 'src/main.ts');
-    return isBundled ? buildRelease(folder, ROOT) : source;
+    if (!isBundled) return source;
+    await installPackages();
+    return buildRelease(folder, ROOT);
   };
   return {
     name,
