@@ -34,6 +34,8 @@ const STAGED_ELSEWHERE = [
   'weir:calls_per_request:',
   'alertname="WeirCallsChanged"',
   'kind=~"limit_lost',
+  // In weir.rules.days.test.yml. This fixture's outage pages, and therefore opens no ticket.
+  'weir_slo:burn:ticket',
 ];
 
 /** An extra replica covers workers, TLS and an unavailable xDS control plane. */
