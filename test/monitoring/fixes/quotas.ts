@@ -88,6 +88,19 @@ const awaitCount = (scene: Scene, name: string, ...labels: string[]) =>
     1000,
   );
 
+/** A single round of requests can fall between two lease requests, so this sends for up to a whole minute. */
+async function sendUntilLeaseRequest(scene: Scene): Promise<void> {
+  const count = () =>
+    scene.fleet.a.service.metricSum('weir_quota_lease_requests_total', 'outcome="no_leader"');
+  const before = await count();
+  await until(
+    () => scene.send().then(count),
+    (after) => after > before,
+    60_000,
+    1000,
+  );
+}
+
 const GROUP = {
   fleet: { replicas: [], limits: LEASED, env: { QUOTA_TIMEOUT: '1s' } },
   envoy: { calledReplicas: 1 },
@@ -104,6 +117,7 @@ const loseLeader = (cause: Step) => ({
     await awaitCount(scene, 'weir_degraded_charges_total', 'reason="lease"');
     await awaitCount(scene, 'weir_quota_lease_requests_total', 'outcome="no_leader"');
   },
+  incidentTraffic: sendUntilLeaseRequest,
 });
 
 export const QUOTA_FIXES: readonly RealFix[] = [

@@ -56,6 +56,7 @@ export const REDIS_FIXES: readonly RealFix[] = [
     pages: DEGRADED,
     follows: ['answers-degraded: refused'],
     cause: ({ fleet }) => fleet.redis.config('SET', 'maxmemory', 1),
+    problems: ['redis_nearly_full'],
     repair: ({ fleet }) => fleet.redis.config('SET', 'maxmemory', '1gb'),
   },
   {
