@@ -30,6 +30,8 @@ const OVERSPENDING = createBugEnv({
 });
 const ALL = [0, 1, 2];
 const MAJORITY = [1, 2];
+const LEASE_REQUESTS = 'weir_quota_lease_requests_total';
+const NO_LEADER = 'outcome="no_leader"';
 
 /** The settings of each scene's voters. */
 const voters = new WeakMap<Scene, readonly Record<string, string>[]>();
@@ -79,26 +81,19 @@ async function resetGroup(scene: Scene, own: ReplicaOptions = {}): Promise<void>
   await restart(ALL, own)(scene);
 }
 
-/** Sends requests until the first voter's metric is above 0. */
-const awaitCount = (scene: Scene, name: string, ...labels: string[]) =>
+/** Sends requests until the first voter's metric is above `floor`. */
+const awaitCount = (scene: Scene, name: string, labels: readonly string[] = [], floor = 0) =>
   until(
     () => scene.send().then(() => scene.fleet.a.service.metricSum(name, ...labels)),
-    (count) => count > 0,
+    (count) => count > floor,
     undefined,
     1000,
   );
 
 /** A single round of requests can fall between two lease requests, so this sends for up to a whole minute. */
 async function sendUntilLeaseRequest(scene: Scene): Promise<void> {
-  const count = () =>
-    scene.fleet.a.service.metricSum('weir_quota_lease_requests_total', 'outcome="no_leader"');
-  const before = await count();
-  await until(
-    () => scene.send().then(count),
-    (after) => after > before,
-    60_000,
-    1000,
-  );
+  const before = await scene.fleet.a.service.metricSum(LEASE_REQUESTS, NO_LEADER);
+  await awaitCount(scene, LEASE_REQUESTS, [NO_LEADER], before);
 }
 
 const GROUP = {
@@ -114,8 +109,8 @@ const loseLeader = (cause: Step) => ({
   cause: async (scene: Scene) => {
     await cause(scene);
     await scene.fleet.a.awaitMetric(/weir_quota_leader 0$/);
-    await awaitCount(scene, 'weir_degraded_charges_total', 'reason="lease"');
-    await awaitCount(scene, 'weir_quota_lease_requests_total', 'outcome="no_leader"');
+    await awaitCount(scene, 'weir_degraded_charges_total', ['reason="lease"']);
+    await awaitCount(scene, LEASE_REQUESTS, [NO_LEADER]);
   },
   incidentTraffic: sendUntilLeaseRequest,
 });
