@@ -1,10 +1,7 @@
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { SERVICE_MAIN } from './service.ts';
 
-const bundledMain = process.env['SERVICE_MAIN'];
+/** Returns the CLI that belongs to a service's entry point, in a bundle or in the source. */
+export const findCli = (main: string): string => main.replace(/main(\.[jt]s)$/, 'cli/weir$1');
 
 /** The `weir` command from the bundle that was built for the tests, which starts much faster, or else from source. */
-export const CLI_SCRIPT =
-  bundledMain === undefined
-    ? fileURLToPath(new URL('../../src/cli/weir.ts', import.meta.url))
-    : join(dirname(bundledMain), 'cli/weir.js');
+export const CLI_SCRIPT = findCli(SERVICE_MAIN);

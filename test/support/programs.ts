@@ -159,10 +159,6 @@ export function describeWithReleased(
   describeWith(RELEASES[release], `${name} (${release})`, body);
 }
 
-/** Returns the CLI that belongs to a release's entry point. */
-export const findReleasedCli = (main: string): string =>
-  main.replace(/main(\.[jt]s)$/, 'cli/weir$1');
-
 /** Declares the tests once for each selected release from `first` on. Only PREVIOUS_RELEASE may run beside this version. */
 export function describeWithReleasesSince(
   first: Release,

@@ -5,11 +5,11 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { findCli } from '../../support/cli-script.ts';
 import { freePort } from '../../support/free-ports.ts';
 import {
   describeWithReleased,
   describeWithReleasesSince,
-  findReleasedCli,
   PREVIOUS_RELEASE,
 } from '../../support/programs.ts';
 import { startService } from '../../support/service.ts';
@@ -33,7 +33,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'a sync during an upgrade', (main) => {
     const sync = buildSync();
     await replica.weir('customer', 'block', 'shop', 'customer=eve', '--reason', 'r');
 
-    const oldCli = findReleasedCli(main);
+    const oldCli = findCli(main);
     const server = ['--server', new URL(replica.url).host];
     const { stdout } = await promisify(execFile)(process.execPath, [oldCli, ...sync, ...server]);
     expect(stdout).toContain('1 new, 0 changed, 0 unchanged, 0 removed');
@@ -48,7 +48,7 @@ describeWithReleasesSince('0.4.0', 'a sync with an earlier CLI', (main) => {
     const options = { files: { 'shop.yaml': LIMITS }, redisPort: (await startOwnRedis()).port };
     const replica = await startAdminReplica(options);
     await replica.weir('customer', 'block', 'shop', 'customer=eve', '--reason', 'r');
-    const oldCli = findReleasedCli(main);
+    const oldCli = findCli(main);
     const args = [oldCli, ...buildSync(), '--server', new URL(replica.url).host];
     const { stdout } = await promisify(execFile)(process.execPath, args);
     expect(stdout).toContain('1 new, 0 changed, 0 unchanged, 0 removed');

@@ -4,11 +4,11 @@ import { promisify } from 'node:util';
 import type { JsonObject } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
+import { findCli } from '../../support/cli-script.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import {
   describeWithReleased,
   describeWithReleasesSince,
-  findReleasedCli,
   PREVIOUS_RELEASE,
 } from '../../support/programs.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
@@ -100,7 +100,7 @@ async function readAuditEvents(
   main: string,
   redis: Readonly<Record<string, string>>,
 ): Promise<string> {
-  const args = [findReleasedCli(main), 'events', '--kind', 'audit'];
+  const args = [findCli(main), 'events', '--kind', 'audit'];
   const env = { ...redis, ...STREAM, REDIS_SOCKET_TYPE: 'tcp', NODE_COMPILE_CACHE };
   return (await promisify(execFile)(process.execPath, args, { env })).stdout;
 }

@@ -3,8 +3,9 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { findCli } from '../../support/cli-script.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased, findReleasedCli, PREVIOUS_RELEASE } from '../../support/programs.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { formatRequest } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
 
@@ -56,7 +57,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'overrides of every domain', (main) => {
     const current = await startAdminReplica({ files });
     await current.weir(...block('eve'));
     const args = ['override', 'clear', '*', '*=eve', '--server', new URL(current.url).host];
-    const cli = findReleasedCli(main);
+    const cli = findCli(main);
     const { stdout } = await promisify(execFile)(process.execPath, [cli, ...args, ...REASON]);
     expect(stdout).toMatch(/^cleared: .*\*=eve/);
     expect(await current.weir('override', 'list')).toEqual([

@@ -6,6 +6,7 @@ import { expect, test } from 'vitest';
 import { RateLimitRequestSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { SHOULD_RATE_LIMIT } from '../../../src/protocol/handlers/should-rate-limit.ts';
 import { runAdminCli } from '../../support/admin-replica.ts';
+import { findCli } from '../../support/cli-script.ts';
 import {
   bodyFrame,
   callFields,
@@ -19,7 +20,7 @@ import {
 } from '../../support/clients/http2-frames.ts';
 import { runClient } from '../../support/clients/interop.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased, findReleasedCli, PREVIOUS_RELEASE } from '../../support/programs.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startService } from '../../support/service.ts';
 import { until } from '../../support/waiting.ts';
@@ -101,7 +102,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'usage', (main) => {
       ([code, , row = '']) =>
         code === 0 && row.endsWith(',1,0,0,10,,0,partial_period canceled_hits=1,ann'),
     );
-    const oldCli = [findReleasedCli(main), ...args, '--server', `127.0.0.1:${ADMIN_PORT}`];
+    const oldCli = [findCli(main), ...args, '--server', `127.0.0.1:${ADMIN_PORT}`];
     expect(await runClient(process.execPath, oldCli)).toContain(
       ',1,0,0,10,,0,partial_period canceled_hits=1,ann',
     );
