@@ -1,6 +1,6 @@
 /**
  * image.test.ts runs this script. It starts two Weir containers and a Redis, and prints the statuses of four
- * alternating requests, before and after the Redis address changes.
+ * alternating requests, before and after the Redis address changes. `runWithDocker` removes the containers.
  */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
@@ -18,7 +18,6 @@ interface Testcontainers {
 }
 interface Network {
   getName(): string;
-  stop(): Promise<unknown>;
 }
 interface ContainerBuilder {
   withNetwork(network: Network): ContainerBuilder;
@@ -27,7 +26,7 @@ interface ContainerBuilder {
   withBindMounts(
     mounts: readonly { source: string; target: string; mode: 'ro' }[],
   ): ContainerBuilder;
-  withExposedPorts(...ports: readonly number[]): ContainerBuilder;
+  withExposedPorts(...ports: readonly { container: number; host: number }[]): ContainerBuilder;
   withWaitStrategy(strategy: object): ContainerBuilder;
   start(): Promise<Container>;
 }
@@ -46,6 +45,13 @@ const { GenericContainer, Network, Wait } = packages('testcontainers') as Testco
 const LIMITS = fileURLToPath(new URL('../../envoy/limits', import.meta.url));
 const EXPECTED_STATUSES = '200 200 200 429';
 const GIVE_UP_AFTER_MS = 60_000;
+/** Every port of the image must be published, or the wait for Podman never ends. */
+const IMAGE_PORTS = [8080, 8081, 6070, 9090];
+/**
+ * Podman does not reserve the host ports that it chooses, so two containers can get the same one. Each container adds
+ * its offset to the image's ports instead. Those ports are free, because the script has its own network namespace.
+ */
+const HOST_PORT_OFFSETS = [10_000, 20_000];
 
 const network = await new Network().start();
 
@@ -57,22 +63,20 @@ function startRedis(): Promise<Container> {
     .start();
 }
 
-function startWeir(): Promise<Container> {
-  return (
-    new GenericContainer(weirImage)
-      .withNetwork(network)
-      .withEnvironment({
-        REDIS_URL: 'redis:6379',
-        // A longer timeout prevents a fallback to local counters on a busy machine.
-        REDIS_TIMEOUT: '5s',
-        LIMITS_DIRECTORY: '/limits',
-      })
-      .withBindMounts([{ source: LIMITS, target: '/limits', mode: 'ro' }])
-      // Every port of the image must be listed, or the wait for Podman never ends.
-      .withExposedPorts(8080, 8081, 6070, 9090)
-      .withWaitStrategy(Wait.forHttp('/healthcheck', 8080))
-      .start()
-  );
+function startWeir(portOffset: number): Promise<Container> {
+  const ports = IMAGE_PORTS.map((port) => ({ container: port, host: port + portOffset }));
+  return new GenericContainer(weirImage)
+    .withNetwork(network)
+    .withEnvironment({
+      REDIS_URL: 'redis:6379',
+      // A longer timeout prevents a fallback to local counters on a busy machine.
+      REDIS_TIMEOUT: '5s',
+      LIMITS_DIRECTORY: '/limits',
+    })
+    .withBindMounts([{ source: LIMITS, target: '/limits', mode: 'ro' }])
+    .withExposedPorts(...ports)
+    .withWaitStrategy(Wait.forHttp('/healthcheck', 8080))
+    .start();
 }
 
 async function send(weir: Container, user: string): Promise<number> {
@@ -91,7 +95,7 @@ async function sendAlternating(weirs: readonly Container[], user: string): Promi
 }
 
 const redis = await startRedis();
-const weirs = await Promise.all([startWeir(), startWeir()]);
+const weirs = await Promise.all(HOST_PORT_OFFSETS.map(startWeir));
 console.log(await sendAlternating(weirs, 'ann'));
 
 await redis.stop();
@@ -105,6 +109,3 @@ for (let user = 1; statuses !== EXPECTED_STATUSES && Date.now() < deadline; user
   await pause(200);
 }
 console.log(statuses);
-
-await Promise.all([next, ...weirs].map((container) => container.stop()));
-await network.stop();
