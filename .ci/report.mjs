@@ -2,8 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 
-/** The first lines of a failure state its cause. The rest is the stack trace. */
-const REASON_LINES_MAX = 4;
+/** An assertion states its cause first, but a failed program prints it last, so a long message keeps both ends. */
+const HEAD_LINES_MAX = 4;
+const TAIL_LINES_MAX = 18;
 
 const [command, reportPath] = process.argv.slice(2);
 const report = read(reportPath);
@@ -34,6 +35,15 @@ function listFailures(file) {
   }));
 }
 
+/** Omits blank lines, and the stack frames of Node and of dependencies. */
+function summarize(reason) {
+  const lines = reason
+    .split('\n')
+    .filter((line) => !/^\s*$|^\s+at .*(node:|node_modules)/.test(line));
+  if (lines.length <= HEAD_LINES_MAX + TAIL_LINES_MAX) return lines;
+  return [...lines.slice(0, HEAD_LINES_MAX), '...', ...lines.slice(-TAIL_LINES_MAX)];
+}
+
 const commands = {
   counts: () => {
     const tests = files.flatMap((file) => file.assertionResults);
@@ -46,7 +56,7 @@ const commands = {
       .flatMap(listFailures)
       .flatMap(({ name, reason = '' }) => [
         `FAILED: ${name}`,
-        ...reason.split('\n', REASON_LINES_MAX).map((line) => `  ${line}`),
+        ...summarize(reason).map((line) => `  ${line}`),
       ]),
 };
 

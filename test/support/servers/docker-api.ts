@@ -2,7 +2,7 @@
  * Provides Podman's Docker-compatible API to programs that need Docker. The program and its containers run in separate
  * namespaces (see isolation.ts), so they use no host ports and leave no processes behind.
  */
-import { execFile } from 'node:child_process';
+import { type ExecFileException, execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,10 +19,10 @@ const PROGRAM_MS_MAX = 3 * 60_000;
  * removed only after its dependents.
  */
 const SCRIPT = `
-remove() { "$PODMAN" rm --all --force --time=0 >&2; }
+remove() { "$PODMAN" rm --all --force --time=0 >/dev/null; }
 clean() {
   remove || remove
-  "$PODMAN" network prune --force >&2
+  "$PODMAN" network prune --force >/dev/null
 }
 clean
 "$PODMAN" system service --time=0 "$DOCKER_HOST" >&2 &
@@ -49,6 +49,11 @@ export async function runWithDocker(podman: Podman, command: readonly string[]):
   const options = { cwd: ROOT, env, timeout: PROGRAM_MS_MAX, killSignal: 'SIGKILL' } as const;
   try {
     return (await promisify(execFile)(program, args, options)).stdout.trim();
+  } catch (error) {
+    // Node's own message quotes the scripts, and does not mention a timeout.
+    const { killed, code, stdout, stderr } = error as ExecFileException;
+    const outcome = killed ? `timed out after ${PROGRAM_MS_MAX} ms` : `exited with code ${code}`;
+    throw new Error(`${command[0]} ${outcome}:\n${stdout}${stderr}`, { cause: error });
   } finally {
     rmSync(folder, { recursive: true });
   }
