@@ -12,6 +12,8 @@ import {
 import { MONITORING, readAlerts } from './shipped.ts';
 
 const RULE_TESTS = ['weir.rules.test.yml', 'weir.rules.days.test.yml'];
+/** promtool evaluates days of samples, which takes minutes on a busy machine. */
+const RULE_TESTS_MS_MAX = 10 * 60_000;
 
 /** Runs a command in a folder of monitoring/. Returns its output if it fails, otherwise an empty string. */
 function runForErrors(folder: string, program: string, ...args: string[]): string {
@@ -27,7 +29,7 @@ describeWithPrometheus('with promtool', () => {
     expect(runForErrors('prometheus', promtool, 'check', 'rules', 'weir.rules.yml')).toBe('');
   });
 
-  test('each alert fires only for its own cause', () => {
+  test('each alert fires only for its own cause', { timeout: RULE_TESTS_MS_MAX }, () => {
     expect(runForErrors('prometheus', promtool, 'test', 'rules', ...RULE_TESTS)).toBe('');
   });
 });
