@@ -27,6 +27,8 @@ export interface Recipe {
   readonly envoy: string | null;
   readonly kind: 'http' | 'upload' | 'mcp' | 'llm';
   readonly sample: Sample;
+  /** Names the limit under test, if the sample also passes through other filters' limits. */
+  readonly limitName?: string;
 }
 
 /** Limits on requests are lowered to this, because recipes-page.test.ts already checks the printed numbers. */
@@ -43,15 +45,20 @@ function classify({ title, envoy }: Example): Recipe['kind'] {
 /** The fields of a `rate_limit` or a `concurrent`. */
 type Limit = Record<string, unknown>;
 
-/** Edits each limit that the sample can exhaust. `size` names the field that has its size. A limit of 0 stays. */
-function editLimits(
-  { limits, sample }: Recipe,
-  edit: (limit: Limit, size: string) => void,
-): string {
-  const size = sample.isConcurrent ? 'requests' : 'requests_per_unit';
-  const file = parse(limits, (_, value) => {
+/** The other limits keep their printed size, or they could reject the sample first and use up its retries. */
+function isUnderTest(limit: Limit, { limitName, sample }: Recipe): boolean {
+  if (limitName !== undefined) return limit['name'] === limitName;
+  // Failed logins must reach their lockout before any limit on attempts.
+  if (sample.isReported) return 'block_for' in limit;
+  return !limit['shadow_mode'];
+}
+
+/** Edits each limit under test. `size` names the field that has its size. A limit of 0 stays. */
+function editLimits(recipe: Recipe, edit: (limit: Limit, size: string) => void): string {
+  const size = recipe.sample.isConcurrent ? 'requests' : 'requests_per_unit';
+  const file = parse(recipe.limits, (_, value) => {
     const limit = value as Limit | null;
-    if (limit?.[size] && !limit['shadow_mode']) edit(limit, size);
+    if (limit?.[size] && isUnderTest(limit, recipe)) edit(limit, size);
     return value;
   });
   return stringify(file);
@@ -62,8 +69,7 @@ function lowerLimits(recipe: Recipe): Recipe {
   const { kind, sample } = recipe;
   if (kind === 'llm' || sample.allowed === 0) return recipe;
   const limits = editLimits(recipe, (limit, size) => {
-    // Failed logins must reach their lockout before any limit on attempts.
-    if (!sample.isReported || 'block_for' in limit) limit[size] = REQUESTS_ALLOWED;
+    limit[size] = REQUESTS_ALLOWED;
   });
   return {
     ...recipe,
@@ -110,11 +116,11 @@ const STARTER_LIMITS = readFileSync('envoy/limits/starter.yaml', 'utf8').replace
 );
 
 function buildStarter(limit: string, sample: Pick<Sample, 'path' | 'headers' | 'status'>): Recipe {
-  const ownLimit = new RegExp(`(name: ${limit}\\b[^]*?requests_per_unit:) \\d+`);
-  return {
+  return lowerLimits({
     title: `The starter's ${limit}`,
     kind: 'http',
-    limits: STARTER_LIMITS.replace(ownLimit, `$1 ${REQUESTS_ALLOWED}`),
+    limits: STARTER_LIMITS,
+    limitName: limit,
     envoy: null,
     sample: {
       ...sample,
@@ -122,7 +128,7 @@ function buildStarter(limit: string, sample: Pick<Sample, 'path' | 'headers' | '
       isConcurrent: false,
       isReported: sample.path === '/login',
     },
-  };
+  });
 }
 
 export const RECIPES: readonly Recipe[] = [
