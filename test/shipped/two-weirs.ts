@@ -71,6 +71,8 @@ function startWeir(portOffset: number): Promise<Container> {
       REDIS_URL: 'redis:6379',
       // A longer timeout prevents a fallback to local counters on a busy machine.
       REDIS_TIMEOUT: '5s',
+      // By default, Weir becomes healthy even if its first connection takes too long.
+      REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: 'true',
       LIMITS_DIRECTORY: '/limits',
     })
     .withBindMounts([{ source: LIMITS, target: '/limits', mode: 'ro' }])
