@@ -32,8 +32,11 @@ const FIRST_RATE = 7500;
 const WARM_UP_S = 6;
 const STEP_FACTOR = 1.15;
 const STEP_S = 0.5;
-/** A step can also fail because V8 is compiling, or because the host is busy. The first step gets four times as many. */
-const STEP_ATTEMPTS_MAX = 5;
+/**
+ * A step can also fail because the host is busy, or because V8 is recompiling the request path after the first backlog,
+ * which takes seconds. The first step gets four times as many.
+ */
+const STEP_ATTEMPTS_MAX = 12;
 const IMPORTED_CUSTOMERS = 100_000;
 const IMPORT_LOAD_RATIO = 0.2;
 const IMPORT_CONNECTIONS = 4;
