@@ -83,6 +83,7 @@ const WEIR_0_5 = '3c589bd91c25ac0b11f167c81adcf54aef865937';
 const WEIR_0_6 = 'ffed5cce673f4b49df3b95909bdd98d782aafa14';
 const WEIR_0_7 = 'a4dd1ec2ee2d82e93979e49f736c6d6382cb66ab';
 const WEIR_0_8 = '0bd5591647ca9434de05a08a3ff09a750db4fbc0';
+const WEIR_0_9 = '707ee2ea811efe86502b7fcd93e32bf6581afd88';
 
 /** `pin` identifies the required version of a program. When it changes, the program is fetched again. */
 const PROGRAMS = {
@@ -221,14 +222,24 @@ const PROGRAMS = {
   weir05: defineReleaseProgram('Weir 0.5.0', WEIR_0_5),
   weir06: defineReleaseProgram('Weir 0.6.0', WEIR_0_6),
   weir07: defineReleaseProgram('Weir 0.7.0', WEIR_0_7),
-  weir08: defineReleaseProgram('Weir 0.8.0', WEIR_0_8, { isBundled: true }),
+  weir08: defineReleaseProgram('Weir 0.8.0', WEIR_0_8),
+  weir09: defineReleaseProgram('Weir 0.9.0', WEIR_0_9, { isBundled: true }),
   ghz: defineOptionalProgram('ghz', GHZ),
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
 
 /** The programs for `npm test`. A unit test that asks for another program fails (test/support/programs.ts). */
 const QUICK_PROGRAMS = ['redis', 'redis6', 'redis8', 'valkey', 'faketime'];
-const OLDER_RELEASES = ['weir01', 'weir02', 'weir03', 'weir04', 'weir05', 'weir06', 'weir07'];
+const OLDER_RELEASES = [
+  'weir01',
+  'weir02',
+  'weir03',
+  'weir04',
+  'weir05',
+  'weir06',
+  'weir07',
+  'weir08',
+];
 const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
   (program) => !OLDER_RELEASES.includes(program) && program !== 'promtool3',
 );
@@ -236,7 +247,7 @@ const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
 const GROUPS = {
   test: QUICK_PROGRAMS,
   seeds: [...QUICK_PROGRAMS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir08'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir09'],
   system: DEFAULT_PROGRAMS,
   faults: [
     'redis',
@@ -245,16 +256,16 @@ const GROUPS = {
     'valkey',
     'toxiproxy',
     'flood',
-    'weir08',
+    'weir09',
     'envoy',
     'prometheus',
   ],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
-  gateway: ['redis', 'envoy', 'weir08'],
+  gateway: ['redis', 'envoy', 'weir09'],
   kubernetes: ['redis'],
   prometheus3: ['redis', 'prometheus', 'promtool3'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'envoy', 'flood', 'weir08'],
+  bench: ['redis', 'envoy', 'flood', 'weir09'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

@@ -53,6 +53,7 @@ const NAMES = {
   weir06: 'Weir 0.6.0',
   weir07: 'Weir 0.7.0',
   weir08: 'Weir 0.8.0',
+  weir09: 'Weir 0.9.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -135,6 +136,7 @@ const RELEASES = {
   '0.6.0': 'weir06',
   '0.7.0': 'weir07',
   '0.8.0': 'weir08',
+  '0.9.0': 'weir09',
 } as const;
 export type Release = keyof typeof RELEASES;
 

@@ -8,6 +8,10 @@ import { listLimitsExamples, listRecipes } from '../../support/docs/limits-page.
 import { describeWithReleasesSince, type Release } from '../../support/programs.ts';
 import { startService } from '../../support/service.ts';
 
+/** Compares the numbers, because 0.10.0 sorts before 0.9.0 as text. */
+const isLater = (version: string, other: string): boolean =>
+  version.localeCompare(other, 'en', { numeric: true }) > 0;
+
 /** Returns a valid value for the key. */
 function createValue({ name, kind, words, min }: Field): unknown {
   if (name === 'timezone') return 'UTC';
@@ -24,7 +28,7 @@ function buildFile(field: Field, domain: string): string {
 
 /** Returns the examples and a file per key. Weir's own keys that the release knows are left out, because they would be misplaced. */
 function buildFiles(release: Release): Readonly<Record<string, string>> {
-  const fields = FIELD_TABLE.filter(({ since }) => since === undefined || since > release);
+  const fields = FIELD_TABLE.filter(({ since }) => since === undefined || isLater(since, release));
   return Object.fromEntries([
     ...fields.map((field) => [`${field.name}.yaml`, buildFile(field, field.name)]),
     ...[...listLimitsExamples(), ...listRecipes()].map(({ limits }, index) => [
@@ -46,7 +50,7 @@ describeWithReleasesSince('0.1.0', 'limits files and an earlier version', (main,
     const rules = await old.get('debug', '/rlconfig');
     const active = new Set(rules.split('\n').map((line) => line.split('.')[0] as string));
     expect(new Set(named)).toEqual(new Set(domains.filter((domain) => !active.has(domain))));
-    const recent = FIELD_TABLE.filter(({ since = release }) => since > release).map(
+    const recent = FIELD_TABLE.filter(({ since = release }) => isLater(since, release)).map(
       ({ name }) => name,
     );
     expect(named).toEqual(expect.arrayContaining(recent));
