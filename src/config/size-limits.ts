@@ -26,12 +26,12 @@ export const ENTRIES_MAX = 20_000;
 export const FOLDER_DEPTH_MAX = 8;
 
 /**
- * Envoy Gateway nests one descriptor for each condition of a rule. One client selector can have 128 headers, 16 query
- * parameters, a method, a path and a network.
+ * The maximum in an xDS resource. Envoy Gateway nests one descriptor for each condition of a rule. One client selector
+ * can have 128 headers, 16 query parameters, a method, a path and a network.
  */
 export const DESCRIPTOR_DEPTH_MAX = 160;
 
-/** The maximum YAML nesting depth. Each descriptor level takes a list and a map, and the root and a limit take the rest. */
+/** The maximum depth of lists and maps below a file's root. Each descriptor level takes two, and its limits the rest. */
 export const NESTING_MAX = 2 * DESCRIPTOR_DEPTH_MAX + 4;
 
 /**

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { parseLimits } from '../../src/config/parse-limits.ts';
 import { PROBLEMS_MAX } from '../../src/config/problem.ts';
@@ -258,7 +259,9 @@ describe('size limits', () => {
     expect(listProblems(nested(METADATA_LEVELS_MAX))).toEqual([]);
     const problems = listProblems(nested(METADATA_LEVELS_MAX + 1));
     expect(problems).toHaveLength(1);
-    expect(problems[0]).toContain(`nested deeper than ${NESTING_MAX} levels`);
+    const maximum = `${NESTING_MAX} levels of lists and maps`;
+    expect(problems[0]).toContain(`nested deeper than ${maximum}`);
+    expect(readFileSync('docs/reference/limits.md', 'utf8')).toContain(maximum);
   });
 
   test('accepts 160 levels of descriptors', () => {

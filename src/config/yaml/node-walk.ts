@@ -81,7 +81,8 @@ export class NodeWalk {
    */
   enter(node: Node | null, target: Node): boolean {
     if (this.#depth >= NESTING_MAX) {
-      this.error(node, `nested deeper than ${NESTING_MAX} levels`);
+      const hint = 'each level of descriptors takes two';
+      this.error(node, `nested deeper than ${NESTING_MAX} levels of lists and maps (${hint})`);
       return false;
     }
     if (isAlias(node)) {
