@@ -13,8 +13,8 @@ const AUTO_TIMEOUT_MS_MIN: DurationMs = 10;
 const AUTO_TIMEOUT_MS_MAX: DurationMs = 250;
 /**
  * The time reserved for a failure mode's response to reach the caller. It covers late timers, scheduling delays and
- * the network in both directions (docs/internals/counters.md#timeouts). Behind a real Envoy with Redis frozen now and then,
- * 68 of 9,000 calls failed open with 2 ms, 7 with 5 ms, and 1 with 10 ms, as many as with a healthy Redis.
+ * the network in both directions (docs/internals/counters.md#timeouts). With a smaller margin, more calls fail open
+ * while Redis hangs than while it is healthy.
  */
 const MARGIN_MS_MIN: DurationMs = 10;
 /** A caller with a longer deadline may be farther away, or may have retried. */

@@ -68,7 +68,7 @@ export function buildRetryKey({ requestId, charges, policy }: ChargeGroup): stri
   return key;
 }
 
-/** Windows that existed in Weir 0.1.0 are still named by their unit, so that all versions build the same retry key. */
+/** An epoch-aligned window of one unit is named by that unit. The previous release must build the same retry key. */
 function formatWindowName({ id, unit, multiplier, epochSeconds }: LimitWindow): string | number {
   return multiplier === 1 && epochSeconds > 0 ? unit : id;
 }

@@ -120,8 +120,8 @@ export function applyCosts(decision: Decision, { onLeasedReport }: CostOptions):
 }
 
 /**
- * Returns the suffix for the idempotency key. The suffix is empty for refunds and the default cost, as in release 0.6.0,
- * so that their retries have the same key on old and new replicas during an upgrade.
+ * Returns the suffix for the idempotency key. The suffix is empty for refunds and the default cost. Keep the format,
+ * because during an upgrade a retry can reach a replica of the previous release, which must build the same key.
  */
 function formatCostSuffix({ checks }: Decision): string {
   if (checks.every(({ isRefund }) => isRefund)) return '';

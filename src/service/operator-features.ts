@@ -1,6 +1,7 @@
 /**
- * The one place where the operator's features meet the rate limiter: overrides and customer records, live queries,
- * problems, the traffic history, and the HTTP ports that serve them. A request can be decided without any of them.
+ * Attaches the operator's features to the rate limiter: overrides and customer records, live queries, problems, the
+ * traffic history, and the HTTP ports. A request can be decided without any of them. The record of edits and the usage
+ * recorder follow each reload, so rule-loading.ts creates those.
  */
 
 import { addDurabilitySources } from '../admin/problems/problem-sources.ts';

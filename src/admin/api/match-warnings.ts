@@ -119,7 +119,7 @@ export function warnAboutValues(entries: Entries): string[] {
   return entries.flatMap(({ key, value }) => describeValue(key, value) ?? []);
 }
 
-/** Release 0.4.0 has these sentences in `effects` and in GetCustomer's `warnings`, so they must also stay there. */
+/** API clients read these sentences from `effects` and from GetCustomer's `warnings`, so they must also stay there. */
 export function warnAboutWildcards(entries: Entries): string[] {
   return warnAboutValues(entries.filter(({ value }) => value.includes('*')));
 }

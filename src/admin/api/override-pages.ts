@@ -18,7 +18,7 @@ export interface OverridePage {
   readonly nextPageToken: string;
 }
 
-/** 0 means the whole list, because clients of release 0.3.0 send no page size and do not fetch further pages. */
+/** 0 means the whole list, because a client that sends no page size may not fetch further pages. */
 export function resolvePageSize(requested: number): number {
   return requested === 0 ? Infinity : Math.min(requested, PAGE_SIZE_MAX);
 }

@@ -43,7 +43,7 @@ export function formatRate(rate: number): string {
   return rate < 10 ? String(Math.round(10 * rate) / 10) : rate.toFixed(0);
 }
 
-/** The API repeats some warnings among the effects, for the 0.4.0 CLI. */
+/** The API repeats some warnings among the effects, for clients that read only the effects. */
 export function listEffects(
   response: Readonly<Record<'effects' | 'warnings', string[]>>,
 ): string[] {

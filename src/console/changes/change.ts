@@ -43,7 +43,7 @@ export interface Change {
   readonly send: (values: Values, metadata: ChangeMetadata) => Promise<readonly Effect[]>;
 }
 
-/** The API repeats some warnings among the effects, for the 0.4.0 CLI. */
+/** The API repeats some warnings among the effects, for clients that read only the effects. */
 export function addWarnings(effects: readonly string[], warnings: readonly string[]): Effect[] {
   const others = effects.filter((effect) => !warnings.includes(effect));
   return [...others, ...warnings.map((warning) => ({ warning }))];

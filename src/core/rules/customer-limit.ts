@@ -1,6 +1,6 @@
 /**
  * The short syntax of a customer limit. It gives a number of requests or a name from the rule's `plans`. It may add the
- * day on which monthly and yearly windows start. Weir 0.3.0 parses only this syntax.
+ * day on which monthly and yearly windows start.
  */
 
 import { REQUESTS_MAX } from './limit.ts';

@@ -30,7 +30,7 @@ export interface TableOptions {
   readonly filters?: readonly OptionPair[];
   readonly isReplace?: boolean;
   readonly dateOrder?: DateOrder | undefined;
-  /** Selects the format of `weir override import` and release 0.3.0, where the second column defaults to the limit. */
+  /** Selects the positional format of `weir override import`, where the second column defaults to the limit. */
   readonly isPositional?: boolean;
 }
 
@@ -174,7 +174,7 @@ function assignRoles(titles: readonly string[], options: TableOptions): Column[]
   const firstKey = meanings.find(({ key }) => key !== undefined);
   let keyColumns =
     unambiguousKeys.length > 0 || firstKey === undefined ? unambiguousKeys : [firstKey];
-  // In the format of release 0.3.0, only the first column is a key, and later ones are notes.
+  // In the positional format, only the first column is a key, and later ones are notes.
   if (isPositional && firstKey !== undefined && firstKey === meanings[0]) keyColumns = [firstKey];
   return meanings.map((meaning): Column => {
     const { title, field, key, limitName } = meaning;
@@ -187,7 +187,7 @@ function assignRoles(titles: readonly string[], options: TableOptions): Column[]
   });
 }
 
-/** Release 0.3.0 read a limit or a plan from the second column, whatever its title. Returns notices. */
+/** The positional format has a limit or a plan in the second column, whatever its title. Returns notices. */
 function assignByPosition(columns: Column[]): string[] {
   const amounts = columns.filter(({ role }) =>
     ['plan', 'limit', 'limits', 'number'].includes(role),

@@ -287,7 +287,7 @@ export class TableReader {
         `'${cell}' is in a column without a title: add a header row, such as descriptor,limits,billing_day`,
       );
     }
-    // A separator inside an unquoted cell shifts the following cells. The format of release 0.3.0 (`isPositional`) is
+    // A separator inside an unquoted cell shifts the following cells. The positional format (`isPositional`) is
     // exempt, because it allows notes after the last column.
     if (hasTitles && index >= columns.length && this.#options.isPositional !== true)
       throw new TableError(

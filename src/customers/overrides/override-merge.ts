@@ -19,7 +19,7 @@ interface Item {
 /** Merges two sets after concurrent writes. If either set has cleared an override, the override stays cleared. */
 export async function mergeOverrides(a: OverrideCopy, b: OverrideCopy): Promise<OverrideSet> {
   const [older, newer] = a.version < b.version ? [a, b] : [b, a];
-  // Weir 0.3.0 writes overrides without a write ID. Only the newer set keeps such overrides, under a synthetic ID.
+  // A stored override may lack a write ID. Only the newer set keeps such overrides, under a synthetic ID.
   const olderItems = await indexByTarget(older, null);
   const newerItems = await indexByTarget(newer, formatWriteId(newer.version * 1000, 'v3'));
   const overrides = [...new Set([...olderItems.keys(), ...newerItems.keys()])].flatMap((target) => {

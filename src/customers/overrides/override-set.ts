@@ -98,7 +98,7 @@ export interface CreditedCounter {
   /** When the counter's window ends. */
   readonly untilMs: WallMs;
   readonly lengthMs: DurationMs;
-  /** The version of the set that announced the credit, which tells repeated credits apart. Weir 0.5.0 omits it. */
+  /** The version of the set that announced the credit, which tells repeated credits apart. Absent before 0.6.0. */
   readonly version?: number;
 }
 

@@ -1,5 +1,5 @@
 /**
- * A customer's permanent record, and its stored text. The text uses the syntax of version 0.3.0 (see
+ * A customer's permanent record, and its stored text. The text uses the short syntax (see
  * rules/customer-limit.ts) if the record is simple: undated, not blocked, and with at most one plan or one amount. Any
  * other record is stored as a JSON object.
  */
@@ -138,12 +138,12 @@ export function formatCustomerRecord(record: CustomerRecord): string {
   const isUndated = dated.length + receipts.length === 0;
   if (isUndated && !isBlocked && limits.length + (plan === '' ? 0 : 1) <= 1)
     return formatLegacyText(limits[0] ?? plan, billingDay);
-  // Release 0.6.0 would ignore a whole record with two plans in `dated`. It skips unknown keys.
+  // Stored records have at most one plan in `dated`, and an equal record must get the text that is already stored.
   const hidden = dated.some(isScheduledPlan)
     ? dated.filter((value) => getDatedField(value) === TEMPORARY_PLAN)
     : [];
   return JSON.stringify({
-    // Release 0.6.0 writes a null plan in a record without undated values, and equal records need equal texts.
+    // Likewise, stored records without undated values have a null plan.
     plan: isEmptyRecord({ ...record, dated: [] }) ? null : plan || undefined,
     limits: limits.length > 0 ? limits : undefined,
     billingDay: billingDay || undefined,
@@ -158,10 +158,10 @@ export function formatCustomerRecord(record: CustomerRecord): string {
 }
 
 /**
- * Converts a record to the closest text that version 0.3.0 can parse. That syntax has room for one amount or plan. A
+ * Converts a record to the short syntax, for the `records` hash. That syntax has room for one amount or plan. A
  * blocked customer becomes a limit of 0. Otherwise the first of these is kept: an amount of 0, an amount for all
- * limits, the plan, the first amount. The billing day is always kept, so that both versions use the same counters.
- * Dated values are left out. Every release must compute the same result, because each verifies the others' texts.
+ * limits, the plan, the first amount. The billing day is always kept, and dated values are left out.
+ * The result must never change, because a replica ignores stored details that do not convert to the text in that hash.
  */
 export function toLegacyText(text: string): string {
   const record = isJsonRecord(text) ? parseJsonRecord(text) : null;

@@ -16,7 +16,7 @@ import { getDatedField, SCHEDULED_PLAN, TEMPORARY_PLAN } from './dated-value.ts'
 export const UNDATED_FIELDS = ['plan', 'limits', 'billingDay', 'blocked'] as const;
 export const ALL_FIELDS = [...UNDATED_FIELDS, 'dated'] as const;
 export const DATED_PLAN_FIELDS: readonly string[] = [TEMPORARY_PLAN, SCHEDULED_PLAN];
-/** The only field for a dated plan in release 0.6.0. A change lists it beside the other two, and alone it stands for both. */
+/** A change lists this field beside the two dated plans. A stored intent can have it alone, which stands for both. */
 export const ANY_DATED_PLAN = 'dated plan';
 
 /** Returns the undated fields that a change sets or removes, even if their values stay the same. */

@@ -1,10 +1,10 @@
 /**
  * How customer records are stored in Redis. The `records` hash has one field per record, and the `details` hash adds
- * what release 0.3.0 cannot parse. Replicas follow a stream of changes. Each stream entry has a stamp: a summary of the
- * whole set after the write.
+ * what the short syntax cannot express. Replicas follow a stream of changes. Each stream entry has a stamp: a summary
+ * of the whole set after the write.
  *
- * Release 0.6.0 verifies both hashes, and entries that 0.3.0 wrote have no stamp. No key has a TTL, so the
- * `volatile-*` policies evict none.
+ * Every load verifies both hashes, so a write must keep both up to date. No key has a TTL, so the `volatile-*` policies
+ * evict none.
  */
 
 import { formatHashTag } from '../../core/hash-tag.ts';
@@ -21,7 +21,7 @@ export interface RedisCaller {
 export function formatKeys(key: string) {
   const format = (suffix: string): string => `${key}:standing${suffix}${formatHashTag(key)}`;
   return {
-    /** A Redis hash with each record's text, reduced to what 0.3.0 can parse. */
+    /** A Redis hash with each record's text, reduced to the short syntax (`toLegacyText`). */
     records: format(''),
     /**
      * A Redis hash of `WRITE_ID [TEXT]`. A record appears here only if its write ID is not the stamp's `defaultId`, or
@@ -53,7 +53,7 @@ export interface Stamp {
   readonly digest: number;
   /** The write ID of the records that are not in the details hash. */
   readonly defaultId: WriteId;
-  /** The latest recovery. Each write copies it from the previous stamp, except a write by 0.4.0. */
+  /** The latest recovery. Each write copies it from the previous stamp. */
   readonly recovery?: Recovery | undefined;
 }
 

@@ -113,7 +113,7 @@ async function scanRecords(table: RecordTable, defaultId: WriteId): Promise<Reco
 function addDetail(record: StoredRecord | undefined, detail: StoredRecord | undefined) {
   if (record === undefined || detail === undefined) return record;
   const { writeId, text } = parseDetail(detail.text);
-  // After a rollback, 0.3.0 may have changed the record without updating the details hash.
+  // Stored data can have details that are older than their record. The `records` hash then decides.
   if (text !== undefined && toLegacyText(text) !== record.text) return record;
   return { name: record.name, text: text ?? record.text, writeId };
 }

@@ -15,7 +15,7 @@ import { Check } from '../../core/verdict/check.ts';
 import { type ChargeGroup, ChargePolicy, COUNT_MAX, type CounterStore } from '../counter-store.ts';
 import { createMarkerCharge, createMarkerLimit } from '../markers.ts';
 
-/** One customer's totals. They only grow, so the order of writes does not matter. Release 0.4.0 knows the first three. */
+/** One customer's totals. They only grow, so the order of writes does not matter. */
 export const TOTAL_KINDS = [
   'allowed',
   'rejected',
@@ -34,7 +34,7 @@ export const TOTAL_KINDS = [
   'late',
   // The part of `allowed` whose caller had given up before the response arrived.
   'unread',
-  // The part of `refunded` whose client hung up before the response. As a refund, it lowers the bill in release 0.6.0 too.
+  // The part of `refunded` whose client hung up before the response. Like any refund, it lowers the bill.
   'canceled',
   // How often a request had another plan than the one before it.
   'replanned',
@@ -79,7 +79,7 @@ export function formatUsageScope(
   return `${keyPrefix}usage,${kind},${periodStart / 1000},${scope.slice(keyPrefix.length)}`;
 }
 
-/** Returns the key of the counter in which release 0.5.0 stores when Redis last lost all its data, in seconds. */
+/** Returns the key of the counter in which release 0.5.0 stored when Redis last lost all its data, in seconds. */
 export function formatWipeKey(keyPrefix: string): string {
   return `${keyPrefix}weir:usage-wiped`;
 }

@@ -4,7 +4,7 @@
  *
  * Using only a Map would slow down garbage collection. As entries come and go, V8 replaces a Map's hash table and links
  * the old table to the new one. One long-lived old table then keeps all later tables, and the closed streams in them,
- * alive until a full collection. In measurements, this kept a sixth of all allocated memory alive.
+ * alive until a full collection. That can be a sixth of all allocated memory.
  */
 interface HasStreamId {
   /** Always odd, as for all client-initiated streams. */

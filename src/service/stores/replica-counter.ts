@@ -35,7 +35,7 @@ const FORBIDDEN_CLASSES: readonly string[] = ['noperm', 'unknown_command'];
 
 /**
  * An entry is `name:workers:time`, and counts as 1/workers of a replica. The name is the process's ID followed by its
- * fleet signature, because release 0.6.0 would drop a fourth field when it rewrites the list.
+ * fleet signature. Add no field, because the previous release rewrites the same list, and parses only these three.
  *
  * The list is long if replicas have many domains. So while its members stay the same, the script overwrites only this
  * entry's time, and returns no members.

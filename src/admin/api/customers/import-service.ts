@@ -200,7 +200,7 @@ function readRemovalOptions(request: CommitImportRequest, progress: ImportProgre
     throw createInvalidError('maxRemovalPercent: must be from 0 to 100');
   if (keys.length > COLUMN_NAMES_MAX)
     throw createInvalidError(`replaceKeys: too many; send at most ${COLUMN_NAMES_MAX}`);
-  // Clients of release 0.4.0 do not send `keepBlocked`.
+  // An API client may omit `keepBlocked`, so rows that say nothing about blocks keep them too.
   const keepsBlocks = keepBlocked || (progress.rows > 0 && !progress.namesBlocks);
   return { scope: { keys, keepsBlocks }, maxRemovals, maxRemovalPercent };
 }

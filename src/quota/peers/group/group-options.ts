@@ -59,7 +59,7 @@ export type GroupEvent =
   | { readonly kind: 'voter-rejoined' }
   /** This voter's directory belongs to another group or is superseded. */
   | { readonly kind: 'directory-refused'; readonly error: Error }
-  /** All voters had empty directories. `groupId` is null if a voter of an older version founded the group first. */
+  /** All voters had empty directories. `groupId` is null if this voter knows no ID for the group. */
   | { readonly kind: 'group-founded'; readonly groupId: string | null }
   /** This voter's directory is empty, and it cannot join or rejoin the group yet. */
   | { readonly kind: 'voter-waiting'; readonly reason: string }

@@ -19,13 +19,13 @@ export interface Identity {
   readonly starts: number;
   /** The sorted IDs of all voters. Null if an older version of Weir wrote the file. */
   readonly voters: readonly NodeId[] | null;
-  /** Older versions drop this field, and the voter copies it from its peers again after the next upgrade. */
+  /** If the file lacks this field, the voter copies it from its peers. */
   readonly group: GroupRecord;
 }
 
 export function encodeIdentity(identity: Identity): Uint8Array {
   const { format, clusterId, nodeId, starts, voters, group } = identity;
-  // `voters` and `group` have separate checksums, so that older versions can still read the other fields.
+  // `voters` and `group` have separate checksums, because stored files may lack them, and `checksum` covers only the rest.
   const checksum = computeChecksum(identity);
   const voterFields =
     voters === null ? {} : { voters, votersChecksum: computeFieldChecksum(voters) };
