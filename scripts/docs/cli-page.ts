@@ -21,6 +21,22 @@ const ENVIRONMENT = `## Environment variables
 
 \`weir serve\`, \`weir health\` and \`weir events\` read the [service's settings](settings.md).`;
 
+const OVERRIDES_SECTION = `## Override details
+
+Each change sends all [overrides](../guides/operating.md#overrides) to every replica, so they are capped at 1,000 domains, 1,000 rule
+overrides, and 5,000 descriptor overrides within 1,500,000 characters of JSON.
+
+An override of the domain \`'*'\` counts once toward those maximums, and \`weir override list\` shows it once. \`--json\` repeats it for each
+domain, up to a total of 7,000. [Other deployments on the same Redis](../guides/redis.md#share-redis-between-deployments) list it under a
+name that starts with \`*@\`, and do not apply it. That name identifies your deployment by up to 8 of its domains, so the override lapses
+if you remove all of those.
+
+In these cases, \`'*'\` sets one override for each domain instead, and a domain that you add later gets none:
+
+- The token is restricted to some domains.
+- A replica has other domains, or the other replicas cannot be checked.
+- The target has \`share_threshold\`, or selects different limits in different domains.`;
+
 const CONFIG_CHECK_SECTION = `## envoyproxy/ratelimit config check
 
 \`\`\`text
@@ -35,7 +51,7 @@ export function renderCliPage(): string {
     summary,
   ]);
   const sections = COMMANDS.map(formatCommand);
-  return `${[INTRODUCTION, formatTable(['Command', 'Purpose'], index), ENVIRONMENT, ...sections, CONFIG_CHECK_SECTION].join('\n\n')}\n`;
+  return `${[INTRODUCTION, formatTable(['Command', 'Purpose'], index), ENVIRONMENT, ...sections, OVERRIDES_SECTION, CONFIG_CHECK_SECTION].join('\n\n')}\n`;
 }
 
 function formatCommand(spec: CommandSpec): string {

@@ -24,7 +24,7 @@ export interface Problem {
   readonly reference: string;
   readonly severity: Severity;
   readonly stage: Stage;
-  /** Only `weir check` reports problems with a code. docs/guides/checking-envoy.md lists the codes. */
+  /** Only `weir check` reports problems with a code. docs/reference/envoy-check.md lists the codes. */
   readonly code?: string;
 }
 

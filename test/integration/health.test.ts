@@ -1,4 +1,4 @@
-/** Tests the health responses that docs/guides/high-availability.md documents. */
+/** Tests the health responses that docs/reference/http.md documents. */
 import { expect, onTestFinished, test } from 'vitest';
 import { until } from '../support/child.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';

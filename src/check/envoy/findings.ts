@@ -1,4 +1,4 @@
-/** What the check reports. docs/guides/checking-envoy.md explains each code. */
+/** What the check reports. docs/reference/envoy-check.md explains each code. */
 import type { Location } from './message.ts';
 
 /**

@@ -1,7 +1,6 @@
 /** Runs the commands in docs/guides/operating.md and docs/runbooks.md against live replicas. */
 import { readFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
-import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { expectDocumentedOutput, parseCommand, readCommands } from '../../support/docs/commands.ts';
 import { readShellBlocks, runShell } from '../../support/docs/page-shell.ts';
@@ -20,7 +19,6 @@ test('every documented command succeeds, and prints what the page shows', async 
   const { port: redisPort } = await startOwnRedis();
   const start = () => startAdminReplica({ files: FILES, redisPort });
   const [replica] = await Promise.all([start(), start()]);
-  const newLimits = createLimitsDirectory({ 'shop.yaml': LIMITS.replace('1000', '2000') });
   for (const hits of [1000, 1, 1]) await replica.check('user', 'ann', hits);
   for (const hits of [5, 1]) await replica.check('login', 'eve', hits);
 
@@ -33,10 +31,9 @@ test('every documented command succeeds, and prints what the page shows', async 
   // The last command clears the overrides that the earlier ones set.
   for (const command of commands) {
     const { line } = command;
-    const args = command.args
-      .map((arg) => arg.replace('localhost:6071', new URL(replica.url).host))
-      .map((arg) => (arg === 'new-limits' ? newLimits : arg));
-    if (args[0] === 'diff') args.push('--for', '1s');
+    const args = command.args.map((arg) =>
+      arg.replace('localhost:6071', new URL(replica.url).host),
+    );
     if (args[0] === 'tail') {
       const abort = new AbortController();
       setTimeout(() => abort.abort(), 600);

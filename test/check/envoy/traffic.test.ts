@@ -45,14 +45,14 @@ test.each<[object, boolean]>([
   expect(report).toMatchObject({ ...CLEAN, notes: isDefeated ? [mentioning('query string')] : [] });
 });
 
-test('does not read runtime switches, as the guide says', () => {
+test('does not read runtime switches, as the reference says', () => {
   const layers = [{ name: 'static', static_layer: { 'ratelimit.http_filter_enforcing': 0 } }];
   const bootstrap = {
     ...buildBootstrap({ routes: [typedList(USER)] }),
     layered_runtime: { layers },
   };
   expect(analyze(shop(rule('user')), bootstrap)).toMatchObject(CLEAN);
-  expect(readFileSync('docs/guides/checking-envoy.md', 'utf8')).toContain(
+  expect(readFileSync('docs/reference/envoy-check.md', 'utf8')).toContain(
     'ratelimit.http_filter_enforcing',
   );
 });

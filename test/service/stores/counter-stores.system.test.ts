@@ -1,4 +1,4 @@
-/** Checks the order of store layers against the table in docs/internals/architecture.md. */
+/** Checks the order of store layers against the diagram in docs/internals/architecture.md. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -18,7 +18,15 @@ interface StoreClass {
 const SOURCE = fileURLToPath(new URL('../../../src', import.meta.url));
 const STORE_CLASS = /^(?:export )?class (\w+)\s[^{]*\bCounterStore(?:Decorator)?\b/gm;
 const STORES = await importStores();
-const ROWS = [...readPage().matchAll(/^\| (.+) \| `(\w+(?: → \w+)+)` \|$/gm)];
+/** The stores that a charge passes through in each configuration, without the suffix `Store`. */
+const PATHS = Object.entries({
+  memory: 'LeasedCounter MemoryCounter',
+  'single Redis': 'LeasedCounter GuardedCounter LockoutsLast CircuitBreaker Proxied RedisCounter',
+  'Redis Cluster':
+    'LeasedCounter GuardedCounter LockoutsLast CircuitBreaker RedisCluster CircuitBreaker RedisCounter',
+  'all options':
+    'LeasedCounter PrepaidCounter GuardedCounter LockoutsLast SplitCounter CircuitBreaker RedisCluster CircuitBreaker RedisCounter',
+}).map(([name, path]) => ({ name, path: path.split(' ').map((store) => `${store}Store`) }));
 
 const servers = new AsyncDisposableStack();
 const ports: number[] = [];
@@ -44,12 +52,12 @@ function importStores(): Promise<StoreClass[]> {
   );
 }
 
-function readPage(): string {
-  return readFileSync(new URL('../../../docs/internals/architecture.md', import.meta.url), 'utf8');
+function readDiagram(): string {
+  const url = new URL('../../../docs/internals/architecture.md', import.meta.url);
+  return /^```text\nlimiter\n.*?^```/ms.exec(readFileSync(url, 'utf8'))?.[0] ?? '';
 }
 
-/** `row` is the first cell of a table row. */
-function buildEnv(row: string): Record<string, string> {
+function buildEnv(name: string): Record<string, string> {
   const [single = '', cluster = ''] = ports.map((port) => `127.0.0.1:${port}`);
   const envs: Record<string, Record<string, string>> = {
     memory: {},
@@ -63,8 +71,8 @@ function buildEnv(row: string): Record<string, string> {
       QUOTA_PROMOTE_RATE: '1000',
     },
   };
-  const env = envs[row];
-  if (env === undefined) throw new Error(`no settings are known for: ${row}`);
+  const env = envs[name];
+  if (env === undefined) throw new Error(`no settings are known for: ${name}`);
   return { ...env, REDIS_TIMEOUT: '1s' };
 }
 
@@ -83,22 +91,19 @@ function traceCharge(store: CounterStore): string[] {
   return passed;
 }
 
-test('the page has a row for each configuration', () => {
-  expect(ROWS).toHaveLength(4);
-});
-
-test('the table names every store', () => {
-  const named = ROWS.flatMap(({ 2: path = '' }) => path.split(' → '));
+test('the paths name every store', () => {
+  const named = PATHS.flatMap(({ path }) => path);
   expect(new Set(named)).toEqual(new Set(STORES.map(({ name }) => name)));
 });
 
-test.each(ROWS.map(([, row = '', path = '']) => [row, path]))('%s: %s', async (row, path) => {
-  const { store } = (await createStores(false, buildEnv(row))).stores;
+test.each(PATHS)('$name: a charge passes the stores as drawn', async ({ name, path }) => {
+  expect(readDiagram()).toMatch(new RegExp(path.join('.*'), 's'));
+  const { store } = (await createStores(false, buildEnv(name))).stores;
   store.start().catch(() => {});
   // The connections may not be ready yet.
   await until(
     () => sendGroups(store, [group({ key: 'stores' })]),
     ([settled]) => settled?.failure === null,
   );
-  expect(traceCharge(store)).toEqual(path.split(' → '));
+  expect(traceCharge(store)).toEqual(path);
 });
