@@ -19,7 +19,7 @@ const RECORDED = {
 const TOLERANCE = 1.1;
 /** Below TOLERANCE, because an idle process still grows slightly while its wake-ups are counted. */
 const SETTLED = 1.07;
-/** In baseline iterations. Release 0.3.0 took 33 to 35. It varies by 6% while other tests run. */
+/** In baseline iterations. It varies by 6% while other tests run. */
 const START_COST = 30;
 
 beforeAll(() => build());

@@ -86,7 +86,7 @@ export async function readUsage(
   });
 }
 
-/** Release 0.4.0 records neither terms nor `charged`, so any rejection in its rows may have been charged. */
+/** Rows that 0.4.0 stored have neither terms nor `charged`, so any rejection in them may have been charged. */
 function listDoubts(totals: Totals, hasTerms: boolean): UsageNote[] {
   const { rejected, refunded, inferred, estimated, charged, credited, canceled, late } = totals;
   const notes: UsageNote[] = [];

@@ -40,7 +40,7 @@ export interface RecordReading {
   replace(record: DomainRecord): Promise<boolean>;
 }
 
-/** Release 0.7.0 keeps all domains in one document, and a copy for each fingerprint. Those keys are left to expire. */
+/** Data of 0.7.0 has all domains in one document, and a copy for each fingerprint. Those keys are left to expire. */
 interface LegacyState {
   readonly domains: readonly { readonly domain: string; readonly fingerprint: string }[];
   readonly edits: readonly RecordedEdit[];

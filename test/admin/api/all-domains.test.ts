@@ -41,7 +41,7 @@ test('blocking a client on 500 listeners stores one small record', async () => {
   const redis = connectRedis(port);
   const domains = Array.from({ length: 500 }, (_, n) => `listener-${n}`);
   const weir = await start(Object.fromEntries(domains.map((name) => [name, USER])), port);
-  // Eleven clients did not fit in 0.7.0.
+  // With one override for each domain, eleven clients would exceed the maximum of 5,000.
   for (let client = 0; client < 11; client += 1)
     expect((await weir.override('set', '*', `*=eve${client}`, ...BLOCK))[0]).toBe(0);
   const { overrides } = JSON.parse((await redis.get('weir:overrides')) ?? '');

@@ -158,7 +158,7 @@ test('finds the billing day that requests supply, and explains invalid changes',
   expect((await shop.update('member=m', { billingDay: '15' })).effects).toEqual([
     `member: ${NEW_COUNTER}, unless requests send 15 as their since`,
   ]);
-  // The 0.4.0 CLI prints only `effects`, and GetCustomer's `warnings`.
+  // An API client may read only `effects`, and GetCustomer's `warnings`.
   const { effects, warnings } = await shop.update('customer=*@corp.example', { plan: 'pro' });
   expect(warnings).toEqual([expect.stringContaining('is not a pattern')]);
   expect(effects.at(-1)).toBe(warnings[0]);

@@ -153,7 +153,7 @@ class Simulation {
     if (operation.outcome === 'acknowledged') this.#acknowledged += 1;
   }
 
-  /** Half of the texts are ones that 0.3.0 cannot parse. `removals` is out of 10. */
+  /** Half of the texts do not fit the short syntax. `removals` is out of 10. */
   #createWrites(count: number, removals: number): Table {
     const createText = (): string => {
       this.#texts += 1;
