@@ -17,11 +17,11 @@ import type { ChangeVerdict } from './verdict.ts';
 
 /** Returns null unless the limit rejects much that it would have allowed before its last change. */
 export function judgeChange(facts: LimitFacts, now: WallMs): ChangeVerdict | null {
-  const { history, reduction, size } = facts;
+  const { history, reduction, version } = facts;
   if (reduction === null) return null;
   // The seconds after an edit can be filed under the minute before it.
   const fromMs = reduction.kind === 'edit' ? reduction.atMs - 2 * MINUTE_MS : -Infinity;
-  const since = history.minutes.filter((row) => row.size === size && row.startMs > fromMs);
+  const since = history.minutes.filter((row) => row.size === version && row.startMs > fromMs);
   const startMs = since[0]?.startMs;
   if (startMs === undefined) return null;
 

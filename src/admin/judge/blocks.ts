@@ -10,7 +10,7 @@ import type { BlocksVerdict } from './verdict.ts';
 
 /** Returns null unless more than a few clients are blocked, and they send much of the traffic. */
 export function judgeBlocks(facts: LimitFacts, now: WallMs): BlocksVerdict | null {
-  const counts = sumLatest(facts.history, facts.size, now + MINUTE_MS);
+  const counts = sumLatest(facts.history, facts.version, now + MINUTE_MS);
   const ratio = counts.blocked / (counts.allowed + counts.rejected);
   if (counts.blocked < REQUESTS_MIN || ratio <= HARM_RATIO) return null;
   const blockedClients = countRejectedClients(counts.rejectedClients, ({ blocked }) => blocked > 0);

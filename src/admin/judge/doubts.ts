@@ -13,14 +13,7 @@ import {
   type TrafficCounts,
 } from '../../core/counting/limit-history.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
-import {
-  FEW_CLIENTS,
-  HARM_RATIO,
-  type LimitFacts,
-  MOST_RATIO,
-  REQUESTS_MIN,
-  type Reduction,
-} from './facts.ts';
+import { FEW_CLIENTS, type LimitFacts, MOST_RATIO, REQUESTS_MIN, type Reduction } from './facts.ts';
 import {
   averageRates,
   findEpisode,
@@ -34,6 +27,18 @@ import {
 const DEEP_CUT_FACTOR = 3;
 /** In a new limit's first seconds, it has seen its heavy clients, but few of the others. */
 const CLIENTS_SEEN_MS: DurationMs = 30_000;
+/** Attackers are at most this fraction of a limit's clients. */
+const ATTACKERS_RATIO_MAX = 0.2;
+/** A surge is traffic of more than this many times the usual. */
+const SURGE_FACTOR = 2;
+/** Old blocks already rejected this fraction of their present traffic before the judged minutes. */
+const OLD_BLOCKS_EARLIER_RATIO_MIN = 0.5;
+/** Old blocks reject at most this fraction of a busy hour's traffic. */
+const OLD_BLOCKS_TRAFFIC_RATIO_MAX = 0.2;
+/** A minute that has less than this fraction of the rise in rejections is before their onset. */
+const ONSET_RATIO = 0.2;
+/** In harm, the fall in allowed requests and the rise in rejections, each from 0 to 1, stay this close together. */
+const LOCKSTEP_GAP_MAX = 0.4;
 
 interface ChangeEvidence extends LimitFacts {
   readonly reduction: Reduction;
@@ -174,7 +179,7 @@ function mayBeAttackers({ counters, reduction, now, victims, clients }: ChangeEv
     reduction.kind === 'edit' &&
     reduction.previous === null &&
     now - reduction.atMs < CLIENTS_SEEN_MS;
-  const isSmallPart = victims <= Math.max(FEW_CLIENTS, HARM_RATIO * clients);
+  const isSmallPart = victims <= Math.max(FEW_CLIENTS, ATTACKERS_RATIO_MAX * clients);
   return counters === 'perClient' && (isEarly || isSmallPart);
 }
 
@@ -187,8 +192,8 @@ function followsSurge(history: LimitHistory, startMs: WallMs): boolean {
     .filter((hour) => hour.startMs <= startMs - DAY_MS)
     .map(({ requests }) => (requests * MINUTE_MS) / HOUR_MS);
   const usual = Math.min(findQuartile(totals, 'lower'), Math.max(0, ...peaks) || Infinity);
-  const surge = (totals.at(-1) ?? 0) - usual;
-  return surge >= REQUESTS_MIN && surge > MOST_RATIO * (usual + surge);
+  const last = totals.at(-1) ?? 0;
+  return last - usual >= REQUESTS_MIN && last > SURGE_FACTOR * usual;
 }
 
 /** Operators block abusers, who send much. A wrong import blocks most customers. */
@@ -203,7 +208,8 @@ function areBlocksOld({ history, now }: BlocksEvidence): boolean {
   const earlier = sumMinutes(history, 0, now - 2 * judgedMs).blocked;
   const hourly = history.hours.map(({ requests }) => requests);
   const usual = (findQuartile(hourly, 'upper') * judgedMs) / HOUR_MS;
-  return earlier >= MOST_RATIO * latest && latest <= HARM_RATIO * usual;
+  const isOld = earlier >= OLD_BLOCKS_EARLIER_RATIO_MIN * latest;
+  return isOld && latest <= OLD_BLOCKS_TRAFFIC_RATIO_MAX * usual;
 }
 
 /**
@@ -216,16 +222,16 @@ function isCoincidence({ counters, counts, minutes, length, usual }: LossEvidenc
   const measure = (minute: Rates, field: keyof Rates): number =>
     Math.min(1, Math.max(0, (minute[field] - usual[field]) / (recent[field] - usual[field])));
   const latest = minutes.slice(-JUDGED_MINUTES);
-  const lastCalm = latest.findLastIndex((minute) => measure(minute, 'rejected') < HARM_RATIO);
+  const lastCalm = latest.findLastIndex((minute) => measure(minute, 'rejected') < ONSET_RATIO);
   return latest.slice(Math.max(0, lastCalm)).some((minute) => {
     const gap = Math.abs(measure(minute, 'allowed') - measure(minute, 'rejected'));
-    return gap > 2 * HARM_RATIO;
+    return gap > LOCKSTEP_GAP_MAX;
   });
 }
 
 /** The usual traffic can use up a long window, and a shared counter may be one customer's own. */
 function isQuotaUsedUp({ counters, limit, minutes, length, usual }: LossEvidence): boolean {
   const { allowed, rejected } = averageRates(minutes.slice(-length));
-  const added = 1 - (usual.allowed + usual.rejected) / (allowed + rejected);
-  return counters === 'shared' && limit.windowMs > MINUTE_MS && added <= MOST_RATIO;
+  const isSurge = allowed + rejected > SURGE_FACTOR * (usual.allowed + usual.rejected);
+  return counters === 'shared' && limit.windowMs > MINUTE_MS && !isSurge;
 }

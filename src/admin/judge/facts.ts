@@ -9,15 +9,15 @@ export const HARM_RATIO = 0.2;
 export const REQUESTS_MIN = 30;
 /** So many clients can be one attacker, or can use up their quotas together by chance. */
 export const FEW_CLIENTS = 3;
-/** What "most" means, for clients and for requests. */
+/** What "most" means for a limit's clients. */
 export const MOST_RATIO = 0.5;
 
 export interface LimitFacts {
   readonly history: LimitHistory;
   /** The limit in effect. */
   readonly limit: LimitSize;
-  /** How the history's minutes identify `limit`. */
-  readonly size: string;
+  /** Identifies `limit` in the history, which stores it as `size`. */
+  readonly version: string;
   /** `none` is for `required_keys`. */
   readonly counters: 'shared' | 'perClient' | 'none';
   /** The limit can depend on the customer's record. */

@@ -22,9 +22,9 @@ export interface IncidentState {
   readonly streak: Streak | undefined;
 }
 
-export interface LimitVersion {
-  /** See `MinuteTraffic.size`. */
-  readonly size: string;
+export interface LimitState {
+  /** See `LimitFacts.version`. */
+  readonly version: string;
   /** The time of the limit's last edit, or of a later override in its domain. */
   readonly changedMs: WallMs;
 }
@@ -38,10 +38,10 @@ export interface IncidentStep extends IncidentState {
 export function holdVerdict(
   state: IncidentState,
   found: Verdict | null,
-  version: LimitVersion,
+  limit: LimitState,
   now: WallMs,
 ): IncidentStep {
-  const open = isOpen(state.incident, version, now) ? state.incident : undefined;
+  const open = isOpen(state.incident, limit, now) ? state.incident : undefined;
   if (open !== undefined && rank(open) > rank(found))
     return { verdicts: [toLull(open)], incident: open, streak: undefined };
   if (found === null) return { verdicts: [], incident: undefined, streak: undefined };
@@ -55,9 +55,9 @@ export function holdVerdict(
   const streak = state.streak?.isPage === isPage ? state.streak : { sinceMs: now, isPage };
   const isDue = isContinued
     ? lastMs > open.seenMs
-    : now - streak.sinceMs >= CONFIRMATION_MS && lastMs >= version.changedMs;
+    : now - streak.sinceMs >= CONFIRMATION_MS && lastMs >= limit.changedMs;
   if (!isDue) return { verdicts, incident: open, streak };
-  const incident = { size: version.size, seenMs: lastMs, ratio, ...(doubt && { doubt }) };
+  const incident = { size: limit.version, seenMs: lastMs, ratio, ...(doubt && { doubt }) };
   return { verdicts: [found], incident, streak };
 }
 
@@ -65,9 +65,9 @@ function toLull({ ratio, doubt }: Incident): Verdict {
   return { cause: 'lull', ratio, doubt: doubt as Doubt | undefined };
 }
 
-function isOpen(incident: Incident | undefined, version: LimitVersion, now: WallMs): boolean {
-  if (incident?.size !== version.size) return false;
-  return incident.seenMs >= version.changedMs && now - incident.seenMs < INCIDENT_MS;
+function isOpen(incident: Incident | undefined, limit: LimitState, now: WallMs): boolean {
+  if (incident?.size !== limit.version) return false;
+  return incident.seenMs >= limit.changedMs && now - incident.seenMs < INCIDENT_MS;
 }
 
 /** A page outranks a ticket, which outranks no harm. */

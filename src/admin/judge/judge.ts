@@ -22,8 +22,8 @@ export function judgeLimit(facts: LimitFacts, now: WallMs): Verdict | null {
 }
 
 /** A doubt about a change must not excuse a loss that began after the traffic had settled under the new limit. */
-function followsChange({ history, size, reduction }: LimitFacts, loss: LossVerdict): boolean {
+function followsChange({ history, version, reduction }: LimitFacts, loss: LossVerdict): boolean {
   const settlingMs = loss.episode.startMs - JUDGED_MINUTES * MINUTE_MS;
   if (reduction?.kind === 'edit' && reduction.atMs >= settlingMs) return true;
-  return history.minutes.some((row) => row.size !== size && row.startMs >= settlingMs);
+  return history.minutes.some((row) => row.size !== version && row.startMs >= settlingMs);
 }

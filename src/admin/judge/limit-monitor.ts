@@ -152,7 +152,7 @@ export class LimitMonitor {
     const subjects = await this.#findSubjects([...used, ...recorded], changes);
     for (const counts of recorded) {
       const subject = subjects.get(identifyLimit(counts.domain, counts.rule));
-      const size = subject ? this.#formatSize(subject) : '';
+      const size = subject ? this.#formatVersion(subject) : '';
       traffic.add([{ ...counts, size, largest: noteSize(subject?.rule, now) }], this.#collectedMs);
       await pace();
     }
@@ -287,7 +287,7 @@ export class LimitMonitor {
   }
 
   /** Changes whenever a repair could have happened. It has no name from the limits file, because Redis stores it. */
-  #formatSize({ domain, applied }: Subject): string {
+  #formatVersion({ domain, applied }: Subject): string {
     const { rules, overrides } = this.#deps;
     const size = applied
       ? [...Object.values(measureLimit(applied)), applied.shadowMode ? 'shadow' : '']
@@ -307,8 +307,8 @@ export class LimitMonitor {
     // A replica that loads a revert late records harm after the revert's time, and a plan's revert keeps the size.
     const canHarm = facts.reduction !== null && !this.#deps.isShadowMode;
     const state = { incident: canHarm ? limit.incident : undefined, streak: earlier };
-    const version = { size: facts.size, changedMs: this.#findLastChangeTime(subject) };
-    const { verdicts, incident, streak } = holdVerdict(state, found, version, now);
+    const current = { version: facts.version, changedMs: this.#findLastChangeTime(subject) };
+    const { verdicts, incident, streak } = holdVerdict(state, found, current, now);
     if (incident && incident !== limit.incident) this.#deps.traffic.remember(limit, { incident });
     const episode = found?.episode;
     if (episode && isNewer(episode, history.episode))
@@ -351,7 +351,7 @@ export class LimitMonitor {
     return {
       history,
       limit: applied ? measureLimit(applied) : NO_SIZE,
-      size: this.#formatSize(subject),
+      version: this.#formatVersion(subject),
       counters: rule ? counters : 'none',
       hasPlans: !!rule?.plans || !!this.#deps.overrides.active.find(domain)?.customerLimits,
       isMetered: applied?.limit.window.isMetered === true,

@@ -60,13 +60,17 @@ export function findQuartile(values: readonly number[], which: 'lower' | 'upper'
 }
 
 /** Adds up the fewest minutes before `endMs` that have enough requests to be sure about `HARM_RATIO`. */
-export function sumLatest({ minutes }: LimitHistory, size: string, endMs: WallMs): TrafficCounts {
+export function sumLatest(
+  { minutes }: LimitHistory,
+  version: string,
+  endMs: WallMs,
+): TrafficCounts {
   const rows: MinuteTraffic[] = [];
   let requests = 0;
   for (const row of minutes.toReversed()) {
     if (requests * HARM_RATIO >= REQUESTS_MIN) break;
     if (row.startMs < endMs - JUDGED_MINUTES * MINUTE_MS) break;
-    if (row.size !== size || row.startMs + MINUTE_MS > endMs) continue;
+    if (row.size !== version || row.startMs + MINUTE_MS > endMs) continue;
     rows.push(row);
     requests += row.allowed + row.rejected;
   }

@@ -36,6 +36,8 @@ const USUAL_MINUTES = 30;
 export const REPORTING_MS: DurationMs = 10_000;
 /** The sample of one minute can be far off, so a loss of clients must show in this many before it is held. */
 const CONFIRMING_MINUTES = 2;
+/** A client's quota is taken to have lasted for this fraction of the usual minutes. */
+const QUOTA_LASTED_RATIO = 0.5;
 
 type Usual = NonNullable<Episode['usual']>;
 
@@ -59,11 +61,11 @@ function findNewLoss(
   endMs: WallMs,
   now: WallMs,
 ): LossVerdict | null {
-  const { history, size, counters } = facts;
+  const { history, version, counters } = facts;
   const startMs = endMs - length * MINUTE_MS;
   const fromMs = Math.max(history.sinceMs, startMs - USUAL_MINUTES * MINUTE_MS);
   const minutes = listRates(history, fromMs, endMs);
-  const isResized = history.minutes.some((row) => row.startMs >= startMs && row.size !== size);
+  const isResized = history.minutes.some((row) => row.startMs >= startMs && row.size !== version);
   if (minutes.length <= length || isResized) return null;
 
   const rates = findUsualRates(minutes.slice(0, -length), length);
@@ -96,12 +98,12 @@ function findNewLoss(
 
 /** A loss lasts although the history comes to see it as usual. After a day, it is taken to be deliberate. */
 function continueLoss(facts: LimitFacts, endMs: WallMs, now: WallMs): LossVerdict | null {
-  const { history, size, counters } = facts;
+  const { history, version, counters } = facts;
   const ongoing = findEpisode(history, now);
   if (ongoing?.usual === undefined || now - ongoing.startMs > DAY_MS) return null;
   const { usual, startMs } = ongoing;
   if (counters === 'perClient' && !isConfirmed(facts, { ...ongoing, usual }, endMs)) return null;
-  const counts = sumLatest(history, size, endMs);
+  const counts = sumLatest(history, version, endMs);
   const rejected = counts.rejected - counts.deliberate;
   const ratio =
     rejected / (counts.allowed + rejected) - usual.rejected / (usual.allowed + usual.rejected);
@@ -240,7 +242,7 @@ function measureBeyondQuotas(
   if (limit.windowMs === 0) return clients > FEW_CLIENTS ? fall : 0;
   // A client can have had the limit's rate, and one more quota spread over most of the usual minutes.
   const knownMinutes = (startMs - findStart(history.sinceMs, MINUTE_MS)) / MINUTE_MS;
-  const lastedMinutes = Math.max(1, MOST_RATIO * Math.min(USUAL_MINUTES, knownMinutes));
+  const lastedMinutes = Math.max(1, QUOTA_LASTED_RATIO * Math.min(USUAL_MINUTES, knownMinutes));
   const perMinute = counts.quota * (MINUTE_MS / limit.windowMs + 1 / lastedMinutes);
   return fall - (clients * perMinute) / hitsPerRequest;
 }

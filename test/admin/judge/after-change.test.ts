@@ -266,7 +266,7 @@ test.each<Case>([
   [
     'harm from before a repairing override does not count',
     harm(),
-    { ...cut(5), size: 'raised' },
+    { ...cut(5), version: 'raised' },
     null,
   ],
   ['rejections from before the cut do not count', [...harm(), ...idle(3)], cut(2), null],

@@ -50,7 +50,7 @@ test.each<Case>([
   ],
   ['blocks from 14 minutes ago count', [block(), ...idle(13)], { now: NOW }, 'page'],
   ['blocks from 15 minutes ago do not count', [block(), ...idle(14)], { now: NOW }, null],
-  ['blocks under another size of the limit do not count', [block()], { size: 'raised' }, null],
+  ['blocks under another size of the limit do not count', [block()], { version: 'raised' }, null],
   [
     "old blocks with a fifth of a busy hour's traffic open a ticket",
     OLD_BLOCKS,

@@ -41,7 +41,7 @@ export function judgeHistory(judge: Judge, traffic: Traffic, given: Given): Verd
   const hours = (given.hours ?? []).map((requests) => ({ ...hour, requests }));
   const history = { sinceMs: ago(traffic.length), minutes, hours, episode };
   const defaults = {
-    size: 'now',
+    version: 'now',
     counters: 'perClient',
     hasPlans: false,
     isMetered: false,

@@ -19,12 +19,12 @@ function toVerdict(letter: string, now: number) {
  */
 function play(letters: string, stepMs: number): string {
   let state: IncidentState = { incident: undefined, streak: undefined };
-  let version = { size: 'cut', changedMs: NOW };
+  let limit = { version: 'cut', changedMs: NOW };
   const reported = letters.split('').map((letter, index) => {
     const now = NOW + index * stepMs;
-    if (letter === 'r') version = { ...version, size: 'raised' };
-    if (letter === 'o') version = { ...version, changedMs: now };
-    const { verdicts, incident, streak } = holdVerdict(state, toVerdict(letter, now), version, now);
+    if (letter === 'r') limit = { ...limit, version: 'raised' };
+    if (letter === 'o') limit = { ...limit, changedMs: now };
+    const { verdicts, incident, streak } = holdVerdict(state, toVerdict(letter, now), limit, now);
     state = { incident: selectIncident(state.incident, incident, now), streak };
     const held = (doubt: string | undefined): string => (doubt ? 't' : 'p');
     return (

@@ -96,7 +96,7 @@ test.each<Case>([
   [
     'a loss under another size of the limit does not count',
     after(HIDDEN),
-    { size: 'raised' },
+    { version: 'raised' },
     null,
   ],
   [
