@@ -183,7 +183,7 @@ function mayBeAttackers({ counters, reduction, now, victims, clients }: ChangeEv
   return counters === 'perClient' && (isEarly || isSmallPart);
 }
 
-/** Whether most requests in the minute before `startMs` exceeded those of the last hour, or of earlier days' peaks. */
+/** Whether the minute before `startMs` was a surge, compared with the last hour's busy minutes or with earlier days' peaks. */
 function followsSurge(history: LimitHistory, startMs: WallMs): boolean {
   const totals = listRates(history, Math.max(history.sinceMs, startMs - HOUR_MS), startMs).map(
     ({ allowed, rejected }) => allowed + rejected,
@@ -191,7 +191,7 @@ function followsSurge(history: LimitHistory, startMs: WallMs): boolean {
   const peaks = history.hours
     .filter((hour) => hour.startMs <= startMs - DAY_MS)
     .map(({ requests }) => (requests * MINUTE_MS) / HOUR_MS);
-  const usual = Math.min(findQuartile(totals, 'lower'), Math.max(0, ...peaks) || Infinity);
+  const usual = Math.min(findQuartile(totals, 'upper'), Math.max(0, ...peaks) || Infinity);
   const last = totals.at(-1) ?? 0;
   return last - usual >= REQUESTS_MIN && last > SURGE_FACTOR * usual;
 }

@@ -12,7 +12,7 @@ import {
 } from '../../core/counting/limit-history.ts';
 import { countClients } from '../../core/counting/lowest-hashes.ts';
 import type { WallMs } from '../../core/time.ts';
-import { FEW_CLIENTS, HARM_RATIO, MOST_RATIO, REQUESTS_MIN } from './facts.ts';
+import { HARM_RATIO, MOST_RATIO, REQUESTS_MIN } from './facts.ts';
 
 /** Requests per minute, without the deliberate rejections. */
 export interface Rates {
@@ -77,9 +77,9 @@ export function sumLatest(
   return sumCounts(rows);
 }
 
+/** A load balancer that hides every client is 1 of 1. So is a shared counter, for which the result means nothing. */
 export function rejectsMostClients({ clients, rejectedClients }: TrafficCounts): boolean {
-  const rejected = countRejectedClients(rejectedClients);
-  return rejected > FEW_CLIENTS && rejected > MOST_RATIO * countClients(clients);
+  return countRejectedClients(rejectedClients) > MOST_RATIO * countClients(clients);
 }
 
 /** Returns the episode unless its rejections have ended. */

@@ -118,7 +118,8 @@ function continueLoss(facts: LimitFacts, endMs: WallMs, now: WallMs): LossVerdic
     counters === 'perClient' && served < (1 - MOST_RATIO / 2) * (usual.served ?? 0);
   if (allowed > (1 - HARM_RATIO / 2) * usual.allowed && !lacksClients) return null;
 
-  const doubt = rejectsMostClients(counts) ? undefined : (ongoing.doubt as Doubt | undefined);
+  const isCertain = counters === 'perClient' && rejectsMostClients(counts);
+  const doubt = isCertain ? undefined : (ongoing.doubt as Doubt | undefined);
   const episode = { startMs, seenMs: now, usual, ...(doubt && { doubt }) };
   return { cause: findCause(usual, last, counts), ratio, doubt, episode };
 }
@@ -141,9 +142,10 @@ function isMuch(perMinute: number, usual: Rates, length: number): boolean {
   return perMinute > HARM_RATIO * usual.allowed && perMinute * length >= REQUESTS_MIN;
 }
 
-/** Rejected clients that get as many requests through as usual must be sending more. */
+/** Rejected clients that get as many requests through as usual must be sending more. A few can be proxies that hide the others. */
 function findCause(usual: Rates, recent: Rates, counts: TrafficCounts): LossVerdict['cause'] {
-  const isSurge = rejectsMostClients(counts) && recent.allowed >= usual.allowed;
+  const areMany = countRejectedClients(counts.rejectedClients) > FEW_CLIENTS;
+  const isSurge = areMany && rejectsMostClients(counts) && recent.allowed >= usual.allowed;
   return isSurge ? 'surge' : 'loss';
 }
 
@@ -165,7 +167,7 @@ function findUsual(minutes: readonly number[], length: number, which: 'lower' | 
   return findQuartile(periods, which);
 }
 
-/** Returns the served clients of each minute that still has its sample. Release 0.8.0 drops a sample after 15 minutes. */
+/** Returns the served clients of each minute that still has its sample. The history drops the samples of old minutes. */
 function listServed(history: LimitHistory, fromMs: WallMs, toMs: WallMs): number[] {
   const minutes = groupMinutes(history, fromMs, toMs);
   const lastDropped = minutes.findLastIndex((rows) => rows.some((row) => row.clients.length === 0));

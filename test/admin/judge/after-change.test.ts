@@ -182,6 +182,12 @@ test.each<Case>([
     'page',
   ],
   [
+    'a busy minute that recurs is no attack',
+    [...times(12, (n) => ({ allowed: n % 2 ? 180 : 60, size: 'before' })), ...ALL_THREE],
+    cut(5),
+    'page',
+  ],
+  [
     'a surge that was already rejected is an attack',
     [...before({ usual: 9, last: { allowed: 9, rejected: 99 } }), ...ALL_THREE],
     cut(5),

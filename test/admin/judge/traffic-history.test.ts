@@ -403,7 +403,7 @@ test("a stored history opens whole with its loss, and so do the fleet's totals",
   const limit = { ...SIZE, requests: 12, capacity: 12 };
   const facts = {
     limit,
-    size: '12 60000 12',
+    version: '12 60000 12',
     hasPlans: false,
     isMetered: false,
     hitsPerRequest: 1,

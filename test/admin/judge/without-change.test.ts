@@ -37,6 +37,7 @@ const SOME_REJECTED = times(30, { allowed: 900, rejected: 100 });
 
 test.each<Case>([
   ['clients that are all counted as one page', after(HIDDEN), {}, 'page'],
+  ['they page after a quiet minute too', after({ allowed: 450 }, HIDDEN), {}, 'page'],
   [
     'a minute waits 10 s for the reports of other replicas',
     after(HIDDEN),
@@ -381,7 +382,14 @@ test.each<Case>([
     ongoing({ startMs: ago(3), seenMs: ago(1) + 10_000 }),
     'page',
   ],
-  ['keeps its doubt', STILL_HIDDEN, DOUBTED, 'coincidence'],
+  ['keeps its doubt', times(60, { ...HIDDEN, clients: 3 }), DOUBTED, 'coincidence'],
+  ['loses its doubt if its only client is rejected', STILL_HIDDEN, DOUBTED, 'page'],
+  [
+    'on a shared counter keeps its doubt',
+    STILL_HIDDEN,
+    { ...ongoing({ doubt: 'used_up' }), ...DAILY },
+    'used_up',
+  ],
   [
     'loses its doubt if most clients are rejected',
     [lose({ rejected: 894, hit: 8 })],
@@ -389,6 +397,11 @@ test.each<Case>([
     'page',
   ],
 ])('a loss %s', checkWith(judgeLoss));
+
+test('a load balancer that gets the usual traffic through is not taken for clients that send more', () => {
+  const traffic = times(9, { ...SURGE, hit: 1, clients: 1 });
+  expect(judgeHistory(judgeLoss, traffic, SERVING)).toMatchObject({ cause: 'loss' });
+});
 
 test('a verdict has its cause, its share of the requests, and what the next verdict needs', () => {
   const seenMs = NOW + 20_000;
