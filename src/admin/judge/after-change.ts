@@ -25,7 +25,10 @@ export function judgeChange(facts: LimitFacts, now: WallMs): ChangeVerdict | nul
   const startMs = since[0]?.startMs;
   if (startMs === undefined) return null;
 
-  const rows = selectJudged(since, reduction.kind === 'edit' ? reduction.atMs : startMs, now);
+  // Clearing the override that ended an incident brings its limit back, but must not bring its harm back.
+  const repairedMs = history.incident?.replacedSize === version ? history.incident.seenMs : 0;
+  const changedMs = reduction.kind === 'edit' ? reduction.atMs : startMs;
+  const rows = selectJudged(since, changedMs, now).filter((row) => row.startMs >= repairedMs);
   const counts = sumCounts(rows);
   const { requests, victims } = countHarm(counts, computeLossMax(facts, rows.length));
   // An attack that both limits reject must not dilute the harm.

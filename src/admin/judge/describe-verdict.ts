@@ -31,6 +31,7 @@ const EFFECTS: Readonly<Record<Verdict['cause'], string>> = {
   surge: 'rejects most of its regular clients, who send more than before',
   blocks: 'rejects much of its traffic because customers are blocked',
 };
+const CHECK_PLANS = 'check whether the clients that weir top shows have lost their plans';
 
 export interface Subject {
   readonly domain: string;
@@ -95,14 +96,25 @@ function listCauses(subject: Subject, cause: Verdict['cause'], now: WallMs): str
   const causes = change ? [`It ${describeTime(change, change.atMs, now)}`] : [];
   if (applied && isReducedByOverride(subject))
     causes.push(`An override has lowered it to ${formatRuleLimit(applied)}`);
+  // The change did not reject these requests, so it may have nothing to do with their loss.
+  if (causes.length > 0 && cause === 'loss' && hasPlansPerClient(rule))
+    return [`It has plans, so first ${CHECK_PLANS}`, ...causes];
   if (causes.length > 0) return causes;
   if (cause === 'surge')
     return ['It has no recent edit, so look for a client release that polls or retries more'];
-  const advice =
-    rule !== null && hasSharedCounter(rule)
-      ? 'and all clients share it, so find the busiest client with weir top. Raise it only if the backend can take that load'
-      : 'so check what Envoy sends';
-  return [`It has no recent edit, ${advice}`];
+  return [`It has no recent edit, ${suggestCheck(rule)}`];
+}
+
+function suggestCheck(rule: Rule | null): string {
+  if (rule !== null && hasSharedCounter(rule))
+    return 'and all clients share it, so find the busiest client with weir top. Raise it only if the backend can take that load';
+  return hasPlansPerClient(rule)
+    ? `so ${CHECK_PLANS}, and then what Envoy sends`
+    : 'so check what Envoy sends';
+}
+
+function hasPlansPerClient(rule: Rule | null): boolean {
+  return !!rule?.plans && !hasSharedCounter(rule);
 }
 
 /** Adds the date to a change that is over a day old. */

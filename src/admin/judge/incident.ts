@@ -1,9 +1,10 @@
 /**
  * Makes one incident one notification. The harm of a cut comes and goes with the traffic, so its verdict is held until
- * somebody changes the limit, or a day passes without harm. Harm without a change is not held, because only the end of
- * its rejections shows that it was repaired.
+ * an edit or an override in the domain may have repaired it, or a day passes without harm. Harm without a change is not
+ * held, because only the end of its rejections shows that it was repaired.
  */
-import { INCIDENT_MS, type Incident } from '../../core/counting/limit-history.ts';
+import { ENDED_SIZE, INCIDENT_MS, type Incident } from '../../core/counting/limit-history.ts';
+import { PROPAGATION_MS_MAX } from '../../core/limits-edit.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { Doubt } from './doubts.ts';
 import type { Verdict } from './verdict.ts';
@@ -25,7 +26,7 @@ export interface IncidentState {
 export interface LimitState {
   /** See `LimitFacts.version`. */
   readonly version: string;
-  /** The time of the limit's last edit, or of a later override in its domain. */
+  /** The time of the domain's last edit, or of its latest active override. */
   readonly changedMs: WallMs;
 }
 
@@ -59,6 +60,26 @@ export function holdVerdict(
   if (!isDue) return { verdicts, incident: open, streak };
   const incident = { size: limit.version, seenMs: lastMs, ratio, ...(doubt && { doubt }) };
   return { verdicts: [found], incident, streak };
+}
+
+/**
+ * Returns the end to store if a change has followed the incident, and otherwise undefined. Without it, the incident would
+ * be open again once the override that ended it is gone.
+ */
+export function endIncident(
+  incident: Incident | undefined,
+  { version, changedMs }: LimitState,
+): Incident | undefined {
+  if (incident === undefined) return undefined;
+  const { size, seenMs, replacedSize } = incident;
+  // A repair that keeps the limit's size leaves the earlier harm in the judged minutes, and replicas that load it late add more.
+  const settling = { size: ENDED_SIZE, seenMs: changedMs + PROPAGATION_MS_MAX, ratio: 0 };
+  if (size === ENDED_SIZE) {
+    const isSecondTry = settling.seenMs > seenMs && changedMs < seenMs + PROPAGATION_MS_MAX;
+    return isSecondTry && replacedSize === undefined ? settling : undefined;
+  }
+  if (seenMs >= changedMs) return undefined;
+  return size === version ? settling : { ...settling, seenMs: changedMs, replacedSize: size };
 }
 
 function toLull({ ratio, doubt }: Incident): Verdict {

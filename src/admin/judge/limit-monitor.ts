@@ -36,7 +36,7 @@ import {
   type Subject,
 } from './describe-verdict.ts';
 import type { LimitFacts, Reduction } from './facts.ts';
-import { holdVerdict, type Streak } from './incident.ts';
+import { endIncident, holdVerdict, type Streak } from './incident.ts';
 import { judgeLimit } from './judge.ts';
 import { findUnlistedCut, identifyLimit, type LastChange, noteSize } from './last-changes.ts';
 import { LostLimits } from './lost-limits.ts';
@@ -310,6 +310,8 @@ export class LimitMonitor {
     const current = { version: facts.version, changedMs: this.#findLastChangeTime(subject) };
     const { verdicts, incident, streak } = holdVerdict(state, found, current, now);
     if (incident && incident !== limit.incident) this.#deps.traffic.remember(limit, { incident });
+    const end = endIncident(limit.incident, current);
+    if (end) this.#deps.traffic.remember(limit, { incident: end });
     const episode = found?.episode;
     if (episode && isNewer(episode, history.episode))
       this.#deps.traffic.remember(limit, { episode });
@@ -334,10 +336,14 @@ export class LimitMonitor {
     return { verdict: { ...words, verdict: 'harm', harmRatio: verdict.ratio }, problems, streak };
   }
 
-  /** An override of single clients leaves the limit's size as it is, but may be a repair too. */
-  #findLastChangeTime({ domain, change }: Subject): WallMs {
+  /**
+   * A new rule, a new plan or an override of single clients leaves the limit's size as it is, but may be a repair too.
+   * Customer records do not count, because they change all day.
+   */
+  #findLastChangeTime({ domain }: Subject): WallMs {
     const { overrides, rules } = this.#deps;
-    let lastMs = change?.atMs ?? -Infinity;
+    const edits = this.#index?.editsByDomain.get(domain) ?? [];
+    let lastMs = Math.max(...edits.map(({ atMs }) => atMs));
     for (const override of overrides.set.overrides)
       if (override.lengthMs !== undefined && affectsDomain(override, domain, rules.current))
         lastMs = Math.max(lastMs, override.untilMs - override.lengthMs);

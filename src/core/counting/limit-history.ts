@@ -80,16 +80,23 @@ export interface Episode {
   readonly doubt?: string;
 }
 
-/** Harm by a change that has lasted long enough to notify somebody. */
+/**
+ * Harm by a change that has lasted long enough to notify somebody, or the end of such harm. An end has the same form, so
+ * that it replaces the incident in every release's merge, and matches no limit.
+ */
 export interface Incident {
-  /** The limit that did the harm, as in `MinuteTraffic`. */
+  /** The limit that did the harm, as in `MinuteTraffic`, or `ENDED_SIZE`. */
   readonly size: string;
-  /** The start of the last minute with harm. */
+  /** The start of the last minute with harm. In an end, the time before which no harm opens another incident. */
   readonly seenMs: WallMs;
   readonly ratio: number;
   /** Absent for a page. */
   readonly doubt?: string;
+  /** In an end: the limit that did the harm, if the repair replaced it with another size. */
+  readonly replacedSize?: string;
 }
+
+export const ENDED_SIZE = 'ended';
 
 /** A size that the limits file gave the limit, and when it first and last decided a request. */
 export interface SeenSize {
@@ -110,7 +117,6 @@ export interface LimitHistory {
   /** The last 24 hours, and the hour with the most requests of each of the 7 days (UTC) before them, oldest first. */
   readonly hours: readonly HourTraffic[];
   readonly episode?: Episode | undefined;
-  /** Release 0.8.0 drops this field when it writes. */
   readonly incident?: Incident | undefined;
   /** Of the last week. It reveals a cut that the record of edits does not list. */
   readonly largest?: SeenSize | undefined;

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { describeVerdict } from '../../../src/admin/judge/describe-verdict.ts';
 import { indexLastChanges } from '../../../src/admin/judge/last-changes.ts';
+import type { Verdict } from '../../../src/admin/judge/verdict.ts';
 import type { EditedLimit } from '../../../src/core/limits-edit.ts';
 import { compile, edit, limit, NOW, perMinute, SLOTS } from '../problems/fixtures.ts';
 
@@ -15,8 +16,9 @@ const BUCKET = limit('user 6/minute', 'algorithm: token_bucket');
 const LIFT = 'weir lockout lift shop --all --limit=user --reset';
 const was = (requests: number, more = {}) => ({ previous: perMinute(requests), ...more });
 const OPEN = '--mode open';
+const CUT: Verdict = { cause: 'change', ratio: 1, doubt: undefined, lastMs: NOW };
 
-function describe(shop: string, edited: Partial<EditedLimit> | null, minutesAgo = 1) {
+function describe(shop: string, edited: Partial<EditedLimit> | null, minutesAgo = 1, found = CUT) {
   const rules = compile(shop);
   const [change] = indexLastChanges(edited ? [edit(minutesAgo, edited)] : []).values();
   const subject = {
@@ -26,12 +28,7 @@ function describe(shop: string, edited: Partial<EditedLimit> | null, minutesAgo 
     applied: rules.rules[0]!,
     change,
   };
-  return describeVerdict(
-    subject,
-    { cause: 'change', ratio: 1, doubt: undefined, lastMs: NOW },
-    null,
-    NOW,
-  );
+  return describeVerdict(subject, found, null, NOW);
 }
 
 test.each<[string, string, Partial<EditedLimit> | null, ...string[]]>([
@@ -82,4 +79,14 @@ test.each([
   [limit('site=all 6/minute'), null, 0, /no recent edit, and all clients share it/],
 ])('the cause of harm by %s, with the edit %j %i minutes ago', (shop, edited, minutes, text) => {
   expect(describe(shop, edited, minutes).text).toMatch(text);
+});
+
+test.each([
+  [PLANS, null, /no recent edit, so check whether .* lost their plans, and then what Envoy sends$/],
+  [PLANS, {}, /allowed\. It has plans, so first check whether .* lost their plans\. It changed at/],
+  [USER, {}, /allowed\. It changed at/],
+])('the cause of a loss on %s, with the edit %j', (shop, edited, text) => {
+  const episode = { startMs: NOW, seenMs: NOW };
+  const loss = { cause: 'loss', ratio: 1, doubt: undefined, episode } as const;
+  expect(describe(shop, edited, 99, loss).text).toMatch(text);
 });

@@ -1,6 +1,6 @@
 /** How long a verdict is held. */
 import { expect, test } from 'vitest';
-import { holdVerdict, type IncidentState } from '../../../src/admin/judge/incident.ts';
+import { endIncident, holdVerdict, type IncidentState } from '../../../src/admin/judge/incident.ts';
 import { MINUTE_MS, selectIncident } from '../../../src/core/counting/limit-history.ts';
 import { NOW } from '../problems/fixtures.ts';
 
@@ -14,8 +14,9 @@ function toVerdict(letter: string, now: number) {
 }
 
 /**
- * Each letter is one step. At `r` the limit gets another size, and at `o` it keeps its size but has an override or an
- * edit. The result has `p` and `t` where a verdict is held, and `+` between two verdicts of one step.
+ * Each letter is one step. At `r` the limit gets another size, and at `R` an override gives it one. At `o` it keeps its size
+ * but has an override or an edit. At `c` the overrides are cleared. The result has `p` and `t` where a verdict is held, and
+ * `+` between two verdicts of one step.
  */
 function play(letters: string, stepMs: number): string {
   let state: IncidentState = { incident: undefined, streak: undefined };
@@ -23,9 +24,12 @@ function play(letters: string, stepMs: number): string {
   const reported = letters.split('').map((letter, index) => {
     const now = NOW + index * stepMs;
     if (letter === 'r') limit = { ...limit, version: 'raised' };
+    if (letter === 'R') limit = { version: 'raised', changedMs: now };
     if (letter === 'o') limit = { ...limit, changedMs: now };
+    if (letter === 'c') limit = { version: 'cut', changedMs: NOW };
     const { verdicts, incident, streak } = holdVerdict(state, toVerdict(letter, now), limit, now);
-    state = { incident: selectIncident(state.incident, incident, now), streak };
+    const next = endIncident(state.incident, limit) ?? incident;
+    state = { incident: selectIncident(state.incident, next, now), streak };
     const held = (doubt: string | undefined): string => (doubt ? 't' : 'p');
     return (
       verdicts.map(({ cause, doubt }) => (cause === 'lull' ? held(doubt) : letter)).join('+') || '.'
@@ -46,9 +50,19 @@ test.each([
   ['a loss pages during a held ticket', 'TTTLLL.', 'TTTL+tL+tL+tt'],
   ['a new size ends the hold', 'PPP.r.', 'PPPp..'],
   ['an override or an edit that keeps the size ends the hold', 'PPP.o.', 'PPPp..'],
-  ['harm after a failed repair is held again', 'PPPoPPP.', 'PPP.PPPp'],
+  ['the hold stays ended once the override is cleared', 'PPP.o.c.', 'PPPp....'],
+  ['harm after the override of a whole limit is held again', 'PPPRcPPP.', 'PPP..PPPp'],
 ])('%s', (_, found, expected) => {
   expect(play(found, MINUTE_MS)).toBe(expected);
+});
+
+test.each([
+  ['harm that fades within 15 minutes of a repair is not held', 'PPoPP..', 'PP.PP..'],
+  ['harm after a failed repair is held again', 'PPoPPP.', 'PP.PPPp'],
+  ['a second repair gets 15 minutes of its own', 'PPoPoPP.', 'PP.P.PP.'],
+  ['a change long after the repair does not delay a hold', 'PPo.....oPP.', 'PP.......PPp'],
+])('%s', (_, found, expected) => {
+  expect(play(found, 5 * MINUTE_MS)).toBe(expected);
 });
 
 test('a hold ends a day after the last harm', () => {

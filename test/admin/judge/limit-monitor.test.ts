@@ -154,6 +154,10 @@ const overrideAt = (minutesAgo: number): Case => {
   const terms = { untilMs: ago(minutesAgo) + DAY_MS, lengthMs: DAY_MS };
   return { ...IN_LULL, overrides: [{ what: { ...scale(10).what, descriptor }, ...terms }] };
 };
+const editInLull = (lateEdit: LimitsEdit): Case => ({
+  ...IN_LULL,
+  steps: [...IN_LULL.steps, { ...QUIET, lateEdit }],
+});
 const ELEVEN = times(11, (n) => `k${n}`);
 
 // A row lists the verdicts with their texts and commands, and then any other problems.
@@ -247,6 +251,9 @@ test.each<Row<Case>>([
   ],
   ['a cut in a lull, and an override from before the harm', overrideAt(400), /^harm/],
   ['a cut in a lull, and an override of one client since the harm', overrideAt(1)],
+  ['a cut in a lull, and an edit of another rule', editInLull(edit(1, { rule: 'vip' }))],
+  ['a cut in a lull, and an edit of another domain', editInLull(ON_BLOG), /^harm/],
+  ['a cut in a lull, and a customer record', { ...IN_LULL, record: '60/minute' }, /^harm/],
   ['a loss that a ban explains', banAt(9), /^doubt/],
   ['a loss long after a ban', banAt(99), /^harm/],
   ['blocks', { steps: [BLOCKS] }, /^harm.*customers are blocked\. See weir history$/],

@@ -1,7 +1,6 @@
 /** Fixes for a limit that does harm without a change. Only the simulated fleet has the minutes of history that this takes. */
 import { parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
 import type { Descriptor } from '../../../src/core/rules/request.ts';
-import { NO_OVERRIDES } from '../../../src/customers/overrides/override-set.ts';
 import { ONSET, type Situation, type Stream } from '../situations/simulated-fleet.ts';
 import type { FollowsAdvice } from './advice.ts';
 
@@ -31,10 +30,7 @@ const limitClient =
     fleet.override({ kind: 'limit', rule: '', descriptor: entries, requests });
   };
 
-const clearOverrides: Event = (fleet) => {
-  fleet.overrideSet = { ...NO_OVERRIDES, version: fleet.overrideSet.version + 1 };
-  for (const { overrides } of fleet.replicas) overrides.put(fleet.overrideSet);
-};
+const clearOverrides: Event = (fleet) => fleet.clearOverrides();
 
 const ADDRESSES: Stream = { send: 'remote_address=10.0.0.#', clients: 150, rate: 5 };
 

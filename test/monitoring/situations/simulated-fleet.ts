@@ -135,6 +135,12 @@ class SimulatedFleet {
     for (const replica of this.replicas) await replica.load(this.#limits);
   }
 
+  /** Lets only the first replica load an edit. A `reload` without a change then reaches the others. */
+  async reloadFirst(from: string, to: string): Promise<void> {
+    this.#edit(from, to);
+    await this.replicas[0]?.load(this.#limits);
+  }
+
   /** Replaces every replica with a new one, which may have other limits. */
   async rollOut(from = '', to = ''): Promise<void> {
     this.#edit(from, to);
@@ -148,6 +154,11 @@ class SimulatedFleet {
     const added = { domain: 'shop', what, by: 'ann', reason: 'test', ...terms };
     this.overrideSet = { ...NO_OVERRIDES, version: version + 1, overrides: [...overrides, added] };
     for (const replica of this.replicas) replica.overrides.put(this.overrideSet);
+  }
+
+  clearOverrides(): void {
+    this.overrideSet = { ...NO_OVERRIDES, version: this.overrideSet.version + 1 };
+    for (const { overrides } of this.replicas) overrides.put(this.overrideSet);
   }
 
   /** `record` is as Weir stores it, such as a plan's name. It lasts until a replica is replaced. */

@@ -64,7 +64,70 @@ const PARTNER = 'route=checkout,api_key=partner';
 const OWN = `{ key: api_key, value: k1, ${limit(1000, 'minute')} }, `;
 const FEW_KEYS: Stream = { ...KEYS, clients: 3, rate: 0.5 };
 
+type Event = NonNullable<Situation['events']>[number];
+const FOR_PRO = `[{ key: api_key, value: "pro-*", ${limit(60, 'minute')} }, `;
+const addRuleForPro: Event = (fleet) => fleet.reload('[', FOR_PRO);
+const raiseLimit: Event = (fleet) => fleet.override({ kind: 'scale', rule: 'api_key', factor: 10 });
+const clearOverrides: Event = (fleet) => fleet.clearOverrides();
+
+/** The cut was meant, and goes on rejecting a little, but not for the clients `pro-N`. The repair begins in minute 6. */
+const repair = (name: string, events: Record<number, Event>, endsBy: number): Course => ({
+  name: `the page for a cut ends for good with ${name}`,
+  limits: PER_KEY,
+  traffic: [
+    { send: 'api_key=pro-#', clients: 8, rate: 1.6 },
+    { ...KEYS, clients: 4, rate: 0.35 },
+  ],
+  events: { 1: (fleet) => fleet.reload('60', '6'), ...events },
+  minutes: [0, 30],
+  kind: 'mass_rejections',
+  first: [60, 180],
+  last: [6 * 60 - 5, endsBy * 60],
+  checks: [
+    [6, PAGING, 'rule="api_key"'],
+    [endsBy + 2, PAGING],
+    [30, 'group(changes(ALERTS_FOR_STATE{severity="page"}[1d]) > 0)'],
+  ],
+});
+
 const COURSES: readonly Course[] = [
+  repair('a new rule', { 6: addRuleForPro }, 21),
+  repair(
+    'a new rule that reaches one replica 2 minutes late',
+    { 6: (fleet) => fleet.reloadFirst('[', FOR_PRO), 8: (fleet) => fleet.reload('', '') },
+    23,
+  ),
+  repair(
+    'an override, a new rule and a late clear',
+    { 6: raiseLimit, 8: addRuleForPro, 26: clearOverrides },
+    6,
+  ),
+  repair(
+    'an override, a new rule and a quick clear',
+    { 6: raiseLimit, 7: addRuleForPro, 9: clearOverrides },
+    6,
+  ),
+  {
+    ...repair('', { 6: raiseLimit, 9: clearOverrides }, 30),
+    name: 'the page for a cut returns if its override is cleared without a repair',
+    minutes: [0, 15],
+    last: [15 * 60, 15 * 60],
+    checks: [
+      [9, PAGING],
+      [15, PAGING, 'rule="api_key"'],
+    ],
+  },
+  {
+    name: 'a cut pages once through an edit of another rule and a later lull',
+    limits: PER_KEY,
+    traffic: [{ ...KEYS, clients: 20, rate: (minute) => (minute < 24 ? 3 : 0.1) }],
+    events: { 1: (fleet) => fleet.reload('60', '3'), 6: addRuleForPro },
+    minutes: [0, 42],
+    kind: 'mass_rejections',
+    first: [60, 120],
+    last: [42 * 60, 42 * 60, 'has not been raised since'],
+    checks: [[42, 'group(changes(ALERTS_FOR_STATE{severity="page"}[1d]) > 0)']],
+  },
   {
     name: 'the problem of a takeover ends when the removed limit returns',
     limits: PER_KEY.replace('[', `[{ key: api_key, values: [a, b], ${limit(900, 'minute')} }, `),
@@ -162,13 +225,13 @@ const COURSES: readonly Course[] = [
     [
       ['a revert', (fleet) => fleet.reload(': 3,', ': 60,')],
       ['an override', (fleet) => fleet.override({ kind: 'scale', rule: 'api_key', factor: 20 })],
-    ] satisfies [string, NonNullable<Course['events']>[number]][]
+    ] satisfies [string, Event][]
   ).map(
-    ([name, repair]): Course => ({
+    ([name, undo]): Course => ({
       name: `a cut pages once through two lulls and a rollout, until ${name}`,
       limits: PER_KEY,
       traffic: [{ ...KEYS, clients: 30, rate: (minute) => (minute % 25 < 5 ? 5 : 0.3) }],
-      events: { 1: (fleet) => fleet.reload('60', '3'), 23: (fleet) => fleet.rollOut(), 48: repair },
+      events: { 1: (fleet) => fleet.reload('60', '3'), 23: (fleet) => fleet.rollOut(), 48: undo },
       minutes: [0, 53],
       kind: 'mass_rejections',
       first: [60, 120],

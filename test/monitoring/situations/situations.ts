@@ -176,6 +176,46 @@ export const OUTAGES: readonly Outage[] = [
     events: { 1: (fleet) => fleet.reload('300', '100') },
     says: 'rejects traffic that used to be allowed',
   },
+  {
+    name: 'a load balancer hides every client just after a quiet minute',
+    ...HIDDEN,
+    limits: PER_ADDRESS.replace('300', '10'),
+    traffic: [
+      { send: 'remote_address=a#', clients: 20, rate: 1, until: 14 },
+      { send: 'remote_address=b#', clients: 20, rate: 1, until: 13 },
+      { send: 'remote_address=balancer', rate: 2, from: 14 },
+    ],
+    minutes: [14, 26],
+  },
+  {
+    ...cut(
+      'a cut follows a busy minute, like every second one',
+      60,
+      6,
+      { ...KEYS, clients: 60, rate: 1 },
+      { send: 'api_key=batch#', clients: 6, rate: (minute) => (minute % 2 < 1 ? 0 : 2) },
+    ),
+    events: { 12: (fleet) => fleet.reload('60', '6') },
+    minutes: [12, 24],
+    within: [120, 7],
+  },
+  {
+    name: 'the plans of most paying customers end',
+    limits: file(`{ key: customer, ${limit(6, 'minute', ', plans: { pro: 60 }')} }`),
+    traffic: [{ send: 'customer=c#', clients: 8, rate: 1.9 }],
+    events: {
+      0: (fleet) => {
+        for (let n = 0; n < 8; n++) fleet.setCustomer(`customer=c${n}`, 'pro');
+      },
+      5: (fleet) => {
+        for (let n = 0; n < 7; n++) fleet.setCustomer(`customer=c${n}`, '');
+      },
+    },
+    minutes: [5, 15],
+    rule: 'customer',
+    says: 'so check whether the clients that weir top shows have lost their plans',
+    within: [90, 7],
+  },
   ...PREFIXES.flatMap((prefix, index): Outage[] => [
     {
       name: `a release makes all users (${prefix}N) poll four times as often`,
