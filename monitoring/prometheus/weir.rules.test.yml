@@ -512,6 +512,50 @@ tests:
           - { labels: '{alertname="WeirProblem"}', value: 1 }
       - { eval_time: 17m, expr: 'ALERTS{alertname="WeirCountersSplit"}', exp_samples: [] }
 
+  # Each namespace is one case.
+  - name: customer records that are lost page until they are restored
+    interval: 1m
+    input_series:
+      - { series: 'weir_standing_limits{job="weir",namespace="rollout",instance="old"}', values: "3x9 stale" }
+      - { series: 'weir_standing_limits{job="weir",namespace="rollout",instance="new"}', values: "_x8 0x16 3x5" }
+      - { series: 'weir_standing_limits{job="weir",namespace="restart",instance="a"}', values: "20x9 0x14 20x5" }
+      - { series: 'process_start_time_seconds{job="weir",namespace="restart",instance="a"}', values: "1x9 600x20" }
+      - { series: 'weir_standing_limits{job="weir",namespace="gap",instance="old"}', values: "20x2 stale" }
+      - { series: 'weir_standing_limits{job="weir",namespace="gap",instance="new"}', values: "_x12 0x12 20x5" }
+      - { series: 'weir_standing_limits{job="weir",namespace="one-pod",instance="old"}', values: "20x30" }
+      - { series: 'weir_standing_limits{job="weir",namespace="one-pod",instance="new"}', values: "_x9 0x15 20x5" }
+      - { series: 'weir_store_healthy{job="weir",namespace="one-pod",instance="old"}', values: "1x5 0x18 1x5" }
+      - { series: 'weir_store_healthy{job="weir",namespace="one-pod",instance="new"}', values: "_x9 0x15 1x5" }
+    promql_expr_test:
+      - eval_time: 16m
+        expr: group by (namespace, severity, instance) (ALERTS{alertname="WeirRecordsGone",alertstate="firing"})
+        exp_samples:
+          - { labels: '{namespace="rollout", severity="page"}', value: 1 }
+          - { labels: '{namespace="restart", severity="page"}', value: 1 }
+          - { labels: '{namespace="gap", severity="page"}', value: 1 }
+          - { labels: '{namespace="one-pod", severity="ticket", instance="new"}', value: 1 }
+      - { eval_time: 27m, expr: 'ALERTS{alertname="WeirRecordsGone"}', exp_samples: [] }
+
+  - name: customer records that never existed, are deleted or survive an outage fire nothing
+    interval: 1m
+    input_series:
+      - { series: 'weir_standing_limits{job="weir",namespace="none",instance="old"}', values: "0x9 stale" }
+      - { series: 'weir_standing_limits{job="weir",namespace="none",instance="new"}', values: "_x9 0x21" }
+      - { series: 'weir_store_healthy{job="weir",namespace="none",instance="new"}', values: "_x9 0x21" }
+      - { series: 'weir_standing_limits{job="weir",namespace="deleted",instance="a"}', values: "20x4 0x25" }
+      - { series: 'process_start_time_seconds{job="weir",namespace="deleted",instance="a"}', values: "1x19 1200x10" }
+      - { series: 'weir_standing_limits{job="weir",namespace="deleted",instance="b"}', values: "20x5 0x9 stale" }
+      - { series: 'weir_standing_limits{job="weir",namespace="deleted",instance="c"}', values: "_x15 0x15" }
+      - { series: 'weir_standing_limits{job="weir",namespace="outage",instance="a"}', values: "20x30" }
+      - { series: 'weir_store_healthy{job="weir",namespace="outage",instance="a"}', values: "1x5 0x24" }
+      - { series: 'weir_standing_limits{job="weir",namespace="rollout",instance="old"}', values: "20x9 stale" }
+      - { series: 'weir_standing_limits{job="weir",namespace="rollout",instance="new"}', values: "_x10 0 20x19" }
+      - { series: 'weir_standing_limits{job="weir",namespace="voter",instance="a"}', values: "20x30" }
+      - { series: 'weir_standing_limits{job="weir",namespace="voter",instance="voter"}', values: "0x30" }
+      - { series: 'weir_store_healthy{job="weir",namespace="voter",instance="voter"}', values: "1x30" }
+    promql_expr_test:
+      - { eval_time: 30m, expr: 'last_over_time(ALERTS{alertname="WeirRecordsGone",alertstate="firing"}[1h])', exp_samples: [] }
+
   # Metrics and events.
   - name: metrics reached a cardinality cap, and events were dropped
     interval: 1m

@@ -600,6 +600,38 @@ groups:
         annotations:
           summary: "Customer limits or overrides are at risk: {{ $labels.problem }}"
           runbook_url: https://weir.example/docs/runbooks.md#replication
+      # The last number of customer records. A running replica keeps its records whatever Redis loses, so if its number falls
+      # to 0, they were deleted or have ended. If only new processes have none, the number stays.
+      - record: weir:customer_records:expected
+        expr: |
+          max by (job, namespace) (weir_standing_limits{job="weir"}) > 0
+          or max by (job, namespace) (
+            weir_standing_limits{job="weir"} == 0 and max_over_time(weir_standing_limits{job="weir"}[5m]) > 0
+            unless on (job, namespace, instance) changes(process_start_time_seconds{job="weir"}[5m]) > 0
+          )
+          or max by (job, namespace) (last_over_time(weir:customer_records:expected{job="weir"}[1d]))
+      # After a day, the loss is taken to be deliberate.
+      - alert: WeirRecordsGone
+        expr: |
+          weir:customer_records:expected{job="weir"} > 0
+          and max by (job, namespace) (weir_standing_limits{job="weir"}) == 0
+          and max by (job, namespace) (max_over_time(weir_standing_limits{job="weir"}[1d])) > 0
+        for: 2m
+        labels: { severity: page, service: weir }
+        annotations:
+          summary: "The customer records are gone from every replica ({{ $value }} before), so no plan or block applies. Repair Redis, or restore the last export"
+          runbook_url: https://weir.example/docs/runbooks.md#lost-records
+      # The replica has started during a Redis outage, without a snapshot.
+      - alert: WeirRecordsGone
+        expr: |
+          max by (job, namespace, instance) (weir_standing_limits{job="weir"}) == 0
+          and on (job, namespace, instance) weir_store_healthy{job="weir"} == 0
+          and on (job, namespace) weir_standing_limits{job="weir"} > 0
+        for: 2m
+        labels: { severity: ticket, service: weir, delay: short }
+        annotations:
+          summary: "{{ $labels.instance }} cannot load the customer records from Redis, so no plan or block applies to its requests"
+          runbook_url: https://weir.example/docs/runbooks.md#lost-records
       # The threshold is half of the shortest window. If only some replicas differ from Redis, WeirClockOff names them.
       - alert: WeirRedisClockOff
         expr: min by (job, namespace, node) (abs(weir_redis_clock_ahead_seconds{job="weir"})) > 0.5

@@ -60,6 +60,8 @@ export const PROBLEM_KINDS = {
 
   // Only `weir status` and the console show these. Finding most of them takes a comparison of all replicas.
   replica_missing: critical('gone', 'A replica has crashed or cannot reach Redis'),
+  replica_late: warning('redis', 'A running replica did not report in time'),
+  records_not_loaded: info('lost-records', 'A replica has not loaded the customer records'),
   voter_missing: warning('quota-voter', 'A quota voter is missing'),
   rules_differ: warning('rules-differ', 'Replicas have different limits'),
   limit_override: info('leftover-override', 'An override changes a limit for all clients'),

@@ -138,7 +138,7 @@ export async function startReplicaSync(
     });
   }
   const channel = multiKeyRedis && createLiveChannel({ ...multiKeyRedis, id, fleet, monotonicNow });
-  const live = new LiveMonitor({ replica, reporter, channel, monotonicNow });
+  const live = new LiveMonitor({ replica, reporter, channel, registry, monotonicNow });
   const rateTimer = startCountingRequests(reporter, context);
   const stop = async (): Promise<void> => {
     clearInterval(rateTimer);

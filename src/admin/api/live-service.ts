@@ -33,6 +33,7 @@ import { findDomain } from '../../limiter/rule-source.ts';
 import type { TailPage } from '../live/tail-buffer.ts';
 import { computeTop } from '../live/top.ts';
 import { buildNotices } from '../problems/find-problems.ts';
+import { BEHIND_PROXY_TEXT, describeOmittedReplicas } from '../problems/replicas.ts';
 import {
   type LimitReport,
   type ReplicaReport,
@@ -56,6 +57,7 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         throw createNotFoundError(`no active limits file defines the domain '${domain}'`);
       }
       const { reports, channelError } = await live.collectReports();
+      const listing = channelError === null ? await context.registry?.list() : undefined;
       const { limits, limitsTotal, busyClients, rejectedClients } = computeTop(
         reports,
         selectDomains(call, domain),
@@ -67,6 +69,9 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         limits: limits.map(toBusyLimitMessage),
         limitsTotal: callerRuleCounts?.reduce((sum, count) => sum + count, 0) ?? limitsTotal,
         notHeard: channelError ?? '',
+        omitted: context.isBehindProxy
+          ? BEHIND_PROXY_TEXT
+          : describeOmittedReplicas(listing, reports),
         ...(domain !== '' && { suggestions: toSuggestionsMessage(reports, domain) }),
         clients: busyClients.map(({ domain: name, entries, perSecond }) => ({
           target: { domain: name, entries: [...entries] },
@@ -251,7 +256,12 @@ async function getStatus(
     fleet,
     notices: [...select('critical'), ...select('warning')],
     advisories: select('info'),
-    notes: [...new Set(recoveries), ...redisNotes, ...select('note').map(({ text }) => text)],
+    notes: [
+      ...(context.isBehindProxy ? [BEHIND_PROXY_TEXT] : []),
+      ...new Set(recoveries),
+      ...redisNotes,
+      ...select('note').map(({ text }) => text),
+    ],
     replicas: fleetReports.reports
       .map(toReplicaMessage)
       .toSorted((a, b) => (a.name < b.name ? -1 : 1)),

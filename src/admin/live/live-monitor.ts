@@ -14,6 +14,7 @@ import type { LiveSample, ReplicaReport, TailFilter } from '../replica/live.ts';
 import type { RejectionQuery, RejectionReport } from '../replica/rejections.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { LiveChannel, LiveMessage } from './live-channel.ts';
+import { findUnreported, type ReplicaRegistry } from './replica-registry.ts';
 import { TailBuffer, type TailPage } from './tail-buffer.ts';
 
 export const POLL_INTERVAL_MS: DurationMs = 500;
@@ -23,6 +24,8 @@ const IDLE_TIMEOUT_MS: DurationMs = 5000;
 const REPORT_INTERVAL_MS: DurationMs = 950;
 /** The time that other replicas need to see a subscription, measure and publish. */
 const FIRST_REPORT_WAIT_MS: DurationMs = 2200;
+/** A busy replica, or one that is far from Redis, gets this long in all before it is left out. */
+const LATE_REPORT_WAIT_MS: DurationMs = 5000;
 const REPORT_TTL_MS: DurationMs = 4000;
 const TAILS_MAX = 16;
 /** Another replica needs one poll to see a query for rejections, and this replica up to two to send it and to read. */
@@ -42,6 +45,7 @@ export interface LiveMonitorDependencies {
   };
   /** Null without Redis. */
   readonly channel: LiveChannel | null;
+  readonly registry: Pick<ReplicaRegistry, 'list'> | null;
   readonly monotonicNow: () => MonotonicMs;
 }
 
@@ -99,7 +103,7 @@ export class LiveMonitor {
     clearTimeout(this.#timer);
   }
 
-  /** Returns the reports of all replicas. The first call takes about 2 s, to measure rates. */
+  /** Returns the reports of all replicas. The first call takes about 2 s to measure rates, or up to 5 s if a replica is slow. */
   async collectReports(): Promise<FleetReports> {
     // A stall of this process or an unresponsive Redis can leave even this replica without a current report.
     if (!(await this.#awaitReports())) {
@@ -107,13 +111,29 @@ export class LiveMonitor {
       if (!(await this.#awaitReports()) && this.#channelError === null)
         throw new OperationError('unavailable', STALLED_TEXT);
     }
-    const reports = [...this.#reports.values()].map(({ report }) => report);
+    await this.#awaitLateReports();
     const channelError = this.#channelError;
     return {
-      reports,
+      reports: this.#listReports(),
       channelError,
       isComplete: this.#deps.channel !== null && channelError === null,
     };
+  }
+
+  #listReports(): ReplicaReport[] {
+    return [...this.#reports.values()].map(({ report }) => report);
+  }
+
+  async #awaitLateReports(): Promise<void> {
+    const { channel, registry, monotonicNow } = this.#deps;
+    const deadline = Math.min(this.#watchedSince, monotonicNow()) + LATE_REPORT_WAIT_MS;
+    const canWait = (): boolean => this.#channelError === null && monotonicNow() < deadline;
+    if (channel === null || !canWait()) return;
+    const listing = await registry?.list();
+    while (canWait() && findUnreported(listing, this.#listReports()).late.length > 0) {
+      this.#reportsRequestedAt = monotonicNow();
+      await sleep(POLL_INTERVAL_MS / 2);
+    }
   }
 
   /** Returns whether the current reports include this replica's own. */

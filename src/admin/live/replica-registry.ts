@@ -14,6 +14,8 @@ import { type Fleet, hasDomain } from './fleet.ts';
 const HEARTBEAT_INTERVAL_MS: DurationMs = 1000;
 /** A replica counts as running for this long after a heartbeat. */
 export const RUNNING_MS: DurationMs = 5 * HEARTBEAT_INTERVAL_MS;
+/** A replica that has sent heartbeats for less than this may not have measured its first report yet. */
+const STARTING_MS: DurationMs = 10_000;
 /** A stale entry is reported for this long, or until a replica with the same name starts. */
 export const STALE_ENTRY_RETENTION_MS: DurationMs = 600_000;
 /** How long startup, shutdown and a listing wait for Redis. */
@@ -40,6 +42,8 @@ interface ReplicaState {
   readonly overridesError: string | null;
   /** See fleet.ts. The heartbeat fills it in. */
   readonly signature?: string;
+  /** The heartbeat fills it in. Absent before 0.10.0. */
+  readonly isStarting?: boolean;
   /** See `digestDomains`. */
   readonly domains: string;
 }
@@ -66,9 +70,29 @@ export interface ReplicaRegistryOptions {
   readonly onError: (error: string) => void;
 }
 
+/** A replica that has no report is missing if its last heartbeat is older than this. */
+const MISSING_AFTER_MS: DurationMs = 2 * HEARTBEAT_INTERVAL_MS;
+
+/** Returns the listed replicas that should have a report but have none: `late` ones still send heartbeats. */
+export function findUnreported(
+  listing: RegistryListing | undefined,
+  reports: readonly { readonly id: string }[],
+): Record<'missing' | 'late', RegisteredReplica[]> {
+  const reporting = new Set(reports.map(({ id }) => id));
+  const listed = listing?.kind === 'listed' ? listing.replicas : [];
+  const unreported = listed.filter(({ id }) => !reporting.has(id));
+  return {
+    missing: unreported.filter(({ silentMs }) => silentMs > MISSING_AFTER_MS),
+    late: unreported.filter(
+      ({ silentMs, isStarting }) => silentMs <= MISSING_AFTER_MS && !isStarting,
+    ),
+  };
+}
+
 export class ReplicaRegistry {
   readonly #options: ReplicaRegistryOptions;
   readonly #key: string;
+  readonly #startedAt = monotonicNow();
   #timer: NodeJS.Timeout | undefined;
   /** The latest heartbeat write. The promise never rejects. */
   #heartbeat: Promise<void> = Promise.resolve();
@@ -137,6 +161,7 @@ export class ReplicaRegistry {
 
   async #sendHeartbeat(): Promise<void> {
     const { redis, id, state, fleet, wallNow, onError } = this.#options;
+    const isStarting = monotonicNow() - this.#startedAt < STARTING_MS;
     try {
       await redis.call('EVAL', [
         HEARTBEAT_SCRIPT,
@@ -144,7 +169,7 @@ export class ReplicaRegistry {
         this.#key,
         wallNow(),
         id,
-        JSON.stringify({ ...state(), signature: fleet.signature }),
+        JSON.stringify({ ...state(), signature: fleet.signature, isStarting }),
       ]);
       if (!this.#hasPruned) await this.#prune();
       this.#isFailing = false;

@@ -35,7 +35,9 @@ export interface ReporterDependencies {
   readonly telemetry: Pick<Telemetry, 'totals'>;
   readonly replica: Pick<Replica, 'role' | 'whyNotReady' | 'diagnose'>;
   readonly overrides?: Pick<OverrideController, 'active'>;
-  readonly replication?: { readonly health: Pick<ReplicationHealth, 'messages' | 'notes'> };
+  readonly replication?: {
+    readonly health: Pick<ReplicationHealth, 'messages' | 'notes' | 'whyNoRecords'>;
+  };
 }
 
 const NAME_LENGTH_MAX = 200;
@@ -118,6 +120,7 @@ export class ReplicaReporter {
       problems: (await replica.diagnose()).problems,
       replicationProblems: replication?.health.messages ?? [],
       replicationNotes: replication?.health.notes ?? [],
+      whyNoRecords: replication?.health.whyNoRecords ?? '',
       role: replica.role() ?? '',
       voters: this.#voters,
       store: this.#store,

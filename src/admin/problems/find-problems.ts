@@ -71,6 +71,7 @@ export async function buildNotices(
     ...mergeReportedProblems(reports)
       .filter(({ domain }) => domain === undefined || canSeeDomain(domain))
       .filter(({ kind }) => kind !== 'redis_unavailable' || channelError === null),
+    ...reportUnloadedRecords(reports),
     ...reportRuleSetDrift(reports),
     ...findIdleLimits(reports, canSeeDomain),
     ...(await listRuleOverrides(
@@ -159,6 +160,16 @@ function reportReplicaHealth(
     });
   if (degraded >= DEGRADED_RATIO_MIN && !isAnyModeForced) problems.push({ kind: 'fallback', text });
   return problems;
+}
+
+/** A replica cannot tell whether there are any records, so the alert is left to Prometheus, which sees the other replicas. */
+function reportUnloadedRecords(reports: readonly ReplicaReport[]): ServiceProblem[] {
+  return reports
+    .filter(({ whyNoRecords }) => whyNoRecords)
+    .map(({ name, whyNoRecords }) => ({
+      kind: 'records_not_loaded',
+      text: `${name} has not loaded any customer records, so no plan or block applies on it: ${whyNoRecords}`,
+    }));
 }
 
 function reportRuleSetDrift(reports: readonly ReplicaReport[]): ServiceProblem[] {

@@ -3,14 +3,18 @@
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { DurationMs } from '../../core/time.ts';
-import { type RegistryListing, STALE_ENTRY_RETENTION_MS } from '../live/replica-registry.ts';
+import {
+  findUnreported,
+  type RegistryListing,
+  STALE_ENTRY_RETENTION_MS,
+} from '../live/replica-registry.ts';
 import type { ReplicaReport } from '../replica/live.ts';
 
-/** A replica is missing if its last heartbeat is older than this, and `weir status` has no report from it. */
-const MISSING_AFTER_MS: DurationMs = 2000;
-/** The threshold for `weir override set`. It is higher, because that command has only heartbeats and no reports. */
+/** `weir override set` allows a longer silence than `weir status`, because it has only heartbeats and no reports. */
 const UNCONFIRMED_AFTER_MS: DurationMs = 3000;
 const NAMES_SHOWN_MAX = 10;
+
+export const BEHIND_PROXY_TEXT = 'other replicas are not shown, because Redis is behind a proxy';
 
 export function buildReplicaNotices(
   listing: RegistryListing,
@@ -21,11 +25,12 @@ export function buildReplicaNotices(
       { text: `cannot check for missing replicas: ${listing.error}`, kind: 'redis_unavailable' },
     ];
   }
-  const reporting = new Set(reports.map(({ id }) => id));
+  const { missing, late } = findUnreported(listing, reports);
   // `mergeReportedProblems` already reports these problems, so they are not repeated here.
   const problems = reports.flatMap((report) => report.replicationProblems ?? []);
-  return listing.replicas.flatMap(({ id, name, silentMs, overridesError }): ServiceProblem[] => {
-    if (silentMs > MISSING_AFTER_MS && !reporting.has(id)) {
+  const notices = listing.replicas.flatMap((replica): ServiceProblem[] => {
+    const { name, silentMs, overridesError } = replica;
+    if (missing.includes(replica)) {
       const text = `${name} has been missing for ${formatMs(silentMs)}: it crashed or cannot reach Redis. This notice clears when it returns, or in ${formatMs(STALE_ENTRY_RETENTION_MS - silentMs)}`;
       return [{ text, kind: 'replica_missing' }];
     }
@@ -38,6 +43,23 @@ export function buildReplicaNotices(
       },
     ];
   });
+  if (late.length === 0) return notices;
+  const text = `${describeOmission(late)}. A replica that still sends heartbeats is overloaded or has a slow path to Redis, so run weir status on it`;
+  return [...notices, { text, kind: 'replica_late' }];
+}
+
+/** Returns '' if `weir top` covers every replica that is past its start. */
+export function describeOmittedReplicas(
+  listing: RegistryListing | undefined,
+  reports: readonly ReplicaReport[],
+): string {
+  if (listing?.kind === 'unavailable') return `cannot check for missing replicas: ${listing.error}`;
+  const { missing, late } = findUnreported(listing, reports);
+  return missing.length + late.length === 0 ? '' : describeOmission([...late, ...missing]);
+}
+
+function describeOmission(replicas: readonly { readonly name: string }[]): string {
+  return `the figures leave out ${formatNames(replicas)}, which did not report in time`;
 }
 
 /** Lists each problem that replicas have found themselves once, with the names of those replicas. */

@@ -85,7 +85,7 @@ export interface SampledCounter {
   readonly degraded: string;
 }
 
-/** A descriptor's hits or rejected requests over the last minute, or over a second before 0.9.0. */
+/** A descriptor's hits or rejected requests over the last minute. */
 export interface ClientRate {
   readonly domain: string;
   readonly rule: string;
@@ -157,6 +157,8 @@ export interface ReplicaReport {
   readonly replicationProblems?: readonly string[];
   /** Recent recoveries from a Redis data loss. */
   readonly replicationNotes?: readonly string[];
+  /** Why the replica has never loaded the customer records, or ''. Absent before 0.10.0. */
+  readonly whyNoRecords?: string;
   /** The Raft role, such as `leader`, or '' outside a quota group. */
   readonly role: string;
   /** The sorted IDs in QUOTA_PEERS. */

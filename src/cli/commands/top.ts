@@ -29,7 +29,7 @@ export const topCommand = defineCommand({
         terminal.clear?.();
         printLines(formatTop(response, terminal.width), output);
       }
-      // `notHeard` is set if other replicas did not report. The rates are then too low, so the command fails.
+      // `notHeard` is set if no other replica could be asked. The rates are then too low, so the command fails.
       if (json || terminal.clear === null) return response.notHeard ? ExitCode.FAILED : ExitCode.OK;
       await pause(REFRESH_MS, terminal.signal);
     }
@@ -43,7 +43,7 @@ function formatClientRate(rate: number): string {
 }
 
 function formatTop(
-  { limits, limitsTotal, clients, refused, notHeard }: GetTopResponse,
+  { limits, limitsTotal, clients, refused, notHeard, omitted }: GetTopResponse,
   width: number,
 ): string[] {
   const limitRows = limits.map(({ target, allows, overriddenTo, isTrial: isShadow, ...usage }) => [
@@ -69,6 +69,7 @@ function formatTop(
           'The lists cover only this replica.',
           '',
         ]),
+    ...(omitted === '' ? [] : [`! ${omitted}`, '']),
     ...formatTable(['LIMIT', 'ALLOWS', '>MAX USAGE', '>HITS/S', '>REJECTED/S'], limitRows, width),
     `${limits.length} of ${limitsTotal} limits`,
     '',

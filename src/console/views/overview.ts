@@ -35,10 +35,11 @@ const DEGRADED_RATIO_MIN = 0.01;
 
 export function OverviewView({ fleet: { snapshot, health } }: ViewProps): JSX.Element {
   const isAlone = Boolean(snapshot?.top.notHeard);
+  const covered = snapshot?.top.omitted ? 'the replicas that reported' : 'all replicas';
   const subtitle =
     health.level === 'healthy'
       ? 'Weir has found no problems.'
-      : `Traffic and health of ${isAlone ? 'this replica only' : 'all replicas'}.`;
+      : `Traffic and health of ${isAlone ? 'this replica only' : covered}.`;
   const heading = renderHeading('Overview', subtitle);
   if (snapshot === undefined) return el('div.stack', heading, el('div.card', renderLoading()));
   const { status, top, samples } = snapshot;
@@ -79,6 +80,7 @@ function renderStats({ status: { replicas }, top }: Snapshot): JSX.Element {
     redisTime === undefined ? [] : [toMs(redisTime)],
   );
   const areOtherReplicasUnreachable = top.notHeard !== '';
+  const covered = top.omitted === '' ? 'All replicas' : 'Replicas that reported';
   const latency =
     areOtherReplicasUnreachable || latencies.length === 0 ? null : Math.max(...latencies);
   const ruleSetText =
@@ -90,7 +92,7 @@ function renderStats({ status: { replicas }, top }: Snapshot): JSX.Element {
     renderStat(
       'Requests',
       `${formatRate(requests)}/s`,
-      areOtherReplicasUnreachable ? 'This replica only' : 'All replicas',
+      areOtherReplicasUnreachable ? 'This replica only' : covered,
     ),
     renderStat(
       'Rejection rate',

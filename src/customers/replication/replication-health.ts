@@ -38,6 +38,11 @@ export function buildRecoveryNote(reason: string) {
 export class ReplicationHealth {
   readonly #messages = new Map<ReplicationProblem, string>();
   readonly #recoveries = new Map<keyof typeof SNAPSHOT_NAMES, RecoveryReport>();
+  /**
+   * Why this replica serves without ever having loaded the customer records, or ''. That is no replication problem,
+   * because the replica cannot know whether there are any.
+   */
+  whyNoRecords = '';
 
   /** What needs attention. */
   get messages(): string[] {

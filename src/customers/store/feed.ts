@@ -91,14 +91,17 @@ export class CustomerLimitFeed {
       stalledChecks = call !== null && call === this.#pendingCall ? stalledChecks + 1 : 0;
     }
     const limits = this.store.replicator.copy.records.count;
-    if (!isDone) logger.warn('serving before all customer limits are loaded', { limits });
-    else if (limits > 0) logger.info('customer limits loaded', { limits });
+    if (!isDone) {
+      logger.warn('serving before all customer limits are loaded', { limits });
+      this.#reportNoRecords('Redis has not responded yet');
+    } else if (limits > 0) logger.info('customer limits loaded', { limits });
   }
 
   /** Resolves when the snapshot is up to date. Never rejects. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     clearTimeout(this.#timer);
+    this.#options.health.whyNoRecords = '';
     await this.#snapshot?.flush();
   }
 
@@ -118,6 +121,7 @@ export class CustomerLimitFeed {
     try {
       await this.store.sync();
       this.#reportAccess(false);
+      this.#options.health.whyNoRecords = '';
       this.#consecutiveFailures = 0;
       this.#isFailureLogged = false;
       this.#options.health.report('customers_out_of_sync', null);
@@ -131,6 +135,7 @@ export class CustomerLimitFeed {
       if (!this.#isStopped) this.#reportFailure(error);
       if (!this.#hasKnownRecords && this.#options.access?.isPermissionError(error))
         this.#reportAccess(await this.#mayHaveRecords());
+      this.#reportNoRecords(getErrorMessage(error));
     }
     if (this.#isStopped) return;
     this.#reportLoss();
@@ -143,6 +148,15 @@ export class CustomerLimitFeed {
   async #mayHaveRecords(): Promise<boolean> {
     const { records } = formatKeys(this.#options.key);
     return (await this.#call('PTTL', [records]).catch(() => null)) !== NO_KEY;
+  }
+
+  /** Whether Redis may have records of which this process has none, not even from a snapshot. */
+  get #lacksRecords(): boolean {
+    return !this.#hasKnownRecords && this.store.replicator.copy.records.count === 0;
+  }
+
+  #reportNoRecords(cause: string): void {
+    this.#options.health.whyNoRecords = this.#lacksRecords && !this.#isStopped ? cause : '';
   }
 
   #reportAccess(isDenied: boolean): void {
@@ -165,8 +179,10 @@ export class CustomerLimitFeed {
       health.report('customers_out_of_sync', `customer limits are out of sync: ${cause}`);
     if (this.#isFailureLogged && !isNew) return;
     this.#isFailureLogged = true;
-    const details = { error: cause, meanwhile: 'the last known limits stay active' };
-    logger.warn('cannot sync customer limits with Redis', details);
+    const meanwhile = this.#lacksRecords
+      ? 'no plan or block applies'
+      : 'the last known limits stay active';
+    logger.warn('cannot sync customer limits with Redis', { error: cause, meanwhile });
   }
 
   #reportRecovery(): void {

@@ -26,6 +26,7 @@ function createMonitor(deps: Partial<LiveMonitorDependencies>): LiveMonitor {
       },
     },
     channel: null,
+    registry: null,
     ...deps,
   });
   onTestFinished(() => live.close());
@@ -78,4 +79,31 @@ test.each([
   }
   await vi.advanceTimersByTimeAsync(5000);
   expect(await result).toEqual(expected);
+});
+
+test.each([
+  ['waits for a slow replica', {}, 4000, ['a', 'b'], 4200],
+  ['gives up on a replica after 5 s', {}, 9000, ['a'], 5200],
+  ['does not wait for a replica that is starting', { isStarting: true }, 4000, ['a'], 2200],
+  ['does not wait for a replica without a heartbeat', { silentMs: 2001 }, 4000, ['a'], 2200],
+])('%s', async (_, beat, reportsAfterMs, ids, waitedMs) => {
+  useFakeTimers();
+  const startMs = Date.now();
+  const peer = { id: 'b', name: 'b', silentMs: 0, overridesError: null, domains: '', ...beat };
+  const answer = { decisions: {}, leftOut: {} };
+  const message = { name: 'b', report: { id: 'b' } as ReplicaReport, answer };
+  const live = createMonitor({
+    registry: { list: async () => ({ kind: 'listed', replicas: [peer] }) },
+    channel: {
+      listQueries: () => [],
+      syncSubscriptions: async () => null,
+      publish: async () => {},
+      receive: async () => (Date.now() - startMs >= reportsAfterMs ? [message] : []),
+    },
+  });
+  const result = live
+    .collectReports()
+    .then(({ reports }) => [reports.map(({ id }) => id), Date.now() - startMs]);
+  await vi.advanceTimersByTimeAsync(6000);
+  expect(await result).toEqual([ids, waitedMs]);
 });

@@ -26,6 +26,7 @@ function openLive(id: string, channel: LiveChannel | null) {
     monotonicNow: () => Date.now(),
     reporter: { id, name: id, resetBaseline: () => {}, report: async () => null },
     channel,
+    registry: null,
     replica: {
       rejections: () => Promise.reject(new Error('not expected')),
       live: async ({ tails }) => {

@@ -101,7 +101,22 @@ test.each<Row<Case>>([
   ['shares it with 9 others', { reports: times(10, EVICTS) }, /r8, r9: full$/],
   ['shares it with 10 others', { reports: times(11, EVICTS) }, /r8, r9 and 1 more: full$/],
   ['has a problem in a secret domain', { reports: [EVICTS, CUT_OFF], ...BLOG_ONLY }, /r1: down$/],
-  ['has been silent for 2 s', { beats: [{}, { silentMs: 2000 }] }],
+  [
+    'has been silent for 2 s',
+    { beats: [{}, { silentMs: 2000 }, {}] },
+    /^replica_late: the figures leave out r1, r2, which did not report in time/,
+  ],
+  ['is too new to report', { beats: [{}, { isStarting: true }] }],
+  [
+    'crashed as it started',
+    { beats: [{}, { isStarting: true, silentMs: 2001 }] },
+    /^replica_missing/,
+  ],
+  [
+    'has never loaded the customer records',
+    { reports: [{ whyNoRecords: '' }, { whyNoRecords: 'refused' }] },
+    /^records_not_loaded: r1 .* no plan or block applies on it: refused$/,
+  ],
   [
     'is missing',
     { beats: [{}, { silentMs: 2001 }] },

@@ -101,7 +101,28 @@ test.each([
   const { directory, path } = createDirectory();
   writeFileSync(path, text);
   const { overrides, health } = await startFeed(UNREACHABLE, directory);
-  expect([overrides.customerLimitCount, health.messages]).toEqual([3, []]);
+  expect([overrides.customerLimitCount, health.messages, health.whyNoRecords]).toEqual([3, [], '']);
+});
+
+test('a replica that has never loaded the records says why, and reports no problem', async () => {
+  const { caller } = connect((await startOwnRedis()).port);
+  let through = UNREACHABLE;
+  const { health, warnings } = await startFeed(
+    { call: (command, args) => through.call(command, args) },
+    null,
+  );
+  expect([health.whyNoRecords, health.messages]).toEqual(['connection refused', []]);
+  through = caller;
+  await expect.poll(() => health.whyNoRecords).toBe('');
+  // The replica now knows that there are no records, so the next outage takes none away.
+  through = UNREACHABLE;
+  await expect.poll(() => warnings.length).toBe(2);
+  expect([health.whyNoRecords, health.messages]).toEqual(['', []]);
+});
+
+test('a replica whose Redis hangs from the start says that it has no records', async () => {
+  const { health } = await startFeed({ call: () => new Promise(() => {}) }, null);
+  expect(health.whyNoRecords).toBe('Redis has not responded yet');
 });
 
 test.each([

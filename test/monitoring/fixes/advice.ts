@@ -29,3 +29,13 @@ export function listAdvice(): Advice[] {
     return items.map((item): Advice => `${anchor}: ${item.replaceAll(/[`*[]|\]\(.*?\)/g, '')}`);
   });
 }
+
+/** Returns the first command in a runbook that has these words. */
+export function findRunbookCommand(anchor: string, words: string): string {
+  const commands = readRunbooks()
+    .get(anchor)
+    ?.match(/(?<=`)weir [^`\n]+/g);
+  const found = commands?.find((command) => command.includes(words));
+  if (found === undefined) throw new Error(`the runbook ${anchor} has no command with '${words}'`);
+  return found;
+}

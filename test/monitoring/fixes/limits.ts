@@ -35,7 +35,7 @@ async function importPlans(scene: Scene, blocked: readonly string[]): Promise<vo
   await scene.run(`weir customer import shop ${folder}/plans.csv --reason sync`);
 }
 
-const WITH_PLANS = {
+export const WITH_PLANS = {
   fleet: { limits: buildFile(`1, plans: { pro: ${AMPLE} }`, 'customer_key: user') },
   prepare: (scene) => importPlans(scene, []),
 } satisfies Partial<RealFix>;

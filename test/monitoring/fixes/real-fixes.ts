@@ -4,11 +4,17 @@ import { CAPACITY_FIXES } from './capacity.ts';
 import { LIMITS_FIXES } from './limits.ts';
 import { OVERLOAD_FIXES } from './overload.ts';
 import { QUOTA_FIXES } from './quotas.ts';
+import { RECORD_FIXES } from './records.ts';
 import { REDIS_FIXES } from './redis.ts';
 import type { RealFix } from './run-fix.ts';
 
 /** These only wait most of the time, so they can run side by side. */
-export const UNTIMED_FIXES: readonly RealFix[] = [...REDIS_FIXES, ...CALLER_FIXES, ...LIMITS_FIXES];
+export const UNTIMED_FIXES: readonly RealFix[] = [
+  ...REDIS_FIXES,
+  ...CALLER_FIXES,
+  ...LIMITS_FIXES,
+  ...RECORD_FIXES,
+];
 
 /** On a busy machine, responses and elections can still be late after the repair, and the page is then correct. */
 export const TIMED_FIXES: readonly RealFix[] = [

@@ -1,4 +1,4 @@
-/** Fixes for a limit that does harm without a change. Only the simulated fleet has the minutes of history that this takes. */
+/** Fixes for a harmful limit that take many minutes of history, which only the simulated fleet has. */
 import { parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
 import type { Descriptor } from '../../../src/core/rules/request.ts';
 import { ONSET, type Situation, type Stream } from '../situations/simulated-fleet.ts';
@@ -44,7 +44,41 @@ const CROWDED = {
   rule: 'route_api',
 };
 
+const CUSTOMERS = 8;
+const setRecords =
+  (record: string): Event =>
+  (fleet) => {
+    for (let n = 0; n < CUSTOMERS; n++) fleet.setCustomer(`customer=c${n}`, record);
+  };
+const withPlans = (requests: number) => ({
+  ...HARM,
+  limits: `domain: shop\ndescriptors: [{ key: customer, ${perMinute(requests).replace(' }', ', plans: { pro: 90 } }')} }]`,
+  traffic: [{ send: 'customer=c#', clients: CUSTOMERS, rate: 2 }],
+  rule: 'customer',
+});
+
 export const SIMULATED_FIXES: readonly SimulatedFix[] = [
+  {
+    name: 'plans that have ended are set again',
+    ...withPlans(6),
+    follows: ['wrong-limit: If the limit has plans'],
+    events: { 0: setRecords('pro'), [ONSET]: setRecords(''), [FIXED_AT]: setRecords('pro') },
+    endsWithinMinutes: 6,
+  },
+  {
+    name: "a cut's victims get a plan, and a brief override ends the page",
+    ...withPlans(60),
+    follows: ['wrong-limit: If you have answered a cut'],
+    events: {
+      [ONSET]: (fleet) => fleet.reload('60', '6'),
+      [FIXED_AT]: async (fleet) => {
+        await setRecords('pro')(fleet);
+        fleet.override({ kind: 'scale', rule: 'customer', factor: 1 });
+      },
+      [FIXED_AT + 1]: clearOverrides,
+    },
+    endsWithinMinutes: 16,
+  },
   {
     name: "a new load balancer hides the clients' addresses",
     ...HARM,

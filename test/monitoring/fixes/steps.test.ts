@@ -1,0 +1,46 @@
+/** Runs the runbooks' commands that no page's fix covers, as they are printed. */
+import { expect, test } from 'vitest';
+import { buildLimits, startFleet } from '../real-fleet.ts';
+import { findRunbookCommand } from './advice.ts';
+
+const SUCCESS = /^0\n/;
+const perYear = (requests: number) => `rate_limit: { unit: year, requests_per_unit: ${requests} }`;
+
+test('a client that the emergency action blocks does not use up a shared limit', async () => {
+  const limits = `domain: shop\ndescriptors: [{ key: user, ${perYear(100)} }, { key: site, value: all, ${perYear(10)} }]`;
+  await using fleet = await startFleet({ limits });
+  const { a } = fleet;
+  expect(await a.run(findRunbookCommand('emergency-actions', 'eve'))).toMatch(SUCCESS);
+  expect([await a.send('user=eve + site=all', 10), await a.send('user=ann + site=all')]).toEqual([
+    0, 1,
+  ]);
+});
+
+test('an override whose rule is gone is cleared by the name that the list shows', async () => {
+  const ban = (network: string) =>
+    `domain: shop\ndescriptors: [{ key: remote_address, cidr: [${network}], ${perYear(0)} }]`;
+  await using fleet = await startFleet({ limits: ban('198.51.100.0/24') });
+  const { a } = fleet;
+  const raise = 'weir override set shop --limit=remote_address=198.51.100.0/24=200/year';
+  expect(await a.run(`${raise} --reason 'wrong limit'`)).toMatch(SUCCESS);
+  await a.edit(ban('198.51.100.7/32'));
+  const list = await a.run(findRunbookCommand('wrong-limit', 'override list'));
+  const [name = ''] = /\S*198\.51\.100\.0\/24/.exec(list) ?? [];
+  const clear = findRunbookCommand('wrong-limit', 'override clear').replace('login', name);
+  expect(await a.run(clear)).toMatch(SUCCESS);
+  expect(await a.run('weir override list')).toMatch(/no overrides/);
+});
+
+test("the command that ends a page changes no customer's limit", async () => {
+  const limits = buildLimits('2, name: login, plans: { pro: 5 }');
+  await using fleet = await startFleet({ limits: `${limits}\ncustomer_key: user` });
+  const { a } = fleet;
+  for (const record of ['user=pro --plan pro', 'user=own --limit login=7'])
+    expect(await a.run(`weir customer set shop ${record} --reason signed`)).toMatch(SUCCESS);
+  expect(await a.run(findRunbookCommand('wrong-limit', '--scale 1 '))).toMatch(SUCCESS);
+  const allowed = ['free', 'pro', 'own'].map((user) => a.send(`user=${user}`, 9));
+  expect(await Promise.all(allowed)).toEqual([2, 5, 7]);
+  const lookUp = findRunbookCommand('wrong-limit', 'customer get');
+  expect(await a.run(lookUp.replace('customer=acme', 'user=pro'))).toMatch(/^0\n.*plan.*pro/is);
+  await a.awaitStatus(SUCCESS);
+});
