@@ -15,6 +15,7 @@ import { compareText } from '../problem.ts';
 import { ENTRIES_MAX, FOLDER_DEPTH_MAX } from '../size-limits.ts';
 
 export interface LimitsDirectory {
+  /** May be a single limits file, as when a ConfigMap has only the key `config`. */
   readonly path: string;
   /** Set by RUNTIME_IGNOREDOTFILES. */
   readonly ignoreDotFiles: boolean;
@@ -119,6 +120,7 @@ function listParentEntries({ path, includesSiblings }: LimitsDirectory): string[
 export function listFiles(directory: LimitsDirectory, entriesMax = ENTRIES_MAX): readonly string[] {
   const files: string[] = [];
   const root = selectRoot(directory, listParentEntries(directory));
+  if (statSync(root.path).isFile()) return [root.path];
   const folders = new FolderQueue(root, realpathSync.native(root.path), entriesMax);
   for (const { path: folder, depth, only } of folders) {
     const entries = readEntries(folder, folders.entriesLeft + 1);
@@ -200,7 +202,12 @@ async function addFolderToSignature(
   try {
     names = await readNames(folder, folders.entriesLeft + 1);
   } catch (error) {
-    lines.push(`${folder} ${String(error)}`);
+    const isFile = (error as NodeJS.ErrnoException).code === 'ENOTDIR';
+    lines.push(
+      isFile
+        ? (await statEntry(dirname(folder), basename(folder))).line
+        : `${folder} ${String(error)}`,
+    );
     return;
   }
   folders.countEntries(names.length);

@@ -25,6 +25,17 @@ describe('DirectoryWatcher', () => {
     expect(writes).toBeGreaterThan(0);
   });
 
+  test('reports an edit if the path is a file', async () => {
+    const path = join(createLimitsDirectory({ config: '' }), 'config');
+    const onChange = vi.fn();
+    const directory = { path, ignoreDotFiles: false };
+    const watcher = new DirectoryWatcher({ directory, watchRoot: null, onChange });
+    onTestFinished(() => watcher.close());
+    await watcher.start();
+    writeFileSync(path, 'changed');
+    await expect.poll(() => onChange).toHaveBeenCalled();
+  });
+
   test('reports a change soon after a poll that took an hour', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     onTestFinished(() => void vi.useRealTimers());

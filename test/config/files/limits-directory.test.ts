@@ -34,6 +34,15 @@ describe('reading a directory', () => {
     expect(read(path, true)).toEqual(['a', 'b.yaml', 'sub/c.txt', 'sub/deep/d']);
   });
 
+  test('returns the path itself if it is a file, or a symlink to one as in a ConfigMap', () => {
+    const parent = createLimitsDirectory({ '..data/config': 'domain: shop', other: '' });
+    symlinkSync('..data/config', join(parent, 'config'));
+    for (const path of [join(parent, '..data/config'), join(parent, 'config')]) {
+      const { files } = readLimitsDirectory({ path, ignoreDotFiles: false });
+      expect(files).toMatchObject([{ file: path, text: 'domain: shop' }]);
+    }
+  });
+
   test('includes the siblings that are named after it, but not copies or other files', async () => {
     const loaded = ['config.d/b', 'config.shop.yml', 'config.yaml', 'config/a'];
     const others = ['config.old/a', 'config.yaml.bak', 'configs.yaml', 'other.yaml'];
