@@ -167,7 +167,12 @@ async function createObservability(
 ): Promise<Observability> {
   const fields = worker === null ? {} : { worker: worker.number };
   const logger = new Logger({ ...settings.log, write: writeLog, now: wallNow, fields });
-  const telemetry = await createTelemetry(settings, logger, settings.metrics.isEnabled);
+  const telemetry = await createTelemetry(
+    settings,
+    logger,
+    settings.metrics.isEnabled,
+    worker !== null,
+  );
   const health = new HealthState(buildInitialHealth(settings));
   const workerNumber = worker?.number ?? null;
   const events = await openEvents(settings, { logger, version, workerNumber });

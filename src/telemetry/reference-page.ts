@@ -206,11 +206,12 @@ function toFlatTarget(name: string): MetricTarget {
 function addSample(
   families: Map<string, Family>,
   target: MetricTarget | null,
-  value: number,
+  unscaled: number,
   kind: ComponentStatKind = 'counter',
 ): void {
   if (target === null) return;
-  const { metric, labels } = target;
+  const { metric, labels, scale } = target;
+  const value = unscaled * scale;
   const family = families.get(metric);
   if (family === undefined) families.set(metric, { kind, labels, sum: value, others: null });
   else if (family.labels === labels) family.sum += value;

@@ -64,11 +64,15 @@ export interface MetricSources {
   readonly prepaid: PrepaidCounterStore | null;
 }
 
-/** `withProcessMetrics` adds the process metrics and the per-rule metrics. */
+/**
+ * `withProcessMetrics` adds the process metrics and the per-rule metrics. A worker leaves the problems of the mapping
+ * file to its supervisor's log.
+ */
 export async function createTelemetry(
   settings: Settings,
   logger: Logger,
   withProcessMetrics: boolean,
+  isWorker = false,
 ): Promise<Telemetry> {
   const { metrics } = settings;
   const { responseTimeAsMs, statsd, tags, mapperPath } = metrics;
@@ -80,7 +84,7 @@ export async function createTelemetry(
     version,
     withProcessMetrics,
     withMillisecondBuckets,
-    mapping: await readMetricMapping(mapperPath, logger),
+    mapping: await readMetricMapping(mapperPath, isWorker ? null : logger),
     tags: Object.fromEntries(tags.map(([name, value]) => [toLabelName(name), value])),
   });
   if (withProcessMetrics) {
@@ -214,16 +218,16 @@ function registerReplayMetrics(telemetry: Telemetry, guard: GuardedCounterStore)
  * Reads PROMETHEUS_MAPPER_YAML. Returns null, which selects the default metric names, if the setting is unset or the
  * file is unusable. A bad file does not fail startup, because rate limiting does not depend on metric names.
  */
-async function readMetricMapping(path: string, logger: Logger): Promise<Mapping | null> {
+async function readMetricMapping(path: string, logger: Logger | null): Promise<Mapping | null> {
   if (path === '') return null;
-  const { parseMapping } = await import('../../telemetry/mapping/metric-mapping.ts');
+  const { parseMapping } = await import('../../telemetry/mapping/mapping-file.ts');
   try {
     const { mapping, notes } = await parseMapping(readFileSync(path, 'utf8'));
     for (const note of notes)
-      logger.warn('ignoring unsupported keys in the metrics mapping', { file: path, note });
+      logger?.warn('ignoring unsupported keys in the metrics mapping', { file: path, note });
     return mapping;
   } catch (error) {
-    logger.error('failed to load the metrics mapping: using the default metric names', {
+    logger?.error('failed to load the metrics mapping: using the default metric names', {
       file: path,
       setting: 'PROMETHEUS_MAPPER_YAML',
       error: getErrorMessage(error),

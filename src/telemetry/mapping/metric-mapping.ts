@@ -1,6 +1,6 @@
 /**
- * Parses a statsd_exporter mapping file (PROMETHEUS_MAPPER_YAML), which maps dotted stat names to Prometheus names and
- * labels. As in statsd_exporter, globs are tried before regular expressions, and the first match wins.
+ * Maps dotted stat names to Prometheus names and labels, by the rules of a statsd_exporter mapping file. As in
+ * statsd_exporter, globs are tried before regular expressions, and the first match wins.
  */
 import { compileGoPattern } from '../go-pattern.ts';
 import { escapeLabelValue, toMetricName } from '../stat-name.ts';
@@ -11,20 +11,14 @@ export interface MetricTarget {
   readonly metric: string;
   /** `{a="b"}`, or '' without labels. */
   readonly labels: string;
-  /** The factor applied to a duration in milliseconds. */
+  /** The factor applied to the stat's value. Durations are in milliseconds. */
   readonly scale: number;
 }
 
 /** Returns null if a mapping rule drops the stat, and undefined if no mapping rule matches. */
 export type Mapping = (name: string, kind: StatKind) => MetricTarget | null | undefined;
 
-export interface ParsedMapping {
-  readonly mapping: Mapping;
-  /** Warnings about unsupported keys. */
-  readonly notes: readonly string[];
-}
-
-interface MappingRule {
+export interface MappingRule {
   readonly match: string;
   readonly match_type?: string;
   readonly match_metric_type?: string;
@@ -34,18 +28,22 @@ interface MappingRule {
   readonly scale?: number;
 }
 
-/**
- * The keys that cause no warning. `timer_type`, `observer_type` and `ttl` are accepted but have no effect: durations
- * are always histograms, and series never expire.
- */
-const KNOWN_KEYS = new Set(
-  'match match_type match_metric_type name labels action scale help timer_type observer_type ttl'.split(
-    ' ',
-  ),
-);
-/** A capture group reference in a name or label. */
-const GROUP_REFERENCE = /\$(?:\{(\d+)\}|(\d+))/g;
-const METRIC_TYPES = new Map<unknown, StatKind>([
+export interface MappingDefaults {
+  readonly match_type?: string;
+  /** If true, the most specific glob wins instead of the first. */
+  readonly glob_disable_ordering?: boolean;
+}
+
+/** Fills a name or a label value with the captures of one match. */
+type Expand = (template: string) => string;
+type Matcher = (name: string) => Expand | null;
+
+/** A reference is as long as possible, so `$1_total` names the group `1_total`, and is empty. */
+const GLOB_REFERENCE = /\$\{?([\w$]+)\}?/g;
+const REGEX_REFERENCE = /\$(?:\$|\{(\w+)\}|(\w+))/g;
+const LOCAL_CACHE_SUFFIX = '_with_local_cache';
+
+export const METRIC_TYPES: ReadonlyMap<unknown, StatKind> = new Map([
   ['counter', 'counter'],
   ['gauge', 'gauge'],
   ['timer', 'observer'],
@@ -54,89 +52,85 @@ const METRIC_TYPES = new Map<unknown, StatKind>([
   ['distribution', 'observer'],
 ]);
 
-/** Throws an error with a message for the operator if the text is not a valid mapping file. */
-export async function parseMapping(text: string): Promise<ParsedMapping> {
-  // Imported lazily: few deployments have a mapping file, and nothing else in this thread parses YAML.
-  const { parse } = await import('yaml');
-  const file = parse(text) as { mappings?: unknown; defaults?: { match_type?: string } } | null;
-  const rules = file?.mappings ?? [];
-  if (!Array.isArray(rules) || !rules.every(isRule)) {
-    throw new Error('mappings must be a list, and every item needs a match key');
-  }
-  const notes = rules.flatMap((rule, index) => {
-    const unknown = Object.keys(rule).filter((key) => !KNOWN_KEYS.has(key));
-    return unknown.length === 0 ? [] : [`mappings[${index}]: ${unknown.join(', ')} has no effect`];
-  });
-  return { notes, mapping: compileMapping(rules, file?.defaults?.match_type) };
-}
-
-export function compileMapping(rules: readonly MappingRule[], matchType = 'glob'): Mapping {
-  const compiled = rules.map((rule) => {
-    const isRegex = (rule.match_type ?? matchType) === 'regex';
-    return {
-      rule,
-      isRegex,
-      matchName: isRegex ? createRegexMatcher(rule.match) : createGlobMatcher(rule.match),
-    };
-  });
+/** Throws if a regular expression is invalid. */
+export function compileMapping(
+  rules: readonly MappingRule[],
+  defaults: MappingDefaults = {},
+): Mapping {
+  const globs = rules.filter((rule) => !isRegexRule(rule, defaults));
+  if (defaults.glob_disable_ordering === true) globs.sort(compareSpecificity);
   const ordered = [
-    ...compiled.filter(({ isRegex }) => !isRegex),
-    ...compiled.filter((mapping) => mapping.isRegex),
+    ...globs.map((rule) => ({ rule, matchName: createGlobMatcher(rule) })),
+    ...rules
+      .filter((rule) => isRegexRule(rule, defaults))
+      .map((rule) => ({ rule, matchName: createRegexMatcher(rule) })),
   ];
   return (name, kind) => {
     for (const { rule, matchName } of ordered) {
       const metricType = rule.match_metric_type;
-      if (metricType !== undefined && METRIC_TYPES.get(metricType) !== kind) continue;
-      const groups = matchName(name);
-      if (groups !== null) return buildTarget(rule, groups);
+      if (metricType && METRIC_TYPES.get(metricType) !== kind) continue;
+      const expand = matchName(name);
+      if (expand !== null) return buildTarget(rule, expand);
     }
     return undefined;
   };
 }
 
-function isRule(rule: unknown): rule is MappingRule {
-  return typeof rule === 'object' && rule !== null && 'match' in rule && rule.match !== '';
+export function isRegexRule(rule: MappingRule, defaults: MappingDefaults): boolean {
+  return (rule.match_type ?? defaults.match_type) === 'regex';
+}
+
+/** At the first segment where only one glob has `*`, the other glob is more specific, and comes first. */
+function compareSpecificity(a: MappingRule, b: MappingRule): number {
+  const toWildcardMask = ({ match }: MappingRule): string =>
+    match.replaceAll(/[^.]+/g, (segment) => (segment === '*' ? '1' : '0'));
+  const [maskA, maskB] = [toWildcardMask(a), toWildcardMask(b)];
+  return Number(maskA > maskB) - Number(maskA < maskB);
 }
 
 /** Each `*` matches and captures one dot-separated segment. */
-function createGlobMatcher(match: string): (name: string) => readonly string[] | null {
+function createGlobMatcher({ match }: MappingRule): Matcher {
   const parts = match.split('.');
   return (name) => {
     const segments = name.split('.');
     if (segments.length !== parts.length) return null;
-    const isMatch = parts.every((part, index) => part === '*' || part === segments[index]);
-    return isMatch ? segments.filter((_, index) => parts[index] === '*') : null;
+    if (!parts.every((part, index) => part === '*' || part === segments[index])) return null;
+    const captures = segments.filter((_, index) => parts[index] === '*');
+    return (template) =>
+      template.replaceAll(GLOB_REFERENCE, (_, group: string) => captures[Number(group) - 1] ?? '');
   };
 }
 
 /**
- * A match must end at a dot or at the end of the name. Otherwise, the default pattern for `over_limit` would also match
- * `over_limit_with_local_cache`, and those hits would count twice. envoyproxy/ratelimit has that bug.
+ * A pattern may match any part of a name. The one exception is that a pattern for `over_limit` does not rename
+ * `over_limit_with_local_cache`, because those hits would count twice. envoyproxy/ratelimit has that bug.
  */
-function createRegexMatcher(match: string): (name: string) => readonly string[] | null {
+function createRegexMatcher({ match, action }: MappingRule): Matcher {
   const pattern = compileGoPattern(match);
+  const groups = new Map(Object.entries(pattern.namedGroups()));
+  for (let index = 0; index <= pattern.groupCount(); index += 1) groups.set(String(index), index);
   return (name) => {
     const matcher = pattern.matcher(name);
-    if (!matcher.find() || ![undefined, '.'].includes(name[matcher.end()])) return null;
-    return Array.from(
-      { length: matcher.groupCount() },
-      (_, index) => matcher.group(index + 1) ?? '',
-    );
+    if (!matcher.find()) return null;
+    if (action !== 'drop' && name.slice(matcher.end()) === LOCAL_CACHE_SUFFIX) return null;
+    return (template) =>
+      template.replaceAll(REGEX_REFERENCE, (reference, braced?: string, plain?: string) => {
+        if (reference === '$$') return '$';
+        const index = groups.get(braced ?? plain ?? '');
+        return index === undefined ? '' : (matcher.group(index) ?? '');
+      });
   };
 }
 
-function buildTarget(rule: MappingRule, groups: readonly string[]): MetricTarget | null {
-  if (rule.action === 'drop') return null;
-  const expand = (text: unknown): string =>
-    String(text).replaceAll(
-      GROUP_REFERENCE,
-      (_, braced, plain) => groups[Number(braced ?? plain) - 1] ?? '',
-    );
+/** Returns null if the rule drops the stat, or gives it an empty name. */
+function buildTarget(rule: MappingRule, expand: Expand): MetricTarget | null {
+  const name = rule.action === 'drop' ? '' : expand(String(rule.name ?? ''));
+  if (name === '') return null;
   const labels = Object.entries(rule.labels ?? {})
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
-    .map(([name, value]) => `${name}="${escapeLabelValue(expand(value))}"`);
+    .map(([label, value]) => `${label}="${escapeLabelValue(expand(String(value ?? '')))}"`);
   return {
-    metric: toMetricName(expand(rule.name)),
+    metric: toMetricName(name),
     labels: labels.length === 0 ? '' : `{${labels.join(',')}}`,
     scale: rule.scale ?? 1,
   };

@@ -1,6 +1,7 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: mapping files refer to captures in this form.
 /** PROMETHEUS_MAPPER_YAML: the page uses the names and labels from a statsd_exporter mapping file. */
 import { describe, expect, test } from 'vitest';
-import { parseMapping } from '../../../src/telemetry/mapping/metric-mapping.ts';
+import { parseMapping } from '../../../src/telemetry/mapping/mapping-file.ts';
 import type { Telemetry } from '../../../src/telemetry/telemetry.ts';
 import { createTestTelemetry } from '../test-telemetry.ts';
 
@@ -85,11 +86,87 @@ mappings:
       'ratelimit_service_rate_limit_shop_user_near_limit 1',
     ]);
   });
+
+  test('has only the mapped stats after the recommended rule to drop the rest', async () => {
+    const { mapping } = await parseMapping(`
+mappings:
+  - { match: '.', match_type: regex, action: drop, name: dropped }
+  - { match: ratelimit.service.rate_limit.*.user.total_hits, name: ratelimit_hit_pairs, labels: { domain: $1 }, scale: 0.5 }
+`);
+    const { telemetry, lines } = createTestTelemetry({ mapping });
+    recordSampleStats(telemetry);
+    expect(await lines('ratelimit')).toEqual(['ratelimit_hit_pairs{domain="shop"} 1.5']);
+  });
 });
 
-test('warns about unsupported keys and rejects an invalid file', async () => {
-  const { notes } = await parseMapping('mappings:\n- { match: a, name: b, quantiles: [] }');
-  expect(notes).toEqual(['mappings[0]: quantiles has no effect']);
-  await expect(parseMapping('mappings: 3')).rejects.toThrow('mappings must be a list');
+/** Except for the local cache, each expected value is what statsd_exporter 0.26 gives. */
+test.each([
+  ['{ match: "a.*.*", name: "m_${1}_x", labels: { kk: $2 } }', 'a.b.c', 'm_b_x{kk="c"}'],
+  [
+    '{ match: "a.*.*", name: m, labels: { kk: $1_x, ll: $1$2, mm: $3 } }',
+    'a.b.c',
+    'm{kk="",ll="",mm=""}',
+  ],
+  ['{ match: "a.*", name: m }', 'a.b.c', undefined],
+  ['{ match: "a.*", name: $2 }', 'a.b', null],
+  [
+    '{ match: "(b)(c)?", match_type: regex, name: m, labels: { kk: $0-$1$2-$$ } }',
+    'a.abd',
+    'm{kk="b-b-$"}',
+  ],
+  ['{ match: "^(?P<first>a)", match_type: regex, name: "${first}_$1_x" }', 'ab', 'a_'],
+  ['{ match: "^b", match_type: regex, name: m }', 'a.b', undefined],
+  ['{ match: over_limit, match_type: regex, name: m }', 'a.over_limit_with_local_cache', undefined],
+  [
+    '{ match: over_limit, match_type: regex, name: m, action: drop }',
+    'a.over_limit_with_local_cache',
+    null,
+  ],
+  ['{ <<: { name: m, labels: { kk: ~ } }, match: a }', 'a', 'm{kk=""}'],
+])('%s maps %s to %s', async (rule, name, expected) => {
+  const target = (await parseMapping(`mappings: [${rule}]`)).mapping(name, 'counter');
+  expect(target && target.metric + target.labels).toBe(expected);
+});
+
+test.each([
+  [false, 'first'],
+  [true, 'specific'],
+])('with glob_disable_ordering: %s, the %s glob wins', async (isDisabled, expected) => {
+  const { mapping } = await parseMapping(`
+defaults: { glob_disable_ordering: ${isDisabled} }
+mappings: [{ match: "a.*.c", name: first }, { match: "a.b.*", name: specific }]`);
+  expect(mapping('a.b.c', 'counter')?.metric).toBe(expected);
+});
+
+test('warns once about each key that has no effect', async () => {
+  const { notes } = await parseMapping(`
+mapings: []
+defaults: { ttl: 1m, histogram_options: { buckets: [1] } }
+mappings:
+  - { match: a, name: b, ttl: 2m, help: Hits, observer_type: summary }
+  - { match: "a_*", ttl: 2m, action: Drop, labels: { kk: $1_x } }`);
+  expect(notes).toEqual([
+    'the top level: mapings has no effect',
+    'defaults and 2 more: ttl has no effect',
+    'defaults: histogram_options has no effect',
+    'mappings[0]: help has no effect',
+    'mappings[0]: observer_type: "summary" has no effect, because Weir supports only histogram',
+    'mappings[1]: action: "Drop" has no effect, because Weir supports only map, drop',
+    'mappings[1]: the glob never matches, because * must be a whole segment: use match_type: regex',
+    'mappings[1]: a rule without a name drops its stats',
+    'mappings[1]: $1_x is empty: write ${1}_x',
+  ]);
+});
+
+test.each([
+  ['mappings: 3', 'mappings must be a list'],
+  ['mappings: [{ match: 3 }]', 'every item needs a match key'],
+  ['defaults: []', 'defaults must be a map'],
+  ['text', 'the file must be a map'],
+])('rejects %s', async (text, message) => {
+  await expect(parseMapping(text)).rejects.toThrow(message);
+});
+
+test('an empty file maps nothing', async () => {
   expect((await parseMapping('')).mapping('a', 'counter')).toBeUndefined();
 });
