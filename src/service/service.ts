@@ -5,7 +5,8 @@
  * request arrives before the rules. An unavailable store does not prevent startup.
  *
  * Shutdown: health reports NOT_SERVING. After `drainDelayMs`, which gives Envoy time to notice, the ports close and
- * calls in flight and pending writes share `drainTimeoutMs`. The store then closes. Events are flushed last.
+ * calls in flight and pending writes share `drainTimeoutMs`. The store then closes. Events and the least
+ * valuable data, such as traffic histories, are flushed last.
  */
 
 import { getErrorMessage } from '../core/error-text.ts';
@@ -34,6 +35,11 @@ export interface SideListener {
   listenForProbes?(): Promise<void>;
   listen(): Promise<number>;
   close(graceMs: DurationMs): Promise<void>;
+  /**
+   * Saves data that matters less than hits, usage and the quota handover, and is therefore called after `close` and
+   * after those. Ends within a few seconds, and never rejects.
+   */
+  flush?(): Promise<void>;
 }
 
 /** This replica's membership in the quota group, the replicas that divide `quota: leased` limits into shares. */
@@ -234,10 +240,11 @@ export class Service {
     if (quota !== null) await settleWithin([quota.stop()], QUOTA_STOP_MS_MAX);
     await this.#deps.pendingWrites?.flush(drainDeadline - monotonicNow());
     await this.#deps.usage?.close(drainDeadline - monotonicNow());
+    const listenersFlushed = Promise.all(sideListeners.map((listener) => listener.flush?.()));
     results.push(...(await settleWithin([store.close(), rulesClosed], CLOSE_MS_MAX)));
     await this.#deps.reporter?.stop(METRICS_FLUSH_MS_MAX);
     await events.stop();
-    await tracesFlushed;
+    await Promise.all([tracesFlushed, listenersFlushed]);
     for (const result of results) {
       if (result.status === 'rejected') {
         logger.error('a component did not stop cleanly', { error: String(result.reason) });

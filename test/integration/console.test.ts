@@ -54,7 +54,7 @@ async function storePastRequests(redisPort: number): Promise<void> {
   const recorded = { firstDomain: 'api', window: '', counts, histogram: [] };
   traffic.add([recorded], Date.now() - 50 * 60_000);
   await until(
-    () => traffic.flush(0).then(() => traffic.read([recorded])),
+    () => traffic.flush().then(() => traffic.read([recorded])),
     ({ limits }) => limits[0]?.isShared === true,
   );
   shared.redis.close();

@@ -34,6 +34,10 @@ const EXCHANGES_PER_SYNC_MAX = 100;
 const DIRECT_READS_MAX = 100;
 /** Replicas that stop together can lose many conflicts in a row. */
 const FLUSH_ATTEMPTS_MAX = 3;
+/** Leaves most of the 10 s that Docker allows for a stop to the drain and to more valuable data. */
+const FLUSH_MS_MAX: DurationMs = 3000;
+/** A write takes two round trips, so this many save 2,000 histories within FLUSH_MS_MAX if Redis is 10 ms away. */
+const CONCURRENT_FLUSHES_MAX = 16;
 /** How long the judge waits for Redis, and how long a reading and a shutdown do for each limit. */
 const REDIS_WAIT_MS: DurationMs = 1000;
 
@@ -69,7 +73,7 @@ interface Activity {
   activeMs: WallMs;
   /** When the fleet last rejected a request, as far as this replica knows. */
   rejectedMs: WallMs;
-  /** The fleet's latest incident, as far as this replica knows. It outlasts a write by release 0.8.0. */
+  /** The fleet's latest incident, as far as this replica knows. It outlasts a write that omits it. */
   incident: Incident | undefined;
 }
 
@@ -212,20 +216,44 @@ export class TrafficHistory {
   }
 
   /**
-   * Writes the counts of every limit, and ends the syncs for good. It gives up if Redis is slow or keeps failing, and
-   * after about `timeoutMs`. Never rejects.
+   * Writes the counts of every limit, starting with those that have rejected requests, and ends the syncs for good. It
+   * gives up if Redis is slow or keeps failing, and after FLUSH_MS_MAX. Never rejects.
    */
-  async flush(timeoutMs: DurationMs): Promise<void> {
+  async flush(): Promise<void> {
     this.#isStopping = true;
-    const timeout = AbortSignal.timeout(Math.ceil(Math.max(timeoutMs, REDIS_WAIT_MS)));
+    const timeout = new AbortController();
+    await awaitWithin(this.#flushAll(timeout.signal), FLUSH_MS_MAX);
+    timeout.abort();
+  }
+
+  async #flushAll(timeout: AbortSignal): Promise<void> {
     // A limit must not have two writes in flight.
     const synced = Promise.resolve(this.#syncing).then(() => true);
     if (!(await awaitWithin(synced, REDIS_WAIT_MS))) return;
-    for (const [id, entry] of this.#entries) {
-      let isSaved: boolean | undefined = entry.pending === null;
-      for (let attempt = 0; isSaved === false && attempt < FLUSH_ATTEMPTS_MAX; attempt += 1)
-        isSaved = await awaitWithin(this.#tryExchange(id, entry), REDIS_WAIT_MS);
-      if (!isSaved || timeout.aborted) return;
+    const now = this.#now();
+    const due = [...this.#entries]
+      .filter(([, { pending }]) => pending !== null)
+      .sort(([, a], [, b]) => b.rejectedMs - a.rejectedMs);
+    // A limit's first write of a day also updates the index, where concurrent writes would conflict.
+    const isIndexed = ([, { syncedMs }]: [string, Entry]): boolean =>
+      syncedMs >= findStart(now, DAY_MS) && syncedMs <= now;
+    const indexed = due.filter(isIndexed);
+    const unindexed = due.filter((limit) => !isIndexed(limit));
+    await Promise.all([
+      this.#flushQueue(unindexed, timeout),
+      ...Array.from({ length: CONCURRENT_FLUSHES_MAX }, () => this.#flushQueue(indexed, timeout)),
+    ]);
+  }
+
+  /** Takes one limit after another from `queue`, until one cannot be saved. */
+  async #flushQueue(queue: [string, Entry][], timeout: AbortSignal): Promise<void> {
+    for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
+      let isSaved: boolean | undefined = false;
+      for (let attempt = 0; isSaved === false && attempt < FLUSH_ATTEMPTS_MAX; attempt += 1) {
+        if (timeout.aborted) return;
+        isSaved = await awaitWithin(this.#tryExchange(...next), REDIS_WAIT_MS);
+      }
+      if (!isSaved) return;
     }
   }
 

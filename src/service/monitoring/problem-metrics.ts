@@ -64,9 +64,9 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
       poller.start(POLL_INTERVAL_MS);
       return 0;
     },
-    close: async (graceMs) => {
-      poller.stop();
-      await traffic.flush(graceMs);
+    close: async () => poller.stop(),
+    flush: async () => {
+      await traffic.flush();
       shared?.redis.close();
     },
   };

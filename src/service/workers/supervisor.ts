@@ -259,8 +259,10 @@ export class Supervisor implements WorkerListener {
       ...sideListeners.map((listener) => listener.close(drainTimeoutMs)),
       rulesClosed,
     ]);
+    const listenersFlushed = Promise.all(sideListeners.map((listener) => listener.flush?.()));
     await this.#deps.reporter?.stop(METRICS_FLUSH_MS_MAX);
     await events.stop();
+    await listenersFlushed;
     logger.flush();
     logger.announce('weir stopped');
   }

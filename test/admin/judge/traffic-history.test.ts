@@ -21,7 +21,6 @@ import { readSettings } from '../../../src/settings/read-settings.ts';
 import type { RedisSettings, Settings } from '../../../src/settings/settings.ts';
 import { createWorld } from '../../limiter/world.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
-import { ENDLESS_GRACE_MS } from '../../support/waiting.ts';
 import { MemoryRedis, NOW, refuse, times, toCounts } from '../problems/fixtures.ts';
 
 const USER = { domain: 'd', rule: 'user' };
@@ -315,10 +314,12 @@ test('a shutdown writes the current minute of every limit, even during a sync an
   const [key, text] = [...redis.values].at(-1) as [string, string];
   let conflicts = 0;
   const syncing = traffic.sync();
-  const flushing = traffic.flush(ENDLESS_GRACE_MS);
-  redis.onCall = async (isWrite) => {
-    const isLastStored = traffic.find('d', 'r98') === undefined;
-    if (isWrite && isLastStored && conflicts < 7) redis.values.set(key, `${++conflicts}0${text}`);
+  const flushing = traffic.flush();
+  const call = redis.call.bind(redis);
+  redis.call = (command, args) => {
+    const isWriteOfKey = args[2] === key && args[3] !== undefined;
+    if (isWriteOfKey && conflicts < 7) redis.values.set(key, `${++conflicts}0${text}`);
+    return call(command, args);
   };
   await Promise.all([syncing, flushing]);
   const { limits } = await start().traffic.read(names);
@@ -326,9 +327,36 @@ test('a shutdown writes the current minute of every limit, even during a sync an
   expect([saved, conflicts]).toEqual([times(250, 2), 7]);
   [redis.onCall, fleet.calls] = [refuse, 0];
   for (const { rule } of names) add(1, 0, rule);
-  await traffic.flush(ENDLESS_GRACE_MS);
-  expect(fleet.calls, 'an outage does not hold up the shutdown').toBe(3);
+  await traffic.flush();
+  expect(fleet.calls, 'in an outage, each of 16 writers gives up after 3 attempts').toBe(16 * 3);
 });
+
+test.each([
+  { roundTripMs: 10, saved: 700 },
+  { roundTripMs: 400, saved: 48 },
+])(
+  'a shutdown saves $saved of 700 histories in time if a round trip takes $roundTripMs ms',
+  async ({ roundTripMs, saved }) => {
+    const { redis, start } = createFleet(new MemoryRedis());
+    const { traffic, add } = start();
+    const names = times(700, (n) => ({ domain: 'd', rule: `r${n}` }));
+    for (const { rule } of names) add(1, 0, rule);
+    while (redis.values.size <= names.length) await traffic.sync();
+    for (const { rule } of names) add(1, Number(rule === 'r699'), rule);
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    redis.onCall = () => new Promise((resolve) => setTimeout(resolve, roundTripMs));
+    const onFlushed = vi.fn();
+    void traffic.flush().then(onFlushed);
+    await vi.advanceTimersByTimeAsync(3000);
+    expect(onFlushed).toHaveBeenCalled();
+    vi.useRealTimers();
+    redis.onCall = () => undefined;
+    const { limits } = await start().traffic.read(names);
+    const whole = limits.filter(({ history }) => sumMinutes(history, 0).allowed === 2);
+    expect([whole.length, whole.at(-1)?.rule]).toEqual([saved, 'r699']);
+  },
+);
 
 test('counts on their way to Redis are read once, and conflicts end after 5 attempts', async () => {
   const { redis, start } = createFleet(new MemoryRedis());

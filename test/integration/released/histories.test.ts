@@ -48,7 +48,7 @@ describeWithReleased(PREVIOUS_RELEASE, 'the traffic history', (main) => {
     const sum = async () => sumMinutes((await exchange())?.history ?? { minutes: [] }, 0);
     await expect.poll(sum, { timeout: 30_000 }).toMatchObject({ allowed: 1003, rejected: 3 });
     traffic.add([{ ...USER, window: '', counts, histogram: [] }], Date.now());
-    await traffic.flush(30_000);
+    await traffic.flush();
     expect((await exchange())?.history.episode).toEqual(episode);
     expect([...traffic.listLimits().values()]).toMatchObject([{ incident }]);
     expect(old.child.output).not.toContain('cannot check for problems');
