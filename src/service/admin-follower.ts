@@ -18,6 +18,7 @@ import {
 import { wallNow } from '../runtime/clocks.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import type { RedisSettings, Settings } from '../settings/settings.ts';
+import type { Logger } from '../telemetry/logger.ts';
 import type { ReplicaContext, Replication } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
 import { getRedisProxy } from './stores/redis-proxy.ts';
@@ -127,16 +128,21 @@ export function createReplicaFollower(settings: Settings, context: ReplicaContex
 
 /**
  * Delays `followers` until some replica on the same Redis has an admin port. There is no delay if this replica has an
- * admin port itself, or has a snapshot file of overrides or customer limits to load.
+ * admin port itself, or has a snapshot file of overrides or customer limits to load. `logger` is null in a worker,
+ * whose supervisor logs the same warning.
  */
-export function deferUntilAdminSeen(settings: Settings, followers: Follower[]): SideListener[] {
+export function deferUntilAdminSeen(
+  settings: Settings,
+  followers: Follower[],
+  logger: Logger | null,
+): SideListener[] {
   if (settings.server.admin !== null) return followers;
   if (settings.redis === null || followers.length === 0) return [];
   const { snapshotDirectory: directory } = settings;
   const paths =
     directory === '' ? [] : Object.values(SNAPSHOT_NAMES).map((name) => join(directory, name));
   if (paths.some((path) => existsSync(path))) return followers;
-  return [new AdminProbe(settings.redis, settings, followers)];
+  return [new AdminProbe(settings.redis, settings, followers, logger)];
 }
 
 /** Polls Redis for a sign that some replica has an admin port, and then starts the followers. */
@@ -144,17 +150,25 @@ class AdminProbe implements SideListener {
   readonly #redis: RedisSettings;
   readonly #settings: Settings;
   readonly #followers: readonly Follower[];
+  readonly #logger: Logger | null;
   #shared: SharedRedis | null = null;
   #timer: NodeJS.Timeout | undefined;
   /** Null until the followers are started. */
   #started: Promise<unknown> | null = null;
   #hasSeenNoAdmin = false;
+  #wasDenied = false;
   #isClosed = false;
 
-  constructor(redis: RedisSettings, settings: Settings, followers: readonly Follower[]) {
+  constructor(
+    redis: RedisSettings,
+    settings: Settings,
+    followers: readonly Follower[],
+    logger: Logger | null,
+  ) {
     this.#redis = redis;
     this.#settings = settings;
     this.#followers = followers;
+    this.#logger = logger;
   }
 
   /** If the first poll finds an admin port in time, waits until the followers have started. */
@@ -181,11 +195,15 @@ class AdminProbe implements SideListener {
     // The keys hold the replica registry, the overrides and the customer limits. If any key exists, some replica has an
     // admin port. The registry alone is not enough, because it expires, while the records still apply.
     const keys = [`${key}:replicas${tag}`, key, `${key}:standing${tag}`];
+    // A replica that was ready while it could not look stays ready, or granting PTTL would take out all replicas.
+    const isLate = this.#hasSeenNoAdmin || this.#wasDenied;
     const probed = number <= 0 ? keys : keys.slice(0, 1);
-    // Errors are not logged, because the counter store already does when Redis is unavailable. A user that may not
-    // probe cannot rule out an admin port, so the followers start and report what they are denied.
     const { isPermissionError } = await import('../counters/redis/redis-commands.ts');
-    const toReply = (error: unknown) => (isPermissionError(error) ? 'denied' : null);
+    const toReply = (error: unknown): null => {
+      // The counter store already logs that Redis is unavailable.
+      if (isPermissionError(error)) this.#reportDenied();
+      return null;
+    };
     const ttls = await Promise.all(probed.map((name) => redis.call('PTTL', [name]).catch(toReply)));
     if (!this.#isClosed && ttls.every((ttl) => ttl === NO_KEY || ttl === null)) {
       this.#hasSeenNoAdmin ||= !ttls.includes(null);
@@ -195,8 +213,18 @@ class AdminProbe implements SideListener {
     }
     redis.close();
     if (this.#isClosed) return;
-    this.#started = Promise.all(
-      this.#followers.map((follower) => follower.listen(this.#hasSeenNoAdmin)),
+    this.#started = Promise.all(this.#followers.map((follower) => follower.listen(isLate)));
+  }
+
+  #reportDenied(): void {
+    if (this.#wasDenied) return;
+    this.#wasDenied = true;
+    this.#logger?.warn(
+      'cannot look for overrides and customer records: this replica ignores them',
+      {
+        advice:
+          'if any replica sets ADMIN_PORT, grant the REDIS_AUTH user +pttl and the other permissions in docs/guides/redis.md',
+      },
     );
   }
 }

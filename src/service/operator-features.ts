@@ -126,9 +126,9 @@ async function createSideListeners(
 ): Promise<SideListener[]> {
   const role = isWorker ? 'worker' : 'single';
   const { replication, customerFollower } = createReplication(settings, deps, role);
-  if (isWorker) return deferUntilAdminSeen(settings, customerFollower);
+  if (isWorker) return deferUntilAdminSeen(settings, customerFollower, null);
   const context = { ...deps, replication };
   const followers = [...customerFollower, ...createReplicaFollower(settings, context)];
   const listeners = await createHttpListeners(settings, context);
-  return [...deferUntilAdminSeen(settings, followers), ...listeners];
+  return [...deferUntilAdminSeen(settings, followers, deps.logger), ...listeners];
 }

@@ -130,7 +130,7 @@ async function createSideListeners(
   ];
   const listeners = await createHttpListeners(settings, context);
   const detection = await createProxyDetection(settings);
-  return [...detection, ...deferUntilAdminSeen(settings, followers), ...listeners];
+  return [...detection, ...deferUntilAdminSeen(settings, followers, context.logger), ...listeners];
 }
 
 /** Only the workers have counter stores, so the supervisor detects a Redis proxy with a connection of its own. */

@@ -1,10 +1,11 @@
 /** A Redis setting that has never worked fails the health checks. An outage does not. readiness.extended.test.ts covers every topology. */
 import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { BINS_DEFAULT, Bins } from '../../../src/counters/redis/cluster/bins.ts';
 import { computeSlot } from '../../../src/counters/redis/cluster/slots.ts';
 import { openSharedRedis } from '../../../src/service/stores/shared-redis.ts';
 import type { RedisSettings } from '../../../src/settings/settings.ts';
+import { Logger } from '../../../src/telemetry/logger.ts';
 import { resolvePem as pem } from '../../protocol/tls/pems.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
 import { COUNTING_RULES, DOCUMENTED_RULES } from '../../support/docs/redis-user.ts';
@@ -237,6 +238,30 @@ test('a user that can only count fails the health checks of replicas that start 
     await expect.poll(probe).toEqual(HEALTHY);
     expect(await check('user', 'acme', 20)).toBe(200);
   }
+});
+
+test('a replica without an admin port is ready, and warns once, if its user may not look for records', async () => {
+  const { port, admin } = await startServer('');
+  await admin.acl('SETUSER', 'weir', ...COUNTING_RULES, '-pttl');
+  const warn = vi.spyOn(Logger.prototype, 'warn');
+  onTestFinished(() => warn.mockRestore());
+  const prefix = { CACHE_KEY_PREFIX: 'weir:' };
+  const replica = await startReplica(port, {
+    ...prefix,
+    REDIS_AUTH: 'weir:password',
+    ADMIN_PORT: '',
+  });
+  expect(await replica.probe()).toEqual(HEALTHY);
+
+  // Seeing the records later must not take a serving replica out of service.
+  const { weir } = await startReplica(port, prefix);
+  await weir('customer', 'set', 'shop', 'user=acme', '--plan', 'pro', '--reason', 'upgrade');
+  await admin.acl('SETUSER', 'weir', '+pttl');
+  await expect.poll(replica.metrics).toContain('{problem="customers_out_of_sync"} 1');
+  expect(await replica.probe()).toEqual(HEALTHY);
+  expect(warn.mock.calls.filter(([message]) => message.startsWith('cannot look for'))).toHaveLength(
+    1,
+  );
 });
 
 test('a working main Redis does not hide a refusal by the per-second Redis', async () => {
