@@ -1,5 +1,7 @@
 /** Follows the migration guide. Weir with KEY_FORMAT=reference, or SERVICE_COMMAND, is the old service. */
+import { exec } from 'node:child_process';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { createLimitsDirectory } from '../../config/support.ts';
@@ -51,6 +53,24 @@ test("the Compose example loads the mounted files, and doesn't continue the old 
   await using weir = await startService({ env });
   expect(await weir.check('shop', { user: 'ann' }, 5)).toBe(200);
   expect(await weir.check('shop', { user: 'ann' })).toBe(429);
+});
+
+test.each([
+  { swap: 'a directory', files: { 'config/shop.yaml': limits }, isLimiting: true },
+  { swap: 'a file named config', files: { config: limits }, isLimiting: true },
+  { swap: 'no limits', files: { 'other/shop.yaml': limits }, isLimiting: false },
+])("the guide's check of a swap with $swap passes: $isLimiting", async ({ files, isLimiting }) => {
+  const env = { RUNTIME_ROOT: createLimitsDirectory(files), RUNTIME_SUBDIRECTORY: '.' };
+  await using weir = await startService({ env });
+  const steps = Array.from(readCodeBlock(PAGE, 'swap-test').matchAll(/^\$ (.*)\n(.*\n)/gm));
+  const results: boolean[] = [];
+  for (const [, command = '', expected] of steps) {
+    const { stdout } = await promisify(exec)(
+      command.replace('localhost:8080', `127.0.0.1:${weir.ports.http}`),
+    );
+    results.push(stdout === expected);
+  }
+  expect(results).toEqual([isLimiting, isLimiting]);
 });
 
 describeWithEnvoy('the shadow cut-over', (envoyPath) => {
