@@ -2,13 +2,11 @@
 import type { RedisTarget, SentinelTarget } from './redis-target.ts';
 import type { RedisSettings } from './settings.ts';
 
-export function toRedisLogin({
-  authFile,
-  iam,
-  ...login
-}: Pick<RedisSettings, 'username' | 'password' | 'authFile' | 'iam'>) {
+/** Returns the options that every connection to this Redis gets. */
+export function toRedisAccess(redis: RedisSettings) {
+  const { authFile, iam, tls, keepAliveMs } = redis;
   const others = { ...(authFile === null ? {} : { authFile }), ...(iam === null ? {} : { iam }) };
-  return { ...revealCredentials(login), ...others };
+  return { ...revealCredentials(redis), ...others, tls, keepAliveMs };
 }
 
 function revealCredentials({ username, password }: Pick<SentinelTarget, 'username' | 'password'>) {

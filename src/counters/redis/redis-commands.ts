@@ -180,9 +180,9 @@ export class RedisCommands {
   }
 
   async #open(address: NodeAddress): Promise<Redis> {
-    const { tls, connectTimeoutMs } = this.#options;
-    const timeouts = { connectTimeoutMs, silenceMaxMs: REPLY_TIMEOUT_MS };
-    const redis = new Redis(buildClientOptions({ address, tls, ...timeouts }));
+    const redis = new Redis(
+      buildClientOptions({ ...this.#options, address, silenceMaxMs: REPLY_TIMEOUT_MS }),
+    );
     redis.on('error', (error: Error) => {
       this.#cause ??= error;
     });
@@ -192,7 +192,7 @@ export class RedisCommands {
     this.#opening = redis;
     try {
       await redis.connect();
-      await logIn(redis, this.#options);
+      await logIn(redis, this.#options, this.#options.db);
     } catch (error) {
       redis.disconnect();
       throw error;
@@ -238,7 +238,7 @@ export class RedisCommands {
     return new RedisCommandError(
       message,
       isFromRedis ? error.message : null,
-      row.name === 'timed_out',
+      row.name === 'timed_out' || row.name === 'slow_lookup',
     );
   }
 }

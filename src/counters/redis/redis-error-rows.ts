@@ -257,6 +257,10 @@ export const CONNECTION_ERRORS: readonly RedisErrorRow[] = [
   defineOutage('name_not_found', ['ENOTFOUND', 'EAI_AGAIN', 'EAI_FAIL', 'EAI_NODATA'], {
     advice: 'The host name cannot be resolved: check REDIS_URL and DNS.',
   }),
+  defineOutage('slow_lookup', ['SLOW_LOOKUP'], {
+    advice:
+      'The name server is slow or unreachable, and Weir connects once it answers: check DNS, and end a fully qualified host name with a dot to skip the search domains.',
+  }),
   defineOutage(
     'tls',
     [

@@ -64,11 +64,17 @@ export interface RedisEvent {
   readonly isRepeated?: boolean;
 }
 
-export interface RedisStoreOptions extends RedisLogin {
-  readonly db?: number;
-  readonly address: RedisAddress;
+/** What all connections to one Redis deployment have in common. Pass it on whole, so that each gets every option. */
+export interface RedisAccess extends RedisLogin {
   /** Also applies to the Sentinels. Null or absent disables TLS. */
   readonly tls?: RedisTls | null;
+  /** The TCP keepalive interval, which defaults to KEEP_ALIVE_MS. A negative value disables keepalive. */
+  readonly keepAliveMs?: DurationMs;
+}
+
+export interface RedisStoreOptions extends RedisAccess {
+  readonly db?: number;
+  readonly address: RedisAddress;
   /** Defaults to the charge script. */
   readonly script?: Script;
   /** Several stores may share `errors` and `pool`. */
@@ -95,8 +101,6 @@ export interface RedisStoreOptions extends RedisLogin {
   /** `start` rejects after this long, but the store keeps trying to connect. */
   readonly startMaxMs?: DurationMs;
   readonly connectTimeoutMs?: DurationMs;
-  /** The TCP keepalive interval. A negative value disables keepalive. */
-  readonly keepAliveMs?: DurationMs;
   /** The connection is dropped if a reply is pending for this long. */
   readonly silenceMaxMs?: DurationMs;
   /** The maximum delay between connection attempts. */

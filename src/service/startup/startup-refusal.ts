@@ -23,7 +23,7 @@ import type { Charge, ChargeGroup } from '../../limiter/counter-store.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import { pause } from '../../runtime/waits.ts';
-import { toRedisLogin } from '../../settings/redis-address.ts';
+import { toRedisAccess } from '../../settings/redis-address.ts';
 import type { RedisSettings } from '../../settings/settings.ts';
 import { toPerSecondAdvice } from '../monitoring/event-logs.ts';
 import type { RedisBackend } from '../stores/redis-nodes.ts';
@@ -135,7 +135,7 @@ export class StartupRefusal {
   async #lookUp({ errors }: RedisBackend): Promise<boolean> {
     const { redis, log } = this.#options;
     try {
-      await loadCredentials(toRedisLogin(redis));
+      await loadCredentials(toRedisAccess(redis));
       return true;
     } catch (error) {
       const reporter = new ConnectionReporter({ errors, monotonic: monotonicNow, onEvent: log });

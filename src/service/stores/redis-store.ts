@@ -6,6 +6,7 @@
 import { computeProbeTimeout } from '../../core/breaker/options.ts';
 import { computeTimeoutMs } from '../../core/call-timeout.ts';
 import type { Audit } from '../../core/events/event.ts';
+import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import type { KeyFormat } from '../../core/rules/key-format.ts';
 import type { DurationMs } from '../../core/time.ts';
 import {
@@ -17,6 +18,7 @@ import { LAST_READINGS_MAX } from '../../counters/guarded/last-readings.ts';
 import type { Replay } from '../../counters/guarded/replay.ts';
 import { MemoryCounterStore } from '../../counters/memory/memory-counter-store.ts';
 import { createClusterStore } from '../../counters/redis/cluster/cluster-store.ts';
+import { hostLookups } from '../../counters/redis/connection/host-lookups.ts';
 import { PoolCounts } from '../../counters/redis/connection/pool-counts.ts';
 import { readRedisTls } from '../../counters/redis/connection/redis-tls.ts';
 import { ErrorCounts } from '../../counters/redis/error-counts.ts';
@@ -32,7 +34,7 @@ import type { CounterStore } from '../../limiter/counter-store.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import { monotonicNow, TurnClock, wallNow } from '../../runtime/clocks.ts';
 import { LoopStallMonitor } from '../../runtime/loop-stall.ts';
-import { toRedisAddress, toRedisLogin } from '../../settings/redis-address.ts';
+import { toRedisAccess, toRedisAddress } from '../../settings/redis-address.ts';
 import type { RedisSettings, Settings } from '../../settings/settings.ts';
 import { DurationHistogram } from '../../telemetry/duration-histogram.ts';
 import type { Logger } from '../../telemetry/logger.ts';
@@ -159,7 +161,10 @@ export function createRedisStore(
     for (const { refusal } of backends) refusal.stop();
     return guard.close();
   };
-  const register = (telemetry: Telemetry): void => registerRedisMetrics(telemetry, backends, split);
+  const register = (telemetry: Telemetry): void => {
+    registerRedisMetrics(telemetry, backends, split);
+    telemetry.addProblemSource(findDnsProblems);
+  };
   return {
     guard,
     memory,
@@ -173,6 +178,14 @@ export function createRedisStore(
     tryWrite: (rules) => Promise.all(backends.map((each) => each.refusal.start(each, rules))),
     close,
   };
+}
+
+/** Explains an unreachable server. An outage that follows from it has its own problem and alert. */
+function findDnsProblems(): ServiceProblem[] {
+  const [first, ...others] = hostLookups.listFailures();
+  if (first === undefined) return [];
+  const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
+  return [{ kind: 'dns_failure', text: `${first}${more}. Check DNS and REDIS_URL` }];
 }
 
 function createStallMonitor(targets: readonly RedisSettings[]): LoopStallMonitor {
@@ -297,15 +310,12 @@ function createBackend(
 
 /** The options shared by standalone and cluster node stores. */
 function buildNodeOptions(redis: RedisSettings, { counters }: BackendDependencies) {
-  const { tls } = redis;
   return {
-    tls,
-    ...toRedisLogin(redis),
+    ...toRedisAccess(redis),
     keyFormat: counters.keyFormat,
     timeoutMs: redis.timeoutMs,
     isAutoTimeout: redis.isAutoTimeout,
     silenceMaxMs: computeTimeoutMs(redis) + UNRESPONSIVE_MARGIN_MS,
-    keepAliveMs: redis.keepAliveMs,
     expirationJitterMaxSeconds: counters.expirationJitterMaxSeconds,
     now: wallNow,
     startMaxMs: STARTUP_WAIT_MS_MAX,

@@ -1,15 +1,16 @@
 /** Builds the options for connections that keep other data, such as events, in the Redis that holds the counters. */
 import { computeSlot } from '../../counters/redis/cluster/slots.ts';
-import type { RedisAddress, RedisStoreOptions } from '../../counters/redis/redis-options.ts';
-import { toRedisAddress, toRedisLogin } from '../../settings/redis-address.ts';
+import type {
+  RedisAccess,
+  RedisAddress,
+  RedisStoreOptions,
+} from '../../counters/redis/redis-options.ts';
+import { toRedisAccess, toRedisAddress } from '../../settings/redis-address.ts';
 import type { EventSettings, RedisSettings, Settings } from '../../settings/settings.ts';
 import { buildEventKeys, type EventKeys } from './stream-entry.ts';
 
 export interface EventStreamTarget {
-  readonly redis: Pick<
-    RedisStoreOptions,
-    'address' | 'tls' | 'username' | 'password' | 'authFile' | 'iam' | 'db' | 'keyFormat'
-  >;
+  readonly redis: RedisAccess & Pick<RedisStoreOptions, 'address' | 'db' | 'keyFormat'>;
   readonly keys: EventKeys;
   /** Replaces `keys` if the address turns out to be a proxy that enforces hash slots. */
   readonly taggedKeys: EventKeys;
@@ -28,15 +29,14 @@ export function resolveEventTarget(
 
 /** Returns the options for connecting to the server that holds `key`. */
 export function resolveRedisForKey(redis: RedisSettings, key: string): EventStreamTarget['redis'] {
-  const { target, tls, database } = redis;
+  const { target, database } = redis;
   const address: RedisAddress =
     target.kind === 'cluster'
       ? { seeds: target.nodes, slot: computeSlot(key) }
       : toRedisAddress(target);
   return {
+    ...toRedisAccess(redis),
     address,
-    tls,
-    ...toRedisLogin(redis),
     db: database,
     // Required by the type, but unused because this connection handles no counters.
     keyFormat: 'exact',

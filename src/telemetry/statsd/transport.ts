@@ -2,7 +2,7 @@
 import { createSocket } from 'node:dgram';
 import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
-import { connect } from 'node:net';
+import { connect, isIP } from 'node:net';
 
 export interface StatsdAddress {
   readonly protocol: 'tcp' | 'udp';
@@ -42,7 +42,13 @@ export function openTransport(
 function openTcp({ host, port }: StatsdAddress, onLost: () => void): Promise<StatsdTransport> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port });
-    socket.setTimeout(CONNECT_TIMEOUT_MS, () => socket.destroy(new Error('connection timed out')));
+    const startTimeout = () =>
+      socket.setTimeout(CONNECT_TIMEOUT_MS, () =>
+        socket.destroy(new Error('connection timed out')),
+      );
+    // A slow lookup would otherwise use up the timeout of every attempt. The resolver has a timeout of its own.
+    if (isIP(host) === 0) socket.once('lookup', startTimeout);
+    else startTimeout();
     socket.on('error', reject);
     socket.once('connect', () => {
       socket.setTimeout(0);

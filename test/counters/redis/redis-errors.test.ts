@@ -78,6 +78,7 @@ const codes: [code: string, name: string][] = [
   ['ETIMEDOUT', 'timed_out'],
   ['ENOTFOUND', 'name_not_found'],
   ['EAI_AGAIN', 'name_not_found'],
+  ['SLOW_LOOKUP', 'slow_lookup'],
   ['ERR_TLS_CERT_ALTNAME_INVALID', 'tls'],
   ['UNABLE_TO_VERIFY_LEAF_SIGNATURE', 'tls'],
   ['DEPTH_ZERO_SELF_SIGNED_CERT', 'tls'],

@@ -5,10 +5,10 @@
  */
 import { Redis } from 'ioredis';
 import type { DurationMs, MonotonicMs } from '../../../core/time.ts';
-import { buildClientOptions, type PeerOptions } from '../connection/peer-options.ts';
-import { logIn, type RedisLogin } from '../connection/redis-login.ts';
-import { isReplyError } from '../redis-errors.ts';
-import { formatRedisAddress, type HostPort } from '../redis-options.ts';
+import { buildClientOptions } from '../connection/peer-options.ts';
+import { logIn } from '../connection/redis-login.ts';
+import { classifyConnectionError, isReplyError } from '../redis-errors.ts';
+import { formatRedisAddress, type HostPort, type RedisAccess } from '../redis-options.ts';
 import { type ClusterView, parseClusterView } from './cluster-view.ts';
 
 const IDLE_INTERVAL_MS = 10_000;
@@ -20,12 +20,14 @@ const FAST_POLL_DURATION_MS = 10_000;
 const PROBLEM_TTL_MS = 1000;
 /** A healthy node responds within milliseconds, and there are other nodes to try. */
 const QUERY_TIMEOUT_MS = 250;
+/** A distant cluster gets as long as the counters' connections have to connect. */
+const QUERY_TIMEOUT_MS_MAX = 1000;
 /** If this many nodes fail, the poll ends, and the next poll continues with the remaining nodes. */
 const NODES_PER_POLL_MAX = 8;
 
 export interface ClusterMonitorOptions {
   readonly seeds: readonly HostPort[];
-  readonly peer: RedisLogin & Pick<PeerOptions, 'tls'>;
+  readonly peer: RedisAccess;
   readonly monotonic: () => MonotonicMs;
   /** Receives one node's view of the topology. Returns false if the monitor must ignore the view's node list. */
   readonly onView: (view: ClusterView) => boolean;
@@ -39,6 +41,11 @@ export class ClusterMonitor {
   /** By node address: the `pollCount` when the node last failed, and when it was last queried. */
   readonly #lastFailedPoll = new Map<string, number>();
   readonly #lastQueriedPoll = new Map<string, number>();
+  /**
+   * Applies to each step of a query. It grows only until some node has responded, so that an outage does not slow down
+   * the next failover. It then shrinks to what the queries need.
+   */
+  #queryTimeoutMs: DurationMs = QUERY_TIMEOUT_MS;
   #pollCount = 0;
   #polledAt: MonotonicMs = -Infinity;
   #problemStartedAt: MonotonicMs = -Infinity;
@@ -88,21 +95,28 @@ export class ClusterMonitor {
   async #poll(): Promise<void> {
     this.#pollCount += 1;
     this.#polledAt = this.#options.monotonic();
+    let hasTimedOut = false;
     for (const address of this.#selectCandidates()) {
       if (this.#isClosed) return;
       const node = formatRedisAddress(address);
       this.#lastQueriedPoll.set(node, this.#pollCount);
+      const startedAt = this.#options.monotonic();
       try {
         // oxlint-disable-next-line no-await-in-loop
         const view = await this.#fetchView(address);
+        const neededMs = Math.ceil(2 * (this.#options.monotonic() - startedAt));
+        this.#queryTimeoutMs = Math.min(this.#queryTimeoutMs, Math.max(QUERY_TIMEOUT_MS, neededMs));
         this.#lastFailedPoll.delete(node);
         this.#applyView(view);
         return;
       } catch (error) {
         this.#lastFailedPoll.set(node, this.#pollCount);
+        hasTimedOut ||= classifyConnectionError(error).name === 'timed_out';
         if (!this.#isClosed) this.#options.onError(error as Error, node);
       }
     }
+    if (hasTimedOut && this.#knownNodes.length === 0)
+      this.#queryTimeoutMs = Math.min(2 * this.#queryTimeoutMs, QUERY_TIMEOUT_MS_MAX);
     this.requestRefresh();
   }
 
@@ -138,8 +152,8 @@ export class ClusterMonitor {
       buildClientOptions({
         ...this.#options.peer,
         address,
-        connectTimeoutMs: QUERY_TIMEOUT_MS,
-        silenceMaxMs: QUERY_TIMEOUT_MS,
+        connectTimeoutMs: this.#queryTimeoutMs,
+        silenceMaxMs: this.#queryTimeoutMs,
       }),
     );
     let cause: Error | null = null;

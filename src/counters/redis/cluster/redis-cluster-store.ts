@@ -86,7 +86,6 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
   constructor(options: ClusterOptions) {
     this.#options = resolveClusterOptions(options);
     const { seeds, bins, keyPrefix, monotonic, onEvent = () => {} } = this.#options;
-    const { username, password, authFile, iam, tls = null } = this.#options;
     this.bins = new Bins(bins, keyPrefix);
     this.#owners = Array.from({ length: bins }, () => null);
     this.#migratingUntil = new Float64Array(bins).fill(-Infinity);
@@ -103,7 +102,7 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
     };
     this.#monitor = new ClusterMonitor({
       seeds,
-      peer: { username, password, authFile, iam, tls },
+      peer: this.#options,
       monotonic,
       onView: (view) => this.#applyView(view),
       onError: (error, node) => this.#reportDiscoveryError(error, node),

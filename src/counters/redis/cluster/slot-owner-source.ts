@@ -3,16 +3,19 @@
  * triggers fast topology polling, and the listener is notified when the owner changes.
  */
 import type { MonotonicMs } from '../../../core/time.ts';
-import type { PeerOptions } from '../connection/peer-options.ts';
 import type { PrimaryListener, PrimarySource } from '../connection/primary-source.ts';
-import type { RedisLogin } from '../connection/redis-login.ts';
-import { formatRedisAddress, type HostPort, type SlotAddress } from '../redis-options.ts';
+import {
+  formatRedisAddress,
+  type HostPort,
+  type RedisAccess,
+  type SlotAddress,
+} from '../redis-options.ts';
 import { ClusterMonitor } from './cluster-monitor.ts';
 import { type ClusterView, ViewFilter } from './cluster-view.ts';
 
 export interface SlotOwnerOptions {
   readonly address: SlotAddress;
-  readonly server: RedisLogin & Pick<PeerOptions, 'tls'>;
+  readonly server: RedisAccess;
   readonly monotonic: () => MonotonicMs;
 }
 

@@ -2,30 +2,38 @@
  * The ioredis options for every connection to a peer, which here means a Redis server or a Sentinel. One ioredis client
  * is one connection attempt: it never reconnects, queues or resends. Authentication is in redis-login.ts.
  */
-import { connect, isIP, type Socket, type TcpSocketConnectOpts } from 'node:net';
+import type { LookupAddress } from 'node:dns';
+import {
+  connect,
+  isIP,
+  type LookupFunction,
+  type Socket,
+  type TcpSocketConnectOpts,
+} from 'node:net';
 import { type ConnectionOptions, checkServerIdentity, connect as connectTls } from 'node:tls';
 import { AbstractConnector } from 'ioredis';
 import type { DurationMs } from '../../../core/time.ts';
-import { KEEP_ALIVE_MS, type NodeAddress } from '../redis-options.ts';
-import type { RedisLogin } from './redis-login.ts';
+import { KEEP_ALIVE_MS, type NodeAddress, type RedisAccess } from '../redis-options.ts';
+import { hostLookups } from './host-lookups.ts';
 import { type RedisTls, readRedisTls } from './redis-tls.ts';
 
 /** How long to wait for the peer to close its side before destroying the socket. */
 const DISCONNECT_TIMEOUT_MS = 20;
+/** ioredis emits no error with this message after `disconnect`. */
+const CLOSED_TEXT = 'Connection is closed.';
 /** Reads are synchronous, so all sockets can share one buffer. */
 const readBuffer = new Uint8Array(64 * 1024);
 
-export interface PeerOptions extends RedisLogin {
+export interface PeerOptions extends RedisAccess {
   readonly address: NodeAddress;
-  readonly tls: RedisTls | null;
+  /** Applies to the lookup of a host name, and then again to the connection. */
   readonly connectTimeoutMs: DurationMs;
   /** The connection is dropped if a reply is pending and the peer is silent for this long. */
   readonly silenceMaxMs: DurationMs;
-  /** Defaults to KEEP_ALIVE_MS. A negative value disables keepalive. */
-  readonly keepAliveMs?: DurationMs;
 }
 
 interface PeerConnectorOptions {
+  readonly connectTimeout: number;
   readonly disconnectTimeout: number;
   readonly host?: string;
   readonly port?: number;
@@ -35,7 +43,13 @@ interface PeerConnectorOptions {
 
 /** Throws if a TLS file is unusable. */
 export function buildClientOptions(options: PeerOptions) {
-  const { address, tls, connectTimeoutMs, silenceMaxMs, keepAliveMs = KEEP_ALIVE_MS } = options;
+  const {
+    address,
+    tls = null,
+    connectTimeoutMs,
+    silenceMaxMs,
+    keepAliveMs = KEEP_ALIVE_MS,
+  } = options;
   const tlsOptions =
     tls === null ? {} : { tls: { ...buildIdentityOptions(address, tls), ...readRedisTls(tls) } };
   return {
@@ -84,9 +98,12 @@ function buildIdentityOptions(
 /**
  * Creates the socket with a permanent error listener. ioredis listens only for the first error, so a second one, such
  * as a TLS alert after a rejected certificate, would crash the process.
+ *
+ * A host name is resolved first, because ioredis starts `connectTimeout` as soon as it has the socket.
  */
 class PeerConnector extends AbstractConnector {
   readonly #options: PeerConnectorOptions;
+  #cancelLookup: (reason: Error) => void = () => {};
 
   /** ioredis passes in the result of `buildClientOptions`. */
   constructor(options: unknown) {
@@ -95,9 +112,26 @@ class PeerConnector extends AbstractConnector {
     this.#options = connectorOptions;
   }
 
-  override connect(): Promise<Socket> {
-    const { host, port, path, tls } = this.#options;
-    const address = (path === undefined ? { host, port } : { path }) as TcpSocketConnectOpts;
+  override async connect(): Promise<Socket> {
+    const { host = '', port = 0, path, connectTimeout } = this.#options;
+    this.connecting = true;
+    if (path !== undefined) return this.#createSocket({ path });
+    if (isIP(host) !== 0) return this.#createSocket({ host, port });
+    const canceled = new Promise<never>((_resolve, reject) => {
+      this.#cancelLookup = reject;
+    });
+    const addresses = await hostLookups.resolve(host, connectTimeout, canceled);
+    if (!this.connecting) throw new Error(CLOSED_TEXT);
+    return this.#createSocket({ host, port, lookup: createFixedLookup(addresses) });
+  }
+
+  override disconnect(): void {
+    super.disconnect();
+    if (this.stream === undefined) this.#cancelLookup(new Error(CLOSED_TEXT));
+  }
+
+  #createSocket(address: TcpSocketConnectOpts | { readonly path: string }): Socket {
+    const { tls } = this.#options;
     // `onread` bypasses Node's stream buffering. The bytes are copied, because ioredis's replies refer to them.
     const callback = (length: number): boolean => {
       socket.emit('data', Buffer.from(readBuffer.subarray(0, length)));
@@ -111,8 +145,14 @@ class PeerConnector extends AbstractConnector {
     socket.on('error', (error) => {
       this.firstError ??= error;
     });
-    this.connecting = true;
     this.stream = socket;
-    return Promise.resolve(socket);
+    return socket;
   }
+}
+
+/** The socket keeps the host name for TLS, and tries the addresses as if it had resolved them itself. */
+function createFixedLookup(addresses: readonly LookupAddress[]): LookupFunction {
+  const [first] = addresses;
+  return (_host, { all }, callback) =>
+    process.nextTick(callback, null, all === true ? addresses : first?.address, first?.family);
 }

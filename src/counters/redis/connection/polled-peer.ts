@@ -5,12 +5,14 @@
 import { Redis } from 'ioredis';
 import type { DurationMs } from '../../../core/time.ts';
 import { buildClientOptions, type PeerOptions } from './peer-options.ts';
-import { logIn } from './redis-login.ts';
+import { logIn, type RedisLogin } from './redis-login.ts';
 
 const BACKOFF_MAX_MS = 500;
 
 export interface PolledPeerOptions<T> {
   readonly peer: PeerOptions;
+  /** Replaces the credentials of `peer`. */
+  readonly login?: RedisLogin;
   readonly query: (redis: Redis) => Promise<T>;
   /** The delay between a reply and the next query. */
   readonly periodMs: DurationMs;
@@ -82,7 +84,7 @@ export class PolledPeer<T> {
       if (this.#redis === redis) this.#redis = null;
     });
     await redis.connect();
-    await logIn(redis, this.#options.peer);
+    await logIn(redis, this.#options.login ?? this.#options.peer);
     return redis;
   }
 

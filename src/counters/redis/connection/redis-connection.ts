@@ -233,7 +233,7 @@ export class RedisConnection {
     if (address === null || this.#isClosed) return;
     this.#nodeAddress = formatRedisAddress(address);
     try {
-      const redis = this.#createClient(address);
+      const redis = new Redis(buildClientOptions({ ...this.#options, address }));
       this.#redis = redis;
       this.#hasAttemptFailed = false;
       redis.on('ready', () => void this.#onConnected(redis));
@@ -246,12 +246,6 @@ export class RedisConnection {
       this.#reportError(error as Error, { node: this.#nodeAddress, command: 'connect' });
       this.#scheduleRetry();
     }
-  }
-
-  #createClient(address: NodeAddress): Redis {
-    const { tls, connectTimeoutMs, silenceMaxMs, keepAliveMs } = this.#options;
-    const timeouts = { connectTimeoutMs, silenceMaxMs, keepAliveMs };
-    return new Redis(buildClientOptions({ address, tls, ...timeouts }));
   }
 
   /** Waits for the primary's address, and periodically reports the state of a slow search. */
@@ -271,7 +265,7 @@ export class RedisConnection {
   /** Logs in and checks the server. Returns the reason why it is unusable, or null. Never rejects. */
   async #handshake(redis: Redis): Promise<Error | null> {
     try {
-      const warning = await logIn(redis, this.#options);
+      const warning = await logIn(redis, this.#options, this.#options.db);
       if (warning !== null)
         this.#reportError(warning, { node: this.#nodeAddress, command: 'connect' });
     } catch (error) {

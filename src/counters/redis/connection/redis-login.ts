@@ -18,7 +18,6 @@ export interface RedisLogin {
   readonly authFile?: string | undefined;
   /** ElastiCache IAM authentication, which overrides all other credentials. */
   readonly iam?: IamLogin | undefined;
-  readonly db?: number | undefined;
 }
 
 type Credentials = Pick<RedisLogin, 'username' | 'password'>;
@@ -32,8 +31,7 @@ class AuthFileError extends Error {
 const usernames = new WeakMap<Redis, string | undefined>();
 
 /** Resolves with null, or with a harmless AUTH error to log. Rejects if the connection is unusable. */
-export async function logIn(redis: Redis, login: RedisLogin): Promise<Error | null> {
-  const db = login.db ?? 0;
+export async function logIn(redis: Redis, login: RedisLogin, db = 0): Promise<Error | null> {
   const authenticated = sendAuth(redis, await loadCredentials(login));
   // Both commands are pipelined. Check AUTH first, because its failure also makes SELECT fail.
   const [auth, select] = await Promise.allSettled([

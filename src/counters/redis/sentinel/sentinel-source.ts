@@ -8,9 +8,13 @@ import type { DurationMs, MonotonicMs } from '../../../core/time.ts';
 import type { PeerOptions } from '../connection/peer-options.ts';
 import { PolledPeer } from '../connection/polled-peer.ts';
 import type { PrimaryListener, PrimarySource } from '../connection/primary-source.ts';
-import type { RedisLogin } from '../connection/redis-login.ts';
 import { fetchRole, type RoleReply } from '../connection/server-checks.ts';
-import { formatRedisAddress, type HostPort, type SentinelAddress } from '../redis-options.ts';
+import {
+  formatRedisAddress,
+  type HostPort,
+  type RedisAccess,
+  type SentinelAddress,
+} from '../redis-options.ts';
 import { parseSentinelReport } from './sentinel-replies.ts';
 import { type SentinelReport, SentinelView } from './sentinel-view.ts';
 
@@ -27,8 +31,8 @@ const CONNECT_TIMEOUT_MS = 500;
 
 export interface SentinelSourceOptions {
   readonly address: SentinelAddress;
-  /** The login for the Redis servers. Sentinels have their own credentials. */
-  readonly server: RedisLogin & Pick<PeerOptions, 'tls'>;
+  /** Also applies to the Sentinels, except that they have their own credentials. */
+  readonly server: RedisAccess;
   readonly monotonic: () => MonotonicMs;
 }
 
@@ -55,13 +59,9 @@ export class SentinelSource implements PrimarySource {
     for (const { username, password, ...address } of sentinels) {
       const node = formatRedisAddress(address);
       if (this.#sentinels.has(node)) continue;
-      const peer = this.#buildPeerOptions(address, {
-        username,
-        password,
-        tls: this.#options.server.tls,
-      });
       const poller = new PolledPeer({
-        peer,
+        peer: this.#buildPeerOptions(address),
+        login: { username, password },
         query: (redis) => querySentinel(redis, primary),
         periodMs: SEARCH_PERIOD_MS,
         onReply: (report) => this.#onSentinelReport(node, report),
@@ -160,7 +160,7 @@ export class SentinelSource implements PrimarySource {
 
   #createRolePoller(address: HostPort, node: string): PolledPeer<RoleReply> {
     return new PolledPeer({
-      peer: this.#buildPeerOptions(address, this.#options.server),
+      peer: this.#buildPeerOptions(address),
       query: fetchRole,
       periodMs: ROLE_PERIOD_MS,
       onReply: ({ role }) => {
@@ -224,9 +224,9 @@ export class SentinelSource implements PrimarySource {
     this.#view.clearRoles();
   }
 
-  #buildPeerOptions(address: HostPort, login: SentinelSourceOptions['server']): PeerOptions {
+  #buildPeerOptions(address: HostPort): PeerOptions {
     const timeouts = { connectTimeoutMs: CONNECT_TIMEOUT_MS, silenceMaxMs: SILENCE_MAX_MS };
-    return { ...login, address, ...timeouts };
+    return { ...this.#options.server, address, ...timeouts };
   }
 }
 
