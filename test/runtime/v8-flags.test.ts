@@ -41,6 +41,22 @@ test('under a CPU limit, a function is fully optimized late, but still is', () =
   expect(calls).toBeLessThan(100_000);
 });
 
+test('no function is fully optimized until every hold has ended', () => {
+  const hold = `const { withoutTurboFan } = await import('${V8_FLAGS.href}');
+const holds = [Promise.withResolvers(), Promise.withResolvers()];
+const ends = holds.map(({ promise }) => withoutTurboFan(() => promise).catch(() => {}));`;
+  const release = `
+holds[0].resolve();
+await ends[0];
+console.log(countCalls());
+holds[1].reject();
+await ends[1];
+console.log(countCalls());`;
+  const [held, stillHeld, released] = runProgram(TUNE + hold + PROGRAM + release).split('\n');
+  expect([held, stillHeld]).toEqual(['100000', '100000']);
+  expect(Number(released)).toBeLessThan(2000);
+});
+
 test('optimized code that reads bytes survives the first detached buffer', () => {
   const program = `
 const read = (bytes) => bytes[0];

@@ -17,6 +17,7 @@ import {
 } from './load-sample.ts';
 import { ENTER_IN_DOUBT_AFTER_MS, NORMAL, OVERLOADED, stepLoad } from './load-state.ts';
 import { type Caller, Shedder } from './shedder.ts';
+import { SurgeDetector } from './surge-detector.ts';
 import { TurnMeter, type TurnTimes } from './turn-meter.ts';
 
 /** A faster call is never late, so that a distant or impatient client cannot start an overload at a normal latency. */
@@ -39,6 +40,8 @@ const DEFAULTS = {
   onChange: (_isActive: boolean, _shedCount: number): void => {},
   /** Called at the end of each turn that shed calls. */
   onShed: (_calls: number): void => {},
+  /** Called at the start of a surge, whether or not it causes an overload. */
+  onSurge: (): void => {},
 };
 
 export type OverloadOptions = Readonly<typeof DEFAULTS>;
@@ -50,6 +53,7 @@ export class OverloadController {
   readonly shedder: Shedder;
   readonly #options: OverloadOptions;
   readonly #budget: CallBudget;
+  readonly #surges: SurgeDetector;
   #load = NORMAL;
   /** The totals at the last step, and their change since the step before. */
   #totals = EMPTY_SAMPLE;
@@ -61,6 +65,7 @@ export class OverloadController {
   constructor(options: Partial<OverloadOptions> = {}) {
     this.#options = { ...DEFAULTS, ...options };
     this.#budget = new CallBudget(options.timeoutMsMax);
+    this.#surges = new SurgeDetector(this.#options.onSurge);
     this.meter = new TurnMeter(this.#options.readIdleMs, this.#endTurn);
     this.shedder = new Shedder(this.meter.turn, this.#budget);
   }
@@ -81,6 +86,7 @@ export class OverloadController {
   /** Call this periodically and before every socket read. */
   poll(nowMs: MonotonicMs): void {
     const calls = this.counters.streamsOpened;
+    this.#surges.observe(calls, nowMs);
     if (calls >= this.#nextSampleAtCalls && !this.isActive) {
       this.#nextSampleAtCalls = calls + SAMPLE_INTERVAL_CALLS;
       if (this.#options.isEnabled) this.#step(nowMs);

@@ -25,6 +25,7 @@ import type {
 import type { RpcMethods, RpcServer, UnaryHandler } from '../../protocol/rpc-server.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import { hasLongTaskSince } from '../../runtime/pacer.ts';
+import { postponeTurboFan } from '../../runtime/v8-flags.ts';
 import type { Settings } from '../../settings/settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { createErrorLog } from '../monitoring/error-log.ts';
@@ -66,6 +67,7 @@ export function buildOverloadOptions(
       return false;
     },
     onChange: createOverloadLog(logger),
+    onSurge: postponeTurboFan,
     onShed: (calls) => telemetry.responseSent('internal_error', false, calls),
   };
 }
