@@ -55,7 +55,7 @@ export interface RejectionOptions extends GlobalModes {
   readonly clientLog?: ClientLog;
   /** Called for each payment whose response is OVER_LIMIT. */
   readonly onPaymentOverLimit?: () => void;
-  readonly usageRecorder?: Pick<UsageRecorder, 'record' | 'recordFailure'>;
+  readonly usageRecorder?: Pick<UsageRecorder, 'record' | 'recordFailure'> | undefined;
   readonly monotonicNow: () => MonotonicMs;
 }
 

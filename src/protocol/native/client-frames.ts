@@ -1,4 +1,4 @@
-/** HTTP/2 frames for the warm-up clients. They call this process at startup, so that V8 optimizes the request path. */
+/** HTTP/2 frames for the warm-up client (warm-up-client.ts). */
 import { FRAME_HEADER_BYTES, FrameType } from '../http2/protocol.ts';
 
 export const STREAM_ID_OFFSET = 5;
@@ -18,8 +18,6 @@ export function encodeFrame(
   bytes.set(payload, FRAME_HEADER_BYTES);
   return bytes;
 }
-
-export const EMPTY_SETTINGS: Buffer = encodeFrame(FrameType.SETTINGS, 0, 0);
 
 const WINDOW_SIZE_BYTES = [0x3f, 0xff, 0xff, 0xff];
 /** Makes the stream and connection windows so large that the client never needs another WINDOW_UPDATE. */

@@ -1,118 +1,157 @@
 /**
  * A client that calls this process at startup, so that V8 compiles the request path before real traffic arrives. It
- * behaves like Envoy: a few concurrent calls on one connection, with HPACK-indexed headers after the first call. Using
- * Node's HTTP/2 client instead would cost 20 MB of memory and 20% more CPU time at startup.
+ * behaves like one of Envoy's connections. Using Node's HTTP/2 client instead would cost 20 MB of memory and 20% more
+ * CPU time at startup.
  */
 import { connect, type Socket } from 'node:net';
 import type { DurationMs } from '../../core/time.ts';
-import { CLIENT_PREFACE, Flag, FRAME_HEADER_BYTES, FrameType } from '../http2/protocol.ts';
+import {
+  CLIENT_PREFACE,
+  ErrorCode,
+  Flag,
+  FRAME_HEADER_BYTES,
+  FrameType,
+} from '../http2/protocol.ts';
 import { encodeFrame, STREAM_ID_OFFSET, WIDE_WINDOWS } from './client-frames.ts';
 
-export interface WarmUpCallOptions {
+/** The calls of one connection. */
+export interface CallPattern {
+  readonly calls: number;
+  readonly inFlight: number;
+  /** The `grpc-timeout` of each call. */
+  readonly timeoutMs: DurationMs;
+  /** Each call has a new trace ID, which changes the server's HPACK table. */
+  readonly isTraced?: boolean;
+  /** Some calls are reset before their response, as when Envoy times out. */
+  readonly cancels?: boolean;
+}
+
+export interface WarmUpTarget {
   readonly port: number;
   readonly host: string;
   readonly path: string;
   /** The request bodies. The calls cycle through this list. */
   readonly messages: readonly Buffer[];
-  readonly calls: number;
-  readonly inFlight: number;
-  readonly timeoutMs: DurationMs;
+  /** Closes the connection, however many calls are left. */
+  readonly signal: AbortSignal;
 }
 
 /** `:method: POST` and `:scheme: http` from the HPACK static table. */
 const STATIC_HEADERS = Buffer.of(0x83, 0x86);
-/** The headers of later calls. They refer to the four fields that the first call adds to the HPACK dynamic table. */
-const INDEXED_HEADERS = Buffer.concat([STATIC_HEADERS, Buffer.of(0xc1, 0xc0, 0xbf, 0xbe)]);
+/** The headers of later calls. They refer to the five fields that the first call adds to the HPACK dynamic table. */
+const INDEXED_HEADERS = Buffer.of(...STATIC_HEADERS, 0xc2, 0xc1, 0xc0, 0xbf, 0xbe);
+const CANCEL = Buffer.of(0, 0, 0, ErrorCode.CANCEL);
+/** With `cancels`, one call in this many is reset. */
+const CANCEL_INTERVAL = 3;
 
-/** Resolves when all calls have ended, with any status, or after `timeoutMs`. Never rejects. */
-export function sendWarmUpCalls(options: WarmUpCallOptions): Promise<void> {
+/** Resolves when all calls have ended, with any status, or the connection has closed. Never rejects. */
+export function sendWarmUpCalls(target: WarmUpTarget, pattern: CallPattern): Promise<void> {
+  const { port, host, signal } = target;
+  if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => {
-    const socket = connect(options.port, options.host);
-    const timer = setTimeout(() => socket.destroy(), options.timeoutMs);
+    const socket = connect({ port, host, signal, noDelay: true });
     socket.on('error', () => {});
-    socket.on('close', () => {
-      clearTimeout(timer);
-      resolve();
-    });
-    new WarmUpClient(socket, options).begin();
+    socket.on('close', () => resolve());
+    new WarmUpClient(socket, target, pattern).begin();
   });
 }
 
 class WarmUpClient {
   readonly #socket: Socket;
-  readonly #options: WarmUpCallOptions;
+  readonly #messages: readonly Buffer[];
+  readonly #pattern: CallPattern;
+  /** The header block that spells out every field. */
+  readonly #literalHeaders: Buffer;
+  readonly #openStreams = new Set<number>();
+  #output: Uint8Array[] = [];
   #partialFrame: Buffer = Buffer.alloc(0);
   #startedCalls = 0;
-  #endedCalls = 0;
 
-  constructor(socket: Socket, options: WarmUpCallOptions) {
+  constructor(socket: Socket, { path, messages }: WarmUpTarget, pattern: CallPattern) {
     this.#socket = socket;
-    this.#options = options;
+    this.#messages = messages;
+    this.#pattern = pattern;
+    this.#literalHeaders = Buffer.concat([
+      STATIC_HEADERS,
+      encodeLiteral(':path', path),
+      encodeLiteral(':authority', 'weir'),
+      encodeLiteral('content-type', 'application/grpc'),
+      encodeLiteral('te', 'trailers'),
+      encodeLiteral('grpc-timeout', `${pattern.timeoutMs}m`),
+    ]);
     socket.on('data', (bytes) => this.#read(bytes));
   }
 
+  /** The server's SETTINGS then start the first calls. */
   begin(): void {
     this.#socket.write(Buffer.concat([CLIENT_PREFACE, WIDE_WINDOWS]));
-    for (let i = 0; i < this.#options.inFlight; i += 1) this.#startCall();
-  }
-
-  #startCall(): void {
-    const { messages, calls } = this.#options;
-    if (this.#startedCalls === calls) return;
-    const streamId = 2 * this.#startedCalls + 1;
-    const message = messages[this.#startedCalls % messages.length] as Buffer;
-    const headers = this.#startedCalls === 0 ? this.#encodeFirstHeaders() : INDEXED_HEADERS;
-    this.#startedCalls += 1;
-    this.#socket.write(
-      Buffer.concat([
-        encodeFrame(FrameType.HEADERS, Flag.END_HEADERS, streamId, headers),
-        encodeFrame(FrameType.DATA, Flag.END_STREAM, streamId, message),
-      ]),
-    );
-  }
-
-  /** Encodes the fields in full. The 0x40 prefix makes the server add each field to its HPACK dynamic table. */
-  #encodeFirstHeaders(): Buffer {
-    const fields = [
-      [':path', this.#options.path],
-      [':authority', 'weir'],
-      ['content-type', 'application/grpc'],
-      ['te', 'trailers'],
-    ];
-    const literals = fields.flatMap((field) => [
-      Buffer.of(0x40),
-      ...field.flatMap((text) => [Buffer.of(text.length), Buffer.from(text)]),
-    ]);
-    return Buffer.concat([STATIC_HEADERS, ...literals]);
   }
 
   #read(bytes: Buffer): void {
-    let rest = Buffer.concat([this.#partialFrame, bytes]);
-    while (rest.length >= FRAME_HEADER_BYTES) {
-      const end = FRAME_HEADER_BYTES + rest.readUIntBE(0, 3);
-      if (rest.length < end) break;
-      this.#onFrame(rest.subarray(0, end));
-      rest = rest.subarray(end);
+    const input = Buffer.concat([this.#partialFrame, bytes]);
+    let start = 0;
+    while (start + FRAME_HEADER_BYTES <= input.length) {
+      const end = start + FRAME_HEADER_BYTES + input.readUIntBE(start, 3);
+      if (end > input.length) break;
+      this.#onFrame(input.subarray(start, end));
+      start = end;
     }
-    this.#partialFrame = rest;
+    this.#partialFrame = input.subarray(start);
+    if (!this.#socket.writableEnded) this.#send();
   }
 
-  #onFrame(bytes: Buffer): void {
-    const [type, flags = 0] = bytes.subarray(3, STREAM_ID_OFFSET);
+  #onFrame(frame: Buffer): void {
+    const type = frame[3];
+    const flags = frame[4] as number;
     const isAck = (flags & Flag.ACK) !== 0;
     if (type === FrameType.SETTINGS && !isAck) {
-      this.#socket.write(encodeFrame(FrameType.SETTINGS, Flag.ACK, 0));
+      this.#output.push(encodeFrame(FrameType.SETTINGS, Flag.ACK, 0));
     } else if (type === FrameType.PING && !isAck) {
-      this.#socket.write(
-        encodeFrame(FrameType.PING, Flag.ACK, 0, bytes.subarray(FRAME_HEADER_BYTES)),
-      );
-    } else if (type === FrameType.RST_STREAM || type === FrameType.GOAWAY) this.#onCallEnded();
-    else if (type === FrameType.HEADERS && (flags & Flag.END_STREAM) !== 0) this.#onCallEnded();
+      const payload = frame.subarray(FRAME_HEADER_BYTES);
+      this.#output.push(encodeFrame(FrameType.PING, Flag.ACK, 0, payload));
+    } else if (type === FrameType.GOAWAY) {
+      this.#socket.end();
+    } else if (
+      type === FrameType.RST_STREAM ||
+      (type === FrameType.HEADERS && (flags & Flag.END_STREAM) !== 0)
+    ) {
+      this.#openStreams.delete(frame.readUInt32BE(STREAM_ID_OFFSET));
+    }
   }
 
-  #onCallEnded(): void {
-    this.#endedCalls += 1;
-    if (this.#endedCalls === this.#options.calls) this.#socket.end();
-    else this.#startCall();
+  /** Replaces the calls that have ended, in one write. */
+  #send(): void {
+    const { calls, inFlight } = this.#pattern;
+    while (this.#openStreams.size < inFlight && this.#startedCalls < calls) this.#startCall();
+    if (this.#output.length > 0) this.#socket.write(Buffer.concat(this.#output));
+    this.#output = [];
+    if (this.#openStreams.size === 0) this.#socket.end();
   }
+
+  #startCall(): void {
+    const call = this.#startedCalls++;
+    const streamId = 2 * call + 1;
+    const message = this.#messages[call % this.#messages.length];
+    this.#output.push(
+      encodeFrame(FrameType.HEADERS, Flag.END_HEADERS, streamId, this.#encodeHeaders(call)),
+      encodeFrame(FrameType.DATA, Flag.END_STREAM, streamId, message),
+    );
+    this.#openStreams.add(streamId);
+    const previous = streamId - 2;
+    const isCanceling = this.#pattern.cancels === true && call % CANCEL_INTERVAL === 0;
+    if (isCanceling && this.#openStreams.delete(previous))
+      this.#output.push(encodeFrame(FrameType.RST_STREAM, 0, previous, CANCEL));
+  }
+
+  #encodeHeaders(call: number): Buffer {
+    if (this.#pattern.isTraced !== true) return call === 0 ? this.#literalHeaders : INDEXED_HEADERS;
+    const traceId = encodeLiteral('x-b3-traceid', String(call).padStart(32, '0'));
+    return Buffer.concat([this.#literalHeaders, traceId]);
+  }
+}
+
+/** The 0x40 prefix makes the server add the field to its HPACK dynamic table. Each text must be at most 126 bytes. */
+function encodeLiteral(name: string, value: string): Buffer {
+  const encode = (text: string): string => String.fromCharCode(text.length) + text;
+  return Buffer.from(`\x40${encode(name)}${encode(value)}`, 'latin1');
 }

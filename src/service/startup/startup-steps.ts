@@ -8,7 +8,8 @@ import type { Settings } from '../../settings/settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import type { ServiceDependencies } from '../service.ts';
-import { type WarmUpDependencies, warmUpFully, warmUpOnce } from './warm-up.ts';
+import type { WarmUpDependencies } from './temporary-service.ts';
+import { warmUpForCpuLimit, warmUpOnce } from './warm-up.ts';
 
 /** With a whole core, V8's one background thread can exhaust the quota only near the end of a period. */
 const AMPLE_CORES = 1;
@@ -27,14 +28,15 @@ export function createStartupSteps(
 ): Pick<ServiceDependencies, 'warmUp' | 'warmUpForCpuLimit' | 'onServing'> {
   const limit = findCpuLimit();
   const cores = limit?.cores ?? Infinity;
+  const hasCpuLimit = cores < AMPLE_CORES;
   const shouldStop = (): boolean => health.isDraining || process.uptime() > UPTIME_SECONDS_MAX;
-  const warmUpForCpuLimit = (): Promise<void> => {
+  const warmUpLonger = (): Promise<void> => {
     logger.announce('warming up for longer because of the CPU limit', { cores });
-    return warmUpFully(settings, deps, shouldStop);
+    return warmUpForCpuLimit(settings, deps, shouldStop);
   };
   return {
-    warmUp: () => warmUpOnce(settings, deps),
-    warmUpForCpuLimit: cores < AMPLE_CORES ? warmUpForCpuLimit : null,
+    warmUp: () => warmUpOnce(settings, { ...deps, hasCpuLimit }),
+    warmUpForCpuLimit: hasCpuLimit ? warmUpLonger : null,
     onServing: () => {
       if (limit !== null) telemetry.addProblemSource(watchCpuThrottling(limit, monotonicNow));
     },

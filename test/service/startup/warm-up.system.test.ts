@@ -1,77 +1,159 @@
 import { Redis } from 'ioredis';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
 import { ActiveOverrides } from '../../../src/customers/overrides/active-overrides.ts';
 import { warmUp } from '../../../src/service/startup/warm-up.ts';
+import { weirAsync } from '../../cli/run-weir.ts';
 import { CgroupFiles } from '../../support/cgroup-files.ts';
 import { EVENT_MS_MAX, until } from '../../support/child.ts';
+import { freePort } from '../../support/free-ports.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { spawnService, startService } from '../../support/service.ts';
+import { DistantLink } from '../../support/servers/distant-link.ts';
+import { SERVICE_MAIN, spawnService, startService } from '../../support/service.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 import { expectTiming } from '../../support/timing.ts';
 
-/** Starts a service and returns its Redis usage and its metrics page. */
-async function observeStartup(env: Readonly<Record<string, string>>) {
-  await using redis = await startRedis();
-  await using service = await startService({ redisPort: redis.port, env });
-  return { ...(await readRedisUsage(redis.port)), page: await service.get('metrics', '/metrics') };
+/** The calls of the first step, which even a slow Redis gets. */
+const FIRST_CALLS = 40;
+
+/** Starts a Redis and a client, both for the rest of the test. */
+async function startObservedRedis() {
+  const server = await startRedis();
+  const client = new Redis(server.port);
+  onTestFinished(async () => {
+    client.disconnect();
+    await server.stop();
+  });
+  /** Each script call is one batch of charges. */
+  const countScriptCalls = async (): Promise<number> => {
+    const stats = await client.info('commandstats');
+    const [, calls = 0, rejected = 0] =
+      /evalsha:calls=(\d+).*rejected_calls=(\d+)/.exec(stats) ?? [];
+    return Number(calls) + Number(rejected);
+  };
+  await client.config('RESETSTAT');
+  const countConnections = async (): Promise<number> =>
+    Number(/total_connections_received:(\d+)/.exec(await client.info('stats'))?.[1]);
+  return { port: server.port, client, countScriptCalls, countConnections };
 }
 
-async function readRedisUsage(port: number): Promise<{ read: number; keys: string[] }> {
-  const client = new Redis(port);
-  const stats = await client.info('commandstats');
-  const keys = (await client.keys('*')).filter(
-    (key) => !/weir:(?:serving|limits|ready|sequence)/.test(key),
-  );
-  client.disconnect();
-  const count = (command: string): number =>
-    Number(new RegExp(`^cmdstat_${command}:calls=(\\d+)`, 'm').exec(stats)?.[1] ?? 0);
-  // Only counters are read with EVALSHA, apart from one write for readiness. Each heartbeat has one GET and one SET.
-  return { read: count('evalsha') <= 1 ? 0 : count('get') - count('set'), keys };
-}
-
-test('reads counters from Redis if there is enough time', async () => {
-  await using redis = await startRedis();
-  const settings = parseTestSettings({ REDIS_URL: `127.0.0.1:${redis.port}` });
+function runWarmUp(env: Readonly<Record<string, string>>, waitingMsMax?: number): Promise<void> {
   const clocks = { wallNow: Date.now, monotonicNow: () => performance.now() };
   const overrides = new ActiveOverrides({ nearLimitRatio: 1, ...clocks });
-  await warmUp(settings, { overrides, hybridClock: new HybridClock() }, EVENT_MS_MAX);
-  // The connections use the same 10 counters, and a batch reads each counter once.
-  expect((await readRedisUsage(redis.port)).read).toBeGreaterThan(5);
+  const options = { overrides, hybridClock: new HybridClock(), hasCpuLimit: false };
+  return warmUp(parseTestSettings(env), options, waitingMsMax);
+}
+
+test.each(['exact', 'reference'])(
+  'counts in Redis, where its counters expire within seconds with KEY_FORMAT=%s',
+  async (format) => {
+    const { port, client, countScriptCalls } = await startObservedRedis();
+    const monitor = await client.monitor();
+    onTestFinished(() => monitor.disconnect());
+    const counters = new Set<string>();
+    monitor.on('monitor', (_time, [command, key]: [string, string]) => {
+      if (/^(?:incrby|set)$/i.test(command) && key.includes('weir-rehearsal')) counters.add(key);
+    });
+    const env = { KEY_FORMAT: format, EXPIRATION_JITTER_MAX_SECONDS: '300' };
+    await runWarmUp({ REDIS_URL: `127.0.0.1:${port}`, ...env }, EVENT_MS_MAX);
+    for (const key of await client.keys('*'))
+      if (!key.includes('weir:sequence:')) expect(await client.pttl(key), key).toBeLessThan(5000);
+    await expect.poll(() => counters.size).toBeGreaterThan(0);
+    const scriptCalls = await countScriptCalls();
+    expectTiming(() => expect(scriptCalls).toBeGreaterThan(200));
+  },
+);
+
+test('ends after its first step if Redis is slow', async () => {
+  const { port, countScriptCalls, countConnections } = await startObservedRedis();
+  await using link = await DistantLink.start(port, 150);
+  await runWarmUp({ REDIS_URL: `127.0.0.1:${link.port}` });
+  expect(await countScriptCalls()).toBeLessThanOrEqual(FIRST_CALLS);
+  expect(await countConnections()).toBe(1);
+});
+
+test('opens no second connection if Redis refuses its calls', async () => {
+  const { port, client, countConnections } = await startObservedRedis();
+  await client.acl('SETUSER', 'weir', 'on', '>secret', '~shop:*', '+@all');
+  await runWarmUp({ REDIS_URL: `127.0.0.1:${port}`, REDIS_AUTH: 'weir:secret' }, EVENT_MS_MAX);
+  expect(await countConnections()).toBe(1);
 });
 
 // Uncompiled code cannot meet these timeouts.
 test.each(['10ms', '1ms'])(
-  'creates no counters and affects no metrics with REDIS_TIMEOUT=%s',
+  'leaves no metric, event, history or client with REDIS_TIMEOUT=%s',
   async (timeout) => {
-    const { read, keys, page } = await observeStartup({ REDIS_TIMEOUT: timeout });
+    const { port, client, countScriptCalls } = await startObservedRedis();
+    const adminPort = String(await freePort());
+    const env = { REDIS_TIMEOUT: timeout, ADMIN_PORT: adminPort, EVENTS_STREAM: 'events' };
+    await using service = await startService({ redisPort: port, env });
+    const scriptCalls = await countScriptCalls();
     // A slow machine makes fewer calls.
-    expectTiming(() => expect(read).toBeGreaterThan(0));
-    expect(keys).toEqual([]);
+    expectTiming(() => expect(scriptCalls).toBeGreaterThan(10));
+    const page = await service.get('metrics', '/metrics');
     // The only call is the write for readiness.
     expect(page).toMatch(/^weir_redis_calls_total\{.*\} 1$/m);
     expect(page).toContain('weir_breaker_closed{');
     expect(page).not.toMatch(/^weir_breaker_closed\{.*\} 0$/m);
-    expect(page).not.toMatch(/^weir_(?:degraded_charges|grpc_calls|redis_errors)\w*\{.*\} [1-9]/m);
+    expect(page).not.toMatch(
+      /^weir_(?:answers|calls_shed|degraded_charges|grpc_calls|redis_errors)\w*\{.*\} [1-9]/m,
+    );
+    const top = await weirAsync(['top', '--server', `127.0.0.1:${adminPort}`]);
+    expect(top).toMatchObject({ code: 0, errors: [] });
+    expect(await service.stop()).toEqual({ code: 0, signal: null });
+    await expect.poll(() => client.keys('*rehearsal*')).toEqual([]);
+    const stored = await Promise.all((await client.keys('*')).map((key) => dump(client, key)));
+    for (const text of [page, service.child.output, ...top.printed, ...stored])
+      expect(text).not.toMatch(/rehearsal|client-\d/);
   },
 );
 
+async function dump(client: Redis, key: string): Promise<string> {
+  const type = await client.type(key);
+  if (type === 'stream') return JSON.stringify(await client.xrange(key, '-', '+'));
+  return type === 'hash'
+    ? JSON.stringify(await client.hgetall(key))
+    : String(await client.get(key));
+}
+
 test('is skipped with the grpc-js listener', async () => {
-  expect((await observeStartup({ GRPC_LISTENER: 'grpc-js' })).read).toBe(0);
+  const { port, countScriptCalls } = await startObservedRedis();
+  await runWarmUp({ REDIS_URL: `127.0.0.1:${port}`, GRPC_LISTENER: 'grpc-js' });
+  expect(await countScriptCalls()).toBe(0);
+});
+
+test('its compiled code survives the collection that shrinks an idle heap', async () => {
+  // V8 starts that collection by itself only after 8 s. It prints its traces when the process exits.
+  const collect = `process.on('SIGUSR2', () => {
+    gc({ type: 'major', flavor: 'last-resort' });
+    process.exit();
+  });`;
+  const command = [
+    ...[process.execPath, '--expose-gc', '--trace-opt', '--trace-deopt'],
+    ...[
+      '--no-concurrent-recompilation',
+      `--import=data:text/javascript,${encodeURIComponent(collect)}`,
+    ],
+    SERVICE_MAIN,
+  ];
+  await using service = await startService({ command });
+  await service.stop('SIGUSR2');
+  await expect.poll(() => service.child.output).toMatch(/weak objects cleared/);
+  expect(service.child.output).toMatch(/completed \w+ing .*JSFunction matchDomain /);
+  expect(service.child.output).not.toMatch(/matchDomain>.*weak objects cleared/);
 });
 
 describe('under a CPU limit', () => {
   const LONGER = 'warming up for longer';
 
-  test('warms up for longer without counting, and then reports throttling', async () => {
+  test('warms up for longer, and then reports throttling', async () => {
     using cgroup = new CgroupFiles('0::/', { 'cpu.max': '99000 100000' });
-    await using redis = await startRedis();
-    await using service = await startService({ redisPort: redis.port, env: cgroup.buildEnv() });
-    const { read, keys } = await readRedisUsage(redis.port);
-    expect(keys).toEqual([]);
+    const { port, countScriptCalls } = await startObservedRedis();
+    await using service = await startService({ redisPort: port, env: cgroup.buildEnv() });
+    const scriptCalls = await countScriptCalls();
     expect(await service.metricSum('weir_redis_calls_total')).toBe(1);
     expect(service.child.output).toContain(LONGER);
-    expectTiming(() => expect(read).toBeGreaterThan(500));
+    expectTiming(() => expect(scriptCalls).toBeGreaterThan(1000));
     const readProblem = () => service.metricSum('weir_problem', 'kind="cpu_throttled"');
     expect(await readProblem()).toBe(0);
     cgroup.setThrottledPeriods(600);
@@ -80,20 +162,22 @@ describe('under a CPU limit', () => {
 
   test('starts as usual with a whole core', async () => {
     using cgroup = new CgroupFiles('0::/', { 'cpu.max': '100000 100000' });
-    expect((await observeStartup(cgroup.buildEnv())).read).toBeLessThan(500);
+    const { port, countScriptCalls } = await startObservedRedis();
+    await using _ = await startService({ redisPort: port, env: cgroup.buildEnv() });
+    expect(await countScriptCalls()).toBeLessThan(1000);
   });
 
   test('is not ready during the warm-up, which a signal ends', async () => {
     using cgroup = new CgroupFiles('0::/', { 'cpu.max': '25000 100000' });
-    await using redis = await startRedis();
-    await using service = await spawnService({ redisPort: redis.port, env: cgroup.buildEnv() });
+    const { port, countScriptCalls } = await startObservedRedis();
+    await using service = await spawnService({ redisPort: port, env: cgroup.buildEnv() });
     await service.child.ready(async () => service.child.output.includes(LONGER));
     const { status } = await fetch(`http://127.0.0.1:${service.ports.http}/healthcheck`);
     expect(await service.stop()).toEqual({ code: 0, signal: null });
-    const { read } = await readRedisUsage(redis.port);
+    const scriptCalls = await countScriptCalls();
     expectTiming(() => {
       expect(status).not.toBe(200);
-      expect(read).toBeLessThan(1000);
+      expect(scriptCalls).toBeLessThan(1000);
     });
   });
 });

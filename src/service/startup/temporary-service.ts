@@ -1,0 +1,164 @@
+/**
+ * A second copy of the request path for the warm-up, with its own listener, limiter, store and metrics. Its calls
+ * therefore reach no circuit breaker, log, event, history or metric of the real service, except process metrics.
+ *
+ * V8 compiles code for the object layouts that it has seen, and discards that code when it meets others. The copy must
+ * therefore be built from the same classes and options as the real path in compose.ts.
+ */
+
+import { DecisionSampler } from '../../admin/live/decision-sampler.ts';
+import { compileDomain } from '../../config/reload/compile-domain.ts';
+import { encodeSlice } from '../../config/reload/descriptor-slice.ts';
+import { NO_AUDIT } from '../../core/events/event.ts';
+import type { DescriptorConfig } from '../../core/rules/limits-file.ts';
+import type { DurationMs } from '../../core/time.ts';
+import { BrokenDomains } from '../../limiter/broken-domains.ts';
+import type { Decision } from '../../limiter/decision.ts';
+import type { Limiter, LimiterOptions } from '../../limiter/limiter.ts';
+import { TrafficRecorder } from '../../limiter/traffic-recorder.ts';
+import {
+  createRateLimitHandler,
+  SHOULD_RATE_LIMIT,
+} from '../../protocol/handlers/should-rate-limit.ts';
+import { NativeServer } from '../../protocol/native/native-server.ts';
+import { OverloadController } from '../../protocol/overload/overload-controller.ts';
+import { LeasedCounterStore } from '../../quota/store/leased-counter-store.ts';
+import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
+import type { Settings } from '../../settings/settings.ts';
+import { Logger } from '../../telemetry/logger.ts';
+import type { Telemetry } from '../../telemetry/telemetry.ts';
+import { buildRateLimitOptions, createLimiter, createOverLimitCache } from '../limiter-options.ts';
+import { buildCompileOptions } from '../limits-source.ts';
+import { buildListenerOptions } from '../listeners/listener-options.ts';
+import { createErrorLog } from '../monitoring/error-log.ts';
+import { createTelemetry } from '../monitoring/metrics.ts';
+import { RejectedClients } from '../monitoring/rejected-clients.ts';
+import {
+  type CounterStores,
+  createCounterStores,
+  type StoreDependencies,
+} from '../stores/counter-stores.ts';
+
+const HOST = '127.0.0.1';
+
+export type WarmUpDependencies = Pick<LimiterOptions, 'overrides'> &
+  Pick<StoreDependencies, 'hybridClock'>;
+
+export interface TemporaryOptions extends WarmUpDependencies {
+  readonly domain: string;
+  readonly descriptors: readonly DescriptorConfig[];
+  /** Replaces REDIS_TIMEOUT, which calls would exceed until V8 has compiled the code. */
+  readonly redisTimeoutMs: DurationMs;
+}
+
+export interface TemporaryService {
+  readonly address: { readonly host: string; readonly port: number; readonly path: string };
+  readonly overload: OverloadController;
+  readonly telemetry: Telemetry;
+}
+
+/** These objects stay for the life of the process. */
+const kept: {
+  /** The services share one sampler, because malloc would never return the memory of a second one. */
+  sampler: DecisionSampler | null;
+  /**
+   * The last decision, which refers to its call and connection. When V8 shrinks an idle heap, it forgets the layout of
+   * each class that has no instance, and discards all code that uses that layout.
+   */
+  decision: Decision | null;
+} = { sampler: null, decision: null };
+
+/** Rejects if it cannot listen on loopback or open its own connection to Redis. `use` must not reject. */
+export async function withTemporaryService<T>(
+  settings: Settings,
+  options: TemporaryOptions,
+  use: (service: TemporaryService) => Promise<T>,
+): Promise<T> {
+  const logger = new Logger({ ...settings.log, write: () => {}, now: wallNow, fields: {} });
+  const telemetry = await createTelemetry(settings, logger, false);
+  const { redis, memory, requestLimits } = await createCounterStores(
+    adaptSettings(settings, options.redisTimeoutMs),
+    { telemetry, logger, audit: NO_AUDIT, hybridClock: options.hybridClock, isWorker: true },
+  );
+  const store = new LeasedCounterStore(redis?.guard ?? memory);
+  try {
+    await store.start();
+    const overload = new OverloadController();
+    const parts = { store, requestLimits, overload, telemetry, logger };
+    const handler = createRateLimitHandler({
+      decider: await createTemporaryLimiter(settings, options, parts),
+      observer: telemetry,
+      logFailure: () => {},
+      ...buildRateLimitOptions(settings),
+    });
+    const server = new NativeServer({
+      overload,
+      ...buildListenerOptions(settings),
+      tls: null,
+      listen: { host: HOST, port: 0 },
+      methods: { unary: new Map([[SHOULD_RATE_LIMIT, handler]]), serverStreaming: new Map() },
+      log: createErrorLog(logger),
+    });
+    const address = { host: HOST, port: await server.listen(), path: SHOULD_RATE_LIMIT };
+    const result = await use({ address, overload, telemetry });
+    await server.drain(0);
+    return result;
+  } finally {
+    await (redis ?? memory).close();
+  }
+}
+
+interface LimiterParts
+  extends Pick<CounterStores, 'store' | 'requestLimits'>,
+    Pick<TemporaryService, 'overload' | 'telemetry'> {
+  readonly logger: Logger;
+}
+
+async function createTemporaryLimiter(
+  settings: Settings,
+  { domain, descriptors, overrides }: TemporaryOptions,
+  { store, requestLimits, overload, telemetry, logger }: LimiterParts,
+): Promise<Limiter> {
+  const compileOptions = buildCompileOptions(settings, telemetry);
+  const rules = await compileDomain(domain, [encodeSlice(descriptors)], compileOptions);
+  const domains = new Map([[domain, rules]]);
+  const sampler = (kept.sampler ??= new DecisionSampler(null, 0));
+  sampler.onDecision = (decision) => {
+    kept.decision = decision;
+  };
+  // The order of the options decides their layout, so it is that of compose.ts.
+  return await createLimiter(settings, {
+    rules: { current: { version: 1, domains, brokenDomains: new Set() } },
+    store,
+    requestLimits,
+    overLimitCache: createOverLimitCache(settings),
+    hasProvisionalCounts: () => false,
+    brokenDomains: new BrokenDomains('error'),
+    pressure: overload,
+    usageRecorder: undefined,
+    lockoutCode: undefined,
+    telemetry,
+    logger,
+    events: { abuse: null },
+    overrides,
+    decisionObserver: sampler,
+    unmatched: sampler.unmatched,
+    rejectionLog: sampler.rejections,
+    clientLog: sampler,
+    rejectedClients: new RejectedClients(telemetry, monotonicNow),
+    traffic: new TrafficRecorder(),
+  });
+}
+
+/** Without jitter, the counters expire with their window. */
+function adaptSettings(settings: Settings, timeoutMs: DurationMs): Settings {
+  if (settings.redis === null) return settings;
+  const { redis, redisPerSecond, counters, health } = settings;
+  return {
+    ...settings,
+    redis: { ...redis, timeoutMs },
+    redisPerSecond: redisPerSecond && { ...redisPerSecond, timeoutMs },
+    counters: { ...counters, expirationJitterMaxSeconds: 0 },
+    health: { ...health, pings: null },
+  };
+}
