@@ -37,6 +37,15 @@ In these cases, \`'*'\` sets one override for each domain instead, and a domain 
 - A replica has other domains, or the other replicas cannot be checked.
 - The target has \`share_threshold\`, or selects different limits in different domains.`;
 
+const EDITS_SECTION = `## History of edits
+
+Weir records every change to your limits, whether it comes from a file or from xDS. Each replica logs \`limits changed\`. \`weir history\`
+and the console show what changed, in a line such as \`shop user: 900/minute (was 600/minute), 1.5 times higher\`. Each domain gets its own
+entry, with up to 20 lines. Weir keeps the last 2,000 entries, and they never push out changes to customers or overrides.
+
+With Redis, Weir also records changes that arrive with a rollout, by comparing each existing domain with a copy in Redis. Such an entry has
+no diff if you use \`VALUE_HASH_KEY_FILE\`, or if the copy would exceed 1.5 MB.`;
+
 const CONFIG_CHECK_SECTION = `## envoyproxy/ratelimit config check
 
 \`\`\`text
@@ -51,7 +60,7 @@ export function renderCliPage(): string {
     summary,
   ]);
   const sections = COMMANDS.map(formatCommand);
-  return `${[INTRODUCTION, formatTable(['Command', 'Purpose'], index), ENVIRONMENT, ...sections, OVERRIDES_SECTION, CONFIG_CHECK_SECTION].join('\n\n')}\n`;
+  return `${[INTRODUCTION, formatTable(['Command', 'Purpose'], index), ENVIRONMENT, ...sections, OVERRIDES_SECTION, EDITS_SECTION, CONFIG_CHECK_SECTION].join('\n\n')}\n`;
 }
 
 function formatCommand(spec: CommandSpec): string {

@@ -1,4 +1,4 @@
-/** Reproduces each bypass in docs/guides/security.md behind a real Envoy and checks its documented signal. */
+/** Reproduces each bypass in docs/reference/bypasses.md behind a real Envoy and checks its documented signal. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WEIR_METRICS } from '../../../src/telemetry/metric-table.ts';
 import { REFERENCE_METRICS } from '../../../src/telemetry/reference-metrics.ts';

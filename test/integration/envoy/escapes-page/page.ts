@@ -1,4 +1,4 @@
-/** Parses the claims about metrics from the tables in docs/guides/security.md. */
+/** Parses the claims about metrics from the tables in docs/reference/bypasses.md. */
 import { readFileSync } from 'node:fs';
 
 /** Labels are written as `name="value"`. */
@@ -25,10 +25,10 @@ export interface Row {
   readonly isInAlert: boolean;
 }
 
-export const PAGE = readFileSync(
-  new URL('../../../../docs/guides/security.md', import.meta.url),
-  'utf8',
-);
+/** The guide has the alert expression, and the reference has the tables. */
+export const PAGE = ['guides/security.md', 'reference/bypasses.md']
+  .map((path) => readFileSync(new URL(`../../../../docs/${path}`, import.meta.url), 'utf8'))
+  .join('\n');
 const HEADING = '| Cause | Bound or mitigation | Signal |';
 
 export function readRows(): Row[] {

@@ -1,4 +1,4 @@
-/** A scenario for each bypass in docs/guides/security.md, keyed by the row's first cell. */
+/** A scenario for each bypass in docs/reference/bypasses.md, keyed by the row's first cell. */
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { RateLimitUnit } from '../../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import { ControlPlane, type Resource } from '../../../config/xds/control-plane.ts';
