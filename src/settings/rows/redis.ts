@@ -27,7 +27,7 @@ export const REDIS_ROWS = defineRows({ group: 'Redis', origin: 'reference' }, [
   }),
   bool('REDIS_CLUSTER_CALL_PER_NODE', 'true', {
     origin: 'weir',
-    doc: 'Sends [one call per cluster node](../guides/redis.md#cluster-calls) if the servers support it. Weir spreads counters over 256 hash tags, called bins. With `false`, it sends one call per bin.',
+    doc: 'Sends [one call per cluster node](redis-use.md#cluster-calls) if the servers support it. Weir spreads counters over 256 hash tags, called bins. With `false`, it sends one call per bin.',
   }),
   text('REDIS_AUTH', '', {
     secret: true,
