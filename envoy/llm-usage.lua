@@ -1,34 +1,21 @@
 -- An Envoy Lua filter that reads the token usage of streamed and plain LLM responses, in the formats of OpenAI (Chat
--- Completions, Responses, Embeddings), Anthropic, Gemini and Bedrock's Converse. See docs/guides/llm-tokens.md. It sets
--- this dynamic metadata:
---
---   token.usage:total        the sum of the next four
---   token.usage:uncached     the tokens of the prompt that were neither read from nor written to the model's cache
---   token.usage:cache_read   the tokens of the prompt that were read from the cache
---   token.usage:cache_write  the tokens of the prompt that were written to the cache
---   token.usage:output       the tokens of the output
---   token.usage:model        the model that the response names, or "" if it names none or several
---   token.usage:cost         the value for the weir_cost entry: "reported", or "estimated" if the tokens may be wrong
---
--- If the route's filter_context has `refuse_uncounted: true`, the filter refuses every upgrade, and every POST to a path
--- that no list below has. On other routes, such a POST costs the usage that its response reports. That usage may repeat
--- an earlier one, so it counts as an estimate. Other methods cost 0 tokens.
+-- Completions, Responses, Embeddings), Anthropic, Gemini and Bedrock's Converse. It sets the dynamic metadata token.usage.
+-- docs/guides/llm-tokens.md describes its keys, and the requests that `refuse_uncounted: true` refuses.
 
 -- The endings of the paths that generate tokens, where one * stands for any text. A client can disconnect at any time, so
 -- the metadata holds an estimate until the model reports the usage.
 local METERED_PATHS = {
-  "/*/completions", "/*/embeddings", "/responses", "/responses/compact", -- OpenAI
+  "/completions", "/embeddings", "/responses", "/responses/compact", -- OpenAI
   "/v1/messages", ":rawPredict", ":streamRawPredict", -- Anthropic, also on Vertex AI
   ":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents", "/interactions", -- Gemini
-  "/model/*/converse", "/model/*/converse-stream", "/model/*/invoke", "/model/*/invoke-with-response-stream", -- Bedrock
+  "/converse", "/converse-stream", "/model/*/invoke", "/invoke-with-response-stream", -- Bedrock
 }
 -- These endings are metered too, but their requests may be large files, which the filter neither buffers nor reads.
 local MEDIA_PATHS = {
   "/images/generations", "/images/edits", "/images/variations", "/audio/speech", "/audio/transcriptions", "/audio/translations",
 }
--- Without a prefix such as /v1, some servers answer these paths in a format that has no usage. They are metered only on
--- a route that refuses nothing, unless you add them to METERED_PATHS.
-local UNPREFIXED_PATHS = { "/completions", "/embeddings" }
+-- These endings cost only the usage that their responses report. It may repeat an earlier one, so it counts as an estimate.
+local ALLOWED_PATHS = { "/conversations", "/conversations/*", "/vector_stores", "/vector_stores/*" }
 -- Vertex AI counts Anthropic's tokens on this path, which is not metered despite its ending.
 local VERTEX_COUNT_PATH = "/models/count%-tokens:rawpredict$"
 -- Lua patterns for the lowercase paths that cost nothing. Their responses may count tokens or repeat an earlier usage.
@@ -118,26 +105,25 @@ local function has_ending(path, endings)
   for _, ending in ipairs(endings) do
     local before, after = ending:lower():match("^(.*)%*(.*)$")
     after = after or ending:lower()
-    if path:sub(-#after) == after and path:sub(1, -#after - 1):find(before or "", 1, true) then return true end
+    if path:sub(#path - #after + 1) == after and path:sub(1, -#after - 1):find(before or "", 1, true) then return true end
   end
   return false
 end
 
--- Returns "metered" or "media", and the normalized path, if any reading of the URL is such a path. Otherwise returns "free"
--- if every reading is free, or else "unlisted".
-local function classify_url(url, refuses_uncounted)
-  local is_free = true
+-- Returns "metered" or "media", and the normalized path, if any reading of the URL is such a path. Otherwise returns the
+-- strictest kind that any reading has: "unlisted", "allowed" or "free".
+local function classify_url(url)
+  local kind = "free"
   for _ = 1, URL_DECODINGS_MAX do
     url = url:match("^[^?#]*"):gsub("%%(%x%x)", decode_byte)
     for _, segment_pattern in ipairs(SEGMENT_PATTERNS) do
       local path = normalize_path(url, segment_pattern)
-      local is_metered = has_ending(path, METERED_PATHS) or not refuses_uncounted and has_ending(path, UNPREFIXED_PATHS)
-      if is_metered and not path:find(VERTEX_COUNT_PATH) then return "metered", path end
+      if has_ending(path, METERED_PATHS) and not path:find(VERTEX_COUNT_PATH) then return "metered", path end
       if has_ending(path, MEDIA_PATHS) then return "media", path end
-      is_free = is_free and is_free_path(path)
+      if kind ~= "unlisted" and not is_free_path(path) then kind = has_ending(path, ALLOWED_PATHS) and "allowed" or "unlisted" end
     end
   end
-  return is_free and "free" or "unlisted"
+  return kind
 end
 
 -- The characters at which the scanner stops. It skips the commas of an array, so an embedding takes one step.
@@ -230,7 +216,8 @@ end
 -- The SDKs of OpenAI and Google show error.message, and those of Anthropic and Bedrock the outer message.
 local function refuse(request, status, code, message)
   local form = '{"type":"error","message":"%s","error":{"type":"invalid_request_error","code":"%s","message":"%s"}}'
-  request:respond({ [":status"] = status, ["content-type"] = "application/json" }, form:format(message, code, message))
+  local text = message:gsub('[%c"\\\128-\255]', function(byte) return ("\\u%04x"):format(byte:byte()) end)
+  request:respond({ [":status"] = status, ["content-type"] = "application/json" }, form:format(text, code, text))
 end
 
 local function is_media_key(key)
@@ -301,7 +288,8 @@ function envoy_on_request(request)
   local headers = request:headers()
   -- Older versions of Envoy have no filterContext.
   local refuses_uncounted = request.filterContext and request:filterContext():get("refuse_uncounted")
-  local kind, path = classify_url(headers:get(":path") or "", refuses_uncounted)
+  local url = headers:get(":path") or ""
+  local kind, path = classify_url(url)
   publish(request, {})
   -- After a 426, clients such as Codex fall back to a POST at once.
   if headers:get("upgrade") and (refuses_uncounted or kind == "metered") then
@@ -309,8 +297,8 @@ function envoy_on_request(request)
   end
   if kind == "free" or headers:get(":method"):upper() ~= "POST" then return end
   if kind == "unlisted" and refuses_uncounted then
-    return refuse(request, "400", "uncounted_request", "Cannot count the tokens of this path. "
-      .. "To allow it, the gateway's operator can add it to METERED_PATHS or FREE_PATHS in llm-usage.lua.")
+    return refuse(request, "400", "uncounted_request", "Cannot count the tokens of " .. url:match("^[^?#]*")
+      .. ". To allow this path, the gateway's operator can add it to a list in llm-usage.lua, such as METERED_PATHS.")
   end
   -- The filter cannot read a compressed response.
   headers:replace("accept-encoding", "identity")
@@ -321,13 +309,22 @@ end
 
 local function add_piece(size, bytes) size.pieces, size.bytes = size.pieces + 1, size.bytes + bytes end
 
+-- Some servers split the prompt only in a later event. Beside newly cached tokens, its input count of 0 is no placeholder.
+local function correct_input(seen, key, text)
+  if key == "input_tokens" and text == "0" then seen.event.has_no_input = true end
+  if key:find("^cache_.*_input_tokens$") and (tonumber(text) or 0) > (seen.usage[key] or 0) then seen.event.has_new_cache = true end
+  if seen.event.has_no_input and seen.event.has_new_cache then seen.usage.input_tokens = nil end
+end
+
 -- Adds one JSON member of the response to `seen`.
 local function observe(seen, path, key, text, bytes)
+  if path == "" and key == "usage" then seen.event = {} end
   if path == ITERATION_PATH and key == "model" then
     if text ~= "null" then seen.iteration_models[text] = true end
   elseif USAGE_PATHS[path] or path == ITERATION_PATH then
     if key == "iterations" and text ~= "null" then seen.iterations = {} end
     local count = tonumber(text:match("^%d+$") or 0)
+    if path == "usage" then correct_input(seen, key, text) end
     -- Some servers send zeros until the last event, and Anthropic's first event has a provisional output count.
     if count == 0 or path == "message.usage" and key == "output_tokens" then return end
     if path == ITERATION_PATH then
@@ -467,8 +464,10 @@ function envoy_on_response(response)
       cache_read = read_count(seen, "cache_read_input_tokens", "cached_tokens", "cachedContentTokenCount", "total_cached_tokens"),
       cache_write = read_count(seen, "cache_creation_input_tokens", "cache_write_tokens"),
       model = read_model(seen),
-      is_estimate = is_estimate or request.kind == "unlisted" and total > 0,
+      is_estimate = is_estimate or (request.kind == "allowed" or request.kind == "unlisted") and total > 0,
     })
-    if remove_usage then chunk:setBytes(remove_usage(bytes, is_outside_json)) end
+    local kept = remove_usage and remove_usage(bytes, is_outside_json) or bytes
+    -- setBytes also sets content-length, which cuts the stream if another filter still holds the response headers.
+    if kept ~= bytes then chunk:setBytes(kept) end
   end
 end

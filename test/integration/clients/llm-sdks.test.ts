@@ -162,7 +162,7 @@ describeWithEnvoy('the SDKs of model providers', (envoyPath) => {
       } as const;
       const refusal = {
         status: 400,
-        message: expect.stringMatching(/^400 Cannot count .* METERED_PATHS/),
+        message: expect.stringMatching(/^400 Cannot count .*\/batches\. .* METERED_PATHS/),
       };
       await expect(openai.batches.create(batch)).rejects.toMatchObject(refusal);
       await expect(anthropic.messages.batches.create({ requests: [] })).rejects.toMatchObject(

@@ -3,6 +3,7 @@
  * preceded by Envoy configuration and followed by requests with their expected results.
  */
 import { readFileSync } from 'node:fs';
+import { parse, stringify } from 'yaml';
 import { until } from '../child.ts';
 import { ensureTimeInWindow } from '../window.ts';
 import { readCodeBlock } from './code-blocks.ts';
@@ -28,7 +29,7 @@ export interface Example {
   /** The nearest heading above the example. */
   readonly title: string;
   readonly limits: string;
-  /** The nearest `routes` or `virtual_hosts` block above the example, or '' if there is none. */
+  /** The nearest `routes`, `virtual_hosts` or `rate_limits` block above the example, or '' if there is none. */
   readonly envoy: string;
   readonly outcomes: readonly Outcome[];
 }
@@ -42,7 +43,7 @@ function parseExamples(page: string): Example[] {
   let envoy = '';
   for (const [, heading, kind, text = ''] of page.matchAll(HEADING_OR_BLOCK)) {
     if (heading !== undefined) title = heading;
-    else if (/^(routes|virtual_hosts):/.test(text)) envoy = text;
+    else if (/^(routes|virtual_hosts|rate_limits):/.test(text)) envoy = text;
     else if (/^(#.*\n)*domain:/.test(text) && !/^tests:/m.test(text))
       examples.push({ title, limits: text, envoy, outcomes: [] });
     else if (kind === 'text') {
@@ -62,8 +63,26 @@ const SHARED_DEFAULTS = readCodeBlock('guides/recipes.md', 'on_limit:');
 const parseRecipes = (page: string): Example[] =>
   parseExamples(page).map((recipe) => ({ ...recipe, limits: SHARED_DEFAULTS + recipe.limits }));
 
-export const listLlmRecipes = (): Example[] => parseRecipes(LLM_PAGE);
-export const listRecipes = (): Example[] => [RECIPES_PAGE, IP_PAGE, LLM_PAGE].flatMap(parseRecipes);
+/** Returns the Envoy configuration `base`, with the keys of `changes` replaced at any depth. */
+function replaceKeys(base: string, changes: string): string {
+  const values = parse(changes);
+  const merged = parse(base, (key, value) => values[key as string] ?? value);
+  return stringify(merged, { lineWidth: 0 });
+}
+
+/** Only the first recipe has a whole Envoy configuration. The others show the keys that they replace. */
+export function listLlmRecipes(): Example[] {
+  const [first, ...others] = parseRecipes(LLM_PAGE) as [Example, ...Example[]];
+  return [
+    first,
+    ...others.map((recipe) => ({ ...recipe, envoy: replaceKeys(first.envoy, recipe.envoy) })),
+  ];
+}
+
+export const listRecipes = (): Example[] => [
+  ...[RECIPES_PAGE, IP_PAGE].flatMap(parseRecipes),
+  ...listLlmRecipes(),
+];
 
 export function findRecipe(title: string): Example {
   const recipe = listRecipes().find((candidate) => candidate.title === title);

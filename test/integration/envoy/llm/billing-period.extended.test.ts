@@ -6,6 +6,7 @@ import { parse } from 'csv-parse/sync';
 import { expect, test } from 'vitest';
 import { runAdminCli } from '../../../support/admin-replica.ts';
 import { readCodeBlock } from '../../../support/docs/code-blocks.ts';
+import { findRecipe } from '../../../support/docs/limits-page.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../../support/programs.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
@@ -50,7 +51,7 @@ async function deploy(resources: AsyncDisposableStack, envoyPath: string): Promi
       ),
     ),
   );
-  const recipe = { domain: 'shop', envoy: readCodeBlock(GUIDE, 'descriptor_key: meter') };
+  const recipe = { ...findRecipe('Plans with a request limit and a token budget'), domain: 'shop' };
   const adapt = (bootstrap: Bootstrap) => useRecipes(bootstrap, [recipe]);
   const envoy = resources.use(
     await startEnvoy(replicas, { application: model }, { envoyPath, adapt }),

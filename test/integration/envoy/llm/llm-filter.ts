@@ -6,6 +6,7 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll } from 'vitest';
+import { readCodeBlock } from '../../../support/docs/code-blocks.ts';
 import { Envoy } from '../../../support/servers/envoy.ts';
 import { createTestBootstrap } from '../../../support/servers/envoy-bootstrap.ts';
 import {
@@ -34,7 +35,7 @@ export const FREE = { total: 0, output: 0, cost: 'reported' };
 
 /**
  * `shipped` is the listener of envoy/token-quota.yaml. `undeclared` has no refuse_uncounted, as in 0.8.0, and allows
- * WebSockets, as Istio does. `switched` has the other values of the Lua file's switches.
+ * WebSockets, as Istio does. `switched` has the other values of the Lua file's switches, and the paths that the guide adds.
  */
 export type Setup = 'shipped' | 'undeclared' | 'switched';
 
@@ -65,7 +66,8 @@ function buildBootstrap(modelPort: number) {
   const source = readFileSync(new URL('../../../../envoy/llm-usage.lua', import.meta.url), 'utf8');
   const inline_string = source
     .replace('ADD_STREAM_OPTIONS = true', 'ADD_STREAM_OPTIONS = false')
-    .replace('ALLOW_SEVERAL_CHOICES = false', 'ALLOW_SEVERAL_CHOICES = true');
+    .replace('ALLOW_SEVERAL_CHOICES = false', 'ALLOW_SEVERAL_CHOICES = true')
+    .concat(readCodeBlock('guides/llm-tokens.md', 'table.insert'));
   bootstrap.static_resources.listeners = [
     cloneListener('shipped', listener),
     undeclared,

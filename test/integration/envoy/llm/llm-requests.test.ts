@@ -42,6 +42,13 @@ describeWithEnvoy('requests through the LLM usage filter', (envoyPath) => {
     ['/v2/a-new-endpoint%3F/count_tokens', UNSURE],
     ['/model/m/converse', REPORTED],
     ['/model/m/invoke', REPORTED],
+    ['/bedrock/claude/converse', REPORTED],
+    ['/bedrock/claude/converse-stream', REPORTED],
+    ['/bedrock/claude/invoke-with-response-stream', REPORTED],
+    ['/completions', REPORTED],
+    ['/embeddings', REPORTED],
+    ['/v1/batches%3F/conversations', UNSURE],
+    ['/v1/conversations/..%2Fbatches', UNSURE],
     ['/v1/models/claude:streamRawPredict', REPORTED],
     ['/v1/publishers/anthropic/models/count-tokens:rawPredict', FREE],
     ['/v1/sessions/sesn_1', FREE],
@@ -77,6 +84,12 @@ describeWithEnvoy('requests through the LLM usage filter', (envoyPath) => {
     return call.finish();
   }
 
+  async function chargeWithoutUsage(path: string, setup: Setup): Promise<unknown> {
+    const call = await start(PROMPT, path, setup);
+    await call.send([JSON.stringify({ text: TEXT })]);
+    return call.finish();
+  }
+
   async function expectRefusal(path: string, advice: string, body = PROMPT): Promise<void> {
     const response = await fetch(filter.envoy.url + path, { method: 'POST', body });
     const message = expect.stringContaining(advice);
@@ -90,18 +103,38 @@ describeWithEnvoy('requests through the LLM usage filter', (envoyPath) => {
     'a POST to %s costs %j, or is refused instead of an estimate',
     async (path, expected) => {
       expect(await charge(path, 'undeclared')).toMatchObject(expected);
-      if (expected === UNSURE) await expectRefusal(path, 'METERED_PATHS or FREE_PATHS');
+      if (expected === UNSURE) await expectRefusal(path, `of ${path}. To allow`);
       else expect(await charge(path, 'shipped')).toMatchObject(expected);
     },
   );
 
-  test.each(['/completions', '/embeddings'])(
-    '%s needs a prefix on a route that refuses',
-    async (path) => {
-      expect(await charge(path, 'undeclared')).toMatchObject(REPORTED);
-      await expectRefusal(path, 'METERED_PATHS');
-    },
-  );
+  test.each([
+    '/v1/conversations',
+    '/v1/conversations/conv_1/items',
+    '/v1/vector_stores',
+    '/v1/vector_stores/vs_1/search',
+    '/v1/vector_stores/vs_1/file_batches',
+  ])('a POST to %s passes, and costs only what it reports', async (path) => {
+    expect(await charge(path, 'shipped')).toMatchObject(UNSURE);
+    expect(await chargeWithoutUsage(path, 'shipped')).toMatchObject(FREE);
+  });
+
+  test.each([
+    ['/api/generate', REPORTED, { total: 15, cost: 'estimated' }],
+    ['/v1/rerank', UNSURE, FREE],
+    ['/v1/assistants', FREE, FREE],
+  ])("the guide's lines allow %s", async (path, withUsage, withoutUsage) => {
+    await expectRefusal(path, path);
+    expect(await charge(path, 'switched')).toMatchObject(withUsage);
+    expect(await chargeWithoutUsage(path, 'switched')).toMatchObject(withoutUsage);
+  });
+
+  test('a refusal names any path as valid JSON, without the query', async () => {
+    const path = '/a"b\\c%s%22';
+    const sent = request(filter.envoy.url, { method: 'POST', path: `${path}?key=secret` }).end();
+    const [refusal] = (await once(sent, 'response')) as [IncomingMessage];
+    expect(JSON.parse(await text(refusal)).error.message).toContain(`of ${path}. To allow`);
+  });
 
   test.each(['{"n":2}', '{"n_cmpl":2}', '{"prompt":["a","b"]}', '{"prompt":[[1],[2]]}'])(
     'refuses the several choices of %s unless they are allowed',

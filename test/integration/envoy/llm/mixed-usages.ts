@@ -91,6 +91,31 @@ export const MIXED_USAGES: readonly MixedUsage[] = [
     expected: { uncached: 3, cache_read: 2074, cache_write: 297, output: 61 },
   },
   // The remaining cases vary the recordings.
+  ...[
+    { input_tokens: 0, cache_read_input_tokens: 3000, output_tokens: 40 },
+    { cache_read_input_tokens: 3000, input_tokens: 0, output_tokens: 40 },
+  ].map((usage) => ({
+    server: `a fully cached prompt, whose last event starts with ${Object.keys(usage)[0]}`,
+    events: [{ message: { usage: { input_tokens: 3000, output_tokens: 0 } } }, { usage }],
+    expected: { uncached: 0, cache_read: 3000, cache_write: 0, output: 40 },
+  })),
+  {
+    server: 'a last event with only zeros',
+    events: [
+      { message: { usage: { input_tokens: 3000, output_tokens: 0 } } },
+      { usage: { input_tokens: 18, cache_read_input_tokens: 2982, output_tokens: 40 } },
+      { usage: { input_tokens: 0, cache_read_input_tokens: 0, output_tokens: 0 } },
+    ],
+    expected: { uncached: 18, cache_read: 2982, cache_write: 0, output: 40 },
+  },
+  {
+    server: 'an input count of 0 beside a repeated cache count',
+    events: [
+      { message: { usage: { input_tokens: 18, cache_read_input_tokens: 2982 } } },
+      { usage: { input_tokens: 0, cache_read_input_tokens: 2982, output_tokens: 40 } },
+    ],
+    expected: { uncached: 18, cache_read: 2982, cache_write: 0, output: 40 },
+  },
   {
     server: "Moonshot's names without a total",
     events: [{ usage: KIMI_END }],
