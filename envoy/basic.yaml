@@ -35,28 +35,31 @@ static_resources:
                       allow_origin_string_match: [{ exact: "https://app.example" }] # The origins of your web pages.
                       allow_methods: "*"
                       allow_headers: "*"
-                      expose_headers: "*,retry-after" # Browsers ignore * if a request has cookies.
                       max_age: "600"
                       forward_not_matching_preflights: false # Otherwise, the preflights of other origins are counted.
+                  response_headers_to_add:
+                    # The policy's expose_headers would replace the application's list. Browsers ignore * if a request has cookies.
+                    - header: { key: access-control-expose-headers, value: "*,retry-after" }
+                    - header: { key: vary, value: origin } # Otherwise, a response that is cached for one origin fails for the next.
                   virtual_hosts:
                     - name: all
                       domains: ["*"]
                       routes:
                         - match: { prefix: / }
-                          route:
-                            cluster: application
-                            # Each item produces one descriptor. If an action has no value, such as a missing header,
-                            # Envoy drops that descriptor. If none remain, Envoy doesn't call Weir. Routes with
-                            # direct_response are never rate limited.
-                            rate_limits:
-                              - actions:
-                                  - request_headers:
-                                      { header_name: x-user-id, descriptor_key: user }
-                              - actions:
-                                  - request_headers:
-                                      { header_name: x-tenant-id, descriptor_key: tenant }
-                              - actions:
-                                  - generic_key: { descriptor_key: route, descriptor_value: api }
+                          route: { cluster: application }
+                          typed_per_filter_config:
+                            envoy.filters.http.ratelimit:
+                              "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                              # Each item produces one descriptor. If an action has no value, such as a missing header,
+                              # Envoy drops that descriptor. If none remain, Envoy doesn't call Weir. Routes with
+                              # direct_response are never rate limited.
+                              rate_limits:
+                                - actions:
+                                    - request_headers: { header_name: x-user-id, descriptor_key: user }
+                                - actions:
+                                    - request_headers: { header_name: x-tenant-id, descriptor_key: tenant }
+                                - actions:
+                                    - generic_key: { descriptor_key: route, descriptor_value: api }
                 http_filters:
                   # Keep this filter first. It answers the preflights of browsers, so that no limit counts them, and it lets
                   # the script of a web page read a 429.

@@ -27,9 +27,12 @@ static_resources:
                       allow_origin_string_match: [{ exact: "https://app.example" }] # The origins of your web pages.
                       allow_methods: "*"
                       allow_headers: "*"
-                      expose_headers: "*,retry-after" # Browsers ignore * if a request has cookies.
                       max_age: "600"
                       forward_not_matching_preflights: false # Otherwise, the preflights of other origins are counted.
+                  response_headers_to_add:
+                    # The policy's expose_headers would replace the application's list. Browsers ignore * if a request has cookies.
+                    - header: { key: access-control-expose-headers, value: "*,retry-after" }
+                    - header: { key: vary, value: origin } # Otherwise, a response that is cached for one origin fails for the next.
                   virtual_hosts:
                     - name: all
                       domains: ["*"]

@@ -36,13 +36,17 @@ static_resources:
                       allow_origin_string_match: [{ exact: "https://app.example" }] # The origins of your web pages.
                       allow_methods: "*"
                       allow_headers: "*"
-                      expose_headers: "*,retry-after" # Browsers ignore * if a request has cookies.
                       max_age: "600"
                       forward_not_matching_preflights: false # Otherwise, the preflights of other origins are counted.
+                  response_headers_to_add:
+                    # The policy's expose_headers would replace the application's list. Browsers ignore * if a request has cookies.
+                    - header: { key: access-control-expose-headers, value: "*,retry-after" }
+                    - header: { key: vary, value: origin } # Otherwise, a response that is cached for one origin fails for the next.
                   virtual_hosts:
                     - name: all
                       domains: ["*"]
                       # The Lua filter buffers requests to generation paths. Envoy responds to a larger one with 413.
+                      # On Envoy 1.36, set the listener's per_connection_buffer_limit_bytes instead.
                       request_body_buffer_limit: 8388608
                       routes:
                         - match: { prefix: / }
@@ -119,7 +123,7 @@ static_resources:
                                   "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
                             host_selection_retry_max_attempts: 10
                   # Reads the usage from the response body. Keep this filter after the rate limit filter, so that rejected
-                  # requests cost nothing.
+                  # requests cost nothing, and before any other filter that reads responses, or streams can be cut.
                   - name: envoy.filters.http.lua
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua

@@ -14,11 +14,14 @@ descriptors:
     quota_mode: true
     metadata: { service: service_1 }
     rate_limit: { name: budget-1, unit: day, requests_per_unit: 1000 }
+    # Without problem: false, a client that obeys retry-after would sleep until the next day.
+    on_limit: &used-up { problem: false, body: "The budget is used up until {time}." }
   - key: budget
     value: service_2
     quota_mode: true
     metadata: { service: service_2 }
     rate_limit: { name: budget-2, unit: day, requests_per_unit: 2000 }
+    on_limit: *used-up
 
   # Every request is charged to both quotas, so the larger one determines when rejections start.
   - key: calls

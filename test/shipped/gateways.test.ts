@@ -32,7 +32,7 @@ import {
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const GATEWAYS = join(ROOT, 'k8s/gateways');
 const FILES = readdirSync(GATEWAYS);
-const OBJECTS = FILES.filter((file) => !/-(?:values|settings)\.yaml$|\.sh$/.test(file));
+const OBJECTS = FILES.filter((file) => !/-(?:values|settings|patches)\.yaml$|\.sh$/.test(file));
 
 beforeAll(installKubernetesTools, 15 * 60_000);
 

@@ -14,6 +14,7 @@ import {
 import { expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
+import { RECIPES_PAGE } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { buildLoadAssignment } from '../../support/servers/adapt-bootstrap.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
@@ -22,10 +23,13 @@ import { type Client, listVariants, type Reply, testPairs } from './pairs.ts';
 import { copyRecipe, findRecipe, type Recipe, selectRecipes } from './recipes.ts';
 
 const GRPC_DEFAULTS = parse(readCodeBlock('guides/recipes.md', 'grpc-retry-pushback-ms'));
-const useGrpcDefaults = (recipe: Recipe): Recipe => ({
-  ...recipe,
-  limits: stringify({ ...parse(recipe.limits), ...GRPC_DEFAULTS }),
-});
+const NO_RETRY = parse(/`(headers: \{ grpc-retry-pushback-ms.*?)`/.exec(RECIPES_PAGE)?.[1] ?? '');
+
+function useGrpcDefaults(recipe: Recipe): Recipe {
+  const limits = { ...parse(recipe.limits), ...GRPC_DEFAULTS };
+  if (recipe.isQuota) Object.assign(limits.descriptors[0].on_limit, NO_RETRY);
+  return { ...recipe, limits: stringify(limits) };
+}
 
 const RECIPES = selectRecipes({
   'MCP and the APIs of models use JSON over HTTP': ({ kind }) => kind === 'mcp' || kind === 'llm',

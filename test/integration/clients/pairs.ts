@@ -28,7 +28,10 @@ export interface ClientKind {
 /** A slow machine can miss several short windows before two requests share one. */
 const REQUESTS_MAX = 100;
 
-const canWait = ({ kind, sample }: Recipe): boolean => kind !== 'llm' && sample.allowed > 0;
+/** The longest delay that a quota may ask for. A reservation's rejection asks for 2 s. */
+const QUOTA_DELAY_SECONDS_MAX = 2;
+
+const canWait = ({ isQuota, sample }: Recipe): boolean => !isQuota && sample.allowed > 0;
 
 /** Returns the recipes that the gateway needs for `testPairs`. */
 export const listVariants = (recipes: readonly Recipe[]): Recipe[] => [
@@ -36,10 +39,11 @@ export const listVariants = (recipes: readonly Recipe[]): Recipe[] => [
   ...recipes.filter(canWait).map(shortenWindows),
 ];
 
-function expectExplanation({ message, delaySeconds }: Reply, { kind, sample }: Recipe): void {
-  // A budget tells SDKs not to retry, and waiting never ends a block.
-  if (kind === 'llm') expect(message).not.toBe('');
-  else if (sample.allowed === 0) expect(message).toContain('blocked');
+function expectExplanation({ message, delaySeconds }: Reply, { isQuota, sample }: Recipe): void {
+  if (isQuota) {
+    expect(delaySeconds ?? 0).toBeLessThanOrEqual(QUOTA_DELAY_SECONDS_MAX);
+    expect(message).toMatch(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/);
+  } else if (sample.allowed === 0) expect(message).toContain('blocked');
   else {
     expect(delaySeconds).toBeGreaterThan(0);
     expect(message).toContain(`Retry in ${delaySeconds} s`);
@@ -59,6 +63,9 @@ export function testPairs(gateway: Gateway, recipes: readonly Recipe[], kind: Cl
     const rejection = await client.send();
     expect(rejection.status).toBe(convertStatus(429));
     expectExplanation(rejection, recipe);
+    // The period is as printed, so a client that waited for its end would outlast the test.
+    if (recipe.isQuota && recipe.kind !== 'llm')
+      expect(await client.sendWithRetries()).toBe(convertStatus(429));
     await client.release();
     await gateway.waitUntilIdle();
   });

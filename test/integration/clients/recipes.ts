@@ -26,6 +26,8 @@ export interface Recipe {
   /** The page's Envoy configuration, or null for envoy/starter.yaml. */
   readonly envoy: string | null;
   readonly kind: 'http' | 'upload' | 'mcp' | 'llm';
+  /** The page's limit has a period of a day or more, for which no client should wait. */
+  readonly isQuota: boolean;
   readonly sample: Sample;
   /** Names the limit under test, if the sample also passes through other filters' limits. */
   readonly limitName?: string;
@@ -33,7 +35,7 @@ export interface Recipe {
 
 /** Limits on requests are lowered to this, because recipes-page.test.ts already checks the printed numbers. */
 const REQUESTS_ALLOWED = 3;
-const CLIENT_ADDRESS = '127.0.0.1';
+export const CLIENT_ADDRESS = '127.0.0.1';
 const SAMPLE = /^(\/\S*?)?(?: from (\S+?))?(?:,? ?(\S+: .*))?$/;
 
 function classify({ title, envoy }: Example): Recipe['kind'] {
@@ -78,12 +80,11 @@ function lowerLimits(recipe: Recipe): Recipe {
   };
 }
 
-/** Takes the first sample that is limited, a failed login if there is one, and gives the recipe the address and host of a local client. */
+/** Takes the first sample that is limited, and gives the recipe the address and host of a local client. */
 function parseRecipe(example: Example): Recipe {
   const { title, outcomes } = example;
   const limited = outcomes.filter(({ result }) => result.endsWith('then rejected'));
-  const outcome =
-    limited.find(({ request }) => request.includes('401')) ?? limited[0] ?? outcomes[0];
+  const outcome = limited[0] ?? outcomes[0];
   if (outcome === undefined) throw new Error(`the recipe '${title}' has no sample request`);
   const [, path = '/', address = CLIENT_ADDRESS, fields = ''] = SAMPLE.exec(outcome.request) ?? [];
   const {
@@ -97,6 +98,7 @@ function parseRecipe(example: Example): Recipe {
   return {
     title,
     kind,
+    isQuota: /unit: (day|week|month|year)/.test(example.limits),
     limits: example.limits.replace(address, CLIENT_ADDRESS),
     envoy: example.envoy.replaceAll(host, CLIENT_ADDRESS),
     sample: {
@@ -119,6 +121,7 @@ function buildStarter(limit: string, sample: Pick<Sample, 'path' | 'headers' | '
   return lowerLimits({
     title: `The starter's ${limit}`,
     kind: 'http',
+    isQuota: false,
     limits: STARTER_LIMITS,
     limitName: limit,
     envoy: null,
@@ -168,7 +171,6 @@ export function shortenWindows(recipe: Recipe): Recipe {
     if (recipe.sample.isConcurrent) return;
     Object.assign(limit, { unit: 'second', unit_multiplier: 2 });
     if ('block_for' in limit) limit['block_for'] = '2s';
-    for (const key of ['calendar', 'keep_periods']) delete limit[key];
   });
   return { ...copyRecipe(recipe, 'with short windows'), limits };
 }

@@ -12,7 +12,6 @@ const RECIPES = selectRecipes({
 });
 
 function connect(url: string, { kind, sample }: Recipe): Client {
-  let inFlight = new AbortController();
   // Node cancels the body of a response that is garbage collected, which would release its slot.
   const held = new Set<Response>();
   const send = async (options: { retry?: number }): Promise<Reply> => {
@@ -20,7 +19,6 @@ function connect(url: string, { kind, sample }: Recipe): Client {
       const response = await ky(url + sample.path, {
         headers: { ...sample.headers, ...(sample.isConcurrent && { 'x-seconds': '600' }) },
         ...(kind === 'upload' && { method: 'put', body: 'a small file' }),
-        signal: inFlight.signal,
         timeout: false,
         ...options,
       });
@@ -33,16 +31,15 @@ function connect(url: string, { kind, sample }: Recipe): Client {
       return { status, message, delaySeconds: Number(headers.get('retry-after')) || null };
     }
   };
-  const release = (): void => {
-    inFlight.abort();
+  const release = async (): Promise<void> => {
+    for (const response of held) await response.body?.cancel();
     held.clear();
-    inFlight = new AbortController();
   };
   return {
     send: () => send({ retry: 0 }),
     sendWithRetries: async () => (await send({})).status,
     release,
-    [Symbol.asyncDispose]: async () => release(),
+    [Symbol.asyncDispose]: release,
   };
 }
 

@@ -125,7 +125,7 @@ const AUTHENTICATION = {
 /** The Lua source stays a placeholder until the replay, so that editing it needs no new recording. */
 function addTokenPatches(shipped: Resource[]): Resource[] {
   const kept = shipped.filter(({ applyTo }) => applyTo !== 'VIRTUAL_HOST');
-  return [...kept, ...parseGuideBlock('istio', 'llm-usage.lua')];
+  return [...kept, ...parse(readProjectFile('k8s/gateways/istio-token-patches.yaml'))];
 }
 
 /** Returns the annotation in istio-values.yaml, as the guide leaves it for limits per address. */

@@ -140,11 +140,8 @@ function createListener(template: Listener, name: string, edge: Edge): Listener 
   const routes = virtual_hosts.flatMap((host) => host.routes as Route[]);
   const user = { header_name: edge.header ?? 'x-user-id', descriptor_key: edge.key ?? 'user' };
   const actions = [{ request_headers: user }];
-  for (const routeEntry of routes) {
-    if (edge.costHeader === undefined) routeEntry.route['rate_limits'] = [{ actions }];
-    else
-      routeEntry.typed_per_filter_config = { [FILTER]: buildCostConfig(edge.costHeader, actions) };
-  }
+  for (const routeEntry of routes)
+    routeEntry.typed_per_filter_config = { [FILTER]: buildRouteConfig(actions, edge.costHeader) };
   for (const { name: filter, typed_config } of listHttpFilters(listener)) {
     if (filter !== FILTER) continue;
     typed_config['domain'] = edge.domain;
@@ -155,13 +152,12 @@ function createListener(template: Listener, name: string, edge: Edge): Listener 
   return listener;
 }
 
-/** Envoy supports `hits_addend` here but not in the route's own `rate_limits`. */
-function buildCostConfig(header: string, actions: readonly Fields[]): Fields {
-  const rate_limits = [{ actions, hits_addend: { format: `%REQ(${header})%` } }];
+function buildRouteConfig(actions: readonly Fields[], costHeader: string | undefined): Fields {
+  const hits_addend = costHeader === undefined ? undefined : { format: `%REQ(${costHeader})%` };
+  const rate_limits = [{ actions, hits_addend }];
   return { '@type': `${TYPES}.filters.http.ratelimit.v3.RateLimitPerRoute`, rate_limits };
 }
 
 interface Route {
-  route: Fields;
   typed_per_filter_config?: Fields;
 }
