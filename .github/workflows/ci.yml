@@ -22,6 +22,7 @@ jobs:
         include:
           - { name: ci, command: .ci/run }
           - { name: extended, command: npm run test:extended }
+          - { name: oldest-envoy, command: npm run test:oldest-envoy }
     runs-on: ubuntu-24.04
     timeout-minutes: 75
     # The tests need root on Debian, and Go. Podman and the network namespaces need the privileges.

@@ -39,6 +39,7 @@ export const STAGES: Readonly<Record<string, Stage>> = {
     env: { INTEROP: 'all' },
     command: 'vitest run test/interop/clients.test.ts',
   },
+  'oldest-envoy': { command: 'npm run --silent test:oldest-envoy --' },
   'prometheus-3': {
     programs: 'prometheus3',
     env: { PROMTOOL: '3' },

@@ -25,6 +25,8 @@ const NAMES = {
   redis8: 'Redis 8',
   valkey: 'Valkey 9',
   envoy: 'Envoy',
+  envoy136: 'Envoy 1.36',
+  envoy138: 'Envoy 1.38',
   h2spec: 'h2spec',
   toxiproxy: 'toxiproxy',
   h2load: 'h2load',
@@ -99,7 +101,26 @@ export function describeWithRedis(
   describeWith(version, `${name} (${versions[version]})`, body);
 }
 
-export const describeWithEnvoy = createDescribe('envoy');
+/** The version that the tests use, and the minimum versions in docs/reference/versions.md. */
+const ENVOYS = { '1.40': 'envoy', '1.38': 'envoy138', '1.36': 'envoy136' } as const;
+export type EnvoyVersion = keyof typeof ENVOYS;
+
+/** `npm run test:oldest-envoy` sets ENVOY_VERSION=1.36. */
+export function selectEnvoyVersion(): EnvoyVersion {
+  const selection = process.env['ENVOY_VERSION'] ?? '1.40';
+  if (Object.hasOwn(ENVOYS, selection)) return selection as EnvoyVersion;
+  throw new Error(`invalid ENVOY_VERSION '${selection}': use ${Object.keys(ENVOYS).join(', ')}`);
+}
+
+export const describeWithEnvoy = createDescribe(ENVOYS[selectEnvoyVersion()]);
+
+export function describeWithEnvoyVersion(
+  version: EnvoyVersion,
+  name: string,
+  body: (path: string) => void,
+): void {
+  describeWith(ENVOYS[version], `${name} (Envoy ${version})`, body);
+}
 
 /** Start the proxy with `startToxiproxy`. */
 export const describeWithToxiproxy = createDescribe('toxiproxy');

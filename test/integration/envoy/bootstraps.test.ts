@@ -1,34 +1,22 @@
-/**
- * Checks that Envoy 1.40 accepts every bootstrap in `envoy/`, and that each bootstrap matches
- * its limits file.
- */
-import { spawnSync } from 'node:child_process';
+/** Checks that the bootstraps in `envoy/` agree with each other and with their limits files. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
-import { createLimitsDirectory } from '../../config/support.ts';
-import { useTestCertificates } from '../../support/docs/certificates.ts';
 import { listRecipes } from '../../support/docs/limits-page.ts';
-import { describeWithEnvoy } from '../../support/programs.ts';
 import {
+  BOOTSTRAPS,
   ENVOY_DIR,
   listHttpFilters,
   readBootstrap,
 } from '../../support/servers/envoy-bootstrap.ts';
 
 const GATEWAYS_DIR = fileURLToPath(new URL('../../../k8s/gateways/', import.meta.url));
-/** Symbolic links point to gateway files and are skipped. */
-const BOOTSTRAPS = readdirSync(ENVOY_DIR, { withFileTypes: true })
-  .filter((entry) => entry.isFile() && entry.name.endsWith('.yaml'))
-  .map(({ name }) => name);
 const FILES = [
   ...BOOTSTRAPS.map((name) => ENVOY_DIR + name),
   ...readdirSync(GATEWAYS_DIR).map((name) => GATEWAYS_DIR + name),
 ];
-const VALIDATE_MS_MAX = 60_000;
 
 /** A resource with a third-party schema. */
 type Resource = ReturnType<typeof parse>;
@@ -43,20 +31,6 @@ function readResources(file: string, kind: string): Resource[] {
 function isWeir(cluster: Resource): boolean {
   return cluster.name === 'weir';
 }
-
-describeWithEnvoy('bootstraps', (envoyPath) => {
-  function validate(path: string): string {
-    const args = ['--mode', 'validate', '-c', path, '--log-level', 'warning'];
-    const run = spawnSync(envoyPath, args, { encoding: 'utf8', timeout: VALIDATE_MS_MAX });
-    return run.status === 0 ? run.stdout.trim() : run.stdout + run.stderr;
-  }
-
-  test.each(BOOTSTRAPS)('Envoy accepts %s', (file) => {
-    const text = useTestCertificates(readFileSync(ENVOY_DIR + file, 'utf8'));
-    const path = join(createLimitsDirectory({ [file]: text }), file);
-    expect(validate(path)).toBe(`configuration '${path}' OK`);
-  });
-});
 
 describe("copies of Weir's cluster", () => {
   const findCluster = (file: string): Resource =>

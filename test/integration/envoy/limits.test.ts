@@ -1,5 +1,6 @@
 /** Tests the example bootstraps and limits files through a real Envoy. */
 import { expect, test } from 'vitest';
+import { isSupported } from '../../support/docs/minimum-versions.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
@@ -44,34 +45,36 @@ describeWithEnvoy('limits through Envoy', (envoyPath) => {
     await fixture.waitForRuleCount('total_hits', 'basic', 'tenant_unspecified_value', 3);
   });
 
-  test('returns limit, remaining and reset headers from Envoy and from Weir', async () => {
-    await using fixture = await startEnvoyFixture({
-      envoyPath,
-      bootstrap: 'response-headers.yaml',
-      env: { LIMIT_RESPONSE_HEADERS_ENABLED: 'true' },
+  if (isSupported({ title: 'response-headers.yaml' })) {
+    test('returns limit, remaining and reset headers from Envoy and from Weir', async () => {
+      await using fixture = await startEnvoyFixture({
+        envoyPath,
+        bootstrap: 'response-headers.yaml',
+        env: { LIMIT_RESPONSE_HEADERS_ENABLED: 'true' },
+      });
+      await ensureTimeInWindow(60, ROOM_SECONDS);
+      const headers = { 'x-user-id': 'ann', 'x-plan': 'free' };
+      const first = await fixture.envoy.get('/', headers);
+      expect(first.status).toBe(200);
+      expect(first.headers.get('x-ratelimit-limit')).toBe(
+        '2, 2;w=60;name="per-user", 1000;w=3600;name="free-plan"',
+      );
+      expect(first.headers.get('x-ratelimit-remaining')).toBe('1');
+      expect(first.headers.get('ratelimit-limit')).toBe('2');
+      expect(first.headers.get('ratelimit-remaining')).toBe('1');
+      expect(first.headers.get('retry-after')).toBeNull();
+      await fixture.envoy.get('/', headers);
+      const over = await fixture.envoy.get('/', headers);
+      expect(over.status).toBe(429);
+      expect(over.headers.get('x-ratelimit-remaining')).toBe('0');
+      expect(over.headers.get('ratelimit-remaining')).toBe('0');
+      for (const name of ['x-ratelimit-reset', 'ratelimit-reset', 'retry-after']) {
+        const seconds = Number(over.headers.get(name));
+        expect(seconds, name).toBeGreaterThanOrEqual(1);
+        expect(seconds, name).toBeLessThanOrEqual(60);
+      }
     });
-    await ensureTimeInWindow(60, ROOM_SECONDS);
-    const headers = { 'x-user-id': 'ann', 'x-plan': 'free' };
-    const first = await fixture.envoy.get('/', headers);
-    expect(first.status).toBe(200);
-    expect(first.headers.get('x-ratelimit-limit')).toBe(
-      '2, 2;w=60;name="per-user", 1000;w=3600;name="free-plan"',
-    );
-    expect(first.headers.get('x-ratelimit-remaining')).toBe('1');
-    expect(first.headers.get('ratelimit-limit')).toBe('2');
-    expect(first.headers.get('ratelimit-remaining')).toBe('1');
-    expect(first.headers.get('retry-after')).toBeNull();
-    await fixture.envoy.get('/', headers);
-    const over = await fixture.envoy.get('/', headers);
-    expect(over.status).toBe(429);
-    expect(over.headers.get('x-ratelimit-remaining')).toBe('0');
-    expect(over.headers.get('ratelimit-remaining')).toBe('0');
-    for (const name of ['x-ratelimit-reset', 'ratelimit-reset', 'retry-after']) {
-      const seconds = Number(over.headers.get(name));
-      expect(seconds, name).toBeGreaterThanOrEqual(1);
-      expect(seconds, name).toBeLessThanOrEqual(60);
-    }
-  });
+  }
 
   test('counts but does not reject in shadow mode', async () => {
     await using fixture = await start('replaces-and-shadow.yaml');

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { buildBearer } from '../../support/clients/jwt.ts';
 import { type Example, listRecipes, runRecipe } from '../../support/docs/limits-page.ts';
+import { isSupported } from '../../support/docs/minimum-versions.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
 import { startApplication } from '../../support/servers/application.ts';
@@ -168,11 +169,13 @@ describeWithEnvoy('recipes of the page', (envoyPath) => {
     'each recipe produces its documented results $setup',
     { timeout: 600_000 },
     async ({ isSurrounded }) => {
-      const recipes = listRecipes().map((recipe, index) => ({
-        ...recipe,
-        domain: `recipe-${index}`,
-        isSurrounded,
-      }));
+      const recipes = listRecipes()
+        .filter(isSupported)
+        .map((recipe, index) => ({
+          ...recipe,
+          domain: `recipe-${index}`,
+          isSurrounded,
+        }));
       expect(recipes.length).toBeGreaterThan(12);
       const application = await startApplication();
       await using fixture = await startEnvoyFixture({

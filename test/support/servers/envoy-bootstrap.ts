@@ -2,12 +2,17 @@
  * Adapts the bootstrap files in `envoy/` for tests. Only the addresses and the timeouts change, so the tests
  * cover the files that users copy.
  */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { parse } from 'yaml';
 
 /** Contains the bootstrap files and `limits/`. */
 export const ENVOY_DIR = fileURLToPath(new URL('../../../envoy/', import.meta.url));
+
+/** The names of the bootstrap files. Symbolic links point to gateway files and are skipped. */
+export const BOOTSTRAPS = readdirSync(ENVOY_DIR, { withFileTypes: true })
+  .filter((entry) => entry.isFile() && entry.name.endsWith('.yaml'))
+  .map(({ name }) => name);
 
 /** Maps each cluster name to its loopback ports. Every cluster in the file must be listed. */
 export type ClusterPorts = Readonly<Record<string, readonly number[]>>;
