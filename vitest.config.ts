@@ -37,13 +37,23 @@ const SCHEDULING: Record<Suite, TestProjectInlineConfiguration['test']> = {
   mutation: { sequence: { groupOrder: 7 } },
 };
 
+/** These suites do not wait for the bundle. The few of their tests that start a process run the source. */
+const SUITES_WITHOUT_BUNDLE: readonly Suite[] = ['unit', 'property', 'combinations', 'mutation'];
+const BUILD_SERVICE = 'test/support/runner/build-service.ts';
+
 export default defineConfig({
   test: {
     pool: 'forks',
     maxWorkers: WORKERS_MAX,
     projects: SUITES.map((name) => ({
       extends: true,
-      test: { name, env: { TEST_SUITE: name }, ...selectFiles(name), ...SCHEDULING[name] },
+      test: {
+        name,
+        env: { TEST_SUITE: name },
+        globalSetup: SUITES_WITHOUT_BUNDLE.includes(name) ? [] : [BUILD_SERVICE],
+        ...selectFiles(name),
+        ...SCHEDULING[name],
+      },
     })),
     // Reuse compiled code across runs and processes.
     fsModuleCache: true,

@@ -26,12 +26,13 @@ test('slow and wrong count once', (context) => {
 });
 `;
 
-test('only timing failures are retried, and every retry is listed', () => {
+test('only timing failures are retried, and the log shows progress and every retry', () => {
   // Inside the project, so that the fixture resolves vitest.
   const directory = mkdtempSync(join(ROOT, '.cache/retries-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   writeFileSync(join(directory, 'vitest.config.mjs'), CONFIG);
   writeFileSync(join(directory, 'a.test.js'), TESTS);
+  writeFileSync(join(directory, 'b.test.js'), `(await import('vitest')).test('passes', () => {});`);
   const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs');
   const { stdout, stderr, status } = spawnSync(process.execPath, [vitest, 'run'], {
     cwd: directory,
@@ -49,5 +50,6 @@ test('only timing failures are retried, and every retry is listed', () => {
   expect(new Set(findNames(stderr, /FAIL +a\.test\.js > ([a-z ]*[a-z])/g))).toEqual(
     new Set(['always slow', 'wrong count once', 'slow and wrong count once']),
   );
+  expect(stdout).toMatch(/^0 s: 0 of 2 test files finished$/m);
   expect(status).toBe(1);
 });

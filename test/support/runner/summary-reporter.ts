@@ -1,11 +1,49 @@
 /**
- * Prints failures and totals but no passing tests, then every retry and the reason for every missing program.
+ * Prints progress, failures and totals but no passing tests, then every retry and the reason for every missing program.
  * `.ci/run` repeats the `RETRIED` lines at the end of its log.
  */
-import { DefaultReporter, type TestCase, type TestModule, type TestModuleState } from 'vitest/node';
+import {
+  DefaultReporter,
+  type TestCase,
+  type TestModule,
+  type TestModuleState,
+  type TestSpecification,
+} from 'vitest/node';
 import { MISSING_PROGRAM } from '../missing-program.ts';
 
+/** A 25-minute CI log gets at most 50 progress lines. */
+const PROGRESS_INTERVAL_MS = 30_000;
+
 export class SummaryReporter extends DefaultReporter {
+  #files = { total: 0, finished: 0, failed: 0 };
+  #startedAt = 0;
+  #reportedAt = 0;
+
+  override onTestRunStart(specifications: readonly TestSpecification[]): void {
+    super.onTestRunStart(specifications);
+    this.#files = { total: specifications.length, finished: 0, failed: 0 };
+    this.#startedAt = performance.now();
+    if (specifications.length > 1) this.#reportProgress();
+  }
+
+  override onTestModuleEnd(testModule: TestModule): void {
+    super.onTestModuleEnd(testModule);
+    this.#files.finished += 1;
+    if (testModule.state() === 'failed') this.#files.failed += 1;
+    const isDue = performance.now() - this.#reportedAt >= PROGRESS_INTERVAL_MS;
+    if (isDue && this.#files.finished < this.#files.total) this.#reportProgress();
+  }
+
+  #reportProgress(): void {
+    // On a terminal, vitest shows its own live summary.
+    if (this.isTTY) return;
+    this.#reportedAt = performance.now();
+    const { total, finished, failed } = this.#files;
+    const seconds = Math.round((this.#reportedAt - this.#startedAt) / 1000);
+    const failures = failed > 0 ? `, ${failed} with failures` : '';
+    this.log(`${seconds} s: ${finished} of ${total} test files finished${failures}`);
+  }
+
   protected override printTestModule(testModule: TestModule): void {
     if (testModule.state() === 'failed') super.printTestModule(testModule);
   }
