@@ -11,9 +11,7 @@ import {
   RateLimitResponseSchema,
 } from '../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import type { RateLimitUnit } from '../../src/gen/envoy/type/v3/ratelimit_unit_pb.ts';
-import { compose } from '../../src/service/compose.ts';
-import { freePort } from '../support/free-ports.ts';
-import { parseTestSettings } from '../support/settings.ts';
+import { startWeir } from '../support/start-weir.ts';
 import { type Call, type Entry, formatEntries, type Unit } from './inputs.ts';
 
 const HOST = '127.0.0.1';
@@ -96,31 +94,14 @@ export class Replica {
     this.#session.on('error', () => {});
   }
 
-  static async start(env: Readonly<Record<string, string>>): Promise<Replica> {
-    const ports = { grpc: await freePort(), admin: await freePort(), debug: await freePort() };
-    const { service } = await compose(
-      parseTestSettings({
-        HOST,
-        PORT: '0',
-        GRPC_HOST: HOST,
-        GRPC_PORT: String(ports.grpc),
-        DEBUG_HOST: HOST,
-        DEBUG_PORT: String(ports.debug),
-        ADMIN_PORT: String(ports.admin),
-        USE_STATSD: 'false',
-        LOG_LEVEL: 'warn',
-        // A slow machine must not turn a decision into a timeout or an overload rejection.
-        REDIS_TIMEOUT: '1m',
-        GRPC_OVERLOAD_CONTROL: 'false',
-        ...env,
-      }),
-    );
-    try {
-      await service.start();
-    } catch (error) {
-      await service.stop();
-      throw error;
-    }
+  static async start(settings: Readonly<Record<string, string>>): Promise<Replica> {
+    // One timeout in a million calls would fail the comparison with the oracle.
+    const { service, env } = await startWeir({ REDIS_TIMEOUT: '1m', ...settings });
+    const ports = {
+      grpc: Number(env.GRPC_PORT),
+      admin: Number(env.ADMIN_PORT),
+      debug: Number(env.DEBUG_PORT),
+    };
     return new Replica(ports, () => service.stop());
   }
 

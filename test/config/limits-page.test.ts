@@ -60,7 +60,7 @@ function createService(text: string) {
     rules: { current: { version: 1, domains, brokenDomains: new Set() } },
   });
   const send = (request: string) => {
-    const response = world.ask(request.replaceAll(' + ', ';').replaceAll(', ', ','), {
+    const response = world.ask(request.replaceAll(', ', ','), {
       domain: 'shop',
     });
     if ('kind' in response) throw new Error(response.text);

@@ -1,11 +1,10 @@
 /** Tests emergency overrides in an in-process service, with gRPC, Redis, logs and metrics. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { compose } from '../../src/service/compose.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { Operator } from '../support/operator.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { prepareService } from '../support/service.ts';
-import { parseTestSettings } from '../support/settings.ts';
+import { startWeir } from '../support/start-weir.ts';
 
 const LIMITS = `domain: shop
 descriptors:
@@ -26,9 +25,8 @@ async function startFixture(redisPort?: number) {
     return true;
   });
   onTestFinished(() => stderr.mockRestore());
-  const { service, overrideController } = await compose(parseTestSettings(env));
+  const { service, overrideController } = await startWeir({ ADMIN_PORT: '', ...env });
   const overrides = new Operator(overrideController);
-  await service.start();
   const client = new RlsClient(ports.grpc);
   onTestFinished(async () => {
     client[Symbol.dispose]();

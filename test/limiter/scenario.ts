@@ -1,7 +1,7 @@
 /**
  * Runs scenarios on two replicas that share a memory store and a clock, which starts at 02:00. Steps are separated by `, `.
  *
- * A request is written `user=a@5;site=b`, and goes to the second replica if it starts with `b: `. `@5` is a cost, `@-5` a
+ * A request is written `user=a@5 + site=b`, and goes to the second replica if it starts with `b: `. `@5` is a cost, `@-5` a
  * refund, and `~5/hour` a request-supplied limit. `SLOT` stands for the last `weir_place` token. The words after a request
  * set `id=KEY` or a request-level `addend=5`, repeat it (`x3`), or expect `calls=2` to the store, a delay of `retry=60` s,
  * or a response that may be replayed for `ttl=500` ms. All further words are what must happen, and nothing else may:
@@ -30,10 +30,12 @@ import { decodeTerms, listPartSuffixes } from '../../src/limiter/usage/usage-ter
 import { NearWarnings } from '../../src/limiter/warnings/near-warnings.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
-import { createWorld, parseDescriptor, type World } from './world.ts';
+import { createWorld, parseDescriptor, splitDescriptors, type World } from './world.ts';
 
 const UNIT_MS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 const DAY_MS = 86_400_000;
+/** The spaces of ` + ` belong to the request. */
+const WORD_SEPARATOR = /(?<! \+) (?!\+ )/;
 const BLOCKED = formatCustomerRecord({ ...EMPTY_RECORD, isBlocked: true });
 
 const SETTINGS: Record<string, () => Partial<LimiterOptions>> = {
@@ -134,7 +136,7 @@ class Fleet {
   };
 
   run(step: string): void {
-    const [first = '', ...words] = step.replace(/^b: /, '').split(' ');
+    const [first = '', ...words] = step.replace(/^b: /, '').split(WORD_SEPARATOR);
     const command = this.#commands[first];
     if (command !== undefined) return void command(...words);
     const times = Number(words.find((word) => /^x\d/.test(word))?.slice(1) ?? 1);
@@ -162,7 +164,9 @@ class Fleet {
 
   #send({ limiter }: World, text: string, words: readonly string[]): void {
     const find = (name: string) => words.find((word) => word.startsWith(`${name}=`))?.split('=')[1];
-    const descriptors = text.replace('SLOT', this.#state.slot).split(';').map(parseDescriptor);
+    const descriptors = splitDescriptors(text.replace('SLOT', this.#state.slot)).map(
+      parseDescriptor,
+    );
     const results: unknown[] = [];
     limiter.decide(
       { domain: 'd', descriptors, hitsAddend: Number(find('addend') ?? 0) },

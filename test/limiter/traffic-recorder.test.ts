@@ -40,7 +40,11 @@ test.each<[string, string, string, Baseline?]>([
   ],
   ['what shadow mode allows', 'trial=a x3', 'allowed=3 histogram=0,1,1,1'],
   ['an exhausted quota beside another', 'quota=a@3;quota=b', 'allowed=2 histogram=0,1,0,1'],
-  ['a limit that did not reject', 'user=a;locked=a@3 rejected lockout', 'allowed=1 histogram=0,1'],
+  [
+    'a limit that did not reject',
+    'user=a + locked=a@3 rejected lockout',
+    'allowed=1 histogram=0,1',
+  ],
   ['a zero-hit check at the limit', 'user=a@2, user=a@0', 'allowed=2 histogram=0,0,2'],
   [
     'a rejected zero-hit check as uncounted',

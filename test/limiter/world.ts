@@ -27,7 +27,7 @@ type RequestFields = Partial<RateLimitRequest> & {
 type DecisionResult = RateLimitResponse | DecisionFailure;
 
 export interface World {
-  /** Decides descriptors such as `a=1,b=2;c=3`. */
+  /** Decides descriptors such as `a=1,b=2 + c=3`. */
   readonly ask: (text: string, extra?: RequestFields) => DecisionResult;
   /** Like `ask`, for an asynchronous store. */
   readonly askLater: (text: string, extra?: RequestFields) => Promise<DecisionResult>;
@@ -112,7 +112,7 @@ export function createWorld(
     onResult: (value: DecisionResult) => void,
   ): void => {
     const { requestId = '', deadlineMs = 0, ...value } = extra;
-    const parsed = text.split(';').map((part) => testDescriptor(part));
+    const parsed = splitDescriptors(text).map((part) => testDescriptor(part));
     limiter.decide(
       { domain: 'd', descriptors: parsed, hitsAddend: 0, ...value },
       {
@@ -147,6 +147,9 @@ export function createWorld(
   return Object.assign(state, members, { rules: current });
 }
 
+/** Splits `a=1 + b=2`, as the manual writes a request. `a=1;b=2` is the same request in one word. */
+export const splitDescriptors = (text: string): string[] => text.split(/ \+ |;/);
+
 /** `@5` is a cost, `@-5` a refund, and `~5/hour` a request-supplied limit. */
 export function parseDescriptor(text: string): Descriptor {
   const [, entries = '', sign, hits, requests, unit] =
@@ -159,7 +162,10 @@ export function parseDescriptor(text: string): Descriptor {
 
 /** Like `World.ask`, for descriptors in the notation of `parseDescriptor`. Throws if the call fails. */
 export function sendRequest(world: World, text: string, extra?: RequestFields): RateLimitResponse {
-  const result = world.ask('', { descriptors: text.split(';').map(parseDescriptor), ...extra });
+  const result = world.ask('', {
+    descriptors: splitDescriptors(text).map(parseDescriptor),
+    ...extra,
+  });
   if ('kind' in result) throw new Error(`${text}: ${result.text}`);
   return result;
 }

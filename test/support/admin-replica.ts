@@ -5,10 +5,8 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { Terminal } from '../../src/cli/command.ts';
 import { runCli } from '../../src/cli/program.ts';
-import { compose } from '../../src/service/compose.ts';
-import { freePort } from './free-ports.ts';
 import { startRedis } from './redis/redis-server.ts';
-import { parseTestSettings } from './settings.ts';
+import { startWeir } from './start-weir.ts';
 import { NO_TERMINAL } from './terminal.ts';
 import { ensureTimeInWindow } from './window.ts';
 
@@ -45,26 +43,18 @@ export async function startAdminReplica(options: AdminReplicaOptions) {
   if (runningReplicas === 0) await ensureTimeInWindow(windowSeconds, TEST_SECONDS_MAX);
   const directory = mkdtempSync(join(tmpdir(), 'weir-'));
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
-  const ports = await Promise.all(Array.from({ length: 4 }, freePort));
-  const [http, debug, grpc, admin] = ports.map(String) as [string, string, string, string];
-  const { service, replica } = await compose(
-    parseTestSettings({
-      LIMITS_DIRECTORY: directory,
-      HOST: '127.0.0.1',
-      PORT: http,
-      DEBUG_HOST: '127.0.0.1',
-      DEBUG_PORT: debug,
-      GRPC_HOST: '127.0.0.1',
-      GRPC_PORT: grpc,
-      ADMIN_PORT: admin,
-      LOG_LEVEL: 'info',
-      // Many tests end with pending writes and without a Redis.
-      DRAIN_TIMEOUT: '1s',
-      ...(redisPort !== undefined && { REDIS_URL: `127.0.0.1:${redisPort}`, REDIS_TIMEOUT: '5s' }),
-      ...env,
-    }),
-  );
-  await service.start();
+  const weir = await startWeir({
+    LIMITS_DIRECTORY: directory,
+    LOG_LEVEL: 'info',
+    // Requests do not arrive over gRPC, so the production default is safe on a busy machine.
+    GRPC_OVERLOAD_CONTROL: 'true',
+    // Many tests end with pending writes and without a Redis.
+    DRAIN_TIMEOUT: '1s',
+    ...(redisPort !== undefined && { REDIS_URL: `127.0.0.1:${redisPort}` }),
+    ...env,
+  });
+  const { service, replica } = weir;
+  const { PORT: http, DEBUG_PORT: debug, ADMIN_PORT: admin } = weir.env;
   runningReplicas += 1;
   onTestFinished(async () => {
     runningReplicas -= 1;

@@ -2,9 +2,7 @@
  * Runs the service inside the test process, for tests that start hundreds of services and check only responses. If
  * SERVICE_COMMAND is set, a child process is used instead.
  */
-import { compose } from '../../src/service/compose.ts';
 import type { Service as Life } from '../../src/service/service.ts';
-import { readSettings } from '../../src/settings/read-settings.ts';
 import {
   BaseService,
   prepareService,
@@ -13,6 +11,7 @@ import {
   type ServicePorts,
   startService,
 } from './service.ts';
+import { startWeir } from './start-weir.ts';
 
 class InProcessService extends BaseService {
   readonly #lifecycle: Life;
@@ -31,16 +30,12 @@ class InProcessService extends BaseService {
 export async function startInProcessService(options: ServiceOptions): Promise<BaseService> {
   if (process.env['SERVICE_COMMAND'] !== undefined) return startService(options);
   const { ports, home: directory, env } = await prepareService(options);
-  const result = readSettings(env);
-  if ('problems' in result) throw new Error(result.problems.join('\n'));
-  const { service } = await compose(result.settings);
-  const inProcess = new InProcessService(service, ports, directory);
   try {
-    await service.start();
+    // Like a child process, the service has an admin port only if the test asks for one.
+    const { service } = await startWeir({ ADMIN_PORT: '', ...env });
+    return new InProcessService(service, ports, directory);
   } catch (error) {
-    // Other tests share this process, so a failed start must be cleaned up.
-    await inProcess[Symbol.asyncDispose]();
+    directory.remove();
     throw error;
   }
-  return inProcess;
 }

@@ -51,9 +51,9 @@ export class Deployment {
       ...(await this.#startRedis(faketime)),
       LIMITS_DIRECTORY: limits,
       CACHE_KEY_PREFIX: 'weir:',
-      // A slow machine must not turn a decision into a timeout or an overload rejection.
+      LOG_LEVEL: 'error',
+      // One timeout in a million calls would fail a round.
       REDIS_TIMEOUT: '1m',
-      GRPC_OVERLOAD_CONTROL: 'false',
       REDIS_BREAKER_RAMP: '0',
       ...this.setup.env,
     };

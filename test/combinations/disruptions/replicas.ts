@@ -3,10 +3,8 @@ import { Agent, type IncomingMessage, request } from 'node:http';
 import { text as readText } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { runCli } from '../../../src/cli/program.ts';
-import { compose } from '../../../src/service/compose.ts';
 import { Child } from '../../support/child.ts';
-import { freePort } from '../../support/free-ports.ts';
-import { parseTestSettings } from '../../support/settings.ts';
+import { buildTestEnvironment, startWeir } from '../../support/start-weir.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
 
 type Environment = Readonly<Record<string, string>>;
@@ -25,12 +23,7 @@ export interface Replica extends AsyncDisposable {
 }
 
 export async function startInProcess(settings: Environment): Promise<Replica> {
-  const env = await addListeners(settings);
-  const { service, replica } = await compose(parseTestSettings(env));
-  await service.start().catch(async (error: unknown) => {
-    await service.stop();
-    throw error;
-  });
+  const { service, replica, env } = await startWeir(settings);
   return {
     ...connect(env),
     send: (descriptors) => replica.json(formatBody(descriptors)),
@@ -39,7 +32,7 @@ export async function startInProcess(settings: Environment): Promise<Replica> {
 }
 
 export async function startWithWorkers(settings: Environment, clockPath: string): Promise<Replica> {
-  const env = await addListeners(settings);
+  const env = await buildTestEnvironment(settings);
   const child = new Child({
     command: [process.execPath, MAIN],
     env: { ...env, NODE_OPTIONS: `--import=${CLOCK_HOOK}`, WEIR_TEST_CLOCK: clockPath },
@@ -59,22 +52,6 @@ export async function startWithWorkers(settings: Environment, clockPath: string)
       return { status: response.statusCode ?? 0, body: await readText(response) };
     },
     [Symbol.asyncDispose]: async () => void (await child.stop('SIGTERM')),
-  };
-}
-
-async function addListeners(settings: Environment) {
-  const pickPort = async (): Promise<string> => String(await freePort());
-  return {
-    HOST,
-    PORT: await pickPort(),
-    GRPC_HOST: HOST,
-    GRPC_PORT: await pickPort(),
-    DEBUG_HOST: HOST,
-    DEBUG_PORT: await pickPort(),
-    ADMIN_PORT: await pickPort(),
-    USE_STATSD: 'false',
-    LOG_LEVEL: 'error',
-    ...settings,
   };
 }
 
