@@ -20,7 +20,11 @@ import {
 } from '../../support/clients/http2-frames.ts';
 import { runClient } from '../../support/clients/interop.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
+import {
+  describeWithReleased,
+  describeWithReleasesSince,
+  PREVIOUS_RELEASE,
+} from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startService } from '../../support/service.ts';
 import { until } from '../../support/waiting.ts';
@@ -84,18 +88,21 @@ describeWithReleased(PREVIOUS_RELEASE, 'usage', (main) => {
     ]);
     expect(await runAdminCli(oldEnv, strict)).toEqual(bill);
   });
+});
 
-  test("this version shows the previous release's hang-ups, and both CLIs pass --strict", async () => {
+describeWithReleasesSince('0.8.0', 'the hang-ups of a stopped release', (main) => {
+  test('are in the bill, and both CLIs pass --strict', async () => {
     await ensureTimeInWindow(86_400, 120);
     await using redis = await startRedis();
     await using old = await startService({ files, redisPort: redis.port, main });
+    await cancelCall(old.ports.grpc);
+    await old.stop();
     const ADMIN_PORT = String(await freePort());
     await using _ = await startService({
       files,
       redisPort: redis.port,
       env: { ADMIN_PORT },
     });
-    await cancelCall(old.ports.grpc);
     const args = 'usage shop --limit kept --format csv --strict --accept partial_period'.split(' ');
     await until(
       () => runAdminCli({ ADMIN_PORT }, args),
