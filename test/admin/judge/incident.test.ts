@@ -1,5 +1,8 @@
 /** How long a verdict is held. */
+import { readFileSync } from 'node:fs';
+import { inflateRawSync } from 'node:zlib';
 import { expect, test } from 'vitest';
+import { HistoryStore } from '../../../src/admin/judge/history-store.ts';
 import { endIncident, holdVerdict, type IncidentState } from '../../../src/admin/judge/incident.ts';
 import { MINUTE_MS, selectIncident } from '../../../src/core/counting/limit-history.ts';
 import { NOW } from '../problems/fixtures.ts';
@@ -76,4 +79,29 @@ test('of two incidents in the same minute, the page wins in any order', () => {
     page,
     page,
   ]);
+});
+
+// stored-incident.json has what 0.9.0 stores 4 minutes after a cut to 6/minute, and must never be regenerated.
+test('a stored history opens whole, and its incident is held until a repair', async () => {
+  const text = readFileSync(new URL('./stored-incident.json', import.meta.url), 'utf8');
+  const [value = ''] = Object.entries<string>(JSON.parse(text))
+    .filter(([key]) => !key.includes(':index'))
+    .map(([, stored]) => stored);
+  const json = inflateRawSync(Buffer.from(value.replace(/^\d+/, ''), 'base64')).toString();
+  const redis = { call: async () => value };
+  const store = new HistoryStore({ key: 'k', redis, keyPrefix: '', hashValue: null });
+  const history = await store.read('');
+  expect(history).toEqual(JSON.parse(json));
+
+  const now = NOW + 60 * MINUTE_MS;
+  const judge = (incident: IncidentState['incident']) =>
+    holdVerdict(
+      { incident, streak: undefined },
+      null,
+      { version: '6 60000 6', changedMs: NOW },
+      now,
+    );
+  const end = endIncident(history?.incident, { version: '6 60000 6', changedMs: now });
+  expect(judge(history?.incident).verdicts).toMatchObject([{ cause: 'lull' }]);
+  expect(judge(selectIncident(history?.incident, end, now)).verdicts).toEqual([]);
 });

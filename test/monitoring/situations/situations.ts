@@ -195,7 +195,7 @@ export const OUTAGES: readonly Outage[] = [
       { ...KEYS, clients: 60, rate: 1 },
       { send: 'api_key=batch#', clients: 6, rate: (minute) => (minute % 2 < 1 ? 0 : 2) },
     ),
-    events: { 12: (fleet) => fleet.reload('60', '6') },
+    events: { 12.25: (fleet) => fleet.reload('60', '6') },
     minutes: [12, 24],
     within: [120, 7],
   },
