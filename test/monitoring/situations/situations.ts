@@ -181,8 +181,8 @@ export const OUTAGES: readonly Outage[] = [
     ...HIDDEN,
     limits: PER_ADDRESS.replace('300', '10'),
     traffic: [
-      { send: 'remote_address=a#', clients: 20, rate: 1, until: 14 },
-      { send: 'remote_address=b#', clients: 20, rate: 1, until: 13 },
+      { send: 'remote_address=a#', clients: 12, rate: 0.6, until: 14 },
+      { send: 'remote_address=b#', clients: 28, rate: 1.4, until: 13 },
       { send: 'remote_address=balancer', rate: 2, from: 14 },
     ],
     minutes: [14, 26],
