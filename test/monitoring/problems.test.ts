@@ -27,7 +27,7 @@ test('the runbook for a wrong limit ends its lockouts and leaves no override', a
   );
   await a.awaitOutput(step('top'), /^0\n.*1\/year/s);
   await a.awaitOutput(step('history'), /^0\n.*login: 1\/year \(was 100\/year\)/s);
-  expect(await a.run(step('override set'))).toMatch(SUCCESS);
+  expect(await a.run(step('--scale 100'))).toMatch(SUCCESS);
   await fleet.awaitMetric(/weir_rule_limit.* 100$/);
   await a.awaitOutput(step('top'), /100\/year \(override\)/);
   expect(await b.send('user=u#', 40)).toBe(0);

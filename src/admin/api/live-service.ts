@@ -56,8 +56,8 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
       if (domain !== '' && findDomain(context.ruleSource, domain) === undefined) {
         throw createNotFoundError(`no active limits file defines the domain '${domain}'`);
       }
-      const { reports, channelError } = await live.collectReports();
-      const listing = channelError === null ? await context.registry?.list() : undefined;
+      const { reports, channelError, isComplete } = await live.collectReports();
+      const listing = isComplete ? await context.registry?.list() : undefined;
       const { limits, limitsTotal, busyClients, rejectedClients } = computeTop(
         reports,
         selectDomains(call, domain),

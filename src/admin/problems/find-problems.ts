@@ -67,7 +67,7 @@ export async function buildNotices(
       ? []
       : [unreachable, ...buildOutageNotices(deps.ruleSource.current, canSeeDomain)]),
     ...(isComplete ? buildVoterNotices(reports) : []),
-    ...(listing ? buildReplicaNotices(listing, reports) : []),
+    ...(listing ? buildReplicaNotices(listing, { reports, isComplete }) : []),
     ...mergeReportedProblems(reports)
       .filter(({ domain }) => domain === undefined || canSeeDomain(domain))
       .filter(({ kind }) => kind !== 'redis_unavailable' || channelError === null),

@@ -3,6 +3,7 @@
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { DurationMs } from '../../core/time.ts';
+import type { FleetReports } from '../live/live-monitor.ts';
 import {
   findUnreported,
   type RegistryListing,
@@ -18,7 +19,7 @@ export const BEHIND_PROXY_TEXT = 'other replicas are not shown, because Redis is
 
 export function buildReplicaNotices(
   listing: RegistryListing,
-  reports: readonly ReplicaReport[],
+  { reports, isComplete }: Pick<FleetReports, 'reports' | 'isComplete'>,
 ): ServiceProblem[] {
   if (listing.kind === 'unavailable') {
     return [
@@ -43,7 +44,8 @@ export function buildReplicaNotices(
       },
     ];
   });
-  if (late.length === 0) return notices;
+  // Behind a proxy, replicas send heartbeats but can never report.
+  if (late.length === 0 || !isComplete) return notices;
   const text = `${describeOmission(late)}. A replica that still sends heartbeats is overloaded or has a slow path to Redis, so run weir status on it`;
   return [...notices, { text, kind: 'replica_late' }];
 }

@@ -106,6 +106,7 @@ test.each<Row<Case>>([
     { beats: [{}, { silentMs: 2000 }, {}] },
     /^replica_late: the figures leave out r1, r2, which did not report in time/,
   ],
+  ['cannot report through a proxy', { beats: [{}, {}], isComplete: false }],
   ['is too new to report', { beats: [{}, { isStarting: true }] }],
   [
     'crashed as it started',
