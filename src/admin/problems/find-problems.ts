@@ -19,7 +19,7 @@ import type { ReplicaReport } from '../replica/live.ts';
 import type { Replica } from '../replica/replica.ts';
 import { buildOutageNotices, buildVoterNotices } from './enforcement.ts';
 import { findIdleLimits } from './limit-notes.ts';
-import { buildReplicaNotices, mergeReportedProblems } from './replicas.ts';
+import { buildReplicaNotices, excuseStarts, mergeReportedProblems } from './replicas.ts';
 import { listRuleOverrides } from './rule-overrides.ts';
 import { buildUnmatchedNotices } from './unmatched.ts';
 
@@ -80,7 +80,11 @@ export async function buildNotices(
       deps.wallNow(),
       canSeeDomain,
     )),
-    ...(await findStateProblems(reports.map(hideProblem), deps, canSeeDomain)),
+    ...(await findStateProblems(
+      excuseStarts(reports, listing).map(hideProblem),
+      deps,
+      canSeeDomain,
+    )),
     ...(await buildUnmatchedNotices(reports, deps.ruleSource.current, canSeeDomain)),
   ];
 }

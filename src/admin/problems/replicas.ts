@@ -50,6 +50,20 @@ export function buildReplicaNotices(
   return [...notices, { text, kind: 'replica_late' }];
 }
 
+/** A supervisor reports before its workers are ready, which in its first seconds is no problem. */
+export function excuseStarts(
+  reports: readonly ReplicaReport[],
+  listing: RegistryListing | undefined,
+): ReplicaReport[] {
+  const listed = listing?.kind === 'listed' ? listing.replicas : [];
+  const starting = new Set(listed.filter(({ isStarting }) => isStarting).map(({ id }) => id));
+  return reports.map((report) =>
+    report.whyNotReady === 'starting' && starting.has(report.id)
+      ? { ...report, whyNotReady: '' }
+      : report,
+  );
+}
+
 /** Returns '' if `weir top` covers every replica that is past its start. */
 export function describeOmittedReplicas(
   listing: RegistryListing | undefined,

@@ -75,6 +75,7 @@ async function check(_name: string, given: Case, ...expected: RegExp[]): Promise
 }
 
 const BLOG_ONLY = { sees: ['blog'] };
+const STARTING = { reports: [{ whyNotReady: 'starting' }] };
 const INVALID = { reports: [{ limitsProblem: 'line 3' }] };
 const DEGRADED = { reports: [{ degraded: 0.01 }] };
 const EVICTS = { problems: [{ kind: 'evictions', domain: 'shop', text: 'full' }] } as const;
@@ -107,6 +108,12 @@ test.each<Row<Case>>([
     /^replica_late: the figures leave out r1, r2, which did not report in time/,
   ],
   ['cannot report through a proxy', { beats: [{}, {}], isComplete: false }],
+  ['is starting its workers', { ...STARTING, beats: [{ isStarting: true }] }],
+  [
+    'is still starting them after 10 s',
+    { ...STARTING, beats: [{}] },
+    /^not_ready: r0 .*: starting$/,
+  ],
   ['is too new to report', { beats: [{}, { isStarting: true }] }],
   [
     'crashed as it started',
