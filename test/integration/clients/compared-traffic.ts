@@ -1,4 +1,5 @@
 /** The requests that below-limit.test.ts sends to every recipe, and what the client sees of each response. */
+import { hash } from 'node:crypto';
 import { type EventEmitter, once } from 'node:events';
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:http2';
@@ -54,6 +55,9 @@ export type CallName = keyof typeof CALLS;
 
 export const LARGE_CALLS = { '500 KB': LARGE, '500 KB over HTTP/2': { ...LARGE, usesHttp2: true } };
 
+/** A longer body is compared by its digest, because a failed test would spend minutes on the diff. */
+const SHOWN_BYTES_MAX = 1000;
+
 /** These headers describe the connection or the proxy. */
 const TRANSPORT_HEADERS = new Set([
   ':status',
@@ -74,7 +78,7 @@ async function readBody(response: Readable, reads: EventEmitter): Promise<string
     body += piece;
     if (body.endsWith('\n\n')) reads.emit('read');
   }
-  return body;
+  return body.length > SHOWN_BYTES_MAX ? `${body.length} bytes, ${hash('sha256', body)}` : body;
 }
 
 function omitTransportHeaders(headers: IncomingHttpHeaders): IncomingHttpHeaders {

@@ -5,11 +5,13 @@ import { request } from 'node:http';
 import Anthropic from '@anthropic-ai/sdk';
 import OpenAI from 'openai';
 import { describe, expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { describeWithEnvoy } from '../../support/programs.ts';
+import { getHttpFilters, type Listener } from '../../support/servers/envoy-listeners.ts';
 import { PROMPT_TOKENS } from '../envoy/llm/model-apis.ts';
 import { StandInModel, TOKEN } from '../envoy/llm/stand-in-model.ts';
 import { Gateway } from './gateway.ts';
-import { copyRecipe, type Recipe, selectRecipes } from './recipes.ts';
+import { copyRecipe, findRecipe, type Recipe, selectRecipes } from './recipes.ts';
 import { PAST_DEFAULTS_MS, shortenDefaultTimeouts } from './timeouts.ts';
 
 const RECIPES = selectRecipes({ 'the recipe counts no tokens': ({ kind }) => kind !== 'llm' });
@@ -70,6 +72,15 @@ const CALLS = {
 /** Its listener has short default timeouts, which a stall of the machine could reach in the other tests. */
 const withSlowModel = (recipe: Recipe): Recipe => copyRecipe(recipe, 'with a slow model');
 
+const WITH_402 = copyRecipe(findRecipe('Charge after the response'), 'with status 402');
+
+function rejectWith402(listener: Listener): void {
+  const page = readFileSync('docs/guides/llm-tokens.md', 'utf8');
+  const setting = parse(/`(rate_limited_status: .*?)`/.exec(page)?.[1] ?? '');
+  for (const { name, typed_config } of getHttpFilters(listener))
+    if (name.endsWith('ratelimit')) Object.assign(typed_config, setting);
+}
+
 test.each([
   ...RECIPES,
   { title: 'token-quota.yaml', limits: readFileSync('envoy/limits/token-quota.yaml', 'utf8') },
@@ -83,12 +94,13 @@ test.each([
 describeWithEnvoy('the SDKs of model providers', (envoyPath) => {
   const slowRecipes = RECIPES.map(withSlowModel);
   const gateway = new Gateway(envoyPath, {
-    recipes: [...RECIPES, ...slowRecipes],
+    recipes: [...RECIPES, ...slowRecipes, WITH_402],
     startApplication: async (resources) => resources.use(await StandInModel.start()),
     // Anthropic's SDK would sleep for as long as this header says.
     env: { LIMIT_RETRY_AFTER: 'true' },
     adaptListener(listener, recipe) {
       if (slowRecipes.includes(recipe)) shortenDefaultTimeouts(listener);
+      if (recipe === WITH_402) rejectWith402(listener);
     },
   });
 
@@ -182,6 +194,14 @@ describeWithEnvoy('the SDKs of model providers', (envoyPath) => {
       await gateway.waitUntilIdle();
       await spendBudget(recipe, connect(recipe, 'refused'), CALLS["Anthropic's message"]);
     });
+  });
+
+  test('a rejection with status 402 keeps its message', async () => {
+    const call = () => CALLS["OpenAI's chat"](connect(WITH_402, 'ann'));
+    for (let sent = 0; sent < WITH_402.sample.allowed; sent++) await gateway.withReport(call);
+    const message = expect.stringContaining('is exhausted until');
+    await expect(call()).rejects.toMatchObject({ status: 402, message });
+    await gateway.waitUntilIdle();
   });
 
   // The recipes share one test, so that their delays overlap.
