@@ -170,7 +170,7 @@ describe('a reload detects', () => {
 describe('an invalid file', () => {
   test("keeps its previous rules while other files' changes apply", async () => {
     const path = createLimitsDirectory({ a: withLimit('x', 1), b: withLimit('y', 1) });
-    const { until, events } = await startRegistry(path);
+    const { until, events, registry } = await startRegistry(path);
     writeFileSync(join(path, 'a'), 'domain: x\nfoo: 1\n');
     const invalid = await until(({ errors }) => errors.length > 0);
     expect(invalid.kept).toEqual(['x']);
@@ -181,9 +181,11 @@ describe('an invalid file', () => {
     );
     expect(findLimit(set, 'x', 'k')).toBe(1);
     expect(errors).toEqual(["a:2:1 foo config error, unknown key 'foo'"]);
+    expect(registry.problem).toBe(`${path}/${errors[0]}`);
     writeFileSync(join(path, 'a'), withLimit('x', 3));
     const fixed = await until((load) => findLimit(load.set, 'x', 'k') === 3);
     expect(fixed.errors).toEqual([]);
+    expect(registry.problem).toBeNull();
   });
 
   test('recovers without recompiling when it is reverted', async () => {
