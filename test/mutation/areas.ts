@@ -3,7 +3,7 @@
 export interface Area {
   /** A folder in `src`. */
   readonly folder: string;
-  /** Patterns in `test`, without `.test.ts`. Only the files of the unit and property suites count. */
+  /** Patterns in `test`, without `.test.ts`. A `*` matches only the files of the unit and property suites. */
   readonly tests: readonly string[];
 }
 
@@ -28,4 +28,10 @@ export const AREAS: readonly Area[] = [
   { folder: 'cli/prediction', tests: PREDICTION_TESTS },
   { folder: 'check/envoy', tests: ['check/envoy/*'] },
   { folder: 'protocol/overload', tests: ['protocol/overload/*'] },
+  {
+    folder: 'config/reload',
+    tests: ['config/reload/*', 'config/reload/rule-registry.system', 'config/xds/*'],
+  },
+  { folder: 'quota/ledger', tests: ['quota/ledger/*'] },
+  { folder: 'quota/store', tests: ['quota/store/*'] },
 ];

@@ -7,6 +7,7 @@ import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { installTools, ROOT } from '../../scripts/tools.mjs';
+import { buildSuffixPattern, SUITES, UNIT_SUITES } from '../support/runner/suites.ts';
 import { createSeededRandom } from '../support/simulated-disk.ts';
 import { AREAS, type Area } from './areas.ts';
 
@@ -17,6 +18,7 @@ const AREA_MS_MAX = 3_600_000;
 /** Some mutants change no behavior, so no area can reach 100%. */
 const KILLED_RATIO_MIN = 0.7;
 const KILLED = new Set(['Killed', 'Timeout']);
+const SLOW_TESTS = SUITES.filter((suite) => !UNIT_SUITES.includes(suite)).map(buildSuffixPattern);
 
 interface Mutant {
   readonly status: string;
@@ -43,6 +45,15 @@ function sampleLines({ folder }: Area): string[] {
   ).flat();
 }
 
+function listTests({ tests }: Area): string[] {
+  return tests.flatMap((pattern) => {
+    const exclude = pattern.includes('*') ? SLOW_TESTS : [];
+    const files = globSync(`test/${pattern}.test.ts`, { cwd: ROOT, exclude });
+    if (files.length === 0) throw new Error(`no test matches '${pattern}': update areas.ts`);
+    return files;
+  });
+}
+
 function runStryker(area: Area, name: string): { isKilled: boolean; text: string }[] {
   const [config, report] = [join(REPORTS, `${name}.config.json`), join(REPORTS, `${name}.json`)];
   const options = {
@@ -63,7 +74,7 @@ function runStryker(area: Area, name: string): { isKilled: boolean; text: string
     jsonReporter: { fileName: report },
   };
   writeFileSync(config, JSON.stringify(options));
-  const MUTATION_TESTS = JSON.stringify(area.tests.map((tests) => `test/${tests}.test.ts`));
+  const MUTATION_TESTS = JSON.stringify(listTests(area));
   const { status, stdout, stderr } = spawnSync(
     join(TOOLS, 'node_modules/.bin/stryker'),
     ['run', config],

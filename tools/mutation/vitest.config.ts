@@ -1,13 +1,11 @@
 /** The configuration with which Stryker runs the tests of one area. */
 import { defineConfig } from 'vitest/config';
-import { buildSuffixPattern, SUITES, UNIT_SUITES } from '../../test/support/runner/suites.ts';
 
 export default defineConfig({
   test: {
     // Stryker runs in a copy of the project.
     root: process.cwd(),
     include: JSON.parse(process.env['MUTATION_TESTS'] ?? '[]'),
-    exclude: SUITES.filter((suite) => !UNIT_SUITES.includes(suite)).map(buildSuffixPattern),
     isolate: false,
     env: { TEST_SUITE: 'unit' },
     testTimeout: 60_000,

@@ -187,7 +187,7 @@ function sortByKey<K extends string | number, V>(
 
 function assertAscending(keys: readonly (string | number)[]): void {
   const isAscending = keys.every(
-    (key, index) => index === 0 || (keys[index - 1] as typeof key) < key,
+    (key, index) => index === 0 || key > (keys[index - 1] as typeof key),
   );
   if (!isAscending) throw new MalformedBytes('invalid ledger: keys are out of order');
 }
