@@ -73,6 +73,13 @@ describe('waiting charges', () => {
     expect(results).toEqual([EXPIRED]);
   });
 
+  test('share a query that lasts until the latest of their deadlines', async () => {
+    const { fleet, submit } = setUp(rejectAll);
+    for (const ms of [400, 900, 600]) submit('r', COUNT, { giveUpAt: fleet.now + ms });
+    await nextTurn();
+    expect(fleet.queryTimeoutsMs).toEqual([900]);
+  });
+
   test('trigger a new query once the cached rejection has expired', async () => {
     const { fleet, results, submit } = setUp(rejectAll);
     for (let index = 0; index < 200; index += 1) {

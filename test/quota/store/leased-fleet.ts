@@ -28,6 +28,7 @@ export class LeasedFleet extends Fleet {
   readonly cutOff = new Set<string>();
   /** Leader queries, in arrival order. */
   readonly queries: LeaderQuery[] = [];
+  readonly queryTimeoutsMs: number[] = [];
   /** Replaces the leader's decisions if set. */
   decideOverride: (() => Promise<LeaderDecision | null>) | null = null;
   /** If set, first charges wait for `renew`, which nothing calls in the background. Otherwise, they query the leader. */
@@ -64,7 +65,10 @@ export class LeasedFleet extends Fleet {
         this.holder(name).spendHeld(held, hits, now, wall),
       retrySpendHeld: (held: HeldResource, hits, now, wall) =>
         this.holder(name).retrySpendHeld(held, hits, now, wall),
-      decide: (query) => this.#decide(name, query),
+      decide: (query, timeoutMs) => {
+        this.queryTimeoutsMs.push(timeoutMs);
+        return this.#decide(name, query);
+      },
       onResponse: (listener) => {
         const listeners = this.listeners.get(name) ?? new Set();
         this.listeners.set(name, listeners.add(listener));

@@ -1,6 +1,8 @@
 /** Covers the charges that the leased store passes to its inner store. */
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import { LeasedCounterStore } from '../../../src/quota/store/leased-counter-store.ts';
 import { buildGroup, charge, group, readings } from '../../contract/charges.ts';
 import { perMinute } from './leased-charges.ts';
 import { createStandalone, LeasedFleet } from './leased-fleet.ts';
@@ -55,4 +57,13 @@ test("reports the inner store's name and health", async () => {
   await store.start();
   expect([store.name, store.isHealthy]).toEqual(['memory', true]);
   await store.close();
+});
+
+test('has metrics before any limit is leased', () => {
+  const store = new LeasedCounterStore(new MemoryCounterStore({ now: () => 0 }));
+  expect([store.localHits, store.untrackedResources, store.waitingCount]).toEqual([
+    { paid: 0, lost: 0 },
+    0,
+    0,
+  ]);
 });
