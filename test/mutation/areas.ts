@@ -32,6 +32,6 @@ export const AREAS: readonly Area[] = [
     folder: 'config/reload',
     tests: ['config/reload/*', 'config/reload/rule-registry.system', 'config/xds/*'],
   },
-  { folder: 'quota/ledger', tests: ['quota/ledger/*'] },
+  { folder: 'quota/ledger', tests: ['quota/ledger/*', 'quota/store/*'] },
   { folder: 'quota/store', tests: ['quota/store/*'] },
 ];

@@ -1,8 +1,15 @@
-/** The leader may give a part of one holder's rate to another only after the first has stopped using that part. */
+/** The leader may reuse a part of a share only after the share's holder has stopped using that part. */
 import { expect, test } from 'vitest';
 import { HeldRate } from '../../../src/quota/ledger/held-rate.ts';
 import { QUOTA_DEFAULTS } from '../../../src/quota/ledger/options.ts';
-import { getRateAccount, getShareSize, RATE } from './support/count-and-rate.ts';
+import {
+  COUNT,
+  createCountFleet,
+  getCountAccount,
+  getRateAccount,
+  getShareSize,
+  RATE,
+} from './support/count-and-rate.ts';
 import { Fleet } from './support/fleet.ts';
 
 /** Holder `a` has the whole rate, and has not yet learned that the leader has halved the limit. */
@@ -48,4 +55,19 @@ test.each([
   expect(share.applyGrant({ ...grant, rate: size.rate, burst: size.burst }, 1)).toBe(
     size.isLowered,
   );
+});
+
+test('a holder returns the hits of a lowered count quota without waiting for its next renewal', () => {
+  const fleet = createCountFleet();
+  fleet.advance(3000, () => fleet.spendEach('a', 'c', 4));
+  fleet.set('c', { ...COUNT, limit: 10 });
+  const renewAndMeasureDelay = (): number => {
+    fleet.renew('a');
+    return fleet.holder('a').nextRequestAt - fleet.now;
+  };
+  fleet.now += QUOTA_DEFAULTS.renewMs;
+  expect(renewAndMeasureDelay()).toBe(QUOTA_DEFAULTS.urgentMs);
+  expect(renewAndMeasureDelay()).toBe(QUOTA_DEFAULTS.renewMs);
+  const { granted, used, returned } = getCountAccount(fleet).totals;
+  expect(granted - returned).toBe(used);
 });

@@ -3,6 +3,8 @@ import { expect, test } from 'vitest';
 import { Claims } from '../../../src/quota/ledger/claims.ts';
 import type { HeldCount } from '../../../src/quota/ledger/held-count.ts';
 import { QUOTA_DEFAULTS } from '../../../src/quota/ledger/options.ts';
+import { ReportQueue } from '../../../src/quota/ledger/report-queue.ts';
+import { TrackedResources } from '../../../src/quota/ledger/tracked-resources.ts';
 import { COUNT, createCountFleet, createFleet, RATE } from './support/count-and-rate.ts';
 import { Fleet } from './support/fleet.ts';
 
@@ -26,6 +28,27 @@ test('a holder whose rate share runs out under steady demand only renews its lea
   const before = fleet.exchange('a').request.id;
   fleet.advance(2 * QUOTA_DEFAULTS.renewMs, overload);
   expect(fleet.request('a').id - before - 1).toBe(2);
+});
+
+test('a holder awaits a grant from its first failed spend until the response', () => {
+  const fleet = createCountFleet();
+  const readAwaited = () =>
+    ['c', 'unknown'].filter((name) => fleet.holder('a').isAwaitingGrant(name));
+  expect(readAwaited()).toEqual([]);
+  fleet.spend('a', 'c', 1);
+  expect(readAwaited()).toEqual(['c']);
+  fleet.renew('a');
+  expect(readAwaited()).toEqual([]);
+});
+
+test('a dropped resource is reported until a request that had the drop gets its response', () => {
+  const resources = new TrackedResources(QUOTA_DEFAULTS, new ReportQueue());
+  resources.add('r', RATE, 0, false);
+  resources.review('all', 7, 61_000);
+  resources.confirm(6);
+  expect(resources.listDropped()).toEqual(['r']);
+  resources.confirm(7);
+  expect(resources.listDropped()).toEqual([]);
 });
 
 test('only the sessions that have demand now count as active', () => {
