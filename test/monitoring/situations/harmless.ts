@@ -87,9 +87,10 @@ export const HARMLESS: readonly Harmless[] = [
     name: 'a reduction stops an attack',
     ticket: 'look like an attack',
     limits: PER_KEY.replace('60', '6000'),
-    traffic: [KEYS, { ...ABUSE, clients: 5, from: ONSET - 10 }],
-    events: reload('6000', '30'),
-    minutes: [ONSET, ONSET + 70],
+    // Without earlier days, an attack is a surge only while it fills under a quarter of the history.
+    traffic: [KEYS, { ...ABUSE, clients: 5, from: 35 }],
+    events: { 45: (fleet) => fleet.reload('6000', '30') },
+    minutes: [45, 115],
   },
   {
     name: 'a reduction stops the only client of a quiet route',
