@@ -66,6 +66,7 @@ jobs:
           - npm run test:release -- istio
           - npm run test:release -- releases
           - npm run test:release -- interop
+          - npm run test:release -- oldest-envoy
           - npm run test:release -- prometheus-3
           - npm run test:release -- extended
           - npm run test:release -- seeds
