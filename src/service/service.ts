@@ -240,7 +240,7 @@ export class Service {
     if (quota !== null) await settleWithin([quota.stop()], QUOTA_STOP_MS_MAX);
     await this.#deps.pendingWrites?.flush(drainDeadline - monotonicNow());
     await this.#deps.usage?.close(drainDeadline - monotonicNow());
-    const listenersFlushed = Promise.all(sideListeners.map((listener) => listener.flush?.()));
+    const listenersFlushed = Promise.all(sideListeners.map(async (listener) => listener.flush?.()));
     results.push(...(await settleWithin([store.close(), rulesClosed], CLOSE_MS_MAX)));
     await this.#deps.reporter?.stop(METRICS_FLUSH_MS_MAX);
     await events.stop();

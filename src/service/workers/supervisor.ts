@@ -259,7 +259,7 @@ export class Supervisor implements WorkerListener {
       ...sideListeners.map((listener) => listener.close(drainTimeoutMs)),
       rulesClosed,
     ]);
-    const listenersFlushed = Promise.all(sideListeners.map((listener) => listener.flush?.()));
+    const listenersFlushed = Promise.all(sideListeners.map(async (listener) => listener.flush?.()));
     await this.#deps.reporter?.stop(METRICS_FLUSH_MS_MAX);
     await events.stop();
     await listenersFlushed;

@@ -18,12 +18,15 @@ export interface MetricTarget {
 /** Returns null if a mapping rule drops the stat, and undefined if no mapping rule matches. */
 export type Mapping = (name: string, kind: StatKind) => MetricTarget | null | undefined;
 
+/** YAML gives an unquoted value a type, which statsd_exporter ignores. */
+type Scalar = string | number | boolean | null;
+
 export interface MappingRule {
   readonly match: string;
   readonly match_type?: string;
   readonly match_metric_type?: string;
-  readonly name?: string;
-  readonly labels?: Readonly<Record<string, unknown>>;
+  readonly name?: Scalar;
+  readonly labels?: Readonly<Record<string, Scalar>>;
   readonly action?: string;
   readonly scale?: number;
 }
