@@ -30,7 +30,12 @@ export const AREAS: readonly Area[] = [
   { folder: 'protocol/overload', tests: ['protocol/overload/*'] },
   {
     folder: 'config/reload',
-    tests: ['config/reload/*', 'config/reload/rule-registry.system', 'config/xds/*'],
+    tests: [
+      'config/reload/*',
+      'config/reload/rule-registry.system',
+      'config/files/bad-files.system',
+      'config/xds/*',
+    ],
   },
   { folder: 'quota/ledger', tests: ['quota/ledger/*', 'quota/store/*'] },
   { folder: 'quota/store', tests: ['quota/store/*'] },
