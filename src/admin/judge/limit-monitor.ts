@@ -110,6 +110,8 @@ export class LimitMonitor {
   /** What the last update found in the histories. */
   #unlistedCuts: Changes = new Map();
   #index: ChangeIndex | null = null;
+  /** Never newer than the update's subjects, or an override would seem to have left its limit's size as it was. */
+  #overrideSet: OverrideSet;
   #judgments: ReadonlyMap<string, Judgment> = new Map();
   /** What `#judgments` depend on, besides the histories. */
   #judgedInputs: readonly unknown[] = [];
@@ -121,6 +123,7 @@ export class LimitMonitor {
   constructor(deps: LimitMonitorDependencies) {
     this.#deps = deps;
     this.#collectedMs = deps.wallNow();
+    this.#overrideSet = deps.overrides.set;
   }
 
   /** `diagnose` asks the serving processes, and tells them what to compare their requests with from now on. */
@@ -132,6 +135,7 @@ export class LimitMonitor {
     this.#index = index;
     const { changes, watch } = index;
     const diagnosis = await diagnose(watch);
+    this.#overrideSet = this.#deps.overrides.set;
     const subjects = await this.#record(diagnosis, changes);
     await traffic.sync();
     await this.#judgeAll(subjects, index);
@@ -165,8 +169,8 @@ export class LimitMonitor {
    * rejects little keeps its verdict until the next minute is reported, or somebody changes something.
    */
   async #judgeAll(subjects: Subjects, index: ChangeIndex): Promise<void> {
-    const { traffic, overrides, wallNow } = this.#deps;
-    const inputs = [index, overrides.set, findStart(wallNow() - REPORTING_MS, MINUTE_MS)];
+    const { traffic, wallNow } = this.#deps;
+    const inputs = [index, this.#overrideSet, findStart(wallNow() - REPORTING_MS, MINUTE_MS)];
     const isUnchanged = inputs.every((input, at) => input === this.#judgedInputs[at]);
     const judgments = new Map<string, Judgment>();
     const cuts = new Map<string, LastChange>();
@@ -341,10 +345,10 @@ export class LimitMonitor {
    * Customer records do not count, because they change all day.
    */
   #findLastChangeTime({ domain }: Subject): WallMs {
-    const { overrides, rules } = this.#deps;
+    const { rules } = this.#deps;
     const edits = this.#index?.editsByDomain.get(domain) ?? [];
     let lastMs = Math.max(...edits.map(({ atMs }) => atMs));
-    for (const override of overrides.set.overrides)
+    for (const override of this.#overrideSet.overrides)
       if (override.lengthMs !== undefined && affectsDomain(override, domain, rules.current))
         lastMs = Math.max(lastMs, override.untilMs - override.lengthMs);
     return lastMs;

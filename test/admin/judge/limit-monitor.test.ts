@@ -41,6 +41,8 @@ interface Step extends Minute {
   readonly isOnPeer?: true;
   /** The replica is replaced by one that has SHADOW_MODE on. */
   readonly startsShadowMode?: true;
+  /** These replace the overrides while the update waits for Redis. */
+  readonly lateOverrides?: NonNullable<Setup['overrides']>;
 }
 
 interface Case extends Setup {
@@ -80,6 +82,13 @@ async function run(given: Case) {
     await peer.sync();
     clock.now += 1000 * seconds;
     missing += step.missing ?? 0;
+    if (step.lateOverrides) {
+      const { set } = createWorld({ overrides: step.lateOverrides }).overrides;
+      redis.onCall = () => {
+        world.overrides.set = set;
+        overrides.put(set);
+      };
+    }
     await monitor.update(async (watch) => {
       watches.push(watch);
       const watched = watch.descriptors.flatMap(({ id }) => times(2, [id, unmatched]));
@@ -93,6 +102,7 @@ async function run(given: Case) {
 const CALM = { allowed: 900 };
 const QUIET = { allowed: 0, rules: [] };
 const HARM = { allowed: 100, rejected: 50, newly: 50, hit: 4 };
+const HARM_FREE = { allowed: 150 };
 const HIDDEN = { allowed: 6, rejected: 894, clients: 1, hit: 1 };
 const BLOCKS = { allowed: 10, rejected: 200, blocked: 200, hit: 9 };
 const LOSS = { steps: [CALM, CALM, HIDDEN] };
@@ -344,6 +354,14 @@ test.each([
   const steps = [...times(6, HARM), next, ...times(14, CALM)];
   const { monitor } = await run({ edits: [edit(22, {})], steps });
   expect(monitor.problems.map(({ kind }) => kind)).toEqual(kinds);
+});
+
+test('a page stays ended after the clearing of an override that arrived during an update', async () => {
+  const raise = { ...scale(10), untilMs: ago(3) + DAY_MS, lengthMs: DAY_MS };
+  const raised = [{ ...HARM, lateOverrides: [raise] }, HARM_FREE];
+  const cleared = [{ ...HARM_FREE, lateOverrides: [] }, HARM_FREE];
+  const steps = [...times(6, HARM), ...raised, ...cleared];
+  expect((await run({ edits: [edit(11, {})], steps })).monitor.problems).toEqual([]);
 });
 
 test('a limit that rejects little is judged once a minute, and at once when it rejects much', async () => {
