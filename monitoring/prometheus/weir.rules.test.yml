@@ -522,6 +522,8 @@ tests:
       - { series: 'process_start_time_seconds{job="weir",namespace="restart",instance="a"}', values: "1x9 600x20" }
       - { series: 'weir_standing_limits{job="weir",namespace="gap",instance="old"}', values: "20x2 stale" }
       - { series: 'weir_standing_limits{job="weir",namespace="gap",instance="new"}', values: "_x12 0x12 20x5" }
+      - { series: 'weir_standing_limits{job="weir",namespace="signups",instance="old"}', values: "500x9 stale" }
+      - { series: 'weir_standing_limits{job="weir",namespace="signups",instance="new"}', values: "_x8 1+1x16 517x5" }
       - { series: 'weir_standing_limits{job="weir",namespace="one-pod",instance="old"}', values: "20x30" }
       - { series: 'weir_standing_limits{job="weir",namespace="one-pod",instance="new"}', values: "_x9 0x15 20x5" }
       - { series: 'weir_store_healthy{job="weir",namespace="one-pod",instance="old"}', values: "1x5 0x18 1x5" }
@@ -533,6 +535,7 @@ tests:
           - { labels: '{namespace="rollout", severity="page"}', value: 1 }
           - { labels: '{namespace="restart", severity="page"}', value: 1 }
           - { labels: '{namespace="gap", severity="page"}', value: 1 }
+          - { labels: '{namespace="signups", severity="page"}', value: 1 }
           - { labels: '{namespace="one-pod", severity="ticket", instance="new"}', value: 1 }
       - { eval_time: 27m, expr: 'ALERTS{alertname="WeirRecordsGone"}', exp_samples: [] }
 
@@ -546,6 +549,8 @@ tests:
       - { series: 'process_start_time_seconds{job="weir",namespace="deleted",instance="a"}', values: "1x19 1200x10" }
       - { series: 'weir_standing_limits{job="weir",namespace="deleted",instance="b"}', values: "20x5 0x9 stale" }
       - { series: 'weir_standing_limits{job="weir",namespace="deleted",instance="c"}', values: "_x15 0x15" }
+      - { series: 'weir_standing_limits{job="weir",namespace="pruned",instance="old"}', values: "500x4 400 3x9 stale" }
+      - { series: 'weir_standing_limits{job="weir",namespace="pruned",instance="new"}', values: "_x15 3x15" }
       - { series: 'weir_standing_limits{job="weir",namespace="outage",instance="a"}', values: "20x30" }
       - { series: 'weir_store_healthy{job="weir",namespace="outage",instance="a"}', values: "1x5 0x24" }
       - { series: 'weir_standing_limits{job="weir",namespace="rollout",instance="old"}', values: "20x9 stale" }

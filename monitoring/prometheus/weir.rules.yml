@@ -600,26 +600,30 @@ groups:
         annotations:
           summary: "Customer limits or overrides are at risk: {{ $labels.problem }}"
           runbook_url: https://weir.example/docs/runbooks.md#replication
-      # The last number of customer records. A running replica keeps its records whatever Redis loses, so if its number falls
-      # to 0, they were deleted or have ended. If only new processes have none, the number stays.
+      # The last number of customer records. A running replica keeps its records whatever Redis loses, so if its number falls,
+      # they were deleted or have ended. If only new processes have under a tenth of them, the number stays. The bound is not 0,
+      # because a billing system goes on adding records to an empty Redis.
       - record: weir:customer_records:expected
         expr: |
           max by (job, namespace) (weir_standing_limits{job="weir"}) > 0
+          unless max by (job, namespace) (weir_standing_limits{job="weir"})
+            < max by (job, namespace) (last_over_time(weir:customer_records:expected{job="weir"}[1d])) / 10
           or max by (job, namespace) (
-            weir_standing_limits{job="weir"} == 0 and max_over_time(weir_standing_limits{job="weir"}[5m]) > 0
+            weir_standing_limits{job="weir"} < max_over_time(weir_standing_limits{job="weir"}[5m]) / 10
             unless on (job, namespace, instance) changes(process_start_time_seconds{job="weir"}[5m]) > 0
           )
           or max by (job, namespace) (last_over_time(weir:customer_records:expected{job="weir"}[1d]))
       # After a day, the loss is taken to be deliberate.
       - alert: WeirRecordsGone
         expr: |
-          weir:customer_records:expected{job="weir"} > 0
-          and max by (job, namespace) (weir_standing_limits{job="weir"}) == 0
-          and max by (job, namespace) (max_over_time(weir_standing_limits{job="weir"}[1d])) > 0
+          max by (job, namespace) (weir:customer_records:expected{job="weir"})
+            > 10 * max by (job, namespace) (weir_standing_limits{job="weir"})
+          and max by (job, namespace) (max_over_time(weir_standing_limits{job="weir"}[1d]))
+            > 10 * max by (job, namespace) (weir_standing_limits{job="weir"})
         for: 2m
         labels: { severity: page, service: weir }
         annotations:
-          summary: "The customer records are gone from every replica ({{ $value }} before), so no plan or block applies. Repair Redis, or restore the last export"
+          summary: "The customer records are gone from every replica ({{ $value }} before), so their plans and blocks do not apply. Repair Redis, or restore the last export"
           runbook_url: https://weir.example/docs/runbooks.md#lost-records
       # The replica has started during a Redis outage, without a snapshot.
       - alert: WeirRecordsGone
