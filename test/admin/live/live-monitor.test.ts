@@ -82,10 +82,16 @@ test.each([
 });
 
 test.each([
-  ['waits for a slow replica', {}, 4000, ['a', 'b'], 4200],
-  ['gives up on a replica after 5 s', {}, 9000, ['a'], 5200],
+  ['waits for a slow replica', { isStarting: false }, 4000, ['a', 'b'], 4200],
+  ['gives up on a replica after 5 s', { isStarting: false }, 9000, ['a'], 5200],
   ['does not wait for a replica that is starting', { isStarting: true }, 4000, ['a'], 2200],
-  ['does not wait for a replica without a heartbeat', { silentMs: 2001 }, 4000, ['a'], 2200],
+  [
+    'does not wait for a replica without a heartbeat',
+    { silentMs: 2001, isStarting: false },
+    4000,
+    ['a'],
+    2200,
+  ],
 ])('%s', async (_, beat, reportsAfterMs, ids, waitedMs) => {
   useFakeTimers();
   const startMs = Date.now();
