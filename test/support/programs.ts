@@ -7,7 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, test } from 'vitest';
-import { MISSING_PROGRAM } from './missing-program.ts';
+import { MISSING_PROGRAM } from './runner/missing-program.ts';
 import { forbidInUnitSuite } from './runner/suites.ts';
 
 const RECORD = fileURLToPath(new URL('../../.cache/programs.json', import.meta.url));

@@ -9,7 +9,7 @@ import {
   type TestModuleState,
   type TestSpecification,
 } from 'vitest/node';
-import { MISSING_PROGRAM } from '../missing-program.ts';
+import { MISSING_PROGRAM } from './missing-program.ts';
 
 /** A 25-minute CI log gets at most 50 progress lines. */
 const PROGRESS_INTERVAL_MS = 30_000;
