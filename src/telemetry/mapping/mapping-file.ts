@@ -35,6 +35,8 @@ const RULE_KEYS: KeyTable = {
 };
 /** Such as `$1_total`, which names a group that does not exist. */
 const RUN_ON_REFERENCE = /\$(\d+)([a-zA-Z_]\w*)/;
+/** In a glob rule, `$` continues a reference too, as in `$1$2`. */
+const GLOB_RUN_ON_REFERENCE = /\$(\d+)([a-zA-Z_$]\w*)/;
 const PARTIAL_WILDCARD = /[^.]\*|\*[^.]/;
 
 /** Throws an error with a message for the operator if the text is not a valid mapping file. */
@@ -77,11 +79,13 @@ function findIgnoredKeys(map: object, table: KeyTable): string[] {
 
 function checkRule(rule: MappingRule, defaults: MappingDefaults): string[] {
   const texts = findIgnoredKeys(rule, RULE_KEYS);
-  if (!isRegexRule(rule, defaults) && PARTIAL_WILDCARD.test(rule.match))
+  const isGlob = !isRegexRule(rule, defaults);
+  const runOnReference = isGlob ? GLOB_RUN_ON_REFERENCE : RUN_ON_REFERENCE;
+  if (isGlob && PARTIAL_WILDCARD.test(rule.match))
     texts.push('the glob never matches, because * must be a whole segment: use match_type: regex');
   if (rule.action !== 'drop' && !rule.name) texts.push('a rule without a name drops its stats');
   for (const template of [rule.name, ...Object.values(rule.labels ?? {})]) {
-    const [reference, number, rest] = RUN_ON_REFERENCE.exec(String(template)) ?? [];
+    const [reference, number, rest] = runOnReference.exec(String(template)) ?? [];
     if (reference !== undefined) texts.push(`${reference} is empty: write \${${number}}${rest}`);
   }
   return texts;

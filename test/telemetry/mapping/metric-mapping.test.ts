@@ -144,7 +144,7 @@ mapings: []
 defaults: { ttl: 1m, histogram_options: { buckets: [1] } }
 mappings:
   - { match: a, name: b, ttl: 2m, help: Hits, observer_type: summary }
-  - { match: "a_*", ttl: 2m, action: Drop, labels: { kk: $1_x } }`);
+  - { match: "a_*", ttl: 2m, action: Drop, labels: { kk: $1_x, ll: $1$2 } }`);
   expect(notes).toEqual([
     'the top level: mapings has no effect',
     'defaults and 2 more: ttl has no effect',
@@ -155,6 +155,7 @@ mappings:
     'mappings[1]: the glob never matches, because * must be a whole segment: use match_type: regex',
     'mappings[1]: a rule without a name drops its stats',
     'mappings[1]: $1_x is empty: write ${1}_x',
+    'mappings[1]: $1$2 is empty: write ${1}$2',
   ]);
 });
 
