@@ -31,10 +31,7 @@ export const PROBLEM_KINDS = {
   mass_rejections: critical('wrong-limit', 'A limit rejects traffic that it used to allow'),
   doubtful_rejections: info('wrong-limit', 'A limit rejects much more, which may be deliberate'),
   history_unshared: note('redis', 'A replica cannot share its history of traffic'),
-  dns_failure: note(
-    'redis',
-    'The host name of a Redis server or Sentinel does not resolve in time',
-  ),
+  dns_failure: note('redis', 'A Redis host name does not resolve in time'),
   limit_lost: warning('lost-limit', 'An edit took the limit from traffic that keeps arriving'),
   second_call_missing: warning('second-call', 'A limit gets no releases or no costs'),
   mass_lockouts: warning('lockouts', 'Many clients are locked out'),

@@ -70,6 +70,7 @@ describe('the event destination', () => {
       username: 'ann',
       password: 'secret',
       db: 3,
+      keepAliveMs: 10_000,
       keyFormat: 'exact',
     });
     expect(keys).toEqual(KEYS);

@@ -8,7 +8,7 @@ import { computeTimeoutMs } from '../../core/call-timeout.ts';
 import type { Audit } from '../../core/events/event.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import type { KeyFormat } from '../../core/rules/key-format.ts';
-import type { DurationMs } from '../../core/time.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import {
   CircuitBreakerStore,
   type CircuitBreakerStoreOptions,
@@ -163,7 +163,8 @@ export function createRedisStore(
   };
   const register = (telemetry: Telemetry): void => {
     registerRedisMetrics(telemetry, backends, split);
-    telemetry.addProblemSource(findDnsProblems);
+    const startedAt = monotonicNow();
+    telemetry.addProblemSource(() => findDnsProblems(startedAt));
   };
   return {
     guard,
@@ -181,8 +182,9 @@ export function createRedisStore(
 }
 
 /** Explains an unreachable server. An outage that follows from it has its own problem and alert. */
-function findDnsProblems(): ServiceProblem[] {
-  const [first, ...others] = hostLookups.listFailures();
+function findDnsProblems(startedAt: MonotonicMs): ServiceProblem[] {
+  // The lookups belong to the process, so earlier failures are those of another store.
+  const [first, ...others] = hostLookups.listFailures(startedAt);
   if (first === undefined) return [];
   const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
   return [{ kind: 'dns_failure', text: `${first}${more}. Check DNS and REDIS_URL` }];

@@ -76,9 +76,9 @@ export class HostLookups {
     throw new SlowLookupError(name.failure.text);
   }
 
-  /** Describes each name that a connection needs and that has not resolved. */
-  listFailures(): string[] {
-    const since = this.#monotonic() - FAILURE_TTL_MS;
+  /** Describes each name that a connection needs and that has failed to resolve after `startedAt`. */
+  listFailures(startedAt: MonotonicMs = -Infinity): string[] {
+    const since = Math.max(startedAt, this.#monotonic() - FAILURE_TTL_MS);
     return [...this.#names.values()]
       .flatMap(({ failure }) => (failure !== null && failure.at > since ? [failure.text] : []))
       .sort();

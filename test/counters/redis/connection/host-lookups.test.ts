@@ -80,6 +80,7 @@ test('lists a name as failing until it resolves, or is no longer used', async ()
   Object.assign(server, { delayMs: 1, address: null });
   await attempt('typo');
   expect(lookups.listFailures()).toEqual(['the DNS lookup failed: not found']);
+  expect(lookups.listFailures(Date.now())).toEqual([]);
   await vi.advanceTimersByTimeAsync(15_000);
   expect(lookups.listFailures()).toEqual([]);
 });
