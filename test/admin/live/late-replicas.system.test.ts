@@ -13,7 +13,7 @@ test('a replica that sends heartbeats but no report is named, once it is past it
   const redis = connectRedis(redisPort);
   const { weir } = await startAdminReplica({ files, redisPort });
   // A reply that takes longer than a poll keeps the replica from ever reporting.
-  await using link = await DistantLink.start(redisPort, 600);
+  await using link = await DistantLink.start(redisPort, 750);
   await startAdminReplica({ files, redisPort: link.port, env: { REDIS_TIMEOUT: '5s' } });
   const countStarting = async () =>
     (await redis.hvals(REGISTRY)).filter((entry) => entry.includes('"isStarting":true')).length;
