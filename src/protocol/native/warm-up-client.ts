@@ -5,6 +5,7 @@
  */
 import { connect, type Socket } from 'node:net';
 import type { DurationMs } from '../../core/time.ts';
+import { encodeHeaders } from '../http2/hpack/encoder.ts';
 import {
   CLIENT_PREFACE,
   ErrorCode,
@@ -36,10 +37,8 @@ export interface WarmUpTarget {
   readonly signal: AbortSignal;
 }
 
-/** `:method: POST` and `:scheme: http` from the HPACK static table. */
-const STATIC_HEADERS = Buffer.of(0x83, 0x86);
-/** The headers of later calls. They refer to the five fields that the first call adds to the HPACK dynamic table. */
-const INDEXED_HEADERS = Buffer.of(...STATIC_HEADERS, 0xc2, 0xc1, 0xc0, 0xbf, 0xbe);
+/** The three fields that the first call adds to the HPACK dynamic table. */
+const INDEXES = Buffer.of(0xc0, 0xbf, 0xbe);
 const CANCEL = Buffer.of(0, 0, 0, ErrorCode.CANCEL);
 /** With `cancels`, one call in this many is reset. */
 const CANCEL_INTERVAL = 3;
@@ -62,6 +61,8 @@ class WarmUpClient {
   readonly #pattern: CallPattern;
   /** The header block that spells out every field. */
   readonly #literalHeaders: Buffer;
+  /** The header block of later calls, which refers to the first call's fields. */
+  readonly #indexedHeaders: Buffer;
   readonly #openStreams = new Set<number>();
   #output: Uint8Array[] = [];
   #partialFrame: Buffer = Buffer.alloc(0);
@@ -71,13 +72,19 @@ class WarmUpClient {
     this.#socket = socket;
     this.#messages = messages;
     this.#pattern = pattern;
+    // Envoy spells out the path in every call.
+    const start = encodeHeaders([
+      [':method', 'POST'],
+      [':scheme', 'http'],
+      [':path', path],
+      ['content-type', 'application/grpc'],
+    ]);
+    this.#indexedHeaders = Buffer.concat([start, INDEXES]);
     this.#literalHeaders = Buffer.concat([
-      STATIC_HEADERS,
-      encodeLiteral(':path', path),
-      encodeLiteral(':authority', 'weir'),
-      encodeLiteral('content-type', 'application/grpc'),
-      encodeLiteral('te', 'trailers'),
-      encodeLiteral('grpc-timeout', `${pattern.timeoutMs}m`),
+      start,
+      encodeTableEntry('te', 'trailers'),
+      encodeTableEntry('grpc-timeout', `${pattern.timeoutMs}m`),
+      encodeTableEntry('x-envoy-internal', 'true'),
     ]);
     socket.on('data', (bytes) => this.#read(bytes));
   }
@@ -144,14 +151,14 @@ class WarmUpClient {
   }
 
   #encodeHeaders(call: number): Buffer {
-    if (this.#pattern.isTraced !== true) return call === 0 ? this.#literalHeaders : INDEXED_HEADERS;
-    const traceId = encodeLiteral('x-b3-traceid', String(call).padStart(32, '0'));
+    if (this.#pattern.isTraced !== true)
+      return call === 0 ? this.#literalHeaders : this.#indexedHeaders;
+    const traceId = encodeTableEntry('x-b3-traceid', String(call).padStart(32, '0'));
     return Buffer.concat([this.#literalHeaders, traceId]);
   }
 }
 
-/** The 0x40 prefix makes the server add the field to its HPACK dynamic table. Each text must be at most 126 bytes. */
-function encodeLiteral(name: string, value: string): Buffer {
-  const encode = (text: string): string => String.fromCharCode(text.length) + text;
-  return Buffer.from(`\x40${encode(name)}${encode(value)}`, 'latin1');
+/** Encodes a field that the server adds to its HPACK dynamic table. The static table must not have its name. */
+function encodeTableEntry(name: string, value: string): Uint8Array {
+  return encodeHeaders([[name, value]]).fill(0x40, 0, 1);
 }

@@ -128,14 +128,9 @@ test('its compiled code survives the collection that shrinks an idle heap', asyn
     gc({ type: 'major', flavor: 'last-resort' });
     process.exit();
   });`;
-  const command = [
-    ...[process.execPath, '--expose-gc', '--trace-opt', '--trace-deopt'],
-    ...[
-      '--no-concurrent-recompilation',
-      `--import=data:text/javascript,${encodeURIComponent(collect)}`,
-    ],
-    SERVICE_MAIN,
-  ];
+  const preload = `--import=data:text/javascript,${encodeURIComponent(collect)}`;
+  const flags = ['--expose-gc', '--trace-opt', '--trace-deopt', '--no-concurrent-recompilation'];
+  const command = [process.execPath, ...flags, preload, SERVICE_MAIN];
   await using service = await startService({ command });
   await service.stop('SIGUSR2');
   await expect.poll(() => service.child.output).toMatch(/weak objects cleared/);
