@@ -45,9 +45,7 @@ test(
     const settledMs = await waitForFullUse(watched);
     // Heartbeats use EVAL and SET.
     const scriptCalls = () => fixture.countCommandCalls('evalsha');
-    const charges = () => fixture.countCommandCalls('incrby');
     const scriptsBefore = await scriptCalls();
-    const chargesBefore = await charges();
     let warmUpScripts = 0;
     const failovers: Failover[] = [];
     const restarted = new Set<number>();
@@ -72,7 +70,7 @@ test(
     const endMs = performance.now();
     const slowShare = computeSlowShare(decisionsBefore, await readDecisions(fleet));
     const scripts = (await scriptCalls()) - scriptsBefore - warmUpScripts;
-    const charged = (await charges()) - chargesBefore;
+    const charged = await fleet.sum('weir_redis_charges_total');
     const report = await load.stop();
 
     expectAnswered(load.answers());
@@ -101,8 +99,8 @@ test(
     );
     const denied = expectNoDenial(survivorAnswers);
     expect(scripts, 'script calls to Redis').toBe(0);
-    // Each restarted process writes its readiness counter once.
-    expect(charged, 'charges in Redis').toBe(kills);
+    // This covers the time of the restarts too. Each process writes its readiness counter once.
+    expect(charged, 'charges in Redis').toBe(fleet.replicas.length);
     if (slowShareMax !== null) {
       expectTiming(() => expect(slowShare).toBeLessThanOrEqual(slowShareMax));
     }
