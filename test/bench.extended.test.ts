@@ -3,8 +3,9 @@ import { describe, expect, test } from 'vitest';
 import { recordHeaders } from './bench/envoy-headers.ts';
 import { measureLoads, type Session } from './bench/measure.ts';
 import { FLOOR, type Programs } from './bench/programs.ts';
-import { LOAD_ROWS, type Results, TYPICAL_ROWS } from './bench/rows.ts';
+import { LOAD_ROWS, type Results, readMedian, SURGE_ROWS, TYPICAL_ROWS } from './bench/rows.ts';
 import { parsePeer } from './bench/running-peer.ts';
+import { measureSurges } from './bench/surge.ts';
 import { formatLimits } from './bench/traffic.ts';
 import { measureTypical } from './bench/typical.ts';
 import { describeWithEnvoy } from './support/programs.ts';
@@ -49,6 +50,25 @@ describe('a row', { skip: process.platform !== 'linux' }, () => {
     expect(failures[0]).toMatch(
       /^row saturation, column baseline: .* counted none of \d+ requests/,
     );
+  });
+
+  test('counts the over-limit calls that each kind of surge lets through', async () => {
+    const results: Results = {};
+    await measureSurges(
+      SURGE_ROWS.filter(({ tracing }) => tracing === 'plain'),
+      {
+        // The baseline responds in time, but rejects nothing.
+        programs: { weir: { command }, baseline: { command, env: { SHADOW_MODE: 'true' } } },
+        rounds: 1,
+        roundMs: 10,
+        values: 100,
+        onResults: (finished) => Object.assign(results, finished),
+        onFailure: expect.unreachable,
+      },
+    );
+    for (const row of ['surge-new', 'surge-first', 'surge-return', 'overload'])
+      expect(readMedian(results, row, 'baseline', 'letThroughPercent'), row).toBe(100);
+    expect(readMedian(results, 'surge-new', 'weir', 'letThroughPercent')).toBeLessThan(100);
   });
 
   describeWithEnvoy('with recorded headers', (envoyPath) => {

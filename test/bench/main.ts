@@ -7,7 +7,8 @@
  * - `--baseline DIR` compares with another checkout instead of the previous release. That checkout runs twice, to show
  *   the noise. `--baseline none` omits the comparison.
  * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `typical-10`, `typical-50`,
- *   `typical-200`, `flood`, `flood-b3`, `import`, `customers` and `cpu-limit`, which needs root, run only if named.
+ *   `typical-200`, `import`, `customers`, `cpu-limit`, which needs root, and the SURGE_ROWS of rows.ts run only if named.
+ *   `surges` names all of the last.
  * - `--report` measures nothing, and formats the saved results again.
  * - `--quick` is short for `--rows 2000,saturation --rounds 1`, and `--customers` for `--rows customers`.
  * - `--leased [--control MAIN]` measures leased limits instead, beside another build's `main.js`.
@@ -27,34 +28,29 @@ import { findRedisProgram, readPrograms } from '../support/programs.ts';
 import { measureCpuLimit } from './cpu-limit.ts';
 import { measureCustomers } from './customers.ts';
 import { recordHeaders } from './envoy-headers.ts';
-import { measureFloods } from './flood.ts';
 import { MAIN } from './footprint.ts';
 import { measureIdle } from './idle.ts';
+import { measureImport } from './import.ts';
 import { runLeasedRates } from './leased-rates.ts';
 import { measureLoads, type Session } from './measure.ts';
 import { describePinning, pinGenerator } from './one-core.ts';
 import { measureBackgroundLoad } from './process-usage.ts';
 import { buildPrograms, PREVIOUS } from './programs.ts';
 import { formatProgress, formatReport } from './report.ts';
-import {
-  FLOOD_ROWS,
-  IMPORT_ROW,
-  LOAD_ROWS,
-  type Results,
-  type Tracing,
-  TYPICAL_ROWS,
-} from './rows.ts';
+import { LOAD_ROWS, type Results, SURGE_ROWS, type Tracing, TYPICAL_ROWS } from './rows.ts';
 import { parsePeer } from './running-peer.ts';
+import { measureSurges } from './surge.ts';
 import { measureTypical } from './typical.ts';
 
 const SAVED = fileURLToPath(new URL('../../.cache/bench-results', import.meta.url));
 const DEFAULT_ROWS = ['idle', ...LOAD_ROWS.map(({ id }) => id)];
 const QUICK_ROWS = ['2000', 'saturation'];
+const SURGE_IDS = SURGE_ROWS.map(({ id }) => id);
 const ALL_ROWS = [
   ...DEFAULT_ROWS,
   ...TYPICAL_ROWS.map(({ id }) => id),
-  ...FLOOD_ROWS.map(({ id }) => id),
-  IMPORT_ROW.id,
+  ...SURGE_IDS,
+  'import',
   'customers',
   'cpu-limit',
 ];
@@ -90,7 +86,8 @@ const { BENCH_OTHER, BENCH_OTHER_PID } = process.env;
 const peer = options.peer ?? (BENCH_OTHER && [BENCH_OTHER, BENCH_OTHER_PID].filter(Boolean).join());
 const rounds = parseInteger('--rounds', options.rounds ?? (options.quick ? '1' : '5'), 1, 99);
 const presetRows = options.customers ? ['customers'] : options.quick ? QUICK_ROWS : undefined;
-const selectedRows = options.rows?.split(',') ?? presetRows;
+const namedRows = options.rows?.split(',').flatMap((row) => (row === 'surges' ? SURGE_IDS : row));
+const selectedRows = namedRows ?? presetRows;
 const rows = selectedRows ?? DEFAULT_ROWS;
 const unknown = rows.find((row) => !ALL_ROWS.includes(row));
 if (unknown !== undefined)
@@ -134,16 +131,16 @@ async function measure(): Promise<void> {
   const fail = (row: string) => (error: unknown) => session.onFailure(`row ${row}: ${error}`);
   if (rows.includes('idle')) await measureIdle(session).catch(fail('idle'));
   const loadRows = LOAD_ROWS.filter(({ id }) => rows.includes(id));
-  const floodRows = [...FLOOD_ROWS, IMPORT_ROW].filter(({ id }) => rows.includes(id));
+  const surgeRows = SURGE_ROWS.filter(({ id }) => rows.includes(id));
   const typicalRows = TYPICAL_ROWS.filter(({ id }) => rows.includes(id));
   const headers = await recordAllHeaders([
-    ...[...loadRows, ...floodRows].map((row) => row.tracing),
-    ...typicalRows.map((): Tracing => 'plain'),
+    ...[...loadRows, ...surgeRows].map((row) => row.tracing),
+    ...(typicalRows.length > 0 || rows.includes('import') ? (['plain'] as const) : []),
   ]);
   await measureTypical(typicalRows, { ...session, headers }).catch(fail('typical'));
   await measureLoads(loadRows, { ...session, headers });
-  if (floodRows.length > 0)
-    await measureFloods(floodRows, { ...session, headers }).catch(fail('flood'));
+  await measureSurges(surgeRows, { ...session, headers }).catch(fail('surges'));
+  if (rows.includes('import')) await measureImport({ ...session, headers }).catch(fail('import'));
   if (rows.includes('cpu-limit')) await measureCpuLimit(session).catch(fail('cpu-limit'));
   if (rows.includes('customers'))
     await measureCustomers(customers, session).catch(fail('customers'));

@@ -15,6 +15,9 @@ const LAST_CORE = availableParallelism() - 1;
 /** A command prefix. */
 export const PIN: readonly string[] = canPin ? [PINNING, '-c', String(LAST_CORE)] : [];
 
+/** A command prefix that allows every core, although the generator is pinned. */
+export const UNPIN: readonly string[] = canPin ? [PINNING, '-c', `0-${LAST_CORE}`] : [];
+
 /** Pins this process, and children started without `PIN`, to the first core. */
 export function pinGenerator(): void {
   if (!canPin || LAST_CORE === 0) return;

@@ -89,13 +89,13 @@ const PRODUCTION = {
 
 export function startProgram(
   { command, env }: Program,
-  options: Pick<ServiceOptions, 'redisPort' | 'env' | 'files'>,
+  options: Pick<ServiceOptions, 'redisPort' | 'env' | 'files' | 'commandPrefix'>,
 ): Promise<Service> {
   return startService({
     files: { 'limits.yaml': formatLimits() },
+    commandPrefix: PIN,
     ...options,
     env: { ...PRODUCTION, ...env, ...options.env },
     command,
-    commandPrefix: PIN,
   });
 }

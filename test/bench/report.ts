@@ -8,10 +8,10 @@ import {
   type Column,
   type Figure,
   type Figures,
-  FLOOD_ROWS,
   LOAD_ROWS,
   type Results,
   readMedian,
+  SURGE_ROWS,
   TYPICAL_ROWS,
 } from './rows.ts';
 
@@ -49,12 +49,6 @@ const TABLES: Readonly<Record<string, readonly Line[]>> = {
   'Service CPU (µs/request)': listLoads('serviceUs'),
   'Redis CPU (µs/request)': listLoads('redisUs'),
   'p99 latency (ms)': listLoads('p99Ms'),
-  'CPU at saturation (µs/request)': [
-    ['Service, plain calls', 'saturation', 'serviceUs', 1],
-    ['Service, B3', 'b3', 'serviceUs', 1],
-    ['Service, `traceparent`', 'traceparent', 'serviceUs', 1],
-    ['Redis, B3', 'b3', 'redisUs', 1],
-  ],
   Footprint: [
     ['Idle (MiB)', 'idle', 'privateBytes', MIB],
     ['2,000 requests/s (MiB)', '2000', 'privateBytes', MIB],
@@ -71,13 +65,23 @@ const TABLES: Readonly<Record<string, readonly Line[]>> = {
   ],
 };
 
-/** Separate from TABLES, in which a lower figure is always better. */
-const FLOOD_TABLES: typeof TABLES = {
-  'Flood at 4× the capacity': FLOOD_ROWS.flatMap(({ id, title }): Line[] => [
-    [`${title}: timely decisions (% of capacity)`, id, 'timelyPercent', 1],
-    [`${title}: decisions without Redis (%)`, id, 'degradedPercent', 1],
-    [`${title}: polite client rejected in time (%)`, id, 'politePercent', 1],
-    [`${title}: OK responses to the polite client`, id, 'politeAllowed', 1],
+/** The performance page omits this table, because its differences are within the noise. */
+const TRACED_TABLES: typeof TABLES = {
+  'CPU at saturation (µs/request)': [
+    ['Service, plain calls', 'saturation', 'serviceUs', 1],
+    ['Service, B3', 'b3', 'serviceUs', 1],
+    ['Service, `traceparent`', 'traceparent', 'serviceUs', 1],
+    ['Redis, B3', 'b3', 'redisUs', 1],
+  ],
+};
+
+/** Separate from TABLES, whose figures are steady enough to be checked against the baseline's. */
+const CAPACITY_TABLES: typeof TABLES = {
+  'Over-limit requests let through (%)': SURGE_ROWS.map(({ id, title }) => [
+    title,
+    id,
+    'letThroughPercent',
+    1,
   ]),
   'Import of 100,000 customers': [
     ['Capacity (1,000 calls/s)', 'import', 'capacity', 1000],
@@ -87,7 +91,23 @@ const FLOOD_TABLES: typeof TABLES = {
 };
 
 export function formatReport(results: Results): string {
-  const tables = Object.entries({ ...TABLES, ...FLOOD_TABLES }).map(([heading, lines]) => {
+  return [
+    ...formatTables({ ...TABLES, ...CAPACITY_TABLES }, results),
+    formatAlgorithms(results),
+    formatCustomers(results),
+    ...formatPairedCpu(results),
+    'Measured / estimated by `weir plan`, with its current unit costs:',
+    formatPlanTable(results),
+    ...formatTables(TRACED_TABLES, results),
+    `Unit costs that fit these rows, for src/cli/plan/measured-costs.ts:`,
+    formatCosts(deriveCosts(results)),
+    'Checks:',
+    listFindings(results).join('\n') || '- Nothing to report.',
+  ].join('\n\n');
+}
+
+function formatTables(tables: typeof TABLES, results: Results): string[] {
+  return Object.entries(tables).map(([heading, lines]) => {
     const columns = COLUMNS.filter(
       (column) => column === 'weir' || lines.some(([, row]) => results[row]?.[column]),
     );
@@ -99,18 +119,6 @@ export function formatReport(results: Results): string {
       ]),
     );
   });
-  return [
-    ...tables,
-    formatAlgorithms(results),
-    formatCustomers(results),
-    ...formatPairedCpu(results),
-    'Measured / estimated by `weir plan`, with its current unit costs:',
-    formatPlanTable(results),
-    `Unit costs that fit these rows, for src/cli/plan/measured-costs.ts:`,
-    formatCosts(deriveCosts(results)),
-    'Checks:',
-    listFindings(results).join('\n') || '- Nothing to report.',
-  ].join('\n\n');
 }
 
 /** Returns one line per column, with every round of the main figure, so that noise is visible. */
@@ -118,8 +126,8 @@ export function formatProgress(results: Results): string {
   const lines = Object.entries(results).flatMap(([row, columns]) =>
     Object.entries(columns).map(([column, rounds]) => {
       const values = rounds.map(
-        ({ timelyPercent, latePercent, totalUs, serviceUs, startMs, seconds }) =>
-          timelyPercent ?? latePercent ?? totalUs ?? serviceUs ?? startMs ?? seconds,
+        ({ letThroughPercent, latePercent, totalUs, serviceUs, startMs, seconds }) =>
+          letThroughPercent ?? latePercent ?? totalUs ?? serviceUs ?? startMs ?? seconds,
       );
       return `${row}, ${column}: ${values.map(formatNumber).join(' ')}`;
     }),
@@ -206,7 +214,7 @@ function listFindings(results: Results): string[] {
   const misses = compareWithPlan(results)
     .filter(([, ratios]) => ratios.some((ratio) => Math.max(ratio, 1 / ratio) > PLAN_MARGIN))
     .map(([row]) => `- \`weir plan\` misses row ${row} by more than ${PLAN_MARGIN}×.`);
-  const regressions = Object.entries(TABLES).flatMap(([heading, lines]) =>
+  const regressions = Object.entries({ ...TABLES, ...TRACED_TABLES }).flatMap(([heading, lines]) =>
     lines.flatMap(([title, row, figure]) => {
       const read = (column: Column): number => readMedian(results, row, column, figure);
       const ratio = read('weir') / read('baseline');

@@ -128,14 +128,39 @@ export const TYPICAL_ROWS: readonly TypicalRow[] = [
   { id: 'typical-200', perSecond: 200 },
 ];
 
-export type FloodRow = Pick<LoadRow, 'id' | 'title' | 'tracing'>;
+/**
+ * What precedes a surge: nothing but the start, minutes of light load, or a minute without connections. An `overload`
+ * is a surge beyond the capacity of a warm replica.
+ */
+export type SurgeKind = 'new' | 'first' | 'return' | 'overload';
 
-export const FLOOD_ROWS: readonly FloodRow[] = [
-  { id: 'flood', title: 'Plain', tracing: 'plain' },
-  { id: 'flood-b3', title: 'B3', tracing: 'b3' },
+export interface SurgeRow extends Pick<LoadRow, 'id' | 'title' | 'tracing'> {
+  readonly kind: SurgeKind;
+  /** V8's compiler thread shares one core with the requests. In the other rows, the service may use every core. */
+  readonly isPinned?: boolean;
+}
+
+function defineSurgeRows(kind: SurgeKind, title: string): SurgeRow[] {
+  const id = `surge-${kind}`;
+  return [
+    { id, kind, title, tracing: 'plain' },
+    { id: `${id}-b3`, kind, title: `${title}, B3`, tracing: 'b3' },
+  ];
+}
+
+export const SURGE_ROWS: readonly SurgeRow[] = [
+  ...defineSurgeRows('new', 'New replica'),
+  {
+    id: 'surge-new-pinned',
+    kind: 'new',
+    title: 'New replica, pinned to one core',
+    tracing: 'plain',
+    isPinned: true,
+  },
+  ...defineSurgeRows('first', 'After 5 minutes of light load'),
+  ...defineSurgeRows('return', 'After a minute without connections'),
+  { id: 'overload', kind: 'overload', title: 'Overload at 2× the capacity', tracing: 'plain' },
 ];
-
-export const IMPORT_ROW: FloodRow = { id: 'import', title: 'Import', tracing: 'plain' };
 
 /** The results of one round. CPU time and network bytes are per request that Redis counted. */
 export interface Figures {
@@ -171,14 +196,10 @@ export interface Figures {
   readonly latePercent?: number;
   readonly shedPercent?: number;
   readonly throttledPeriods?: number;
-  /** Timely decisions per second before a flood, and those during it as a percentage of that. */
+  /** The timely decisions per second of a warm Weir. */
   readonly capacity?: number;
-  readonly timelyPercent?: number;
-  /** The decisions, timely or not, that the failure mode made because Redis timed out. */
-  readonly degradedPercent?: number;
-  /** The calls of a low-rate client that were rejected in time during the flood, and those allowed beyond its limit. */
-  readonly politePercent?: number;
-  readonly politeAllowed?: number;
+  /** The over-limit calls that were not rejected within Envoy's default timeout. */
+  readonly letThroughPercent?: number;
 }
 export type Figure = keyof Figures;
 
