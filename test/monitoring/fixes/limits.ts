@@ -59,18 +59,26 @@ export const LIMITS_FIXES: readonly RealFix[] = [
   {
     name: 'a replica starts with an empty directory',
     pages: NO_RULES,
-    follows: ['no-rules: If the directory or ConfigMap is empty'],
-    cause: ({ fleet }) => fleet.restart(0, { files: {} }),
+    follows: [
+      'gone: If the response says that no limits are loaded',
+      'no-rules: If the directory or ConfigMap is empty',
+    ],
+    cause: async ({ fleet }) => {
+      await fleet.restart(0, { files: {} });
+      expect(await fleet.a.service.get('http', '/ready')).toContain('no limits are loaded');
+    },
     repair: deployValidFile,
   },
   {
     name: 'LIMITS_DIRECTORY is wrong',
     pages: NO_RULES,
-    follows: ['no-rules: If LIMITS_DIRECTORY'],
-    cause: ({ fleet }) =>
-      fleet.restart(0, {
+    follows: ['no-rules: If limits= in the log line'],
+    cause: async ({ fleet }) => {
+      await fleet.restart(0, {
         env: { RUNTIME_ROOT: '', RUNTIME_SUBDIRECTORY: '', LIMITS_DIRECTORY: '{dir}/limts' },
-      }),
+      });
+      await expect.poll(() => fleet.a.child?.output).toMatch(/weir serves.* limits=\S+\/limts/);
+    },
     repair: ({ fleet }) => fleet.restart(0),
   },
   {
