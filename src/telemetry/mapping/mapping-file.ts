@@ -43,18 +43,18 @@ const PARTIAL_WILDCARD = /[^.]\*|\*[^.]/;
 export async function parseMapping(text: string): Promise<ParsedMapping> {
   // Imported lazily: few deployments have a mapping file, and nothing else in this thread parses YAML.
   const { parse } = await import('yaml');
-  // Go's parser also follows merge keys, and lets the last of two equal keys win.
-  const parsed: unknown = parse(text, { merge: true, uniqueKeys: false }) ?? {};
+  // Go's parser also ends a line at a lone CR, follows merge keys, and lets the last of two equal keys win.
+  const source = text.replaceAll(/\r\n?/g, '\n');
+  const parsed: unknown = parse(source, { merge: true, uniqueKeys: false }) ?? {};
   if (!isMap(parsed)) throw new Error('the file must be a map with the key mappings');
   const rules = parsed['mappings'] ?? [];
   if (!Array.isArray(rules) || !rules.every(isRule)) {
     throw new Error('mappings must be a list, and every item needs a match key');
   }
-  const defaults = parsed['defaults'] ?? {};
-  if (!isMap(defaults)) throw new Error('defaults must be a map');
+  const defaults = isMap(parsed['defaults']) ? parsed['defaults'] : {};
   const findings: (readonly [place: string, texts: readonly string[]])[] = [
     ['the top level', findIgnoredKeys(parsed, FILE_KEYS)],
-    ['defaults', findIgnoredKeys(defaults, DEFAULTS_KEYS)],
+    ['defaults', checkDefaults(parsed['defaults'] ?? {})],
     ...rules.map((rule, index) => [`mappings[${index}]`, checkRule(rule, defaults)] as const),
   ];
   return { mapping: compileMapping(rules, defaults), notes: formatNotes(findings) };
@@ -75,6 +75,12 @@ function findIgnoredKeys(map: object, table: KeyTable): string[] {
     if (supported === 'any' || value === null || supported.includes(value)) return [];
     return `${key}: ${JSON.stringify(value)} has no effect, because Weir supports only ${supported.join(', ')}`;
   });
+}
+
+function checkDefaults(defaults: unknown): string[] {
+  return isMap(defaults)
+    ? findIgnoredKeys(defaults, DEFAULTS_KEYS)
+    : [`${JSON.stringify(defaults)} has no effect, because it is not a map`];
 }
 
 function checkRule(rule: MappingRule, defaults: MappingDefaults): string[] {

@@ -162,10 +162,20 @@ mappings:
 test.each([
   ['mappings: 3', 'mappings must be a list'],
   ['mappings: [{ match: 3 }]', 'every item needs a match key'],
-  ['defaults: []', 'defaults must be a map'],
   ['text', 'the file must be a map'],
 ])('rejects %s', async (text, message) => {
   await expect(parseMapping(text)).rejects.toThrow(message);
+});
+
+test('keeps the rules if defaults is not a map', async () => {
+  const { mapping, notes } = await parseMapping('defaults: []\nmappings: [{ match: a, name: b }]');
+  expect(mapping('a', 'counter')).toMatchObject({ metric: 'b' });
+  expect(notes).toEqual(['defaults: [] has no effect, because it is not a map']);
+});
+
+test.each(['\r', '\r\n'])('a comment ends at %j', async (lineEnd) => {
+  const { mapping } = await parseMapping(`# Ours${lineEnd}mappings: [{ match: a, name: b }]`);
+  expect(mapping('a', 'counter')).toMatchObject({ metric: 'b' });
 });
 
 test('an empty file maps nothing', async () => {
