@@ -21,14 +21,14 @@ export const LIMITS_ROWS = [
     }),
     path('LIMITS_DIRECTORY', '', {
       origin: 'weir',
-      doc: 'Directory of the limits files. Use it instead of `RUNTIME_ROOT`, `RUNTIME_SUBDIRECTORY` and `RUNTIME_APPDIRECTORY`. If all four are unset, Weir loads its example limits.',
+      doc: 'Directory of the limits files, or a single file. Use it instead of `RUNTIME_ROOT`, `RUNTIME_SUBDIRECTORY` and `RUNTIME_APPDIRECTORY`. If all four are unset, Weir loads its example limits.',
     }),
     path('RUNTIME_ROOT', '/srv/runtime_data/current', {
       doc: 'Root of the path to the limits files, `RUNTIME_ROOT/RUNTIME_SUBDIRECTORY/RUNTIME_APPDIRECTORY`.',
     }),
     path('RUNTIME_SUBDIRECTORY', '', { doc: 'Second component of the path to the limits files.' }),
     path('RUNTIME_APPDIRECTORY', 'config', {
-      doc: 'Last component of the path to the limits files.',
+      doc: 'Last component of the path to the limits files. It may name a single file.',
     }),
     bool('RUNTIME_IGNOREDOTFILES', 'false', {
       doc: 'Skips files and directories whose names start with a dot.',
