@@ -110,6 +110,7 @@ export class ReplicaReporter {
     if (previousTotals === null) return null;
     const requests = currentTotals.requests - previousTotals.requests;
     const calls = currentTotals.storeCalls - previousTotals.storeCalls;
+    const { problems } = await replica.diagnose();
     return {
       id: this.id,
       name: this.name,
@@ -117,7 +118,8 @@ export class ReplicaReporter {
       startedMs: this.#startedMs,
       ruleSet: this.#hash.name,
       limitsProblem: rules.problem ?? '',
-      problems: (await replica.diagnose()).problems,
+      problems: problems.filter(({ kind }) => kind !== 'dns_failure'),
+      dnsNotes: problems.filter(({ kind }) => kind === 'dns_failure'),
       replicationProblems: replication?.health.messages ?? [],
       replicationNotes: replication?.health.notes ?? [],
       whyNoRecords: replication?.health.whyNoRecords ?? '',

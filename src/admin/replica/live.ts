@@ -153,6 +153,8 @@ export interface ReplicaReport {
   readonly limitsProblem: string;
   /** What the replica's problem sources have found. A later release may add kinds. */
   readonly problems?: readonly ServiceProblem[];
+  /** Kept out of `problems`, because 0.9.0 treats a kind that it does not know as a warning. */
+  readonly dnsNotes?: readonly ServiceProblem[];
   /** Problems with the replication of customer limits and overrides. */
   readonly replicationProblems?: readonly string[];
   /** Recent recoveries from a Redis data loss. */
