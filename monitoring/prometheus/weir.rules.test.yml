@@ -561,6 +561,16 @@ tests:
     promql_expr_test:
       - { eval_time: 30m, expr: 'last_over_time(ALERTS{alertname="WeirRecordsGone",alertstate="firing"}[1h])', exp_samples: [] }
 
+  - name: deleting the last customer record just after the only replica restarts fires nothing
+    interval: 15s
+    input_series:
+      - { series: 'weir_standing_limits{job="weir",namespace="seconds",instance="a"}', values: "1x22 0x58" }
+      - { series: 'process_start_time_seconds{job="weir",namespace="seconds",instance="a"}', values: "1x21 330x59" }
+      - { series: 'weir_standing_limits{job="weir",namespace="minute",instance="a"}', values: "1x25 0x55" }
+      - { series: 'process_start_time_seconds{job="weir",namespace="minute",instance="a"}', values: "1x21 330x59" }
+    promql_expr_test:
+      - { eval_time: 20m, expr: 'last_over_time(ALERTS{alertname="WeirRecordsGone",alertstate="firing"}[1h])', exp_samples: [] }
+
   # Metrics and events.
   - name: metrics reached a cardinality cap, and events were dropped
     interval: 1m

@@ -609,8 +609,10 @@ groups:
           unless max by (job, namespace) (weir_standing_limits{job="weir"})
             < max by (job, namespace) (last_over_time(weir:customer_records:expected{job="weir"}[1d])) / 10
           or max by (job, namespace) (
-            weir_standing_limits{job="weir"} < max_over_time(weir_standing_limits{job="weir"}[5m]) / 10
-            unless on (job, namespace, instance) changes(process_start_time_seconds{job="weir"}[5m]) > 0
+            weir_standing_limits{job="weir"} < max_over_time((
+              weir_standing_limits{job="weir"} unless on (job, namespace, instance)
+                process_start_time_seconds{job="weir"} != process_start_time_seconds{job="weir"} @ end()
+            )[5m:10s]) / 10
           )
           or max by (job, namespace) (last_over_time(weir:customer_records:expected{job="weir"}[1d]))
       # After a day, the loss is taken to be deliberate.
