@@ -192,9 +192,10 @@ class AdminProbe implements SideListener {
   async #probe(shared: SharedRedis, number = 0): Promise<void> {
     const { key, redis } = shared;
     const tag = formatHashTag(key);
+    const recordsKey = `${key}:standing${tag}`;
     // The keys hold the replica registry, the overrides and the customer limits. If any key exists, some replica has an
     // admin port. The registry alone is not enough, because it expires, while the records still apply.
-    const keys = [`${key}:replicas${tag}`, key, `${key}:standing${tag}`];
+    const keys = [`${key}:replicas${tag}`, key, recordsKey];
     // A replica that was ready while it could not look stays ready, or granting PTTL would take out all replicas.
     const isLate = this.#hasSeenNoAdmin || this.#wasDenied;
     const probed = number <= 0 ? keys : keys.slice(0, 1);
@@ -204,10 +205,21 @@ class AdminProbe implements SideListener {
       if (isPermissionError(error)) this.#reportDenied();
       return null;
     };
-    const ttls = await Promise.all(probed.map((name) => redis.call('PTTL', [name]).catch(toReply)));
-    if (!this.#isClosed && ttls.every((ttl) => ttl === NO_KEY || ttl === null)) {
-      this.#hasSeenNoAdmin ||= !ttls.includes(null);
-      const next = ttls.includes(null) ? -RECOVERY_PROBES : (number + 1) % FULL_PROBE_INTERVAL;
+    const hasKey = async (name: string): Promise<boolean> => {
+      try {
+        return (await redis.call('PTTL', [name])) !== NO_KEY;
+      } catch (error) {
+        if (!isPermissionError(error)) throw error;
+      }
+      // A user without PTTL may still read the records. Only HLEN shows that, because counting needs GET too.
+      if (name !== key) return (await redis.call('HLEN', [name])) !== 0;
+      await redis.call('HLEN', [recordsKey]);
+      return (await redis.call('GET', [key])) !== null;
+    };
+    const found = await Promise.all(probed.map((name) => hasKey(name).catch(toReply)));
+    if (!this.#isClosed && !found.includes(true)) {
+      this.#hasSeenNoAdmin ||= !found.includes(null);
+      const next = found.includes(null) ? -RECOVERY_PROBES : (number + 1) % FULL_PROBE_INTERVAL;
       this.#timer = setTimeout(() => void this.#probe(shared, next), PROBE_INTERVAL_MS).unref();
       return;
     }

@@ -264,6 +264,20 @@ test('a replica without an admin port is ready, and warns once, if its user may 
   );
 });
 
+test('a user that lacks only PTTL applies the customer records', async () => {
+  const { port, admin } = await startServer('');
+  await admin.acl('SETUSER', 'weir', ...DOCUMENTED_RULES, '-pttl');
+  const prefix = { CACHE_KEY_PREFIX: 'weir:' };
+  const operator = await startReplica(port, prefix);
+  await operator.weir('customer', 'block', 'shop', 'user=eve', '--reason', 'abuse');
+  await operator.stop();
+  const env = { ...prefix, REDIS_AUTH: 'weir:password', ADMIN_PORT: '' };
+  const replica = await startReplica(port, env);
+  await expect.poll(replica.metrics).toMatch(/^weir_standing_limits 1$/m);
+  expect(await replica.check('user', 'eve')).toBe(429);
+  expect(await replica.probe()).toEqual(HEALTHY);
+});
+
 test('a working main Redis does not hide a refusal by the per-second Redis', async () => {
   const [main, perSecond] = await Promise.all([startServer(''), startServer('secret')]);
   const env = {
