@@ -14,7 +14,7 @@ export interface GrpcServiceOptions extends AssemblyLimits {
   readonly sendBytesMax: number;
   readonly gunzip: Gunzip;
   /** The request headers that handlers can read, in lowercase. */
-  readonly exposedHeaders?: ReadonlySet<string>;
+  readonly exposedHeaders?: ReadonlySet<string> | undefined;
   /** If omitted, the listener never sheds calls. */
   readonly overload?: OverloadController;
   /** Logs exceptions that handlers throw. */

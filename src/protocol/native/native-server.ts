@@ -87,8 +87,13 @@ export class NativeServer implements RpcServer {
     const assemblyBytesMin = 2 * (options.receiveBytesMax + PREFIX_BYTES);
     const { overload = new OverloadController({ isEnabled: false }) } = options;
     this.overload = overload;
+    // Every call reads these options, so their layout must be the same in the warm-up's server.
     this.#service = new GrpcService({
-      ...options,
+      methods: options.methods,
+      receiveBytesMax: options.receiveBytesMax,
+      sendBytesMax: options.sendBytesMax,
+      exposedHeaders: options.exposedHeaders,
+      log: options.log,
       assemblyBytesMax: Math.max(tuning.assemblyBytesMax, assemblyBytesMin),
       assemblyTotalBytesMax: Math.max(tuning.assemblyTotalBytesMax, assemblyBytesMin),
       gunzip: gunzipMessage,
