@@ -6,6 +6,7 @@
  * The integers arrive as one MessagePack array, because ioredis takes 0.2 µs to parse each RESP integer.
  */
 import type { StoreFailure } from '../../limiter/counter-store.ts';
+import { keepLayout } from '../../runtime/layouts.ts';
 
 export const UNEXPECTED_REPLY: StoreFailure = {
   code: 'refused',
@@ -54,6 +55,7 @@ export class ScriptReply {
     const areTexts = texts.every((text) => text instanceof Uint8Array);
     if (!areTexts) this.#isValid = false;
     this.errors = areTexts ? texts.map(String) : [];
+    keepLayout(this);
   }
 
   /** True if the reply had exactly the expected integers and error texts. Check it after the last read. */

@@ -13,7 +13,6 @@ import { NO_AUDIT } from '../../core/events/event.ts';
 import type { DescriptorConfig } from '../../core/rules/limits-file.ts';
 import type { DurationMs } from '../../core/time.ts';
 import { BrokenDomains } from '../../limiter/broken-domains.ts';
-import type { Decision } from '../../limiter/decision.ts';
 import type { Limiter, LimiterOptions } from '../../limiter/limiter.ts';
 import { TrafficRecorder } from '../../limiter/traffic-recorder.ts';
 import {
@@ -24,6 +23,7 @@ import { NativeServer } from '../../protocol/native/native-server.ts';
 import { OverloadController } from '../../protocol/overload/overload-controller.ts';
 import { LeasedCounterStore } from '../../quota/store/leased-counter-store.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
+import { keepLayout, withKeptLayouts } from '../../runtime/layouts.ts';
 import type { Settings } from '../../settings/settings.ts';
 import { Logger } from '../../telemetry/logger.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
@@ -57,16 +57,8 @@ export interface TemporaryService {
   readonly telemetry: Telemetry;
 }
 
-/** These objects stay for the life of the process. */
-const kept: {
-  /** The services share one sampler, because malloc would never return the memory of a second one. */
-  sampler: DecisionSampler | null;
-  /**
-   * The last decision, which refers to its call and connection. When V8 shrinks an idle heap, it forgets the layout of
-   * each class that has no instance, and discards all code that uses that layout.
-   */
-  decision: Decision | null;
-} = { sampler: null, decision: null };
+/** The services share one sampler, because malloc would never return the memory of a second one. */
+let sharedSampler: DecisionSampler | null = null;
 
 /** Rejects if it cannot listen on loopback or open its own connection to Redis. `use` must not reject. */
 export async function withTemporaryService<T>(
@@ -100,7 +92,7 @@ export async function withTemporaryService<T>(
       log: createErrorLog(logger),
     });
     const address = { host: HOST, port: await server.listen(), path: SHOULD_RATE_LIMIT };
-    const result = await use({ address, overload, telemetry });
+    const result = await withKeptLayouts(() => use({ address, overload, telemetry }));
     await server.drain(0);
     return result;
   } finally {
@@ -122,10 +114,9 @@ async function createTemporaryLimiter(
   const compileOptions = buildCompileOptions(settings, telemetry);
   const rules = await compileDomain(domain, [encodeSlice(descriptors)], compileOptions);
   const domains = new Map([[domain, rules]]);
-  const sampler = (kept.sampler ??= new DecisionSampler(null, 0));
-  sampler.onDecision = (decision) => {
-    kept.decision = decision;
-  };
+  const sampler = (sharedSampler ??= new DecisionSampler(null, 0));
+  // A decision refers to its call and connection.
+  sampler.onDecision = keepLayout;
   // The order of the options decides their layout, so it is that of compose.ts.
   return await createLimiter(settings, {
     rules: { current: { version: 1, domains, brokenDomains: new Set() } },

@@ -122,7 +122,11 @@ test('is skipped with the grpc-js listener', async () => {
   expect(await countScriptCalls()).toBe(0);
 });
 
-test('its compiled code survives the collection that shrinks an idle heap', async () => {
+test.each([
+  ['memory', ['matchDomain']],
+  ['Redis', ['matchDomain', 'fits', 'readCount']],
+])('its code for %s survives the collection that shrinks an idle heap', async (store, names) => {
+  const redisPort = store === 'Redis' ? (await startObservedRedis()).port : undefined;
   // V8 starts that collection by itself only after 8 s. It prints its traces when the process exits.
   const collect = `process.on('SIGUSR2', () => {
     gc({ type: 'major', flavor: 'last-resort' });
@@ -130,12 +134,17 @@ test('its compiled code survives the collection that shrinks an idle heap', asyn
   });`;
   const preload = `--import=data:text/javascript,${encodeURIComponent(collect)}`;
   const flags = ['--expose-gc', '--trace-opt', '--trace-deopt', '--no-concurrent-recompilation'];
-  const command = [process.execPath, ...flags, preload, SERVICE_MAIN];
-  await using service = await startService({ command });
+  // On a busy machine, the warm-up can end after its first step.
+  const eager = ['--invocation-count-for-maglev=1', '--minimum-invocations-after-ic-update=1'];
+  const command = [process.execPath, ...flags, ...eager, preload, SERVICE_MAIN];
+  await using service = await startService({ command, redisPort });
   await service.stop('SIGUSR2');
   await expect.poll(() => service.child.output).toMatch(/weak objects cleared/);
-  expect(service.child.output).toMatch(/completed \w+ing .*JSFunction matchDomain /);
-  expect(service.child.output).not.toMatch(/matchDomain>.*weak objects cleared/);
+  const { output } = service.child;
+  for (const name of names) {
+    expect(output).toMatch(new RegExp(`completed \\w+ing .*JSFunction ${name} `));
+    expect(output).not.toMatch(new RegExp(` ${name}>.*weak objects cleared`));
+  }
 });
 
 describe('under a CPU limit', () => {

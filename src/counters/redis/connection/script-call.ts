@@ -3,6 +3,7 @@
 import { Command, type Redis } from 'ioredis';
 import { getErrorMessage } from '../../../core/error-text.ts';
 import type { StoreFailure } from '../../../limiter/counter-store.ts';
+import { keepLayout } from '../../../runtime/layouts.ts';
 import type { Script } from '../scripts/load.ts';
 import { type ArgumentWriter, CommandWriter } from './command-writer.ts';
 
@@ -43,6 +44,7 @@ export class ScriptCall {
   constructor(script: Script, call: RedisCall) {
     this.#script = script;
     this.#call = call;
+    keepLayout(this);
   }
 
   /** Resolves with the reply. Rejects with NotSentError, NotConnectedError or an ioredis error. */
@@ -97,6 +99,7 @@ export class EncodedCommand extends Command {
   constructor(name: string, bytes: Buffer) {
     super(name, [], { replyEncoding: null });
     this.#bytes = bytes;
+    keepLayout(this);
   }
 
   override toWritable(): Buffer {
