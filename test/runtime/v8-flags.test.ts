@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 
 const V8_FLAGS = new URL('../../src/runtime/v8-flags.ts', import.meta.url);
 const TUNE = `(await import('${V8_FLAGS.href}')).tuneV8();`;
+const TUNE_FOR_CPU_LIMIT = TUNE.replace('tuneV8', 'tuneV8ForCpuLimit');
 const PROGRAM = `
 const add = (a, b) => (a + b) % 7;
 function countCalls() {
@@ -36,7 +37,7 @@ test('a function is fully optimized after far fewer calls, unless the user sets 
 });
 
 test('under a CPU limit, a function is fully optimized late, but still is', () => {
-  const calls = countCallsUntilOptimized(TUNE + TUNE.replace('tuneV8', 'tuneV8ForCpuLimit'));
+  const calls = countCallsUntilOptimized(TUNE + TUNE_FOR_CPU_LIMIT);
   expect(calls).toBeGreaterThan(20_000);
   expect(calls).toBeLessThan(100_000);
 });
@@ -54,7 +55,27 @@ await ends[1];
 console.log(countCalls());`;
   const [held, stillHeld, released] = runProgram(TUNE + hold + PROGRAM + release).split('\n');
   expect([held, stillHeld]).toEqual(['100000', '100000']);
-  expect(Number(released)).toBeLessThan(2000);
+  expect(Number(released)).toBeLessThan(10_000);
+});
+
+const HOLD = `await (await import('${V8_FLAGS.href}')).withoutTurboFan`;
+
+test('a function that was hot during a hold is not fully optimized as soon as the hold ends', () => {
+  const program = PROGRAM.replace(
+    'console.log',
+    `${HOLD}(async () => { for (let call = 0; call < 1500; call += 1) add(call, 1); });\n$&`,
+  );
+  expect(Number(runProgram(TUNE + program, '--no-use-osr'))).toBeGreaterThan(2000);
+});
+
+test.each([
+  ['by default', TUNE, []],
+  ['under a CPU limit', TUNE + TUNE_FOR_CPU_LIMIT, []],
+  ['if the user sets it', TUNE, ['--invocation-count-for-turbofan=9000']],
+])('a hold restores the threshold %s', (_, setup, options) => {
+  expect(countCallsUntilOptimized(`${setup}${HOLD}(async () => {});`, ...options)).toBe(
+    countCallsUntilOptimized(setup, ...options),
+  );
 });
 
 test('optimized code that reads bytes survives the first detached buffer', () => {
