@@ -3,6 +3,8 @@ import type { DurationMs, MonotonicMs, WallMs } from '../core/time.ts';
 
 export const wallNow = (): WallMs => Date.now();
 export const monotonicNow = (): MonotonicMs => performance.now();
+/** Returns the total idle time of the event loop. */
+export const readIdleMs = (): DurationMs => performance.eventLoopUtilization().idle;
 
 /** Runs `task` after `ms`, and returns a function that cancels it. Does not keep the process alive. */
 export function scheduleOnce(ms: DurationMs, task: () => void): () => void {

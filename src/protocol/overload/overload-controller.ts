@@ -5,6 +5,7 @@
  * out. No response arrives in time, and the proxies fail open for every request.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import { readIdleMs } from '../../runtime/clocks.ts';
 import { Http2Counters } from '../http2/counters.ts';
 import { CallBudget, TIMEOUT_MS_MIN } from './call-budget.ts';
 import {
@@ -32,8 +33,7 @@ const DEFAULTS = {
   /** If false, only `begin` starts an overload. */
   isEnabled: true,
   timeoutMsMax: Infinity,
-  /** Returns the total idle time of the event loop. */
-  readIdleMs: (): DurationMs => performance.eventLoopUtilization().idle,
+  readIdleMs,
   hasLongTaskSince: (_sinceMs: MonotonicMs): boolean => false,
   /** Whether a limits file has `costs: reported`. */
   hasReportedRules: (): boolean => false,

@@ -15,6 +15,8 @@ import { expectTiming } from '../../support/timing.ts';
 
 /** The calls of the first step, which even a slow Redis gets. */
 const FIRST_CALLS = 40;
+/** With KEY_FORMAT=reference, each second has its own counters. */
+const COUNTERS = 30;
 
 /** Starts a Redis and a client, both for the rest of the test. */
 async function startObservedRedis() {
@@ -58,9 +60,9 @@ test.each(['exact', 'reference'])(
     await runWarmUp({ REDIS_URL: `127.0.0.1:${port}`, ...env }, EVENT_MS_MAX);
     for (const key of await client.keys('*'))
       if (!key.includes('weir:sequence:')) expect(await client.pttl(key), key).toBeLessThan(5000);
-    await expect.poll(() => counters.size).toBeGreaterThan(0);
-    const scriptCalls = await countScriptCalls();
-    expectTiming(() => expect(scriptCalls).toBeGreaterThan(200));
+    await expect.poll(() => counters.size).toBeGreaterThanOrEqual(COUNTERS);
+    // Each script call costs a round trip.
+    expect(await countScriptCalls()).toBeLessThan(100);
   },
 );
 
@@ -70,6 +72,17 @@ test('ends after its first step if Redis is slow', async () => {
   await runWarmUp({ REDIS_URL: `127.0.0.1:${link.port}` });
   expect(await countScriptCalls()).toBeLessThanOrEqual(FIRST_CALLS);
   expect(await countConnections()).toBe(1);
+});
+
+test.each([
+  [EVENT_MS_MAX, 2],
+  // The first service needs about ten round trips, which is less than this time but more than half of it.
+  [1400, 1],
+])('with %i ms to wait for a distant Redis, starts %i services', async (waitingMsMax, services) => {
+  const { port, countConnections } = await startObservedRedis();
+  await using link = await DistantLink.start(port, 100);
+  await runWarmUp({ REDIS_URL: `127.0.0.1:${link.port}` }, waitingMsMax);
+  expect(await countConnections()).toBe(services);
 });
 
 test('opens no second connection if Redis refuses its calls', async () => {
