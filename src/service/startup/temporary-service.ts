@@ -24,7 +24,7 @@ import { OverloadController } from '../../protocol/overload/overload-controller.
 import { LeasedCounterStore } from '../../quota/store/leased-counter-store.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import { keepLayout, withKeptLayouts } from '../../runtime/layouts.ts';
-import type { Settings } from '../../settings/settings.ts';
+import type { RedisSettings, Settings } from '../../settings/settings.ts';
 import { Logger } from '../../telemetry/logger.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import { buildRateLimitOptions, createLimiter, createOverLimitCache } from '../limiter-options.ts';
@@ -38,6 +38,7 @@ import {
   createCounterStores,
   type StoreDependencies,
 } from '../stores/counter-stores.ts';
+import { getRedisProxy } from '../stores/redis-proxy.ts';
 
 const HOST = '127.0.0.1';
 
@@ -145,10 +146,18 @@ async function createTemporaryLimiter(
 function adaptSettings(settings: Settings, timeoutMs: DurationMs): Settings {
   if (settings.redis === null) return settings;
   const { redis, redisPerSecond, counters, health } = settings;
+  // Detecting twemproxy again would use up the time to wait for Redis. A declared proxy needs hash tags, which a brace in
+  // the prefix would override.
+  const canDeclareProxy = !counters.keyPrefix.includes('{');
+  const adapt = (target: RedisSettings): RedisSettings => ({
+    ...target,
+    timeoutMs,
+    isProxy: target.isProxy || (canDeclareProxy && getRedisProxy(target).isPresent),
+  });
   return {
     ...settings,
-    redis: { ...redis, timeoutMs },
-    redisPerSecond: redisPerSecond && { ...redisPerSecond, timeoutMs },
+    redis: adapt(redis),
+    redisPerSecond: redisPerSecond && adapt(redisPerSecond),
     counters: { ...counters, expirationJitterMaxSeconds: 0 },
     health: { ...health, pings: null },
   };

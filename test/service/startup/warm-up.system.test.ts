@@ -3,10 +3,14 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
 import { ActiveOverrides } from '../../../src/customers/overrides/active-overrides.ts';
 import { warmUp } from '../../../src/service/startup/warm-up.ts';
+import { getRedisProxy } from '../../../src/service/stores/redis-proxy.ts';
+import type { RedisSettings } from '../../../src/settings/settings.ts';
 import { weirAsync } from '../../cli/run-weir.ts';
 import { CgroupFiles } from '../../support/cgroup-files.ts';
 import { EVENT_MS_MAX, until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
+import { describeWithTwemproxy } from '../../support/programs.ts';
+import { Twemproxy } from '../../support/redis/redis-proxies.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
 import { SERVICE_MAIN, spawnService, startService } from '../../support/service.ts';
@@ -39,11 +43,14 @@ async function startObservedRedis() {
   return { port: server.port, client, countScriptCalls, countConnections };
 }
 
-function runWarmUp(env: Readonly<Record<string, string>>, waitingMsMax?: number): Promise<void> {
+function createOptions() {
   const clocks = { wallNow: Date.now, monotonicNow: () => performance.now() };
   const overrides = new ActiveOverrides({ nearLimitRatio: 1, ...clocks });
-  const options = { overrides, hybridClock: new HybridClock(), hasCpuLimit: false };
-  return warmUp(parseTestSettings(env), options, waitingMsMax);
+  return { overrides, hybridClock: new HybridClock(), hasCpuLimit: false };
+}
+
+function runWarmUp(env: Readonly<Record<string, string>>, waitingMsMax?: number): Promise<void> {
+  return warmUp(parseTestSettings(env), createOptions(), waitingMsMax);
 }
 
 test.each(['exact', 'reference'])(
@@ -76,8 +83,8 @@ test('ends after its first step if Redis is slow', async () => {
 
 test.each([
   [EVENT_MS_MAX, 2],
-  // The first service needs about ten round trips, which is less than this time but more than half of it.
-  [1400, 1],
+  // The first service needs about 7 round trips, which is less than this time but more than half of it.
+  [1000, 1],
 ])('with %i ms to wait for a distant Redis, starts %i services', async (waitingMsMax, services) => {
   const { port, countConnections } = await startObservedRedis();
   await using link = await DistantLink.start(port, 100);
@@ -128,6 +135,26 @@ async function dump(client: Redis, key: string): Promise<string> {
     ? JSON.stringify(await client.hgetall(key))
     : String(await client.get(key));
 }
+
+describeWithTwemproxy('behind a detected twemproxy', (program) => {
+  test('does not spend its time on detecting the proxy again', async () => {
+    await using proxy = await Twemproxy.start(program, [(await startObservedRedis()).port]);
+    await using link = await DistantLink.start(proxy.port, 0);
+    const settings = parseTestSettings({ REDIS_URL: `127.0.0.1:${link.port}` });
+    getRedisProxy(settings.redis as RedisSettings).recordDetection('first-key');
+    await warmUp(settings, createOptions(), EVENT_MS_MAX);
+    // Each detection would cost two more connections.
+    expect(link.acceptedCount).toBe(2);
+  });
+
+  test('accepts a key prefix with a hash tag', async () => {
+    await using proxy = await Twemproxy.start(program, [(await startObservedRedis()).port]);
+    const env = { CACHE_KEY_PREFIX: '{shop}' };
+    await using service = await startService({ redisPort: proxy.port, env });
+    await expect.poll(() => service.child.output).toContain('weir serves');
+    expect(service.child.output).not.toContain('warm-up failed');
+  });
+});
 
 test('is skipped with the grpc-js listener', async () => {
   const { port, countScriptCalls } = await startObservedRedis();

@@ -10,6 +10,7 @@ export class DistantLink {
   /** The writes that wait for `restore`, oldest first. Null unless the link is stalled. */
   #held: (() => void)[] | null = null;
   #isCut = false;
+  acceptedCount = 0;
 
   private constructor(target: number, roundTripMs: number) {
     this.#target = target;
@@ -49,6 +50,7 @@ export class DistantLink {
       client.destroy();
       return;
     }
+    this.acceptedCount += 1;
     const server = connect({ port: this.#target, host: '127.0.0.1', noDelay: true });
     this.#forward(client, server);
     this.#forward(server, client);
