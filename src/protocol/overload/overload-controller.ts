@@ -124,12 +124,12 @@ export class OverloadController {
 
   #step(nowMs: MonotonicMs): void {
     if (nowMs - this.#totals.atMs < SAMPLE_INTERVAL_MS) return;
-    const { readIdleMs, hasLongTaskSince, onChange } = this.#options;
+    const { hasLongTaskSince, onChange } = this.#options;
     const [before, earlier] = [this.#load, this.#totals];
     this.#totals = {
       ...this.meter.spent,
       atMs: nowMs,
-      idleMs: readIdleMs(),
+      idleMs: this.#options.readIdleMs(),
       calls: this.counters.streamsOpened,
       canceled: this.counters.streamsAbandoned,
       late: this.#lateCount,
