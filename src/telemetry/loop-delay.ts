@@ -33,7 +33,7 @@ const STATISTICS: readonly (readonly [string, string, (measured: Delays) => numb
 ];
 
 /** Replaces prom-client's metrics of the same names. `requests` returns the number of requests so far. */
-export function registerLoopDelay(registry: Registry, requests: () => number): void {
+export function registerLoopDelay(registry: Registry, requests: () => number): LoopDelayMonitor {
   const monitor = new LoopDelayMonitor(requests);
   const replaceGauge = (name: string, help: string, collect = (): void => {}): Gauge => {
     registry.removeSingleMetric(name);
@@ -60,6 +60,7 @@ export function registerLoopDelay(registry: Registry, requests: () => number): v
       ),
     ]),
   );
+  return monitor;
 }
 
 export class LoopDelayMonitor {

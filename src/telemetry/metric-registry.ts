@@ -4,7 +4,7 @@
  */
 import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'prom-client';
 import type { DurationHistogram } from './duration-histogram.ts';
-import { registerLoopDelay } from './loop-delay.ts';
+import { type LoopDelayMonitor, registerLoopDelay } from './loop-delay.ts';
 import type { RegistrySnapshot } from './metric-aggregator.ts';
 import type { MetricRow } from './metric-row.ts';
 import { type LabelName, WEIR_METRICS, type WeirMetricName } from './metric-table.ts';
@@ -63,9 +63,9 @@ export class MetricRegistry {
   }
 
   /** Starts monitoring garbage collection and the event loop. `requests` returns the number of requests so far. */
-  addProcessMetrics(requests: () => number): void {
+  addProcessMetrics(requests: () => number): LoopDelayMonitor {
     collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: NEVER_MS });
-    registerLoopDelay(this.#registry, requests);
+    return registerLoopDelay(this.#registry, requests);
   }
 
   /** Throws if the metric is already registered, which is a bug. */

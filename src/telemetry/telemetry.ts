@@ -18,6 +18,7 @@ import type {
 import type { ComponentStatKind } from './component-stats.ts';
 import type { ProcessCounts } from './counts-exchange.ts';
 import type { Logger } from './logger.ts';
+import type { LoopDelayMonitor } from './loop-delay.ts';
 import type { Mapping } from './mapping/metric-mapping.ts';
 import type { RegistrySnapshot } from './metric-aggregator.ts';
 import {
@@ -87,6 +88,7 @@ export class Telemetry implements Observer, RpcObserver {
   readonly #referencePageOptions: ReferencePageOptions;
   #referencePage: ReferencePage | null = null;
   readonly #sections: PageSection[] = [];
+  readonly #loopDelay: LoopDelayMonitor | null;
   readonly #problemSources: ProblemSource[] = [];
   #rules: RuleSet | null = null;
 
@@ -101,8 +103,9 @@ export class Telemetry implements Observer, RpcObserver {
     this.#metrics.addTags(tags);
     const { mapping = null, responseTimeAsMs } = options;
     this.#referencePageOptions = { ...this.counts, mapping, responseTimeAsMs };
-    if (options.withProcessMetrics)
-      this.#metrics.addProcessMetrics(() => this.#service.startedCalls);
+    this.#loopDelay = options.withProcessMetrics
+      ? this.#metrics.addProcessMetrics(() => this.#service.startedCalls)
+      : null;
     this.#registerBuiltIns(options.version);
   }
 
@@ -232,6 +235,10 @@ export class Telemetry implements Observer, RpcObserver {
   /** Registers a `weir_*` metric. `read` is called on every scrape and must be fast. */
   register<N extends WeirMetricName>(name: N, read: MetricReader<N>): void {
     this.#metrics.register(name, read);
+  }
+
+  discardLoopDelays(): void {
+    this.#loopDelay?.take();
   }
 
   /** The source's problems appear in `weir status`, the console, `weir_problem` and the log, from any process. */

@@ -38,6 +38,8 @@ export function createStartupSteps(
     warmUp: () => warmUpOnce(settings, { ...deps, hasCpuLimit }),
     warmUpForCpuLimit: hasCpuLimit ? warmUpLonger : null,
     onServing: () => {
+      // The warm-up delays no request, and would show as a spike in event loop lag at every start.
+      telemetry.discardLoopDelays();
       if (limit !== null) telemetry.addProblemSource(watchCpuThrottling(limit, monotonicNow));
     },
   };

@@ -128,6 +128,21 @@ test.each(['10ms', '1ms'])(
   },
 );
 
+test('leaves no event loop lag', async () => {
+  // Each step of the warm-up creates one such signal. The lag monitor ignores the time before its first tick.
+  const block = `const { timeout } = AbortSignal;
+  const delaysMs = [250, 1500];
+  AbortSignal.timeout = (ms) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, delaysMs.shift() ?? 0);
+    return timeout(ms);
+  };`;
+  const preload = `--import=data:text/javascript,${encodeURIComponent(block)}`;
+  await using service = await startService({ command: [process.execPath, preload, SERVICE_MAIN] });
+  const readLag = () => service.metric('nodejs_eventloop_lag_max_seconds');
+  const lagSeconds = await until(readLag, (seconds) => seconds > 0);
+  expectTiming(() => expect(lagSeconds).toBeLessThan(1));
+});
+
 async function dump(client: Redis, key: string): Promise<string> {
   const type = await client.type(key);
   if (type === 'stream') return JSON.stringify(await client.xrange(key, '-', '+'));
