@@ -31,21 +31,31 @@ export function buildTarget(service: Service, tracing: Tracing, session: Session
   return { program: generator.path, port: service.ports.grpc, headers };
 }
 
+/** Returns the fraction of the calls that were decided in time. */
+type SendLoad = (target: FloodTarget, rate: number, seconds: number) => Promise<number>;
+
+const sendAllowedCalls: SendLoad = async (target, rate, seconds) => {
+  const { step } = await runFlood(
+    target,
+    seconds,
+    `step,${rate},0,${CONNECTIONS},free,1000`,
+    POLITE,
+  );
+  return (step as ClassReport).ok / (rate * seconds);
+};
+
 /** Raises the rate in steps, and returns the timely decisions per second of the last step that passed. */
-export async function findCapacity(target: FloodTarget): Promise<number> {
-  await runFlood(target, WARM_UP_S, `warm,${FIRST_RATE / 2},0,${CONNECTIONS},free,1000`, POLITE);
+export async function findCapacity(
+  target: FloodTarget,
+  sendLoad = sendAllowedCalls,
+): Promise<number> {
+  await sendLoad(target, FIRST_RATE / 2, WARM_UP_S);
   let capacity = 0;
   for (
     let rate = FIRST_RATE, failures = 0;
     failures < (capacity > 0 ? 1 : 4) * STEP_ATTEMPTS_MAX;
   ) {
-    const reports = await runFlood(
-      target,
-      STEP_S,
-      `step,${rate},0,${CONNECTIONS},free,1000`,
-      POLITE,
-    );
-    const timelyRate = (reports['step'] as ClassReport).ok / STEP_S;
+    const timelyRate = rate * (await sendLoad(target, rate, STEP_S));
     if (timelyRate < TIMELY_FRACTION_MIN * rate) failures += 1;
     else [capacity, rate, failures] = [timelyRate, rate * STEP_FACTOR, 0];
   }

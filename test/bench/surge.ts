@@ -92,7 +92,8 @@ export async function measureSurges(rows: readonly SurgeRow[], session: Session)
     const found: number[] = [];
     while (found.length < Math.min(session.rounds, CAPACITY_SEARCHES_MAX)) {
       await using replica = await start(session.programs.weir as Program, tracing);
-      found.push(await findCapacity(replica.target));
+      // Rejections cost more than allowed calls, so the search sends the traffic of a surge.
+      found.push(await findCapacity(replica.target, sendSurge));
     }
     capacities.set(tracing, median(found));
   }
@@ -116,7 +117,7 @@ async function runTrials(
   const results: Results = {};
   const surge: Surge = async ({ row, column, capacity }, { target }) => {
     const { factor, seconds } = kind === 'overload' ? OVERLOAD : SURGE;
-    const letThroughPercent = await sendSurge(target, factor * capacity, seconds);
+    const letThroughPercent = 100 * (1 - (await sendSurge(target, factor * capacity, seconds)));
     ((results[row.id] ??= {})[column] ??= []).push({ capacity, letThroughPercent });
   };
   if (kind === 'first') await surgeAfterLightLoad(trials, surge, LIGHT_LOAD_ROUNDS * roundMs);
@@ -205,7 +206,7 @@ async function spendLimits(target: FloodTarget): Promise<void> {
   );
 }
 
-/** Returns the percentage of the over-limit calls that were not rejected in time. */
+/** Returns the fraction of the over-limit calls that were rejected in time. */
 async function sendSurge(target: FloodTarget, rate: number, seconds: number): Promise<number> {
   const { over } = (await runFlood(
     target,
@@ -213,5 +214,5 @@ async function sendSurge(target: FloodTarget, rate: number, seconds: number): Pr
     `over,${OVER_LIMIT_RATIO * rate},0,${CONNECTIONS},over,${CLIENTS}`,
     `free,${(1 - OVER_LIMIT_RATIO) * rate},0,${CONNECTIONS},free,${CLIENTS}`,
   )) as Record<'over', ClassReport>;
-  return 100 * (1 - over.over / over.due);
+  return over.over / over.due;
 }
