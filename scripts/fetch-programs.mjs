@@ -87,6 +87,7 @@ const WEIR_0_6 = 'ffed5cce673f4b49df3b95909bdd98d782aafa14';
 const WEIR_0_7 = 'a4dd1ec2ee2d82e93979e49f736c6d6382cb66ab';
 const WEIR_0_8 = '0bd5591647ca9434de05a08a3ff09a750db4fbc0';
 const WEIR_0_9 = '707ee2ea811efe86502b7fcd93e32bf6581afd88';
+const WEIR_0_10 = 'f5eee5cf1ece584e5e73f272099efe590c20b8ee';
 
 /** `pin` identifies the required version of a program. When it changes, the program is fetched again. */
 const PROGRAMS = {
@@ -228,7 +229,8 @@ const PROGRAMS = {
   weir06: defineReleaseProgram('Weir 0.6.0', WEIR_0_6),
   weir07: defineReleaseProgram('Weir 0.7.0', WEIR_0_7),
   weir08: defineReleaseProgram('Weir 0.8.0', WEIR_0_8),
-  weir09: defineReleaseProgram('Weir 0.9.0', WEIR_0_9, { isBundled: true }),
+  weir09: defineReleaseProgram('Weir 0.9.0', WEIR_0_9),
+  weir010: defineReleaseProgram('Weir 0.10.0', WEIR_0_10, { isBundled: true }),
   ghz: defineOptionalProgram('ghz', GHZ),
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
@@ -244,6 +246,7 @@ const OLDER_RELEASES = [
   'weir06',
   'weir07',
   'weir08',
+  'weir09',
 ];
 const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
   (program) => !OLDER_RELEASES.includes(program) && program !== 'promtool3',
@@ -252,7 +255,7 @@ const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
 const GROUPS = {
   test: QUICK_PROGRAMS,
   seeds: [...QUICK_PROGRAMS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir09'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir010'],
   system: DEFAULT_PROGRAMS,
   faults: [
     'redis',
@@ -261,17 +264,17 @@ const GROUPS = {
     'valkey',
     'toxiproxy',
     'flood',
-    'weir09',
+    'weir010',
     'envoy',
     'prometheus',
   ],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
-  gateway: ['redis', 'envoy', 'weir09'],
+  gateway: ['redis', 'envoy', 'weir010'],
   oldestEnvoy: ['redis', 'envoy136', 'chromium'],
   kubernetes: ['redis'],
   prometheus3: ['redis', 'prometheus', 'promtool3'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'envoy', 'flood', 'weir09'],
+  bench: ['redis', 'envoy', 'flood', 'weir010'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

@@ -56,6 +56,7 @@ const NAMES = {
   weir07: 'Weir 0.7.0',
   weir08: 'Weir 0.8.0',
   weir09: 'Weir 0.9.0',
+  weir010: 'Weir 0.10.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -158,6 +159,7 @@ const RELEASES = {
   '0.7.0': 'weir07',
   '0.8.0': 'weir08',
   '0.9.0': 'weir09',
+  '0.10.0': 'weir010',
 } as const;
 export type Release = keyof typeof RELEASES;
 
