@@ -1,12 +1,13 @@
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
 import { type RaftMessage, RaftMessageSchema } from '../../../../src/gen/weir/peer/v1/peer_pb.ts';
+import { CHECKPOINT_ENTRIES } from '../../../../src/quota/peers/group/voter.ts';
 import {
   decodeRaftMessage,
   encodeRaftMessage,
 } from '../../../../src/quota/peers/messages/raft-message.ts';
 import { MalformedPeerMessage } from '../../../../src/quota/peers/messages/wire-values.ts';
-import type { Message, MessageBody } from '../../../../src/quota/raft/message.ts';
+import type { Append, Message, MessageBody } from '../../../../src/quota/raft/message.ts';
 
 const MAX_INTEGER = Number.MAX_SAFE_INTEGER;
 const snapshot = { index: 7, term: 3, size: 70_000, checksum: 0xffff_fff0 };
@@ -68,6 +69,21 @@ describe('a Raft message', () => {
   it.each(BODIES)('survives a round trip ($kind)', (body) => {
     const message = createMessage(body);
     expect(decodeRaftMessage(roundTrip(encodeRaftMessage(message)))).toEqual(message);
+  });
+
+  it("leaves only the payloads in a follower's memory until the snapshot", () => {
+    const payload = new Uint8Array(80);
+    const entries = [{ index: 1, term: 1, payload }];
+    const sent = createMessage({ kind: 'append', prev: { index: 0, term: 0 }, entries, commit: 0, round: 1 });
+    const bytes = toBinary(RaftMessageSchema, encodeRaftMessage(sent));
+    const retained = new Set<ArrayBufferLike>();
+    for (let count = 0; count < CHECKPOINT_ENTRIES; count++) {
+      // Like grpc-js, `Buffer.concat` puts a small message into Node's shared pool.
+      const received = decodeRaftMessage(fromBinary(RaftMessageSchema, Buffer.concat([bytes])));
+      for (const entry of (received!.body as Append).entries) retained.add(entry.payload!.buffer);
+    }
+    const retainedBytes = [...retained].reduce((sum, { byteLength }) => sum + byteLength, 0);
+    expect(retainedBytes).toBe(CHECKPOINT_ENTRIES * payload.length);
   });
 
   it('keeps a newer version number and ignores unknown fields', () => {
