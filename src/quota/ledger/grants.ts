@@ -7,7 +7,7 @@ import { computeWindowStart, getQuotaUnitMs } from '../../core/rules/leased/quot
 import type { WallMs } from '../../core/time.ts';
 import type { SessionId } from './command.ts';
 import type { CountAccount } from './count-account.ts';
-import type { Account } from './ledger.ts';
+import type { Account, Ledger } from './ledger.ts';
 import type { CountGrant, Grant, OverflowAction, RateGrant } from './message.ts';
 import type { RateAccount } from './rate-account.ts';
 import { isRateDecidedAtLeader } from './rate-plan.ts';
@@ -20,6 +20,7 @@ export interface GrantContext {
   readonly time: WallMs;
   /** Number of sessions that want the resource. For a count quota, sessions with zero demand are excluded. */
   readonly claimants: number;
+  /** The result of `findDecidingSession`. */
   readonly leaderSession: SessionId | null;
   /** Rate quotas only: total demand is below the limit. */
   readonly hasSpare: boolean;
@@ -42,8 +43,22 @@ export interface ChunkRequest {
   readonly wanted: number;
   /** The smallest chunk (the `chunkMin` option). */
   readonly min: number;
-  /** Whether the requester is the leader's own holder. */
+  /** Whether the requester takes the last hits. See `findDecidingSession`. */
   readonly isLeader: boolean;
+}
+
+/**
+ * Returns the session that decides the hits beyond the share of `session`. That is the leader's own session, unless it
+ * has no room for a share to spend them from. Each holder then acts as if it were on the leader.
+ */
+export function findDecidingSession(
+  ledger: Ledger,
+  resource: string,
+  session: SessionId,
+  leaderSession: SessionId | null,
+): SessionId | null {
+  const isLeaderFull = leaderSession !== null && !ledger.canHoldShare(leaderSession, resource);
+  return isLeaderFull ? session : leaderSession;
 }
 
 export function buildGrant(account: Account, context: GrantContext): Grant {

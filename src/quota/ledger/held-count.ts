@@ -75,7 +75,7 @@ export class HeldCount {
     return this.#windowEndsAt;
   }
 
-  /** The window's start, or -1 before the first grant. */
+  /** The window's start, or -1 without a grant. */
   get window(): WallMs {
     return this.#window;
   }
@@ -151,6 +151,14 @@ export class HeldCount {
     this.#isOutdated = false;
     this.#free = grant.free;
     this.#lowWatermark = Math.floor(this.left * LOW_RATIO);
+  }
+
+  /**
+   * Call this if the leader sent no grant although one was requested. An empty grant, such as that of an exhausted
+   * quota, reserves no place in the ledger, so the ledger may since have run out of room for the share.
+   */
+  forgetEmptyGrant(): void {
+    if (this.#granted === 0) this.#window = -1;
   }
 
   /** Releases the unspent hits beyond `keep`. They can no longer be spent. */
