@@ -37,7 +37,12 @@ function fillLeader(fleet: LeasedFleet): void {
 }
 
 /** Sends each replica 2 requests/s, and returns how many were allowed. */
-async function send(fleet: LeasedFleet, replicas: readonly LeasedReplica[], charge: TestCharge, seconds: number): Promise<number> {
+async function send(
+  fleet: LeasedFleet,
+  replicas: readonly LeasedReplica[],
+  charge: TestCharge,
+  seconds: number,
+): Promise<number> {
   let allowed = 0;
   for (let ms = 0; ms < seconds * 1000; ms += STEP_MS) {
     for (const replica of replicas) if (!isOver(await chargeOne(replica, charge))) allowed += 1;

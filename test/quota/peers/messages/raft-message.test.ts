@@ -74,7 +74,13 @@ describe('a Raft message', () => {
   it("leaves only the payloads in a follower's memory until the snapshot", () => {
     const payload = new Uint8Array(80);
     const entries = [{ index: 1, term: 1, payload }];
-    const sent = createMessage({ kind: 'append', prev: { index: 0, term: 0 }, entries, commit: 0, round: 1 });
+    const sent = createMessage({
+      kind: 'append',
+      prev: { index: 0, term: 0 },
+      entries,
+      commit: 0,
+      round: 1,
+    });
     const bytes = toBinary(RaftMessageSchema, encodeRaftMessage(sent));
     const retained = new Set<ArrayBufferLike>();
     for (let count = 0; count < CHECKPOINT_ENTRIES; count++) {
