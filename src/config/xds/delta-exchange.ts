@@ -61,9 +61,9 @@ export class DeltaExchange implements Exchange {
     for (const name of change.removedResources) this.#knownResources.delete(name);
     for (const { name, version, resource } of change.resources) {
       if (resource === undefined) continue;
-      // The bytes are copied, because `value` is a view that would keep the whole message in memory.
-      const { value } = resource;
-      this.#knownResources.set(name, { version, resource: { ...resource, value: value.slice() } });
+      // The bytes are copied, because a view, which even `Buffer.slice` returns, would keep the whole message in memory.
+      const value = new Uint8Array(resource.value);
+      this.#knownResources.set(name, { version, resource: { ...resource, value } });
     }
     const response = create(DiscoveryResponseSchema, {
       versionInfo: change.systemVersionInfo,

@@ -51,6 +51,14 @@ test('accumulates changes, and lists the known resources on a new stream', () =>
   ]);
 });
 
+test('keeps no view into a received message', () => {
+  const exchange = new DeltaExchange(NODE, null);
+  const message = Buffer.from(encodeDelta({ resources: [createResource('a', '1')] }));
+  const response = exchange.toFullResponse(message);
+  message.fill(0);
+  expect(exchange.toFullResponse(encodeDelta({}))).toEqual(response);
+});
+
 test('ACKs or NACKs a response by its nonce', () => {
   const exchange = new DeltaExchange(NODE, null);
   const response = { version: '1', nonce: 'x', contentHash: 'c' };
