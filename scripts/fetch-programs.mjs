@@ -235,8 +235,8 @@ const PROGRAMS = {
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
 
-/** The programs for `npm test`. A unit test that asks for another program fails (test/support/programs.ts). */
-const QUICK_PROGRAMS = ['redis', 'redis6', 'redis8', 'valkey', 'faketime'];
+/** The programs of the unit suite. A unit test that asks for another program fails (test/support/programs.ts). */
+const UNIT_PROGRAMS = ['redis', 'redis6', 'redis8', 'valkey', 'faketime'];
 const OLDER_RELEASES = [
   'weir01',
   'weir02',
@@ -253,8 +253,9 @@ const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
 );
 /** The programs that each command in package.json uses. */
 const GROUPS = {
-  test: QUICK_PROGRAMS,
-  seeds: [...QUICK_PROGRAMS, 'envoy', 'nutcracker'],
+  quick: ['redis'],
+  test: UNIT_PROGRAMS,
+  seeds: [...UNIT_PROGRAMS, 'envoy', 'nutcracker'],
   releases: ['redis', ...OLDER_RELEASES, 'weir010'],
   system: DEFAULT_PROGRAMS,
   faults: [

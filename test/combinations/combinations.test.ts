@@ -7,7 +7,7 @@ import { describeWithMovedClock } from '../support/programs.ts';
 import { deriveSeed, SEED } from '../support/seeded.ts';
 import { TOPOLOGIES } from './counter-servers.ts';
 import { PairCoverage } from './features.ts';
-import { runRound } from './round.ts';
+import { runRound, runRoundInMemory } from './round.ts';
 
 const CALLS_MIN = Number(process.env['COMBINATION_CALLS'] ?? 0);
 const IS_LONG = CALLS_MIN !== 0;
@@ -22,6 +22,12 @@ const CALLS_PER_PAIR_MIN = 5;
 const COVERAGE_ROUNDS_MAX = 4;
 /** Allows for all coverage rounds on a busy machine. */
 const TEST_MS_MAX = 600_000;
+
+test('a replica with in-memory counters agrees with the oracle', async () => {
+  const coverage = new PairCoverage();
+  await runRoundInMemory({ seed: SEED, scenarios: 12, calls: 24, coverage });
+  expect(coverage.rejections).toBeGreaterThan(0);
+});
 
 describeWithMovedClock('feature combinations', (faketime) => {
   const options = { timeout: IS_LONG ? 0 : TEST_MS_MAX };

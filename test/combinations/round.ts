@@ -9,6 +9,7 @@ import { generateSettings } from './generate/actions.ts';
 import { generateDomain } from './generate/limits-file.ts';
 import { Random } from './generate/random.ts';
 import { ReplicaPair } from './pair.ts';
+import type { Replica } from './replica.ts';
 import { Scenario } from './scenario.ts';
 
 /** Shortly before a billing day, the end of February, a daylight saving change, and a new year. */
@@ -70,6 +71,34 @@ export async function runRound(options: RoundOptions): Promise<void> {
     const warnings = log.length === 0 ? '' : `\nLast log warnings:\n${log.join('')}`;
     (error as Error).message += warnings;
     throw error;
+  }
+}
+
+/** One replica with in-memory counters, which gets the calls of both. */
+class LoneReplica extends ReplicaPair {
+  override replica(): Replica {
+    return super.replica(0);
+  }
+}
+
+/** Runs one phase without Redis, and so without faketime, restarts or operator changes. */
+export async function runRoundInMemory(
+  options: Omit<RoundOptions, 'faketime' | 'topology'>,
+): Promise<void> {
+  const random = new Random(options.seed);
+  const now = Date.parse(random.pick(START_TIMES));
+  await using resources = new AsyncDisposableStack();
+  takeOverProcess(resources, () => now);
+  const domains = Array.from({ length: options.scenarios }, (_, number) =>
+    generateDomain(random, `domain${number}`),
+  );
+  const files = domains.map(({ file }) => file);
+  const lone = resources.use(new LoneReplica('lone', {}, files, {}));
+  await lone.restart(0);
+  for (const domain of domains) {
+    const scenario = new Scenario(domain, lone, random.fork(), options.coverage);
+    scenario.setClock(now);
+    await describeFailure(scenario, scenario.sendCalls(options.calls));
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * The two profiles of the fault tests. The short one (`npm test`) uses a light load and loose bounds, which still
+ * The two profiles of the fault tests. The short one (`.ci/run`) uses a light load and loose bounds, which still
  * detect a call that waited for Redis. The long one (FAULTS=long) needs an idle machine and checks the guarantees in
  * docs/guides/high-availability.md.
  */

@@ -219,19 +219,21 @@ function createDescribe(key: ProgramKey): (name: string, body: (path: string) =>
   return (name, body) => describeWith(key, name, body);
 }
 
-/** The programs that `npm test` fetches. */
+/** The programs that `npm test -- FILE` fetches. */
 const UNIT_PROGRAMS: readonly ProgramKey[] = [...REDIS_VERSIONS, 'redis8', 'faketime'];
 
 function describeWith(key: ProgramKey, name: string, body: (path: string) => void): void {
   if (!UNIT_PROGRAMS.includes(key)) forbidInUnitSuite(`use ${NAMES[key]}`);
   const program = readPrograms()[key];
-  if (program.kind === 'absent') describeAbsent(name, program.reason);
-  else describe(name, () => body(program.path));
+  // Without the slow tests, `npm test` fetches only the default Redis.
+  const tags = key === 'redis' ? [] : ['slow'];
+  if (program.kind === 'absent') describeAbsent(name, program.reason, tags);
+  else describe(name, { tags }, () => body(program.path));
 }
 
 /** Declares a placeholder test, which fails in CI and is skipped elsewhere. */
-function describeAbsent(name: string, reason: string): void {
-  describe(name, { skip: process.env['CI'] !== 'true' }, () => {
+function describeAbsent(name: string, reason: string, tags: string[]): void {
+  describe(name, { tags, skip: process.env['CI'] !== 'true' }, () => {
     test(MISSING_PROGRAM + reason, () => {
       throw new Error(reason);
     });

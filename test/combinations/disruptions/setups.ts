@@ -3,7 +3,7 @@ import type { Setup } from './deployment.ts';
 
 const TWO = { LOCAL_LIMITER_REPLICAS: '2' };
 
-/** `npm test` runs these. */
+/** `.ci/run` runs these. */
 export const SHORT_SETUPS: readonly Setup[] = [
   { name: 'cluster', redis: 'cluster', isAllOrNothing: true, env: { LOCAL_LIMITER_REPLICAS: '6' } },
   {
