@@ -4,7 +4,7 @@ import { formatEventJson, formatEventText } from '../../src/cli/event-printer.ts
 import { buildProgram, findCommand, parseValues } from '../../src/cli/program.ts';
 import { createTestEvent } from '../core/events/test-event.ts';
 import { Child } from '../support/child.ts';
-import { CLI_SCRIPT } from '../support/cli-script.ts';
+import { CLI_ENV, CLI_SCRIPT } from '../support/cli-script.ts';
 import { STREAM, startFixture } from '../telemetry/events/fixture.ts';
 import { weir, weirAsync } from './run-weir.ts';
 
@@ -199,7 +199,7 @@ describe('the process', () => {
   function start(args: readonly string[], env: Readonly<Record<string, string>>): Child {
     const child = new Child({
       command: [process.execPath, CLI_SCRIPT, 'events', ...args],
-      env: { PATH: process.env['PATH'], ...env },
+      env: { ...CLI_ENV, ...env },
     });
     onTestFinished(() => child.stop('SIGKILL').then(() => undefined));
     return child;
@@ -222,7 +222,7 @@ describe('the process', () => {
     await replica.waitForWritten(500);
     const child = new Child({
       command: ['sh', '-c', `"${process.execPath}" "${CLI_SCRIPT}" events --json | head -n 1`],
-      env: { PATH: process.env['PATH'], ...env },
+      env: { ...CLI_ENV, ...env },
     });
     expect(await child.exited).toEqual({ code: 0, signal: null });
     expect(child.output.trim().split('\n')).toHaveLength(1);

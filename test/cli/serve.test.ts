@@ -12,22 +12,18 @@ const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
 /** Startup takes about 1 s, but much longer on a busy machine. */
 const START_MS_MAX = 90_000;
 
-test(
-  'serves in the original process with the V8 options, and exits with 0 on SIGTERM',
-  async () => {
-    const port = await freePort();
-    const env = { ...process.env, PORT: String(port), GRPC_PORT: '0', DEBUG_PORT: '0' };
-    const child = new Child({ command: [process.execPath, WEIR, 'serve'], env });
-    const isHealthy = async () => (await fetch(`http://127.0.0.1:${port}/healthcheck`)).ok;
-    await child.ready(isHealthy, START_MS_MAX);
-    const args = execFileSync('ps', ['-o', 'args=', '-p', String(child.pid)], {
-      encoding: 'utf8',
-    });
-    expect(args).toContain('--v8-pool-size=1 --max-semi-space-size=8');
-    expect(await child.stop()).toEqual({ code: 0, signal: null });
-  },
-  START_MS_MAX + 30_000,
-);
+test('serves in the original process with the V8 options, and exits with 0 on SIGTERM', async () => {
+  const port = await freePort();
+  const env = { ...process.env, PORT: String(port), GRPC_PORT: '0', DEBUG_PORT: '0' };
+  const child = new Child({ command: [process.execPath, WEIR, 'serve'], env });
+  const isHealthy = async () => (await fetch(`http://127.0.0.1:${port}/healthcheck`)).ok;
+  await child.ready(isHealthy, START_MS_MAX);
+  const args = execFileSync('ps', ['-o', 'args=', '-p', String(child.pid)], {
+    encoding: 'utf8',
+  });
+  expect(args).toContain('--v8-pool-size=1 --max-semi-space-size=8');
+  expect(await child.stop()).toEqual({ code: 0, signal: null });
+});
 
 /** Sends SIGTERM while a composition module is loading. */
 const EARLY = `

@@ -1,12 +1,13 @@
 /** The oracle covers the overrides of one domain. An override of `*` has its own index, which must agree with them. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { stringify } from 'yaml';
-import { startAdminReplica } from '../support/admin-replica.ts';
+import { createLimitsDirectory } from '../config/support.ts';
 import { deriveSeed } from '../support/seeded.ts';
 import { generateEntries, generateOverrides } from './generate/actions.ts';
 import { generateDomain } from './generate/limits-file.ts';
 import { Random } from './generate/random.ts';
 import { AUTHOR } from './pair.ts';
+import { Replica } from './replica.ts';
 
 const FILES = 8;
 const DRAWS_PER_FILE = 8;
@@ -18,15 +19,10 @@ test.each(Array.from({ length: FILES }, (_, n) => n + 1))(
   async (number) => {
     const random = new Random(deriveSeed(number));
     const { file, routes } = generateDomain(random, 'shop');
-    const { url } = await startAdminReplica({ files: { 'shop.yaml': stringify(file) } });
-    const call = async (method: string, request: object) => {
-      const headers = { 'content-type': 'application/json' };
-      const body = JSON.stringify(request);
-      const response = await fetch(url + method, { method: 'POST', headers, body });
-      const json = (await response.json()) as { counters?: { allows: string }[] };
-      expect(response.status, `${body}: ${JSON.stringify(json)}`).toBe(200);
-      return json;
-    };
+    const replica = await Replica.start({
+      LIMITS_DIRECTORY: createLimitsDirectory({ 'shop.yaml': stringify(file) }),
+    });
+    onTestFinished(() => replica.stop());
     const limited = routes.filter(({ rule }) => rule.rate_limit?.unlimited !== true);
     const overrides = Array.from({ length: DRAWS_PER_FILE }, () =>
       limited.flatMap((route) =>
@@ -39,21 +35,21 @@ test.each(Array.from({ length: FILES }, (_, n) => n + 1))(
     const clients = routes.flatMap((route) => route.clients);
     const listLimits = async (pickDomain: () => string): Promise<string[]> => {
       const steps: string[] = [];
-      await call('SetOverride', {
+      await replica.admin('SetOverride', {
         override: { target: { domain: 'shop' }, mode: 'local', ...AUTHOR },
         lasts: '3600s',
       });
       for (const { target, effect } of overrides) {
         const change = 'limit' in effect ? { limit: String(effect.limit) } : effect;
         const override = { target: { domain: pickDomain(), ...target }, ...change, ...AUTHOR };
-        await call('SetOverride', { override, lasts: '3600s' });
+        await replica.admin('SetOverride', { override, lasts: '3600s' });
         const responses = await Promise.all(
-          clients.map((entries) => call('GetCounters', { target: { domain: 'shop', entries } })),
+          clients.map((entries) => replica.getCounters('shop', entries)),
         );
-        const limits = responses.map(({ counters }) => counters?.map(({ allows }) => allows));
+        const limits = responses.map((counters) => counters.map(({ allows }) => allows));
         steps.push(JSON.stringify([target, effect, limits]));
       }
-      await call('ClearOverrides', { target: { domain: '*' }, all: true, ...AUTHOR });
+      await replica.admin('ClearOverrides', { target: { domain: '*' }, all: true, ...AUTHOR });
       return steps;
     };
     const expected = await listLimits(() => 'shop');

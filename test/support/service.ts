@@ -17,7 +17,7 @@ import { forbidInUnitSuite } from './runner/suites.ts';
 
 const source = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
 /** The compile cache cuts startup time by a third. */
-const compileCache = fileURLToPath(new URL('../../.cache/compiled', import.meta.url));
+export const COMPILE_CACHE = fileURLToPath(new URL('../../.cache/compiled', import.meta.url));
 /**
  * Node writes the compile cache at exit, but tests kill their services. This writes it whenever a port opens, which
  * cuts a third from later starts of a service that runs from source.
@@ -244,7 +244,7 @@ function buildDefaultEnv(
         };
   return {
     ...backend,
-    NODE_COMPILE_CACHE: compileCache,
+    NODE_COMPILE_CACHE: COMPILE_CACHE,
     HOST: '127.0.0.1',
     PORT: String(ports.http),
     GRPC_HOST: '127.0.0.1',

@@ -70,7 +70,7 @@ export async function startFixture(
     [Symbol.asyncDispose]: async () => {
       redis.disconnect();
       await store.close();
-      await server.stop();
+      await server[Symbol.asyncDispose]();
     },
   };
 }

@@ -20,6 +20,22 @@ import { compileDomain } from '../../support/rules.ts';
 const NOW = 1_800_000_000_000;
 const HOUR_MS = 3_600_000;
 
+function compileDomains(): ReadonlyMap<string, DomainRules> {
+  const rules = [
+    { key: 'a', limit: '10/hour', children: [{ key: 'b', limit: { name: 'deep' } }] },
+    { key: 'free', limit: { unlimited: true, name: 'gratis' } },
+    ...Array.from({ length: 80 }, (_, n) => ({ key: 'r', value: `${n}`, limit: '1/hour' })),
+  ];
+  const names = ['d', ...Array.from({ length: 80 }, (_, n) => `d${n}`)];
+  const domains = new Map(names.map((name) => [name, compileDomain(name, rules)]));
+  // The remaining domains only fill the cap, so they can share their rules.
+  for (let n = 80; n < OVERRIDE_DOMAINS_MAX; n += 1)
+    domains.set(`d${n}`, domains.get('d0') as DomainRules);
+  return domains;
+}
+
+const DOMAINS = compileDomains();
+
 class Fixture {
   wall = NOW;
   monotonic = 50;
@@ -31,17 +47,7 @@ class Fixture {
   sent: OverrideSet = NO_OVERRIDES;
 
   constructor() {
-    const rules = [
-      { key: 'a', limit: '10/hour', children: [{ key: 'b', limit: { name: 'deep' } }] },
-      { key: 'free', limit: { unlimited: true, name: 'gratis' } },
-      ...Array.from({ length: 80 }, (_, n) => ({ key: 'r', value: `${n}`, limit: '1/hour' })),
-    ];
-    const names = ['d', ...Array.from({ length: 80 }, (_, n) => `d${n}`)];
-    const domains = new Map(names.map((name) => [name, compileDomain(name, rules)]));
-    // The remaining domains only fill the cap, so they can share their rules.
-    for (let n = 80; n < OVERRIDE_DOMAINS_MAX; n += 1)
-      domains.set(`d${n}`, domains.get('d0') as DomainRules);
-    this.current = { version: 1, domains, brokenDomains: new Set(['broken']) };
+    this.current = { version: 1, domains: DOMAINS, brokenDomains: new Set(['broken']) };
     const { current } = this;
     const controller = new OverrideController({
       rules: { current },

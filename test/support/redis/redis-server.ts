@@ -20,10 +20,12 @@ export interface RedisServerOptions {
 export class RedisServer {
   readonly port: number;
   readonly #child: Child;
+  readonly #hasFakeClock: boolean;
 
-  constructor(port: number, child: Child) {
+  constructor(port: number, child: Child, hasFakeClock: boolean) {
     this.port = port;
     this.#child = child;
+    this.#hasFakeClock = hasFakeClock;
   }
 
   get pid(): number {
@@ -48,8 +50,9 @@ export class RedisServer {
     return this.#child.stop('SIGTERM');
   }
 
+  /** Redis takes up to 100 ms to notice SIGTERM, but libfaketime needs a clean exit to remove its shared memory. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.stop();
+    await (this.#hasFakeClock ? this.stop() : this.kill());
   }
 }
 
@@ -77,7 +80,7 @@ export async function startRedis(options: RedisServerOptions = {}): Promise<Redi
     await child.stop('SIGKILL');
     throw error;
   }
-  return new RedisServer(port, child);
+  return new RedisServer(port, child, options.env?.['LD_PRELOAD'] !== undefined);
 }
 
 /** Returns the raw reply to PING from a port or a Unix socket path. Rejects if the server is unreachable. */

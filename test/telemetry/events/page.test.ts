@@ -11,7 +11,7 @@ import { BATCH_MAX, EVENT_QUEUE_MAX, PAUSE_MS } from '../../../src/telemetry/eve
 import { ORDER_WINDOW_MS } from '../../../src/telemetry/events/event-replay.ts';
 import { createTestEvent } from '../../core/events/test-event.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
-import { CLI_SCRIPT } from '../../support/cli-script.ts';
+import { CLI_ENV, CLI_SCRIPT } from '../../support/cli-script.ts';
 import { readShellBlocks } from '../../support/docs/page-shell.ts';
 
 const page = readFileSync(new URL('../../../docs/guides/events.md', import.meta.url), 'utf8');
@@ -62,7 +62,9 @@ test('the example commands run against a live stream', async () => {
       .replaceAll(/\s+#.*|'/g, '')
       .split(' ')
       .slice(1);
-    const child = execFile(process.execPath, [CLI_SCRIPT, ...args], { env });
+    const child = execFile(process.execPath, [CLI_SCRIPT, ...args], {
+      env: { ...CLI_ENV, ...env },
+    });
     onTestFinished(() => void child.kill());
     if (!args.includes('--follow')) {
       expect((await once(child, 'exit'))[0], line).toBe(0);
