@@ -3,6 +3,9 @@ import { expect, test } from 'vitest';
 import { OVERRIDE_DOMAINS_MAX } from '../../../src/customers/overrides/override-set.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
 
+/** Longer than the test's timeout, so that no override expires before the cap is reached. */
+const DURATION = '3600s';
+
 const limitsFile = (domain: string): string =>
   `domain: ${domain}\ndescriptors:\n  - { key: user, rate_limit: { unit: day, requests_per_unit: 9 } }\n`;
 const AUTHOR = { by: 'ann', reason: 'test' };
@@ -10,7 +13,7 @@ const USER = [{ key: 'user', value: 'ann' }];
 
 const scale = (target: object, factor = 2): object => ({
   override: { target, scale: factor, ...AUTHOR },
-  lasts: '60s',
+  lasts: DURATION,
 });
 
 async function call(url: string, body: object): Promise<string> {

@@ -5,6 +5,7 @@ import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts
 import { expectDocumentedOutput, parseCommand, readCommands } from '../../support/docs/commands.ts';
 import { readShellBlocks, runShell } from '../../support/docs/page-shell.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
+import { EVENT_MS_MAX } from '../../support/waiting.ts';
 
 const RUNBOOKS = readFileSync(new URL('../../../docs/runbooks.md', import.meta.url), 'utf8');
 const LIMITS = `domain: shop
@@ -13,7 +14,7 @@ descriptors:
   - { key: login, rate_limit: { unit: day, requests_per_unit: 5, block_for: 15m } }
 `;
 const FILES = { 'shop.yaml': LIMITS };
-const REPORT_WAIT = { timeout: 20_000, interval: 200 };
+const REPORT_WAIT = { timeout: EVENT_MS_MAX, interval: 200 };
 
 test('every documented command succeeds, and prints what the page shows', async () => {
   const { port: redisPort } = await startOwnRedis();

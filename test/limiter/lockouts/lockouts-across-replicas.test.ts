@@ -29,9 +29,7 @@ test('a lockout is shown everywhere, survives a credit, and is lifted by a reset
   expect(lockouts.map(([, count = '']) => count).toSorted()).toEqual(['0', '1']);
   const env = { ...ENV, REDIS_URL: `127.0.0.1:${redis.port}` };
   await expect
-    .poll(async () => (await runAdminCli(env, ['events', '--kind', 'abuse'])).join('\n'), {
-      timeout: 30_000,
-    })
+    .poll(async () => (await runAdminCli(env, ['events', '--kind', 'abuse'])).join('\n'))
     .toMatch(/ blocked domain=shop rule=user key=.*ann.* limit=2 ms=2592000000 shadow=false/);
   expect(await b.explain('user=ann')).toMatch(
     /lockout: ends in \d+ days; weir lockout lift ends it/,

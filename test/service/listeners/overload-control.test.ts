@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { pace } from '../../../src/runtime/pacer.ts';
 import { buildOverloadOptions } from '../../../src/service/listeners/grpc-listener.ts';
 import { parseTestSettings } from '../../support/settings.ts';
@@ -20,7 +20,15 @@ test.each([
 test('overload control learns of long tasks', async () => {
   const { hasLongTaskSince } = build({});
   const startMs = performance.now();
+  // On the real clock, a stall between two slices would start a new task.
+  let nowMs = startMs;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  onTestFinished(async () => {
+    clock.mockRestore();
+    // Other tests share the pacer, so its last slice must not end in the future.
+    await expect.poll(() => performance.now()).toBeGreaterThan(nowMs);
+  });
   expect(hasLongTaskSince(startMs)).toBe(false);
-  while (performance.now() < startMs + 3000 && !hasLongTaskSince(startMs)) await pace();
+  for (; nowMs < startMs + 100; nowMs += 4) await pace();
   expect(hasLongTaskSince(startMs)).toBe(true);
 });

@@ -2,7 +2,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { WorkerReport } from '../../../src/service/workers/protocol.ts';
 import { NO_RULES } from '../../../src/service/workers/retained-rules.ts';
 import { WorkerChild, type WorkerExit } from '../../../src/service/workers/worker-child.ts';
@@ -39,15 +39,12 @@ function start(behavior: string, script = SCRIPT): Peer {
   return { worker, reports, ended };
 }
 
-/** A process can take 10 s to start on a busy machine. */
-const STARTUP_POLL = { timeout: 30_000 };
-
 async function startServing(behavior: string): Promise<Peer> {
   const peer = start(behavior);
   peer.worker.sendRules(NO_RULES);
-  await expect.poll(() => peer.reports.map(({ kind }) => kind), STARTUP_POLL).toContain('ready');
+  await expect.poll(() => peer.reports.map(({ kind }) => kind)).toContain('ready');
   peer.worker.commit(0);
-  await expect.poll(() => peer.worker.state, STARTUP_POLL).toBe('serving');
+  await expect.poll(() => peer.worker.state).toBe('serving');
   return peer;
 }
 
@@ -117,6 +114,9 @@ test('reassigns the queued connections of a worker that exits', async () => {
 });
 
 test('loses one connection at a worker without file descriptors and sends the next elsewhere', async () => {
+  // Node warns about the lost connection.
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
   const full = await startServing('full');
   const other = await startServing('responsive');
   const pool = createPool(2, full, other);

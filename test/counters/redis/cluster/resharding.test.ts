@@ -62,9 +62,7 @@ test('counts every hit exactly once while slots migrate', async () => {
   expect(fixture.transitions).toEqual([]);
 });
 
-test('enforces a limit during a migration, and rejected requests consume no quota', {
-  timeout: 60_000,
-}, async () => {
+test('enforces a limit during a migration, and rejected requests consume no quota', async () => {
   await using fixture = await startStore(servers);
   const [from, to] = (await servers.primaries()) as [RedisNode, RedisNode];
   const slots = findSlots(from, fixture, 1);

@@ -18,7 +18,6 @@ const FILES = {
   'shop.yaml':
     'domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 5 } }]',
 };
-const POLL_OPTIONS = { timeout: 30_000 };
 
 let sentinels: SentinelFixture;
 let cluster: Awaited<ReturnType<typeof startOneNodeCluster>>;
@@ -57,7 +56,7 @@ describe.each(['SINGLE', 'SENTINEL', 'CLUSTER'])('REDIS_TYPE=%s', (type) => {
     expect(await fast.check('user', type, 5)).toBe(200);
     delayLookups(type === 'SINGLE' ? 1200 : 600);
     const slow = await startReplica(type, formatUrl(type, 'localhost', 'hanging.invalid'));
-    await expect.poll(slow.metrics, POLL_OPTIONS).toContain('weir_store_healthy{store="redis"} 1');
+    await expect.poll(slow.metrics).toContain('weir_store_healthy{store="redis"} 1');
     expect(await slow.check('user', type)).toBe(429);
   });
 });

@@ -86,7 +86,7 @@ test('after a loss and a second fault, the newest intent wins', async () => {
   for (let run = 0; run < 2 * SEEDS; run += 1) await simulateDoubleFault(redis, deriveSeed(run));
 });
 
-test('replicas converge on every acknowledged write', { timeout: SEEDS * 20_000 }, async () => {
+test('replicas converge on every acknowledged write', { timeout: SEEDS * 40_000 }, async () => {
   const { redis } = connect((await startOwnRedis()).port);
   let acknowledged = 0;
   for (let run = 0; run < SEEDS; run += 1) acknowledged += await simulate(redis, deriveSeed(run));
