@@ -119,6 +119,9 @@ test('requires a client certificate for /json but not for probes', async () => {
   files.put('ca', 'renewed/new-ca');
   await expect.poll(() => requestStatus(http, '/json', 'renewed/renewed', BODY)).toBe(200);
   expect(await requestStatus(http, '/json', 'renewed/kept', BODY)).toBe(403);
+  files.put('ca', 'ca');
+  await expect.poll(() => requestStatus(http, '/json', 'envoy', BODY)).toBe(200);
+  expect(await requestStatus(http, '/json', 'renewed/renewed', BODY)).toBe(403);
 });
 
 test('logs and counts rejected certificates and names', async () => {

@@ -167,6 +167,10 @@ test('counts wait while Redis rejects writes, and a replica restores what Redis 
   await redis.call('FLUSHALL', []);
   await traffic.sync();
   expect([traffic.error, await start().countAllowed()]).toEqual([null, 12]);
+  add(3, 1);
+  await redis.call('FLUSHALL', []);
+  await traffic.sync();
+  expect([traffic.error, await start().countAllowed()]).toEqual([null, 15]);
 });
 
 test('a history can be read after Redis has evicted the index', async () => {

@@ -32,8 +32,11 @@ describe('DirectoryWatcher', () => {
     const watcher = new DirectoryWatcher({ directory, watchRoot: null, onChange });
     onTestFinished(() => watcher.close());
     await watcher.start();
-    writeFileSync(path, 'changed');
-    await expect.poll(() => onChange).toHaveBeenCalled();
+    for (const text of ['changed', 'changed again']) {
+      onChange.mockClear();
+      writeFileSync(path, text);
+      await expect.poll(() => onChange).toHaveBeenCalled();
+    }
   });
 
   test('reports a change soon after a poll that took an hour', async () => {

@@ -134,28 +134,34 @@ describe('a reload detects', () => {
     const path = createLimitsDirectory({
       '..1/limits.yaml': withLimit('x', 1),
       '..2/limits.yaml': withLimit('x', 2),
+      '..3/limits.yaml': withLimit('x', 3),
     });
     symlinkSync('..1', join(path, '..data'));
     symlinkSync('..data/limits.yaml', join(path, 'limits.yaml'));
     const { until, first } = await startRegistry(path);
     expect(first.stats?.files).toBe(1);
-    symlinkSync('..2', join(path, '..data_tmp'));
-    renameSync(join(path, '..data_tmp'), join(path, '..data'));
-    rmSync(join(path, '..1'), { recursive: true });
-    await until(({ set }) => findLimit(set, 'x', 'k') === 2);
+    for (const version of [2, 3]) {
+      symlinkSync(`..${version}`, join(path, '..data_tmp'));
+      renameSync(join(path, '..data_tmp'), join(path, '..data'));
+      rmSync(join(path, `..${version - 1}`), { recursive: true });
+      await until(({ set }) => findLimit(set, 'x', 'k') === version);
+    }
   });
 
   test('a swapped root symlink above the directory', async () => {
     const base = createLimitsDirectory({
       'one/ratelimit/config/a': withLimit('x', 1),
       'two/ratelimit/config/a': withLimit('x', 2),
+      'three/ratelimit/config/a': withLimit('x', 3),
     });
     const root = join(base, 'current');
     symlinkSync('one', root);
     const { until } = await startRegistry(join(root, 'ratelimit/config'), { watchRoot: root });
-    symlinkSync('two', join(base, 'next'));
-    renameSync(join(base, 'next'), root);
-    await until(({ set }) => findLimit(set, 'x', 'k') === 2);
+    for (const [target, limit] of Object.entries({ two: 2, three: 3 })) {
+      symlinkSync(target, join(base, 'next'));
+      renameSync(join(base, 'next'), root);
+      await until(({ set }) => findLimit(set, 'x', 'k') === limit);
+    }
   });
 
   test('a directory that is created after startup', async () => {

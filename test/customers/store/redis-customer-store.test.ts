@@ -284,6 +284,10 @@ describe('recovery', () => {
     await setRecords(a, { 'user=b': '2' });
     await redis.xtrim(KEYS.stream, 'MAXLEN', 1);
     expect(await listRecords(b)).toEqual({ 'user=b': '2' });
+    await setRecords(a, { 'user=b': '' });
+    await setRecords(a, { 'user=c': '3' });
+    await redis.xtrim(KEYS.stream, 'MAXLEN', 1);
+    expect(await listRecords(b)).toEqual({ 'user=c': '3' });
   });
 
   test('a load completes although a burst of changes arrives during it', async () => {

@@ -88,18 +88,23 @@ test('continues a listing on another replica, but not on a restarted Redis', asy
 });
 
 test('records the usage of an outage when Redis returns', async () => {
-  const redis = await startOwnRedis();
+  let redis = await startOwnRedis();
   const env = { STORE_FAILURE_MODE: 'open' };
   const replica = await startUsageReplica(RULES, { redisPort: redis.port, env });
-  await redis.kill();
-  await expect.poll(replica.metrics).toMatch(/^weir_store_healthy(?:\{.*\})? 0$/m);
-  expect(await replica.send('customer=acme', 4)).toBe(200);
-  await startOwnRedis(redis.port);
-  const { usages } = await until(
-    () => replica.listPage({}),
-    (page) => page.usages?.length > 0,
-  );
-  expect(usages).toMatchObject([{ descriptor: 'customer=acme', used: 0, allowed: 4 }]);
+  for (const [descriptor, allowed] of [
+    ['customer=acme', 4],
+    ['customer=globex', 3],
+  ] as const) {
+    await redis.kill();
+    await expect.poll(replica.metrics).toMatch(/^weir_store_healthy(?:\{.*\})? 0$/m);
+    expect(await replica.send(descriptor, allowed)).toBe(200);
+    redis = await startOwnRedis(redis.port);
+    const { usages } = await until(
+      () => replica.listPage({}),
+      (page) => page.usages?.length > 0,
+    );
+    expect(usages).toMatchObject([{ descriptor, used: 0, allowed }]);
+  }
 });
 
 test('names the missing permission, and a key that holds no count', async () => {

@@ -85,16 +85,18 @@ describe('sessions', () => {
     const fleet = createCountFleet();
     fleet.advance(3000, () => fleet.spendEach('b', 'c', 4));
     const b = fleet.holder('b');
-    const first = b.session;
-    fleet.holders.delete('b');
-    fleet.advance(12_000);
-    fleet.holders.set('b', b);
-    fleet.renew('b');
-    expect(b.session).toBe(0);
-    expect(fleet.spend('b', 'c', 1)).toBe(EXPIRED);
-    fleet.advance(1000, () => fleet.spendEach('b', 'c', 4));
-    expect(b.session).toBeGreaterThan(first);
-    expect(fleet.spend('b', 'c', 1)).toBe(SPENT);
+    for (const absentMs of [12_000, 15_000]) {
+      const previous = b.session;
+      fleet.holders.delete('b');
+      fleet.advance(absentMs);
+      fleet.holders.set('b', b);
+      fleet.renew('b');
+      expect(b.session).toBe(0);
+      expect(fleet.spend('b', 'c', 1)).toBe(EXPIRED);
+      fleet.advance(1000, () => fleet.spendEach('b', 'c', 4));
+      expect(b.session).toBeGreaterThan(previous);
+      expect(fleet.spend('b', 'c', 1)).toBe(SPENT);
+    }
   });
 
   test('are not opened for an earlier incarnation', () => {

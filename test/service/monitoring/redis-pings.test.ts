@@ -33,16 +33,19 @@ function createPings(failuresMax: number, ...stores: FakeStore[]) {
 test('a Redis is unresponsive after consecutive failures, and recovers after one reply', () => {
   const [first, second] = [new FakeStore(), new FakeStore()];
   const { pings, lines } = createPings(2, first, second);
-  const seen = [true, false, true, false, false, true].map((isHealthy) => {
+  const ping = (isHealthy: boolean): boolean => {
     second.isHealthy = isHealthy;
     pings.ping();
     return pings.isAnyUnresponsive;
-  });
+  };
+  const seen = [true, false, true, false, false, true].map(ping);
   expect(seen).toEqual([false, false, false, false, true, false]);
   expect(lines).toEqual([
     'redis is not responding to pings, so /ready fails',
     'redis is responding to pings again',
   ]);
+  expect([false, false, false, true].map(ping)).toEqual([false, true, true, false]);
+  expect(lines.slice(2)).toEqual(lines.slice(0, 2));
 });
 
 test('a ping is a zero-hit check that expires before the next ping', () => {

@@ -37,6 +37,12 @@ async function startServer(...args: string[]) {
   return { port: server.port, directory, admin, listClients };
 }
 
+async function demote(primary: Redis): Promise<void> {
+  await expect.poll(() => primary.info('replication')).toContain('state=online');
+  await primary.call('FAILOVER');
+  await expect.poll(() => primary.info('replication')).toMatch(/role:slave.*no-failover/s);
+}
+
 /** Returns two replicas whose connections still lead to the demoted primary. */
 async function failOver(env: Record<string, string> = {}) {
   const old = await startServer();
@@ -45,11 +51,9 @@ async function failOver(env: Record<string, string> = {}) {
   onTestFinished(() => address[Symbol.asyncDispose]());
   const a = await startReplica(LIMITS, { redisPort: address.port, env });
   const b = await startReplica(LIMITS, { redisPort: address.port, env });
-  await expect.poll(() => old.admin.info('replication')).toContain('state=online');
-  await old.admin.call('FAILOVER');
-  await expect.poll(() => old.admin.info('replication')).toMatch(/role:slave.*no-failover/s);
+  await demote(old.admin);
   address.target = next.port;
-  return { a, b, old, next };
+  return { a, b, old, next, address };
 }
 
 async function block(replica: Replica, customer: string): Promise<void> {
@@ -59,10 +63,16 @@ async function block(replica: Replica, customer: string): Promise<void> {
 }
 
 test('the first write after a failover succeeds on every replica', async () => {
-  const { a, b } = await failOver();
+  const { a, b, old, next, address } = await failOver();
   await Promise.all([block(a, 'eve'), block(b, 'mallory')]);
   await expect.poll(() => b.check('customer', 'eve')).toBe(429);
   await expect.poll(() => a.check('customer', 'mallory')).toBe(429);
+
+  await demote(next.admin);
+  address.target = old.port;
+  await Promise.all([block(a, 'trudy'), block(b, 'oscar')]);
+  await expect.poll(() => b.check('customer', 'trudy')).toBe(429);
+  await expect.poll(() => a.check('customer', 'oscar')).toBe(429);
 });
 
 test('idle replicas leave a demoted primary that no longer replicates', async () => {
@@ -87,19 +97,31 @@ test('a replica has as many connections as weir plan says', async () => {
 });
 
 test.each([
-  ['is deleted', ['DELUSER', 'old']],
-  ['loses its permissions', ['SETUSER', 'old', '-@all']],
-])('every connection follows REDIS_AUTH_FILE when the previous user %s', async (_name, change) => {
-  const users = ['old', 'new'].flatMap((user) => ['--user', user, 'on', '>pw', '~*', '+@all']);
+  ['is deleted', (user: string) => ['DELUSER', user]],
+  ['loses its permissions', (user: string) => ['SETUSER', user, '-@all']],
+])('every connection follows REDIS_AUTH_FILE when the previous user %s', async (_name, revoke) => {
+  const users = ['old', 'new', 'newest'].flatMap((user) => [
+    '--user',
+    user,
+    'on',
+    '>pw',
+    '~*',
+    '+@all',
+  ]);
   const redis = await startServer(...users);
   const REDIS_AUTH_FILE = join(redis.directory, 'auth');
   writeFileSync(REDIS_AUTH_FILE, 'old:pw');
   const replica = await startReplica(LIMITS, { redisPort: redis.port, env: { REDIS_AUTH_FILE } });
-  writeFileSync(REDIS_AUTH_FILE, 'new:pw');
-  await redis.admin.call('ACL', change);
-  expect(await replica.allowed('customer=acme', 1)).toBe(1);
   const listUsers = async () =>
     (await redis.listClients()).map((line) => /user=(\w+)/.exec(line)?.[1]);
-  await expect.poll(listUsers).toEqual(['new', 'new']);
-  await block(replica, 'eve');
+  for (const [previous, next, customer] of [
+    ['old', 'new', 'eve'],
+    ['new', 'newest', 'mallory'],
+  ] as const) {
+    writeFileSync(REDIS_AUTH_FILE, `${next}:pw`);
+    await redis.admin.call('ACL', revoke(previous));
+    expect(await replica.allowed('customer=acme', 1)).toBe(1);
+    await expect.poll(listUsers).toEqual([next, next]);
+    await block(replica, customer);
+  }
 });

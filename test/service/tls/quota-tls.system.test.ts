@@ -69,13 +69,15 @@ it('serves a renewed certificate without a restart and keeps existing connection
   const { port, lines } = await startListener();
   const before = await connectAs(port, 'envoy');
   expect(before).toMatchObject({ subject: 'CN=server', isAccepted: true });
-  copyPem('cert', 'stranger');
-  copyPem('key', 'stranger.key');
-  await until(
-    async () => (await connectAs(port, 'envoy')).subject,
-    (subject) => subject === 'CN=stranger',
-    WAIT_MS,
-  );
+  for (const name of ['stranger', 'envoy']) {
+    copyPem('cert', name);
+    copyPem('key', `${name}.key`);
+    await until(
+      async () => (await connectAs(port, 'envoy')).subject,
+      (subject) => subject === `CN=${name}`,
+      WAIT_MS,
+    );
+  }
   expect(before.socket.closed).toBe(false);
   expect(lines.join('\n')).toContain('quota peers: the certificates were reloaded');
 });

@@ -104,18 +104,24 @@ test('sends and recompiles only the domains that changed', async () => {
   await send(first);
   source.receive({ kind: 'commit', version: 1 });
   const before = source.current?.domains.get('shop');
-  const second = retainedRules.retain(
-    createRuleSet(2, { shop, edge: await load(retainedRules, 'edge', '60/hour') }),
-  );
-  const commands = await send(
-    second,
-    first.domains.map(({ revision }) => revision),
-  );
-  expect(commands.map(({ kind }) => kind)).toEqual(['slice', 'rules']);
-  expect(findLimit(source.current, 'edge', 'k0')).toBe(6);
-  source.receive({ kind: 'commit', version: 2 });
-  expect(findLimit(source.current, 'edge', 'k0')).toBe(60);
-  expect(source.current?.domains.get('shop')).toBe(before);
+  let previous = { rules: first, limit: 6 };
+  for (const [version, limit] of [
+    [2, 60],
+    [3, 600],
+  ] as const) {
+    const edge = await load(retainedRules, 'edge', `${limit}/hour`);
+    const rules = retainedRules.retain(createRuleSet(version, { shop, edge }));
+    const commands = await send(
+      rules,
+      previous.rules.domains.map(({ revision }) => revision),
+    );
+    expect(commands.map(({ kind }) => kind)).toEqual(['slice', 'rules']);
+    expect(findLimit(source.current, 'edge', 'k0')).toBe(previous.limit);
+    source.receive({ kind: 'commit', version });
+    expect(findLimit(source.current, 'edge', 'k0')).toBe(limit);
+    expect(source.current?.domains.get('shop')).toBe(before);
+    previous = { rules, limit };
+  }
 });
 
 test('gives a new worker all domains of the latest set', async () => {

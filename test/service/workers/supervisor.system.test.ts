@@ -166,4 +166,6 @@ test('sends changed rules to the workers as a new version', async () => {
   await waitUntilServing(running);
   running.write(LIMITS.replace('5', '6'));
   await expect.poll(running.log).toContain('all workers have the latest rules" version=2');
+  running.write(LIMITS.replace('5', '7'));
+  await expect.poll(running.log).toContain('all workers have the latest rules" version=3');
 });

@@ -70,10 +70,16 @@ test('writes events recorded during an outage once Redis is available', async ()
   // By now the write has been retried several times.
   await expect.poll(() => source.log.queues.audit.lagMs).toBeGreaterThan(500);
   expect([source.queued, source.log.queues.audit.written]).toEqual([1, 0]);
-  await startOwnRedis(server.port);
+  const restarted = await startOwnRedis(server.port);
   await source.waitForWritten(1);
   expect(source.queued).toBe(0);
   expect(await readStoredEvents(redis)).toHaveLength(1);
+
+  await restarted.kill();
+  source.audit(2);
+  await startOwnRedis(server.port);
+  await source.waitForWritten(2);
+  expect((await readStoredEvents(redis)).map(({ sequence }) => sequence)).toEqual([2]);
 });
 
 test('queues events while Redis hangs, and drops and counts the overflow', async () => {
@@ -102,10 +108,12 @@ test('reloads the script after SCRIPT FLUSH', async () => {
   const source = replica();
   source.audit(1);
   await source.waitForWritten(1);
-  await redis.script('FLUSH');
-  source.audit(2);
-  await source.waitForWritten(2);
-  expect((await readStoredEvents(redis)).map(({ sequence }) => sequence)).toEqual([1, 2]);
+  for (const sequence of [2, 3]) {
+    await redis.script('FLUSH');
+    source.audit(sequence);
+    await source.waitForWritten(sequence);
+  }
+  expect((await readStoredEvents(redis)).map(({ sequence }) => sequence)).toEqual([1, 2, 3]);
   expect(source.errorClasses).toEqual(['noscript']);
 });
 

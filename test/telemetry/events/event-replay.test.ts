@@ -181,10 +181,16 @@ describe('follow mode', () => {
     await fixture.server.kill();
     await expect.poll(() => output.errors.length).toBeGreaterThan(0);
     expect(output.errors[0]).toMatch(/^redis 127\.0\.0\.1:\d+: .*\. [A-Z].*[.?]$/);
-    await startOwnRedis(fixture.server.port);
+    const restarted = await startOwnRedis(fixture.server.port);
     source.audit(2);
     await waitForLines(output, 2);
     expect(output.lines).toEqual(['weir-0 audit 1', 'weir-0 audit 2']);
+
+    await restarted.kill();
+    await startOwnRedis(fixture.server.port);
+    source.audit(3);
+    await waitForLines(output, 3);
+    expect(output.lines.slice(2)).toEqual(['weir-0 audit 3']);
   });
 
   test('recreates the consumer group after the streams are deleted', async () => {

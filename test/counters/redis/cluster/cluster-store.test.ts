@@ -150,19 +150,23 @@ describe('with an unresponsive node', () => {
     const [node] = await getPrimaries(servers);
     const [key] = findKeys(fixture, node) as [string];
     const clusterNode = fixture.cluster.nodes().find(({ address }) => address === node.address);
-    node.freeze();
-    await until(
-      () => sendGroups(fixture.breakerStore, [group({ key })]),
-      () => clusterNode?.breakerStore.getBreakerState('check').kind === 'open',
-    );
-    // Every call fails because all are for this node, but the other nodes are healthy.
-    for (let sent = 0; sent < 40; sent += 1)
-      await sendGroups(fixture.breakerStore, [group({ key })]);
-    expect(fixture.breakerStore.getBreakerState('check').kind).toBe('closed');
-    node.thaw();
-    // Without traffic, the breaker probes with clusterNode own counter in a bin that the node owns.
-    await expect.poll(() => clusterNode?.breakerStore.getBreakerState('check').kind).toBe('closed');
-    expect(fixture.cluster.nodes()).toContain(clusterNode);
+    for (let outage = 1; outage <= 2; outage += 1) {
+      node.freeze();
+      await until(
+        () => sendGroups(fixture.breakerStore, [group({ key })]),
+        () => clusterNode?.breakerStore.getBreakerState('check').kind === 'open',
+      );
+      // Every call fails because all are for this node, but the other nodes are healthy.
+      for (let sent = 0; sent < 40; sent += 1)
+        await sendGroups(fixture.breakerStore, [group({ key })]);
+      expect(fixture.breakerStore.getBreakerState('check').kind).toBe('closed');
+      node.thaw();
+      // Without traffic, the breaker probes with its own counter in a bin that the node owns.
+      await expect
+        .poll(() => clusterNode?.breakerStore.getBreakerState('check').kind)
+        .toBe('closed');
+      expect(fixture.cluster.nodes()).toContain(clusterNode);
+    }
   });
 
   test('switches to the promoted replica without any traffic', async () => {

@@ -2,38 +2,52 @@
 import { expect, test } from 'vitest';
 import type { RedisStoreOptions } from '../../../../src/counters/redis/redis-options.ts';
 import { sendCharge } from '../../../contract/charges.ts';
-import { startRedis } from '../../../support/redis/redis-server.ts';
+import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { type Fixture, startFixture, waitForHealth } from '../fixture.ts';
 
+const STABLE_MS = 10_000;
+
 /** Starts a store whose connection counts as stable. */
-async function startStableFixture(options: Partial<RedisStoreOptions> = {}): Promise<Fixture> {
-  let aheadMs = 0;
-  const fixture = await startFixture({ monotonic: () => performance.now() + aheadMs, ...options });
+async function startStableFixture(
+  options: Partial<RedisStoreOptions> = {},
+  clock = { aheadMs: 0 },
+): Promise<Fixture> {
+  const fixture = await startFixture({
+    monotonic: () => performance.now() + clock.aheadMs,
+    ...options,
+  });
   expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
-  aheadMs += 10_000;
+  clock.aheadMs += STABLE_MS;
   return fixture;
 }
 
 test('queues charges during the immediate reconnect', async () => {
-  await using fixture = await startStableFixture();
-  const lost = waitForHealth(fixture.store, false);
-  await fixture.redis.call('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
-  await lost;
-  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('1>2');
-  expect(fixture.store.reconnects).toBe(1);
+  const clock = { aheadMs: 0 };
+  await using fixture = await startStableFixture({}, clock);
+  for (const reconnects of [1, 2]) {
+    const lost = waitForHealth(fixture.store, false);
+    await fixture.redis.call('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
+    await lost;
+    expect(await sendCharge(fixture.store, { key: 'k' })).toBe(`${reconnects}>${reconnects + 1}`);
+    expect(fixture.store.reconnects).toBe(reconnects);
+    clock.aheadMs += STABLE_MS;
+  }
 });
 
 test('fails charges immediately if the server is down', async () => {
   await using fixture = await startStableFixture({ timeoutMs: 60_000 });
-  const lost = waitForHealth(fixture.store, false);
-  await fixture.server.kill();
-  await lost;
-  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('unavailable');
-  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('unavailable');
-  const recovered = waitForHealth(fixture.store, true);
-  await using _ = await startRedis({ port: fixture.server.port });
-  await recovered;
-  await expect.poll(() => sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
+  let { server } = fixture;
+  for (const hits of [1, 2]) {
+    const lost = waitForHealth(fixture.store, false);
+    await server.kill();
+    await lost;
+    expect(await sendCharge(fixture.store, { key: 'k' })).toBe('unavailable');
+    expect(await sendCharge(fixture.store, { key: 'k' })).toBe('unavailable');
+    const recovered = waitForHealth(fixture.store, true);
+    server = await startOwnRedis(server.port);
+    await recovered;
+    await expect.poll(() => sendCharge(fixture.store, { key: 'k', hits })).toBe(`0>${hits}`);
+  }
 });
 
 test('fails charges immediately if the closed connection was new', async () => {

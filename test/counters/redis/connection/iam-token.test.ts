@@ -212,12 +212,16 @@ test('reconnects with credentials that were rotated a moment ago', async () => {
   const { store } = createStore(server.port, { iam: createLogin() });
   await store.start();
   const admin = connectRedis(server.port);
-  await admin.acl('SETUSER', 'weir', 'resetpass', await rotate('B'));
-  await admin.call('CLIENT', 'KILL', 'USER', 'weir');
-  await expect.poll(() => store.reconnects).toBe(1);
-  for (let index = 1; index <= 10; index++)
-    expect(await sendCharge(store, { key: `address=${index}` })).toBe('0>1');
-  expect(await admin.keys('*address=*')).toHaveLength(10);
+  for (const [rotation, session] of ['B', 'C'].entries()) {
+    await admin.acl('SETUSER', 'weir', 'resetpass', await rotate(session));
+    await admin.call('CLIENT', 'KILL', 'USER', 'weir');
+    await expect.poll(() => store.reconnects).toBe(rotation + 1);
+    for (let index = 1; index <= 10; index++)
+      expect(await sendCharge(store, { key: `address=${index}` })).toBe(
+        `${rotation}>${rotation + 1}`,
+      );
+    expect(await admin.keys('*address=*')).toHaveLength(10);
+  }
 });
 
 test('logs in with the token as the password, and renews the login within 6 hours', async () => {

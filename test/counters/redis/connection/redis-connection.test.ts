@@ -110,15 +110,17 @@ test('counts over a Unix socket in the configured database', async () => {
 
 test('treats a read-only replica as unavailable and reconnects', async () => {
   await using fixture = await startFixture();
-  await fixture.redis.replicaof('127.0.0.1', String(await freePort()));
-  const lost = waitForHealth(fixture.store, false);
-  const [result] = await sendGroups(fixture.store, [group({ key: 'k' })]);
-  expect(result?.failure?.code).toBe('unavailable');
-  expect(result?.failure?.text).toMatch(/^redis: READONLY /);
-  await lost;
-  await fixture.redis.replicaof('NO', 'ONE');
-  await waitForHealth(fixture.store, true);
-  expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
+  for (const reading of ['0>1', '1>2']) {
+    await fixture.redis.replicaof('127.0.0.1', String(await freePort()));
+    const lost = waitForHealth(fixture.store, false);
+    const [result] = await sendGroups(fixture.store, [group({ key: 'k' })]);
+    expect(result?.failure?.code).toBe('unavailable');
+    expect(result?.failure?.text).toMatch(/^redis: READONLY /);
+    await lost;
+    await fixture.redis.replicaof('NO', 'ONE');
+    await waitForHealth(fixture.store, true);
+    expect(await sendCharge(fixture.store, { key: 'k' })).toBe(reading);
+  }
 });
 
 test('waits for pending charges on close, which is idempotent', async () => {

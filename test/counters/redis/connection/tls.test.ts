@@ -13,6 +13,7 @@ import { resolvePem } from '../../../protocol/tls/pems.ts';
 import { Child, until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import { findRedisProgram } from '../../../support/programs.ts';
+import { connectRedis } from '../../../support/redis/redis-access.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
 import { openStore } from '../fixture.ts';
 
@@ -50,7 +51,7 @@ async function startTlsRedis(
   const tlsPort = await freePort();
   const clientAuth = ['--tls-auth-clients', requiresClientCert ? 'yes' : 'no'];
   const server = await startRedis({ args: [...buildTlsArgs(tlsPort, certificate), ...clientAuth] });
-  return { server, tlsPort, [Symbol.asyncDispose]: async () => void (await server.stop()) };
+  return { server, tlsPort, [Symbol.asyncDispose]: async () => void (await server.kill()) };
 }
 
 function buildTlsArgs(port: number, certificate: string): string[] {
@@ -124,6 +125,15 @@ describe('TLS to Redis', { skip }, () => {
     copyFileSync(resolvePem('ca'), caPath);
     await expect.poll(() => opened.store.isHealthy).toBe(true);
     expect(await sendCharge(opened.store, { key: 'k' })).toBe('0>1');
+
+    // Files that have worked are read again too.
+    copyFileSync(resolvePem('stranger'), caPath);
+    opened.events.length = 0;
+    await connectRedis(redis.server.port).call('CLIENT', 'KILL', 'TYPE', 'normal');
+    await expect.poll(() => opened.events.map(({ text }) => text).join()).toContain('certificate');
+    copyFileSync(resolvePem('ca'), caPath);
+    await expect.poll(() => opened.store.isHealthy).toBe(true);
+    expect(await sendCharge(opened.store, { key: 'k' })).toBe('1>2');
   });
 
   test('classifies the error if only one side uses TLS', async () => {

@@ -49,22 +49,26 @@ describe('PeerLink', () => {
   });
 
   it('drops messages while disconnected and reconnects when the peer returns', async () => {
-    const first = await openServer();
-    const client = new TestLink(first.port);
+    let peer = await openServer();
+    const client = new TestLink(peer.port);
+    const countDropped = () => client.counts.getMessageCount('append', 'not_sent');
     await client.waitForConnection();
-    await first.server.close(100);
-    await client.waitForDisconnect();
-    client.link.send(createMessage('a'));
-    await until(
-      () => {
-        client.link.send(createMessage('a'));
-        return client.counts.getMessageCount('append', 'not_sent');
-      },
-      (count) => count > 0,
-      WAIT_TIMEOUT_MS,
-    );
-    await openServer({ listen: { host: '127.0.0.1', port: first.port } });
-    await client.waitForConnection();
+    for (let outage = 1; outage <= 2; outage += 1) {
+      const droppedBefore = countDropped();
+      await peer.server.close(100);
+      await client.waitForDisconnect();
+      client.link.send(createMessage('a'));
+      await until(
+        () => {
+          client.link.send(createMessage('a'));
+          return countDropped();
+        },
+        (count) => count > droppedBefore,
+        WAIT_TIMEOUT_MS,
+      );
+      peer = await openServer({ listen: { host: '127.0.0.1', port: peer.port } });
+      await client.waitForConnection();
+    }
   });
 
   it.each([

@@ -72,10 +72,12 @@ describe('VoterChannel', () => {
     const [proxy, targetPort] = await TcpProxy.open(peer.port);
     const client = new TestLink(targetPort, SHORT_PROBE_TIMEOUT);
     await client.waitForConnection();
-    proxy.freeze();
-    await client.waitForDisconnect();
-    await client.waitForConnection();
-    expect(proxy.connections).toBe(2);
+    for (const connections of [2, 3]) {
+      proxy.freeze();
+      await client.waitForDisconnect();
+      await client.waitForConnection();
+      expect(proxy.connections).toBe(connections);
+    }
   });
 
   it('reconnects when a handshake stalls', async () => {
