@@ -14,7 +14,7 @@ COMP_WORDS=(weir "$@"); COMP_CWORD=$#; _weir; printf '%s\\n' "\${COMPREPLY[@]}"`
     .split('\n');
 }
 
-test('completes commands, subcommands and the options that apply to them', () => {
+test('completes commands, subcommands and the options that apply to them', { tags: 'slow' }, () => {
   expect(complete('ex')).toEqual(['explain']);
   expect(complete('counter', 're')).toEqual(['reset']);
   expect(complete('override', 'set', '--st')).toEqual(['--standing']);

@@ -139,7 +139,7 @@ describe('the command', () => {
     expect(errors[0]).toMatch(message);
   });
 
-  test('reports an unavailable Redis with advice and exits with 1', async () => {
+  test('reports an unavailable Redis with advice and exits with 1', { tags: 'slow' }, async () => {
     const { server, env } = await startStream();
     await server.kill();
     const { code, printed, errors } = await weirEvents([], env);
@@ -205,7 +205,7 @@ describe('the process', () => {
     return child;
   }
 
-  test('follows until SIGINT and exits with 0', async () => {
+  test('follows until SIGINT and exits with 0', { tags: 'slow' }, async () => {
     const { replica, env } = await startStream();
     const child = start(['--follow', '--group', 'g', '--consumer', 'c'], env);
     replica.audit(1);
@@ -216,7 +216,7 @@ describe('the process', () => {
     expect(child.output.trim().split('\n')).toHaveLength(2);
   });
 
-  test('exits quietly when the reader closes the pipe', async () => {
+  test('exits quietly when the reader closes the pipe', { tags: 'slow' }, async () => {
     const { replica, env } = await startStream();
     for (let i = 0; i < 500; i++) replica.audit(i);
     await replica.waitForWritten(500);

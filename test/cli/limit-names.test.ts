@@ -42,7 +42,7 @@ test.each([
   ['failed-logins', LOGIN, 'failed-logins --limit 4'],
   ['route=checkout,api_key', 'route=checkout,api_key=k', '--limit route=checkout,api_key=4'],
   ['path=/api/*', 'path=/api/orders', '--limit path=/api/*=4'],
-])('every command shows and accepts %s', async (name, descriptor, override) => {
+])('every command shows and accepts %s', { tags: 'slow' }, async (name, descriptor, override) => {
   const { replica, run } = await start();
   await replica.allowed(descriptor, 3);
   const [outputs, reason] = [[] as string[], '--reason test'];

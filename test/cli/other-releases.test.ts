@@ -77,7 +77,7 @@ test('tail shows decisions with missing fields', async () => {
   expect(lines.join('\n')).toContain('1 line dropped');
 });
 
-test('top refreshes until it is interrupted', async () => {
+test('top refreshes until it is interrupted', { tags: 'slow' }, async () => {
   const end = new AbortController();
   let drawn = 0;
   const terminal = { width: 80, clear: () => void (drawn += 1), signal: end.signal };

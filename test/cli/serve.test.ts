@@ -12,7 +12,9 @@ const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
 /** Startup takes about 1 s, but much longer on a busy machine. */
 const START_MS_MAX = 90_000;
 
-test('serves in the original process with the V8 options, and exits with 0 on SIGTERM', async () => {
+test('serves in the original process with the V8 options, and exits with 0 on SIGTERM', {
+  tags: 'slow',
+}, async () => {
   const port = await freePort();
   const env = { ...process.env, PORT: String(port), GRPC_PORT: '0', DEBUG_PORT: '0' };
   const child = new Child({ command: [process.execPath, WEIR, 'serve'], env });
@@ -38,7 +40,7 @@ registerHooks({
 test.each([
   ['one process', {}],
   ['several processes', { WORKERS: '2', REDIS_URL: '127.0.0.1:1' }],
-])('a signal during loading exits with 0: %s', async (_name, own) => {
+])('a signal during loading exits with 0: %s', { tags: 'slow' }, async (_name, own) => {
   // PID 1 in a container has no default signal action, so without a handler it would keep serving until it is killed.
   const hook = `data:text/javascript,${encodeURIComponent(EARLY)}`;
   const env = { ...process.env, ...own, PORT: '0', GRPC_PORT: '0', DEBUG_PORT: '0' };
@@ -72,11 +74,15 @@ test.each([
   expect(printed.join('\n').slice(0, start.length)).toBe(start);
 });
 
-test.each(['serve', 'health'])('weir %s does not load commander', async (command) => {
-  const hook = `import { registerHooks } from 'node:module';
+test.each(['serve', 'health'])(
+  'weir %s does not load commander',
+  { tags: 'slow' },
+  async (command) => {
+    const hook = `import { registerHooks } from 'node:module';
 registerHooks({ resolve: (name, context, next) => name === 'commander' ? process.exit(9) : next(name, context) });`;
-  const node = [process.execPath, '--import', `data:text/javascript,${encodeURIComponent(hook)}`];
-  // The invalid port ends both commands right after they have loaded.
-  const child = new Child({ command: [...node, WEIR, command], env: { PORT: 'x' } });
-  expect(await child.exited).toEqual({ code: 2, signal: null });
-});
+    const node = [process.execPath, '--import', `data:text/javascript,${encodeURIComponent(hook)}`];
+    // The invalid port ends both commands right after they have loaded.
+    const child = new Child({ command: [...node, WEIR, command], env: { PORT: 'x' } });
+    expect(await child.exited).toEqual({ code: 2, signal: null });
+  },
+);

@@ -16,6 +16,7 @@ const isUnmatched = ({ value }: { value: string }): boolean => value === 'eve';
 
 test.each(Array.from({ length: FILES }, (_, n) => n + 1))(
   "in generated file %i, overrides of '*' give the same limits as overrides of the domain",
+  { tags: 'slow' },
   async (number) => {
     const random = new Random(deriveSeed(number));
     const { file, routes } = generateDomain(random, 'shop');

@@ -199,7 +199,7 @@ describe('syntax errors', () => {
     expect(listProblems(text)).toHaveLength(2);
   });
 
-  test('include nesting that overflows the stack', () => {
+  test('include nesting that overflows the stack', { tags: 'slow' }, () => {
     expect(listProblems('['.repeat(100_000)).join()).toContain('nested too deeply');
   });
 });

@@ -64,7 +64,7 @@ describe('a valid file parsed in chunks', () => {
     expect(chunked).toStrictEqual(parseUnchunked('f', text));
   });
 
-  test('gives the same result for any mix of styles', () => {
+  test('gives the same result for any mix of styles', { tags: 'slow' }, () => {
     const picks = fc.array(fc.nat({ max: SHAPES.length - 1 }), { minLength: 1, maxLength: 20 });
     fc.assert(
       fc.property(picks, (pattern) => {

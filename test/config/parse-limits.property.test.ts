@@ -62,14 +62,14 @@ describe('the parser handles', () => {
     fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 200 }), checkText));
   });
 
-  test('random YAML fragments', () => {
+  test('random YAML fragments', { tags: 'slow' }, () => {
     const text = fc
       .array(fc.constantFrom(...FRAGMENTS), { maxLength: 40 })
       .map((list) => list.join(''));
     fc.assert(fc.property(text, checkText), { numRuns: 500 });
   });
 
-  test('a valid file with random edits', () => {
+  test('a valid file with random edits', { tags: 'slow' }, () => {
     fc.assert(fc.property(edits.map(applyEdits), checkText), { numRuns: 200 });
   });
 });

@@ -237,7 +237,7 @@ descriptors:
 });
 
 describe('size limits', () => {
-  test('caps the expansion of nested aliases', () => {
+  test('caps the expansion of nested aliases', { tags: 'slow' }, () => {
     const lines = ['x0: &x0 {a: 1, b: 2, c: 3, d: 4, e: 5, f: 6, g: 7, h: 8, i: 9}'];
     for (let i = 1; i < 9; i++) lines.push(`x${i}: &x${i} [${`*x${i - 1},`.repeat(9)}]`);
     const text = `domain: d\ndescriptors:\n  - key: k\n    metadata:\n${lines

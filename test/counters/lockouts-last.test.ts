@@ -50,33 +50,37 @@ function send(store: CounterStore, charges: readonly Charge[], policy: ChargePol
   return group;
 }
 
-test.each(['ALL_OR_NOTHING', 'STOP_WHEN_OVER'] as const)('%s matches an atomic store', (policy) => {
-  const request = fc.uniqueArray(fc.tuple(fc.nat(3), fc.integer({ min: -1, max: 3 })), {
-    selector: ([key]) => key,
-    minLength: 1,
-  });
-  fc.assert(
-    fc.property(fc.array(request, { minLength: 10, maxLength: 30 }), (requests) => {
-      const [atomic, shards] = [new MemoryCounterStore({ now }), new MemoryCounterStore({ now })];
-      const refunded: string[] = [];
-      const staged = createStaged((groups, listener) => {
-        for (const { charges, deadlineMs } of groups)
-          if (deadlineMs > 0) refunded.push(...charges.map(({ key }) => key));
-        shards.charge(groups, listener);
-      });
-      for (const charges of requests) {
-        const read = (store: CounterStore) =>
-          send(
-            store,
-            charges.map(([key, hits]) => createCharge(key, hits)),
-            ChargePolicy[policy],
-          ).charges.map(({ before, after }) => [before, after]);
-        expect(read(staged)).toEqual(read(atomic));
-      }
-      expect(refunded).not.toContain(LONGEST);
-    }),
-  );
-});
+test.each(['ALL_OR_NOTHING', 'STOP_WHEN_OVER'] as const)(
+  '%s matches an atomic store',
+  { tags: 'slow' },
+  (policy) => {
+    const request = fc.uniqueArray(fc.tuple(fc.nat(3), fc.integer({ min: -1, max: 3 })), {
+      selector: ([key]) => key,
+      minLength: 1,
+    });
+    fc.assert(
+      fc.property(fc.array(request, { minLength: 10, maxLength: 30 }), (requests) => {
+        const [atomic, shards] = [new MemoryCounterStore({ now }), new MemoryCounterStore({ now })];
+        const refunded: string[] = [];
+        const staged = createStaged((groups, listener) => {
+          for (const { charges, deadlineMs } of groups)
+            if (deadlineMs > 0) refunded.push(...charges.map(({ key }) => key));
+          shards.charge(groups, listener);
+        });
+        for (const charges of requests) {
+          const read = (store: CounterStore) =>
+            send(
+              store,
+              charges.map(([key, hits]) => createCharge(key, hits)),
+              ChargePolicy[policy],
+            ).charges.map(({ before, after }) => [before, after]);
+          expect(read(staged)).toEqual(read(atomic));
+        }
+        expect(refunded).not.toContain(LONGEST);
+      }),
+    );
+  },
+);
 
 test.each([0, 3])(
   'an all-or-nothing request counts nothing if the shard of counter %i fails',

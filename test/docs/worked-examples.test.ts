@@ -33,7 +33,9 @@ test('upfront and reported costs leave the documented quota', async () => {
   }
 });
 
-test('one of three replicas allows the documented share during a Redis outage', async () => {
+test('one of three replicas allows the documented share during a Redis outage', {
+  tags: 'slow',
+}, async () => {
   const rows = readRows('guides/high-availability.md');
   const [before = 0, share = 0, total] = rows.map(([, allowed]) => Number(allowed));
   const rule = '{ key: user, rate_limit: { unit: day, requests_per_unit: 100 } }';

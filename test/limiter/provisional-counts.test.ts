@@ -185,7 +185,7 @@ test('a reported cost needs no extra call', async () => {
   expect(redis.calls).toBe(20);
 });
 
-test('the failure mode open does not clear an entry', async () => {
+test('the failure mode open does not clear an entry', { tags: 'slow' }, async () => {
   const { a, redis } = await startReplicaPair(
     FILE.replace('key: daily,', 'key: daily, on_store_failure: open,'),
     { LOCAL_CACHE_SIZE_IN_BYTES: '10000', REDIS_TYPE: 'PROXY' },
@@ -228,7 +228,7 @@ describe('a replica probes a cached counter', () => {
     ['behind a proxy', 'concurrent: { requests: 5, expires: 1h }', () => ({ REDIS_TYPE: 'PROXY' })],
     ['with a leased limit', `rate_limit: { ${DAILY}, quota: leased }`, () => STOP],
     ['with prepaid counters', '', () => ({ QUOTA_PROMOTE_RATE: '1000' })],
-  ])('%s', async (_, other, createEnv) => {
+  ])('%s', { tags: 'slow' }, async (_, other, createEnv) => {
     const { a, b } = await startReplicaPair(
       `domain: shop\ndescriptors:\n  - { key: user, rate_limit: { ${DAILY} } }\n  - { key: other, ${other} }\n`,
       { LOCAL_CACHE_SIZE_IN_BYTES: '10000', ...(await createEnv()) },

@@ -43,7 +43,9 @@ async function startOnManagedRedis(allowsInfo: boolean, limits: string) {
   return { redis: fleet.redis, ...replica };
 }
 
-test('where only clients may call INFO, a risky policy is a note until Redis fills up', async () => {
+test('where only clients may call INFO, a risky policy is a note until Redis fills up', {
+  tags: 'slow',
+}, async () => {
   const limits = buildLimits('2, keep_periods: 1').replace('year', 'hour');
   const { redis, awaitStatus, awaitMetric, metrics } = await startOnManagedRedis(true, limits);
   await awaitStatus(/^0\n.*if Redis fills up.*maxmemory-policy volatile-lru/s);
@@ -58,7 +60,7 @@ test('where only clients may call INFO, a risky policy is a note until Redis fil
   await expect.poll(() => awaitStatus(/^\d/)).not.toMatch(/at least 85%|volatile-lru/);
 });
 
-test('a policy that Weir cannot read is a note', async () => {
+test('a policy that Weir cannot read is a note', { tags: 'slow' }, async () => {
   const { awaitStatus } = await startOnManagedRedis(false, buildLimits(2));
   await awaitStatus(/^0\n.*cannot read the eviction policy/s);
 });

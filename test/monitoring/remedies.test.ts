@@ -55,7 +55,9 @@ test.each([
   expect(await send(client, 1)).toBe(1);
 });
 
-test('the command restores a plan of a limit that allows nothing without a plan', async () => {
+test('the command restores a plan of a limit that allows nothing without a plan', {
+  tags: 'slow',
+}, async () => {
   const { send, run, raise } = await start(`key: user, ${limit(0, 'plans: { pro: 1 }')}`, 1, {
     planFactor: 5,
   });

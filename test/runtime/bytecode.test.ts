@@ -37,7 +37,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
-test('is saved once, and again when V8 flags change', () => {
+test('is saved once, and again when V8 flags change', { tags: 'slow' }, () => {
   expect(start()).toBe('first');
   const { ino } = statSync(cache);
   expect(start()).toBe('first');
@@ -46,7 +46,9 @@ test('is saved once, and again when V8 flags change', () => {
   expect(statSync(cache).ino).not.toBe(ino);
 });
 
-test('is not used for other source of the same length, nor when it is damaged', () => {
+test('is not used for other source of the same length, nor when it is damaged', {
+  tags: 'slow',
+}, () => {
   start();
   write('app.js', "exports.run = () => 'quoll';");
   expect(start()).toBe('quoll');
@@ -73,7 +75,9 @@ test('leaves ES modules and dynamic imports to Node', () => {
   expect(start()).toBe('module/');
 });
 
-test('stack traces show the current path and line after the folder has moved', () => {
+test('stack traces show the current path and line after the folder has moved', {
+  tags: 'slow',
+}, () => {
   write('app.js', '\nexports.run = () => new Error().stack;');
   start();
   renameSync(folder, `${folder}-moved`);

@@ -23,7 +23,9 @@ function countYoungAllocations(setup: string): number {
   return Number(execFileSync(process.execPath, args, { encoding: 'utf8' }));
 }
 
-test('objects are still allocated young after earlier ones survived collections', () => {
+test('objects are still allocated young after earlier ones survived collections', {
+  tags: 'slow',
+}, () => {
   expect(countYoungAllocations('')).toBe(0);
   const setup = `(await import('${new URL('./v8-flags.ts', GARBAGE).href}')).tuneV8();`;
   expect(countYoungAllocations(setup)).toBe(1000);
@@ -61,7 +63,7 @@ function countFullCollections(setup: string): number {
   return Number.parseInt(execFileSync(process.execPath, args, { encoding: 'utf8' }), 10);
 }
 
-test('collecting startup garbage avoids a full collection under load', () => {
+test('collecting startup garbage avoids a full collection under load', { tags: 'slow' }, () => {
   expect(countFullCollections('')).toBeGreaterThan(0);
   expect(countFullCollections(`(await import('${GARBAGE.href}')).collectStartupGarbage();`)).toBe(
     0,

@@ -33,7 +33,7 @@ test('the image has the V8 options of `weir serve`', () => {
   for (const option of listMissingV8Options('')) expect(IMAGE_SCRIPT).toContain(option);
 });
 
-test('`npm start -- --help` prints the help of the service', () => {
+test('`npm start -- --help` prints the help of the service', { tags: 'slow' }, () => {
   // npm appends the arguments after `--` to the script.
   const args = ['-c', `${packageJson.scripts.start} --help`];
   const cwd = fileURLToPath(new URL('../..', import.meta.url));

@@ -136,7 +136,9 @@ function git(repository: string, ...args: readonly string[]): string {
   return execFileSync('git', ['-C', repository, ...author, ...args], { encoding: 'utf8' }).trim();
 }
 
-test('installs an earlier commit from the history, or from the origin of a shallow clone', () => {
+test('installs an earlier commit from the history, or from the origin of a shallow clone', {
+  tags: 'slow',
+}, () => {
   const origin = mkdtempSync(join(folder, 'origin-'));
   const manifest = { name: 'w', version: '1.0.0' };
   const lock = { ...manifest, lockfileVersion: 3, requires: true, packages: { '': manifest } };

@@ -26,7 +26,9 @@ test('slow and wrong count once', (context) => {
 });
 `;
 
-test('only timing failures are retried, and the log shows progress and every retry', () => {
+test('only timing failures are retried, and the log shows progress and every retry', {
+  tags: 'slow',
+}, () => {
   // Inside the project, so that the fixture resolves vitest.
   const directory = mkdtempSync(join(ROOT, '.cache/retries-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));

@@ -11,7 +11,7 @@ import { startService } from '../support/service.ts';
 const ROOT = join(import.meta.dirname, '../..');
 const FILES = globSync('{src,scripts,test}/**/*.{test,spec}.{ts,js,mjs}', { cwd: ROOT });
 
-test('every test file belongs to exactly one suite', () => {
+test('every test file belongs to exactly one suite', { tags: 'slow' }, () => {
   const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly'];
   const env = { NO_COLOR: '1' };
   const output = execFileSync(process.execPath, args, { cwd: ROOT, env, encoding: 'utf8' });
@@ -30,7 +30,7 @@ test('a unit test that needs a service process or Envoy fails with renaming advi
   expect(() => describeWithEnvoy('misplaced', () => {})).toThrow(advice);
 });
 
-test('`npm run test:seeds` finds the seeded tests', () => {
+test('`npm run test:seeds` finds the seeded tests', { tags: 'slow' }, () => {
   const found = listSeededTests(ROOT);
   expect(found).toContain('test/protocol/rls/fuzz.property.test.ts');
   expect(found).not.toContain('test/architecture.test.ts');

@@ -19,7 +19,9 @@ function createDirectory(files: Record<string, string> = {}): string {
 const formatManifest = (name: string): string =>
   JSON.stringify({ name, version: '1.0.0', license: 'MIT' });
 
-test('the build has notices for direct and transitive dependencies and for the bundler runtime', async () => {
+test('the build has notices for direct and transitive dependencies and for the bundler runtime', {
+  tags: 'slow',
+}, async () => {
   const dist = createDirectory();
   await build({ dist });
   const notices = readFileSync(join(dist, 'THIRD_PARTY_NOTICES.txt'), 'utf8');

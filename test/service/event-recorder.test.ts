@@ -115,7 +115,7 @@ test('records overrides with their author and reason', async () => {
   expect(lines.filter((line) => line.includes('emergency override'))).toHaveLength(4);
 });
 
-test('records a breaker opening and closing, but not each probe', async () => {
+test('records a breaker opening and closing, but not each probe', { tags: 'slow' }, async () => {
   const { server, redis, settings, recorder, logger } = await setUp({ REDIS_TIMEOUT: '100ms' });
   recorder.start();
   const { guard, backends } = createRedisStore(settings, { logger, audit: recorder.audit });

@@ -9,7 +9,7 @@ const FILES = {
     'domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 5 } }]',
 };
 
-test('a stop writes the pending hits before the traffic histories', async () => {
+test('a stop writes the pending hits before the traffic histories', { tags: 'slow' }, async () => {
   const { port } = await startOwnRedis();
   const redis = new Redis(port, '127.0.0.1');
   onTestFinished(() => redis.disconnect());

@@ -23,7 +23,9 @@ test('samples frequently under load and for a minute afterward, otherwise rarely
   expect([getIntervalAfter(1), getIntervalAfter(59), getIntervalAfter(1)]).toEqual([10, 10, 200]);
 });
 
-test('reports the same delay for a healthy loop at either sampling interval', async () => {
+test('reports the same delay for a healthy loop at either sampling interval', {
+  tags: 'slow',
+}, async () => {
   const monitor = new LoopDelayMonitor(() => requests);
   const readMinimum = async (): Promise<number> => {
     const minimum = await vi.waitUntil(() => new Map(monitor.take()).get('min'), {

@@ -94,7 +94,7 @@ describe('the metrics page', () => {
     expect(page).not.toMatch(/(?![\t\n])\p{Cc}/u);
   });
 
-  it('has one header per family and keeps its lines together', async () => {
+  it('has one header per family and keeps its lines together', { tags: 'slow' }, async () => {
     const { telemetry } = createTestTelemetry();
     for (let i = 0; i < 5000; i += 1) {
       const stats = telemetry.getCallerSuppliedStats('d', `k_${i}`);
@@ -115,7 +115,7 @@ describe('the metrics page', () => {
     }
   });
 
-  it('yields to the event loop while rendering 100,000 series', async () => {
+  it('yields to the event loop while rendering 100,000 series', { tags: 'slow' }, async () => {
     const { telemetry } = createTestTelemetry({ bounds: { seriesPerDomainMax: 100_000 } });
     for (let i = 0; i < 100_000; i += 1)
       telemetry.getCallerSuppliedStats('d', `k_${i}`).totalHits = i + 1;

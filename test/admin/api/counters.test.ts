@@ -28,6 +28,7 @@ const REASON_ARGS = ['--reason', 'ticket 4711'];
 
 test.each(['memory', 'Redis'])(
   'reads, credits and resets every kind of counter in %s',
+  { tags: 'slow' },
   async (kind) => {
     const redis = kind === 'Redis' ? await startOwnRedis() : undefined;
     const { weir, check } = await startAdminReplica({ files: FILES, redisPort: redis?.port });

@@ -48,7 +48,7 @@ test('invalid, missing and unsupported targets have different codes', async () =
   ]);
 });
 
-test('reaching a cap on overrides is resource_exhausted', async () => {
+test('reaching a cap on overrides is resource_exhausted', { tags: 'slow' }, async () => {
   const domains = Array.from({ length: OVERRIDE_DOMAINS_MAX + 1 }, (_, index) => `d${index}`);
   const files = Object.fromEntries(domains.map((domain) => [`${domain}.yaml`, limitsFile(domain)]));
   const { url } = await startAdminReplica({ files });

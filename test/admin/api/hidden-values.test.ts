@@ -17,7 +17,7 @@ descriptors:
 
 const writeSecretFile = (key: string): string => join(createLimitsDirectory({ key }), 'key');
 
-test('finds counters by value but displays only hashes', async () => {
+test('finds counters by value but displays only hashes', { tags: 'slow' }, async () => {
   const { port: redisPort } = await startOwnRedis();
   const env = {
     VALUE_HASH_KEY_FILE: writeSecretFile('0123456789abcdef'),

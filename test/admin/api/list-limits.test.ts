@@ -20,7 +20,9 @@ async function fetchPage(url: string, pageToken = ''): Promise<Page> {
   return (await callMethod(url, 'ListLimits', { pageToken })).body as Page;
 }
 
-test('lists the active files in full, and rejects a page token from before a reload', async () => {
+test('lists the active files in full, and rejects a page token from before a reload', {
+  tags: 'slow',
+}, async () => {
   // Most page boundaries would fall inside a multibyte character.
   const long = `# ${'€'.repeat(200_000)}\n${buildLimitsFile('long', 'user')}`;
   const files = {
@@ -85,7 +87,7 @@ test('never returns an empty chunk at the end of a page', () => {
   }
 });
 
-test('diffs limits from xDS against a directory', async () => {
+test('diffs limits from xDS against a directory', { tags: 'slow' }, async () => {
   const server = await startControlPlane();
   const limit = { unit: RateLimitUnit.HOUR, requestsPerUnit: 5, name: 'each' };
   server.set([

@@ -19,7 +19,7 @@ descriptors:
 ${GENERATED.join('')}`,
 };
 
-test('lists, searches and pages the rules of a domain', async () => {
+test('lists, searches and pages the rules of a domain', { tags: 'slow' }, async () => {
   const { url, check } = await startAdminReplica({ files: FILES });
   const list = async (request: object) =>
     (await callMethod(url, 'ListRules', { domain: 'shop', ...request })).body;

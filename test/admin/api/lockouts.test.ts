@@ -68,12 +68,12 @@ describe('a burst that another limit rejects starts no lockout', () => {
     expect(await listLockouts(first)).toEqual(['user=guilty user']);
   }
 
-  test('on a cluster', async () => {
+  test('on a cluster', { tags: 'slow' }, async () => {
     const { a, b } = await startClusterPair(FILE);
     await expectNoLockouts([a, b], ['both=ann', 'slots=ann', 'user=ann + path=a']);
   });
 
-  test('with a per-second Redis', async () => {
+  test('with a per-second Redis', { tags: 'slow' }, async () => {
     const { port } = await startOwnRedis();
     const env = {
       REDIS_PERSECOND: 'true',
@@ -84,7 +84,7 @@ describe('a burst that another limit rejects starts no lockout', () => {
     await expectNoLockouts([a, b], ['both=ann', 'user=ann + path=a']);
   });
 
-  test('beside a leased limit', async () => {
+  test('beside a leased limit', { tags: 'slow' }, async () => {
     const { port } = await startOwnRedis();
     await expectNoLockouts(
       [await startReplica(FILE, { redisPort: port })],
@@ -93,7 +93,7 @@ describe('a burst that another limit rejects starts no lockout', () => {
   });
 });
 
-test('a hot counter with block_for holds no prepaid hits', async () => {
+test('a hot counter with block_for holds no prepaid hits', { tags: 'slow' }, async () => {
   const limit = 'unit: day, requests_per_unit: 1000000';
   const file = formatFile(
     `{ key: user, rate_limit: { ${limit}, block_for: 2d } }`,
@@ -116,6 +116,7 @@ test.each([
   ['removes block_for', '', '', 'lockout lift shop --all'],
 ])(
   'a lockout does not return after a reload that %s%s %s and %s',
+  { tags: 'slow' },
   async (_, blockFor, keys, command) => {
     const replica = await startReplica(LIMITS, { redisPort: (await startOwnRedis()).port });
     await replica.allowed('user=ann', 4);
@@ -126,7 +127,9 @@ test.each([
   },
 );
 
-test("another replica's outdated count does not lock a client out again after a reset", async () => {
+test("another replica's outdated count does not lock a client out again after a reset", {
+  tags: 'slow',
+}, async () => {
   const { a, b, redis } = await startReplicaPair(LIMITS, { LOCAL_LIMITER_REPLICAS: '1' });
   const control = connectRedis(redis.port);
   await b.allowed('user=ann', 3);
@@ -144,21 +147,25 @@ test.each([
   ['counter reset shop user=ann', 'fixed_window', 'one Redis', startReplicaPair],
   ['lockout lift shop user=ann --reset', 'token_bucket', 'one Redis', startReplicaPair],
   ['lockout lift shop --all --limit user --reset', 'sliding_window', 'a cluster', startClusterPair],
-])('after %s, a %s lockout does not return when %s fails', async (command, algorithm, _, start) => {
-  const limit = `rate_limit: { unit: day, requests_per_unit: 3, block_for: 2d, algorithm: ${algorithm} }`;
-  const { a, b, redis } = await start(
-    formatFile(`{ key: user, ${limit} }`, `{ key: ip, on_store_failure: open, ${limit} }`),
-  );
-  const sendToBoth = async (text: string, times: number): Promise<number[]> => [
-    await a.allowed(text, times),
-    await b.allowed(text, times),
-  ];
-  for (const text of ['user=ann', 'ip=guilty']) expect(await sendToBoth(text, 4)).toEqual([3, 0]);
-  expect(await awaitRereads(() => run(a, command))).toMatch(/^0\n/);
-  await redis[Symbol.asyncDispose]();
-  expect(await sendToBoth('user=ann', 1)).toEqual([1, 1]);
-  expect(await sendToBoth('ip=guilty', 1)).toEqual([0, 0]);
-});
+])(
+  'after %s, a %s lockout does not return when %s fails',
+  { tags: 'slow' },
+  async (command, algorithm, _, start) => {
+    const limit = `rate_limit: { unit: day, requests_per_unit: 3, block_for: 2d, algorithm: ${algorithm} }`;
+    const { a, b, redis } = await start(
+      formatFile(`{ key: user, ${limit} }`, `{ key: ip, on_store_failure: open, ${limit} }`),
+    );
+    const sendToBoth = async (text: string, times: number): Promise<number[]> => [
+      await a.allowed(text, times),
+      await b.allowed(text, times),
+    ];
+    for (const text of ['user=ann', 'ip=guilty']) expect(await sendToBoth(text, 4)).toEqual([3, 0]);
+    expect(await awaitRereads(() => run(a, command))).toMatch(/^0\n/);
+    await redis[Symbol.asyncDispose]();
+    expect(await sendToBoth('user=ann', 1)).toEqual([1, 1]);
+    expect(await sendToBoth('ip=guilty', 1)).toEqual([0, 0]);
+  },
+);
 
 test('lifts share one announcement, and warn if it cannot be written', async () => {
   const { a, redis } = await startReplicaPair(LIMITS);
@@ -200,7 +207,9 @@ describe('while an override sets the mode to local', () => {
   });
 });
 
-test('changes that leave a client locked out say so, and a lift then keeps its count', async () => {
+test('changes that leave a client locked out say so, and a lift then keeps its count', {
+  tags: 'slow',
+}, async () => {
   const { a, b } = await startReplicaPair(LIMITS);
   await a.allowed('user=ann', 4);
   expect(await run(a, 'customer list shop --blocked')).toContain('weir lockout list');
@@ -228,7 +237,9 @@ test('changes that leave a client locked out say so, and a lift then keeps its c
   expect(await run(b, 'history shop user=ann')).toMatch(/bob +lockout-lifted .*4 used, locked out/);
 });
 
-test('a lift with --reset warns about the counts that can still reject the client', async () => {
+test('a lift with --reset warns about the counts that can still reject the client', {
+  tags: 'slow',
+}, async () => {
   const replica = await startReplica(
     formatUserFile('requests_per_unit: 5, algorithm: token_bucket, block_for: 1h'),
   );
@@ -285,7 +296,7 @@ describe.each(['Redis', 'memory'])('in %s', (store) => {
     expect(await replica.allowed('ip=10.9.9.9', 1)).toBe(1);
   });
 
-  test('all lockouts of one limit are lifted, over several pages', async () => {
+  test('all lockouts of one limit are lifted, over several pages', { tags: 'slow' }, async () => {
     const replica = await start(
       formatFile(...['user', 'ip'].map((key) => `{ key: ${key}, rate_limit: { ${LIMIT} } }`)),
     );
@@ -321,7 +332,7 @@ test('invalid and impossible requests fail with advice', async () => {
   );
 });
 
-test('a listing blames a hanging Redis, not the admin API', async () => {
+test('a listing blames a hanging Redis, not the admin API', { tags: 'slow' }, async () => {
   const { a, redis } = await startReplicaPair(LIMITS);
   expect(await listLockouts(a)).toEqual([]);
   redis.freeze();

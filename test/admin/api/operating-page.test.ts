@@ -1,4 +1,5 @@
 /** Runs the commands in docs/guides/operating.md and docs/runbooks.md against live replicas. */
+// @module-tag slow
 import { readFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';

@@ -31,7 +31,9 @@ async function startReplica(redisPort?: number) {
   return { ...replica, override: (...args: string[]) => replica.weir('override', ...args) };
 }
 
-test('restores overrides that Redis lost, and reports invalid stored data', async () => {
+test('restores overrides that Redis lost, and reports invalid stored data', {
+  tags: 'slow',
+}, async () => {
   const log: string[] = [];
   const write = (line: unknown): boolean => log.push(String(line)) > 0;
   const stderr = vi.spyOn(process.stderr, 'write').mockImplementation(write);
@@ -56,7 +58,7 @@ test('restores overrides that Redis lost, and reports invalid stored data', asyn
   await expect.poll(() => log.join('')).toContain('override sync with Redis has recovered');
 });
 
-test('describes each effect in the unit of its limit', async () => {
+test('describes each effect in the unit of its limit', { tags: 'slow' }, async () => {
   const { override, check, explain } = await startReplica();
   const localOnly = 'the override applies only to this replica, because Redis is not configured';
   const set = async (...args: string[]) =>
@@ -125,7 +127,9 @@ test('targets the same customer regardless of the start day', async () => {
   ]);
 });
 
-test('rejects an invalid override with its cause and changes nothing', async () => {
+test('rejects an invalid override with its cause and changes nothing', {
+  tags: 'slow',
+}, async () => {
   const { override, url } = await startReplica();
   const set = (...args: string[]) => override('set', ...args, ...AUTHOR_ARGS);
   const failures = [

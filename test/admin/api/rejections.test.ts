@@ -36,7 +36,7 @@ function readLead(replica: Replica, descriptor: string, command = ['explain'], i
   return until(read, (lines) => isOutage || !/no response|timed out/.test(lines.join()));
 }
 
-test('adds up two replicas across a reload, and admits an outage', async () => {
+test('adds up two replicas across a reload, and admits an outage', { tags: 'slow' }, async () => {
   const { a, b, redis } = await startReplicaPair(LIMITS);
   expect([await a.allowed('customer=acme', 3), await b.allowed('customer=acme', 4)]).toEqual([
     1, 0,
@@ -71,7 +71,9 @@ test('adds up two replicas across a reload, and admits an outage', async () => {
   expect(gap).toMatch(/^! other replicas are unreachable: /);
 });
 
-test('asks the other replica through a Redis Cluster, with hashed values', async () => {
+test('asks the other replica through a Redis Cluster, with hashed values', {
+  tags: 'slow',
+}, async () => {
   const env = {
     ...(await startOwnCluster()).env,
     VALUE_HASH_KEY_FILE: join(createLimitsDirectory({ key: '0123456789abcdef' }), 'key'),
@@ -85,7 +87,9 @@ test('asks the other replica through a Redis Cluster, with hashed values', async
   expect(lines[2]).toMatch(/^1 \| the limit models \(0\/year\) \| customer=acme,model=[\w-]{22}$/);
 });
 
-test('names plans, blocks and shadow mode, and tells a blocked customer unless the limit is hidden', async () => {
+test('names plans, blocks and shadow mode, and tells a blocked customer unless the limit is hidden', {
+  tags: 'slow',
+}, async () => {
   const replica = await startReplica(LIMITS, { redisPort: (await startOwnRedis()).port });
   await replica.weir('customer', 'set', 'shop', 'customer=acme', '--plan', 'pro', ...REASON);
   await replica.allowed('customer=acme + next=1', 2);

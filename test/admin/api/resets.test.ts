@@ -17,6 +17,7 @@ const CACHE = { LOCAL_CACHE_SIZE_IN_BYTES: '1000000' };
 
 test.each([{}, { KEY_FORMAT: 'reference' }])(
   'with %o, a reset holds in the next outage',
+  { tags: 'slow' },
   async (env) => {
     const { a, b, redis } = await startReplicaPair(LIMITS, env);
     const clients = ['user=ann', 'login=ann', 'bucket=ann', 'sliding=ann'];
@@ -30,7 +31,9 @@ test.each([{}, { KEY_FORMAT: 'reference' }])(
   },
 );
 
-test('a lift resets the count of a replica that never saw the lockout', async () => {
+test('a lift resets the count of a replica that never saw the lockout', {
+  tags: 'slow',
+}, async () => {
   const { a, b, redis } = await startReplicaPair(LIMITS);
   expect([await b.allowed('login=ann', 10), await a.allowed('login=ann', 1)]).toEqual([10, 0]);
   await awaitRereads(() =>
@@ -40,7 +43,9 @@ test('a lift resets the count of a replica that never saw the lockout', async ()
   expect(await b.allowed('login=ann', 3)).toBe(3);
 });
 
-test('a burst of credits elsewhere keeps the counts of a domain in mode local', async () => {
+test('a burst of credits elsewhere keeps the counts of a domain in mode local', {
+  tags: 'slow',
+}, async () => {
   const { a, b, redis } = await startReplicaPair(LIMITS);
   const control = connectRedis(redis.port);
   await awaitRereads(() =>
@@ -59,7 +64,9 @@ test('a burst of credits elsewhere keeps the counts of a domain in mode local', 
   expect(await b.allowed('user=ann', 3)).toBe(0);
 });
 
-test('a reset through a replica without the cache reaches a replica with it', async () => {
+test('a reset through a replica without the cache reaches a replica with it', {
+  tags: 'slow',
+}, async () => {
   const redisPort = (await startOwnRedis()).port;
   const a = await startReplica(LIMITS, { redisPort });
   const b = await startReplica(LIMITS, { redisPort, env: CACHE });

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
 import { startAdminReplica } from '../../support/admin-replica.ts';
 
-test("serves the console's files under a strict policy, and no other source file", async () => {
+test("serves the console's files under a strict policy, and no other source file", {
+  tags: 'slow',
+}, async () => {
   const { url } = await startAdminReplica({ files: {} });
   const get = async (path: string, method = 'GET') => {
     const response = await fetch(new URL(path, url), { method });

@@ -293,7 +293,7 @@ describe('closing', () => {
     expect(await result).toBe('cut');
   });
 
-  it('does not wait for idle connections', async () => {
+  it('does not wait for idle connections', { tags: 'slow' }, async () => {
     const listener = new HttpListener({ address: ADDRESS, routes: new Map(), log });
     const port = await startListener(listener);
     await read(`http://127.0.0.1:${port}/`);

@@ -22,7 +22,7 @@ test("explain leads with a customer's block", async () => {
   expect(lead).toBe('effective limit: the customer is blocked');
 });
 
-test("explain names the customer's plan that sets a limit", async () => {
+test("explain names the customer's plan that sets a limit", { tags: 'slow' }, async () => {
   const { port: redisPort } = await startOwnRedis();
   const files = { 'shop.yaml': LIMITS.replace('5 }', '5, plans: { pro: 50 } }') };
   const { weir } = await startAdminReplica({ files, redisPort });

@@ -34,7 +34,7 @@ it('/leases shows the leader, its term, each session and each share', async () =
   ]);
 });
 
-it('/leases of a lessee shows only its own session', async () => {
+it('/leases of a lessee shows only its own session', { tags: 'slow' }, async () => {
   fixture = await GroupFixture.start(1);
   const lessee = await fixture.add({ nodeId: 'lessee' });
   lessee.track('a', COUNT);

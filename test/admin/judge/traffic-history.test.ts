@@ -219,7 +219,9 @@ test.each([
   expect((await second.read()).largest).toEqual(largest);
 });
 
-test('a small Redis holds few histories, and the others stay in memory', async () => {
+test('a small Redis holds few histories, and the others stay in memory', {
+  tags: 'slow',
+}, async () => {
   const { redis, start } = await startFleet();
   await redis.call('CONFIG', ['SET', 'maxmemory', '8000000']);
   // On a busy machine, a sync would otherwise stop waiting before its last exchange.
@@ -266,7 +268,9 @@ test.each([
   expect((await read()).isFull).toBe(false);
 });
 
-test('a sync exchanges the 100 limits that have waited longest, and then keeps few copies', async () => {
+test('a sync exchanges the 100 limits that have waited longest, and then keeps few copies', {
+  tags: 'slow',
+}, async () => {
   const { fleet, start } = createFleet(new MemoryRedis());
   const { traffic, add } = start();
   const names = times(101, (n) => ({ domain: 'd', rule: `r${n}` }));
@@ -308,7 +312,9 @@ test("a minute has the chance of a rejection, without an operator's", () => {
   expect(traffic.find('d', 'user')?.minutes).toMatchObject([{ readings: 2, rejectedPercents: 60 }]);
 });
 
-test('a shutdown writes the current minute of every limit, even during a sync and after conflicts', async () => {
+test('a shutdown writes the current minute of every limit, even during a sync and after conflicts', {
+  tags: 'slow',
+}, async () => {
   const { fleet, redis, start } = createFleet(new MemoryRedis());
   const { traffic, add } = start();
   const names = times(250, (n) => ({ domain: 'd', rule: `r${n}` }));
@@ -340,6 +346,7 @@ test.each([
   { roundTripMs: 400, saved: 48 },
 ])(
   'a shutdown saves $saved of 700 histories in time if a round trip takes $roundTripMs ms',
+  { tags: 'slow' },
   async ({ roundTripMs, saved }) => {
     const { redis, start } = createFleet(new MemoryRedis());
     const { traffic, add } = start();

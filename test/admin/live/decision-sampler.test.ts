@@ -37,7 +37,9 @@ test('applies each tail filter', () => {
   expect(sampled({ entries: [{ key: 'a', value: '2' }] })).toEqual(['ok a=2']);
 });
 
-test('a flood of rejected clients is sampled, so that few of them cost a hash of their value', () => {
+test('a flood of rejected clients is sampled, so that few of them cost a hash of their value', {
+  tags: 'slow',
+}, () => {
   let hashes = 0;
   const sampler = new DecisionSampler(null, 0, (value) => {
     hashes += 1;

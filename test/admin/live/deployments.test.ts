@@ -1,4 +1,5 @@
 /** Two deployments share a Redis but no domain. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { startReplica } from '../../support/replica-pair.ts';

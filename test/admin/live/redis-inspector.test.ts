@@ -46,7 +46,9 @@ test('past evictions are a note, and an append-only file is a durable copy', asy
   await redis.config('SET', 'appendonly', 'no');
 });
 
-test('a webhook to an empty Redis keeps the other fields, and the merge is reported', async () => {
+test('a webhook to an empty Redis keeps the other fields, and the merge is reported', {
+  tags: 'slow',
+}, async () => {
   const { port: redisPort } = await startOwnRedis();
   const { redis, caller } = connect(redisPort);
   const away = createStore(caller);

@@ -12,7 +12,9 @@ descriptors:
   - { key: trace }
 `;
 
-test('weir status names what another replica could not match, until the limits are corrected', async () => {
+test('weir status names what another replica could not match, until the limits are corrected', {
+  tags: 'slow',
+}, async () => {
   const { a, b } = await startReplicaPair(LIMITS);
   const listNotices = async () => {
     const [code, ...lines] = await a.weir('status');

@@ -36,7 +36,7 @@ function readFullStatus(replica: Awaited<ReturnType<typeof startAdminReplica>>, 
   );
 }
 
-test('one replica reports the traffic and rejections of both', async () => {
+test('one replica reports the traffic and rejections of both', { tags: 'slow' }, async () => {
   const { port: redisPort } = await startOwnRedis();
   const start = () => startAdminReplica({ files: FILES, redisPort });
   const [first, second] = await Promise.all([start(), start()]);
@@ -80,7 +80,9 @@ test('one replica reports the traffic and rejections of both', async () => {
   expect(await tailed.ended).toBe(0);
 });
 
-test('status reports differing limits and an override whose expiry will cause rejections', async () => {
+test('status reports differing limits and an override whose expiry will cause rejections', {
+  tags: 'slow',
+}, async () => {
   const { port: redisPort } = await startOwnRedis();
   const others = {
     'shop.yaml': FILES['shop.yaml'].replace('requests_per_unit: 2', 'requests_per_unit: 3'),
@@ -110,7 +112,9 @@ test('status reports differing limits and an override whose expiry will cause re
   ]);
 });
 
-test('a replica reports its own status without Redis and during a Redis outage', async () => {
+test('a replica reports its own status without Redis and during a Redis outage', {
+  tags: 'slow',
+}, async () => {
   const standalone = await startAdminReplica({ files: FILES });
   expect((await readFullStatus(standalone, 1)).slice(5)).toEqual([
     '',
@@ -131,7 +135,7 @@ test('a replica reports its own status without Redis and during a Redis outage',
   ]);
 });
 
-test('says which limits are still enforced during a Redis outage', async () => {
+test('says which limits are still enforced during a Redis outage', { tags: 'slow' }, async () => {
   const rules = ['local', 'local', 'open', 'closed', 'error'].map(
     (mode, index) =>
       `  - { key: k${index}, on_store_failure: ${mode}, rate_limit: { unit: day, requests_per_unit: 1 } }\n`,
@@ -154,7 +158,7 @@ test('says which limits are still enforced during a Redis outage', async () => {
   ]);
 });
 
-test('reports dropped lines, idle periods and usage errors', async () => {
+test('reports dropped lines, idle periods and usage errors', { tags: 'slow' }, async () => {
   const replica = await startAdminReplica({ files: FILES });
   const idleTail = startTail(replica, 'shopp');
   const throttledTail = startTail(replica, '--rate', '1', '--unmatched');
@@ -188,7 +192,7 @@ test('reports dropped lines, idle periods and usage errors', async () => {
   ]);
 });
 
-test('the ACL in docs/guides/redis.md is sufficient', async () => {
+test('the ACL in docs/guides/redis.md is sufficient', { tags: 'slow' }, async () => {
   const { port: redisPort } = await startOwnRedis();
   await connectRedis(redisPort).call('ACL', 'SETUSER', 'weir', ...PREFIXED_RULES);
   const env = { REDIS_AUTH: 'weir:password', CACHE_KEY_PREFIX: 'weir:' };

@@ -96,7 +96,9 @@ test.each([
   expect([code, errors[0]]).toEqual([2, expect.stringContaining(message)]);
 });
 
-test('an import reaches another replica, and its export imports as unchanged', async () => {
+test('an import reaches another replica, and its export imports as unchanged', {
+  tags: 'slow',
+}, async () => {
   const { port } = await startOwnRedis();
   const [{ load, read, run }, other] = await Promise.all([start(port), start(port)]);
   const progress: string[] = [];
@@ -137,7 +139,9 @@ test('an import reaches another replica, and its export imports as unchanged', a
   );
 });
 
-test('an import that fails or is interrupted changes nothing, and does not hold up the next one', async () => {
+test('an import that fails or is interrupted changes nothing, and does not hold up the next one', {
+  tags: 'slow',
+}, async () => {
   const { load, read, run } = await start();
   await load('customer,plan\nold,pro\n');
   expect(await load(`${buildTable(300)}c7,pro\n`, ['--replace'])).toMatchObject({
@@ -189,7 +193,9 @@ test('an import that fails or is interrupted changes nothing, and does not hold 
   ]);
 });
 
-test('weir diff counts the customers of a changed plan, and finds records that an edit would void', async () => {
+test('weir diff counts the customers of a changed plan, and finds records that an edit would void', {
+  tags: 'slow',
+}, async () => {
   const { load, read, check, explain } = await start();
   await load(buildTable(3));
   await load(
@@ -218,7 +224,9 @@ test('weir diff counts the customers of a changed plan, and finds records that a
   );
 });
 
-test('weir diff works with a token for several domains, and rejects the files of other domains', async () => {
+test('weir diff works with a token for several domains, and rejects the files of other domains', {
+  tags: 'slow',
+}, async () => {
   const token = 'ann'.padEnd(16, '0');
   const secrets = createLimitsDirectory({ token, tokens: `ann read ${token} domains=shop,search` });
   const { url } = await startAdminReplica({

@@ -18,7 +18,9 @@ function readBlock(language: string): string {
   );
 }
 
-test('every documented command succeeds, and the backup holds the table', async () => {
+test('every documented command succeeds, and the backup holds the table', {
+  tags: 'slow',
+}, async () => {
   const { port: redisPort } = await startOwnRedis();
   const { url } = await startAdminReplica({ files: { 'shop.yaml': readBlock('yaml') }, redisPort });
   const directory = createLimitsDirectory({ 'customers.csv': readBlock('text') });

@@ -42,7 +42,9 @@ async function countAllowed(shop: Shop, times: number, ...descriptors: string[])
   return allowed;
 }
 
-test("a customer's plan and block reach every descriptor with the entry, on every replica", async () => {
+test("a customer's plan and block reach every descriptor with the entry, on every replica", {
+  tags: 'slow',
+}, async () => {
   const shop = await start(WITH_KEY);
   const other = await startShop({ files: { 'shop.yaml': WITH_KEY }, redisPort: shop.redisPort });
   expect(await shop.change('set shop customer=ann --plan pro')).toEqual([
@@ -74,7 +76,9 @@ test("a customer's plan and block reach every descriptor with the entry, on ever
   );
 });
 
-test('without the key, the command and weir check name the limit that a record misses', async () => {
+test('without the key, the command and weir check name the limit that a record misses', {
+  tags: 'slow',
+}, async () => {
   const shop = await start(WITHOUT_KEY);
   expect(await shop.change('set shop customer=ann --plan pro')).toContain(
     'the record does not cover longer descriptors, such as the limit per-model: to cover them, add customer_key: customer to the limits file',
@@ -90,7 +94,9 @@ test('without the key, the command and weir check name the limit that a record m
   expect(await countAllowed(shop, 30, 'customer=ann,model=large')).toBe(20);
 });
 
-test('a longer record wins for the fields that it sets, and an unnamed limit is not inherited', async () => {
+test('a longer record wins for the fields that it sets, and an unnamed limit is not inherited', {
+  tags: 'slow',
+}, async () => {
   const shop = await start(WITH_KEY);
   await shop.change(
     'set shop customer=ann --plan pro --billing-day 15 --limit 7 --limit searches=6',
@@ -196,7 +202,9 @@ test('an export with unlimited values can be imported again', async () => {
   );
 });
 
-test('an upgrade after rejected retries names the command that makes it usable', async () => {
+test('an upgrade after rejected retries names the command that makes it usable', {
+  tags: 'slow',
+}, async () => {
   const shop = await start(WITH_KEY);
   expect(await countAllowed(shop, 60, 'customer=ann')).toBe(10);
   const advice = (await shop.change('set shop customer=ann --plan pro')).find((line) =>
@@ -212,7 +220,9 @@ test('an upgrade after rejected retries names the command that makes it usable',
   );
 });
 
-test('a region keeps reported usage only if it has the billing day first, and a late import says so', async () => {
+test('a region keeps reported usage only if it has the billing day first, and a late import says so', {
+  tags: 'slow',
+}, async () => {
   const region = await start(WITH_KEY);
   const table = (id: string): string =>
     join(

@@ -47,7 +47,7 @@ async function withTraffic<T>(send: () => Promise<unknown>, work: Promise<T>): P
   return work.finally(() => clearInterval(timer));
 }
 
-test('every command that accepts --json prints JSON', async () => {
+test('every command that accepts --json prints JSON', { tags: 'slow' }, async () => {
   const events = { EVENTS_STREAM: 'weir:events' };
   const { redis, replica, server, admin } = await startFixture(events);
   const next = createLimitsDirectory(limits(6));
@@ -164,7 +164,9 @@ test('a store failure makes an explanation incomplete, but a leased limit does n
   ]);
 });
 
-test('during a Redis outage, counts are reported as unknown and the exit code is not 0', async () => {
+test('during a Redis outage, counts are reported as unknown and the exit code is not 0', {
+  tags: 'slow',
+}, async () => {
   const { redis, replica, server, admin } = await startFixture();
   await redis.stop();
   await until(async () => (await replica.explain('user=ann')).includes('not known'), Boolean);

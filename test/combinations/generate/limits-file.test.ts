@@ -25,7 +25,7 @@ test('every limits-file key is either generated or excluded with a reason', () =
   expect(handled.sort(), advice).toEqual(FIELD_TABLE.map(({ name }) => name).sort());
 });
 
-test('generated limits files have no errors', () => {
+test('generated limits files have no errors', { tags: 'slow' }, () => {
   const problems = FILES.flatMap((file) => parseLimits('shop.yaml', stringify(file), []).problems);
   expect(problems.filter(isError)).toEqual([]);
 });

@@ -58,7 +58,7 @@ describe('top-level charge', () => {
     expect(parseLimits('f', text).charge).toBeNull();
   });
 
-  test('has the right position in a chunked file', () => {
+  test('has the right position in a chunked file', { tags: 'slow' }, () => {
     const many = Array.from({ length: 3000 }, (_, index) => `k=${index}`);
     const text = `${buildLimitsFile('d', ...many)}charge: all_or_nothing\n`;
     const position = { line: 3003, column: 9 };

@@ -208,7 +208,9 @@ test('compares up to 1,000 values, and says so if there are more', async () => {
 const many = (count: number, requests: number) =>
   repeat(count, (n) => `{ user=u${n}, ${requests}/day }`);
 
-test('finds a change among more rules than can be compared, and no change in their order', async () => {
+test('finds a change among more rules than can be compared, and no change in their order', {
+  tags: 'slow',
+}, async () => {
   const rules = many(1001, 5);
   const summary = await summarize(rules, rules.replace('u700, 5', 'u700, 50'));
   expect(summary?.lines).toEqual([expect.stringContaining('user=u700: 50/day (was 5/day)')]);

@@ -32,7 +32,7 @@ test('yields to the event loop within a slice', async () => {
   expect(readTurns()).toBeGreaterThanOrEqual(5);
 });
 
-test('collects the young generation every 500 descriptors', async () => {
+test('collects the young generation every 500 descriptors', { tags: 'slow' }, async () => {
   const keys = Array.from({ length: 1200 }, (_, i) => `k=v${i}`);
   const slice = parseLimits('f', buildLimitsFile('x', ...keys)).config?.descriptors ?? [];
   let compiledCount = 0;

@@ -19,7 +19,9 @@ const createJob = (path: string) => ({
 });
 
 describe('the parser thread', () => {
-  test('validates a directory and returns its descriptors, over several loads', async () => {
+  test('validates a directory and returns its descriptors, over several loads', {
+    tags: 'slow',
+  }, async () => {
     const worker = createWorker();
     for (const domain of ['x', 'y']) {
       const path = createLimitsDirectory({
@@ -39,7 +41,7 @@ describe('the parser thread', () => {
     }
   });
 
-  test('is not reused after a large load', async () => {
+  test('is not reused after a large load', { tags: 'slow' }, async () => {
     const worker = createWorker();
     const path = createLimitsDirectory({ a: `domain: x\n#${' '.repeat(300_000)}\n` });
     await worker.check(createJob(path));
@@ -84,7 +86,9 @@ describe('the parser thread', () => {
     expect(worker.isReusable).toBe(false);
   });
 
-  test('rejects a directory with too many files without reading them', async () => {
+  test('rejects a directory with too many files without reading them', {
+    tags: 'slow',
+  }, async () => {
     const names = Array.from({ length: FILES_MAX + 1 }, (_, i) => [`f${i}`, ''] as const);
     const path = createLimitsDirectory(Object.fromEntries(names));
     const { outcomes, problem } = await createWorker().check(createJob(path));

@@ -61,7 +61,7 @@ describe('the schema and the parser accept the same values for', () => {
   });
 });
 
-test('the schema and the parser reject the same pairs of keys', () => {
+test('the schema and the parser reject the same pairs of keys', { tags: 'slow' }, () => {
   const SAMPLES = [
     'unlimited: true',
     'unlimited: false',

@@ -64,7 +64,9 @@ test('generates every kind of mutation, including those of transitions', () => {
   expect(mutants.length).toBeGreaterThan(450);
 });
 
-test('every mutant compiles and is detected by a transcript, unless it is equivalent', () => {
+test('every mutant compiles and is detected by a transcript, unless it is equivalent', {
+  tags: 'slow',
+}, () => {
   const survivors = mutants.filter((mutant) => passesTranscripts(compileBreaker(mutant.sources)));
   expect(survivors.map(describeMutant).sort()).toEqual(Object.keys(EQUIVALENT).sort());
 });

@@ -56,7 +56,7 @@ describe('the counter of a non-UTF-8 value', () => {
     expect(computeKey([USER], [entry('user', 'b\u00ffb')], format)).toBe(textKey);
   });
 
-  it('never collides with that of other bytes or of valid text', () => {
+  it('never collides with that of other bytes or of valid text', { tags: 'slow' }, () => {
     const text = fc
       .array(fc.constantFrom('%', '.', ',', '=', '\u00ff', '\u00c3', '\udcff', '\udcc3', '😀'), {
         maxLength: 5,

@@ -35,7 +35,7 @@ const time = fc.oneof(
 describe.each(['Europe/Berlin', 'America/New_York', 'Australia/Lord_Howe', 'UTC'])(
   '%s',
   (timeZone) => {
-    it('has windows that match its local days, weeks, months and years', () => {
+    it('has windows that match its local days, weeks, months and years', { tags: 'slow' }, () => {
       const toLocalDate = createDateFormatter(timeZone);
       const unit = fc.constantFrom(Unit.DAY, Unit.WEEK, Unit.MONTH, Unit.YEAR);
       fc.assert(

@@ -65,7 +65,7 @@ describe('NetworkTable', () => {
   });
 });
 
-test('accepts the same addresses as Node', () => {
+test('accepts the same addresses as Node', { tags: 'slow' }, () => {
   const next = createRandom(deriveSeed(3));
   const parts = ['0', '1', 'db8', 'ffff', '12345', 'g', ':', ':', ':', '::', '.', '1.2.3.4'];
   let valid = 0;
@@ -89,7 +89,7 @@ function createRandom(seed: number): (below: number) => number {
   };
 }
 
-test('finds the same most specific network as Node for 2,000 addresses', () => {
+test('finds the same most specific network as Node for 2,000 addresses', { tags: 'slow' }, () => {
   const next = createRandom(deriveSeed(7));
   const ipv4 = () => `10.${next(16)}.${next(16)}.${next(256)}`;
   const ipv6 = () => `2001:db8:${next(16)}:${next(16)}::${next(65_536).toString(16)}`;

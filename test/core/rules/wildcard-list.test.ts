@@ -9,7 +9,7 @@ function createList(patterns: readonly string[]): WildcardList<string> {
   return list;
 }
 
-test('finds the first matching pattern in any list of patterns', () => {
+test('finds the first matching pattern in any list of patterns', { tags: 'slow' }, () => {
   const pattern = fc.stringMatching(/^[abé]{0,2}\*[abé*]{0,6}$/);
   const patterns = fc.array(pattern, { minLength: 1, maxLength: 20 });
   fc.assert(
@@ -46,7 +46,9 @@ function fastestMs(list: WildcardList<string>, text: string): number {
   return Math.min(...runs);
 }
 
-test('adversarial texts and long pattern lists cost about as much as ordinary ones', () => {
+test('adversarial texts and long pattern lists cost about as much as ordinary ones', {
+  tags: 'slow',
+}, () => {
   const names = Array.from({ length: 1000 }, (_, index) => `/${index.toString(36)}/`);
   const few = createList(names.slice(0, 40).map((name) => `*${name}*`));
   const many = createList(names.map((name) => `*${name}*`));

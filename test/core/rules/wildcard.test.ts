@@ -17,7 +17,7 @@ describe('matchesWildcard', () => {
     expect(matchesWildcard(compileWildcard(pattern), text)).toBe(expected);
   });
 
-  it('agrees with a regular expression of the same pattern', () => {
+  it('agrees with a regular expression of the same pattern', { tags: 'slow' }, () => {
     const letters = fc.stringMatching(/^[ab*]{0,8}$/);
     fc.assert(
       fc.property(letters, fc.stringMatching(/^[ab]{0,10}$/), (pattern, text) => {

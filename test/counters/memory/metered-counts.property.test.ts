@@ -96,13 +96,17 @@ describe('a token bucket', () => {
     );
   });
 
-  test.each([1, 7, 10, 100])('allows all of %i per second under sustained demand', (requests) => {
-    const meter = { algorithm: 'token_bucket', requests, capacity: 3 } as const;
-    const seconds = 60;
-    const steady = Array.from({ length: seconds * 1000 }, () => ({ afterMs: 1, hits: 1 }));
-    const { length } = listAllowed(createMeteredWindow(Unit.SECOND, 1, meter), steady);
-    expect(length).toBeGreaterThanOrEqual(requests * seconds);
-  });
+  test.each([1, 7, 10, 100])(
+    'allows all of %i per second under sustained demand',
+    { tags: 'slow' },
+    (requests) => {
+      const meter = { algorithm: 'token_bucket', requests, capacity: 3 } as const;
+      const seconds = 60;
+      const steady = Array.from({ length: seconds * 1000 }, () => ({ afterMs: 1, hits: 1 }));
+      const { length } = listAllowed(createMeteredWindow(Unit.SECOND, 1, meter), steady);
+      expect(length).toBeGreaterThanOrEqual(requests * seconds);
+    },
+  );
 });
 
 test.each(['token_bucket', 'sliding_window'] as const)(

@@ -34,14 +34,18 @@ test.each([
   ['few counters', 1, 100, true],
   ['many counters', 1000, 100, true],
   ['more counters than the maximum', 1000, 250, false],
-])('limits the total number of readings: %s', (_, chargeCount, others, isKept) => {
-  const requests = new RecentRequests();
-  requests.recall('first', [], NOW);
-  requests.remember('first', createCharges(chargeCount), NOW);
-  for (let other = 0; other < others; other += 1) {
-    requests.recall(`other ${other}`, [], NOW);
-    requests.remember(`other ${other}`, createCharges(chargeCount), NOW);
-  }
-  expect(requests.recall('first', createCharges(chargeCount), NOW)).toBe(isKept);
-  expect(requests.recall(`other ${others - 1}`, createCharges(chargeCount), NOW)).toBe(true);
-});
+])(
+  'limits the total number of readings: %s',
+  { tags: 'slow' },
+  (_, chargeCount, others, isKept) => {
+    const requests = new RecentRequests();
+    requests.recall('first', [], NOW);
+    requests.remember('first', createCharges(chargeCount), NOW);
+    for (let other = 0; other < others; other += 1) {
+      requests.recall(`other ${other}`, [], NOW);
+      requests.remember(`other ${other}`, createCharges(chargeCount), NOW);
+    }
+    expect(requests.recall('first', createCharges(chargeCount), NOW)).toBe(isKept);
+    expect(requests.recall(`other ${others - 1}`, createCharges(chargeCount), NOW)).toBe(true);
+  },
+);

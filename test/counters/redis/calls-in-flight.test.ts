@@ -66,7 +66,7 @@ async function chargeWhileFrozen({ store, server }: Fixture, groups: number, onS
 }
 
 describe('while a reply is slow', () => {
-  test('a new charge gets its own call and sees the earlier hits', async () => {
+  test('a new charge gets its own call and sees the earlier hits', { tags: 'slow' }, async () => {
     await using fixture = await startFixture({ timeoutMs: 5000, silenceMaxMs: 60_000 });
     expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
     const startedAt = performance.now();
@@ -89,7 +89,9 @@ describe('while a reply is slow', () => {
     fixture.server.thaw();
   });
 
-  test('at most four calls are sent, and the next reply resolves them if all are lost', async () => {
+  test('at most four calls are sent, and the next reply resolves them if all are lost', {
+    tags: 'slow',
+  }, async () => {
     await using fixture = await startManualClockFixture({ timeoutMs: 2000, silenceMaxMs: 2500 });
     expect(await sendCharge(fixture.store, { key: 'k' })).toBe('0>1');
     const lost = waitForHealth(fixture.store, false);

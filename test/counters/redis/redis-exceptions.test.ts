@@ -74,7 +74,7 @@ test('logs an unwritable group, and fails it and the following groups', async ()
   );
 });
 
-test('fails any number of unsendable calls without recursing', async () => {
+test('fails any number of unsendable calls without recursing', { tags: 'slow' }, async () => {
   await using fixture = await startFixture({ chargesPerCallMax: 1, silenceMaxMs: 60_000 });
   const pending = Array.from({ length: 10_000 }, () =>
     sendGroups(fixture.store, [createUnreadableGroup()]),

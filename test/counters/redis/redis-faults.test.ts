@@ -47,7 +47,9 @@ function listCodes(outcomes: readonly Outcome[]): string[] {
 
 const findSlowestMs = (outcomes: readonly Outcome[]) => Math.max(...outcomes.map(({ ms }) => ms));
 
-test('fails groups immediately when Redis is killed, and resumes after a restart', async () => {
+test('fails groups immediately when Redis is killed, and resumes after a restart', {
+  tags: 'slow',
+}, async () => {
   await using fixture = await startFixture({ timeoutMs: LONG_TIMEOUT_MS });
   let isStopped = false;
   const loading = runLoad(fixture.store, 5, () => isStopped);
@@ -69,7 +71,7 @@ test('fails groups immediately when Redis is killed, and resumes after a restart
   expect(fixture.events.map(({ kind }) => kind)).toContain('lost');
 });
 
-test('times out and reconnects when Redis hangs, then resumes', async () => {
+test('times out and reconnects when Redis hangs, then resumes', { tags: 'slow' }, async () => {
   await using fixture = await startFixture({ timeoutMs: TIMEOUT_MS, silenceMaxMs: 600 });
   let isStopped = false;
   const loading = runLoad(fixture.store, 5, () => isStopped);
@@ -130,7 +132,7 @@ test('distributes a late reply only to the callers that are still waiting', asyn
   expect(fixture.store.calls).toBe(1);
 });
 
-test('loses no hits when scripts are flushed under load', async () => {
+test('loses no hits when scripts are flushed under load', { tags: 'slow' }, async () => {
   await using fixture = await startFixture();
   let isStopped = false;
   const loading = runLoad(fixture.store, 5, () => isStopped);

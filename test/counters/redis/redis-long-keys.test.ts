@@ -123,7 +123,7 @@ test("frees the queue's character budget when entries are sent or time out", asy
   expect(await Promise.all(['e', 'f'].map(chargeLongKey))).not.toContain('overloaded');
 });
 
-test('fails an oversized call and keeps the connection usable', async () => {
+test('fails an oversized call and keeps the connection usable', { tags: 'slow' }, async () => {
   await using fixture = await startFixture();
   const address = { host: '127.0.0.1', port: fixture.server.port };
   // On a busy machine, encoding this much can exceed the default silence limit.

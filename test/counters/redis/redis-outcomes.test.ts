@@ -110,7 +110,9 @@ test('blames a short deadline on Redis only after Redis has been silent for the 
   fixture.server.thaw();
 });
 
-test('resolves a call lost with first connection from the next reply', async () => {
+test('resolves a call lost with first connection from the next reply', {
+  tags: 'slow',
+}, async () => {
   await using fixture = await startManualClockFixture({ timeoutMs: 5000, silenceMaxMs: 100 });
   let count = 0;
   for (let round = 0; round < 4; round += 1) {

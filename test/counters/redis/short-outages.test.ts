@@ -17,25 +17,29 @@ const limits: [string, TestCharge][] = [
   }),
 ];
 
-test.each(limits)('allows exactly the limit across short outages: %s', async (_, counter) => {
-  await using fixture = await startFixture();
-  const guard = createGuard(fixture.store, Date.now, { monotonic: () => performance.now() });
-  const allowed = { byRedis: 0, without: 0 };
-  const hit = async (times: number): Promise<void> => {
-    for (let sent = 0; sent < times; sent += 1) {
-      const request = group({ ...counter, limit: LIMIT, failureMode: 'local' });
-      await sendGroups(guard, [request]);
-      const [{ after, degraded }] = request.charges as [(typeof request.charges)[number]];
-      if (after <= LIMIT) allowed[degraded === null ? 'byRedis' : 'without'] += 1;
+test.each(limits)(
+  'allows exactly the limit across short outages: %s',
+  { tags: 'slow' },
+  async (_, counter) => {
+    await using fixture = await startFixture();
+    const guard = createGuard(fixture.store, Date.now, { monotonic: () => performance.now() });
+    const allowed = { byRedis: 0, without: 0 };
+    const hit = async (times: number): Promise<void> => {
+      for (let sent = 0; sent < times; sent += 1) {
+        const request = group({ ...counter, limit: LIMIT, failureMode: 'local' });
+        await sendGroups(guard, [request]);
+        const [{ after, degraded }] = request.charges as [(typeof request.charges)[number]];
+        if (after <= LIMIT) allowed[degraded === null ? 'byRedis' : 'without'] += 1;
+      }
+    };
+    for (let outage = 0; outage < OUTAGES; outage += 1) {
+      await hit(10);
+      await fixture.redis.config('SET', 'maxmemory', '1');
+      await hit(15);
+      await fixture.redis.config('SET', 'maxmemory', '0');
+      await expect.poll(() => guard.replay.entries).toBe(0);
     }
-  };
-  for (let outage = 0; outage < OUTAGES; outage += 1) {
     await hit(10);
-    await fixture.redis.config('SET', 'maxmemory', '1');
-    await hit(15);
-    await fixture.redis.config('SET', 'maxmemory', '0');
-    await expect.poll(() => guard.replay.entries).toBe(0);
-  }
-  await hit(10);
-  expect(allowed).toEqual({ byRedis: 40, without: 60 });
-});
+    expect(allowed).toEqual({ byRedis: 40, without: 60 });
+  },
+);

@@ -60,7 +60,7 @@ function toReadings({ charges, requestId }: ChargeGroup): unknown[] {
   });
 }
 
-test(`matches the memory store for ${REQUESTS} random requests`, async () => {
+test(`matches the memory store for ${REQUESTS} random requests`, { tags: 'slow' }, async () => {
   await using server = await startRedis();
   const redis = new Redis(server.port);
   let now = Date.now();

@@ -41,7 +41,7 @@ test.each(['token_bucket', 'sliding_window'] as const)(
   },
 );
 
-test('a call for a whole cluster node counts', async () => {
+test('a call for a whole cluster node counts', { tags: 'slow' }, async () => {
   await using servers = await startClusterFixture({ primaries: 2, hasReplicas: false });
 
   for (const node of servers.nodes()) await node.call('ACL', 'SETUSER', 'default', '-time');

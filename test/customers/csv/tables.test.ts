@@ -335,7 +335,9 @@ test.each([
   expect((await readTable(table)).scope).toEqual({ keys, keepsBlocks });
 });
 
-test('an export is read back to the same records, and has no cell that starts a formula', async () => {
+test('an export is read back to the same records, and has no cell that starts a formula', {
+  tags: 'slow',
+}, async () => {
   const unit = fc.constantFrom(...'a0 ,;\t\r\n"\'=+-@#\\\u00a0\ufffd\ufeff\u200b\x1bé'.split(''));
   const name = fc.string({ unit: fc.constantFrom(...'a;"\'+-@#'.split('')), minLength: 1 });
   const customer = fc.record({

@@ -294,7 +294,7 @@ describe('validation', () => {
     expect(fixture.overrides.scale('d', rule, 1, fixture.terms())).toBeNull();
   });
 
-  it('rejects one domain too many, until another is cleared', () => {
+  it('rejects one domain too many, until another is cleared', { tags: 'slow' }, () => {
     const { overrides } = fixture;
     for (let n = 0; n < OVERRIDE_DOMAINS_MAX; n += 1) {
       expect(overrides.force(`d${n}`, 'open', fixture.terms())).toBeNull();

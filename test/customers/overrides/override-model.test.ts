@@ -202,6 +202,7 @@ async function runHistory(world: World, steps: readonly Step[]): Promise<void> {
 }
 
 test('replicas converge on the latest changes that any copy has', {
+  tags: 'slow',
   timeout: RUNS * 5000,
 }, async () => {
   const { redis } = connect((await startOwnRedis()).port);

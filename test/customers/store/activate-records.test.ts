@@ -112,7 +112,7 @@ test('ignores invalid records, and leaves unchanged domains alone', async () => 
   expect(find([{ key: 'user', value: 'b' }])).toBeUndefined();
 });
 
-test('finds every record if there are more than the caches hold', async () => {
+test('finds every record if there are more than the caches hold', { tags: 'slow' }, async () => {
   const { activate, find } = createReplica();
   const indexes = Array.from({ length: PARSED_RECORDS_MAX + 10 }, (_, index) => index);
   await activate(createTexts(0, indexes.length, (index) => `${index}/day`));

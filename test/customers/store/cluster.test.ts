@@ -9,7 +9,9 @@ import { parseTestSettings } from '../../support/settings.ts';
 import { until } from '../../support/waiting.ts';
 import { createStore, KEY, KEYS, listRecords, setRecords } from './fixture.ts';
 
-test('every write succeeds during a manual failover and a slot migration', async () => {
+test('every write succeeds during a manual failover and a slot migration', {
+  tags: 'slow',
+}, async () => {
   await using servers = await startClusterFixture({ primaries: 2 });
   await servers.tolerateDelays();
   const primaries = await servers.primaries();

@@ -28,7 +28,9 @@ function writeTable(text: string): string {
   return join(createLimitsDirectory({ 'plans.csv': text }), 'plans.csv');
 }
 
-test('applies an import at all replicas, including later ones and during a Redis outage', async () => {
+test('applies an import at all replicas, including later ones and during a Redis outage', {
+  tags: 'slow',
+}, async () => {
   const redis = await startOwnRedis();
   const start = () => startReplica(FILES['shop.yaml'], { redisPort: redis.port });
   const [first, second] = await Promise.all([start(), start()]);
@@ -133,7 +135,9 @@ test('changes nothing if a table has errors, and reports each of them', async ()
   ]);
 });
 
-test('keeps customer limits under a rule override, and reports a removed plan', async () => {
+test('keeps customer limits under a rule override, and reports a removed plan', {
+  tags: 'slow',
+}, async () => {
   const { port: redisPort } = await startOwnRedis();
   const { weir, explain, directory } = await startAdminReplica({ files: FILES, redisPort });
   const setCustomerLimit = (customer: string, limit: string) =>

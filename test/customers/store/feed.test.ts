@@ -53,7 +53,9 @@ async function startFeed(redis: RedisCaller, directory: string | null) {
   return { feed, overrides, health, warnings };
 }
 
-test('a replica serves its snapshot while Redis hangs, and restores an empty Redis from it', async () => {
+test('a replica serves its snapshot while Redis hangs, and restores an empty Redis from it', {
+  tags: 'slow',
+}, async () => {
   const { redis, caller } = connect((await startOwnRedis()).port);
   const { directory } = createDirectory();
   const first = await startFeed(caller, directory);
@@ -68,7 +70,7 @@ test('a replica serves its snapshot while Redis hangs, and restores an empty Red
   expect(await listRecords(createStore(caller))).toEqual(createTable(1200, 'pro'));
 });
 
-test('a replica hands an import over in its next poll', async () => {
+test('a replica hands an import over in its next poll', { tags: 'slow' }, async () => {
   const { caller } = connect((await startOwnRedis()).port);
   const [first, second] = await Promise.all([startFeed(caller, null), startFeed(caller, null)]);
   const commit = await stageImport(first.feed.store, createTable(2500, 'pro'));
@@ -104,7 +106,9 @@ test.each([
   expect([overrides.customerLimitCount, health.messages, health.whyNoRecords]).toEqual([3, [], '']);
 });
 
-test('a replica that has never loaded the records says why, and reports no problem', async () => {
+test('a replica that has never loaded the records says why, and reports no problem', {
+  tags: 'slow',
+}, async () => {
   const { caller } = connect((await startOwnRedis()).port);
   let through = UNREACHABLE;
   const { health, warnings } = await startFeed(
@@ -120,7 +124,9 @@ test('a replica that has never loaded the records says why, and reports no probl
   expect([health.whyNoRecords, health.messages]).toEqual(['', []]);
 });
 
-test('a replica whose Redis hangs from the start says that it has no records', async () => {
+test('a replica whose Redis hangs from the start says that it has no records', {
+  tags: 'slow',
+}, async () => {
   const { health } = await startFeed({ call: () => new Promise(() => {}) }, null);
   expect(health.whyNoRecords).toBe('Redis has not responded yet');
 });
@@ -178,7 +184,7 @@ test('a snapshot holds any text', async () => {
   );
 });
 
-test('a snapshot that cannot be written is reported until it can', async () => {
+test('a snapshot that cannot be written is reported until it can', { tags: 'slow' }, async () => {
   const { caller } = connect((await startOwnRedis()).port);
   const directory = join(createDirectory().directory, 'nested');
   const { feed, health } = await startFeed(caller, directory);
@@ -193,7 +199,9 @@ test('a snapshot that cannot be written is reported until it can', async () => {
   ]);
 });
 
-test('a restore that does not fit is reported, and succeeds once it does', async () => {
+test('a restore that does not fit is reported, and succeeds once it does', {
+  tags: 'slow',
+}, async () => {
   const { redis, caller } = connect((await startOwnRedis()).port);
   const { feed, overrides, health, warnings } = await startFeed(caller, null);
   await setRecords(feed.store, { 'user=a': '1' });
@@ -208,7 +216,7 @@ test('a restore that does not fit is reported, and succeeds once it does', async
   expect(warnings.at(-1)).toBe('restored customer limits that Redis had lost');
 });
 
-test('a loss is reported until the next import', async () => {
+test('a loss is reported until the next import', { tags: 'slow' }, async () => {
   const { redis, caller } = connect((await startOwnRedis()).port);
   await setRecords(createStore(caller), { 'user=a': '1', 'user=b': '1' });
   await redis.hdel(KEYS.records, 'shop\nuser=b');
@@ -220,7 +228,7 @@ test('a loss is reported until the next import', async () => {
   expect(overrides.customerLimitCount).toBe(2);
 });
 
-test('a problem shows in weir status and in the metrics', async () => {
+test('a problem shows in weir status and in the metrics', { tags: 'slow' }, async () => {
   const { directory, path } = createDirectory();
   writeFileSync(path, 'garbage');
   const { port: redisPort } = await startOwnRedis();

@@ -7,7 +7,7 @@ import { createStore, createTable, importRecords, stageImport } from './fixture.
 const ROWS = 50_000;
 const COUNTERS = 3000;
 
-test('with 1.5× headroom, no import evicts a counter', async () => {
+test('with 1.5× headroom, no import evicts a counter', { tags: 'slow' }, async () => {
   const { redis, caller } = connect((await startOwnRedis()).port);
   const readInfo = async (name: string): Promise<number> =>
     Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(await redis.info())?.[1]);

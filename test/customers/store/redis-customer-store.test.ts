@@ -138,7 +138,9 @@ describe('imports', () => {
     await expect(commit()).rejects.toMatchObject({ code: 'not-found' });
   });
 
-  test('a large import is swapped in, and its pages list each record once on any replica', async () => {
+  test('a large import is swapped in, and its pages list each record once on any replica', {
+    tags: 'slow',
+  }, async () => {
     const { redis, a, b } = await start();
     await setRecords(a, { 'user=acme': BLOCKED });
     await importRecords(a, createTable(1500, 'pro'));
@@ -237,7 +239,9 @@ describe('imports', () => {
   });
 });
 
-test('the history is paged newest first, with bounded work per page', async () => {
+test('the history is paged newest first, with bounded work per page', {
+  tags: 'slow',
+}, async () => {
   const { a } = await start();
   const append = (descriptor: string, text: string) =>
     a.appendHistory({ domain: 'shop', descriptor, text });
@@ -260,7 +264,9 @@ test('the history is paged newest first, with bounded work per page', async () =
 });
 
 describe('recovery', () => {
-  test('a few lost writes are restored in place, without a second copy in Redis', async () => {
+  test('a few lost writes are restored in place, without a second copy in Redis', {
+    tags: 'slow',
+  }, async () => {
     const { redis, a, open } = await start();
     await importRecords(a, createTable(1100, 'pro'));
     const revert = await saveRecords(redis);
@@ -290,7 +296,9 @@ describe('recovery', () => {
     expect(await listRecords(b)).toEqual({ 'user=c': '3' });
   });
 
-  test('a load completes although a burst of changes arrives during it', async () => {
+  test('a load completes although a burst of changes arrives during it', {
+    tags: 'slow',
+  }, async () => {
     const { redis, a, open } = await start();
     await setRecords(a, { 'user=u0': 'old' });
     const burst = createTable(500, 'new');
@@ -386,7 +394,9 @@ describe('recovery', () => {
     expect(await merger.read('shop', ['user=a'])).not.toEqual(['removed']);
   });
 
-  test('writes of more processes than a version vector holds are all kept', async () => {
+  test('writes of more processes than a version vector holds are all kept', {
+    tags: 'slow',
+  }, async () => {
     const { redis, clock, a, open } = await start();
     await setRecords(a, { 'user=old': '1' });
     const table = createTable(40, 'pro');

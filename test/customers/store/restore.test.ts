@@ -1,4 +1,5 @@
 /** Replicas restore customer limits that Redis has lost or reverted. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';

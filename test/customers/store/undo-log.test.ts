@@ -10,7 +10,9 @@ function collect(count: number, descriptor = 'a=\n\u2028'): UndoCollector {
   return undo;
 }
 
-test('the log drops the oldest imports to stay within its number and size', async () => {
+test('the log drops the oldest imports to stay within its number and size', {
+  tags: 'slow',
+}, async () => {
   const redis = connectRedis((await startOwnRedis()).port);
   const log = new UndoLog('undo', { call: (command, args) => redis.call(command, ...args) });
   const save = (id: string, undo: UndoCollector) => log.save({ id, domain: 'shop' }, undo);

@@ -38,7 +38,9 @@ async function setUp(faketime: string | undefined, rules = formatRule()) {
 }
 
 function defineInvoiceTests(faketime?: string): void {
-  test('refunds count in the period and for the request that they belong to, with a note', async () => {
+  test('refunds count in the period and for the request that they belong to, with a note', {
+    tags: 'slow',
+  }, async () => {
     const { spend, moveTo, listRows, runStrict } = await setUp(faketime);
     await spend('customer=ann', 8, -3);
     expect((await runStrict())[0]).toBe(0);
@@ -113,7 +115,9 @@ function defineInvoiceTests(faketime?: string): void {
     expect(await listRows('current')).toEqual(['ann allowed=9 rejected=5 refunded=5 limit=10']);
   });
 
-  test('no edit of the limits file hides or changes the rows of an ended period', async () => {
+  test('no edit of the limits file hides or changes the rows of an ended period', {
+    tags: 'slow',
+  }, async () => {
     const rules = `  - { key: customer, value: bob, rate_limit: { name: staff, unit: month, calendar: true, requests_per_unit: 7, keep_periods: 1 } }\n`;
     const { spend, moveTo, listRows, edit } = await setUp(faketime, formatRule() + rules);
     await spend('customer=ann', 10, 2);
@@ -137,7 +141,7 @@ function defineInvoiceTests(faketime?: string): void {
     expect(await listRows('previous')).toEqual([...rows, inherited]);
   });
 
-  test('an edit during a period keeps its rows, with a note', async () => {
+  test('an edit during a period keeps its rows, with a note', { tags: 'slow' }, async () => {
     const inZone = (zone: string): string => `${formatRule()}timezone: Asia/${zone}\n`;
     const { spend, moveTo, listRows, edit } = await setUp(faketime, inZone('Calcutta'));
     await spend('customer=ann', 10);
@@ -156,6 +160,7 @@ function defineInvoiceTests(faketime?: string): void {
 
   test.each(['a reload', 'a count that was not recorded', 'a forced mode'])(
     'a period that is incomplete because of %s keeps its note',
+    { tags: 'slow' },
     async (cause) => {
       const initial = { 'a reload': formatRule('hidden: true') }[cause] ?? formatRule();
       const { spend, moveTo, listRows, edit, change } = await setUp(faketime, initial);

@@ -2,7 +2,9 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { until } from '../../support/waiting.ts';
 import { DECADE, startUsageReplica } from './fixture.ts';
 
-test('a page of usage lets requests run whenever its time slice is over', async () => {
+test('a page of usage lets requests run whenever its time slice is over', {
+  tags: 'slow',
+}, async () => {
   const replica = await startUsageReplica(`  - { key: customer, rate_limit: { ${DECADE} } }`);
   const customers = await replica.addCustomers(120);
   // Every reading of the clock ends a slice.

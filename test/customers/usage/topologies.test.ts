@@ -26,7 +26,9 @@ async function expectListing(
   expect(omitPeriods(await replica.listCsv('customer'))).toEqual(rows);
 }
 
-test('lists all primaries of a cluster, and fails instead of missing the keys of a moving slot', async () => {
+test('lists all primaries of a cluster, and fails instead of missing the keys of a moving slot', {
+  tags: 'slow',
+}, async () => {
   const cluster = await startClusterFixture();
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   await cluster.tolerateDelays();
@@ -49,7 +51,9 @@ test('lists all primaries of a cluster, and fails instead of missing the keys of
   expect(outcomes).toEqual([`1 weir: ${moved}`, moved]);
 });
 
-test('lists all shards of a serverless endpoint, which rejects scripts without keys', async () => {
+test('lists all shards of a serverless endpoint, which rejects scripts without keys', {
+  tags: 'slow',
+}, async () => {
   const redis = await startServerlessRedis();
   onTestFinished(async () => await redis[Symbol.asyncDispose]());
   const env = { REDIS_TYPE: 'CLUSTER' };
@@ -57,7 +61,7 @@ test('lists all shards of a serverless endpoint, which rejects scripts without k
   await expectListing(replica, 120);
 });
 
-test('lists the primary that the Sentinels name', async () => {
+test('lists the primary that the Sentinels name', { tags: 'slow' }, async () => {
   const fixture = await startSentinelFixture();
   onTestFinished(() => fixture[Symbol.asyncDispose]());
   await fixture.tolerateDelays();
@@ -69,7 +73,9 @@ test('lists the primary that the Sentinels name', async () => {
   await expectListing(replica, 3);
 });
 
-test('continues a listing on another replica, but not on a restarted Redis', async () => {
+test('continues a listing on another replica, but not on a restarted Redis', {
+  tags: 'slow',
+}, async () => {
   const redis = await startOwnRedis();
   const first = await startUsageReplica(RULES, { redisPort: redis.port });
   const second = await startUsageReplica(RULES, { redisPort: redis.port });
@@ -87,7 +93,7 @@ test('continues a listing on another replica, but not on a restarted Redis', asy
   });
 });
 
-test('records the usage of an outage when Redis returns', async () => {
+test('records the usage of an outage when Redis returns', { tags: 'slow' }, async () => {
   let redis = await startOwnRedis();
   const env = { STORE_FAILURE_MODE: 'open' };
   const replica = await startUsageReplica(RULES, { redisPort: redis.port, env });

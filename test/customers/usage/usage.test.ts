@@ -48,7 +48,9 @@ function defineListingTests(faketime?: string): void {
     ]);
   });
 
-  test('prints each customer once, whatever the number of pages and the format', async () => {
+  test('prints each customer once, whatever the number of pages and the format', {
+    tags: 'slow',
+  }, async () => {
     const { redisPort } = await startClock(faketime);
     const env = { CACHE_KEY_PREFIX: 'a[*]\\:' };
     const replica = await startUsageReplica(MONTHLY, { redisPort, env });
@@ -109,7 +111,9 @@ function defineListingTests(faketime?: string): void {
     });
   });
 
-  test('keeps the hits of a period when keep_periods is added or changed, or the counter is reset', async () => {
+  test('keeps the hits of a period when keep_periods is added or changed, or the counter is reset', {
+    tags: 'slow',
+  }, async () => {
     const { redisPort } = await startClock(faketime);
     const rules = (keys: string) => `  - { key: customer, rate_limit: { ${DECADE}${keys} } }`;
     const replica = await startUsageReplica(rules(''), { redisPort });

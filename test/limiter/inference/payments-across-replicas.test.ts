@@ -13,7 +13,7 @@ descriptors:
 `;
 
 describe('zero-hit checks at one replica and payments at the other', () => {
-  test('6 of 40 requests are allowed, at every kind of limit', async () => {
+  test('6 of 40 requests are allowed, at every kind of limit', { tags: 'slow' }, async () => {
     const { a, b } = await startReplicaPair(LIMITS);
     for (const key of ['sliding', 'bucket', 'list', 'plain']) {
       let allowed = 0;

@@ -15,7 +15,9 @@ const ENV = {
   LOCAL_CACHE_SIZE_IN_BYTES: '100000',
 };
 
-test('a lockout is shown everywhere, survives a credit, and is lifted by a reset', async () => {
+test('a lockout is shown everywhere, survives a credit, and is lifted by a reset', {
+  tags: 'slow',
+}, async () => {
   const { a, b, redis } = await startReplicaPair(LIMITS, ENV);
   const counter = async (...args: string[]) => (await b.weir('counter', ...args)).join('\n');
   const change = (command: string, ...args: string[]) =>

@@ -60,7 +60,9 @@ test('bills finished work in full, and a rejected request never', async () => {
     .toEqual({ used: 100, allowed: 100, rejected: 25_000 });
 });
 
-test('ignores the marker of an earlier recipe once the rule declares its costs', async () => {
+test('ignores the marker of an earlier recipe once the rule declares its costs', {
+  tags: 'slow',
+}, async () => {
   const replica = await start(formatFile('', `key: user, charge: all, ${DAILY}`));
   const { send, allowed, counts } = replica;
   const explainCosts = async (descriptor = 'user=ann') =>
@@ -93,7 +95,9 @@ test('ignores the marker of an earlier recipe once the rule declares its costs',
   );
 });
 
-test('counts and bills the costs that are reported during an outage, in every failure mode', async () => {
+test('counts and bills the costs that are reported during an outage, in every failure mode', {
+  tags: 'slow',
+}, async () => {
   const modes = ['local', 'open', 'closed', 'error'];
   const rules = modes.map((mode) => `key: ${mode}, on_store_failure: ${mode}, ${monthly(100)}`);
   const { json, usage, redis } = await start(formatFile('costs: upfront', ...rules));

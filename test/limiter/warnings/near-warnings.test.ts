@@ -162,7 +162,7 @@ test('if the store cannot serve a marker, the response is sent and the replica w
   expect(headers).toEqual([[{ key: 'x-ratelimit-near', value: 'daily' }], null]);
 });
 
-test('two replicas with Redis record every warning once', async () => {
+test('two replicas with Redis record every warning once', { tags: 'slow' }, async () => {
   const env = { EVENTS_STREAM: 'ev', CACHE_KEY_PREFIX: 'test:', LOG_LEVEL: 'error' };
   const { a, b, redis: server } = await startReplicaPair(LIMITS, env);
   const redis = connectRedis(server.port);

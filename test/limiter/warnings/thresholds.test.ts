@@ -49,7 +49,7 @@ test('suggest sees only the hits that the shared counter has counted', () => {
   expect(counts).toEqual([2]);
 });
 
-test('GetTop adds up the candidate counts of all replicas', async () => {
+test('GetTop adds up the candidate counts of all replicas', { tags: 'slow' }, async () => {
   const options = { files: FILES, redisPort: (await startOwnRedis()).port };
   const [first, second] = [await startAdminReplica(options), await startAdminReplica(options)];
   await first.check('user', 'ann', 2);

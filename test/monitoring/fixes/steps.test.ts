@@ -16,7 +16,9 @@ test('a client that the emergency action blocks does not use up a shared limit',
   ]);
 });
 
-test('an override whose rule is gone is cleared by the name that the list shows', async () => {
+test('an override whose rule is gone is cleared by the name that the list shows', {
+  tags: 'slow',
+}, async () => {
   const ban = (network: string) =>
     `domain: shop\ndescriptors: [{ key: remote_address, cidr: [${network}], ${perYear(0)} }]`;
   await using fleet = await startFleet({ limits: ban('198.51.100.0/24') });
@@ -31,7 +33,7 @@ test('an override whose rule is gone is cleared by the name that the list shows'
   expect(await a.run('weir override list')).toMatch(/no overrides/);
 });
 
-test("the command that ends a page changes no customer's limit", async () => {
+test("the command that ends a page changes no customer's limit", { tags: 'slow' }, async () => {
   const limits = buildLimits('2, name: login, plans: { pro: 5 }');
   await using fleet = await startFleet({ limits: `${limits}\ncustomer_key: user` });
   const { a } = fleet;

@@ -27,7 +27,7 @@ async function connectCaller() {
   return { start };
 }
 
-test('the connection stays open after 1,500 canceled calls', async () => {
+test('the connection stays open after 1,500 canceled calls', { tags: 'slow' }, async () => {
   const { start } = await connectCaller();
   for (let batch = 0; batch < 15; batch += 1) {
     const calls = await Promise.all(Array.from({ length: 100 }, start));

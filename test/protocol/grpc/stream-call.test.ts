@@ -160,7 +160,7 @@ describe('a bidirectional call', () => {
     expect(peer.readFrames()[0]).toMatch(/grpc-status=8 .*at most 4096 bytes END/);
   });
 
-  it('does not retain handled messages while the client is idle', async () => {
+  it('does not retain handled messages while the client is idle', { tags: 'slow' }, async () => {
     const peer = Http2Peer.connected();
     peer.send(windowUpdate(0, 0x7ff0_0000));
     const requests = Buffer.concat(Array.from({ length: 4 }, () => message('a'.repeat(4000))));

@@ -307,7 +307,7 @@ describe('an oversized response', () => {
 });
 
 describe('arbitrary bytes', () => {
-  it('always get a response and never affect the next call', async () => {
+  it('always get a response and never affect the next call', { tags: 'slow' }, async () => {
     await fc.assert(
       fc.asyncProperty(arbitraryBytes(), async (bytes) => {
         const outcome = await send(bytes);

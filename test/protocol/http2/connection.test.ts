@@ -226,7 +226,7 @@ describe('flow control of responses', () => {
     expect(ends(peer.readFrames())).toEqual(['HEADERS 9 grpc-status=0 END']);
   });
 
-  it('buffers the responses of as many calls as may be open', () => {
+  it('buffers the responses of as many calls as may be open', { tags: 'slow' }, () => {
     const peer = Http2Peer.connected();
     peer.send(
       settings([4, 0]),

@@ -2,6 +2,7 @@
  * Sends seeded, mutated frame sequences. The connection must not throw, hang or leak. It must send only complete
  * frames, send nothing after it finishes, and behave the same however the input is split into chunks.
  */
+// @module-tag slow
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { encodeHeaders } from '../../../src/protocol/http2/hpack/encoder.ts';

@@ -259,7 +259,9 @@ describe('slow peers', () => {
     expect(peer.counters.stalls).toBe(1);
   });
 
-  it('1-byte window updates cost the same however many streams are blocked by their own window', () => {
+  it('1-byte window updates cost the same however many streams are blocked by their own window', {
+    tags: 'slow',
+  }, () => {
     const updates = times(3000, () => windowUpdate(0, 1));
     const limits = { windowUpdatesPerSecondMax: updates.length };
     /** Takes the fastest of several runs, because other load can only add time. */

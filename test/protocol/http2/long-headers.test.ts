@@ -99,7 +99,7 @@ describe('a call with a long field', () => {
     expect(peer.readFrames()[0]).toContain(OK_HEAD);
   });
 
-  it('is decoded the same however its block is split', () => {
+  it('is decoded the same however its block is split', { tags: 'slow' }, () => {
     const lengths = fc.array(fc.integer({ min: 0, max: 20_000 }), { maxLength: 4 });
     fc.assert(
       fc.property(lengths, fc.integer({ min: 50, max: 16_384 }), (fieldLengths, frameBytes) => {
@@ -153,7 +153,7 @@ describe('a truncated block', () => {
   });
 });
 
-it('an endless field uses a bounded amount of memory', async () => {
+it('an endless field uses a bounded amount of memory', { tags: 'slow' }, async () => {
   const begin = frame(
     'HEADERS',
     1,

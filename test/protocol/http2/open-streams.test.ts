@@ -12,7 +12,7 @@ function expectSame(streams: OpenStreams<Stream>, map: ReadonlyMap<number, Strea
   expect([...streams.values()].toSorted(byId)).toEqual([...map.values()].toSorted(byId));
 }
 
-it('behaves like a Map', () => {
+it('behaves like a Map', { tags: 'slow' }, () => {
   // Each step opens a stream with a higher ID, or closes one of the open streams.
   const step = fc.oneof(
     fc.record({ opens: fc.integer({ min: 1, max: 300 }) }),

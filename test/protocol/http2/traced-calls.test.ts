@@ -60,7 +60,9 @@ describe('a decoder that omits unread values', () => {
     expect(readLast(createDecoder(4096))).toMatchObject({ name: 'traceparent', value: '' });
   });
 
-  it("resolves every index as the peer's table does, and stays within its size", () => {
+  it("resolves every index as the peer's table does, and stays within its size", {
+    tags: 'slow',
+  }, () => {
     const tableBytes = 200;
     const step = fc.record({
       name: fc.constantFrom('x-id', 'te', 'grpc-timeout', ':path'),

@@ -26,7 +26,9 @@ function encodeFragments(): Buffer {
   return Buffer.concat(frames.flat());
 }
 
-it('limits the memory of all connections together and keeps serving other clients', async () => {
+it('limits the memory of all connections together and keeps serving other clients', {
+  tags: 'slow',
+}, async () => {
   const { server, port } = await serve(unary(echo), {
     receiveBytesMax: 65_536,
     tuning: { assemblyTotalBytesMax: TOTAL_BYTES_MAX, tickMs: 20 },
@@ -56,7 +58,9 @@ it('limits the memory of all connections together and keeps serving other client
   expect(server.assemblyBytes).toBe(0);
 });
 
-it('passes an oversized message to the tooLarge handler without affecting other calls', async () => {
+it('passes an oversized message to the tooLarge handler without affecting other calls', {
+  tags: 'slow',
+}, async () => {
   const tooLarge: UnaryHandler = (request, call) => call.reply(Uint8Array.of(request.length, 42));
   const { server, port } = await serve(
     { ...unary(echo), tooLarge: new Map([[PATH, tooLarge]]) },

@@ -27,7 +27,9 @@ const encodeCalls = (count: number, text = 'x', path = PATH): Buffer =>
   Buffer.concat(Array.from({ length: count }, (_, i) => call(2 * i + 1, text, callFields(path))));
 
 describe('a hostile peer', () => {
-  it('that never reads is paused and then disconnected, while others are served', async () => {
+  it('that never reads is paused and then disconnected, while others are served', {
+    tags: 'slow',
+  }, async () => {
     const { server, port } = await serve(replyWith(1000), {
       tuning: { stallMsMax: 300, tickMs: 20, backlogBytesMax: 65_536 },
     });
@@ -60,6 +62,7 @@ describe('a hostile peer', () => {
     ['does not read', OPEN_WINDOWS],
   ])(
     'that %s is disconnected if it exceeds the unsent limit for a second',
+    { tags: 'slow' },
     async (_name, windowFrames) => {
       const { server, port } = await serve(replyWith(40_000), {
         sendBytesMax: 100_000,
@@ -164,7 +167,7 @@ describe('a slow reader', () => {
   it.each([
     ['while reading is paused', 1000],
     ['while reading continues', 20_000_000],
-  ])('receives every response intact %s', async (_name, backlogBytesMax) => {
+  ])('receives every response intact %s', { tags: 'slow' }, async (_name, backlogBytesMax) => {
     const { server, port } = await serve(
       unary((request, unaryCall) => unaryCall.reply(new Uint8Array(4000).fill(request[0] ?? 0))),
       { tuning: { backlogBytesMax } },

@@ -11,7 +11,9 @@ const { serve } = useListeners(startNative);
 const CALLS = 6000;
 const BATCH_SIZE = 500;
 
-it('sends no header blocks after the deadline, so that the client stays connected', async () => {
+it('sends no header blocks after the deadline, so that the client stays connected', {
+  tags: 'slow',
+}, async () => {
   const open: ClientHttp2Stream[] = [];
   const { server, port } = await serve(
     unary((_request, call) => {

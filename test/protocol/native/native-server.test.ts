@@ -117,7 +117,7 @@ describe('the maximum connection age', () => {
     while (server.connectionCount > 0) await new Promise(setImmediate);
   });
 
-  it('lets grpc-js move to a new connection without a failed call', async () => {
+  it('lets grpc-js move to a new connection without a failed call', { tags: 'slow' }, async () => {
     const { server, port } = await serve(unary(echo), {
       connectionAgeMsMax: 1000,
       connectionAgeGraceMs: ENDLESS_GRACE_MS,

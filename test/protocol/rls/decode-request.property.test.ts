@@ -171,7 +171,7 @@ function canDecode(bytes: Uint8Array): boolean {
 }
 
 describe('malformed bytes', () => {
-  it('are rejected if truncated anywhere but between top-level fields', () => {
+  it('are rejected if truncated anywhere but between top-level fields', { tags: 'slow' }, () => {
     const fields = fc.array(requestField, { minLength: 1, maxLength: 5 });
     fc.assert(
       fc.property(fields, (parts) => {
@@ -187,7 +187,7 @@ describe('malformed bytes', () => {
     );
   });
 
-  it('cause only MalformedMessageError for random input', () => {
+  it('cause only MalformedMessageError for random input', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         canDecode(bytes);
@@ -196,7 +196,9 @@ describe('malformed bytes', () => {
     );
   });
 
-  it('cause only MalformedMessageError if one byte of a message is changed', () => {
+  it('cause only MalformedMessageError if one byte of a message is changed', {
+    tags: 'slow',
+  }, () => {
     fc.assert(
       fc.property(unusualMessage, fc.nat(), fc.nat({ max: 255 }), (bytes, position, byte) => {
         fc.pre(bytes.length > 0);

@@ -195,7 +195,7 @@ describe('strings', () => {
     expect(decodeRateLimitRequest(bytes)).toEqual(expected);
   });
 
-  it('stay distinct if they collide in the cache', () => {
+  it('stay distinct if they collide in the cache', { tags: 'slow' }, () => {
     const domains = Array.from({ length: 5000 }, (_, i) => `domain-${i}`);
     for (const domain of [...domains, ...domains.toReversed()]) {
       expect(decodeRateLimitRequest(textField(1, domain)).domain).toBe(domain);
@@ -204,7 +204,7 @@ describe('strings', () => {
 });
 
 describe('a cached string', () => {
-  it('does not make its Latin-1 bytes pass as UTF-8', () => {
+  it('does not make its Latin-1 bytes pass as UTF-8', { tags: 'slow' }, () => {
     for (let i = 0; i < 5000; i++) {
       const domain = `${i}é`;
       expect(decodeRateLimitRequest(textField(1, domain)).domain).toBe(domain);

@@ -80,7 +80,7 @@ function toLimitFields(
 }
 
 describe('encoding, compared with the generated code', () => {
-  it('writes the same bytes', () => {
+  it('writes the same bytes', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(anyResponse, (response) => {
         expect(toHex(encodeRateLimitResponse(response))).toBe(

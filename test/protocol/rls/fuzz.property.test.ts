@@ -2,6 +2,7 @@
  * Decodes seeded, mutated requests. The decoder must agree with a naive decoder, and the count check must agree with
  * the decoded request.
  */
+// @module-tag slow
 import { describe, expect, it } from 'vitest';
 import {
   checkMessageCounts,

@@ -32,7 +32,7 @@ describe('entry values with invalid UTF-8', () => {
     expect(decodeEntries(bytesField(1, bytesField(2, bytes)))).toEqual(expected);
   });
 
-  it('decode without loss and never collide with a valid string', () => {
+  it('decode without loss and never collide with a valid string', { tags: 'slow' }, () => {
     const piece = fc.oneof(
       fc.constantFrom('80', 'bf', 'c3', 'a9', 'ed', 'a0', 'e2', '82', 'f0', '9f', 'ff').map(hex),
       fc

@@ -61,7 +61,7 @@ describe('LeaseClock', () => {
     expect(clock.isValid(10_500, WALL + 10_500 + offset)).toBe(false);
   });
 
-  test('loses no lease time to clock rounding', () => {
+  test('loses no lease time to clock rounding', { tags: 'slow' }, () => {
     const clock = createLeasedClock();
     for (let at = 1000; at < 10_890; at += 0.3) {
       expect(clock.isValid(at, Math.floor(WALL + at))).toBe(true);

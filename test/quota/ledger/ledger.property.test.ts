@@ -62,7 +62,7 @@ function expectConserved(ledger: Ledger): void {
 }
 
 describe('after any commands', () => {
-  test('granted = used + returned + stranded + outstanding', () => {
+  test('granted = used + returned + stranded + outstanding', { tags: 'slow' }, () => {
     forAnyCommands(300, (list) => {
       const ledger = new Ledger();
       play(list, ledger, () => expectConserved(ledger));
@@ -115,7 +115,7 @@ describe('after any commands', () => {
     });
   });
 
-  test('replaying the encoded commands yields the same bytes', () => {
+  test('replaying the encoded commands yields the same bytes', { tags: 'slow' }, () => {
     forAnyCommands(300, (list) => {
       const original = new Ledger();
       const commands = play(list, original);
@@ -164,7 +164,7 @@ describe('after any commands', () => {
 });
 
 describe('corrupt bytes', () => {
-  test('are rejected unless they are a canonical ledger encoding', () => {
+  test('are rejected unless they are a canonical ledger encoding', { tags: 'slow' }, () => {
     const change = fc.tuple(fc.nat(), fc.nat({ max: 255 }));
     let rejectedCount = 0;
     fc.assert(

@@ -36,7 +36,9 @@ function createFleetWithCount(): Fleet {
 const listGranted = (fleet: Fleet): string[] => fleet.renew('a').map(({ resource }) => resource);
 
 describe.each([COUNT, RATE])('with 1,000 keys of a $kind quota', (quota) => {
-  test('messages carry only the key that changed, and every key stays spendable', () => {
+  test('messages carry only the key that changed, and every key stays spendable', {
+    tags: 'slow',
+  }, () => {
     const fleet = new Fleet('lead', 'a');
     const keys = Array.from({ length: 1000 }, (_, index) => `key-${index}`);
     for (const key of keys) {
@@ -160,7 +162,9 @@ test('polling for a contended rate adds no usage reports to the log', () => {
   expect(fleet.exchange('a').response).toMatchObject({ pollMs: 0 });
 });
 
-test("the leader's own resources displace the rates that it tracks for other replicas", () => {
+test("the leader's own resources displace the rates that it tracks for other replicas", {
+  tags: 'slow',
+}, () => {
   const fleet = new Fleet('lead');
   const leader = fleet.holder('lead');
   let borrowed = 0;

@@ -51,7 +51,7 @@ describe('water-filling', () => {
     );
   });
 
-  test('keeps each share between its floor and its demand', () => {
+  test('keeps each share between its floor and its demand', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(amount, claims, amount, (capacity, allClaims, floor) => {
         const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
@@ -65,7 +65,9 @@ describe('water-filling', () => {
     );
   });
 
-  test('gives a claim more per weight than another only if the other is satisfied', () => {
+  test('gives a claim more per weight than another only if the other is satisfied', {
+    tags: 'slow',
+  }, () => {
     fc.assert(
       fc.property(
         fc.nat({ max: 100_000 }),

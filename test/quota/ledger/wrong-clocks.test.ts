@@ -33,7 +33,7 @@ function runMinutes(fleet: Fleet, count: number): number[] {
 }
 
 describe("after the leader's clock was an hour ahead for 30 s", () => {
-  test('the ledger rewinds and each minute gets its full limit again', () => {
+  test('the ledger rewinds and each minute gets its full limit again', { tags: 'slow' }, () => {
     const fleet = createFleet('c', COUNT);
     runMinutes(fleet, 2);
     fleet.aheadMs = HOUR_MS;

@@ -1,4 +1,5 @@
 /** Two replicas prepay a counter in a real Redis. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';

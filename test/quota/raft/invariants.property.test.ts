@@ -22,19 +22,23 @@ describe('with message loss, delay, duplication and crashes', () => {
 });
 
 describe('after the faults stop', () => {
-  test.each([1, 3, 5] as const)('%i voters elect one leader and apply the same log', (voters) => {
-    fc.assert(
-      fc.property(events, (sequence) => {
-        const { hosts } = runAndHeal({ voters, events: sequence });
-        const nodes = [...hosts.values()].map(({ node }) => node);
-        expect(nodes.filter((node) => node?.role.kind === 'leader')).toHaveLength(1);
-        const machines = new Set(
-          [...hosts.values()].map(({ stateMachine }) => stateMachine.join(' ')),
-        );
-        expect(machines.size).toBe(1);
-        expect([...machines][0]).toMatch(/healed$/);
-      }),
-      { numRuns: 100 },
-    );
-  });
+  test.each([1, 3, 5] as const)(
+    '%i voters elect one leader and apply the same log',
+    { tags: 'slow' },
+    (voters) => {
+      fc.assert(
+        fc.property(events, (sequence) => {
+          const { hosts } = runAndHeal({ voters, events: sequence });
+          const nodes = [...hosts.values()].map(({ node }) => node);
+          expect(nodes.filter((node) => node?.role.kind === 'leader')).toHaveLength(1);
+          const machines = new Set(
+            [...hosts.values()].map(({ stateMachine }) => stateMachine.join(' ')),
+          );
+          expect(machines.size).toBe(1);
+          expect([...machines][0]).toMatch(/healed$/);
+        }),
+        { numRuns: 100 },
+      );
+    },
+  );
 });

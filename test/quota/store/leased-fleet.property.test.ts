@@ -107,7 +107,9 @@ async function chargeAndWait(
 }
 
 describe('replicas that share limits', () => {
-  test('never exceed a limit under any mix of charges, refunds and partitions', async () => {
+  test('never exceed a limit under any mix of charges, refunds and partitions', {
+    tags: 'slow',
+  }, async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(arbitraryStep, { minLength: 20, maxLength: 120 }),

@@ -323,7 +323,9 @@ class SingleStoreModel {
   }
 }
 
-test('any sequence of groups leaves the same counts as a single store', async () => {
+test('any sequence of groups leaves the same counts as a single store', {
+  tags: 'slow',
+}, async () => {
   const arbitraryCharge = fc.record({
     key: fc.constantFrom<Key>('p', 'q', 'x', 'y'),
     hits: fc.integer({ min: 0, max: 4 }),

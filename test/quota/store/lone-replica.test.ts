@@ -45,7 +45,7 @@ describe('a standalone replica', () => {
     expect(admitted).toEqual([300, 150, 40, 7, 3]);
   });
 
-  test('limits a rate to its pace', async () => {
+  test('limits a rate to its pace', { tags: 'slow' }, async () => {
     const unit = Unit.SECOND;
     const start = performance.now();
     let admitted = 0;

@@ -2,6 +2,7 @@
  * Replicas read the keys `weir:limits…` that the pods before them have left. stored-limits.json has what 0.7.0 stores after
  * one edit, and must never be regenerated.
  */
+// @module-tag slow
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { connect } from '../../customers/store/connect.ts';

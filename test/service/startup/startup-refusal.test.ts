@@ -1,4 +1,5 @@
 /** A Redis setting that has never worked fails the health checks. An outage does not. readiness.extended.test.ts covers every topology. */
+// @module-tag slow
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { BINS_DEFAULT, Bins } from '../../../src/counters/redis/cluster/bins.ts';

@@ -1,4 +1,5 @@
 /** The default REDIS_TIMEOUT, and background writes, with a real Redis. */
+// @module-tag slow
 import { expect, test, vi } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { group, sendGroups } from '../../contract/charges.ts';

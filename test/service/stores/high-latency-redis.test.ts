@@ -8,7 +8,7 @@ import { startRedisStore } from './test-stores.ts';
 
 const LATENCY_MS = 400;
 
-test('recovers after an outage of a high-latency Redis', async () => {
+test('recovers after an outage of a high-latency Redis', { tags: 'slow' }, async () => {
   await using server = await startRedis();
   await using link = await DistantLink.start(server.port, LATENCY_MS);
   const { guard, backends } = await startRedisStore({

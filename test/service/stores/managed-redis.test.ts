@@ -48,6 +48,7 @@ async function startRestrictedRedis(type: ServiceType): Promise<number> {
 
 test.each<ServiceType>(['SINGLE', 'CLUSTER'])(
   'counts without the blocked commands with REDIS_TYPE=%s',
+  { tags: 'slow' },
   async (type) => {
     const env = {
       REDIS_TYPE: type,

@@ -83,7 +83,7 @@ async function readUntilClose(peer: Socket): Promise<string> {
   return text;
 }
 
-test('hands each connection to the worker that has the fewest', async () => {
+test('hands each connection to the worker that has the fewest', { tags: 'slow' }, async () => {
   const [first, other] = [await startServing('responsive'), await startServing('responsive')];
   const pool = createPool(2, first, other);
   expect(pool.whyUnhealthy).toBeNull();
@@ -96,7 +96,7 @@ test('hands each connection to the worker that has the fewest', async () => {
   await expect.poll(() => first.reports.at(-1)).toEqual({ kind: 'connection-ack', connections: 3 });
 });
 
-test('reassigns the queued connections of a worker that exits', async () => {
+test('reassigns the queued connections of a worker that exits', { tags: 'slow' }, async () => {
   const stalled = await startServing('stalled');
   const pool = createPool(2, stalled);
   const { accepted, peers } = await openConnections(3);
@@ -113,7 +113,9 @@ test('reassigns the queued connections of a worker that exits', async () => {
   expect(await Promise.all(peers.slice(1).map(readUntilClose))).toEqual(['taken', 'taken']);
 });
 
-test('loses one connection at a worker without file descriptors and sends the next elsewhere', async () => {
+test('loses one connection at a worker without file descriptors and sends the next elsewhere', {
+  tags: 'slow',
+}, async () => {
   // Node warns about the lost connection.
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
@@ -136,7 +138,7 @@ test('loses one connection at a worker without file descriptors and sends the ne
   expect(full.worker.load).toBe(1);
 });
 
-test('does not hand over a connection that closed while queued', async () => {
+test('does not hand over a connection that closed while queued', { tags: 'slow' }, async () => {
   const stalled = await startServing('stalled');
   const { accepted } = await openConnections(2);
   const [first, second] = accepted as [Socket, Socket];
@@ -175,7 +177,7 @@ test('closes connections and fails queries when no worker serves', async () => {
   expect([...(await pool.listStatLines())]).toEqual([]);
 });
 
-test('sends overrides to current and future workers', async () => {
+test('sends overrides to current and future workers', { tags: 'slow' }, async () => {
   const [first, other] = [await startServing('responsive'), await startServing('responsive')];
   const pool = createPool(2, first);
   pool.setOverrides({ version: 7, overrides: [], credits: [] });
@@ -197,7 +199,9 @@ test('stays ready while a worker is being replaced', async () => {
   expect(createPool(2, start('responsive')).whyNotReady).toBe('no worker is serving');
 });
 
-test('uses a draining worker for queries and connections when none serves', async () => {
+test('uses a draining worker for queries and connections when none serves', {
+  tags: 'slow',
+}, async () => {
   const peer = await startServing('ignores-stop');
   const pool = createPool(1, peer);
   peer.worker.stop();
@@ -229,7 +233,9 @@ test("a worker's OperationError keeps its code, and a missing worker is unavaila
   await expect(replica.counters(query)).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-test('rejects a query if the worker fails, has exited or has too many pending', async () => {
+test('rejects a query if the worker fails, has exited or has too many pending', {
+  tags: 'slow',
+}, async () => {
   const peer = await startServing('responsive');
   await expect(peer.worker.query('json', '')).rejects.toThrow('unsupported query');
   expect(await peer.worker.query('counts')).toBeNull();
@@ -254,7 +260,7 @@ test('rejects a query if the worker fails, has exited or has too many pending', 
   );
 });
 
-test('does not wait indefinitely for the counts of a worker', async () => {
+test('does not wait indefinitely for the counts of a worker', { tags: 'slow' }, async () => {
   const pool = createPool(1, await startServing('stalled'));
   expect([...(await pool.listStatLines())]).toEqual([]);
 });

@@ -39,7 +39,9 @@ test('writes each kind in order to its own stream, with its own sequence numbers
   expect(await redis.keys('*')).toEqual(expect.arrayContaining([STREAM, `${STREAM}:abuse`]));
 });
 
-test('trims a stream to about maxLength, and abuse events never evict audit events', async () => {
+test('trims a stream to about maxLength, and abuse events never evict audit events', {
+  tags: 'slow',
+}, async () => {
   const { redis, replica } = await startFixture(['--stream-node-max-entries', '10']);
   const source = replica({ maxLength: 100 });
   source.audit(1);
@@ -61,7 +63,9 @@ test('distinguishes processes with the same name, even within one millisecond', 
   expect(createLog('x'.repeat(999), 0, 0).instance).toHaveLength(INSTANCE_LENGTH_MAX);
 });
 
-test('writes events recorded during an outage once Redis is available', async () => {
+test('writes events recorded during an outage once Redis is available', {
+  tags: 'slow',
+}, async () => {
   const { server, redis, replica } = await startFixture();
   await server.kill();
   const source = replica();
@@ -82,7 +86,9 @@ test('writes events recorded during an outage once Redis is available', async ()
   expect((await readStoredEvents(redis)).map(({ sequence }) => sequence)).toEqual([2]);
 });
 
-test('queues events while Redis hangs, and drops and counts the overflow', async () => {
+test('queues events while Redis hangs, and drops and counts the overflow', {
+  tags: 'slow',
+}, async () => {
   const { server, redis, replica } = await startFixture();
   const source = replica();
   source.audit(0);
@@ -177,7 +183,9 @@ test('applies the fence within a batch that spans two terms', async () => {
   expect(source.log.queues.audit.dropped.fenced).toBe(1);
 });
 
-test('flushes the queue on close, and counts what cannot be written', async () => {
+test('flushes the queue on close, and counts what cannot be written', {
+  tags: 'slow',
+}, async () => {
   const { server, redis, replica } = await startFixture();
   const source = replica();
   source.audit(0);

@@ -102,7 +102,7 @@ test('reads both kinds or one kind, starting at a given entry', async () => {
   );
 });
 
-test('reads a stream that is longer than one page', async () => {
+test('reads a stream that is longer than one page', { tags: 'slow' }, async () => {
   const { fixture } = await startWithEvents(600);
   const { events, missing } = await readAll(fixture.target);
   expect(events.map(({ sequence }) => sequence)).toEqual(
@@ -147,7 +147,7 @@ test('reports and skips invalid entries', async () => {
 });
 
 describe('follow mode', () => {
-  test('emits new events, and starts at the end with FROM_NOW', async () => {
+  test('emits new events, and starts at the end with FROM_NOW', { tags: 'slow' }, async () => {
     const { fixture, source } = await startWithEvents(1);
     // The first read determines where the end is, so it must precede the next event.
     const fromNow = new StreamReader(createCommands(fixture.target), listStreams(), FROM_NOW);
@@ -172,7 +172,9 @@ describe('follow mode', () => {
     expect(output.lines).toEqual(['weir-0 audit 1', 'weir-0 audit 2']);
   });
 
-  test('reports an outage, and continues on a server whose clock is behind', async () => {
+  test('reports an outage, and continues on a server whose clock is behind', {
+    tags: 'slow',
+  }, async () => {
     const { fixture, source } = await startWithEvents(1);
     const [[, fields] = ['', []]] = await fixture.redis.xrange(STREAM, '-', '+');
     await fixture.redis.xadd(STREAM, `${Date.now() + 5000}-0`, ...fields);
@@ -193,7 +195,7 @@ describe('follow mode', () => {
     expect(output.lines.slice(2)).toEqual(['weir-0 audit 3']);
   });
 
-  test('recreates the consumer group after the streams are deleted', async () => {
+  test('recreates the consumer group after the streams are deleted', { tags: 'slow' }, async () => {
     const { fixture, source } = await startWithEvents(1);
     const options = { group: 'g', consumer: 'c', from: '0-0', claimAfterMs: 60_000 };
     const reader = new GroupReader(createCommands(fixture.target), listStreams(), options);

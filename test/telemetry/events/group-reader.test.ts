@@ -56,7 +56,7 @@ test('does not redeliver acknowledged events', async () => {
   expect((await consume(fixture)).lines).toEqual(['weir-0 audit 3']);
 });
 
-test('two consumers share the events', async () => {
+test('two consumers share the events', { tags: 'slow' }, async () => {
   const { fixture } = await startFixtureWithEvents(400);
   const [one, two] = await Promise.all(
     ['one', 'two'].map((consumer) => consume(fixture, { consumer })),
@@ -129,7 +129,9 @@ test('applies the start position only to a new group', async () => {
   expect(later.lines).toEqual(['weir-0 audit 3']);
 });
 
-test('emits and acknowledges every event once after a lost connection', async () => {
+test('emits and acknowledges every event once after a lost connection', {
+  tags: 'slow',
+}, async () => {
   const { fixture, source } = await startFixtureWithEvents(50);
   const controller = new AbortController();
   const output = new ReplayOutput();

@@ -50,7 +50,7 @@ test('the documented limits match the constants', () => {
   expect([ORDER_WINDOW_MS, ABUSE_MONITOR_DEFAULTS.intervalMs]).toEqual([1000, 60_000]);
 });
 
-test('the example commands run against a live stream', async () => {
+test('the example commands run against a live stream', { tags: 'slow' }, async () => {
   const { port } = await startOwnRedis();
   const env = { REDIS_URL: `127.0.0.1:${port}`, EVENTS_STREAM: 'weir:events' };
   const files = { 'shop.yaml': 'domain: shop\ndescriptors: []\n' };

@@ -1,4 +1,5 @@
 /** Staged imports, and listing what they stored. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { connectRedis } from '../../../support/redis/redis-access.ts';

@@ -1,4 +1,5 @@
 /** Webhooks that arrive out of order. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { AUTHOR, type Shop, startShop } from './support.ts';

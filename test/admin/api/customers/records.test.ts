@@ -9,7 +9,9 @@ import { AUTHOR, SHOP, startShop } from './support.ts';
 const ACME = 'customer=acme';
 const NEW_COUNTER = 'a new counter starts, and usage so far no longer counts';
 
-test('an update changes only the fields that it names, through either method', async () => {
+test('an update changes only the fields that it names, through either method', {
+  tags: 'slow',
+}, async () => {
   const { port: redisPort } = await startOwnRedis();
   const [first, second] = await Promise.all([startShop({ redisPort }), startShop({ redisPort })]);
   const setStanding = (limit: string) =>
@@ -78,7 +80,9 @@ test('an update changes only the fields that it names, through either method', a
   expect(await first.update(ACME, { billingDay: '1' })).toMatchObject({ startsNewCounter: false });
 });
 
-test('a blocked customer is always rejected and uses no quota, also after a change of unit', async () => {
+test('a blocked customer is always rejected and uses no quota, also after a change of unit', {
+  tags: 'slow',
+}, async () => {
   const shop = await startShop({ redisPort: (await startOwnRedis()).port });
   await shop.send(7, ACME, 'all=1');
   expect((await shop.update(ACME, { blocked: true })).effects).toEqual([
@@ -149,7 +153,9 @@ test('a blocked customer is always rejected and uses no quota, also after a chan
   });
 });
 
-test('finds the billing day that requests supply, and explains invalid changes', async () => {
+test('finds the billing day that requests supply, and explains invalid changes', {
+  tags: 'slow',
+}, async () => {
   const shop = await startShop({ redisPort: (await startOwnRedis()).port });
   await shop.send(4, 'member=m,since=15');
   expect(await shop.get('member=m')).toMatchObject({

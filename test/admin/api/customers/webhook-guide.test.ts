@@ -1,4 +1,5 @@
 /** Runs the webhook handler of docs/guides/customer-limits.md against a model of a billing system. */
+// @module-tag slow
 import { compileFunction } from 'node:vm';
 import { expect, test } from 'vitest';
 import { changeRecord } from '../../../../src/customers/records/change-record.ts';

@@ -197,7 +197,7 @@ test.each<Row>([
   ['a visitor of a short window', '-> 1/m', [ONCE], 0, ' 0% 0%|'],
 ])('beyond the observation: %s', check);
 
-test('a narrow range that reaches above the maximum does not pass', () => {
+test('a narrow range that reaches above the maximum does not pass', { tags: 'slow' }, () => {
   const edit = '999999/d -> 2000/d';
   const visitors = Array.from({ length: 1440 }, (_, n) => send(`user=${n}`, { to: 1 }));
   const { code, text } = diff(edit, [ANN, ...visitors], undefined, 0.01);

@@ -42,7 +42,7 @@ async function getPrimaries(servers: ClusterFixture): Promise<[RedisNode, RedisN
 }
 
 describe('startup', () => {
-  test('succeeds if one seed is a working cluster node', async () => {
+  test('succeeds if one seed is a working cluster node', { tags: 'slow' }, async () => {
     await using servers = await startClusterFixture();
     await using single = await startRedis();
     const { port } = servers.nodes()[4] as RedisNode;
@@ -103,7 +103,7 @@ function createCluster(
 }
 
 describe('with an unresponsive node', () => {
-  test('degrades only the charges for that node', async () => {
+  test('degrades only the charges for that node', { tags: 'slow' }, async () => {
     await using servers = await startClusterFixture(WITHOUT_FAILOVER);
     // The healthy nodes must reply within the timeout, even on a busy machine.
     await using fixture = await startStore(servers, { timeoutMs: 2500, silenceMaxMs: 60_000 });
@@ -127,7 +127,9 @@ describe('with an unresponsive node', () => {
     expect(await readGroup(fixture.guard, peek)).toEqual(affected.map(() => '1>1'));
   });
 
-  test('releases a concurrency slot that was granted after the deadline', async () => {
+  test('releases a concurrency slot that was granted after the deadline', {
+    tags: 'slow',
+  }, async () => {
     await using servers = await startClusterFixture(WITHOUT_FAILOVER);
     await using fixture = await startStore(servers, { timeoutMs: 20_000, silenceMaxMs: 60_000 });
     const [node] = await getPrimaries(servers);
@@ -144,7 +146,7 @@ describe('with an unresponsive node', () => {
     expect(await sendCharge(fixture.guard, { ...counter, hits: 0 })).toBe('2>2');
   });
 
-  test("closes the node's breaker when the node recovers", async () => {
+  test("closes the node's breaker when the node recovers", { tags: 'slow' }, async () => {
     await using servers = await startClusterFixture(WITHOUT_FAILOVER);
     await using fixture = await startStore(servers, { timeoutMs: 20, silenceMaxMs: 60_000 });
     const [node] = await getPrimaries(servers);
@@ -169,7 +171,7 @@ describe('with an unresponsive node', () => {
     }
   });
 
-  test('switches to the promoted replica without any traffic', async () => {
+  test('switches to the promoted replica without any traffic', { tags: 'slow' }, async () => {
     await using servers = await startClusterFixture();
     await using fixture = await startStore(servers);
     const [node] = await getPrimaries(servers);
@@ -183,7 +185,9 @@ describe('with an unresponsive node', () => {
     );
   });
 
-  test('opens the cluster breaker only while every node is unresponsive', async () => {
+  test('opens the cluster breaker only while every node is unresponsive', {
+    tags: 'slow',
+  }, async () => {
     await using servers = await startClusterFixture(WITHOUT_FAILOVER);
     await using fixture = await startStore(servers, { timeoutMs: 20, silenceMaxMs: 60_000 });
     // Use one key per node, because a node that gets no calls is assumed healthy.
@@ -202,7 +206,7 @@ describe('with an unresponsive node', () => {
     );
   });
 
-  test('fails only the charges for a slot without an owner', async () => {
+  test('fails only the charges for a slot without an owner', { tags: 'slow' }, async () => {
     await using servers = await startClusterFixture(WITHOUT_FAILOVER);
     await using fixture = await startStore(servers);
     const [node] = await getPrimaries(servers);

@@ -224,7 +224,9 @@ describe('the probe', () => {
     ['a malformed reply', 'OK', 'unprobed'],
   ])('of %s', (_, reply, obstacle) => expect(findObstacle(reply)).toBe(obstacle));
 
-  test('keeps one call per bin with one primary, which a serverless endpoint looks like', async () => {
+  test('keeps one call per bin with one primary, which a serverless endpoint looks like', {
+    tags: 'slow',
+  }, async () => {
     await using servers = await startClusterFixture({ primaries: 1, hasReplicas: false });
     await using fixture = await startStore(servers);
     expect(fixture.cluster.calls).toEqual({
@@ -235,7 +237,9 @@ describe('the probe', () => {
     expect(fixture.cluster.nodes()[0]?.store.calls).toBe(2);
   });
 
-  test('appears in weir status, as does the setting that disables it', async () => {
+  test('appears in weir status, as does the setting that disables it', {
+    tags: 'slow',
+  }, async () => {
     const servers = await startClusterFixture({ primaries: 2, hasReplicas: false });
     onTestFinished(() => servers[Symbol.asyncDispose]());
     const start = (REDIS_CLUSTER_CALL_PER_NODE: string) =>
@@ -258,7 +262,7 @@ describe('the probe', () => {
       ]);
   });
 
-  test('is repeated on a new connection', async () => {
+  test('is repeated on a new connection', { tags: 'slow' }, async () => {
     await using servers = await startClusterFixture({ primaries: 2, hasReplicas: false });
     await using fixture = await startStoreInMode(servers, 'node');
     const [node] = servers.nodes() as [RedisNode];

@@ -1,4 +1,5 @@
 /** Migrates slots under load, and checks that no hit is lost or counted twice. */
+// @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type ChargeGroup, ChargePolicy } from '../../../../src/limiter/counter-store.ts';
 import { buildGroup, charge, sendGroups } from '../../../contract/charges.ts';

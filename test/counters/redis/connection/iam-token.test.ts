@@ -160,6 +160,7 @@ describe("a role's credentials", () => {
     ['Pod Identity', podIdentity],
   ])(
     'from %s are not used after they expire, and are renewed when AWS recovers',
+    { tags: 'slow' },
     async (_name, getEnv) => {
       freezeDate();
       stubEnv(getEnv());

@@ -49,7 +49,7 @@ test('receives a reply that spans many socket reads intact', async () => {
   expect(reply === text).toBe(true);
 });
 
-test('closes immediately between connection attempts', async () => {
+test('closes immediately between connection attempts', { tags: 'slow' }, async () => {
   const { store, events } = createStore(await freePort());
   const rejected = expect(store.start()).rejects.toThrow('closed before it was ready');
   await expect.poll(() => events.map(({ kind }) => kind)).toContain('error');
@@ -134,7 +134,7 @@ test('waits for pending charges on close, which is idempotent', async () => {
   expect(readings(await pending)).toEqual([['0>1']]);
 });
 
-test('closes within the timeout if Redis hangs', async () => {
+test('closes within the timeout if Redis hangs', { tags: 'slow' }, async () => {
   await using fixture = await startFixture({ timeoutMs: 100, silenceMaxMs: 60_000 });
   fixture.server.freeze();
   const pending = sendGroups(fixture.store, [group({ key: 'k' })]);

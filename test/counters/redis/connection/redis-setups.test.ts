@@ -179,7 +179,7 @@ describe('TLS', () => {
   const tls = { caPath: null, certPath: null, keyPath: null, skipsHostnameVerification: false };
   const withCa = { ...tls, caPath: resolvePem('ca') };
 
-  test('sends SNI for a host name but not for an IP address', async () => {
+  test('sends SNI for a host name but not for an IP address', { tags: 'slow' }, async () => {
     await using server = await startRedis();
     await using front = await startTlsFront(server.port);
     const { port } = front;
@@ -202,7 +202,7 @@ describe('TLS', () => {
     expect((await open(byAddress.port, { tls: other })).failure).toBeNull();
   });
 
-  test('trusts the system CAs in addition to a custom CA', async () => {
+  test('trusts the system CAs in addition to a custom CA', { tags: 'slow' }, async () => {
     await using server = await startRedis();
     await using front = await startTlsFront(server.port);
     const system = { file: resolvePem('ca') };

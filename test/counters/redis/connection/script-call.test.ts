@@ -1,4 +1,5 @@
 /** Completed commands must be freed by young-generation garbage collection alone. */
+// @module-tag slow
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { Command } from 'ioredis';

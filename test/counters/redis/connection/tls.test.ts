@@ -109,7 +109,7 @@ describe('TLS to Redis', { skip }, () => {
     expect(stranger.failure).toMatch(/certificate/);
   });
 
-  test('uses rotated files on the next attempt', async () => {
+  test('uses rotated files on the next attempt', { tags: 'slow' }, async () => {
     await using redis = await startTlsRedis();
     const caPath = join(home, 'rotated.pem');
     copyFileSync(resolvePem('stranger'), caPath);
@@ -136,7 +136,7 @@ describe('TLS to Redis', { skip }, () => {
     expect(await sendCharge(opened.store, { key: 'k' })).toBe('1>2');
   });
 
-  test('classifies the error if only one side uses TLS', async () => {
+  test('classifies the error if only one side uses TLS', { tags: 'slow' }, async () => {
     await using redis = await startTlsRedis();
     // A plain server may never reply to the TLS handshake.
     const impatient = { ...REFUSED, connectTimeoutMs: 1000 };

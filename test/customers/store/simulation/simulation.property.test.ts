@@ -1,4 +1,5 @@
 /** STORE_SEEDS=1000 runs more seeds. */
+// @module-tag slow
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';

@@ -30,7 +30,7 @@ it.each([
   ['a long value that is malformed', literal(SHORT, Buffer.concat([LONG, Buffer.from('\r')]))],
   ['a long name that is malformed', literal(Buffer.concat([LONG, Buffer.from('A')]), SHORT)],
   ['short fields', Buffer.concat(Array.from({ length: 113 }, () => literal(SHORT, SHORT)))],
-])('a full table uses at most 4× its size limit: %s', async (_name, block) => {
+])('a full table uses at most 4× its size limit: %s', { tags: 'slow' }, async (_name, block) => {
   const decoders = Array.from({ length: TABLES }, () => new HpackDecoder(TABLE_BYTES_MAX));
   const before = await measureMemoryBytes();
   for (const decoder of decoders) {

@@ -1,4 +1,5 @@
 /** Covers voters that restart with a lost disk, an unusable directory or a different voter list. */
+// @module-tag slow
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';

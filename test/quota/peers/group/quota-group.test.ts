@@ -58,7 +58,7 @@ describe('a standalone replica', () => {
     expect(admitted).toBe(5);
   });
 
-  it('keeps its usage across a restart if it has a directory', async () => {
+  it('keeps its usage across a restart if it has a directory', { tags: 'slow' }, async () => {
     fixture = new StallFreeFixture();
     const directory = `${fixture.createTempDirectory()}/raft`;
     const before = await fixture.add({ nodeId: 'alone', directory });
@@ -124,7 +124,7 @@ describe('a group of three voters', () => {
     expect(second.group.ledger?.sessions.get(session)).toMatchObject({ instance: 'lessee' });
   });
 
-  it('catches up a voter that was down', async () => {
+  it('catches up a voter that was down', { tags: 'slow' }, async () => {
     fixture = await StallFreeFixture.start(3);
     const leader = await fixture.waitForLeader();
     const stopped = fixture.members.find((member) => member !== leader)!;
@@ -135,7 +135,7 @@ describe('a group of three voters', () => {
     await expect.poll(() => restarted.group.ledger?.accounts.has('a')).toBe(true);
   });
 
-  it('rejects replicas from another cluster', async () => {
+  it('rejects replicas from another cluster', { tags: 'slow' }, async () => {
     fixture = await StallFreeFixture.start(3);
     const leader = await fixture.waitForLeader();
     const stranger = await fixture.add({ nodeId: 'stranger', clusterId: 'other' });
@@ -154,7 +154,7 @@ describe('a group of three voters', () => {
     });
   });
 
-  it('lets the leader decide when a quota is too small to divide', async () => {
+  it('lets the leader decide when a quota is too small to divide', { tags: 'slow' }, async () => {
     fixture = await StallFreeFixture.start(3);
     const few = { kind: 'rate', limit: 2, unit: Unit.HOUR, burst: 2 } as const;
     const leader = await fixture.waitForLeader();
@@ -181,7 +181,7 @@ describe('a group of three voters', () => {
 });
 
 describe('a group without a majority', () => {
-  it('grants nothing and reports the lost peers', async () => {
+  it('grants nothing and reports the lost peers', { tags: 'slow' }, async () => {
     fixture = await StallFreeFixture.start(3);
     const leader = await fixture.waitForLeader();
     for (const member of fixture.members) if (member !== leader) await member.group.stop();
@@ -195,7 +195,7 @@ describe('a group without a majority', () => {
 });
 
 describe('a voter with an unusable disk', () => {
-  it('reports the failure and keeps working as a lessee', async () => {
+  it('reports the failure and keeps working as a lessee', { tags: 'slow' }, async () => {
     fixture = await StallFreeFixture.start(2 + 1);
     const leader = await fixture.waitForLeader();
     const ended = fixture.members.find((member) => member !== leader)!;
@@ -224,7 +224,7 @@ describe('a voter with an unusable disk', () => {
 });
 
 describe("a leader's clock that is an hour ahead", () => {
-  it('is reported, without affecting leadership, leases or windows', async () => {
+  it('is reported, without affecting leadership, leases or windows', { tags: 'slow' }, async () => {
     fixture = await StallFreeFixture.start(3);
     const leader = await fixture.waitForLeader();
     leader.track('a');
@@ -245,7 +245,9 @@ describe("a leader's clock that is an hour ahead", () => {
 });
 
 describe('a leader with a skewed clock and only one other voter', () => {
-  it('keeps granting, and lessees do not consider their own clocks skewed', async () => {
+  it('keeps granting, and lessees do not consider their own clocks skewed', {
+    tags: 'slow',
+  }, async () => {
     fixture = await StallFreeFixture.start(3);
     const first = await fixture.waitForLeader();
     const [stopped, ...others] = fixture.members.filter((member) => member !== first);
@@ -266,7 +268,7 @@ describe('a leader with a skewed clock and only one other voter', () => {
 });
 
 describe('a follower', () => {
-  it('redirects spend queries to the leader', async () => {
+  it('redirects spend queries to the leader', { tags: 'slow' }, async () => {
     fixture = await StallFreeFixture.start(3);
     const leader = await fixture.waitForLeader();
     const follower = fixture.members.find((member) => member !== leader)!;
@@ -285,7 +287,9 @@ describe('a follower', () => {
     await expect.poll(callFollower).toBe(leader.id);
   });
 
-  it("redirects a lessee, whose listeners receive the leader's responses", async () => {
+  it("redirects a lessee, whose listeners receive the leader's responses", {
+    tags: 'slow',
+  }, async () => {
     fixture = await StallFreeFixture.start(3);
     const lessee = await fixture.add({ nodeId: 'lessee' });
     const outcomes: string[] = [];
@@ -305,7 +309,7 @@ describe('a follower', () => {
 });
 
 describe('lease requests with an unknown version', () => {
-  it('are rejected', async () => {
+  it('are rejected', { tags: 'slow' }, async () => {
     fixture = await StallFreeFixture.start(3);
     const leader = await fixture.waitForLeader();
     const linked = new TestLink(fixture.getPort(leader.id));

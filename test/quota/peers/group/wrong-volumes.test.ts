@@ -1,4 +1,5 @@
 /** Gives voters a directory of another founding of the group, or one that their own rejoin has superseded. */
+// @module-tag slow
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';

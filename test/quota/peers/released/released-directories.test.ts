@@ -23,7 +23,9 @@ async function readIdentity(directory: string): Promise<Record<string, unknown>>
   return JSON.parse(await readFile(join(directory, 'identity.json'), 'utf8'));
 }
 
-test("restores a group and its quota usage from an earlier release's directories", async () => {
+test("restores a group and its quota usage from an earlier release's directories", {
+  tags: 'slow',
+}, async () => {
   fixture = new GroupFixture();
   const root = fixture.createTempDirectory();
   for (const id of VOTERS) {

@@ -5,6 +5,7 @@
  *
  * Use `STORAGE_RUNS=100000 TEST_SEED=7` for more runs or another seed.
  */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import {
   type OpenedStorage,

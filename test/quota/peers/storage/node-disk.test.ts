@@ -164,7 +164,7 @@ describe('a lock', () => {
     expect(listFiles(path)).toEqual(['lock-a']);
   });
 
-  test('has at most one holder under contention', async () => {
+  test('has at most one holder under contention', { tags: 'slow' }, async () => {
     const path = createTempDirectory();
     let [holders, acquisitions] = [0, 0];
     const contend = async (): Promise<void> => {
@@ -191,7 +191,9 @@ describe('a lock', () => {
   });
 });
 
-test(`a process killed while persisting loses no acknowledged data (${KILLS} kills)`, async () => {
+test(`a process killed while persisting loses no acknowledged data (${KILLS} kills)`, {
+  tags: 'slow',
+}, async () => {
   const path = join(createTempDirectory(), 'voter');
   for (let kill = 1; kill <= KILLS; kill++) {
     const child = new Child({

@@ -120,7 +120,9 @@ describe('a peer that never reads', () => {
     });
   }
 
-  it('has a bounded queue with one heartbeat, which is dropped on timeout', async () => {
+  it('has a bounded queue with one heartbeat, which is dropped on timeout', {
+    tags: 'slow',
+  }, async () => {
     const client = new TestLink(await openStalledServer(false), {
       overrides: { probeTimeoutMs: 1000 },
     });

@@ -141,7 +141,7 @@ describe('a group of replicas', () => {
   it.each([
     ['voters', 3, 0],
     ['a lessee and its leader', 1, 1],
-  ])('propagates time between %s', async (_name, voters, lessees) => {
+  ])('propagates time between %s', { tags: 'slow' }, async (_name, voters, lessees) => {
     fixture = await GroupFixture.start(voters);
     if (lessees > 0) await fixture.add({ nodeId: 'lessee' });
     await fixture.waitForLeader();
@@ -165,7 +165,7 @@ describe('a group of replicas', () => {
     await waitForPropagation(second, first);
   });
 
-  it('reports an expired session once, on the leader', async () => {
+  it('reports an expired session once, on the leader', { tags: 'slow' }, async () => {
     fixture = await GroupFixture.start(1);
     const lessee = await fixture.add({ nodeId: 'lessee' });
     const leader = await fixture.waitForLeader();

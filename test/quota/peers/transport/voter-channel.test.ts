@@ -67,7 +67,7 @@ class TcpProxy {
 }
 
 describe('VoterChannel', () => {
-  it('reconnects when a connection stops forwarding data', async () => {
+  it('reconnects when a connection stops forwarding data', { tags: 'slow' }, async () => {
     const peer = await openServer();
     const [proxy, targetPort] = await TcpProxy.open(peer.port);
     const client = new TestLink(targetPort, SHORT_PROBE_TIMEOUT);
@@ -80,7 +80,7 @@ describe('VoterChannel', () => {
     }
   });
 
-  it('reconnects when a handshake stalls', async () => {
+  it('reconnects when a handshake stalls', { tags: 'slow' }, async () => {
     const tls = loadTls('server');
     const peer = await openServer({ tls });
     const [proxy, targetPort] = await TcpProxy.open(peer.port);
@@ -104,7 +104,7 @@ describe('VoterChannel', () => {
     late.resolve(RESPONSE);
   });
 
-  it('opens only one connection when a dual-stack voter returns', async () => {
+  it('opens only one connection when a dual-stack voter returns', { tags: 'slow' }, async () => {
     const peer = await openLeaseServer();
     const [proxy, targetPort] = await TcpProxy.open(peer.port);
     proxy.isClosed = true;
