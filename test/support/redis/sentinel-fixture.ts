@@ -6,6 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { until } from '../child.ts';
+import { freePort } from '../free-ports.ts';
 import {
   buildServerArgs,
   type Promotion,
@@ -118,15 +119,19 @@ export class SentinelFixture {
   }
 }
 
-/** Resolves when both replicas are in sync and every sentinel knows the replicas and the other sentinels. */
-export async function startSentinelFixture(): Promise<SentinelFixture> {
+/**
+ * Resolves when both replicas are in sync and every sentinel knows the replicas and the other sentinels. The sentinels
+ * also remember `deadReplicas` servers that no longer exist.
+ */
+export async function startSentinelFixture({ deadReplicas = 0 } = {}): Promise<SentinelFixture> {
   const directory = mkdtempSync(join(tmpdir(), 'weir-sentinel-'));
   const started: RedisNode[] = [];
   try {
     const nodes = await startServers(directory, started);
-    const sentinels = await startSentinels(directory, nodes[0] as RedisNode);
+    const deadPorts = await Promise.all(Array.from({ length: deadReplicas }, freePort));
+    const sentinels = await startSentinels(directory, nodes[0] as RedisNode, deadPorts);
     started.push(...sentinels);
-    await Promise.all(sentinels.map(waitForDiscovery));
+    await Promise.all(sentinels.map((node) => waitForDiscovery(node, REPLICAS + deadReplicas)));
     return new SentinelFixture(directory, nodes, sentinels);
   } catch (error) {
     await Promise.all(started.map((node) => node.kill()));
@@ -161,12 +166,22 @@ async function startServers(directory: string, started: RedisNode[]): Promise<Re
 /**
  * Call this after the replicas have started, because a sentinel discovers replicas at startup and then only every 10 s.
  */
-function startSentinels(directory: string, primary: RedisNode): Promise<readonly RedisNode[]> {
+function startSentinels(
+  directory: string,
+  primary: RedisNode,
+  deadPorts: readonly number[],
+): Promise<readonly RedisNode[]> {
+  const dead = deadPorts.map(
+    (port) => `sentinel known-replica ${SENTINEL_PRIMARY} 127.0.0.1 ${port}`,
+  );
   const start = (name: string): Promise<RedisNode> => {
     // A sentinel needs a writable configuration file to store its state.
     const file = join(directory, `${name}.conf`);
     const args = (port: number): string[] => {
-      writeFileSync(file, buildSentinelConfig(port, directory, primary.port).join('\n'));
+      writeFileSync(
+        file,
+        [...buildSentinelConfig(port, directory, primary.port), ...dead].join('\n'),
+      );
       return [file, '--sentinel'];
     };
     return startRedisNode({ name, args });
@@ -196,8 +211,8 @@ async function waitForReplicas(primary: RedisNode, count: number): Promise<void>
   );
 }
 
-async function waitForDiscovery(sentinel: RedisNode): Promise<void> {
-  const expected = [REPLICAS, SENTINELS - 1, 'master'].join();
+async function waitForDiscovery(sentinel: RedisNode, replicas: number): Promise<void> {
+  const expected = [replicas, SENTINELS - 1, 'master'].join();
   const readState = async (): Promise<string> => {
     const reply = (await sentinel.call('SENTINEL', 'MASTER', SENTINEL_PRIMARY)) as string[];
     const value = (name: string): string | undefined => reply[reply.indexOf(name) + 1];

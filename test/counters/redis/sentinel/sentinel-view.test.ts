@@ -273,6 +273,24 @@ describe('parseSentinelReport', () => {
     );
   });
 
+  test.each(['slave,s_down', 'slave,disconnected'])(
+    'keeps the promoted and the live replicas behind 40 that are %s',
+    (flags) => {
+      const dead = Array.from({ length: 40 }, (_, i) => [
+        'ip',
+        'r',
+        'port',
+        `${100 + i}`,
+        'flags',
+        flags,
+      ]);
+      const failing = [...primary, 'flags', 'master,failover_in_progress'];
+      const parsed = parseSentinelReport(failing, [...dead, replica, promoted]);
+      expect(parsed.promoting).toEqual(server(3));
+      expect(parsed.replicas.slice(0, 3)).toEqual([3, 2, 100].map(server));
+    },
+  );
+
   test('drops invalid fields and caps the number of replicas', () => {
     const malformed = [null, ['ip', 'r'], ['ip', 'r', 'port', 'x'], replica];
     expect(parseSentinelReport(primary, malformed).replicas).toEqual([server(2)]);
