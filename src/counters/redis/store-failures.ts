@@ -1,4 +1,5 @@
 /** The failures that RedisCounterStore produces itself, as opposed to errors from Redis. */
+import { AUTO_TIMEOUT_MS_MAX } from '../../core/call-timeout.ts';
 import { getErrorMessage } from '../../core/error-text.ts';
 import type { StoreFailure } from '../../limiter/counter-store.ts';
 import { formatRedisAddress, type ResolvedRedisOptions } from './redis-options.ts';
@@ -26,12 +27,14 @@ export function createStoreFailures(
 ): StoreFailures {
   const server = `redis ${formatRedisAddress(address)}`;
   const unavailable = { code: 'unavailable', text: `${server}: no connection` } as const;
+  // With a longer timeout, a call can fail before it has passed.
+  const isExact = !isAutoTimeout && timeoutMs <= AUTO_TIMEOUT_MS_MAX;
   return {
     unavailable,
     justDisconnected: { ...unavailable, isTransient: true },
     timedOut: {
       code: 'timeout',
-      text: `${server}: no reply in ${isAutoTimeout ? 'time' : `${timeoutMs} ms`}`,
+      text: `${server}: no reply in ${isExact ? `${timeoutMs} ms` : 'time'}`,
     },
     shortDeadline: {
       code: 'timeout',
