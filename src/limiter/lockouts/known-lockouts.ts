@@ -8,8 +8,8 @@ import type { RememberedCount, RememberedCounts } from '../counter-store.ts';
 import { createLockoutCharge } from './lockout-marker.ts';
 
 /**
- * Beyond either maximum, the oldest lockouts are forgotten. The store still has them. At the maximums, the lockouts
- * take about 20 MB.
+ * Beyond either maximum, ended lockouts are forgotten, and then the oldest ones, which the store still has. At the
+ * maximums, the lockouts take about 20 MB.
  */
 export const KNOWN_LOCKOUTS_MAX = 50_000;
 const KEY_CHARACTERS_MAX = 4_000_000;
@@ -18,6 +18,8 @@ const KEY_CHARACTERS_MAX = 4_000_000;
  * search for the oldest Map entry must skip the entries deleted before it.
  */
 const RETAINED_RATIO = 0.998;
+/** A search that finds too few ended lockouts has visited all of them, so the next one waits this long. */
+const SEARCH_PAUSE_MS: DurationMs = 1000;
 /** One successful read does not end an outage, because it may come from another server of a cluster. */
 const OUTAGE_QUIET_MS: DurationMs = 60_000;
 
@@ -39,6 +41,7 @@ export class KnownLockouts implements RememberedCounts {
   /** By marker key, the oldest first. */
   readonly #lockouts = new Map<string, KnownLockout>();
   #keyCharacters = 0;
+  #nextSearchAt: MonotonicMs = -Infinity;
   #lastFailureAt: MonotonicMs = -Infinity;
   /** Every outage that began before this time is over. */
   #lastHealthyAt: MonotonicMs = -Infinity;
@@ -82,9 +85,19 @@ export class KnownLockouts implements RememberedCounts {
     if (!this.#lockouts.has(key)) this.#keyCharacters += key.length;
     this.#lockouts.set(key, lockout);
     if (!this.#exceedsRatioOfMax(1)) return;
-    for (const oldest of this.#lockouts.keys()) {
-      if (!this.#exceedsRatioOfMax(RETAINED_RATIO)) break;
-      this.forget(oldest);
+    const now = lockout.seenAt;
+    if (now >= this.#nextSearchAt) {
+      this.#evictEndedBy(now);
+      if (this.#exceedsRatioOfMax(RETAINED_RATIO)) this.#nextSearchAt = now + SEARCH_PAUSE_MS;
+    }
+    this.#evictEndedBy(Infinity);
+  }
+
+  /** Evicts the oldest first, down to RETAINED_RATIO. */
+  #evictEndedBy(time: MonotonicMs): void {
+    for (const [key, { endsAt }] of this.#lockouts) {
+      if (!this.#exceedsRatioOfMax(RETAINED_RATIO)) return;
+      if (endsAt <= time) this.forget(key);
     }
   }
 
