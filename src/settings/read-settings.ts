@@ -31,7 +31,7 @@ const SERVICE_LINK_URL = /^(?:tcp|udp|sctp):\/\//;
 /** For these types, an empty variable means the empty string. For all other types, it selects the default. */
 const TYPES_ALLOWING_EMPTY: ReadonlySet<RowType> = new Set(['string', 'path']);
 
-/** Never throws, and reads nothing but `env`. */
+/** Never throws. Apart from `env`, it checks only whether the default limits directory exists. */
 export function readSettings(env: Environment): ReadResult {
   const problems: string[] = [];
   const notes: string[] = [];

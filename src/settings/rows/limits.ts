@@ -21,7 +21,7 @@ export const LIMITS_ROWS = [
     }),
     path('LIMITS_DIRECTORY', '', {
       origin: 'weir',
-      doc: 'Directory of the limits files, or a single file. Use it instead of `RUNTIME_ROOT`, `RUNTIME_SUBDIRECTORY` and `RUNTIME_APPDIRECTORY`. If all four are unset, Weir loads its example limits.',
+      doc: 'Directory of the limits files, or a single file. Use it instead of `RUNTIME_ROOT`, `RUNTIME_SUBDIRECTORY` and `RUNTIME_APPDIRECTORY`. If all four are unset, Weir loads its example limits, unless `/srv/runtime_data` exists and Redis or `RUNTIME_WATCH_ROOT` is configured.',
     }),
     path('RUNTIME_ROOT', '/srv/runtime_data/current', {
       doc: 'Root of the path to the limits files, `RUNTIME_ROOT/RUNTIME_SUBDIRECTORY/RUNTIME_APPDIRECTORY`.',
