@@ -1,5 +1,5 @@
 /** Checks that the image builds, serves requests, and starts under third-party manifests. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,6 +16,7 @@ import { readBillOfMaterials } from './bill-of-materials.ts';
 import { prepareCompose, runComposeExample } from './compose.ts';
 import { followMonitoringPage } from './monitoring-page.ts';
 import { buildProgramImage, redisImage } from './program-image.ts';
+import { runCrowdedOutage } from './small-container.ts';
 import { WeirContainer } from './weir-container.ts';
 
 const IMAGE = 'localhost/weir:test';
@@ -112,6 +113,51 @@ describe.skipIf(found === null)('the image', () => {
       expect((await weir.exec('id', '-u')).stdout).toBe(String(uid));
       expect((await weir.exec('touch', '/app/x', '/tmp/x')).code).not.toBe(0);
       expect(await weir.stop()).toBe('0');
+    },
+    CONTAINER_MS_MAX,
+  );
+
+  test(
+    'survives a Redis outage with 300,000 addresses, and a reload, in 128 MiB',
+    async () => {
+      const { evictions, log, exitCode } = await runCrowdedOutage(podman, IMAGE);
+      expect(evictions).toBeGreaterThan(0);
+      expect(log).not.toContain('is too low');
+      expect(exitCode).toBe('0');
+    },
+    CONTAINER_MS_MAX,
+  );
+
+  test(
+    'warns at the start if it has less than 128 MiB',
+    async () => {
+      await using weir = await WeirContainer.start(podman, ['--memory=100m', IMAGE]);
+      await expect.poll(() => weir.readLog()).toContain('the memory limit of 100 MiB is too low');
+    },
+    CONTAINER_MS_MAX,
+  );
+
+  test.each([
+    ['its limits', ['--env=REDIS_URL=127.0.0.1:1'], '200 200 429'],
+    ['its limits', ['--env=RUNTIME_WATCH_ROOT=false'], '200 200 429'],
+    ['the examples', [], '200 200 200'],
+    [
+      'the named limits',
+      ['--env=RUNTIME_WATCH_ROOT=false', '--env=LIMITS_DIRECTORY=/app/config/limits'],
+      '200 200 200',
+    ],
+  ])(
+    "serves %s with %j, if envoyproxy/ratelimit's default path exists",
+    async (_, settings, statuses) => {
+      const directory = mkdtempSync(join(tmpdir(), 'weir-'));
+      onTestFinished(() => rmSync(directory, { recursive: true }));
+      const file = join(directory, 'shop.yaml');
+      const rule = '{ key: user, rate_limit: { unit: year, requests_per_unit: 2 } }';
+      writeFileSync(file, `domain: shop\ndescriptors: [${rule}]\n`);
+      const volume = `--volume=${file}:/srv/runtime_data/current/config/shop.yaml:ro`;
+      await using weir = await WeirContainer.start(podman, [volume, ...settings, IMAGE]);
+      await weir.waitUntilHealthy();
+      expect(await weir.send({ domain: 'shop', key: 'user', value: 'ann' }, 3)).toBe(statuses);
     },
     CONTAINER_MS_MAX,
   );

@@ -1,4 +1,4 @@
-/** Runs Weir in a container that has only a loopback network, and sends requests from inside it. */
+/** Runs Weir in a container that has only a loopback network by default, and sends requests from inside it. */
 import type { CommandResult, Podman } from '../../scripts/image/podman.ts';
 
 /** The container stops after this long, even if its test has died. */
@@ -37,8 +37,12 @@ export class WeirContainer implements AsyncDisposable {
   }
 
   /** `args` holds the options, the image and an optional command. */
-  static async start(podman: Podman, args: readonly string[]): Promise<WeirContainer> {
-    const bounds = [`--timeout=${LIFE_SECONDS_MAX}`, '--network=none'];
+  static async start(
+    podman: Podman,
+    args: readonly string[],
+    network = 'none',
+  ): Promise<WeirContainer> {
+    const bounds = [`--timeout=${LIFE_SECONDS_MAX}`, `--network=${network}`];
     return new WeirContainer(podman, await podman.run('run', '--detach', ...bounds, ...args));
   }
 
@@ -57,8 +61,12 @@ export class WeirContainer implements AsyncDisposable {
     const node = ['node', '--input-type=module', '-e', script, ...args];
     const { code, stdout, stderr } = await this.exec(...node);
     if (code === 0) return stdout;
-    const { stdout: log, stderr: errors } = await this.#podman.try('logs', this.#id);
-    throw new Error(`the script failed: ${stderr}\nWeir's log:\n${log}${errors}`);
+    throw new Error(`the script failed: ${stderr}\nWeir's log:\n${await this.readLog()}`);
+  }
+
+  async readLog(): Promise<string> {
+    const { stdout, stderr } = await this.#podman.try('logs', this.#id);
+    return stdout + stderr;
   }
 
   exec(...args: readonly string[]): Promise<CommandResult> {

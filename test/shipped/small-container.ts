@@ -1,0 +1,54 @@
+/** Stages a large Redis outage for a container. Requests come from outside, because a client would share its memory. */
+import { chmodSync } from 'node:fs';
+import { expect } from 'vitest';
+import type { Podman } from '../../scripts/image/podman.ts';
+import { generateVisits, SHOP } from '../integration/scale/shop.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { BaseService, prepareService } from '../support/service.ts';
+import { WeirContainer } from './weir-container.ts';
+
+class ContainerService extends BaseService {
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.removeDirectory();
+  }
+}
+
+/** Rejects if Weir dies before it has applied an edit and replayed its hits. */
+export async function runCrowdedOutage(podman: Podman, image: string) {
+  await using redis = await startRedis();
+  const { ports, home, env } = await prepareService({
+    files: { 'shop.yaml': SHOP },
+    redisPort: redis.port,
+    env: { REDIS_TIMEOUT: 'auto', NODE_COMPILE_CACHE: '' },
+  });
+  await using service = new ContainerService(ports, home);
+  chmodSync(home.root, 0o755);
+  const options = [
+    '--memory=128m',
+    '--memory-swap=128m',
+    `--volume=${home.root}:${home.root}:ro`,
+    ...Object.entries(env).map(([name, value]) => `--env=${name}=${value}`),
+  ];
+  await using container = await WeirContainer.start(podman, [...options, image], 'host');
+  await expect.poll(() => service.check('shop', { address: 'first' })).toBe(200);
+
+  redis.freeze();
+  for (const body of generateVisits(300_000)) {
+    const response = await fetch(`http://127.0.0.1:${ports.http}/json`, { method: 'POST', body });
+    await response.arrayBuffer();
+  }
+  redis.thaw();
+  const closed = '  - { key: closed, rate_limit: { unit: year, requests_per_unit: 0 } }\n';
+  service.write('shop.yaml', SHOP + closed);
+  const slowly = { interval: 500 };
+  await expect.poll(() => service.check('shop', { closed: 'a' }), slowly).toBe(429);
+  await expect
+    .poll(() => service.metric('weir_local_hits_replayed_total'), slowly)
+    .toBeGreaterThan(99_000);
+
+  return {
+    evictions: await service.metric('weir_local_share_evictions_total'),
+    log: await container.readLog(),
+    exitCode: await container.stop(),
+  };
+}
