@@ -29,7 +29,9 @@ async function start() {
   return { replica, run };
 }
 
-test('weir explain finds the descriptor of a bare address, but not of a mistyped key', async () => {
+test('weir explain finds the descriptor of a bare address, but not of a mistyped key', {
+  tags: 'slow',
+}, async () => {
   const { replica, run } = await start();
   await replica.allowed(LOGIN, 3);
   const explanation = await run('explain shop 192.0.2.66');
@@ -77,17 +79,21 @@ test.each([
   ['route=checkout,api_key', 'route=checkout,api_key=k', 'route_checkout.api_key'],
   ['route=checkout,api_key=', 'route=checkout,api_key=k', 'route_checkout.api_key'],
   ['path=/api/*', 'path=/api/orders', "'path_/api/*'"],
-])('blocking %s blocks only the client that sends this descriptor', async (target, other, path) => {
-  const { replica, run } = await start();
-  const output = await run(`override set shop ${target} --limit 0 --reason test`);
-  expect(output).toContain(`to change the limit for all clients, use the target ${path}`);
-  expect(await replica.allowed(target, 1)).toBe(0);
-  expect(await replica.allowed(other, 1)).toBe(1);
+])(
+  'blocking %s blocks only the client that sends this descriptor',
+  { tags: 'slow' },
+  async (target, other, path) => {
+    const { replica, run } = await start();
+    const output = await run(`override set shop ${target} --limit 0 --reason test`);
+    expect(output).toContain(`to change the limit for all clients, use the target ${path}`);
+    expect(await replica.allowed(target, 1)).toBe(0);
+    expect(await replica.allowed(other, 1)).toBe(1);
 
-  await run(`override set shop ${path.replaceAll("'", '')} --limit 3 --reason test`);
-  expect(await run(`override clear shop ${target} --reason test`)).toMatch(/cleared: .*: 0/);
-  expect(await replica.allowed(other, 5)).toBe(2);
-});
+    await run(`override set shop ${path.replaceAll("'", '')} --limit 3 --reason test`);
+    expect(await run(`override clear shop ${target} --reason test`)).toMatch(/cleared: .*: 0/);
+    expect(await replica.allowed(other, 5)).toBe(2);
+  },
+);
 
 test('an override is stored by path, which 0.6.0 understands', async () => {
   const { run } = await start();
@@ -100,7 +106,9 @@ test('an override is stored by path, which 0.6.0 understands', async () => {
   );
 });
 
-test("a customer's limit is set and removed by its name, and stored by path", async () => {
+test("a customer's limit is set and removed by its name, and stored by path", {
+  tags: 'slow',
+}, async () => {
   const { replica, run } = await start();
   const [customer, name] = ['route=checkout,api_key=k', 'route=checkout,api_key'];
   const set = (flags: string) => run(`customer set shop ${customer} ${flags} --reason test`);

@@ -39,7 +39,7 @@ test.each(NAMES.map((name, index) => ({ name, limits: RECIPES[index]?.limits ?? 
   },
 );
 
-test('the command and the tests in docs/guides/testing-limits.md pass', () => {
+test('the command and the tests in docs/guides/testing-limits.md pass', { tags: 'slow' }, () => {
   const page = readFileSync('docs/guides/testing-limits.md', 'utf8');
   const [command] = readCommands('docs/guides/testing-limits.md') as [DocumentedCommand];
   const result = weir([...command.args]);
@@ -70,7 +70,7 @@ const OTHERS = [
   ...readdirSync('docs', { recursive: true, encoding: 'utf8' }).map((name) => `docs/${name}`),
 ].filter((path) => path.endsWith('.md') && !TESTED_ELSEWHERE.includes(path));
 
-test('the limits files on other pages pass their tests', () => {
+test('the limits files on other pages pass their tests', { tags: 'slow' }, () => {
   for (const page of OTHERS) {
     const files = readLimitsFiles(page);
     const tests = TESTS[page] ?? [];

@@ -270,11 +270,15 @@ describe('size limits', () => {
     expect(parseDescriptors(text)).toHaveLength(160);
   });
 
-  test.each(['[', '{', '- ', '? ', '[{'])('rejects text that only repeats %s', (fragment) => {
-    expect(listProblems(fragment.repeat(20_000)).length).toBeGreaterThan(0);
-  });
+  test.each(['[', '{', '- ', '? ', '[{'])(
+    'rejects text that only repeats %s',
+    { tags: 'slow' },
+    (fragment) => {
+      expect(listProblems(fragment.repeat(20_000)).length).toBeGreaterThan(0);
+    },
+  );
 
-  test('caps the number of problems', () => {
+  test('caps the number of problems', { tags: 'slow' }, () => {
     const text = `domain: d\ndescriptors:\n${'  - {}\n'.repeat(PROBLEMS_MAX + 5)}`;
     expect(listProblems(text)).toHaveLength(PROBLEMS_MAX);
     expect(parseLimits('f', text).config).toBeNull();

@@ -39,6 +39,7 @@ async function startMonthly(redisPort?: number) {
 
 test.each(['memory', 'Redis'])(
   '%s: every spelling of a billing day uses the same counter',
+  { tags: 'slow' },
   async (store) => {
     const redis = store === 'Redis' ? await startOwnRedis() : undefined;
     const { ask, explain, metrics, weir } = await startMonthly(redis?.port);
@@ -91,7 +92,9 @@ test('limits of one descriptor never share a counter, whatever their billing day
   expect(await ask('team=c', 4)).toEqual([200, 200, 200, 429]);
 });
 
-test('the billing day of a customer limit takes precedence over the request', async () => {
+test('the billing day of a customer limit takes precedence over the request', {
+  tags: 'slow',
+}, async () => {
   const { port } = await startOwnRedis();
   const { ask, explain, weir, metrics } = await startMonthly(port);
   const setCustomerLimit = (descriptor: string, limit: string) =>
@@ -115,7 +118,7 @@ test('the billing day of a customer limit takes precedence over the request', as
   expect(await explain('customer=globex', 'ai')).toContain('counter: o15cal2:ai,8:customer=globex');
 });
 
-test('rejects a customer limit whose billing day cannot apply', async () => {
+test('rejects a customer limit whose billing day cannot apply', { tags: 'slow' }, async () => {
   const { port } = await startOwnRedis();
   const { weir } = await startMonthly(port);
   const invalid = [

@@ -171,7 +171,7 @@ test('hits that the cache rejected before a credit do not cancel a later refund'
   expect(cache.absorbRefund(counter, 3, 0)).toBe(3);
 });
 
-test('a reported cost of 0 probes its entry', async () => {
+test('a reported cost of 0 probes its entry', { tags: 'slow' }, async () => {
   const env = { LOCAL_CACHE_SIZE_IN_BYTES: '10000', REDIS_TYPE: 'PROXY' };
   const { a, b } = await startReplicaPair(FILE, env);
   expect(await a.allowed('daily=ann', 9)).toBe(8);
@@ -198,12 +198,19 @@ test('the failure mode open does not clear an entry', { tags: 'slow' }, async ()
 test.each([
   ['SINGLE', FILE],
   ['PROXY', FILE.slice(0, FILE.indexOf('  - key: both'))],
-])('with REDIS_TYPE=%s and no rollbacks, an entry is not probed', async (REDIS_TYPE, file) => {
-  const { a, b } = await startReplicaPair(file, { LOCAL_CACHE_SIZE_IN_BYTES: '10000', REDIS_TYPE });
-  expect(await a.allowed('daily=ann', 9)).toBe(8);
-  await b.send('daily=ann@-9');
-  expect(await a.allowed('daily=ann', 1)).toBe(0);
-});
+])(
+  'with REDIS_TYPE=%s and no rollbacks, an entry is not probed',
+  { tags: 'slow' },
+  async (REDIS_TYPE, file) => {
+    const { a, b } = await startReplicaPair(file, {
+      LOCAL_CACHE_SIZE_IN_BYTES: '10000',
+      REDIS_TYPE,
+    });
+    expect(await a.allowed('daily=ann', 9)).toBe(8);
+    await b.send('daily=ann@-9');
+    expect(await a.allowed('daily=ann', 1)).toBe(0);
+  },
+);
 
 describe('a replica probes a cached counter', () => {
   const STOP = { STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT: 'true' };

@@ -119,7 +119,9 @@ test('override set reports its effect on a request-supplied limit', async () => 
   expect(await set('tenant=ann', '--limit', '10')).not.toContain('requests supply');
 });
 
-test('explain, counter get and counter reset on another replica find the counter', async () => {
+test('explain, counter get and counter reset on another replica find the counter', {
+  tags: 'slow',
+}, async () => {
   const { a, b } = await startReplicaPair(LIMITS, { LOCAL_CACHE_SIZE_IN_BYTES: '100000' });
   expect(await a.allowed('tenant=di~2/DAY', 3)).toBe(2);
   await expect

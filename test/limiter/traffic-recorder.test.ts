@@ -132,7 +132,9 @@ test('compares only the first 256 rejections with a baseline that arrives later,
   });
 });
 
-test('records 1,000 limits and more that reject, and frees a place after 60 idle collections', () => {
+test('records 1,000 limits and more that reject, and frees a place after 60 idle collections', {
+  tags: 'slow',
+}, () => {
   const traffic = new TrafficRecorder();
   const rules = Array.from({ length: 1002 }, (_, index) => ({ key: `k${index}`, limit: '99/day' }));
   const { ask } = createWorld(rules, { traffic });

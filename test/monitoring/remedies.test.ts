@@ -36,24 +36,32 @@ test.each([
   ['key: user', 'user=ann'],
   ['key: path, value: "/a b*"', 'path=/a bc'],
   ['key: -tier, value: a', '-tier=a'],
-])('the commands raise the limit of { %s } and lift its lockouts', async (matcher, client) => {
-  const { send, target, run, raise } = await start(`${matcher}, ${limit(1, 'block_for: 1h')}`, 5);
-  expect(await send(client, 3)).toBe(1);
-  await run(raise);
-  await run(buildLiftCommand(target));
-  expect(await send(client, 1)).toBe(1);
-});
+])(
+  'the commands raise the limit of { %s } and lift its lockouts',
+  { tags: 'slow' },
+  async (matcher, client) => {
+    const { send, target, run, raise } = await start(`${matcher}, ${limit(1, 'block_for: 1h')}`, 5);
+    expect(await send(client, 3)).toBe(1);
+    await run(raise);
+    await run(buildLiftCommand(target));
+    expect(await send(client, 1)).toBe(1);
+  },
+);
 
 test.each([
   ['key: site, value: all', '--scale=site=all=0', 'site_all', 'site=all'],
   ['key: -tier', '--scale=-tier=0', '-tier', '-tier=a'],
-])('the command clears a wrong override of { %s }', async (matcher, effect, name, client) => {
-  const { send, run } = await start(`${matcher}, ${limit(9)}`, 1);
-  await run(`weir override set shop ${effect} --reason test`);
-  expect(await send(client, 1)).toBe(0);
-  await run(buildClearCommand({ domain: 'shop', name }));
-  expect(await send(client, 1)).toBe(1);
-});
+])(
+  'the command clears a wrong override of { %s }',
+  { tags: 'slow' },
+  async (matcher, effect, name, client) => {
+    const { send, run } = await start(`${matcher}, ${limit(9)}`, 1);
+    await run(`weir override set shop ${effect} --reason test`);
+    expect(await send(client, 1)).toBe(0);
+    await run(buildClearCommand({ domain: 'shop', name }));
+    expect(await send(client, 1)).toBe(1);
+  },
+);
 
 test('the command restores a plan of a limit that allows nothing without a plan', {
   tags: 'slow',
@@ -70,11 +78,15 @@ test('the command restores a plan of a limit that allows nothing without a plan'
 test.each([
   ['a new limit', limit(1), { previous: null }],
   ['a limit with plans that no factor restores', limit(1, 'plans: { pro: 2 }'), {}],
-])('the command allows all earlier traffic of %s', async (_name, rateLimit, edit) => {
-  const { send, run, raise } = await start(`key: user, ${rateLimit}`, 86_400, edit);
-  await run(raise);
-  expect(await send('user=ann@1100')).toBe(1);
-});
+])(
+  'the command allows all earlier traffic of %s',
+  { tags: 'slow' },
+  async (_name, rateLimit, edit) => {
+    const { send, run, raise } = await start(`key: user, ${rateLimit}`, 86_400, edit);
+    await run(raise);
+    expect(await send('user=ann@1100')).toBe(1);
+  },
+);
 
 test.each([
   ['a fixed value', `key: site, value: all, ${limit(1)}`, false, 'site=all'],

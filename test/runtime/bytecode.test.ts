@@ -60,7 +60,7 @@ test('is not used for other source of the same length, nor when it is damaged', 
   }
 });
 
-test('a failure to save leaves nothing behind', () => {
+test('a failure to save leaves nothing behind', { tags: 'slow' }, () => {
   mkdirSync(cache);
   expect(start()).toBe('first');
   expect(readdirSync(folder)).toEqual(['app.js', 'bytecode.cache']);

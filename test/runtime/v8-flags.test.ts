@@ -1,4 +1,5 @@
 /** Checks the V8 compiler tuning in child processes, which compile synchronously so that only call counts matter. */
+// @module-tag slow
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 
@@ -29,18 +30,14 @@ function countCallsUntilOptimized(setup: string, ...options: string[]): number {
   return Number(runProgram(setup + PROGRAM, ...options));
 }
 
-test('a function is fully optimized after far fewer calls, unless the user sets the threshold', {
-  tags: 'slow',
-}, () => {
+test('a function is fully optimized after far fewer calls, unless the user sets the threshold', () => {
   expect(countCallsUntilOptimized(TUNE)).toBeLessThan(countCallsUntilOptimized('') / 2);
   expect(countCallsUntilOptimized(TUNE, '--invocation_count_for_turbofan=9000')).toBeGreaterThan(
     5000,
   );
 });
 
-test('under a CPU limit, a function is fully optimized late, but still is', {
-  tags: 'slow',
-}, () => {
+test('under a CPU limit, a function is fully optimized late, but still is', () => {
   const calls = countCallsUntilOptimized(TUNE + TUNE_FOR_CPU_LIMIT);
   expect(calls).toBeGreaterThan(20_000);
   expect(calls).toBeLessThan(100_000);
@@ -64,9 +61,7 @@ console.log(countCalls());`;
 
 const HOLD = `await (await import('${V8_FLAGS.href}')).withoutTurboFan`;
 
-test('a function that was hot during a hold is not fully optimized as soon as the hold ends', {
-  tags: 'slow',
-}, () => {
+test('a function that was hot during a hold is not fully optimized as soon as the hold ends', () => {
   const program = PROGRAM.replace(
     'console.log',
     `${HOLD}(async () => { for (let call = 0; call < 1500; call += 1) add(call, 1); });\n$&`,
@@ -78,7 +73,7 @@ test.each([
   ['by default', TUNE, []],
   ['under a CPU limit', TUNE + TUNE_FOR_CPU_LIMIT, []],
   ['if the user sets it', TUNE, ['--invocation-count-for-turbofan=9000']],
-])('a hold restores the threshold %s', { tags: 'slow' }, (_, setup, options) => {
+])('a hold restores the threshold %s', (_, setup, options) => {
   expect(countCallsUntilOptimized(`${setup}${HOLD}(async () => {});`, ...options)).toBe(
     countCallsUntilOptimized(setup, ...options),
   );

@@ -43,7 +43,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-test('concurrent processes run one at a time', async () => {
+test('concurrent processes run one at a time', { tags: 'slow' }, async () => {
   const logPath = join(folder, 'notes');
   const args = ['--input-type=module', '--eval', LOGGING_SCRIPT, lock, logPath];
   const run = promisify(execFile);

@@ -17,17 +17,21 @@ test.each([
   ['--max-semi-space-size=2', 2],
   ['--max_semi_space_size=32', 32],
   ['--max-heap-size=112', 4],
-])("the image and `weir serve` let the user's NODE_OPTIONS win: %j", (option, semiSpaceMiB) => {
-  const NODE_OPTIONS = `--max-old-space-size=100 ${option}`;
-  const run = (command: string, args: string[]): number =>
-    Number(execFileSync(command, args, { env: { ...process.env, NODE_OPTIONS } }));
-  const print = ['-p', PRINT_SEMI_SPACE];
-  const script = IMAGE_SCRIPT.replace('node /app/dist/main.js', '"$0"');
-  expect(run('sh', ['-c', script, process.execPath, ...print])).toBe(semiSpaceMiB);
-  expect(run(process.execPath, [...listMissingV8Options(NODE_OPTIONS), ...print])).toBe(
-    semiSpaceMiB,
-  );
-});
+])(
+  "the image and `weir serve` let the user's NODE_OPTIONS win: %j",
+  { tags: 'slow' },
+  (option, semiSpaceMiB) => {
+    const NODE_OPTIONS = `--max-old-space-size=100 ${option}`;
+    const run = (command: string, args: string[]): number =>
+      Number(execFileSync(command, args, { env: { ...process.env, NODE_OPTIONS } }));
+    const print = ['-p', PRINT_SEMI_SPACE];
+    const script = IMAGE_SCRIPT.replace('node /app/dist/main.js', '"$0"');
+    expect(run('sh', ['-c', script, process.execPath, ...print])).toBe(semiSpaceMiB);
+    expect(run(process.execPath, [...listMissingV8Options(NODE_OPTIONS), ...print])).toBe(
+      semiSpaceMiB,
+    );
+  },
+);
 
 test('the image has the V8 options of `weir serve`', () => {
   for (const option of listMissingV8Options('')) expect(IMAGE_SCRIPT).toContain(option);

@@ -1,4 +1,5 @@
 /** Overrides of the domain `*` through faults and beside other features. */
+// @module-tag slow
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Redis } from 'ioredis';
@@ -38,9 +39,7 @@ async function start(options: Omit<AdminReplicaOptions, 'files'> = {}) {
   return { ...replica, run, readLimits, send };
 }
 
-test('on a cluster, another replica follows a block and its exemption', {
-  tags: 'slow',
-}, async () => {
+test('on a cluster, another replica follows a block and its exemption', async () => {
   const { env } = await startOwnCluster();
   const [first, second] = [await start({ env }), await start({ env })];
   await first.run('override set * *=eve --limit 0');
@@ -73,9 +72,7 @@ test('a block and its exemption survive an outage that loses all data', async ()
   await expect.poll(() => later.readLimits('eve')).toEqual(['2/year', 'blocked']);
 });
 
-test('an exemption survives a failover that loses it, after which another replica writes', {
-  tags: 'slow',
-}, async () => {
+test('an exemption survives a failover that loses it, after which another replica writes', async () => {
   const [main, stale] = await Promise.all([startOwnRedis(), startOwnRedis()]);
   const [mainClient, staleClient] = [connectRedis(main.port), connectRedis(stale.port)];
   const copyOverrides = async (from: Redis, to: Redis) =>
@@ -92,9 +89,7 @@ test('an exemption survives a failover that loses it, after which another replic
   expect(await replica.readLimits('eve')).toEqual(['2/year', 'blocked']);
 });
 
-test('a reload that replaces a listener keeps the override, and an exemption', {
-  tags: 'slow',
-}, async () => {
+test('a reload that replaces a listener keeps the override, and an exemption', async () => {
   const { run, readLimits, directory } = await start();
   await run('override set * user --limit 9');
   await run('override clear b user');
@@ -105,9 +100,7 @@ test('a reload that replaces a listener keeps the override, and an exemption', {
   expect(await readLimits('ann', ['c'])).toEqual(['2/year']);
 });
 
-test('customer records and lockouts act as under an override of their domain', {
-  tags: 'slow',
-}, async () => {
+test('customer records and lockouts act as under an override of their domain', async () => {
   const { run, readLimits, send, weir } = await start({ redisPort: (await startOwnRedis()).port });
   await run('customer set a user=acme --limit 50');
   await run('override set * user --limit 1');

@@ -167,7 +167,9 @@ test.each([
   },
 );
 
-test('lifts share one announcement, and warn if it cannot be written', async () => {
+test('lifts share one announcement, and warn if it cannot be written', {
+  tags: 'slow',
+}, async () => {
   const { a, redis } = await startReplicaPair(LIMITS);
   const control = connectRedis(redis.port);
   const lockOutAndLift = async (): Promise<string> => {
@@ -184,7 +186,7 @@ test('lifts share one announcement, and warn if it cannot be written', async () 
 });
 
 describe('while an override sets the mode to local', () => {
-  test('commands that cannot reach the counters fail', async () => {
+  test('commands that cannot reach the counters fail', { tags: 'slow' }, async () => {
     const { a } = await startReplicaPair(LIMITS);
     await run(a, 'override set shop --mode local --for 1h');
     for (const command of [
@@ -198,7 +200,7 @@ describe('while an override sets the mode to local', () => {
       );
   });
 
-  test('a reset works without Redis, where all counters are local', async () => {
+  test('a reset works without Redis, where all counters are local', { tags: 'slow' }, async () => {
     const replica = await startReplica(LIMITS);
     await run(replica, 'override set shop --mode local --for 1h');
     expect(await replica.allowed('user=ann', 4)).toBe(3);
@@ -310,7 +312,7 @@ describe.each(['Redis', 'memory'])('in %s', (store) => {
   });
 });
 
-test('invalid and impossible requests fail with advice', async () => {
+test('invalid and impossible requests fail with advice', { tags: 'slow' }, async () => {
   const { a, redis } = await startReplicaPair(LIMITS, { KEY_FORMAT: 'reference' });
   await a.allowed('user=ann', 4);
   for (const [command, error] of [

@@ -38,7 +38,7 @@ test('override set and clear change only the limit that is named', async () => {
   ]);
 });
 
-test('a field that cannot be honored is rejected', async () => {
+test('a field that cannot be honored is rejected', { tags: 'slow' }, async () => {
   const { port: redisPort } = await startOwnRedis();
   const { url, check } = await startAdminReplica({ files: FILES, redisPort });
   const target = { domain: 'shop' };

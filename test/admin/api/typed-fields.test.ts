@@ -35,7 +35,9 @@ test('a counter has its unit, which makes a reset warn about billing', async () 
   );
 });
 
-test('the history says whether a record has a block, also in the entries of 0.6.0', async () => {
+test('the history says whether a record has a block, also in the entries of 0.6.0', {
+  tags: 'slow',
+}, async () => {
   const { redisPort, run, readJson } = await start();
   const store = createStore(connect(redisPort).caller);
   for (const details of [

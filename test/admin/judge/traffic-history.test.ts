@@ -67,7 +67,9 @@ test.each([0, 1, 7, 8, 9, 10, 16, 100, 4096, 2 ** 31, 2 ** 33, 1e15])(
   },
 );
 
-test('concurrent replicas lose no count, and a new replica reads their sum', async () => {
+test('concurrent replicas lose no count, and a new replica reads their sum', {
+  tags: 'slow',
+}, async () => {
   const { start } = await startFleet();
   const replicas = Array.from({ length: 8 }, start);
   for (const { add } of replicas) add(10, 3);
@@ -141,7 +143,9 @@ test("a replica that rejects nothing follows the fleet's rejections until they a
   expect([...calls, await countCalls(MINUTE_MS)]).toEqual([2, 1, 1, 0]);
 });
 
-test('the history keeps 24 hours and the busiest hour of 7 earlier days', async () => {
+test('the history keeps 24 hours and the busiest hour of 7 earlier days', {
+  tags: 'slow',
+}, async () => {
   const { fleet, start } = createFleet(new MemoryRedis());
   const { traffic, add, read } = start();
   for (let hour = 0; hour < 240; hour++, fleet.now += HOUR_MS) {

@@ -148,7 +148,9 @@ test.each([
   expect(report.routes).toMatchObject([{ listener: name, descriptors: [{ knownDomain: false }] }]);
 });
 
-test('reports the ConfigMaps of a manifest that is too large to read them', () => {
+test('reports the ConfigMaps of a manifest that is too large to read them', {
+  tags: 'slow',
+}, () => {
   const configMap = { kind: 'ConfigMap', data: { a: 'a'.repeat(UNCHUNKED_LENGTH_MAX) } };
   const report = analyze(LIMITS, JSON.stringify([bootstrap, configMap]));
   expect(report.problems).toEqual([mentioning('cannot verify the ConfigMaps')]);

@@ -44,6 +44,7 @@ test.each(listRecipes())('the recipe $title', async ({ envoy, limits }) => {
 
 test.each(['istio', 'istio-tokens', 'envoy-gateway-patch', 'envoy-gateway-patch-v2'] as const)(
   '%s, as patches and as generated',
+  { tags: 'slow' },
   async (name) => {
     const { gateway, files } = SCENARIOS[name]();
     const tokens = readProjectFile('envoy/limits/token-quota.yaml').replace(

@@ -26,7 +26,7 @@ function runCheck(tests: string, limits = SHOP): readonly string[] {
   return printed.slice(0, -1).map((line) => line.replace('DIR/tests.yaml', ''));
 }
 
-test('the shipped example tests pass', () => {
+test('the shipped example tests pass', { tags: 'slow' }, () => {
   const { code, printed } = weir(['check', 'config/limits', '--tests', 'config/limits-tests']);
   expect([code, printed]).toEqual([0, ['1 file, 26 rules, 20 tests: 0 errors, 0 warnings']]);
 });
@@ -127,7 +127,7 @@ test.each([
   expect(runCheck(`domain: shop\n${text}`)).toEqual([expect.stringContaining(cause)]);
 });
 
-test('fails if the limits or the tests are missing or unusable', () => {
+test('fails if the limits or the tests are missing or unusable', { tags: 'slow' }, () => {
   expect(runCheck('domain: shopp\ntests: { path=/a: allowed }\n')).toEqual([
     ":1:9 domain: no limits file has the domain 'shopp'. Did you mean shop?",
   ]);

@@ -22,7 +22,9 @@ test('check and diff read `-` from standard input', async () => {
   expect((await pipe(limits('day', 6), 'diff', old, '-')).printed.join('\n')).toContain('6/day');
 });
 
-test('rejects standard input that is empty, too large, a terminal or used twice', async () => {
+test('rejects standard input that is empty, too large, a terminal or used twice', {
+  tags: 'slow',
+}, async () => {
   const failure = (code: number, text: string) => ({
     code,
     errors: expect.arrayContaining([expect.stringContaining(text)]),

@@ -123,7 +123,7 @@ test('a longer record wins for the fields that it sets, and an unnamed limit is 
   );
 });
 
-test('a record is validated against all of its limits', async () => {
+test('a record is validated against all of its limits', { tags: 'slow' }, async () => {
   const shop = await start(WITH_KEY);
   expect(await shop.change('set shop customer=ann --plan finder')).toContain(
     'searches: 4/year instead of 2/year',
@@ -140,7 +140,9 @@ test('a record is validated against all of its limits', async () => {
   );
 });
 
-test('weir diff reports the customers that would lose a limit without the key', async () => {
+test('weir diff reports the customers that would lose a limit without the key', {
+  tags: 'slow',
+}, async () => {
   const shop = await start(WITH_KEY);
   await shop.change('set shop customer=ann --plan pro');
   expect(
@@ -153,7 +155,9 @@ test('weir diff reports the customers that would lose a limit without the key', 
   );
 });
 
-test('an unlimited customer is counted, never rejected, and shown no limit', async () => {
+test('an unlimited customer is counted, never rejected, and shown no limit', {
+  tags: 'slow',
+}, async () => {
   const shop = await start(WITH_KEY, {
     LIMIT_RESPONSE_HEADERS_ENABLED: 'true',
     LIMIT_POLICY_HEADERS: 'draft-10',
@@ -191,7 +195,7 @@ test('an unlimited customer is counted, never rejected, and shown no limit', asy
   );
 });
 
-test('an export with unlimited values can be imported again', async () => {
+test('an export with unlimited values can be imported again', { tags: 'slow' }, async () => {
   const shop = await start(WITH_KEY);
   await shop.change('set shop customer=ann --limit unlimited --limit per-model=unlimited');
   const [, ...table] = await shop.run('customer export shop');

@@ -1,4 +1,5 @@
 /** A nightly sync from a billing system: what it removes, how it is undone, and the files that people save. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
@@ -74,7 +75,7 @@ test('a cut file changes nothing', async () => {
   expect(await list()).toEqual(['customer=globex,pro,,20,no,']);
 });
 
-test('a terminal asks before removing more than 10%', { tags: 'slow' }, async () => {
+test('a terminal asks before removing more than 10%', async () => {
   const { load, list } = await start();
   const questions: string[] = [];
   const sync = (count: number, answer: boolean, ...flags: string[]) => {
@@ -102,9 +103,7 @@ test('a terminal asks before removing more than 10%', { tags: 'slow' }, async ()
   ]);
 });
 
-test('any replica undoes an import, except for the records that have changed since', {
-  tags: 'slow',
-}, async () => {
+test('any replica undoes an import, except for the records that have changed since', async () => {
   const { port } = await startOwnRedis();
   const [{ load, update }, { run, list, call }] = await Promise.all([start(port), start(port)]);
   const many = Array.from({ length: 1200 }, (_, index) => `c${index},pro,\n`).join('');
@@ -148,9 +147,7 @@ test.each(['0.5.0', '0.6.0'])(
   },
 );
 
-test('unlimited in a limit column is an amount, unless it names a plan', {
-  tags: 'slow',
-}, async () => {
+test('unlimited in a limit column is an amount, unless it names a plan', async () => {
   const { load, list } = await start();
   const table = 'customer,limit\nann,Unlimited\nbob,monthly=unlimited starts_on 15\n';
   const bob = 'customer=bob,,monthly=unlimited,15,no,';
@@ -162,9 +159,7 @@ test('unlimited in a limit column is an amount, unless it names a plan', {
   expect(errors[0]).toContain("'unlimited/second' matches none");
 });
 
-test('files as people save them are read as meant, or rejected with the row and the cause', {
-  tags: 'slow',
-}, async () => {
+test('files as people save them are read as meant, or rejected with the row and the cause', async () => {
   const { load, list } = await start();
   const expectRecords = async (table: string, flags: string[], ...records: string[]) => {
     expect((await load(table, ['--replace', ...flags])).code, table).toBe(0);

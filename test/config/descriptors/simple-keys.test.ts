@@ -101,7 +101,7 @@ describe('an invalid quota', () => {
     expect(config).toBeNull();
   });
 
-  test('is any word other than leased', () => {
+  test('is any word other than leased', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[a-zA-Z_ ]{0,9}$/), (word) => {
         const errors = listProblems(fileWithLimit(`{${HOUR}, quota: "${word}"}`));

@@ -79,7 +79,7 @@ describe('the parser thread', () => {
     expect(worker.isReusable).toBe(false);
   });
 
-  test('fails the load with its error if it crashes', async () => {
+  test('fails the load with its error if it crashes', { tags: 'slow' }, async () => {
     const worker = createWorker();
     const job = { ...createJob(createLimitsDirectory()), source: null as never };
     await expect(worker.check(job)).rejects.toThrow(/^cannot load the limits: Cannot .* null/);

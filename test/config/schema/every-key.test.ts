@@ -92,7 +92,7 @@ describe.each(KEYS)('$name in $level', ({ name, bare, withKey }) => {
 describe('all keys together', () => {
   const items = KEYS.map(({ withKey }, index) => renameKey(withKey, `k${index}`));
 
-  test('are parsed identically in chunks', () => {
+  test('are parsed identically in chunks', { tags: 'slow' }, () => {
     const many = Array.from({ length: 300 }, (_, index) => `{key: m${index}}`);
     const lines = [...many, ...items, ...many.map((item) => item.replace('m', 'n'))];
     const text = `domain: d\ndescriptors:\n${lines.map((line) => `  - ${line}\n`).join('')}`;

@@ -57,7 +57,7 @@ describe('EventOrder', () => {
     expect(format(order.takeAll())).toEqual(['40']);
   });
 
-  it('releases the earliest events when the buffer is full', () => {
+  it('releases the earliest events when the buffer is full', { tags: 'slow' }, () => {
     const order = new EventOrder<number>(WINDOW_MS);
     for (let i = BUFFERED_EVENTS_MAX + 10; i > 0; i--)
       order.add(createTestEvent({ at: createTime(i) }), NOW, i);

@@ -84,7 +84,7 @@ describe('a window', () => {
     expect(NO_WINDOW.computeRemainingMs(5)).toBe(0);
   });
 
-  it('of a calendar month agrees with Date for 800 years', () => {
+  it('of a calendar month agrees with Date for 800 years', { tags: 'slow' }, () => {
     const month = new Calendar({ ...EPOCH_ALIGNED, months: true }).getWindow(Unit.MONTH);
     for (let number = 0; number < 12 * 800; number += 1) {
       const [start, end] = [Date.UTC(1970, number), Date.UTC(1970, number + 1)];

@@ -77,7 +77,7 @@ test('fails a charge immediately as overloaded if the queue is full', async () =
   expect(readings([...(await waiting), ...(await fits)])).toEqual([['0>1'], ['1>2'], ['2>3']]);
 });
 
-test('drains a long queue', async () => {
+test('drains a long queue', { tags: 'slow' }, async () => {
   await using fixture = await startFixture({ chargesPerCallMax: 100 });
   const pending = Array.from({ length: 5000 }, (_, id) =>
     sendGroups(fixture.store, [group({ key: `k${id % 9}` })]),

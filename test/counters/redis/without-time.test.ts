@@ -58,7 +58,7 @@ test('a call for a whole cluster node counts', { tags: 'slow' }, async () => {
   }
 });
 
-test('weir usage lists the counters', async () => {
+test('weir usage lists the counters', { tags: 'slow' }, async () => {
   await using redis = await startRedis(WITHOUT_TIME);
   const rules = `  - { key: customer, rate_limit: { name: calls, ${DECADE} } }\n`;
   const replica = await startUsageReplica(rules, { redisPort: redis.port });

@@ -115,7 +115,9 @@ test('applies an import at all replicas, including later ones and during a Redis
   expect((await load())[0]).toBe(1);
 });
 
-test('changes nothing if a table has errors, and reports each of them', async () => {
+test('changes nothing if a table has errors, and reports each of them', {
+  tags: 'slow',
+}, async () => {
   const { port: redisPort } = await startOwnRedis();
   const { weir } = await startAdminReplica({ files: FILES, redisPort });
   const path = writeTable(

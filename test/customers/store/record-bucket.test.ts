@@ -28,7 +28,7 @@ const record = fc.record({
   writeId: fc.constant('1.w'),
 });
 
-test('a bucket finds, lists and changes records as a Map does', () => {
+test('a bucket finds, lists and changes records as a Map does', { tags: 'slow' }, () => {
   const property = fc.property(fc.array(record, { maxLength: 40, size: 'max' }), (changes) => {
     const model = new Map(changes.map((change) => [change.name, change]));
     const expected = [...model.values()].filter((entry) => entry.text !== '');

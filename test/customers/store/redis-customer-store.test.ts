@@ -49,7 +49,9 @@ async function start() {
 }
 
 describe('updates', () => {
-  test('any text round-trips, and 0.3.0 sees a text that it can parse', async () => {
+  test('any text round-trips, and 0.3.0 sees a text that it can parse', {
+    tags: 'slow',
+  }, async () => {
     const { redis, a, open } = await start();
     const table = { 'user=a\tb\r%0D\n': 'x%\t', 'user=ünï😀': BLOCKED, user: '5' };
     await setRecords(a, table);
@@ -110,7 +112,9 @@ describe('updates', () => {
 });
 
 describe('imports', () => {
-  test('another replica can count and commit an import, which replaces only its domain', async () => {
+  test('another replica can count and commit an import, which replaces only its domain', {
+    tags: 'slow',
+  }, async () => {
     const { a, b } = await start();
     await setRecords(a, {
       'user=same': '1',
@@ -158,7 +162,9 @@ describe('imports', () => {
     expect(await redis.hlen(KEYS.details)).toBe(1);
   });
 
-  test('a large import whose rows are evicted midway changes nothing', async () => {
+  test('a large import whose rows are evicted midway changes nothing', {
+    tags: 'slow',
+  }, async () => {
     const { redis, a, openIntercepted } = await start();
     await setRecords(a, { 'user=acme': '1' });
     const evicting = openIntercepted("'HSET', KEYS[6]", (send) =>
@@ -359,7 +365,9 @@ describe('recovery', () => {
     expect(b.replicator.copy.lost).toBeNull();
   });
 
-  test('a loss is reported until every domain is imported again, and then replaced by an unrestricted caller', async () => {
+  test('a loss is reported until every domain is imported again, and then replaced by an unrestricted caller', {
+    tags: 'slow',
+  }, async () => {
     const { redis, clock, open, a, b } = await start();
     await setRecords(a, { 'user=a': '1', 'user=b': '2' });
     await setRecords(a, { 'user=a': '1' }, 'blog');

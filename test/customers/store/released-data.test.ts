@@ -85,28 +85,32 @@ test('a snapshot is merged with what 0.3.0 wrote to an empty Redis', async () =>
   });
 });
 
-test.each(['0.4.0', '0.5.0'])('the records and history of %s open whole', async (release) => {
-  const { port: redisPort } = await startOwnRedis();
-  const { redis, caller } = connect(redisPort);
-  const recording = JSON.parse(readFixture(`redis-${release}.json`)) as Record<
-    'records' | 'details',
-    Table
-  > &
-    Record<'stream' | 'history', typeof FIXTURE.stream>;
-  for (const key of ['records', 'details'] as const) await redis.hset(KEYS[key], recording[key]);
-  for (const key of ['stream', 'history'] as const)
-    for (const [id, fields] of recording[key]) await redis.xadd(KEYS[key], id, ...fields);
-  expect(await listRecords(createStore(caller))).toEqual(RECORDED);
-  const { weir } = await startAdminReplica({ files, redisPort });
-  const [, , ...rows] = await weir('history');
-  expect(rows.map((row) => /customers?-\w+/.exec(row)?.[0])).toEqual([
-    'customer-deleted',
-    'customer-set',
-    'customer-set',
-    'customers-imported',
-  ]);
-  expect(await redis.xlen(KEYS.stream)).toBe(recording.stream.length);
-});
+test.each(['0.4.0', '0.5.0'])(
+  'the records and history of %s open whole',
+  { tags: 'slow' },
+  async (release) => {
+    const { port: redisPort } = await startOwnRedis();
+    const { redis, caller } = connect(redisPort);
+    const recording = JSON.parse(readFixture(`redis-${release}.json`)) as Record<
+      'records' | 'details',
+      Table
+    > &
+      Record<'stream' | 'history', typeof FIXTURE.stream>;
+    for (const key of ['records', 'details'] as const) await redis.hset(KEYS[key], recording[key]);
+    for (const key of ['stream', 'history'] as const)
+      for (const [id, fields] of recording[key]) await redis.xadd(KEYS[key], id, ...fields);
+    expect(await listRecords(createStore(caller))).toEqual(RECORDED);
+    const { weir } = await startAdminReplica({ files, redisPort });
+    const [, , ...rows] = await weir('history');
+    expect(rows.map((row) => /customers?-\w+/.exec(row)?.[0])).toEqual([
+      'customer-deleted',
+      'customer-set',
+      'customer-set',
+      'customers-imported',
+    ]);
+    expect(await redis.xlen(KEYS.stream)).toBe(recording.stream.length);
+  },
+);
 
 test('a snapshot in which 0.4.0 wrote U+2028 opens whole', async () => {
   const directory = fileURLToPath(new URL('./fixtures', import.meta.url));
@@ -116,7 +120,7 @@ test('a snapshot in which 0.4.0 wrote U+2028 opens whole', async () => {
   expect(texts.join('')).toContain('user=a\u2028b\tmonthly=77');
 });
 
-test('a snapshot of 0.5.0 restores an empty Redis', async () => {
+test('a snapshot of 0.5.0 restores an empty Redis', { tags: 'slow' }, async () => {
   const { port: redisPort } = await startOwnRedis();
   const snapshot = readFixture('customer-limits-0.5.0.jsonl');
   const env = { SNAPSHOT_DIR: createLimitsDirectory({ 'customer-limits.jsonl': snapshot }) };

@@ -71,7 +71,9 @@ function defineInvoiceTests(faketime?: string): void {
     ]);
   });
 
-  test('an inferred payment beyond the limit has a note, and a rejected zero-hit check counts once', async () => {
+  test('an inferred payment beyond the limit has a note, and a rejected zero-hit check counts once', {
+    tags: 'slow',
+  }, async () => {
     const { spend, listRows } = await setUp(faketime);
     await spend('customer=ann', 0, 8, 0, 8, 0, 0);
     await spend('customer=bob,weir_cost=reported', 8, 8, 0);
@@ -81,7 +83,9 @@ function defineInvoiceTests(faketime?: string): void {
     ]);
   });
 
-  test('an estimated cost is billed in full, and it or an estimated refund adds a note', async () => {
+  test('an estimated cost is billed in full, and it or an estimated refund adds a note', {
+    tags: 'slow',
+  }, async () => {
     const { spend, listRows, runStrict } = await setUp(faketime);
     await spend('customer=ann,weir_cost=estimated', 8, 8);
     await spend('customer=bob', 8);
@@ -97,7 +101,9 @@ function defineInvoiceTests(faketime?: string): void {
     );
   });
 
-  test("an operator's refund lowers the bill, and says what it could not credit", async () => {
+  test("an operator's refund lowers the bill, and says what it could not credit", {
+    tags: 'slow',
+  }, async () => {
     const { spend, change, listRows } = await setUp(faketime);
     await spend('customer=ann', 4);
     const effects = [
@@ -278,7 +284,9 @@ function readRecording(release: string): {
   return JSON.parse(readFileSync(`test/customers/usage/recordings/${release}.json`, 'utf8'));
 }
 
-test('a month selects the periods that start in it, and notes those that are open or expired', async () => {
+test('a month selects the periods that start in it, and notes those that are open or expired', {
+  tags: 'slow',
+}, async () => {
   const rule = formatRule('keep_periods: 1').replace('starts_on: 1', 'starts_on: day');
   const { spend, moveTo, listRows } = await setUp(undefined, `${rule}timezone: Europe/Berlin\n`);
   await spend('customer=ann,day=1', 1);
@@ -296,7 +304,9 @@ test('a month selects the periods that start in it, and notes those that are ope
   expect(await listRows('0000-01')).not.toContain('listing: data_loss');
 });
 
-test('a month selects the yearly periods that start in it, until they expire', async () => {
+test('a month selects the yearly periods that start in it, until they expire', {
+  tags: 'slow',
+}, async () => {
   const { moveTo } = await startClock();
   const { spend, listRows } = await startUsageReplica(
     '  - { key: customer, rate_limit: { name: yearly, unit: year, starts_on: since, requests_per_unit: 10, keep_periods: 1 } }',
@@ -330,7 +340,7 @@ test('the export has a column for each descriptor key, without escapes', async (
   ]);
 });
 
-test(`the commands of ${GUIDE} print what the page shows`, async () => {
+test(`the commands of ${GUIDE} print what the page shows`, { tags: 'slow' }, async () => {
   const { directory, spend, weir, explain } = await setUp(undefined, '  - { key: other }');
   const limits = /```yaml\n(.*?)```/s.exec(readFileSync(GUIDE, 'utf8'))?.[1] ?? '';
   writeFileSync(join(directory, 'shop.yaml'), limits);

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, onTestFinished, test } from 'vitest';
 import { BINS_DEFAULT, Bins } from '../../../src/counters/redis/cluster/bins.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
@@ -26,9 +27,7 @@ async function expectListing(
   expect(omitPeriods(await replica.listCsv('customer'))).toEqual(rows);
 }
 
-test('lists all primaries of a cluster, and fails instead of missing the keys of a moving slot', {
-  tags: 'slow',
-}, async () => {
+test('lists all primaries of a cluster, and fails instead of missing the keys of a moving slot', async () => {
   const cluster = await startClusterFixture();
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   await cluster.tolerateDelays();
@@ -51,9 +50,7 @@ test('lists all primaries of a cluster, and fails instead of missing the keys of
   expect(outcomes).toEqual([`1 weir: ${moved}`, moved]);
 });
 
-test('lists all shards of a serverless endpoint, which rejects scripts without keys', {
-  tags: 'slow',
-}, async () => {
+test('lists all shards of a serverless endpoint, which rejects scripts without keys', async () => {
   const redis = await startServerlessRedis();
   onTestFinished(async () => await redis[Symbol.asyncDispose]());
   const env = { REDIS_TYPE: 'CLUSTER' };
@@ -61,7 +58,7 @@ test('lists all shards of a serverless endpoint, which rejects scripts without k
   await expectListing(replica, 120);
 });
 
-test('lists the primary that the Sentinels name', { tags: 'slow' }, async () => {
+test('lists the primary that the Sentinels name', async () => {
   const fixture = await startSentinelFixture();
   onTestFinished(() => fixture[Symbol.asyncDispose]());
   await fixture.tolerateDelays();
@@ -73,9 +70,7 @@ test('lists the primary that the Sentinels name', { tags: 'slow' }, async () => 
   await expectListing(replica, 3);
 });
 
-test('continues a listing on another replica, but not on a restarted Redis', {
-  tags: 'slow',
-}, async () => {
+test('continues a listing on another replica, but not on a restarted Redis', async () => {
   const redis = await startOwnRedis();
   const first = await startUsageReplica(RULES, { redisPort: redis.port });
   const second = await startUsageReplica(RULES, { redisPort: redis.port });
@@ -93,7 +88,7 @@ test('continues a listing on another replica, but not on a restarted Redis', {
   });
 });
 
-test('records the usage of an outage when Redis returns', { tags: 'slow' }, async () => {
+test('records the usage of an outage when Redis returns', async () => {
   let redis = await startOwnRedis();
   const env = { STORE_FAILURE_MODE: 'open' };
   const replica = await startUsageReplica(RULES, { redisPort: redis.port, env });

@@ -15,7 +15,7 @@ const MONTHLY = `
 `;
 
 function defineListingTests(faketime?: string): void {
-  test("lists each customer's own periods until they expire", async () => {
+  test("lists each customer's own periods until they expire", { tags: 'slow' }, async () => {
     const { moveTo, redisPort } = await startClock(faketime);
     const { send, flush, listCsv, weir } = await startUsageReplica(MONTHLY, { redisPort });
     for (const hits of [2, 1, 1, 1]) await send('customer=acme,billing_day=15', hits);
@@ -99,7 +99,7 @@ function defineListingTests(faketime?: string): void {
     ]);
   });
 
-  test('fails if a period ends between two pages', async () => {
+  test('fails if a period ends between two pages', { tags: 'slow' }, async () => {
     const { moveTo, redisPort } = await startClock(faketime);
     const { addCustomers, listPage } = await startUsageReplica(MONTHLY, { redisPort });
     await addCustomers(300);
@@ -205,7 +205,7 @@ describeWithMovedClock('in Redis', (faketime) => {
   });
 });
 
-test('says why a listing is impossible, and prints no table', async () => {
+test('says why a listing is impossible, and prints no table', { tags: 'slow' }, async () => {
   const { weir, listPage } = await startUsageReplica(`
   - { key: customer, rate_limit: { ${DECADE} } }
   - { key: free, rate_limit: { unlimited: true } }
@@ -238,7 +238,9 @@ test('says why a listing is impossible, and prints no table', async () => {
   expect((await listPage({ pageToken: 'x' })).code).toBe('invalid_argument');
 });
 
-test('rejects a page token that is reused in memory, or belongs to another limit', async () => {
+test('rejects a page token that is reused in memory, or belongs to another limit', {
+  tags: 'slow',
+}, async () => {
   const { addCustomers, listPage } = await startUsageReplica(`
   - { key: customer, rate_limit: { ${DECADE} } }
   - { key: user, rate_limit: { ${DECADE} } }

@@ -56,12 +56,16 @@ describe('a reread', () => {
   test.each([
     ['after an hour', true, 3601],
     ['at shutdown', false, 1],
-  ])('gives up on an outage %s, and keeps every lockout', async (_, isRunning, calls) => {
-    const { shared, world, listAllowedInOutage } = lockOutUsers();
-    [shared.isDown, shared.calls] = [true, 0];
-    await createReread(shared, world, () => Promise.resolve(isRunning))();
-    expect([shared.calls, listAllowedInOutage()]).toEqual([calls, []]);
-  });
+  ])(
+    'gives up on an outage %s, and keeps every lockout',
+    { tags: 'slow' },
+    async (_, isRunning, calls) => {
+      const { shared, world, listAllowedInOutage } = lockOutUsers();
+      [shared.isDown, shared.calls] = [true, 0];
+      await createReread(shared, world, () => Promise.resolve(isRunning))();
+      expect([shared.calls, listAllowedInOutage()]).toEqual([calls, []]);
+    },
+  );
 
   test('forgets a lockout that started during the last outage', async () => {
     const shared = new SharedStore();

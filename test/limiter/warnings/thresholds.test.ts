@@ -88,7 +88,7 @@ descriptors:
   },
 );
 
-test('a reload can add suggest to a limit that has warned', async () => {
+test('a reload can add suggest to a limit that has warned', { tags: 'slow' }, async () => {
   const { check, metrics, explain, directory } = await startAdminReplica({ files: FILES });
   await check('customer', 'acme', 4);
   await until(metrics, (page) => page.includes('limit="5/day"} 1'));

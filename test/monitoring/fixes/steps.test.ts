@@ -1,4 +1,5 @@
 /** Runs the runbooks' commands that no page's fix covers, as they are printed. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { buildLimits, startFleet } from '../real-fleet.ts';
 import { findRunbookCommand } from './advice.ts';
@@ -16,9 +17,7 @@ test('a client that the emergency action blocks does not use up a shared limit',
   ]);
 });
 
-test('an override whose rule is gone is cleared by the name that the list shows', {
-  tags: 'slow',
-}, async () => {
+test('an override whose rule is gone is cleared by the name that the list shows', async () => {
   const ban = (network: string) =>
     `domain: shop\ndescriptors: [{ key: remote_address, cidr: [${network}], ${perYear(0)} }]`;
   await using fleet = await startFleet({ limits: ban('198.51.100.0/24') });
@@ -33,7 +32,7 @@ test('an override whose rule is gone is cleared by the name that the list shows'
   expect(await a.run('weir override list')).toMatch(/no overrides/);
 });
 
-test("the command that ends a page changes no customer's limit", { tags: 'slow' }, async () => {
+test("the command that ends a page changes no customer's limit", async () => {
   const limits = buildLimits('2, name: login, plans: { pro: 5 }');
   await using fleet = await startFleet({ limits: `${limits}\ncustomer_key: user` });
   const { a } = fleet;

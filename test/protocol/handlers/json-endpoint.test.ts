@@ -110,7 +110,9 @@ describe('the JSON endpoint', () => {
     });
   });
 
-  it('accepts the maximum number of descriptors and entries, with every field set', async () => {
+  it('accepts the maximum number of descriptors and entries, with every field set', {
+    tags: 'slow',
+  }, async () => {
     const { descriptorsMax, entriesMax } = DEFAULT_RATE_LIMIT_OPTIONS.bounds;
     const descriptor = {
       entries: Array.from({ length: entriesMax }, () => ({ key: 'k', value: ',,:' })),

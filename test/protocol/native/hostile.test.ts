@@ -104,7 +104,9 @@ describe('a hostile peer', () => {
     expect(await client.call(PATH, bytes())).toMatchObject({ code: 0 });
   });
 
-  it('that sends megabytes in one write shares the event loop and loses no calls', async () => {
+  it('that sends megabytes in one write shares the event loop and loses no calls', {
+    tags: 'slow',
+  }, async () => {
     const seen = { bulk: 0 };
     const bulk: UnaryHandler = (_request, unaryCall) => {
       seen.bulk++;

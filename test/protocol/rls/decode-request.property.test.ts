@@ -130,7 +130,7 @@ const requestField = fc.oneof(
 const unusualMessage = fc.array(requestField, { maxLength: 8 }).map((fields) => concat(...fields));
 
 describe('decoding, compared with the generated code', () => {
-  it('reads what an encoder writes', () => {
+  it('reads what an encoder writes', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(message, (bytes) => {
         expect(decodeRateLimitRequest(bytes)).toEqual(decodeWithGeneratedCode(bytes));
@@ -139,7 +139,9 @@ describe('decoding, compared with the generated code', () => {
     );
   });
 
-  it('reads fields that are repeated, split, padded, unknown or out of order', () => {
+  it('reads fields that are repeated, split, padded, unknown or out of order', {
+    tags: 'slow',
+  }, () => {
     fc.assert(
       fc.property(unusualMessage, (bytes) => {
         expect(decodeRateLimitRequest(bytes)).toEqual(decodeWithGeneratedCode(bytes));

@@ -105,7 +105,7 @@ test('reloads keep valid clients, and disconnect those of a CA that is now revok
   expect(disconnected).toEqual(['revoked-leaf root revoked']);
 });
 
-test("the gRPC and HTTP ports reject only the revoked CA's clients", async () => {
+test("the gRPC and HTTP ports reject only the revoked CA's clients", { tags: 'slow' }, async () => {
   await using service = await startInProcessService({
     files: { 'shop.yaml': 'domain: shop' },
     env: {

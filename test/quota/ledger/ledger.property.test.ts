@@ -94,7 +94,7 @@ describe('after any commands', () => {
     expect(grants).toBeGreaterThan(1000);
   });
 
-  test('total rates and bursts stay within limits that are never lowered', () => {
+  test('total rates and bursts stay within limits that are never lowered', { tags: 'slow' }, () => {
     forAnyCommands(300, (list) => {
       const ledger = new Ledger();
       const limits = new Map<string, { limit: number; burst: number }>();
@@ -130,7 +130,7 @@ describe('after any commands', () => {
     });
   });
 
-  test('a snapshot plus the later commands equals a full replay', () => {
+  test('a snapshot plus the later commands equals a full replay', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(rawCommands, fc.nat(), (list, cut) => {
         const complete = new Ledger();
@@ -148,7 +148,9 @@ describe('after any commands', () => {
     );
   });
 
-  test('time moves back only on set-time, and the generation never decreases', () => {
+  test('time moves back only on set-time, and the generation never decreases', {
+    tags: 'slow',
+  }, () => {
     forAnyCommands(100, (list) => {
       const ledger = new Ledger();
       let [time, generation] = [0, 0];

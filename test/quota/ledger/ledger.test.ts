@@ -258,7 +258,7 @@ describe('quotas and reports', () => {
     expect(bench.apply(forget)).toBe('done');
   });
 
-  test('limits the number of resources and of shares per session', () => {
+  test('limits the number of resources and of shares per session', { tags: 'slow' }, () => {
     const bench = new LedgerBench();
     for (let index = 2; index < RESOURCES_MAX; index += 1) {
       bench.apply(setQuota(`x${index}`, COUNT));

@@ -46,7 +46,9 @@ describe('a token bucket', () => {
     expect(bucket.take(1, 4000)).toBe(true);
   });
 
-  test('accrues exactly floor(rate × time / unit) tokens, however often it is read', () => {
+  test('accrues exactly floor(rate × time / unit) tokens, however often it is read', {
+    tags: 'slow',
+  }, () => {
     fc.assert(
       fc.property(unitMs, rate, fc.array(pause, { maxLength: 30 }), (unit, perUnit, pauses) => {
         const bucket = new RateBucket(unit, { rate: perUnit, burst: LIMIT_MAX }, 0);
@@ -67,7 +69,7 @@ describe('a token bucket', () => {
     );
   });
 
-  test('allows at most burst + rate × time in any interval', () => {
+  test('allows at most burst + rate × time in any interval', { tags: 'slow' }, () => {
     const step = fc.record({ pause, hits: fc.nat({ max: 200 }) });
     fc.assert(
       fc.property(unitMs, rate, burst, fc.array(step, { maxLength: 30 }), (unit, r, b, steps) => {

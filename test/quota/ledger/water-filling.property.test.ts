@@ -39,7 +39,7 @@ describe('water-filling', () => {
     expect(divideFairly(capacity, allClaims, floor)).toEqual(shares);
   });
 
-  test('distributes the smaller of the capacity and the total demand', () => {
+  test('distributes the smaller of the capacity and the total demand', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(amount, claims, amount, (capacity, allClaims, floor) => {
         const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));

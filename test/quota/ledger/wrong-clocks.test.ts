@@ -45,7 +45,7 @@ describe("after the leader's clock was an hour ahead for 30 s", () => {
     for (const hits of others) expect(Math.abs(hits - LIMIT)).toBeLessThanOrEqual(LIMIT / 50);
   });
 
-  test('a daily count keeps all of its usage', () => {
+  test('a daily count keeps all of its usage', { tags: 'slow' }, () => {
     const fleet = createFleet('c', { ...COUNT, unit: Unit.DAY });
     let before = 0;
     fleet.advance(10_000, () => (before += fleet.spendEach('a', 'c', 1)));

@@ -79,6 +79,7 @@ describe('HotKeySketch', () => {
 
   test.each([1, 2, 3].map(deriveSeed))(
     'finds the hot keys of a skewed stream (seed %i)',
+    { tags: 'slow' },
     (seed) => {
       const size = 100;
       const sketch = new HotKeySketch(size);

@@ -215,6 +215,7 @@ describe('replicas that prepay one counter', () => {
 
   test.each([1, 2, 3, 4, 5, 6, 7, 8].map(deriveSeed))(
     'never exceed the limit in a window, despite delayed and lost calls (seed %i)',
+    { tags: 'slow' },
     (seed) => {
       const limit = [300, 500, 700, 1000][seed % 4] as number;
       const fleet = runFleet({
@@ -232,19 +233,23 @@ describe('replicas that prepay one counter', () => {
     },
   );
 
-  test.each([100, 1000, 3000])('allow at least 99% of a limit of %i under overload', (limit) => {
-    const options = { ...OPTIONS, replicas: 4, limit, hitsPerSecond: 50, delayMax: 3 };
-    const fleet = new PrepaidFleet(options);
-    for (const replica of fleet.replicas) void replica.store.start();
-    while (fleet.now < 8000) {
-      for (const replica of fleet.replicas) fleet.request(replica, fleet.random.pick([1, 2]));
-      fleet.advance(1);
-    }
-    for (let window = 0; window < 7; window += 1) {
-      const sum = fleet.admitted.get(window) ?? 0;
-      expect(sum, `window ${window}`).toBeLessThanOrEqual(limit);
-      expect(sum, `window ${window}`).toBeGreaterThanOrEqual(limit * 0.99);
-    }
-    if (limit > 500) expect(fleet.spentHits).toBeGreaterThan(3 * limit);
-  });
+  test.each([100, 1000, 3000])(
+    'allow at least 99% of a limit of %i under overload',
+    { tags: 'slow' },
+    (limit) => {
+      const options = { ...OPTIONS, replicas: 4, limit, hitsPerSecond: 50, delayMax: 3 };
+      const fleet = new PrepaidFleet(options);
+      for (const replica of fleet.replicas) void replica.store.start();
+      while (fleet.now < 8000) {
+        for (const replica of fleet.replicas) fleet.request(replica, fleet.random.pick([1, 2]));
+        fleet.advance(1);
+      }
+      for (let window = 0; window < 7; window += 1) {
+        const sum = fleet.admitted.get(window) ?? 0;
+        expect(sum, `window ${window}`).toBeLessThanOrEqual(limit);
+        expect(sum, `window ${window}`).toBeGreaterThanOrEqual(limit * 0.99);
+      }
+      if (limit > 500) expect(fleet.spentHits).toBeGreaterThan(3 * limit);
+    },
+  );
 });

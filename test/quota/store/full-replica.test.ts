@@ -54,7 +54,9 @@ async function send(
 }
 
 describe('a full replica', () => {
-  test('enforces the limit of a new counter in the store, and proposes nothing for it', async () => {
+  test('enforces the limit of a new counter in the store, and proposes nothing for it', {
+    tags: 'slow',
+  }, async () => {
     const fleet = new LeasedFleet('old');
     const old = fleet.replica('old');
     fillLeader(fleet);
@@ -64,7 +66,9 @@ describe('a full replica', () => {
     expect(fleet.outcomes).toHaveLength(proposed);
   });
 
-  test('still leases the counter in its last place, in later windows too', async () => {
+  test('still leases the counter in its last place, in later windows too', {
+    tags: 'slow',
+  }, async () => {
     const fleet = new LeasedFleet('old');
     const old = fleet.replica('old');
     leaseIdleCounters(fleet, 'old', SHARES_PER_SESSION_MAX - 1);
@@ -74,7 +78,7 @@ describe('a full replica', () => {
     expect(old.store.untrackedResources).toBe(0);
   });
 
-  test('and a young one each allow the limit', async () => {
+  test('and a young one each allow the limit', { tags: 'slow' }, async () => {
     const fleet = new LeasedFleet('young', 'old');
     const replicas = [fleet.replica('young'), fleet.replica('old')];
     leaseIdleCounters(fleet, 'old');
@@ -82,7 +86,9 @@ describe('a full replica', () => {
     expect(replicas.map(({ store }) => store.untrackedResources)).toEqual([0, 1]);
   });
 
-  test('counts a per-second limit in the store while another replica leases it', async () => {
+  test('counts a per-second limit in the store while another replica leases it', {
+    tags: 'slow',
+  }, async () => {
     const fleet = new LeasedFleet('lead', 'old', 'young');
     const replicas = [fleet.replica('old'), fleet.replica('young')];
     const charge = { ...TENANT, unit: Unit.SECOND, limit: 1000 };
@@ -92,7 +98,9 @@ describe('a full replica', () => {
     expect(await send(fleet, replicas, charge, 5)).toBe(20);
   });
 
-  test('serves a counter that was exhausted when the replica still had room', async () => {
+  test('serves a counter that was exhausted when the replica still had room', {
+    tags: 'slow',
+  }, async () => {
     const fleet = new LeasedFleet('old', 'young');
     const old = fleet.replica('old');
     fleet.track(TENANT.key, toLeasedQuota(LIMIT, Unit.MINUTE), 'young');

@@ -91,7 +91,7 @@ describe('a group with an unleased charge over its limit', () => {
     expect(result.charges[0]?.after).toBe(leasedCount);
   });
 
-  test('refunds nothing into a window that began in the meantime', async () => {
+  test('refunds nothing into a window that began in the meantime', { tags: 'slow' }, async () => {
     const {
       fleet,
       replica: { memory },

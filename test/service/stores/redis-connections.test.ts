@@ -1,4 +1,5 @@
 /** All Redis connections of a replica follow a failover behind one address, and a rotation of the credentials. */
+// @module-tag slow
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';

@@ -89,7 +89,9 @@ test.each([
   expect(await store.countSlots()).toBe('1>1');
 });
 
-test('a slot of a request that another Redis rejects is released even if the first attempt fails', async () => {
+test('a slot of a request that another Redis rejects is released even if the first attempt fails', {
+  tags: 'slow',
+}, async () => {
   await using store = await startStore();
   void store.perSecondGate.hold();
   const rejected = sendGroups(store.guard, [allOrNothingGroup(SLOT, EXHAUSTED)]);

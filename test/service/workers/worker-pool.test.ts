@@ -193,7 +193,7 @@ test('names an unhealthy worker', async () => {
   expect(pool.whyNotReady).toBe(`worker ${unhealthy.worker.number} is unhealthy`);
 });
 
-test('stays ready while a worker is being replaced', async () => {
+test('stays ready while a worker is being replaced', { tags: 'slow' }, async () => {
   const serving = await startServing('responsive');
   expect(createPool(2, serving, start('responsive')).whyNotReady).toBeNull();
   expect(createPool(2, start('responsive')).whyNotReady).toBe('no worker is serving');
@@ -220,7 +220,9 @@ test('uses a draining worker for queries and connections when none serves', {
   expect(await result).toMatchObject({ status: 503 });
 });
 
-test("a worker's OperationError keeps its code, and a missing worker is unavailable", async () => {
+test("a worker's OperationError keeps its code, and a missing worker is unavailable", {
+  tags: 'slow',
+}, async () => {
   const peer = await startServing('responsive');
   const { replica } = createPool(1, peer);
   const query = { domain: 'shop', entries: [], limit: '', credit: 0 };
@@ -265,7 +267,7 @@ test('does not wait indefinitely for the counts of a worker', { tags: 'slow' }, 
   expect([...(await pool.listStatLines())]).toEqual([]);
 });
 
-test('kills a worker after 5 missed heartbeats', async () => {
+test('kills a worker after 5 missed heartbeats', { tags: 'slow' }, async () => {
   const peer = await startServing('responsive');
   for (let check = 0; check < 5; check += 1) peer.worker.checkHeartbeat();
   expect(await peer.worker.query('counts')).toBeNull();
@@ -284,7 +286,7 @@ test('allows a worker 60 checks before its first message', async () => {
   expect(await peer.ended).toMatchObject({ wasHung: true });
 });
 
-test('delivers the last message of a worker before its exit', async () => {
+test('delivers the last message of a worker before its exit', { tags: 'slow' }, async () => {
   const peer = start('reports-then-exits');
   expect(await peer.ended).toMatchObject({ code: 3, signal: null });
   expect(peer.reports).toEqual([{ kind: 'failed', text: 'final report' }]);

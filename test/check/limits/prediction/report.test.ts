@@ -44,7 +44,7 @@ function diff(edit: string, calls: readonly CallGroup[], what?: Override['what']
   return { changed, prediction, code, lines, text: `${lines.join('|').replaceAll(/ +/g, ' ')}|` };
 }
 
-test('prints what the guide shows', () => {
+test('prints what the guide shows', { tags: 'slow' }, () => {
   const rates = Object.entries({ globex: 2, acme: 5, initech: 1, hooli: 1 });
   const calls = rates.map(([key, rate]) => send(`api_key=${key}`, { rate }));
   const edit = 'api_key 600/m name: api-keys; path=/export 300/m -> api_key 1/s name: api-keys';

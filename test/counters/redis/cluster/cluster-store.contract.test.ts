@@ -1,3 +1,4 @@
+// @module-tag slow
 import { counterStoreContract } from '../../../contract/counter-store.ts';
 import { pause } from '../../../support/child.ts';
 import { startClusterFixture } from '../../../support/redis/cluster-fixture.ts';

@@ -1,4 +1,5 @@
 /** One call per cluster node: the probe, moved slots, lost replies and lost data. */
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { Unit } from '../../../../src/core/rules/unit.ts';
 import { createConcurrencyWindow } from '../../../../src/core/rules/window.ts';
@@ -224,9 +225,7 @@ describe('the probe', () => {
     ['a malformed reply', 'OK', 'unprobed'],
   ])('of %s', (_, reply, obstacle) => expect(findObstacle(reply)).toBe(obstacle));
 
-  test('keeps one call per bin with one primary, which a serverless endpoint looks like', {
-    tags: 'slow',
-  }, async () => {
+  test('keeps one call per bin with one primary, which a serverless endpoint looks like', async () => {
     await using servers = await startClusterFixture({ primaries: 1, hasReplicas: false });
     await using fixture = await startStore(servers);
     expect(fixture.cluster.calls).toEqual({
@@ -237,9 +236,7 @@ describe('the probe', () => {
     expect(fixture.cluster.nodes()[0]?.store.calls).toBe(2);
   });
 
-  test('appears in weir status, as does the setting that disables it', {
-    tags: 'slow',
-  }, async () => {
+  test('appears in weir status, as does the setting that disables it', async () => {
     const servers = await startClusterFixture({ primaries: 2, hasReplicas: false });
     onTestFinished(() => servers[Symbol.asyncDispose]());
     const start = (REDIS_CLUSTER_CALL_PER_NODE: string) =>
@@ -262,7 +259,7 @@ describe('the probe', () => {
       ]);
   });
 
-  test('is repeated on a new connection', { tags: 'slow' }, async () => {
+  test('is repeated on a new connection', async () => {
     await using servers = await startClusterFixture({ primaries: 2, hasReplicas: false });
     await using fixture = await startStoreInMode(servers, 'node');
     const [node] = servers.nodes() as [RedisNode];

@@ -46,7 +46,7 @@ test('joins a surrogate pair that is split across the pieces', () => {
   expect(encodeWithWriter([[`a${high}`, 'b']])).toBe(encodeWithIoredis(['a\ufffdb']));
 });
 
-test('encodes integers as text', () => {
+test('encodes integers as text', { tags: 'slow' }, () => {
   const powers = Array.from({ length: 16 }, (_, digits) => 10 ** digits);
   const edges = [...powers, ...powers.map((power) => power - 1), -1, Number.MAX_SAFE_INTEGER, 1e21];
   const values = fc.array(fc.maxSafeInteger(), { size: 'large' });

@@ -34,7 +34,7 @@ test('queues charges during the immediate reconnect', async () => {
   }
 });
 
-test('fails charges immediately if the server is down', async () => {
+test('fails charges immediately if the server is down', { tags: 'slow' }, async () => {
   await using fixture = await startStableFixture({ timeoutMs: 60_000 });
   let { server } = fixture;
   for (const hits of [1, 2]) {

@@ -1,4 +1,5 @@
 /** What holds for every connection of a replica, whether to a single Redis, to Sentinels or to a cluster. */
+// @module-tag slow
 import { Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sendCharge } from '../../../contract/charges.ts';
@@ -51,9 +52,7 @@ describe.each(['SINGLE', 'SENTINEL', 'CLUSTER'])('REDIS_TYPE=%s', (type) => {
     expect(new Set(spy.mock.calls.map(([, intervalMs]) => intervalMs))).toEqual(new Set([600_000]));
   });
 
-  test('counts in Redis if lookups outlast the connection timeout, and one name never resolves', {
-    tags: 'slow',
-  }, async () => {
+  test('counts in Redis if lookups outlast the connection timeout, and one name never resolves', async () => {
     const fast = await startReplica(type, formatUrl(type, '127.0.0.1'));
     expect(await fast.check('user', type, 5)).toBe(200);
     delayLookups(type === 'SINGLE' ? 1200 : 600);
@@ -79,7 +78,7 @@ test('reports a lookup as the cause, and closes without waiting for it', async (
   expect(patient.events).toEqual([]);
 });
 
-test('weir status names a lookup as the cause of an outage', { tags: 'slow' }, async () => {
+test('weir status names a lookup as the cause of an outage', async () => {
   delayLookups(0);
   const { weir } = await startReplica('SINGLE', 'absent.invalid:6379');
   expect((await weir('status')).join(' ')).toContain('the DNS lookup of absent.invalid timed out');

@@ -189,7 +189,9 @@ describe('TLS', () => {
     expect(front.names).toEqual(['localhost', '']);
   });
 
-  test("accepts a seed's host name for a cluster node announced by IP address", async () => {
+  test("accepts a seed's host name for a cluster node announced by IP address", {
+    tags: 'slow',
+  }, async () => {
     await using server = await startRedis();
     await using front = await startTlsFront(server.port, 'envoy');
     const withSeeds = { ...withCa, clusterHosts: ['10.0.0.1', 'envoy.test'] };

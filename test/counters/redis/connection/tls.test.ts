@@ -77,7 +77,7 @@ describe('TLS to Redis', { skip }, () => {
     expect(await sendCharge(opened.store, { key: 'k' })).toBe('0>1');
   });
 
-  test('presents a client certificate if the server requires one', async () => {
+  test('presents a client certificate if the server requires one', { tags: 'slow' }, async () => {
     await using redis = await startTlsRedis('server', true);
     await using without = await openStore({ port: redis.tlsPort, tls: CA, ...REFUSED });
     expect(without.failure).not.toBe('connected');
@@ -90,7 +90,7 @@ describe('TLS to Redis', { skip }, () => {
     ['from another CA', 'server', { ...CA, caPath: resolvePem('stranger') }, /certificate/],
     ['from an unknown CA', 'server', { ...CA, caPath: null }, /certificate/],
     ['for another name', 'envoy', CA, /does not match certificate's altnames/],
-  ])('rejects a certificate %s', async (_what, certificate, tls, text) => {
+  ])('rejects a certificate %s', { tags: 'slow' }, async (_what, certificate, tls, text) => {
     await using redis = await startTlsRedis(certificate);
     await using opened = await openStore({ port: redis.tlsPort, tls, ...REFUSED });
     expect(opened.failure).toMatch(text);
@@ -149,7 +149,7 @@ describe('TLS to Redis', { skip }, () => {
       expect(expectedClasses).toContain(row?.name);
   });
 
-  test('uses TLS for the Sentinels too', async () => {
+  test('uses TLS for the Sentinels too', { tags: 'slow' }, async () => {
     await using redis = await startTlsRedis();
     const port = await freePort();
     const file = join(home, 'sentinel.conf');

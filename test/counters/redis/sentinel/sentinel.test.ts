@@ -1,4 +1,5 @@
 /** Tests a store behind real Sentinels: every kind of failover, and errors in the Sentinel list. */
+// @module-tag slow
 import { readFileSync } from 'node:fs';
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
@@ -74,34 +75,30 @@ describe.concurrent('failover', () => {
   test.each([
     ['killed', (fixture: SentinelFixture) => fixture.killPrimary()],
     ['frozen', (fixture: SentinelFixture) => fixture.freezePrimary()],
-  ])(
-    'switches to the new primary after the old one is %s',
-    { tags: 'slow' },
-    async (_fault, fault) => {
-      await using fixture = await startSentinelFixture();
-      await using client = startStore(getAddress(fixture));
-      await client.started;
-      expect(await sendCharge(client.store, { key: 'k' })).toBe('0>1');
-      const old = fixture.primary();
-      const promoted = fixture.waitForPromotion();
-      await fault(fixture);
-      // There is no traffic, so a frozen primary must be detected through the Sentinels.
-      const { node } = await promoted;
-      await waitUntilServedBy(client, node);
-      // After resuming, the old primary briefly claims the role again.
-      old.thaw();
-      await until(
-        () =>
-          Promise.all(fixture.sentinels.map((s) => s.text('SENTINEL', 'MASTER', SENTINEL_PRIMARY))),
-        (texts) => texts.every((text) => !text.includes(`,${old.port},`)),
-        FAILOVER_MS_MAX,
-      );
-      expect(listReadyAddresses(client.events).lastIndexOf(old.address)).toBe(0);
-      expect(listReadyAddresses(client.events)[1]).toBe(node.address);
-    },
-  );
+  ])('switches to the new primary after the old one is %s', async (_fault, fault) => {
+    await using fixture = await startSentinelFixture();
+    await using client = startStore(getAddress(fixture));
+    await client.started;
+    expect(await sendCharge(client.store, { key: 'k' })).toBe('0>1');
+    const old = fixture.primary();
+    const promoted = fixture.waitForPromotion();
+    await fault(fixture);
+    // There is no traffic, so a frozen primary must be detected through the Sentinels.
+    const { node } = await promoted;
+    await waitUntilServedBy(client, node);
+    // After resuming, the old primary briefly claims the role again.
+    old.thaw();
+    await until(
+      () =>
+        Promise.all(fixture.sentinels.map((s) => s.text('SENTINEL', 'MASTER', SENTINEL_PRIMARY))),
+      (texts) => texts.every((text) => !text.includes(`,${old.port},`)),
+      FAILOVER_MS_MAX,
+    );
+    expect(listReadyAddresses(client.events).lastIndexOf(old.address)).toBe(0);
+    expect(listReadyAddresses(client.events)[1]).toBe(node.address);
+  });
 
-  test('leaves a working primary in a planned failover', { tags: 'slow' }, async () => {
+  test('leaves a working primary in a planned failover', async () => {
     await using fixture = await startSentinelFixture();
     await fixture.tolerateDelays();
     await using client = startStore(getAddress(fixture));
@@ -171,9 +168,7 @@ describe.concurrent('the Sentinel list', () => {
     expect(errors).toEqual([]);
   });
 
-  test('is followed to another primary after the Sentinels are reconfigured', {
-    tags: 'slow',
-  }, async () => {
+  test('is followed to another primary after the Sentinels are reconfigured', async () => {
     await using other = await startRedis();
     const movingAddress = { ...getAddress(fixture), primary: 'moving' };
     const monitor = (port: number) =>
@@ -208,7 +203,7 @@ describe.concurrent('the Sentinel list', () => {
     );
   });
 
-  test('reports unreachable Sentinels while the search continues', { tags: 'slow' }, async () => {
+  test('reports unreachable Sentinels while the search continues', async () => {
     const sentinels = [{ host: '127.0.0.1', port: await freePort() }];
     await using client = startStore({ primary: 'rl', sentinels }, { startMaxMs: 2500 });
     await expect(client.started).rejects.toThrow(/ms: sentinel .*ECONNREFUSED/);

@@ -215,7 +215,7 @@ describe('HPACK decoder and encoder', () => {
     );
   });
 
-  it('handle arbitrary bytes without throwing', () => {
+  it('handle arbitrary bytes without throwing', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 8 }), (blocks) => {
         const decoder = new HpackDecoder(128);

@@ -185,7 +185,7 @@ describe('a snapshot', () => {
     expect(fingerprint).toHaveLength(16);
   });
 
-  it('is taken sooner when entries are large', async () => {
+  it('is taken sooner when entries are large', { tags: 'slow' }, async () => {
     const disk = new TestDisk();
     const { voter } = createVoter({ disk });
     await lead(voter);

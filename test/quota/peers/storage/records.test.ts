@@ -112,7 +112,9 @@ describe('a segment', () => {
     expect(records[1]?.record.entries).toEqual(entries(2, 4));
   });
 
-  test('is torn if truncated within its last record, and keeps earlier records', () => {
+  test('is torn if truncated within its last record, and keeps earlier records', {
+    tags: 'slow',
+  }, () => {
     for (let size = secondOffset + 1; size < twoRecords.length; size++) {
       const { records, damage } = scanSegment(twoRecords.subarray(0, size), 1);
       expect(records).toHaveLength(1);
