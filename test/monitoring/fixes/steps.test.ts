@@ -2,16 +2,33 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { buildLimits, startFleet } from '../real-fleet.ts';
+import { readRunbooks } from '../shipped.ts';
 import { findRunbookCommand } from './advice.ts';
 
 const SUCCESS = /^0\n/;
 const perYear = (requests: number) => `rate_limit: { unit: year, requests_per_unit: ${requests} }`;
 
-test('a client that the emergency action blocks does not use up a shared limit', async () => {
+test('the emergency block of a user spares the tenant with the same ID', async () => {
+  const limits = `domain: shop\ndescriptors: [{ key: user, ${perYear(100)} }, { key: tenant, ${perYear(100)} }]`;
+  await using fleet = await startFleet({ limits });
+  const { a } = fleet;
+  const run = (words: string) =>
+    a.run(findRunbookCommand('emergency-actions', words).replace('eve', '42'));
+  expect(await run('--reason abuse')).toMatch(SUCCESS);
+  expect(await a.send('user=42 + tenant=7')).toBe(0);
+  expect(await a.send('user=# + tenant=42', 20)).toBe(20);
+  expect(await run('--reason resolved')).toMatch(SUCCESS);
+  expect(await a.send('user=42 + tenant=7')).toBe(1);
+});
+
+test('a client that is blocked under every key does not use up a shared limit', async () => {
   const limits = `domain: shop\ndescriptors: [{ key: user, ${perYear(100)} }, { key: site, value: all, ${perYear(10)} }]`;
   await using fleet = await startFleet({ limits });
   const { a } = fleet;
-  expect(await a.run(findRunbookCommand('emergency-actions', 'eve'))).toMatch(SUCCESS);
+  const [anyKey = ''] =
+    /(?<=block `)[^`]+/.exec(readRunbooks().get('emergency-actions') ?? '') ?? [];
+  const block = findRunbookCommand('emergency-actions', 'eve').replace('user=eve', anyKey);
+  expect(await a.run(block)).toMatch(SUCCESS);
   expect([await a.send('user=eve + site=all', 10), await a.send('user=ann + site=all')]).toEqual([
     0, 1,
   ]);
