@@ -54,7 +54,9 @@ const TESTS: Readonly<Record<string, readonly Readonly<Record<string, string>>[]
   'docs/getting-started/concepts.md': [{ 'path=/login': '3 allowed, then rejected' }],
   'docs/getting-started/envoy.md': [{ 'user=ann': '3 allowed, then rejected' }],
   'docs/guides/global-quotas.md': [{ 'path=/search': '5000 allowed, then rejected' }],
-  'docs/guides/customer-limits.md': [{ 'customer=acme': '60 allowed, then rejected' }],
+  'docs/guides/customer-limits.md': [
+    { 'customer=acme,meter=requests + customer=acme': '60 allowed, then rejected' },
+  ],
   'docs/guides/usage.md': [{ 'customer=acme': '1000 allowed, then rejected' }],
 };
 const TESTED_ELSEWHERE = [

@@ -1,4 +1,4 @@
-/** Below its limit, a recipe changes nothing: the client sees the same through Envoy as directly from the application. */
+/** Below its limit, a recipe changes nothing: the client and the application see the same with Envoy as without it. */
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -15,7 +15,7 @@ import {
 import { Upstream } from '../../support/servers/upstream.ts';
 import { CALLS as CALLS_TO_WEIR } from '../envoy/fixture.ts';
 import { type Resource, readRecording } from '../gateways/scenarios.ts';
-import { ComparedApplication } from './compared-application.ts';
+import { AUDIT_PATH, ComparedApplication, type Received } from './compared-application.ts';
 import {
   CALLS,
   type Call,
@@ -28,7 +28,7 @@ import {
 import { Gateway } from './gateway.ts';
 import { RECIPES as ALL_RECIPES, CLIENT_ADDRESS, copyRecipe, type Recipe } from './recipes.ts';
 
-/** Every intended difference. A row without a kind applies to all recipes. */
+/** Every intended difference in a response. A row without a kind applies to all recipes. */
 const DIFFERENCES: readonly {
   readonly reason: string;
   readonly kind?: Recipe['kind'];
@@ -49,6 +49,46 @@ const DIFFERENCES: readonly {
 /** Envoy appends these values to every response, so that caches keep origins apart and a script can read a 429. */
 const APPENDED = { vary: 'origin', 'access-control-expose-headers': '*,retry-after' };
 
+/** Every intended difference in the request headers that the application receives. */
+const HEADER_DIFFERENCES: readonly {
+  readonly reason: string;
+  readonly names: readonly string[];
+  readonly appliesTo: (recipe: Recipe, call: string) => boolean;
+}[] = [
+  {
+    reason: 'they describe the connection or the proxy',
+    names: [
+      'connection',
+      'x-envoy-expected-rq-timeout-ms',
+      'x-envoy-external-address',
+      'x-forwarded-for',
+      'x-forwarded-proto',
+      'x-request-id',
+    ],
+    appliesTo: () => true,
+  },
+  {
+    reason: "the starter replaces the API key with the key's ID",
+    names: ['x-api-key', 'x-api-key-id'],
+    appliesTo: ({ envoy }) => envoy === null,
+  },
+  {
+    reason: 'the filter cannot read gzip',
+    names: ['accept-encoding'],
+    appliesTo: ({ kind }) => kind === 'llm',
+  },
+  {
+    reason: 'the filter adds include_usage to the body',
+    names: ['content-length'],
+    appliesTo: ({ kind }, call) => kind === 'llm' && call === 'a stream',
+  },
+];
+
+/** Has what a filter might remove or normalize: credentials, escapes, slashes and a repeated name. */
+const QUERY = '?page=2&page=3&key=k&next=//a/../B%2Fc+d';
+/** A recipe's sample can replace these headers. */
+const CREDENTIALS = { authorization: 'Bearer opaque', cookie: 'session=1', 'x-api-key': 'own' };
+
 /** Keeps every request below the limits. A limit of 0 stays, but no longer names the client. */
 function raiseLimits(recipe: Recipe): Recipe {
   const limits = recipe.limits
@@ -68,7 +108,7 @@ const RECIPES = ALL_RECIPES.filter(isSupported).map(raiseLimits).map(addApiKey);
 /** Like ext_proc with its defaults, holds the response headers during a call, and lets the body pass meanwhile. */
 function holdResponseHeaders(listener: Listener): void {
   const inline_string = `function envoy_on_response(handle)
-    handle:httpCall("application", { [":method"] = "GET", [":path"] = "/audit", [":authority"] = "audit" }, "", 0)
+    handle:httpCall("application", { [":method"] = "GET", [":path"] = "${AUDIT_PATH}", [":authority"] = "audit" }, "", 0)
   end`;
   const type = 'type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua';
   const typed_config = { '@type': type, default_source_code: { inline_string } };
@@ -108,6 +148,18 @@ function removeAppended({ headers, ...rest }: Seen): Seen {
   return { ...rest, headers: own };
 }
 
+function removeIntended({ url, headers }: Received, recipe: Recipe, call: string): Received {
+  const intended = HEADER_DIFFERENCES.filter(({ appliesTo }) => appliesTo(recipe, call)).flatMap(
+    ({ names }) => names,
+  );
+  const others = Object.entries(headers).filter(([name]) => !intended.includes(name));
+  // Envoy and the application have different ports.
+  return {
+    url,
+    headers: { ...Object.fromEntries(others), host: headers.host?.replace(/:\d+$/, '') },
+  };
+}
+
 /** Runs `compare`, and checks that its requests reached Weir, because a recipe that matches nothing also changes nothing. */
 async function expectLimited(gateway: Gateway, compare: () => Promise<void>): Promise<void> {
   const callsBefore = await gateway.envoy.stat(CALLS_TO_WEIR);
@@ -132,17 +184,27 @@ describeWithEnvoy('an HTTP client below the limit', (envoyPath) => {
   });
 
   async function compare(recipe: Recipe, name: string, call: Call): Promise<void> {
-    const path = `${call.path ?? getLimitedPath(recipe)}?page=2`;
-    const sent = { ...call, headers: { ...recipe.sample.headers, ...call.headers } };
+    const path = `${call.path ?? getLimitedPath(recipe)}${QUERY}`;
+    const sent = {
+      ...call,
+      headers: { ...CREDENTIALS, ...recipe.sample.headers, ...call.headers },
+    };
+    const takeReceived = (): Received[] =>
+      application.takeReceived().map((request) => removeIntended(request, recipe, name));
     const direct = await send(
       new URL(`http://127.0.0.1:${application.port}${path}`),
       { ...sent, usesHttp2: false },
       application.reads,
     );
+    const receivedDirectly = takeReceived();
     const proxied = await send(new URL(gateway.getUrl(recipe) + path), sent, application.reads);
     const difference = DIFFERENCES.find(
       ({ call: differing, kind = recipe.kind }) => differing === name && kind === recipe.kind,
     );
+    const isForwarded = difference === undefined || difference.status === direct.status;
+    expect
+      .soft(takeReceived(), `${name}, as received`)
+      .toEqual(isForwarded ? receivedDirectly : []);
     if (difference === undefined) return expect.soft(removeAppended(proxied), name).toEqual(direct);
     const message = `${name} differs, because ${difference.reason}`;
     expect.soft(proxied.status, message).toBe(difference.status);

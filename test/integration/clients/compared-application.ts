@@ -17,6 +17,8 @@ const HEADERS = {
   'x-total-count': '42',
   'access-control-expose-headers': 'x-total-count',
 };
+/** A filter's own calls go to this path, and are not recorded. */
+export const AUDIT_PATH = '/audit';
 const toEvent = (data: object): string => `data: ${JSON.stringify(data)}\n\n`;
 
 /** Sends the headers together with the first event, and each later event only after the client has read the previous one. */
@@ -41,6 +43,8 @@ function allowOrigin({ headers }: IncomingMessage): Record<string, string> {
   };
 }
 
+export type Received = Pick<IncomingMessage, 'url' | 'headers'>;
+
 /** The request header `x-reply` selects a status, `stream`, `gzip` or `cacheable`. Other responses describe the request. */
 export class ComparedApplication {
   /** The client emits `read` for each piece of a stream. */
@@ -49,6 +53,7 @@ export class ComparedApplication {
     // Envoy resets a request that it refuses, and the comparison reports that.
     this.#serve(request, response).catch(() => response.destroy());
   });
+  readonly #received: Received[] = [];
   #cacheMisses = 0;
 
   static async start(): Promise<ComparedApplication> {
@@ -66,8 +71,14 @@ export class ComparedApplication {
     return this.#cacheMisses;
   }
 
+  /** Returns the requests that have arrived since the previous call. */
+  takeReceived(): Received[] {
+    return this.#received.splice(0);
+  }
+
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method, url, headers } = request;
+    if (url !== AUDIT_PATH) this.#received.push({ url, headers });
     const body = await buffer(request);
     const reply = headers['x-reply'];
     if (reply === 'stream') return stream(body, response, this.reads);

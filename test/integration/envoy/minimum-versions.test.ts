@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { useTestCertificates } from '../../support/docs/certificates.ts';
-import { listRecipes } from '../../support/docs/limits-page.ts';
+import { findRecipe, listRecipes } from '../../support/docs/limits-page.ts';
 import {
   ALL_OTHERS,
   isSupportedOn,
@@ -80,6 +80,17 @@ for (const version of VERSIONS) {
     ])('accepts $title', ({ text }) => {
       expect(validate(text)).toBe('');
     });
+
+    test.each(['stage: 1', 'disable_key: users'])(
+      'refuses an item with %s in typed_per_filter_config',
+      (field) => {
+        const { title, envoy } = findRecipe('Limit per user');
+        const moved = envoy.replace(/( +)- actions:/, `$1- ${field}\n$1  actions:`);
+        expect(validate(buildRecipes([{ title, envoy: moved }]))).toMatch(
+          /'stage'.*'disable_key'.* not supported/,
+        );
+      },
+    );
 
     const recipes = RECIPES.map((recipe) => ({ ...recipe, text: buildRecipes([recipe]) }));
     for (const { title, text } of [...recipes, ...FILES].filter((item) => !isSupported(item))) {
