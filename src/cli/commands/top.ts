@@ -14,7 +14,7 @@ export const topCommand = defineCommand({
   name: 'top',
   summary: 'Show the most used limits, and the busiest and most rejected clients',
   details:
-    'The lists of clients cover the last minute. In a terminal, the display refreshes every 2 seconds until you press Ctrl-C.',
+    'The rates of limits cover the last second, and the lists of clients cover the last minute. In a terminal, the display refreshes every 2 seconds until you press Ctrl-C.',
   arguments: { domain: { help: 'show only this domain', optional: true } },
   options: ADMIN_OPTIONS,
   exitCodes: { 0: 'success', 1: 'the request failed, or other replicas are unreachable' },

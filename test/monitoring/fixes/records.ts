@@ -9,6 +9,14 @@ import type { RealFix } from './run-fix.ts';
 
 export const RECORD_FIXES: readonly RealFix[] = [
   {
+    name: 'a rollout changes the key prefix',
+    pages: ['WeirRecordsGone'],
+    follows: ['lost-records: If the last rollout changed'],
+    ...WITH_PLANS,
+    cause: ({ fleet }) => fleet.restart(0, { env: { CACHE_KEY_PREFIX: 'other:' } }),
+    repair: ({ fleet }) => fleet.restart(0),
+  },
+  {
     name: 'Redis and the replicas are replaced together',
     pages: ['WeirRecordsGone'],
     follows: ['lost-records: If Redis is empty'],

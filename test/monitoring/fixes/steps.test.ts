@@ -1,6 +1,7 @@
 /** Runs the runbooks' commands that no page's fix covers, as they are printed. */
 // @module-tag slow
 import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { buildLimits, startFleet } from '../real-fleet.ts';
 import { readRunbooks } from '../shipped.ts';
 import { findRunbookCommand } from './advice.ts';
@@ -61,4 +62,17 @@ test("the command that ends a page changes no customer's limit", async () => {
   const lookUp = findRunbookCommand('wrong-limit', 'customer get');
   expect(await a.run(lookUp.replace('customer=acme', 'user=pro'))).toMatch(/^0\n.*plan.*pro/is);
   await a.awaitStatus(SUCCESS);
+});
+
+test('a domain is emptied by importing one row and deleting its customer', async () => {
+  await using fleet = await startFleet();
+  const { a } = fleet;
+  const folder = createLimitsDirectory({ 'one.csv': 'user,blocked\nnobody,yes\n' });
+  for (const command of [
+    'weir customer block shop user=outdated',
+    `weir customer import shop ${folder}/one.csv --replace`,
+    `${findRunbookCommand('replication', 'customer delete')} shop user=nobody`,
+  ])
+    expect(await a.run(`${command} --reason restore`)).toMatch(SUCCESS);
+  expect(await a.run('weir customer list shop')).toMatch(/no matching customers/);
 });
