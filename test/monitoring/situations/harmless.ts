@@ -206,6 +206,17 @@ export const HARMLESS: readonly Harmless[] = [
     ],
     minutes: [40, 50],
   },
+  {
+    name: 'the traffic of a limit with plans dips while 4 bots are rejected',
+    limits: file(`{ key: customer, ${limit(3, 'minute', ', plans: { pro: 100 }')} }`),
+    replicas: 1,
+    traffic: [
+      { send: 'customer=c#', clients: 20, rate: (minute) => (minute < 10 ? 5 : 3) },
+      { send: 'customer=bot#', clients: 4, rate: 4, from: 10 },
+    ],
+    events: { 0: (fleet) => fleet.importCustomers(20, 'pro') },
+    minutes: [10, 17],
+  },
   ...['token_bucket', 'sliding_window'].map(
     (algorithm): Harmless => ({
       name: `a daily ${algorithm} is cut by a fifth, and the same customers are rejected`,
