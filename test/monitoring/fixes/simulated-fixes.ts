@@ -68,7 +68,7 @@ export const SIMULATED_FIXES: readonly SimulatedFix[] = [
   {
     name: "a cut's victims get a plan, and a brief override ends the page",
     ...withPlans(60),
-    follows: ['wrong-limit: If you have answered a cut'],
+    follows: ['wrong-limit: If you kept the lower limit'],
     events: {
       [ONSET]: (fleet) => fleet.reload('60', '6'),
       [FIXED_AT]: async (fleet) => {
