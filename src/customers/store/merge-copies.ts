@@ -7,12 +7,10 @@ import { createHash } from 'node:crypto';
 import { combineRecords, includesField, UNDATED_FIELDS } from '../records/record-fields.ts';
 import { findKeepReason } from '../records/replace-scope.ts';
 import {
-  addWrite,
   findLatestVersion,
   formatWriteId,
   includesAll,
   includesWrite,
-  joinVectors,
   mergeItem,
   parseVersion,
   type VersionVector,
@@ -21,6 +19,7 @@ import {
 import type { Copy } from './copy.ts';
 import type { Intent } from './intent-log.ts';
 import { hashText, parseRecordName, type StoredRecord } from './record-bucket.ts';
+import { addRecordWrite, joinRecordVectors } from './record-vector.ts';
 
 /** Starts the writer name of a record that has fields from both copies. */
 const MERGE_WRITER = 'merge-';
@@ -53,7 +52,7 @@ export async function mergeCopies(
   const intents = listIntents();
   const ownSide = new Side(own.vector, stored.vector, intents);
   const storedSide = new Side(stored.vector, own.vector, intents);
-  let vector = joinVectors(own.vector, stored.vector);
+  let vector = joinRecordVectors(own.vector, stored.vector);
   // Replicas that merge the same copies get the same ID, and so the same result.
   const hash = createHash('sha256').update(JSON.stringify([own.vector, stored.vector]));
   const writer = MERGE_WRITER + hash.digest('hex').slice(0, 8);
@@ -76,7 +75,7 @@ export async function mergeCopies(
     onConflict({ name, own: texts[0], stored: texts[1], merged });
     if (texts.includes(merged)) return merged === texts[0] ? a : b;
     if (merged === '') return undefined;
-    if (!includesWrite(vector, writeId)) vector = addWrite(vector, writeId);
+    if (!includesWrite(vector, writeId)) vector = addRecordWrite(vector, writeId);
     return { name, text: merged, writeId };
   };
   const records = await own.records.combine(
@@ -84,7 +83,7 @@ export async function mergeCopies(
     resolve,
     (a, b) => a.digest === b.digest,
   );
-  const lost = joinVectors(own.lost ?? {}, stored.lost ?? {});
+  const lost = joinRecordVectors(own.lost ?? {}, stored.lost ?? {});
   return { records, vector, lost: includesAll(vector, lost) ? null : lost };
 }
 

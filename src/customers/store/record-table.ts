@@ -22,6 +22,7 @@ import {
   formatKeys,
   formatValues,
   parseEntry,
+  parseEntryHeader,
   type RawEntry,
   type RedisCaller,
   type Stamp,
@@ -128,7 +129,7 @@ export class RecordTable {
     const isAbandoned = owner === this.#owner || Number(expiry) <= this.#wallNow();
     if (isAbandoned && !this.#isLockHeld) await this.#run(UNLOCK_SCRIPT, []);
     const timeUs = Number(seconds) * 1e6 + Number(microseconds);
-    return { entry: parseEntry(last), recordCount, detailCount, timeUs };
+    return { entry: parseEntryHeader(last), recordCount, detailCount, timeUs };
   }
 
   async trimStream(): Promise<void> {

@@ -10,6 +10,7 @@ import { buildRecoveryNote } from '../replication/replication-health.ts';
 import type { HistoryNote } from './customer-store.ts';
 import type { Conflict } from './merge-copies.ts';
 import { parseRecordName } from './record-bucket.ts';
+import type { RecordSet } from './record-set.ts';
 
 /** A recovery adds one history entry for each of this many conflicts. */
 export const CONFLICTS_LISTED_MAX = 100;
@@ -21,6 +22,25 @@ export interface Recovery {
   /** The number of records that were written back to Redis or removed from it. */
   readonly restored: number;
   readonly conflicts: number;
+}
+
+/** The numbers of a copy's records that a merge has removed, and that it has given other values. */
+export interface Discarded {
+  dropped: number;
+  replaced: number;
+}
+
+export async function countDiscarded(own: RecordSet, merged: RecordSet): Promise<Discarded> {
+  const discarded: Discarded = { dropped: 0, replaced: 0 };
+  // A start without a snapshot must not pay for a pass over all records.
+  if (own.count === 0) return discarded;
+  for await (const pairs of own.listDifferences(merged)) {
+    for (const [before, after] of pairs) {
+      if (after === undefined) discarded.dropped += 1;
+      else if (before !== undefined && before.text !== after.text) discarded.replaced += 1;
+    }
+  }
+  return discarded;
 }
 
 export function describeRecovery({ restored, conflicts }: Recovery): string {

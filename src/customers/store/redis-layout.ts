@@ -72,7 +72,10 @@ export interface EntryHeader {
   readonly detailCount: number;
 }
 
-export interface Entry extends EntryHeader {
+type EntryIdentity = Pick<EntryHeader, 'id' | 'stampText'>;
+
+/** The stamp stays unparsed, because it can list hundreds of writers, and only the last entry's is needed. */
+export interface Entry extends EntryIdentity {
   readChanges(): StoredRecord[];
 }
 
@@ -83,7 +86,7 @@ export interface Entry extends EntryHeader {
 export type RawEntry = readonly [id: string, fields: readonly string[]];
 
 export function parseEntry([id, fields]: RawEntry): Entry {
-  const [, epoch = '', , number, , news = '[]', , details = '[]', , stampText = ''] = fields;
+  const [, , , , , news = '[]', , details = '[]', , stampText = ''] = fields;
   const readChanges = (): StoredRecord[] => {
     const texts = JSON.parse(news) as string[];
     const values = JSON.parse(details) as string[];
@@ -93,12 +96,18 @@ export function parseEntry([id, fields]: RawEntry): Entry {
       ...parseDetail(detail),
     }));
   };
-  const stamp = stampText === '' ? null : (JSON.parse(stampText) as Stamp);
-  const detailCount = Number(fields[11] ?? 0);
-  return { id, epoch, number: Number(number ?? 0), stamp, stampText, detailCount, readChanges };
+  return { id, stampText, readChanges };
 }
 
-export function isSameEntry(a: EntryHeader, b: EntryHeader): boolean {
+export function parseEntryHeader([id, fields]: RawEntry): EntryHeader {
+  const [, epoch = '', , number] = fields;
+  const stampText = fields[9] ?? '';
+  const stamp = stampText === '' ? null : (JSON.parse(stampText) as Stamp);
+  const detailCount = Number(fields[11] ?? 0);
+  return { id, epoch, number: Number(number ?? 0), stamp, stampText, detailCount };
+}
+
+export function isSameEntry(a: EntryIdentity, b: EntryIdentity): boolean {
   return a.id === b.id && a.stampText === b.stampText;
 }
 

@@ -83,22 +83,24 @@ async function replay(
   last: EntryHeader,
 ): Promise<Stored | null> {
   if (isSameEntry(start.entry, last)) return start;
-  let stored: Stored | null = null;
+  let { records } = start.copy;
+  let reached: Entry | null = null;
+  // A writer that is catching up loses to every write in the meantime, so small entries are applied together.
+  const changes: StoredRecord[] = [];
   for await (const entry of table.readEntries(start.entry.id, last.id)) {
-    if (stored !== null) stored = await applyEntry(stored, entry);
-    else if (isSameEntry(entry, start.entry)) stored = start;
-    if (stored === null) return null;
+    if (reached === null) {
+      if (!isSameEntry(entry, start.entry)) return null;
+    } else {
+      // An entry of 0.3.0 has no stamp, and cannot be verified.
+      if (entry.stampText === '') return null;
+      changes.push(...entry.readChanges());
+    }
+    reached = entry;
+    if (changes.length >= PATCH_SIZE_MAX) records = await records.apply(changes.splice(0));
   }
-  return stored !== null && isSameEntry(stored.entry, last) ? stored : null;
-}
-
-/** Returns null for an entry of 0.3.0, which cannot be verified. */
-async function applyEntry(stored: Stored, entry: Entry): Promise<Stored | null> {
-  const { stamp } = entry;
-  if (stamp === null) return null;
-  const records = await stored.copy.records.apply(entry.readChanges());
-  const copy = { records, vector: stamp.vector, lost: stamp.lost };
-  return { entry, copy, defaultId: stamp.defaultId };
+  if (reached === null || !isSameEntry(reached, last) || last.stamp === null) return null;
+  const { vector, lost, defaultId } = last.stamp;
+  return { entry: last, copy: { records: await records.apply(changes), vector, lost }, defaultId };
 }
 
 async function scanRecords(table: RecordTable, defaultId: WriteId): Promise<RecordSet> {

@@ -8,11 +8,11 @@
 import { OperationError } from '../../core/operation-error.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import {
-  addWrite,
+  hasForgotten,
   includesAll,
   includesWrite,
-  joinVectors,
   mergeItem,
+  uniteVectors,
   type VersionVector,
   type WriteId,
   Writer,
@@ -29,7 +29,14 @@ import {
   type Write,
   WriteConflict,
 } from './record-table.ts';
-import { buildRecoveryNotes, CONFLICTS_LISTED_MAX, type Recovery } from './recovery.ts';
+import { addRecordWrite, joinRecordVectors } from './record-vector.ts';
+import {
+  buildRecoveryNotes,
+  CONFLICTS_LISTED_MAX,
+  countDiscarded,
+  type Discarded,
+  type Recovery,
+} from './recovery.ts';
 import { type EntryHeader, isSameEntry, UNDATED_ID } from './redis-layout.ts';
 import {
   followStream,
@@ -62,12 +69,16 @@ export interface ReplicatorOptions {
   /** Makes the request path apply `next`. */
   readonly activate: (previous: RecordSet, next: RecordSet) => Promise<void>;
   readonly onRestored: (recovery: Recovery) => void;
+  /** Called if a merge has discarded records of a copy that is too old to tell whether Redis ever had them. */
+  readonly onDiscarded?: (discarded: Discarded) => void;
 }
 
 /** `stored` is null if all records in Redis must be rewritten from this process's copy. */
 interface ReadResult {
   readonly head: Head;
   readonly stored: Stored | null;
+  /** True if the change stream did not lead from this process's copy to `stored`. */
+  readonly isReloaded?: boolean;
 }
 
 export class Replicator {
@@ -109,13 +120,16 @@ export class Replicator {
 
   /** Resolves once Redis and this process have the same verified records. */
   async sync(): Promise<void> {
-    const { head, stored } = await this.#read();
+    const { head, stored, isReloaded } = await this.#read();
     if (stored !== null) {
+      const own = this.#copy;
       this.#stored = stored;
       await this.#merge(stored.copy);
+      if (isReloaded && hasForgotten(stored.copy.vector, own.vector))
+        await this.#reportDiscarded(own.records);
     }
     const { vector, lost } = this.#copy;
-    if (!includesAll(joinVectors(vector, lost ?? {}), this.#stampedWrites))
+    if (!includesAll(uniteVectors(vector, lost ?? {}), this.#stampedWrites))
       await this.#adopt(this.#markLoss(this.#copy, head));
     const isRestore = stored?.copy !== this.#copy;
     const needsStamp = head.entry.stamp === null && !isEmpty(head);
@@ -129,7 +143,7 @@ export class Replicator {
   /** Returns the ID for the next `write`. Call `sync` first. */
   createWriteId(): WriteId {
     const { vector, lost } = this.#copy;
-    return this.writer.createId(joinVectors(vector, lost ?? {}), (this.#head as Head).timeUs);
+    return this.writer.createId(uniteVectors(vector, lost ?? {}), (this.#head as Head).timeUs);
   }
 
   /** Replaces the records in Redis and in this process. Call `sync` first, and derive `records` from `copy`. */
@@ -138,7 +152,7 @@ export class Replicator {
     writeId: WriteId,
     { history, intents }: Pick<Write, 'history' | 'intents'>,
   ): Promise<void> {
-    const copy = { records, lost, vector: addWrite(this.#copy.vector, writeId) };
+    const copy = { records, lost, vector: addRecordWrite(this.#copy.vector, writeId) };
     const write = { head: this.#head as Head, copy, history, intents, recovery: this.recovery };
     await this.#publish(write, await listChanges(this.#stored, records));
     await this.#adopt(copy);
@@ -150,12 +164,12 @@ export class Replicator {
     for (let attempt = 0; attempt < LOAD_ATTEMPTS_MAX; attempt += 1) {
       const head = await table.readHead();
       const { entry } = head;
-      this.#stampedWrites = joinVectors(this.#stampedWrites, entry.stamp?.vector ?? {});
+      this.#stampedWrites = uniteVectors(this.#stampedWrites, entry.stamp?.vector ?? {});
       const readResult = await this.#readWithoutLoading(head);
       if (readResult !== null) return readResult;
       const result = await loadTable(table, entry);
       if (result.kind === 'interrupted') continue;
-      if (result.kind === 'loaded') return result;
+      if (result.kind === 'loaded') return { ...result, isReloaded: true };
       // A failover during the scan also fails the verification, so the records count as damaged only after two failures
       // at the same stream entry.
       if (damaged !== null && isSameEntry(damaged, result.head.entry))
@@ -177,7 +191,7 @@ export class Replicator {
       if (!this.#stored?.entry.id) return null;
       // Only the stream is gone. A replica that loads the records now gives them the write ID UNDATED_ID. Add that ID
       // to this process's vector, so that a merge treats those records as older.
-      await this.#adopt({ ...own, vector: addWrite(own.vector, UNDATED_ID) });
+      await this.#adopt({ ...own, vector: addRecordWrite(own.vector, UNDATED_ID) });
       return { head, stored: null };
     }
     let stored = this.#stored && (await followStream(this.#options.table, this.#stored, entry));
@@ -198,6 +212,11 @@ export class Replicator {
       if (this.#conflicts.count <= CONFLICTS_LISTED_MAX) this.#conflicts.listed.push(conflict);
     };
     await this.#adopt(await mergeCopies(this.#copy, stored, () => this.intents, onConflict));
+  }
+
+  async #reportDiscarded(before: RecordSet): Promise<void> {
+    const discarded = await countDiscarded(before, this.#copy.records);
+    if (discarded.dropped + discarded.replaced > 0) this.#options.onDiscarded?.(discarded);
   }
 
   async #salvage(head: Head, remainingRecords: RecordSet): Promise<ReadResult> {
@@ -224,8 +243,8 @@ export class Replicator {
   }
 
   #markLoss(copy: Copy, { timeUs }: Head): Copy {
-    const vector = addWrite(copy.vector, this.writer.createId(copy.vector, timeUs));
-    const lost = joinVectors(copy.lost ?? {}, this.#stampedWrites);
+    const vector = addRecordWrite(copy.vector, this.writer.createId(copy.vector, timeUs));
+    const lost = joinRecordVectors(copy.lost ?? {}, this.#stampedWrites);
     return { ...copy, vector, lost: includesAll(vector, lost) ? null : lost };
   }
 

@@ -67,3 +67,15 @@ export async function stageImport(store: CustomerStore, table: Table, domain = '
 export async function importRecords(store: CustomerStore, table: Table, isReplace = false) {
   return (await stageImport(store, table))({ isReplace });
 }
+
+/** Adds one record for each of `writers` processes, which Redis knows only by their writer names. Returns the records. */
+export async function writeAsFleet(redis: RedisCaller, writers: number, prefix = 'user=w') {
+  const store = createStore(redis);
+  const added: Record<string, string> = {};
+  for (let index = 0; index < writers; index += 1) {
+    store.replicator.writer.rename();
+    await setRecords(store, { [prefix + index]: '5' });
+    added[prefix + index] = '5';
+  }
+  return added;
+}

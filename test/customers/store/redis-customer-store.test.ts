@@ -407,14 +407,17 @@ describe('recovery', () => {
   }, async () => {
     const { redis, clock, a, open } = await start();
     await setRecords(a, { 'user=old': '1' });
-    const table = createTable(40, 'pro');
-    for (const descriptor of Object.keys(table)) await setRecords(open(), { [descriptor]: 'pro' });
+    const table = createTable(520, 'pro');
     const current = open();
+    for (const descriptor of Object.keys(table)) {
+      await setRecords(current, { [descriptor]: 'pro' });
+      current.replicator.writer.rename();
+    }
     await setRecords(current, { 'user=old': '' });
     await redis.flushall();
     clock.now += 1000;
     await setRecords(a, { 'user=new': '1' });
     expect(await listRecords(current)).toEqual({ ...table, 'user=new': '1' });
-    expect(Object.keys(current.replicator.copy.vector).length).toBeLessThan(40);
+    expect(Object.keys(current.replicator.copy.vector).length).toBeLessThan(520);
   });
 });

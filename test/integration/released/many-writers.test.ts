@@ -1,0 +1,52 @@
+/** The previous release shares customer records with this version, whose version vectors can list more than 32 writers. */
+import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
+import { connect } from '../../customers/store/connect.ts';
+import { createStore, listRecords, writeAsFleet } from '../../customers/store/fixture.ts';
+import { startCustomerReplica } from '../../customers/store/replica-process.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
+
+const RECOVERY_OR_LOSS = /restored|\blost\b|discarded|out of sync/;
+
+describeWithReleased(PREVIOUS_RELEASE, 'a mixed fleet with over 32 writers', (main) => {
+  test('loses no record and reports no recovery', async () => {
+    const { port: redisPort } = await startOwnRedis();
+    const { caller } = connect(redisPort);
+    const fleet = await Promise.all([
+      startCustomerReplica({ redisPort, main }),
+      startCustomerReplica({ redisPort }),
+    ]);
+    const expected: Record<string, string> = {};
+
+    for (const [round, replica] of [...fleet, ...fleet].entries()) {
+      const prefix = `user=r${round}-`;
+      Object.assign(expected, await writeAsFleet(caller, 40, prefix));
+      await replica.set(`${prefix}0`, '');
+      delete expected[`${prefix}0`];
+    }
+
+    for (const { awaitLimits, weir, service } of fleet) {
+      await awaitLimits({ 'r0-0': 1, 'r0-1': 5, 'r3-0': 1, 'r3-39': 5 });
+      const reports = [...(await weir('history')), ...(await weir('status')), service.child.output];
+      expect(reports.join('\n')).not.toMatch(RECOVERY_OR_LOSS);
+    }
+    expect(await listRecords(createStore(caller))).toEqual(expected);
+  });
+
+  test('restores a replaced Redis from the snapshot of the previous release', async () => {
+    const { port: redisPort } = await startOwnRedis();
+    const { redis, caller } = connect(redisPort);
+    const before = await writeAsFleet(caller, 40, 'user=before');
+    const options = { redisPort, main, env: { SNAPSHOT_DIR: createLimitsDirectory() } };
+    const old = await startCustomerReplica(options);
+    await old.awaitLimits({ before39: 5 });
+    await old.service.stop();
+    await redis.flushall();
+    const after = await writeAsFleet(caller, 40, 'user=after');
+
+    await startCustomerReplica(options);
+
+    await expect.poll(() => listRecords(createStore(caller))).toEqual({ ...before, ...after });
+  });
+});
