@@ -47,13 +47,14 @@ export async function readHistory(
       const response = await client.getTrafficHistory({ domain, rules: paths });
       if (response.error !== '') failure = response.error;
       for (const [index, { before, rules }] of wanted.entries()) {
-        const { since, hours = [] } = response.limits[index] ?? {};
+        const { since, hours = [], isUnrecorded = false } = response.limits[index] ?? {};
         if (since === undefined || response.now === undefined) continue;
         const recording = {
           sinceMs: timestampMs(since),
           nowMs: timestampMs(response.now),
           hours: hours.map((hour) => ({ ...hour, startMs: timestampMs(hour.start ?? since) })),
           lacksReplicas: response.error !== '',
+          isUnrecorded,
         };
         const [limit] = tightened.get(`${domain} ${before.path}`) ?? [];
         // If the counts do not apply to the edit, only the effect's numbers of requests are used.

@@ -34,6 +34,7 @@ const UNCERTAINTIES: Readonly<Record<Uncertainty, string>> = {
   token_bucket: "a bucket's recorded levels miss clients that send steadily",
   lockout: 'a lockout rejects later requests too',
   other_replicas: "the other replicas' counts are missing",
+  too_many_limits: 'the server has more active limits than it can record',
   long_window: 'the window is longer than the history, or than a day',
   few_requests: 'too few requests were counted',
   sliding_window: 'a sliding window rejects more of a burst than of steady traffic',
