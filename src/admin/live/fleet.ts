@@ -59,8 +59,11 @@ export class Fleet {
   }
 }
 
-export function hasDomain(signature: string, domain: string): boolean {
-  return splitSignature(signature).includes(hashDomain(domain));
+/** A full signature omits the highest hashes, so it cannot rule out a domain with such a hash. */
+export function mayHaveDomain(signature: string, domain: string): boolean {
+  const [hashes, hash] = [splitSignature(signature), hashDomain(domain)];
+  const cutoff = hashes[SIGNATURE_DOMAINS_MAX - 1];
+  return hashes.includes(hash) || (cutoff !== undefined && hash > cutoff);
 }
 
 function hashDomain(domain: string): string {
