@@ -78,7 +78,7 @@ describe('while a reply is slow', () => {
     expect(fixture.store.groupsQueued).toBe(0);
   });
 
-  test('only one call is sent until the Redis clock is known', async () => {
+  test('only one call is sent until the Redis clock is known', { tags: 'slow' }, async () => {
     await using fixture = await startFixture({ timeoutMs: 100, silenceMaxMs: 60_000 });
     fixture.server.freeze();
     const first = sendGroups(fixture.store, [group({ key: 'k' })]);

@@ -15,7 +15,7 @@ import {
   sendGroups,
   stopGroup,
 } from '../../contract/charges.ts';
-import { listCounterKeys, startFixture, waitForCalls } from './fixture.ts';
+import { listCounterKeys, startFixture, startManualClockFixture, waitForCalls } from './fixture.ts';
 
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
 const longKey = (rest: string, length = 5000) => 'k'.repeat(length) + rest;
@@ -107,7 +107,7 @@ test("fails a charge beyond the queue's character limit, unless the queue is emp
 });
 
 test("frees the queue's character budget when entries are sent or time out", async () => {
-  await using fixture = await startFixture({
+  await using fixture = await startManualClockFixture({
     groupsQueuedMax: 10,
     timeoutMs: 100,
     silenceMaxMs: 60_000,
@@ -118,6 +118,7 @@ test("frees the queue's character budget when entries are sent or time out", asy
   const chargeLongKey = (rest: string) => sendCharge(fixture.store, { key: longKey(rest, 9000) });
   const queued = ['b', 'c'].map(chargeLongKey);
   expect(await chargeLongKey('d')).toBe('overloaded');
+  fixture.clock.now = 1000;
   expect(await Promise.all([sent, ...queued])).toEqual(['timeout', 'timeout', 'timeout']);
   fixture.server.thaw();
   expect(await Promise.all(['e', 'f'].map(chargeLongKey))).not.toContain('overloaded');

@@ -193,10 +193,12 @@ test.each([
 });
 
 test('resolves pending outcomes when the store closes', async () => {
-  const fixture = await startFixture({ timeoutMs: 100, silenceMaxMs: 60_000 });
+  const fixture = await startManualClockFixture({ timeoutMs: 100, silenceMaxMs: 60_000 });
   fixture.server.freeze();
-  const late = await sendGroups(fixture.store, [group({ key: 'k' })]);
-  const outcome = waitForOutcome(late);
+  const late = sendGroups(fixture.store, [group({ key: 'k' })]);
+  await waitForCalls(fixture.store, 1);
+  fixture.clock.now = 1000;
+  const outcome = waitForOutcome(await late);
   await fixture.store.close();
   fixture.server.thaw();
   // The outcome depends on whether the reply arrived before the connection closed.

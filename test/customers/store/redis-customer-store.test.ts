@@ -286,6 +286,12 @@ describe('recovery', () => {
       BLOCKED,
       'pro',
     ]);
+
+    const revertAgain = await saveRecords(redis);
+    await setRecords(a, { 'user=u2': 'team' });
+    await revertAgain();
+    await a.sync();
+    expect(await open().read('shop', ['user=u1', 'user=u2'])).toEqual([BLOCKED, 'team']);
   });
 
   test('a replica that is further behind than the stream reloads', async () => {

@@ -157,7 +157,7 @@ test('drops a peer that stays silent during the handshake', async () => {
   silentServer.close();
 });
 
-test('drops the connection if a reply never completes', async () => {
+test('drops the connection if a reply never completes', { tags: 'slow' }, async () => {
   await using fake = await startFakeRedis('$1000000\r\n');
   const errors = new ErrorCounts();
   const { store } = createStore(fake.port, { errors, timeoutMs: 100, silenceMaxMs: 400 });

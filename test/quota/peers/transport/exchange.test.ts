@@ -55,6 +55,7 @@ describe('PeerLink', () => {
     await client.waitForConnection();
     for (let outage = 1; outage <= 2; outage += 1) {
       const droppedBefore = countDropped();
+      client.disconnects.length = 0;
       await peer.server.close(100);
       await client.waitForDisconnect();
       client.link.send(createMessage('a'));

@@ -73,6 +73,7 @@ describe('VoterChannel', () => {
     const client = new TestLink(targetPort, SHORT_PROBE_TIMEOUT);
     await client.waitForConnection();
     for (const connections of [2, 3]) {
+      client.disconnects.length = 0;
       proxy.freeze();
       await client.waitForDisconnect();
       await client.waitForConnection();
