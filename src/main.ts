@@ -1,4 +1,5 @@
 /** The server's entry point: reads the settings, starts the service and handles signals. */
+import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { useBytecode } from './runtime/bytecode.ts';
 import { tuneV8 } from './runtime/v8-flags.ts';
@@ -24,7 +25,7 @@ process.on('SIGUSR1', () => {});
  */
 let onSignal = (_signal: string): void => process.exit(0);
 
-const result = readSettings(process.env);
+const result = readSettings(process.env, existsSync);
 const { notes, warnings } = result;
 if ('problems' in result) {
   for (const note of [...warnings, ...notes]) process.stderr.write(`weir: note: ${note}\n`);

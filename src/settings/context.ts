@@ -10,6 +10,7 @@ export interface SettingsContext {
   readonly isSet: (name: keyof Values) => boolean;
   /** Returns the raw text of any environment variable, even one that is not a Weir setting, or '' if it is unset. */
   readonly getEnv: (name: string) => string;
+  readonly pathExists: (path: string) => boolean;
   readonly problems: string[];
   readonly notes: string[];
 }

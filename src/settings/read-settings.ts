@@ -31,8 +31,11 @@ const SERVICE_LINK_URL = /^(?:tcp|udp|sctp):\/\//;
 /** For these types, an empty variable means the empty string. For all other types, it selects the default. */
 const TYPES_ALLOWING_EMPTY: ReadonlySet<RowType> = new Set(['string', 'path']);
 
-/** Never throws. Apart from `env`, it checks only whether the default limits directory exists. */
-export function readSettings(env: Environment): ReadResult {
+/** Never throws. Only the service needs `pathExists`, to find its default limits directory. */
+export function readSettings(
+  env: Environment,
+  pathExists: (path: string) => boolean = () => false,
+): ReadResult {
   const problems: string[] = [];
   const notes: string[] = [];
   const warnings: string[] = [];
@@ -57,6 +60,7 @@ export function readSettings(env: Environment): ReadResult {
     values: values as unknown as Values,
     isSet: (name) => (env[name] ?? '') !== '',
     getEnv: (name) => env[name] ?? '',
+    pathExists,
     problems,
     notes,
   });

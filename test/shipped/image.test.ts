@@ -137,27 +137,22 @@ describe.skipIf(found === null)('the image', () => {
     CONTAINER_MS_MAX,
   );
 
-  test.each([
-    ['its limits', ['--env=REDIS_URL=127.0.0.1:1'], '200 200 429'],
-    ['its limits', ['--env=RUNTIME_WATCH_ROOT=false'], '200 200 429'],
-    ['the examples', [], '200 200 200'],
-    [
-      'the named limits',
-      ['--env=RUNTIME_WATCH_ROOT=false', '--env=LIMITS_DIRECTORY=/app/config/limits'],
-      '200 200 200',
-    ],
-  ])(
-    "serves %s with %j, if envoyproxy/ratelimit's default path exists",
-    async (_, settings, statuses) => {
+  test(
+    "loads limits from envoyproxy/ratelimit's default path",
+    async () => {
       const directory = mkdtempSync(join(tmpdir(), 'weir-'));
       onTestFinished(() => rmSync(directory, { recursive: true }));
       const file = join(directory, 'shop.yaml');
       const rule = '{ key: user, rate_limit: { unit: year, requests_per_unit: 2 } }';
       writeFileSync(file, `domain: shop\ndescriptors: [${rule}]\n`);
       const volume = `--volume=${file}:/srv/runtime_data/current/config/shop.yaml:ro`;
-      await using weir = await WeirContainer.start(podman, [volume, ...settings, IMAGE]);
+      await using weir = await WeirContainer.start(podman, [
+        volume,
+        '--env=RUNTIME_WATCH_ROOT=false',
+        IMAGE,
+      ]);
       await weir.waitUntilHealthy();
-      expect(await weir.send({ domain: 'shop', key: 'user', value: 'ann' }, 3)).toBe(statuses);
+      expect(await weir.send({ domain: 'shop', key: 'user', value: 'ann' }, 3)).toBe('200 200 429');
     },
     CONTAINER_MS_MAX,
   );

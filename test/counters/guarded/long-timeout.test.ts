@@ -2,7 +2,11 @@
 import { expect, test } from 'vitest';
 import { classifyOutcome } from '../../../src/counters/guarded/command-class.ts';
 import { buildGroup, charge, sendGroup } from '../../contract/charges.ts';
-import { type ManualClockFixture, startManualClockFixture, waitForCalls } from './fixture.ts';
+import {
+  type ManualClockFixture,
+  startManualClockFixture,
+  waitForCalls,
+} from '../redis/fixture.ts';
 
 const CALLER_TIMEOUT_MS = 20;
 
