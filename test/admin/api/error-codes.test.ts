@@ -1,7 +1,8 @@
 /** Each kind of admin API failure has its own Connect code, and the CLI exits with 1 for all of them. */
 import { expect, test } from 'vitest';
 import { OVERRIDE_DOMAINS_MAX } from '../../../src/customers/overrides/override-set.ts';
-import { startAdminReplica } from '../../support/admin-replica.ts';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 
 /** Longer than the test's timeout, so that no override expires before the cap is reached. */
 const DURATION = '3600s';
@@ -51,10 +52,19 @@ test('invalid, missing and unsupported targets have different codes', async () =
 test('reaching a cap on overrides is resource_exhausted', { tags: 'slow' }, async () => {
   const domains = Array.from({ length: OVERRIDE_DOMAINS_MAX + 1 }, (_, index) => `d${index}`);
   const files = Object.fromEntries(domains.map((domain) => [`${domain}.yaml`, limitsFile(domain)]));
-  const { url } = await startAdminReplica({ files });
+  const { port } = await startOwnRedis();
+  const { url } = await startAdminReplica({ files, redisPort: port });
+  const set = (domain: string) => call(`${url}SetOverride`, scale({ domain, rule: 'user' }));
+  // Copying one stored override is much faster than a call for each domain.
+  expect(await set('d0')).toBe('200 ok');
+  const redis = connectRedis(port);
+  const stored = JSON.parse((await redis.get('weir:overrides')) ?? '');
+  const overrides = domains.slice(0, -2).map((domain) => ({ ...stored.overrides[0], domain }));
+  await redis.set(
+    'weir:overrides',
+    JSON.stringify({ ...stored, version: stored.version + 1, overrides }),
+  );
   const results: string[] = [];
-  for (const domain of domains) {
-    results.push(await call(`${url}SetOverride`, scale({ domain, rule: 'user' })));
-  }
-  expect(results.slice(-2)).toEqual(['200 ok', '429 resource_exhausted']);
+  for (const domain of domains.slice(-2)) results.push(await set(domain));
+  expect(results).toEqual(['200 ok', '429 resource_exhausted']);
 });

@@ -128,9 +128,16 @@ describe('TLS to Redis', { skip }, () => {
 
     // Files that have worked are read again too.
     copyFileSync(resolvePem('stranger'), caPath);
-    opened.events.length = 0;
+    const seen = opened.events.length;
     await connectRedis(redis.server.port).call('CLIENT', 'KILL', 'TYPE', 'normal');
-    await expect.poll(() => opened.events.map(({ text }) => text).join()).toContain('certificate');
+    await expect
+      .poll(() =>
+        opened.events
+          .slice(seen)
+          .map(({ text }) => text)
+          .join(),
+      )
+      .toContain('certificate');
     copyFileSync(resolvePem('ca'), caPath);
     await expect.poll(() => opened.store.isHealthy).toBe(true);
     expect(await sendCharge(opened.store, { key: 'k' })).toBe('1>2');

@@ -1,5 +1,6 @@
 /** The size limit of the dynamic table counts string bytes. This test measures its real memory. */
-import { expect, it } from 'vitest';
+// @module-tag slow
+import { beforeAll, expect, it } from 'vitest';
 import { HpackDecoder } from '../../../../src/protocol/http2/hpack/decoder.ts';
 import { FieldList } from '../../../support/field-list.ts';
 import { measureMemoryBytes } from '../../memory.ts';
@@ -23,20 +24,36 @@ function withLength(text: Uint8Array): Buffer {
 const LONG = Buffer.alloc(4000, 0x61);
 const SHORT = Buffer.from('ab');
 
-it.each([
+const BLOCKS = [
   ['a long value', literal(SHORT, LONG)],
   ['a long name', literal(LONG, SHORT)],
   ['a long name whose value is malformed', literal(LONG, Buffer.from(' '))],
   ['a long value that is malformed', literal(SHORT, Buffer.concat([LONG, Buffer.from('\r')]))],
   ['a long name that is malformed', literal(Buffer.concat([LONG, Buffer.from('A')]), SHORT)],
   ['short fields', Buffer.concat(Array.from({ length: 113 }, () => literal(SHORT, SHORT)))],
-])('a full table uses at most 4× its size limit: %s', { tags: 'slow' }, async (_name, block) => {
-  const decoders = Array.from({ length: TABLES }, () => new HpackDecoder(TABLE_BYTES_MAX));
-  const before = await measureMemoryBytes();
-  for (const decoder of decoders) {
-    decoder.decode(block, 0, block.length, new FieldList(TABLE_BYTES_MAX));
+] as const;
+
+const filled = new Map<string, { decoders: HpackDecoder[]; bytes: number }>();
+
+// A measurement collects the whole heap, so each one is also the baseline of the next.
+beforeAll(async () => {
+  const cases = BLOCKS.map(([name, block]) => {
+    const decoders = Array.from({ length: TABLES }, () => new HpackDecoder(TABLE_BYTES_MAX));
+    return { name, block, decoders };
+  });
+  let before = await measureMemoryBytes();
+  for (const { name, block, decoders } of cases) {
+    for (const decoder of decoders) {
+      decoder.decode(block, 0, block.length, new FieldList(TABLE_BYTES_MAX));
+    }
+    const after = await measureMemoryBytes();
+    filled.set(name, { decoders, bytes: (after - before) / TABLES });
+    before = after;
   }
-  const bytes = ((await measureMemoryBytes()) - before) / TABLES;
+});
+
+it.each(BLOCKS)('a full table uses at most 4× its size limit: %s', (name) => {
+  const { decoders = [], bytes } = filled.get(name) ?? {};
   expect(decoders.every(({ tableBytes }) => tableBytes > 4000)).toBe(true);
   expect(bytes).toBeLessThan(MEMORY_BYTES_MAX);
 });
