@@ -145,6 +145,11 @@ export const BUGS: Readonly<Record<string, SourceBug>> = {
     'if (sessions.size === 1) return 0;',
     'return 0;',
   ),
+  'grant-without-room': bug(
+    `${QUOTA}response-builder`,
+    ' || !ledger.canHoldShare(session, resource)',
+    '',
+  ),
   'change-sent-once': bug(`${QUOTA}sent-grants`, ' || sent.serial > base', ''),
   'time-never-goes-back': bug(
     `${QUOTA}grantor`,

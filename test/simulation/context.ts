@@ -15,9 +15,11 @@ import type { EventQueue } from './event-queue.ts';
 import type { Machine } from './machine.ts';
 import type { Network } from './network.ts';
 import type { Replica } from './replica.ts';
+import type { Scenario } from './scenario.ts';
 import type { Reply, Voter } from './voter.ts';
 
 export interface SimulationContext {
+  readonly scenario: Scenario;
   readonly queue: EventQueue;
   readonly quotaOptions: QuotaOptions;
   /** The currently configured quotas. */

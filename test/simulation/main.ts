@@ -19,7 +19,15 @@ const SHRUNK_MAX = 3;
 const PROGRESS_MS = 60_000;
 
 type Sums = Record<
-  'events' | 'faults' | 'crashes' | 'rejoins' | 'wrongVolumes' | 'terms' | 'committed' | 'admitted',
+  | 'events'
+  | 'faults'
+  | 'crashes'
+  | 'rejoins'
+  | 'wrongVolumes'
+  | 'deniedShares'
+  | 'terms'
+  | 'committed'
+  | 'admitted',
   number
 >;
 
@@ -32,6 +40,7 @@ class Report {
     crashes: 0,
     rejoins: 0,
     wrongVolumes: 0,
+    deniedShares: 0,
     terms: 0,
     committed: 0,
     admitted: 0,

@@ -25,6 +25,8 @@ export interface RunResult {
   readonly crashes: number;
   readonly rejoins: number;
   readonly wrongVolumes: number;
+  /** The shares that a replica wanted during a calm phase, but had no room for. */
+  readonly deniedShares: number;
   readonly terms: number;
   readonly committed: number;
   readonly admitted: number;
@@ -49,6 +51,7 @@ export async function runOnce(options: SimulationOptions): Promise<RunResult> {
     crashes: simulation.crashes,
     rejoins: simulation.voters.reduce((sum, { rejoins }) => sum + rejoins, 0),
     wrongVolumes: simulation.wrongVolumes,
+    deniedShares: simulation.deniedShares,
     terms: simulation.raftChecks.terms,
     committed: simulation.raftChecks.committedCount,
     admitted: simulation.leaseChecks.admittedCount,

@@ -29,6 +29,8 @@ export interface Scenario {
   readonly loss: number;
   /** The only voter whose disk may be corrupted, or null. */
   readonly corruptibleVoter: number | null;
+  /** How many of the optional quotas a session can have shares of. See share-maximum.ts. */
+  readonly optionalSharesMax: number;
 }
 
 /** Every scenario has these resources, which the liveness checks measure. */
@@ -81,7 +83,13 @@ export function createScenario(seed: number): Scenario {
     appendBytesMax: random.pick([64, 400, 2048]),
     loss: random.pick([0, 0, 0.001, 0.02]),
     corruptibleVoter,
+    optionalSharesMax: hasFullReplicas(seed) ? Math.floor(some.length / 2) : Infinity,
   };
+}
+
+/** Selects every fifth seed. This draws no random number, so the seeds that find known bugs keep their runs. */
+function hasFullReplicas(seed: number): boolean {
+  return seed % 5 === 3;
 }
 
 /** The default maximum slew rate of chrony. */

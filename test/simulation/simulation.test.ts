@@ -23,15 +23,18 @@ function createOptions(seed: number): SimulationOptions {
 /** `npm run test:seeds` runs more seeds. Seeds 2, 3 and 4 have three voters, five voters and one voter. */
 const SEEDS =
   SEED === 1 ? [2, 3, 4] : Array.from({ length: DEFAULT_SEEDS }, (_, i) => deriveSeed(i + 1));
+/** With this seed, replicas reach their maximum of shares. */
+const FULL_REPLICAS_SEED = 3;
 
 describe('every invariant holds', () => {
   test.each(SEEDS)(
     'under the faults of seed %i and after recovery',
     async (seed) => {
-      const { failure, committed, admitted } = await runOnce(createOptions(seed));
+      const { failure, committed, admitted, deniedShares } = await runOnce(createOptions(seed));
       expect(failure).toBeNull();
       expect(committed).toBeGreaterThan(100);
       expect(admitted).toBeGreaterThan(1000);
+      if (seed === FULL_REPLICAS_SEED) expect(deniedShares).toBeGreaterThan(0);
     },
     TEST_MS_MAX,
   );

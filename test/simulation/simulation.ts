@@ -34,6 +34,7 @@ import {
   type Scenario,
   type SimulationOptions,
 } from './scenario.ts';
+import { limitShares } from './share-maximum.ts';
 import { type Reply, Voter } from './voter.ts';
 import { Wipes } from './wipes.ts';
 import { returnOwnVolume } from './wrong-volumes.ts';
@@ -94,6 +95,7 @@ export class Simulation implements SimulationContext {
     this.voters = this.machines.slice(0, voters).map((machine) => new Voter(this, machine));
     this.replicas = this.machines.map((machine) => new Replica(this, machine));
     const { truth } = this.ledgerChecks;
+    limitShares(truth, this.scenario);
     this.leaseChecks = new LeaseChecks({
       options: this.quotaOptions,
       queue: this.queue,
@@ -115,6 +117,10 @@ export class Simulation implements SimulationContext {
     }
     this.#oracle.verify();
     this.hash.add(this.queue.now, this.queue.count, this.leaseChecks.admittedCount);
+  }
+
+  get deniedShares(): number {
+    return this.#liveness.deniedShares;
   }
 
   get presentReplicas(): number {

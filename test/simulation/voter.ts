@@ -29,6 +29,7 @@ import type { SimulationContext } from './context.ts';
 import { Timer } from './event-queue.ts';
 import { Granting } from './granting.ts';
 import type { Machine } from './machine.ts';
+import { limitShares } from './share-maximum.ts';
 import { violated } from './violation.ts';
 import { type DiskJob, type DiskOwner, VoterDisk } from './voter-disk.ts';
 
@@ -123,7 +124,10 @@ export class Voter implements DiskOwner {
       const random = this.#context.machineRandom.next();
       this.node = RaftNode.restore({ ...options, incarnation, voters }, disk, at, random);
       const { snapshot } = restored;
-      this.ledger = snapshot === null ? new Ledger() : this.#read(snapshot.bytes);
+      this.ledger =
+        snapshot === null
+          ? limitShares(new Ledger(), this.#context.scenario)
+          : this.#read(snapshot.bytes);
     } catch (error) {
       return this.#handleStartError(error);
     }
@@ -337,7 +341,7 @@ export class Voter implements DiskOwner {
   }
 
   #read(bytes: Uint8Array): Ledger {
-    const ledger = decodeLedger(bytes);
+    const ledger = limitShares(decodeLedger(bytes), this.#context.scenario);
     this.#context.ledgerChecks.read(this.id, bytes, ledger);
     return ledger;
   }

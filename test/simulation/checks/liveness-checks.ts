@@ -5,6 +5,8 @@
 
 import { computeWindowStart } from '../../../src/core/rules/leased/quota.ts';
 import { type QuotaOptions, toGrantorWaitMs } from '../../../src/quota/ledger/options.ts';
+import type { TrackedResource } from '../../../src/quota/ledger/tracked-resources.ts';
+import { isGranted } from '../../../src/quota/store/untracked-limits.ts';
 import type { SimulationContext } from '../context.ts';
 import { MEASURED_COUNT, MEASURED_RATE, SLEW_MAX } from '../scenario.ts';
 import { violated } from '../violation.ts';
@@ -21,11 +23,19 @@ export class LivenessChecks {
   readonly #context: SimulationContext;
   readonly #options: QuotaOptions;
   readonly #electionMs: number;
+  /** The resources that a replica wanted while its session had no room for them. */
+  readonly #denied = new Set<TrackedResource>();
+  /** For how long each denied resource has still had a grant. */
+  #misledMs = new Map<TrackedResource, number>();
 
   constructor(context: SimulationContext, options: QuotaOptions, electionMs: number) {
     this.#context = context;
     this.#options = options;
     this.#electionMs = electionMs;
+  }
+
+  get deniedShares(): number {
+    return this.#denied.size;
   }
 
   /** Starts the checks for a fault-free period that lasts until `end`. */
@@ -38,6 +48,7 @@ export class LivenessChecks {
     const usedBy = settled + REFRESHES_MAX * this.#options.renewMs;
     this.#poll(leaderBy, end, () => this.#checkLeader());
     this.#poll(leasedBy, end, () => this.#checkLeases());
+    this.#poll(leasedBy, end, () => this.#checkFullReplicas());
     queue.at(leasedBy, () => this.#checkVoters());
     queue.at(usedBy, () => this.#measureRate(end - POLL_MS));
     queue.at(usedBy, () => this.#measureCount(end - POLL_MS));
@@ -76,6 +87,27 @@ export class LivenessChecks {
       const age = this.#context.queue.now - Math.max(answeredSentAt, startedAt);
       if (age > this.#options.ttlMs) violated('liveness', `${machine.name} has no lease`);
     }
+  }
+
+  /** A replica that has no room for a share must learn that within a TTL, or it never counts the hits in its store. */
+  #checkFullReplicas(): void {
+    const { replicas, quotas, ledgerChecks } = this.#context;
+    const misledMs = new Map<TrackedResource, number>();
+    for (const { holder, machine } of replicas) {
+      if (holder === null) continue;
+      for (const resource of quotas.keys()) {
+        if (ledgerChecks.truth.canHoldShare(holder.session, resource)) continue;
+        const tracked = holder.find(resource) as TrackedResource | undefined;
+        if (!tracked?.want?.perSecond) continue;
+        this.#denied.add(tracked);
+        if (!isGranted(tracked.share)) continue;
+        const ms = (this.#misledMs.get(tracked) ?? 0) + POLL_MS;
+        misledMs.set(tracked, ms);
+        if (ms > this.#options.ttlMs)
+          violated('liveness', `${machine.name} is full, but keeps a grant of ${resource}`);
+      }
+    }
+    this.#misledMs = misledMs;
   }
 
   /** Checks that no replica starves and that the rate is fully used. */

@@ -25,6 +25,7 @@ describe('detects the planted bug', () => {
     'no-drift-margin': 2,
     'report-twice': 2,
     'spend-after-the-window': 2,
+    'grant-without-room': 3,
     'change-sent-once': 9,
     'time-never-goes-back': 114,
     'failed-sync-ignored': 5,
