@@ -73,6 +73,7 @@ jobs:
           - npm run test:release -- fuzz
           - npm run test:release -- combinations
           - npm run test:release -- mutation
+          - npm run test:release -- soak
           - npm run test:release -- quota-faults
           - npm run test:release -- redis-faults
     runs-on: ubuntu-24.04

@@ -56,6 +56,7 @@ export const STAGES: Readonly<Record<string, Stage>> = {
   fuzz: { command: 'npm run --silent test:fuzz --' },
   combinations: { command: 'npm run --silent test:combinations --' },
   mutation: { programs: 'test', command: 'vitest run --project=mutation' },
+  soak: { programs: 'test', command: 'vitest run --project=soak' },
   'quota-faults': {
     programs: 'faults',
     env: { FAULTS: 'long' },

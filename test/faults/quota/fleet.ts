@@ -96,18 +96,18 @@ export class Replica {
     return this.#processes.map(({ child }) => child.output).join('');
   }
 
-  /** Resolves when the replica responds. It may have no lease yet. */
-  async start(): Promise<void> {
+  /** Resolves when the replica responds. It may have no lease yet. `changes` apply only to this process. */
+  async start(changes: Partial<Pick<ReplicaOptions, 'env' | 'files'>> = {}): Promise<void> {
     const { ports, files, env, location } = this.#options;
     const { host, commandPrefix } = location;
     const hosts = { HOST: host, GRPC_HOST: host, DEBUG_HOST: host };
     const metrics = { PROMETHEUS_ADDR: `${host}:${ports.metrics}` };
     const service = await spawnService({
       ports,
-      files,
+      files: changes.files ?? files,
       commandPrefix,
       main: this.main,
-      env: { ...hosts, ...metrics, ...env },
+      env: { ...hosts, ...metrics, ...env, ...changes.env },
     });
     this.#processes.push(service);
     // This line means that all ports are open. Polling them would cost as much CPU as the startup.

@@ -88,7 +88,7 @@ export function startFastRedis(
   return startRedis({ env: createFakeClockEnv(faketime, { FAKETIME }) });
 }
 
-function createFakeClockEnv(
+export function createFakeClockEnv(
   faketime: string,
   clockEnv: Record<string, string>,
 ): Record<string, string> {

@@ -31,13 +31,15 @@ export interface RedisNodeOptions {
 export class RedisNode {
   readonly name: string;
   readonly port: number;
-  readonly #child: Child;
+  readonly #spawn: () => Child;
+  #child: Child;
   readonly #client: Redis;
 
-  constructor(name: string, port: number, child: Child) {
+  constructor(name: string, port: number, spawn: () => Child) {
     this.name = name;
     this.port = port;
-    this.#child = child;
+    this.#spawn = spawn;
+    this.#child = spawn();
     this.#client = new Redis({
       host: '127.0.0.1',
       port,
@@ -100,6 +102,13 @@ export class RedisNode {
     this.#child.signal('SIGCONT');
   }
 
+  /** Shuts the server down cleanly, and starts it with the same port and directory. */
+  async restart(): Promise<void> {
+    await this.#child.stop('SIGTERM');
+    this.#child = this.#spawn();
+    await this.ready();
+  }
+
   /** Uses SIGKILL, which also works on a frozen process. */
   async kill(): Promise<Exit> {
     this.#client.disconnect();
@@ -112,7 +121,7 @@ export async function startRedisNode(options: RedisNodeOptions): Promise<RedisNo
   const port = await freePort();
   const command = [options.program ?? findRedisProgram(), ...options.args(port)];
   const env = { ...process.env, ...options.env };
-  const node = new RedisNode(options.name, port, new Child({ command, env }));
+  const node = new RedisNode(options.name, port, () => new Child({ command, env }));
   try {
     await node.ready();
   } catch (error) {
