@@ -1,6 +1,7 @@
 /** Derives a run's machines, quotas and fault intensity from its seed. */
 import type { Quota } from '../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
+import type { Ledger } from '../../src/quota/ledger/ledger.ts';
 import { Random } from '../quota/ledger/support/random.ts';
 import type { ClockSetting } from './machine.ts';
 
@@ -29,7 +30,7 @@ export interface Scenario {
   readonly loss: number;
   /** The only voter whose disk may be corrupted, or null. */
   readonly corruptibleVoter: number | null;
-  /** How many of the optional quotas a session can have shares of. See share-maximum.ts. */
+  /** How many of the optional quotas a session can have shares of. See `limitShares`. */
   readonly optionalSharesMax: number;
 }
 
@@ -105,4 +106,22 @@ function drawClock(random: Random): ClockSetting {
     wallOff: random.between(-300, 300),
     canSleep: random.isTrue(0.5),
   };
+}
+
+/**
+ * Lowers the ledger's maximum of shares per session, because simulating an old replica's idle shares would be too slow.
+ * The resources that the liveness checks measure always fit.
+ */
+export function limitShares(ledger: Ledger, { optionalSharesMax }: Scenario): Ledger {
+  if (optionalSharesMax === Infinity) return ledger;
+  ledger.canHoldShare = (session, resource) => {
+    const held = ledger.getResources(session);
+    if (!isOptional(resource) || held.has(resource)) return true;
+    return [...held].filter(isOptional).length < optionalSharesMax;
+  };
+  return ledger;
+}
+
+function isOptional(resource: string): boolean {
+  return resource !== MEASURED_COUNT && resource !== MEASURED_RATE;
 }

@@ -31,10 +31,10 @@ import {
   createScenario,
   ELECTION_MS,
   HOUR_MS,
+  limitShares,
   type Scenario,
   type SimulationOptions,
 } from './scenario.ts';
-import { limitShares } from './share-maximum.ts';
 import { type Reply, Voter } from './voter.ts';
 import { Wipes } from './wipes.ts';
 import { returnOwnVolume } from './wrong-volumes.ts';

@@ -29,7 +29,7 @@ import type { SimulationContext } from './context.ts';
 import { Timer } from './event-queue.ts';
 import { Granting } from './granting.ts';
 import type { Machine } from './machine.ts';
-import { limitShares } from './share-maximum.ts';
+import { limitShares } from './scenario.ts';
 import { violated } from './violation.ts';
 import { type DiskJob, type DiskOwner, VoterDisk } from './voter-disk.ts';
 

@@ -45,9 +45,9 @@ test('a dropped resource is reported until a request that had the drop gets its 
   const resources = new TrackedResources(QUOTA_DEFAULTS, new ReportQueue());
   resources.add('r', RATE, 0, false);
   resources.review('all', 7, 61_000);
-  resources.confirm(6);
+  resources.confirm(6, new Map());
   expect(resources.listDropped()).toEqual(['r']);
-  resources.confirm(7);
+  resources.confirm(7, new Map());
   expect(resources.listDropped()).toEqual([]);
 });
 

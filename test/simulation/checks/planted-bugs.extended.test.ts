@@ -25,14 +25,17 @@ describe('detects the planted bug', () => {
     'no-drift-margin': 2,
     'report-twice': 2,
     'spend-after-the-window': 2,
-    'grant-without-room': 3,
+    'grant-without-room': 8,
     'change-sent-once': 9,
     'time-never-goes-back': 114,
     'failed-sync-ignored': 5,
     'changed-list-accepted': 2,
   };
   /** Only the calm phase reveals these bugs, so their runs are shortened to reach it early. */
-  const HOURS: Readonly<Record<string, number>> = { 'time-never-goes-back': 0.05 };
+  const HOURS: Readonly<Record<string, number>> = {
+    'grant-without-room': 0.05,
+    'time-never-goes-back': 0.05,
+  };
   /** These tests check the simulation, not Weir, so only `npm run test:seeds` plants more than one bug per area. */
   const PLANTED =
     SEED === 1
