@@ -2,7 +2,6 @@
  * Prints progress, failures and totals but no passing tests, then every retry and the reason for every missing program.
  * `.ci/run` repeats the `RETRIED` lines at the end of its log.
  */
-import type { RunnerTask, RunnerTestFile } from 'vitest';
 import {
   DefaultReporter,
   type TestCase,
@@ -14,8 +13,6 @@ import { MISSING_PROGRAM } from './missing-program.ts';
 
 /** A 25-minute CI log gets at most 50 progress lines. */
 const PROGRESS_INTERVAL_MS = 30_000;
-const QUICK_RUN_NOTE =
-  'These were the quick tests. `npm test -- test/FOLDER` and `.ci/run` also run the slow ones.';
 
 export class SummaryReporter extends DefaultReporter {
   #files = { total: 0, finished: 0, failed: 0 };
@@ -55,30 +52,11 @@ export class SummaryReporter extends DefaultReporter {
     if (test.result().state === 'failed') super.printTestCase(moduleState, test);
   }
 
-  /** Slow tests that the run leaves out are not reported as skipped, because a skip means that a program is missing. */
-  #isLeftOut(tags: readonly string[] = []): boolean {
-    return this.ctx.config.tagsFilter?.includes('!slow') === true && tags.includes('slow');
-  }
-
-  #omitLeftOut<Task extends RunnerTask>(tasks: readonly Task[]): Task[] {
-    return tasks.flatMap((task) => {
-      if (task.type === 'test') return this.#isLeftOut(task.tags) ? [] : [task];
-      const children = this.#omitLeftOut(task.tasks);
-      return children.length === 0 && task.mode === 'skip' ? [] : [{ ...task, tasks: children }];
-    });
-  }
-
-  override reportTestSummary(files: RunnerTestFile[], errors: unknown[], leaks: number): void {
-    super.reportTestSummary(this.#omitLeftOut(files), errors, leaks);
-  }
-
   override onTestRunEnd(...args: Parameters<DefaultReporter['onTestRunEnd']>): void {
     super.onTestRunEnd(...args);
     const tests = args[0].flatMap((testModule) => Array.from(testModule.children.allTests()));
-    const selected = tests.filter(({ tags }) => !this.#isLeftOut(tags));
-    const skips = new Set(selected.flatMap(describeSkip));
+    const skips = new Set(tests.flatMap(describeSkip));
     for (const line of [...skips, ...tests.flatMap(describeRetries)]) this.log(line);
-    if (selected.length < tests.length) this.log(QUICK_RUN_NOTE);
   }
 }
 

@@ -174,15 +174,16 @@ describe('with an unresponsive node', () => {
   test('switches to the promoted replica without any traffic', { tags: 'slow' }, async () => {
     await using servers = await startClusterFixture();
     await using fixture = await startStore(servers);
-    const [node] = await getPrimaries(servers);
-    const promoted = servers.waitForPromotion(node);
-    await servers.killPrimary(node);
-    const successor = await promoted;
-    await until(
-      () => fixture.cluster.nodes().map(({ address, store }) => store.isHealthy && address),
-      (addresses) =>
-        addresses.includes(successor.node.address) && !addresses.includes(node.address),
-    );
+    for (const node of (await getPrimaries(servers)).slice(0, 2)) {
+      const promoted = servers.waitForPromotion(node);
+      await servers.killPrimary(node);
+      const successor = await promoted;
+      await until(
+        () => fixture.cluster.nodes().map(({ address, store }) => store.isHealthy && address),
+        (addresses) =>
+          addresses.includes(successor.node.address) && !addresses.includes(node.address),
+      );
+    }
   });
 
   test('opens the cluster breaker only while every node is unresponsive', {

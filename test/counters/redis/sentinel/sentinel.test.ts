@@ -114,6 +114,18 @@ describe.concurrent('failover', () => {
       address: old.address,
       text: `the primary is now ${node.address}`,
     });
+
+    // The old primary would claim its role for several more seconds.
+    await fixture.waitForAgreement();
+    await old.kill();
+    const promotedAgain = fixture.waitForPromotion();
+    await fixture.failover();
+    const { node: third } = await promotedAgain;
+    await waitUntilServedBy(client, third);
+    expect(client.events.findLast(({ kind }) => kind === 'moved')).toMatchObject({
+      address: node.address,
+      text: `the primary is now ${third.address}`,
+    });
   });
 });
 
