@@ -55,7 +55,10 @@ export class SummaryReporter extends DefaultReporter {
   override onTestRunEnd(...args: Parameters<DefaultReporter['onTestRunEnd']>): void {
     super.onTestRunEnd(...args);
     const tests = args[0].flatMap((testModule) => Array.from(testModule.children.allTests()));
-    const skips = new Set(tests.flatMap(describeSkip));
+    // `npm test` does not fetch the programs of the slow tests, so they are not missing.
+    const isQuick = this.ctx.config.tagsFilter?.includes('!slow') === true;
+    const selected = tests.filter(({ tags }) => !(isQuick && tags.includes('slow')));
+    const skips = new Set(selected.flatMap(describeSkip));
     for (const line of [...skips, ...tests.flatMap(describeRetries)]) this.log(line);
   }
 }
