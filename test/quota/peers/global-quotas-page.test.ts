@@ -12,7 +12,7 @@ import { WEIR_METRICS } from '../../../src/telemetry/metric-table.ts';
 const read = (path: string): string =>
   readFileSync(new URL(`../../../docs/${path}`, import.meta.url), 'utf8');
 const guide = read('guides/global-quotas.md');
-const page = guide + read('reference/guarantees.md');
+const page = guide + read('reference/guarantees.md') + read('reference/sizes.md');
 
 function findInPage(pattern: RegExp): string[] {
   return [...new Set(page.match(pattern) ?? [])];
@@ -45,7 +45,7 @@ test("the guide's numbers match the code", () => {
     `${drift * 100}% drift`,
     `${SKEW_WARN_MS} ms off`,
     `${SHARES_PER_SESSION_MAX.toLocaleString('en')} counters`,
-    `ledger holds ${RESOURCES_MAX.toLocaleString('en')}`,
+    `${RESOURCES_MAX.toLocaleString('en')} per group`,
   ];
   const text = page.replaceAll(/\s+/g, ' ');
   expect(rows.filter((row) => !text.includes(row))).toEqual([]);
