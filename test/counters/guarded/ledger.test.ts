@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { HOURLY_LIMIT } from '../../../src/counters/groups.ts';
 import { ReplayLedger } from '../../../src/counters/guarded/ledger.ts';
+import { UsagePeriod } from '../../../src/limiter/usage/usage-counters.ts';
 
 function createEntry(key: string, hits = 1, windowEnd = 100) {
   return { key, limit: HOURLY_LIMIT, hits, windowEnd };
@@ -14,6 +15,22 @@ test.each([
   const ledger = new ReplayLedger(2);
   for (const key of keys) ledger.record(createEntry(key), 0);
   expect([ledger.size, ledger.droppedHits]).toEqual([entries, dropped]);
+});
+
+test('keeps a quarter more room for usage', () => {
+  const ledger = new ReplayLedger(4);
+  const { window } = HOURLY_LIMIT;
+  const period = new UsagePeriod({
+    keyPrefix: '',
+    scope: 'shop',
+    window,
+    start: 0,
+    keptPeriods: 1,
+  });
+  const { limit } = period.createCharge('allowed', 'acme', 1);
+  for (const key of 'abcde') ledger.record(createEntry(key), 0);
+  for (const key of ['acme', 'globex']) ledger.record({ ...createEntry(key), limit }, 0);
+  expect(ledger.take(9, 0).map(({ key }) => key)).toEqual(['a', 'b', 'c', 'd', 'acme']);
 });
 
 test('frees capacity when entries are taken', () => {

@@ -1,3 +1,4 @@
+/** Repeats the room for usage of guarded/ledger.test.ts at the real size. */
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { startReplica } from '../../support/replica-pair.ts';
