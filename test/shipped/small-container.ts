@@ -5,7 +5,11 @@ import type { Podman } from '../../scripts/image/podman.ts';
 import { generateVisits, SHOP } from '../integration/scale/shop.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { BaseService, prepareService } from '../support/service.ts';
+import { pause } from '../support/waiting.ts';
 import { WeirContainer } from './weir-container.ts';
+
+/** At most 10,000 new addresses per second on any host, because the peak of uncollected garbage grows with the rate. */
+const REQUEST_INTERVAL_MS = 25;
 
 class ContainerService extends BaseService {
   async [Symbol.asyncDispose](): Promise<void> {
@@ -34,8 +38,10 @@ export async function runCrowdedOutage(podman: Podman, image: string) {
 
   redis.freeze();
   for (const body of generateVisits(300_000)) {
+    const nextTurn = pause(REQUEST_INTERVAL_MS);
     const response = await fetch(`http://127.0.0.1:${ports.http}/json`, { method: 'POST', body });
     await response.arrayBuffer();
+    await nextTurn;
   }
   redis.thaw();
   const closed = '  - { key: closed, rate_limit: { unit: year, requests_per_unit: 0 } }\n';
