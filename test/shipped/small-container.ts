@@ -17,7 +17,7 @@ class ContainerService extends BaseService {
   }
 }
 
-/** Rejects if Weir dies before it has applied an edit and replayed its hits. */
+/** Rejects if Weir dies before it has replayed its hits and applied an edit. */
 export async function runCrowdedOutage(podman: Podman, image: string) {
   await using redis = await startRedis();
   const { ports, home, env } = await prepareService({
@@ -44,13 +44,14 @@ export async function runCrowdedOutage(podman: Podman, image: string) {
     await nextTurn;
   }
   redis.thaw();
-  const closed = '  - { key: closed, rate_limit: { unit: year, requests_per_unit: 0 } }\n';
-  service.write('shop.yaml', SHOP + closed);
   const slowly = { interval: 500 };
-  await expect.poll(() => service.check('shop', { closed: 'a' }), slowly).toBe(429);
   await expect
     .poll(() => service.metric('weir_local_hits_replayed_total'), slowly)
     .toBeGreaterThan(99_000);
+
+  const closed = '  - { key: closed, rate_limit: { unit: year, requests_per_unit: 0 } }\n';
+  service.write('shop.yaml', SHOP + closed);
+  await expect.poll(() => service.check('shop', { closed: 'a' }), slowly).toBe(429);
 
   return {
     evictions: await service.metric('weir_local_share_evictions_total'),
