@@ -1,4 +1,4 @@
-/** Reads the CPU limit of this process from Linux control groups, version 1 or 2. The kernel serves the files from memory. */
+/** Reads the resource limits of this process from Linux control groups, version 1 or 2. The kernel serves the files from memory. */
 import { join } from 'node:path';
 import type { DurationMs } from '../core/time.ts';
 import { readOptionalFile } from './optional-file.ts';
@@ -41,4 +41,10 @@ function readCpuLimit(directory: string): CpuLimit | null {
   return quotaUs > 0 && periodUs > 0
     ? { cores: quotaUs / periodUs, periodMs: periodUs / 1000, directory }
     : null;
+}
+
+/** Returns the container's memory limit. */
+export function readContainerBytes(): number {
+  // Without a container memory limit, Node returns 0 or an impossibly large number.
+  return process.constrainedMemory() || Number.POSITIVE_INFINITY;
 }

@@ -4,6 +4,7 @@
  * without limits would serve.
  */
 import { getHeapStatistics } from 'node:v8';
+import { readContainerBytes } from '../../runtime/cgroup.ts';
 import { runMajorGc } from '../../runtime/garbage.ts';
 import { findOldSpaceBytesMax } from '../../runtime/v8-flags.ts';
 import type { DescriptorSlice } from './descriptor-slice.ts';
@@ -38,8 +39,7 @@ export class MemoryGuard {
 
 /** Returns the bytes that a reload may still take from the container, or Infinity without a memory limit. */
 export function measureContainerRoom(): number {
-  const limit = process.constrainedMemory() || Number.POSITIVE_INFINITY;
-  return limit - CONTAINER_RESERVE_BYTES - process.memoryUsage.rss();
+  return readContainerBytes() - CONTAINER_RESERVE_BYTES - process.memoryUsage.rss();
 }
 
 function isHeapFull(): boolean {

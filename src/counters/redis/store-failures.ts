@@ -27,7 +27,7 @@ export function createStoreFailures(
 ): StoreFailures {
   const server = `redis ${formatRedisAddress(address)}`;
   const unavailable = { code: 'unavailable', text: `${server}: no connection` } as const;
-  // With a longer timeout, a call can fail before it has passed.
+  // A call can fail before a longer timeout has passed, so the message omits that duration.
   const isExact = !isAutoTimeout && timeoutMs <= AUTO_TIMEOUT_MS_MAX;
   return {
     unavailable,
