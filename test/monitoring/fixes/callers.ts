@@ -4,6 +4,7 @@ import { freePort } from '../../support/free-ports.ts';
 import { createBugEnv } from '../../support/planted-bug.ts';
 import { configureFilter } from '../../support/servers/adapt-bootstrap.ts';
 import type { EnvoyOptions } from '../real-fleet.ts';
+import { runBeforeMatch } from './limiter-bug.ts';
 import type { RealFix, Step } from './run-fix.ts';
 import { CLIENTS, callPorts } from './scene.ts';
 
@@ -66,12 +67,7 @@ export const CALLER_FIXES: readonly RealFix[] = [
     follows: ['answers-fail: internal_error without'],
     cause: ({ fleet }) =>
       fleet.restart(0, {
-        env: createBugEnv({
-          file: 'limiter/limiter.ts',
-          right: 'const failure = match(decision, options);',
-          wrong:
-            "const failure = request.domain === 'shop' ? match(null, options) : match(decision, options);",
-        }),
+        env: createBugEnv(runBeforeMatch("if (request.domain === 'shop') match(null, options);")),
       }),
     repair: restart,
   },

@@ -1,17 +1,13 @@
 /** Incidents in which responses are late. */
 import { createBugEnv, type SourceBug } from '../../support/planted-bug.ts';
+import { runBeforeMatch } from './limiter-bug.ts';
 import type { RealFix } from './run-fix.ts';
 
 /** Stands in for a replica with little CPU: each decision blocks the event loop, without loading the machine. */
-export const slowDown = (
-  decisionMs: number,
-  condition = "request.domain === 'shop'",
-): SourceBug => ({
-  file: 'limiter/limiter.ts',
-  right: 'const failure = match(decision, options);',
-  wrong: `if (${condition}) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${decisionMs});
-    const failure = match(decision, options);`,
-});
+export const slowDown = (decisionMs: number, condition = "request.domain === 'shop'"): SourceBug =>
+  runBeforeMatch(
+    `if (${condition}) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${decisionMs});`,
+  );
 
 export const SHEDDING = { GRPC_OVERLOAD_CONTROL: 'true' };
 /** Weir sheds no call with a timeout of 1 s or more. */
