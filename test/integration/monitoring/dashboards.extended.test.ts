@@ -20,7 +20,7 @@ const START_MS_MAX = 240_000;
 const RANGE = '2m';
 /** Results change only once per scrape. */
 const POLLING = { interval: 1000 };
-/** These selectors need an incident, or more than 5 minutes of history. */
+/** These selectors need an incident, customer records, or more than 5 minutes of history. */
 const STAGED_ELSEWHERE = [
   // In dashboard-incidents.extended.test.ts.
   'kind=~"evictions',
@@ -30,6 +30,8 @@ const STAGED_ELSEWHERE = [
   'weir:rule_lost:',
   'weir_rule_verdict',
   'weir:own_quota_rejections:',
+  // In test/monitoring/fixes/records.ts.
+  'weir:customer_records:expected',
   // In weir.rules.test.yml.
   'weir:calls_per_request:',
   'alertname="WeirCallsChanged"',
