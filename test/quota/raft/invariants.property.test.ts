@@ -19,6 +19,14 @@ describe('with message loss, delay, duplication and crashes', () => {
     );
     expect(committed).toBeGreaterThan(400);
   });
+
+  test('a voter restarts after writing a snapshot, but not the term that came with it', () => {
+    const sequence = [
+      1112249576, 2231836616, 2541532416, 498234528, 1338694912, 3113744288, 0, 0, 0, 165392544, 0,
+      2411985652, 2234442912, 3529100268, 1130154676, 0, 3065624552, 2146237900, 0,
+    ];
+    expect(runWithInvariants({ voters: 3, events: sequence }).committedCount).toBeGreaterThan(0);
+  });
 });
 
 describe('after the faults stop', () => {

@@ -19,9 +19,16 @@ export class TestDisk implements RestoredState {
     this.entries.push(...entries);
   }
 
-  /** Simulates a persist that is interrupted after writing its snapshot. */
+  /**
+   * Simulates a persist that is interrupted after writing its snapshot. Like the real storage (directory-scan.ts), the
+   * disk then reports at least the snapshot's term.
+   */
   writeSnapshotOnly({ snapshot }: Persist): void {
-    if (snapshot !== null) this.snapshot = snapshot;
+    if (snapshot === null) return;
+    this.snapshot = snapshot;
+    if (snapshot.meta.term <= this.term) return;
+    this.term = snapshot.meta.term;
+    this.vote = null;
   }
 
   compact(through: LogIndex): void {
