@@ -3,17 +3,22 @@
  * Cheaper tests are test/admin/judge/judge.test.ts and test/monitoring/situations/situations.system.test.ts.
  */
 import { expect, test } from 'vitest';
+import { REPORTING_MS } from '../../../src/admin/judge/without-change.ts';
 import { describeWithPrometheus } from '../../support/programs.ts';
 import { everFired } from '../promtool.ts';
 import { HARMLESS } from './harmless.ts';
 import { useSimulatedFleet } from './simulated-fleet.ts';
+
+const SECOND_MINUTE_JUDGED_S = 120 + REPORTING_MS / 1000;
 
 describeWithPrometheus('with promtool', () => {
   const play = useSimulatedFleet();
 
   test.each(HARMLESS)('$name: no page', async (situation) => {
     const { end, problems, check } = await play(situation);
-    expect.soft(problems.filter(({ kind }) => kind === 'mass_rejections').slice(0, 1)).toEqual([]);
+    const lastHarm = problems.findLast(({ kind }) => kind === 'mass_rejections');
+    if (situation.isRefuted) expect.soft(lastHarm?.seconds).toBeLessThan(SECOND_MINUTE_JUDGED_S);
+    else expect.soft(lastHarm).toBeUndefined();
     // A fresh edit is judged on seconds of traffic, which may leave a passing doubt.
     const doubts = problems.filter(
       ({ kind, seconds }) => kind === 'doubtful_rejections' && seconds > 30,

@@ -28,6 +28,8 @@ import {
 export interface Harmless extends Situation {
   /** Why the effect leaves a doubt, in the words of the ticket. Absent if nothing must be reported. */
   readonly ticket?: string;
+  /** The first minute looks like a loss of clients, which is reported until the second minute refutes it. */
+  readonly isRefuted?: boolean;
 }
 
 const ABUSE: Stream = { send: 'api_key=abuser#', clients: 25, rate: 45, from: ONSET };
@@ -194,15 +196,16 @@ export const HARMLESS: readonly Harmless[] = [
   ),
   {
     name: 'the traffic dips for a minute while 2 customers are over their hourly quotas',
+    isRefuted: true,
     limits: HOURLY_QUOTA.replace('1100', '100'),
     replicas: 1,
     traffic: [
       {
         send: 'customer=c#',
         clients: 300,
-        rate: (minute) => (Math.floor(minute) === 40 ? 1.75 : 2.6),
+        rate: (minute) => (Math.floor(minute) === 40 ? 1.3 : 2.6),
       },
-      { send: 'customer=heavy#', clients: 2, rate: (minute) => (minute < 40 ? 0.35 : 0.9) },
+      { send: 'customer=heavy#', clients: 2, rate: (minute) => (minute < 40 ? 0.35 : 1.3) },
     ],
     minutes: [40, 50],
   },
