@@ -24,6 +24,13 @@ test('compares with the baseline round by round', () => {
   );
 });
 
+test('reports the rate and the range of a surge', () => {
+  const weir = [4, 0, 27].map((letThroughPercent) => ({ capacity: 60_000, letThroughPercent }));
+  const report = formatReport({ 'surge-new': { weir }, 'surge-new-third': { weir } });
+  expect(report).toContain('| New replica | 12.0 | 4.0 (0.0 to 27) |');
+  expect(report).toContain('| New replica, at a third of the capacity | 20 | 4.0 (0.0 to 27) |');
+});
+
 test('names a column that does not keep up with the mesh', () => {
   const mesh = { floor: [{ countedPerSecond: 14_900 }], peer: [{ countedPerSecond: 1200 }] };
   expect(formatReport({ mesh }).split('Checks:')[1]?.trim()).toBe(

@@ -11,6 +11,7 @@ import {
   LOAD_ROWS,
   type Results,
   readMedian,
+  readRounds,
   SURGE_ROWS,
   TYPICAL_ROWS,
 } from './rows.ts';
@@ -76,13 +77,7 @@ const TRACED_TABLES: typeof TABLES = {
 };
 
 /** Separate from TABLES, whose figures are steady enough to be checked against the baseline's. */
-const CAPACITY_TABLES: typeof TABLES = {
-  'Over-limit requests let through (%)': SURGE_ROWS.map(({ id, title }) => [
-    title,
-    id,
-    'letThroughPercent',
-    1,
-  ]),
+const IMPORT_TABLES: typeof TABLES = {
   'Import of 100,000 customers': [
     ['Capacity (1,000 calls/s)', 'import', 'capacity', 1000],
     ['Shed (%)', 'import', 'shedPercent', 1],
@@ -92,7 +87,9 @@ const CAPACITY_TABLES: typeof TABLES = {
 
 export function formatReport(results: Results): string {
   return [
-    ...formatTables({ ...TABLES, ...CAPACITY_TABLES }, results),
+    ...formatTables(TABLES, results),
+    formatSurges(results),
+    ...formatTables(IMPORT_TABLES, results),
     formatAlgorithms(results),
     formatCustomers(results),
     ...formatPairedCpu(results),
@@ -135,6 +132,28 @@ export function formatProgress(results: Results): string {
   return lines.join('\n');
 }
 
+/** Surges differ too much from round to round for a median alone. */
+function formatSurges(results: Results): string {
+  const columns = COLUMNS.filter(
+    (column) => column === 'weir' || SURGE_ROWS.some(({ id }) => results[id]?.[column]),
+  );
+  const rows = SURGE_ROWS.map(({ id, title, factor }) => [
+    title,
+    formatNumber((factor * readMedian(results, id, 'weir', 'capacity')) / 1000),
+    ...columns.map((column) => formatRange(readRounds(results, id, column, 'letThroughPercent'))),
+  ]);
+  const heading = 'Over-limit requests let through (%): median (range)';
+  return formatTable([heading, '1,000 calls/s', ...columns.map((column) => TITLES[column])], rows);
+}
+
+function formatRange(
+  values: readonly number[],
+  format: (value: number) => string = formatNumber,
+): string {
+  if (values.length === 0) return '';
+  return `${format(median(values))} (${format(Math.min(...values))} to ${format(Math.max(...values))})`;
+}
+
 function formatAlgorithms(results: Results): string {
   const others = LOAD_ROWS.filter(({ algorithm }) => algorithm);
   const figures = ['serviceUs', 'redisUs', 'counterBytes'] as const;
@@ -167,8 +186,7 @@ function formatCpuRatios(rounds: readonly Figures[], baseline: readonly Figures[
   const ratios = rounds.map(
     ({ serviceUs }, index) => Number(serviceUs) / Number(baseline[index]?.serviceUs),
   );
-  const range = [Math.min(...ratios), Math.max(...ratios)].map((ratio) => ratio.toFixed(2));
-  return `${median(ratios).toFixed(2)} (${range.join(' to ')})`;
+  return formatRange(ratios, (ratio) => ratio.toFixed(2));
 }
 
 function formatCustomers(results: Results): string {

@@ -136,15 +136,19 @@ export type SurgeKind = 'new' | 'first' | 'return' | 'overload';
 
 export interface SurgeRow extends Pick<LoadRow, 'id' | 'title' | 'tracing'> {
   readonly kind: SurgeKind;
+  /** The rate, as a multiple of the capacity of a warm Weir. */
+  readonly factor: number;
   /** V8's compiler thread shares one core with the requests. In the other rows, the service may use every core. */
   readonly isPinned?: boolean;
 }
 
+export const SURGE_FACTOR = 0.2;
+
 function defineSurgeRows(kind: SurgeKind, title: string): SurgeRow[] {
   const id = `surge-${kind}`;
   return [
-    { id, kind, title, tracing: 'plain' },
-    { id: `${id}-b3`, kind, title: `${title}, B3`, tracing: 'b3' },
+    { id, kind, title, factor: SURGE_FACTOR, tracing: 'plain' },
+    { id: `${id}-b3`, kind, title: `${title}, B3`, factor: SURGE_FACTOR, tracing: 'b3' },
   ];
 }
 
@@ -154,12 +158,26 @@ export const SURGE_ROWS: readonly SurgeRow[] = [
     id: 'surge-new-pinned',
     kind: 'new',
     title: 'New replica, pinned to one core',
+    factor: SURGE_FACTOR,
     tracing: 'plain',
     isPinned: true,
   },
+  {
+    id: 'surge-new-third',
+    kind: 'new',
+    title: 'New replica, at a third of the capacity',
+    factor: 1 / 3,
+    tracing: 'plain',
+  },
   ...defineSurgeRows('first', 'After 5 minutes of light load'),
   ...defineSurgeRows('return', 'After a minute without connections'),
-  { id: 'overload', kind: 'overload', title: 'Overload at 2× the capacity', tracing: 'plain' },
+  {
+    id: 'overload',
+    kind: 'overload',
+    title: 'Overload at 2× the capacity',
+    factor: 2,
+    tracing: 'plain',
+  },
 ];
 
 /** The results of one round. CPU time and network bytes are per request that Redis counted. */
@@ -206,8 +224,17 @@ export type Figure = keyof Figures;
 /** The rounds by row ID, and then by column. The `customers` row has steps instead of columns. */
 export type Results = Record<string, Record<string, Figures[]>>;
 
+export function readRounds(
+  results: Results,
+  row: string,
+  column: string,
+  figure: Figure,
+): number[] {
+  return (results[row]?.[column] ?? []).flatMap((round) => round[figure] ?? []);
+}
+
 /** Returns the median of the rounds, or NaN if the figure was not measured. */
 export function readMedian(results: Results, row: string, column: string, figure: Figure): number {
-  const values = (results[row]?.[column] ?? []).flatMap((round) => round[figure] ?? []);
+  const values = readRounds(results, row, column, figure);
   return values.length === 0 ? Number.NaN : median(values);
 }

@@ -18,7 +18,14 @@ import type { Session } from './measure.ts';
 import { median } from './median.ts';
 import { PIN, UNPIN } from './one-core.ts';
 import { type Program, startProgram } from './programs.ts';
-import type { Column, Results, SurgeKind, SurgeRow, Tracing } from './rows.ts';
+import {
+  type Column,
+  type Results,
+  SURGE_FACTOR,
+  type SurgeKind,
+  type SurgeRow,
+  type Tracing,
+} from './rows.ts';
 
 const COLUMNS = ['weir', 'baseline', 'peer'] as const;
 /** Resembles an Envoy with eight worker threads. */
@@ -26,9 +33,8 @@ const CONNECTIONS = 8;
 const CLIENTS = 5000;
 /** The fraction of a surge that comes from clients who have used up their limits. */
 const OVER_LIMIT_RATIO = 0.9;
-/** The rate is a multiple of the capacity. */
-const SURGE = { factor: 0.2, seconds: 2 };
-const OVERLOAD = { factor: 2, seconds: 6 };
+const SURGE_S = 2;
+const OVERLOAD_S = 6;
 /** One search can coincide with a fast or a slow moment of the host. */
 const CAPACITY_SEARCHES_MAX = 3;
 /** A replica counts as warm after this long at the rate of a surge. */
@@ -116,8 +122,8 @@ async function runTrials(
 ): Promise<Results> {
   const results: Results = {};
   const surge: Surge = async ({ row, column, capacity }, { target }) => {
-    const { factor, seconds } = kind === 'overload' ? OVERLOAD : SURGE;
-    const letThroughPercent = 100 * (1 - (await sendSurge(target, factor * capacity, seconds)));
+    const seconds = kind === 'overload' ? OVERLOAD_S : SURGE_S;
+    const letThroughPercent = 100 * (1 - (await sendSurge(target, row.factor * capacity, seconds)));
     ((results[row.id] ??= {})[column] ??= []).push({ capacity, letThroughPercent });
   };
   if (kind === 'first') await surgeAfterLightLoad(trials, surge, LIGHT_LOAD_ROUNDS * roundMs);
@@ -194,7 +200,7 @@ async function connect({ port, headers }: FloodTarget): Promise<H2cConnection> {
 }
 
 async function warmUp({ capacity }: Trial, { target }: Replica): Promise<void> {
-  await sendSurge(target, SURGE.factor * capacity, WARM_UP_S);
+  await sendSurge(target, SURGE_FACTOR * capacity, WARM_UP_S);
 }
 
 /** A cold process may cancel a call, so one client in five calls twice. */
