@@ -103,10 +103,18 @@ export function formatReport(results: Results): string {
   ].join('\n\n');
 }
 
+/** Returns Weir's column, and every other one that has results in any of the rows. */
+function listColumns(results: Results, rows: readonly string[]): Column[] {
+  return COLUMNS.filter(
+    (column) => column === 'weir' || rows.some((row) => results[row]?.[column]),
+  );
+}
+
 function formatTables(tables: typeof TABLES, results: Results): string[] {
   return Object.entries(tables).map(([heading, lines]) => {
-    const columns = COLUMNS.filter(
-      (column) => column === 'weir' || lines.some(([, row]) => results[row]?.[column]),
+    const columns = listColumns(
+      results,
+      lines.map(([, row]) => row),
     );
     return formatTable(
       [heading, ...columns.map((column) => TITLES[column])],
@@ -134,8 +142,9 @@ export function formatProgress(results: Results): string {
 
 /** Surges differ too much from round to round for a median alone. */
 function formatSurges(results: Results): string {
-  const columns = COLUMNS.filter(
-    (column) => column === 'weir' || SURGE_ROWS.some(({ id }) => results[id]?.[column]),
+  const columns = listColumns(
+    results,
+    SURGE_ROWS.map(({ id }) => id),
   );
   const rows = SURGE_ROWS.map(({ id, title, factor }) => [
     title,
