@@ -77,7 +77,7 @@ jobs:
           - npm run test:release -- quota-faults
           - npm run test:release -- redis-faults
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 300 # The mutation stage takes over three hours on two cores.
     # The tests need root on Debian, and Go. Podman and the network namespaces need the privileges.
     container:
       image: golang:1.26-bookworm
