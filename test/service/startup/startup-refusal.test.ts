@@ -58,6 +58,15 @@ async function expectRefusal(
   expectTiming(() => expect(first).toEqual(refusal));
 }
 
+/** Counting needs PTTL in a window's first milliseconds. If the first write arrives then, only its retry succeeds. */
+async function expectReadyWithoutPttl({
+  probe,
+}: Awaited<ReturnType<typeof startReplica>>): Promise<void> {
+  const first = await probe();
+  await expect.poll(probe).toEqual(HEALTHY);
+  expectTiming(() => expect(first).toEqual(HEALTHY));
+}
+
 test('a replica without the password answers calls, and is ready from its first success', async () => {
   const { port, admin } = await startServer('secret');
   const replica = await startReplica(port);
@@ -252,7 +261,7 @@ test('a replica without an admin port is ready, and warns once, if its user may 
     REDIS_AUTH: 'weir:password',
     ADMIN_PORT: '',
   });
-  expect(await replica.probe()).toEqual(HEALTHY);
+  await expectReadyWithoutPttl(replica);
 
   // Seeing the records later must not take a serving replica out of service.
   const { weir } = await startReplica(port, prefix);
@@ -276,7 +285,7 @@ test('a user that lacks only PTTL applies the customer records', async () => {
   const replica = await startReplica(port, env);
   await expect.poll(replica.metrics).toMatch(/^weir_standing_limits 1$/m);
   expect(await replica.check('user', 'eve')).toBe(429);
-  expect(await replica.probe()).toEqual(HEALTHY);
+  await expectReadyWithoutPttl(replica);
 });
 
 test('a working main Redis does not hide a refusal by the per-second Redis', async () => {
