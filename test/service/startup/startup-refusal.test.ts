@@ -46,25 +46,24 @@ async function startReplica(redisPort: number, env: Record<string, string> = {})
   return { ...replica, probe: () => Promise.all(['/ready', '/healthcheck', '/livez'].map(get)) };
 }
 
-/** Startup waits only 2 s for Redis, so after a stall the refusal can come later than the first probe. */
-async function expectRefusal(
-  { probe }: Awaited<ReturnType<typeof startReplica>>,
-  cause: string,
-): Promise<void> {
-  const reason = expect.stringMatching(`^500 Redis has refused this replica .*${cause}`);
-  const refusal = [reason, reason, '200 OK'];
+type Replica = Awaited<ReturnType<typeof startReplica>>;
+
+/** The health checks must reach `expected`. That the first probe already shows it is a timing assertion. */
+async function expectStartupHealth({ probe }: Replica, expected: unknown[]): Promise<void> {
   const first = await probe();
-  await expect.poll(probe).toEqual(refusal);
-  expectTiming(() => expect(first).toEqual(refusal));
+  await expect.poll(probe).toEqual(expected);
+  expectTiming(() => expect(first).toEqual(expected));
+}
+
+/** Startup waits only 2 s for Redis, so after a stall the refusal can come later than the first probe. */
+function expectRefusal(replica: Replica, cause: string): Promise<void> {
+  const reason = expect.stringMatching(`^500 Redis has refused this replica .*${cause}`);
+  return expectStartupHealth(replica, [reason, reason, '200 OK']);
 }
 
 /** Counting needs PTTL in a window's first milliseconds. If the first write arrives then, only its retry succeeds. */
-async function expectReadyWithoutPttl({
-  probe,
-}: Awaited<ReturnType<typeof startReplica>>): Promise<void> {
-  const first = await probe();
-  await expect.poll(probe).toEqual(HEALTHY);
-  expectTiming(() => expect(first).toEqual(HEALTHY));
+function expectReadyWithoutPttl(replica: Replica): Promise<void> {
+  return expectStartupHealth(replica, HEALTHY);
 }
 
 test('a replica without the password answers calls, and is ready from its first success', async () => {
