@@ -1,4 +1,4 @@
-/** Rule metrics with many rules and frequent reloads. */
+/** Rule metrics with many rules and frequent reloads. In a shared process, other files would distort the heap size. */
 import { expect, test } from 'vitest';
 import { renderRuleMetrics } from '../../src/service/monitoring/rule-page.ts';
 import { measureMemoryBytes } from '../protocol/memory.ts';
