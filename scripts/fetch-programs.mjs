@@ -88,6 +88,7 @@ const WEIR_0_7 = 'a4dd1ec2ee2d82e93979e49f736c6d6382cb66ab';
 const WEIR_0_8 = '0bd5591647ca9434de05a08a3ff09a750db4fbc0';
 const WEIR_0_9 = '707ee2ea811efe86502b7fcd93e32bf6581afd88';
 const WEIR_0_10 = 'f5eee5cf1ece584e5e73f272099efe590c20b8ee';
+const WEIR_0_11 = 'fe3eee4cf1b91a6ecb8a5dbc48d4ec552d91c5a2';
 
 /** `pin` identifies the required version of a program. When it changes, the program is fetched again. */
 const PROGRAMS = {
@@ -230,7 +231,8 @@ const PROGRAMS = {
   weir07: defineReleaseProgram('Weir 0.7.0', WEIR_0_7),
   weir08: defineReleaseProgram('Weir 0.8.0', WEIR_0_8),
   weir09: defineReleaseProgram('Weir 0.9.0', WEIR_0_9),
-  weir010: defineReleaseProgram('Weir 0.10.0', WEIR_0_10, { isBundled: true }),
+  weir010: defineReleaseProgram('Weir 0.10.0', WEIR_0_10),
+  weir011: defineReleaseProgram('Weir 0.11.0', WEIR_0_11, { isBundled: true }),
   ghz: defineOptionalProgram('ghz', GHZ),
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
@@ -247,6 +249,7 @@ const OLDER_RELEASES = [
   'weir07',
   'weir08',
   'weir09',
+  'weir010',
 ];
 const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
   (program) => !OLDER_RELEASES.includes(program) && program !== 'promtool3',
@@ -256,7 +259,7 @@ const GROUPS = {
   quick: ['redis'],
   test: UNIT_PROGRAMS,
   seeds: [...UNIT_PROGRAMS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir010'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir011'],
   system: DEFAULT_PROGRAMS,
   faults: [
     'redis',
@@ -265,17 +268,17 @@ const GROUPS = {
     'valkey',
     'toxiproxy',
     'flood',
-    'weir010',
+    'weir011',
     'envoy',
     'prometheus',
   ],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
-  gateway: ['redis', 'envoy', 'weir010'],
+  gateway: ['redis', 'envoy', 'weir011'],
   oldestEnvoy: ['redis', 'envoy136', 'chromium'],
   kubernetes: ['redis'],
   prometheus3: ['redis', 'prometheus', 'promtool3'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'envoy', 'flood', 'weir010'],
+  bench: ['redis', 'envoy', 'flood', 'weir011'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

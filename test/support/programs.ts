@@ -57,6 +57,7 @@ const NAMES = {
   weir08: 'Weir 0.8.0',
   weir09: 'Weir 0.9.0',
   weir010: 'Weir 0.10.0',
+  weir011: 'Weir 0.11.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -160,6 +161,7 @@ const RELEASES = {
   '0.8.0': 'weir08',
   '0.9.0': 'weir09',
   '0.10.0': 'weir010',
+  '0.11.0': 'weir011',
 } as const;
 export type Release = keyof typeof RELEASES;
 
