@@ -17,7 +17,11 @@ export function explainReset(
 ): string | null {
   const dropped = old.find(({ key }) => !next.some((limit) => limit.key === key));
   for (const { rule, key } of next) {
-    if (old.some((limit) => limit.key === key)) continue;
+    const same = old.find((limit) => limit.key === key);
+    // The quota ledger and the store use the same key, but each has its own count.
+    if (same?.rule.limit.isLeased === rule.limit.isLeased) continue;
+    if (same !== undefined)
+      return `'quota: leased' was ${rule.limit.isLeased ? 'added' : 'removed'}`;
     const before =
       old.find((limit) => rule.name !== '' && limit.rule.name === rule.name) ?? dropped;
     if (before !== undefined) return findCause(before.rule, rule);

@@ -221,7 +221,6 @@ function collectSettings(
     on_limit: collect(({ onLimit }) => onLimit),
     on_store_failure: collect(({ limit }) => limit.failureMode),
     plans: collect(({ plans }) => plans),
-    quota: collect(({ limit }) => limit.isLeased),
     quota_mode: collect(({ quotaMode }) => quotaMode),
     replaces: collect(({ replaces }) => replaces),
     required_keys: domain?.rules.requiredKeys ?? null,

@@ -29,6 +29,9 @@ test.each([
   ['5/hour + 50/day', '50/day', CARRY],
   ['50/day', '1/hour + 25/day', `, a (25/day) is 2 times lower${spent(25)}`],
   ['24/day', '1/hour', `${RESET} the window changed`],
+  ['5/day', '5/day(quota: leased)', `${RESET} 'quota: leased' was added`],
+  ['5/day(quota: leased)', '10/day', `, 2 times higher${RESET} 'quota: leased' was removed`],
+  ['5/day(quota: leased)', '10/day(quota: leased)', `, 2 times higher${CARRY}`],
   [slots(3), slots(6), `, 2 times higher${CARRY}`],
   [slots(3), '6/day', `${RESET} the algorithm changed`],
   ['6/day', slots(3), `${RESET} the algorithm changed`],
@@ -74,7 +77,6 @@ test.each([
   ['on_limit', '5/day', '5/day, on_limit: { body: no more }'],
   ['on_store_failure', '5/day', '5/day, on_store_failure: open'],
   ['plans', '5/day', '5/day(plans: { pro: 6 })'],
-  ['quota', '5/day', '5/day(quota: leased)'],
   ['quota_mode', '5/day', '5/day, quota_mode: true'],
   ['required_keys', '5/day', '5/day; required_keys: [a]'],
 ])('reports that only %s changed', (names, before, after) => {
