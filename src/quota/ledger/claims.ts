@@ -107,9 +107,15 @@ export class Claims {
   /**
    * Returns the quota (limit, unit and burst) that more than half of the claiming sessions report, or null. Requiring a
    * majority makes the quota change only once while replicas reload one by one, and ignores a single outlier.
+   *
+   * Only a request tells a replica about an override or a customer's limit, so an idle session may know just the limits
+   * file. Idle sessions therefore count only if all are idle, and none of them still reports the `current` quota.
    */
-  findMajorityQuota(resource: string): Quota | null {
-    const reported = [...(this.#byResource.get(resource)?.bySession.values() ?? [])];
+  findMajorityQuota(resource: string, current: Quota): Quota | null {
+    const claims = [...(this.#byResource.get(resource)?.bySession.values() ?? [])];
+    const active = claims.filter(({ perSecond }) => perSecond > 0);
+    if (active.length === 0 && claims.some(({ quota }) => isSameQuota(quota, current))) return null;
+    const reported = active.length > 0 ? active : claims;
     // Boyer-Moore majority vote: only the final candidate can have a majority.
     let candidate: Quota | null = null;
     let lead = 0;

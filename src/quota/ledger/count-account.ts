@@ -54,9 +54,9 @@ export class CountAccount {
   }
 
   /** Returns the hits available at `time`, which may be in a later window than the account's. */
-  getRemaining(time: WallMs): number {
-    if (computeWindowStart(this.quota, time) > this.window) return this.quota.limit;
-    return Math.max(0, this.quota.limit - this.taken);
+  getRemaining(time: WallMs, limit: number = this.quota.limit): number {
+    if (computeWindowStart(this.quota, time) > this.window) return limit;
+    return Math.max(0, limit - this.taken);
   }
 
   /** Whether the limit was lowered below `taken`. Replicas must then return all unspent hits. */

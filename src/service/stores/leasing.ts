@@ -39,6 +39,8 @@ export class Leasing implements QuotaLifecycle {
   readonly #deps: LeasingDependencies;
   #group: QuotaGroup | null = null;
   #isStarted = false;
+  /** The amount in the limits files of each counter that the last load prefetched. */
+  #fileAmounts = new Map<string, number>();
 
   constructor(settings: Settings, deps: LeasingDependencies) {
     this.#settings = settings;
@@ -87,9 +89,14 @@ export class Leasing implements QuotaLifecycle {
     const { lessee } = this.#group;
     lessee.begin();
     const now = monotonicNow();
-    for (const { key, limit } of listLeasedCounters(domains.values(), PREFETCHED_COUNTERS_MAX)) {
+    const counters = listLeasedCounters(domains.values(), PREFETCHED_COUNTERS_MAX);
+    for (const { key, limit } of counters) {
+      // If a request has brought another amount, such as a customer's limit, only another request may replace it.
+      const held = lessee.find(key);
+      if (held !== undefined && held.quota.limit !== this.#fileAmounts.get(key)) continue;
       lessee.track(key, toLeasedQuota(limit.capacity, limit.window.unit), now);
     }
+    this.#fileAmounts = new Map(counters.map(({ key, limit }) => [key, limit.capacity]));
   }
 
   async start(): Promise<void> {

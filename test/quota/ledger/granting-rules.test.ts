@@ -209,16 +209,64 @@ describe('a limit change', () => {
 
   test('is applied once, when most replicas report it', () => {
     const fleet = createFleet('c', COUNT, 'a', 'b', 'c');
-    fleet.advance(3000);
+    const sendToAll = (): void => {
+      for (const name of fleet.holders.keys()) fleet.spend(name, 'c', 1);
+    };
+    fleet.advance(3000, sendToAll);
     fleet.track('c', { ...COUNT, limit: 2000 }, 'a');
-    fleet.advance(3000);
+    fleet.advance(3000, sendToAll);
     expect(getLimit(fleet)).toBe(1000);
     fleet.track('c', { ...COUNT, limit: 2000 }, 'b');
-    fleet.advance(3000);
+    fleet.advance(3000, sendToAll);
     expect(getLimit(fleet)).toBe(2000);
-    fleet.advance(3000);
+    fleet.advance(3000, sendToAll);
     const quotaCommands = fleet.outcomes.filter(({ command }) => command.kind === 'set-quota');
     expect(quotaCommands).toHaveLength(2);
+  });
+
+  test('is applied to an idle counter when the last replica reports it', () => {
+    const fleet = createFleet('c', COUNT, 'a', 'b', 'c');
+    fleet.advance(3000);
+    const limits = ['a', 'b', 'c'].map((name) => {
+      fleet.track('c', { ...COUNT, limit: 2000 }, name);
+      fleet.advance(3000);
+      return getLimit(fleet);
+    });
+    expect(limits).toEqual([1000, 1000, 2000]);
+  });
+
+  test.each([
+    { ...COUNT, limit: 50 },
+    { ...COUNT, limit: 5000 },
+    { ...RATE, limit: 20 },
+    { ...RATE, limit: 5000 },
+  ])('to a $kind of $limit is not undone by replicas without requests', (own) => {
+    const fleet = createFleet('c', own.kind === 'count' ? COUNT : RATE, 'a', 'b', 'serving');
+    fleet.advance(3000);
+    fleet.track('c', own, 'serving');
+    fleet.advance(1000, () => fleet.spend('serving', 'c', 1));
+    expect(getLimit(fleet)).toBe(own.limit);
+    fleet.advance(30_000);
+    expect(getLimit(fleet)).toBe(own.limit);
+  });
+
+  test.each([
+    { limit: 5000, used: 2000, result: SPENT },
+    { limit: 50, used: 50, result: OVER },
+  ])('to $limit decides the first request after an idle reload', ({ limit, used, result }) => {
+    const fleet = new Fleet('a', 'b', 'serving');
+    const send = (hits: number): SpendResult => {
+      fleet.track('c', { ...COUNT, limit }, 'serving');
+      expect(fleet.spend('serving', 'c', hits)).toBe(INSUFFICIENT);
+      fleet.renew('serving');
+      return fleet.spend('serving', 'c', hits);
+    };
+    expect(send(used)).toBe(SPENT);
+    fleet.advance(70_000);
+    fleet.track('c', COUNT, 'a', 'b', 'serving');
+    fleet.advance(6000);
+    expect(getLimit(fleet)).toBe(COUNT.limit);
+    expect(send(1)).toBe(result);
   });
 
   test('is not applied by a new leader that has heard from only some replicas', () => {

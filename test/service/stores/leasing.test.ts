@@ -83,6 +83,21 @@ test('requests shares for fully specified limits before their first request', as
   expect([isSettled, first.failure]).toEqual([true, null]);
 });
 
+test("a reload replaces the file's amount, but not an amount that a request brought", async () => {
+  const { stores } = await createStores(false);
+  const leasing = stores.leasing!;
+  await leasing.prepare(toRuleSet(LEASED));
+  const { key } = listLeasedCounters([LEASED], 1)[0]!;
+  const reload = (requestsPerUnit: number): number | undefined => {
+    const rule = { key: 'path', value: '/a', limit: { ...limit, requestsPerUnit } };
+    leasing.prefetchShares(toRuleSet(compileDomain('shop', [rule])));
+    return leasing.group?.lessee.find(key)?.quota.limit;
+  };
+  expect([50, 60, 70].map(reload)).toEqual([50, 60, 70]);
+  await sendGroups(stores.store, [group({ key, isLeased: true, unit: Unit.SECOND, limit: 900 })]);
+  expect([70, 80].map(reload)).toEqual([900, 900]);
+});
+
 test('reports degraded decisions with the reason lease', async () => {
   const { stores } = await createStores(false);
   const { store, leasing } = stores;
