@@ -80,14 +80,14 @@ function describeOmission(replicas: readonly { readonly name: string }[]): strin
 
 /** Lists each problem that replicas have found themselves once, with the names of those replicas. */
 export function mergeReportedProblems(
-  reports: readonly Pick<ReplicaReport, 'name' | 'problems' | 'dnsNotes' | 'replicationProblems'>[],
+  reports: readonly Pick<ReplicaReport, 'name' | 'problems' | 'replicationProblems'>[],
 ): ServiceProblem[] {
   const groups = new Map<string, { problem: ServiceProblem; affected: { name: string }[] }>();
-  for (const { name, problems = [], dnsNotes = [], replicationProblems = [] } of reports) {
+  for (const { name, problems = [], replicationProblems = [] } of reports) {
     const replication = replicationProblems.map(
       (text): ServiceProblem => ({ kind: 'replication', text }),
     );
-    for (const problem of [...replication, ...problems, ...dnsNotes]) {
+    for (const problem of [...replication, ...problems]) {
       const id = JSON.stringify(problem);
       groups.set(id, { problem, affected: [...(groups.get(id)?.affected ?? []), { name }] });
     }
