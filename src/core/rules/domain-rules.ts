@@ -5,6 +5,7 @@ import { CustomStartDays, type StartDayLookup } from './custom-starts.ts';
 import { type KeyFormat, selectKeyFormat } from './key-format.ts';
 import { computeKeyTags, computeSingleLimitKeyTag } from './key-tags.ts';
 import type { Limit } from './limit.ts';
+import { listLevels } from './limit-name.ts';
 import {
   DEFAULT_DOMAIN_SETTINGS,
   type DescriptorConfig,
@@ -205,9 +206,7 @@ export class DomainRules {
     check: Check,
   ): void {
     const { entries } = descriptor;
-    const parts = entries.map((entry) =>
-      entry.value === '' ? entry.key : `${entry.key}_${getPrintableValue(entry)}`,
-    );
+    const parts = this.#formatRequestPathParts(entries, node);
     const path = parts.join('.');
     const { replacesMetricDots = false, bindCallerSuppliedStats } = this.#options;
     const stats = bindCallerSuppliedStats(
@@ -226,6 +225,18 @@ export class DomainRules {
     check.stats = stats;
     check.limit = rule.limit;
     this.#buildKey(check, entries, null);
+  }
+
+  /** The path reaches metrics and events, so it hashes values if the keys do. A rule's own `value` is already public. */
+  #formatRequestPathParts(entries: readonly Entry[], node: RuleNode | null): string[] {
+    const { hashValue } = this.#options.keyFormat;
+    const levels = hashValue === undefined || node === null ? null : listLevels(node);
+    return entries.map((entry, level) => {
+      if (entry.value === '') return entry.key;
+      const value = getPrintableValue(entry);
+      const isPlain = hashValue === undefined || levels?.[level]?.spec.value === value;
+      return `${entry.key}_${isPlain ? value : hashValue(value)}`;
+    });
   }
 
   /** Builds the counter key from the request's entries. `node` supplies the `share_threshold` patterns on its path. */

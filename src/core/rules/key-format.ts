@@ -17,6 +17,8 @@ export interface KeyFormat {
    * format (see `createExactKeyFormat`).
    */
   readonly extended: KeyFormat;
+  /** Absent unless the format hashes values. */
+  readonly hashValue?: ValueHasher;
   /**
    * Returns the format for keys with values that are not UTF-8. `encodingFlags` has `%` for each such entry and `.` for
    * each other entry. Keys in the returned format never collide with keys in this one.
@@ -69,6 +71,7 @@ export function createHashingKeyFormat(prefix: string, hashValue: ValueHasher): 
 function withHashedValues(plain: KeyFormat, hashValue: ValueHasher): KeyFormat {
   const format: KeyFormat = {
     ...plain,
+    hashValue,
     get extended() {
       return format;
     },

@@ -1,6 +1,7 @@
 /** Builds the attributes of the spans of a request. */
 
 import type { Attributes } from '@opentelemetry/api';
+import { getListedPath } from '../../core/rules/rule.ts';
 import { unmapAddress } from '../../core/socket-address.ts';
 import type { RequestTrace, TracedStatus } from '../../protocol/handlers/request-trace.ts';
 import type { TracingOptions } from './tracing-options.ts';
@@ -66,7 +67,7 @@ export function buildDecisionAttributes(
   includesRequestText: boolean,
 ): Attributes {
   const statuses = response?.statuses ?? [];
-  const rules = statuses.flatMap(({ rule }) => (rule === null ? [] : [rule.path]));
+  const rules = statuses.flatMap(({ rule }) => (rule === null ? [] : [getListedPath(rule)]));
   const degraded = statuses.find((status) => (status.degraded ?? null) !== null)?.degraded;
   return {
     domain: request.domain,

@@ -5,6 +5,7 @@ import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
 import { connectRedis } from '../../support/redis/redis-access.ts';
+import { startReplica } from '../../support/replica-pair.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 
 const FILES = {
@@ -63,6 +64,18 @@ test.each([
   );
   // The descriptors would follow the fingerprint.
   expect((await redis.get(key))?.includes(' ')).toBe(!hasKey);
+});
+
+test.each([
+  ['the values without a key', false, /key1="route_pay",key2="user_ann"/],
+  ["only the file's values with a key", true, /key1="route_pay",key2="user_[\w-]{22}"/],
+])('the metrics of a request-supplied limit show %s', async (_, hasKey, labels) => {
+  const limits =
+    'domain: shop\ndescriptors: [{ key: route, value: pay, descriptors: [{ key: user }] }]';
+  const env = hasKey ? { VALUE_HASH_KEY_FILE: writeSecretFile('0123456789abcdef') } : {};
+  const { allowed, metrics } = await startReplica(limits, { env });
+  expect(await allowed('route=pay,user=ann~2/DAY', 3)).toBe(2);
+  expect(await metrics()).toMatch(labels);
 });
 
 test('rejects a short secret and KEY_FORMAT=reference', async () => {
