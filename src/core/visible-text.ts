@@ -26,6 +26,7 @@ export function truncate(text: string, lengthMax: number): string {
 export function quoteForShell(argument: string): string {
   if (/^[\w=.,/:+@-]+$/.test(argument)) return argument;
   if (escapeInvisible(argument) === argument) return `'${argument.replaceAll("'", "'\\''")}'`;
-  // Inside $'…', the shell turns the escapes back into the invisible characters.
-  return `$'${escapeInvisible(argument.replace(/[\\']/g, '\\$&'))}'`;
+  // Inside $'…', the shell turns the escapes back into the invisible characters. An apostrophe is written in
+  // octal, because dash lacks this syntax: it would end the quotation at \' and run the rest.
+  return `$'${escapeInvisible(argument.replaceAll('\\', '\\\\').replaceAll("'", '\\047'))}'`;
 }
