@@ -30,6 +30,10 @@ const UNKNOWN_NAMES_REPORTED_MAX = 20;
 const SERVICE_LINK_URL = /^(?:tcp|udp|sctp):\/\//;
 /** For these types, an empty variable means the empty string. For all other types, it selects the default. */
 const TYPES_ALLOWING_EMPTY: ReadonlySet<RowType> = new Set(['string', 'path']);
+/** The start of a PEM block, in plaintext or in the base64 of a Kubernetes Secret. */
+const PEM_TEXT = /-----BEGIN |^LS0tLS1CRUdJTi/;
+/** Replaces a private key that was pasted in place of its path, because errors quote the path. */
+const PEM_PLACEHOLDER = '(PEM text instead of a file path)';
 
 /** Never throws. Only the service needs `pathExists`, to find its default limits directory. */
 export function readSettings(
@@ -103,7 +107,11 @@ function readRow(row: Row, text: string | undefined, { problems, notes }: Messag
   if (row.noEffectReason !== undefined && !isSame(result.value, defaultValue)) {
     notes.push(`${formatAssignment(row, text)}: ${row.noEffectReason}`);
   }
-  return result.value;
+  return isPastedPem(row, text) ? PEM_PLACEHOLDER : result.value;
+}
+
+function isPastedPem(row: Row, text: string): boolean {
+  return row.type === 'path' && PEM_TEXT.test(text);
 }
 
 /** Returns '' for a row without a default, regardless of its type. */
@@ -121,6 +129,7 @@ function isSame(a: Value, b: Value): boolean {
 /** Formats as `PORT="abc"`. The value is quoted and truncated, and secrets are masked. */
 function formatAssignment(row: Row, text: string): string {
   if (row.secret === true) return `${row.name}=***`;
+  if (isPastedPem(row, text)) return `${row.name}=${PEM_PLACEHOLDER}`;
   return `${row.name}="${sanitizeForMessage(text)}"`;
 }
 

@@ -3,6 +3,7 @@ import { EPOCH_ALIGNED } from '../../src/core/rules/window.ts';
 import { describeSettings } from '../../src/settings/describe-settings.ts';
 import { type Environment, readSettings } from '../../src/settings/read-settings.ts';
 import { SETTINGS_TABLE } from '../../src/settings/table.ts';
+import { readPem } from '../protocol/tls/pems.ts';
 import { parseTestSettings as read } from '../support/settings.ts';
 import { readProblems } from './read-problems.ts';
 
@@ -379,5 +380,24 @@ describe('describeSettings', () => {
     });
     expect(describeSettings(read({ REDIS_URL: 'r:1' }))).toMatchObject({ redis: 'r:1' });
     expect(describeSettings(read({ DISABLE_STATS: 'true' }))).toMatchObject({ metrics: 'off' });
+  });
+});
+
+describe('a private key in place of its path', () => {
+  const pem = readPem('server.key');
+  const env = { GRPC_SERVER_USE_TLS: 'true', GRPC_SERVER_TLS_CERT: 'tls.crt' };
+
+  it('is not quoted in the problem', () => {
+    expect(readProblems({ ...env, GRPC_SERVER_TLS_KEY: String(pem) })[0]).toBe(
+      'GRPC_SERVER_TLS_KEY=(PEM text instead of a file path) must be text without control characters',
+    );
+  });
+
+  it.each([
+    ['on one line', String(pem).replaceAll('\n', ' ')],
+    ['in base64', pem.toString('base64')],
+  ])('does not become a path that errors would quote, if it is %s', (_, text) => {
+    const { grpcTls } = read({ ...env, GRPC_SERVER_TLS_KEY: text }).server;
+    expect(grpcTls?.keyPath).toBe('(PEM text instead of a file path)');
   });
 });

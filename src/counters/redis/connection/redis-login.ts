@@ -52,7 +52,18 @@ export async function authenticate(redis: Redis, login: RedisLogin): Promise<unk
 function sendAuth(redis: Redis, { username, password }: Credentials): Promise<unknown> {
   usernames.set(redis, username);
   const user = username === undefined || username === '' ? [] : [username];
-  return password === undefined ? Promise.resolve() : redis.call('auth', [...user, password]);
+  if (password === undefined) return Promise.resolve();
+  return redis.call('auth', [...user, password]).catch((error: unknown) => {
+    throw isReplyError(error) ? removeEchoedArguments(error) : error;
+  });
+}
+
+/**
+ * A server without AUTH quotes the command's arguments in its error. It may truncate them, so searching for the password
+ * would not be enough. The result is a new error, because the original also has the password in its stack and `command`.
+ */
+function removeEchoedArguments({ name, message }: Error): Error {
+  return Object.assign(new Error(message.replace(/,? with args beginning with.*/s, '')), { name });
 }
 
 /**
