@@ -15,6 +15,7 @@ import type { DurationMs } from '../../../core/time.ts';
 import type { ExchangeRequest, ExchangeResponse } from '../../../gen/weir/peer/v1/peer_pb.ts';
 import type { VoterEndpoint } from '../discovery/voter-endpoint.ts';
 import { EXCHANGE, MESSAGE_BYTES_MAX, type Method } from './peer-rpc.ts';
+import { encodeTlsName } from './peer-tls.ts';
 
 export type ExchangeStream = ClientDuplexStream<ExchangeRequest, ExchangeResponse>;
 
@@ -159,7 +160,7 @@ export class VoterChannel {
   #createClient(target: string): Client {
     const { serverName } = this.endpoint;
     return new Client(target, this.#credentials, {
-      'grpc.ssl_target_name_override': serverName,
+      'grpc.ssl_target_name_override': encodeTlsName(serverName),
       'grpc.default_authority': serverName,
       'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
       'grpc.max_send_message_length': MESSAGE_BYTES_MAX,

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { type AddressInfo, connect, isIP } from 'node:net';
+import { createServer, type TLSSocket } from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { PeerServerOptions } from '../../../../src/quota/peers/transport/peer-server.ts';
 import type { PeerTls } from '../../../../src/quota/peers/transport/peer-tls.ts';
@@ -41,6 +42,21 @@ describe('TLS between voters', () => {
   it('accepts a voter with a trusted certificate for its host', async () => {
     const { client } = await openPair(VALID_TLS, { tls: VALID_TLS });
     await client.waitForConnection();
+  });
+
+  it('checks the certificate of a voter that is listed by IP address against that address', async () => {
+    const options = { tls: VALID_TLS, host: '127.0.0.1' };
+    await (await openPair(VALID_TLS, options)).client.waitForConnection();
+    await expectNoConnection(await openPair(loadTls('envoy'), options));
+  });
+
+  it('sends no IP address as SNI, which Node 26 refuses', async () => {
+    const server = createServer(VALID_TLS, (socket) => socket.destroy());
+    onTestFinished(() => void server.close());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    void new TestLink((server.address() as AddressInfo).port, { tls: VALID_TLS });
+    const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
+    expect(isIP(String(socket.servername))).toBe(0);
   });
 
   it.each([
