@@ -44,7 +44,15 @@ function readCpuLimit(directory: string): CpuLimit | null {
 }
 
 /** Returns the container's memory limit. */
-export function readContainerBytes(): number {
+export function readContainerBytes(root = '/'): number {
   // Without a container memory limit, Node returns 0 or an impossibly large number.
-  return process.constrainedMemory() || Number.POSITIVE_INFINITY;
+  const bytes = process.constrainedMemory() || Number.POSITIVE_INFINITY;
+  const v1Path = /^\d+:memory:(.*)$/m.exec(readOptionalFile(join(root, 'proc/self/cgroup')))?.[1];
+  if (v1Path === undefined) return bytes;
+  const mount = join(root, 'sys/fs/cgroup/memory');
+  const read = (name: string): number =>
+    Number(readOptionalFile(join(mount, v1Path, name)) || readOptionalFile(join(mount, name)));
+  // In version 1, Node returns the soft limit if that is lower. It is only a reservation, which the process may exceed.
+  const isReservation = bytes === read('memory.soft_limit_in_bytes');
+  return isReservation ? Math.max(bytes, read('memory.limit_in_bytes')) : bytes;
 }

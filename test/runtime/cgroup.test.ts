@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
-import { findCpuLimit } from '../../src/runtime/cgroup.ts';
+import { expect, test, vi } from 'vitest';
+import { findCpuLimit, readContainerBytes } from '../../src/runtime/cgroup.ts';
 import { CgroupFiles } from '../support/cgroup-files.ts';
 
 const V1 = '5:cpuset:/other\n4:cpu,cpuacct:/docker/a\n0::/other';
@@ -23,4 +23,23 @@ test.each<[string, string, Record<string, string>, number | undefined]>([
 ])('reads the CPU limit with %s', (_, memberships, files, cores) => {
   using cgroup = new CgroupFiles(memberships, files);
   expect(findCpuLimit(cgroup.root)?.cores).toBe(cores);
+});
+
+const MIB = 2 ** 20;
+const V1_UNLIMITED = 2 ** 63 - 4096;
+
+test.each([
+  ['a reservation in a container', 'memory', 128 * MIB, 1024 * MIB],
+  ['a reservation on a host', 'memory/docker/a', 128 * MIB, 1024 * MIB],
+  ['only a reservation', 'memory', 128 * MIB, V1_UNLIMITED],
+  ['no reservation', 'memory', V1_UNLIMITED, 256 * MIB],
+])('reads the memory limit of version 1 with %s', (_, directory, reservation, limit) => {
+  using cgroup = new CgroupFiles('4:memory:/docker/a', {
+    [`${directory}/memory.soft_limit_in_bytes`]: String(reservation),
+    [`${directory}/memory.limit_in_bytes`]: String(limit),
+  });
+  // Node reads the kernel's files natively, and returns the lower value.
+  using constrainedMemory = vi.spyOn(process, 'constrainedMemory');
+  constrainedMemory.mockReturnValue(Math.min(reservation, limit));
+  expect(readContainerBytes(cgroup.root)).toBe(limit);
 });
