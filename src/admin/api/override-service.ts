@@ -51,7 +51,7 @@ import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import { describeMeterScope } from './customers/customer-meters.ts';
 import { describeMissingLimit } from './customers/customer-target.ts';
 import { addSuggestions } from './descriptor-search.ts';
-import { getCallerDomains } from './domain-access.ts';
+import { getCallerDomains, mayUseDomain } from './domain-access.ts';
 import { ENTRIES_PER_REQUEST_MAX, recordChanges } from './history.ts';
 import { describeLockouts } from './lockout-notes.ts';
 import {
@@ -302,7 +302,7 @@ async function clearOverrides(
       clearedTotal: overrides.length,
       warnings,
     });
-  const response = await buildResponse(cleared);
+  const response = await buildResponse(cleared.map((override) => hideOtherDomains(override, call)));
   for (const name of domains ?? []) {
     const own = selectForDomain(cleared, name, set);
     const share = Math.ceil(CLEARED_LISTED_MAX / targets.size);
@@ -310,6 +310,14 @@ async function clearOverrides(
     await pace();
   }
   return response;
+}
+
+/** An override of every domain names its exempt domains, which a restricted token must not learn. */
+function hideOtherDomains(override: Override, call: HandlerContext): Override {
+  return {
+    ...override,
+    except: (override.except ?? []).filter((name) => mayUseDomain(call, name)),
+  };
 }
 
 /** Throws if the override's descriptor matches no rule. With a context, the error suggests descriptors from traffic. */
