@@ -6,6 +6,7 @@
 import type { JsonValue } from '@bufbuild/protobuf';
 import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { fetchPages } from '../../core/pages.ts';
+import { formatCsvRow } from '../../customers/csv/csv-row.ts';
 import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import type { Context, OptionValues } from '../command.ts';
 import { CommandError, ExitCode } from '../errors.ts';
@@ -66,7 +67,7 @@ export async function listCustomerLimits(
     if (options.json) limits.push(...((getReceivedJson(page)['limits'] ?? []) as JsonValue[]));
     else
       await printPage(
-        page.limits.map(({ descriptor, limit }) => `${quoteCsv(descriptor)},${quoteCsv(limit)}`),
+        page.limits.map(({ descriptor, limit }) => formatCsvRow([descriptor, limit])),
         output,
       );
   }
@@ -101,8 +102,4 @@ export async function importCustomerLimits(
   if (!dryRun && !replace && kept > 0)
     output.print(`kept ${pluralize(kept, 'limit')} not in the file: use --replace to remove them`);
   return ExitCode.OK;
-}
-
-function quoteCsv(text: string): string {
-  return /[,"]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }

@@ -191,3 +191,24 @@ test('reports that Redis is required, and rejects invalid arguments', async () =
     [2, "weir: invalid descriptor '=1': use key=value,key=value"],
   ]);
 });
+
+test('lists a formula as text, in a form that can be imported again', {
+  tags: 'slow',
+}, async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const { weir } = await startAdminReplica({ files: FILES, redisPort });
+  await weir(
+    'override',
+    'set',
+    'shop',
+    'customer=;=1+1',
+    '--limit',
+    '5/day',
+    '--standing',
+    ...REASON,
+  );
+  const [, line = ''] = await weir('override', 'list', '--standing', 'shop');
+  expect(line).toBe('"customer=;=1+1",5/day');
+  const [, summary] = await weir('override', 'import', 'shop', writeTable(line), ...REASON);
+  expect(summary).toBe('1 limit: 0 new, 0 changed, 1 unchanged, 0 removed');
+});
