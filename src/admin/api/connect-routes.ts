@@ -55,10 +55,13 @@ interface Reply {
   readonly body: Uint8Array;
 }
 
+type TokenRefusalLog = (address: string, reason: string) => void;
+
 export function createConnectRoutes(
   context: AdminContext,
   tokens: AdminTokens | null,
   log: ErrorLog,
+  logRefusal: TokenRefusalLog,
 ): Routes {
   // Node loads its fetch classes on first use, which takes 30 ms. Load them now, so that no request is delayed.
   void new Headers();
@@ -95,7 +98,7 @@ export function createConnectRoutes(
   return new Map(
     router.handlers.map((handler) => [
       handler.requestPath,
-      createMethodRoute(handler, tokens, bodies),
+      createMethodRoute(handler, tokens, bodies, logRefusal),
     ]),
   );
 }
@@ -104,6 +107,7 @@ function createMethodRoute(
   handler: UniversalHandler,
   tokens: AdminTokens | null,
   bodies: BodyMemory,
+  logRefusal: TokenRefusalLog,
 ): RouteHandler {
   const { role, bodyBytesMax } = METHOD_POLICIES[handler.method.localName as MethodName];
 
@@ -144,6 +148,10 @@ function createMethodRoute(
 
   return async (request, response) => {
     const caller = authorize(request, tokens, role);
+    // A missing token is not logged, because the console calls without one to learn whether it needs one.
+    const hasToken = tokens !== null && request.headers.authorization !== undefined;
+    if (hasToken && caller instanceof ConnectError)
+      logRefusal(request.socket.remoteAddress ?? '', caller.rawMessage);
     const reply =
       caller instanceof ConnectError
         ? buildErrorReply(caller)

@@ -12,9 +12,10 @@ import {
 import type { CounterSource } from '../../customers/usage/counter-source.ts';
 import type { LockoutScanner } from '../../customers/usage/lockout-scanner.ts';
 import type { UsageLister } from '../../customers/usage/usage-lister.ts';
-import { wallNow } from '../../runtime/clocks.ts';
+import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import type { AdminSettings, Settings } from '../../settings/settings.ts';
 import { createErrorLog } from '../monitoring/error-log.ts';
+import { createTokenRefusalLog } from '../monitoring/rejection-log.ts';
 import type { ReplicaContext, ReplicaSync } from '../replica-sync.ts';
 import type { SideListener } from '../service.ts';
 import { SyncRunner } from '../sync-runner.ts';
@@ -148,7 +149,12 @@ export class AdminServer implements SideListener {
     };
     return new Map([
       ...createPageRoutes(),
-      ...createConnectRoutes(context, tokens, createErrorLog(logger)),
+      ...createConnectRoutes(
+        context,
+        tokens,
+        createErrorLog(logger),
+        createTokenRefusalLog(logger, monotonicNow),
+      ),
     ]);
   }
 }

@@ -39,6 +39,23 @@ export function createRejectionLog(
   };
 }
 
+/** Throttles each address separately, so that a script with a revoked token cannot hide other callers. */
+export function createTokenRefusalLog(
+  logger: Pick<Logger, 'warn'>,
+  now: () => MonotonicMs,
+): (address: string, reason: string) => void {
+  const throttle = new BoundedLogThrottle();
+  return (address, reason) => {
+    const suppressed = throttle.record(`${address} ${reason}`, now());
+    if (suppressed < 0) return;
+    logger.warn('refused an admin token', {
+      address: unmapAddress(address),
+      reason,
+      ...(suppressed === 0 ? {} : { leftOut: suppressed }),
+    });
+  };
+}
+
 /** Throttles each combination of `message` and `reason` separately. Put variable details in `reason` only. */
 export function createThrottledLog(
   logger: Pick<Logger, 'warn'>,
