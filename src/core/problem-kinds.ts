@@ -66,6 +66,7 @@ export const PROBLEM_KINDS = {
   voter_missing: warning('quota-voter', 'A quota voter is missing'),
   rules_differ: warning('rules-differ', 'Replicas have different limits'),
   limit_override: info('leftover-override', 'An override changes a limit for all clients'),
+  leased_overflow: note('quota-untracked', 'Some counters of a leased limit are not leased'),
   idle_limits: note('quiet-rule', 'Limits have had no request since they were loaded'),
 } as const;
 

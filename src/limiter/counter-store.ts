@@ -9,6 +9,7 @@
  * - Counts saturate at COUNT_MAX.
  */
 import type { Limit } from '../core/rules/limit.ts';
+import type { Rule } from '../core/rules/rule.ts';
 import type { MonotonicMs } from '../core/time.ts';
 import type { DegradedReason } from '../core/verdict/failure-mode.ts';
 
@@ -30,6 +31,8 @@ export interface CounterName {
 export interface Charge extends CounterName {
   /** Shared by all charges of a rule. If the limit has no window (NO_LIMIT), the store fails the whole group. */
   readonly limit: Limit;
+  /** Only for statistics. Internal charges have no rule. */
+  readonly rule?: Pick<Rule, 'tally'> | null;
   /**
    * False if exceeding the limit does not reject the request (shadow mode, `quota_mode`). The policy ALL ignores
    * it.

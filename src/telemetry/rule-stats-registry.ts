@@ -325,6 +325,7 @@ function createTally(limit: string): RuleTally {
     lockouts: 0,
     peakUtilization: 0,
     previousPeakUtilization: 0,
+    overflowedAt: null,
     lastGeneration: 0,
   };
 }

@@ -7,8 +7,9 @@ import { randomUUID } from 'node:crypto';
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
+import type { Rule } from '../../core/rules/rule.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
-import type { MonotonicMs } from '../../core/time.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { truncate } from '../../core/visible-text.ts';
 import type { OverrideController } from '../../customers/overrides/override-controller.ts';
 import type { ReplicationHealth } from '../../customers/replication/replication-health.ts';
@@ -23,6 +24,7 @@ import { RuleSetHash } from '../inspect/rule-set-hash.ts';
 import {
   IDLE_LIMITS_REPORTED_MAX,
   type LimitReport,
+  OVERFLOWING_LIMITS_REPORTED_MAX,
   type ReplicaReport,
   selectBusiest,
 } from '../replica/live.ts';
@@ -43,6 +45,8 @@ export interface ReporterDependencies {
 const NAME_LENGTH_MAX = 200;
 /** Limits examined per event loop turn. */
 const LIMITS_PER_TURN = 2000;
+/** The same period as that of `weir_quota_untracked_counters`. */
+const OVERFLOW_REPORTED_MS: DurationMs = 60_000;
 
 /** A limit's cumulative hits and rejected requests, including those in shadow mode. */
 interface LimitTotals {
@@ -140,9 +144,10 @@ export class ReplicaReporter {
       currentTotals,
       seconds,
     }: { previousTotals: Baseline | null; currentTotals: Baseline; seconds: number },
-  ): Promise<Pick<ReplicaReport, 'limits' | 'limitsTotal' | 'idleLimits'>> {
+  ): Promise<Pick<ReplicaReport, 'limits' | 'limitsTotal' | 'idleLimits' | 'overflowingLimits'>> {
     const busy: LimitReport[] = [];
     const idleLimits: [string, string][] = [];
+    const overflowingLimits: [string, string][] = [];
     let total = 0;
     for (const { domain, rules } of ruleSet?.domains.values() ?? []) {
       for (const rule of rules) {
@@ -156,6 +161,11 @@ export class ReplicaReporter {
         const calls = hits + rejections + tally.allowedCharges + tally.refunds;
         if (calls === 0 && idleLimits.length < IDLE_LIMITS_REPORTED_MAX)
           idleLimits.push([domain, truncate(formatLimitName(rule), NAME_LENGTH_MAX)]);
+        if (
+          isOverflowing(rule, currentTotals.takenAt) &&
+          overflowingLimits.length < OVERFLOWING_LIMITS_REPORTED_MAX
+        )
+          overflowingLimits.push([domain, truncate(formatLimitName(rule), NAME_LENGTH_MAX)]);
         // Rules with the same path and limit share one tally (usage statistics). Report each tally only once.
         if (utilization + hits + rejections === 0 || currentTotals.tallies.has(tally)) continue;
         currentTotals.tallies.set(tally, { hits, rejections });
@@ -178,6 +188,11 @@ export class ReplicaReporter {
         });
       }
     }
-    return { limits: selectBusiest(busy), limitsTotal: total, idleLimits };
+    return { limits: selectBusiest(busy), limitsTotal: total, idleLimits, overflowingLimits };
   }
+}
+
+/** The tally outlives an edit that removes `quota: leased`. */
+function isOverflowing({ limit, tally }: Rule, now: MonotonicMs): boolean {
+  return limit.isLeased && now - (tally?.overflowedAt ?? -Infinity) <= OVERFLOW_REPORTED_MS;
 }

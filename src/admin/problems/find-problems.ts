@@ -18,7 +18,7 @@ import type { ReplicaRegistry } from '../live/replica-registry.ts';
 import type { ReplicaReport } from '../replica/live.ts';
 import type { Replica } from '../replica/replica.ts';
 import { buildOutageNotices, buildVoterNotices } from './enforcement.ts';
-import { findIdleLimits } from './limit-notes.ts';
+import { findIdleLimits, findOverflowingLimits } from './limit-notes.ts';
 import { buildReplicaNotices, excuseStarts, mergeReportedProblems } from './replicas.ts';
 import { listRuleOverrides } from './rule-overrides.ts';
 import { buildUnmatchedNotices } from './unmatched.ts';
@@ -73,6 +73,7 @@ export async function buildNotices(
       .filter(({ kind }) => kind !== 'redis_unavailable' || channelError === null),
     ...reportUnloadedRecords(reports),
     ...reportRuleSetDrift(reports),
+    ...findOverflowingLimits(reports, canSeeDomain),
     ...findIdleLimits(reports, canSeeDomain),
     ...(await listRuleOverrides(
       deps.overrides.set,

@@ -1,3 +1,5 @@
+import type { MonotonicMs } from '../time.ts';
+
 /**
  * The statistics of a rule, named as in envoyproxy/ratelimit. The request path increments them in place, and the
  * metrics code reads them on each scrape.
@@ -46,6 +48,8 @@ export class RuleTally {
   /** Peak utilization (count ÷ limit) of any counter in this minute and the previous one. */
   peakUtilization = 0;
   previousPeakUtilization = 0;
+  /** When a leased counter of this limit was last counted in the store, because it could not be leased. */
+  overflowedAt: MonotonicMs | null = null;
   /** The sequence number of the last rule set that had this limit. RuleStatsRegistry uses it to drop old tallies. */
   lastGeneration = 0;
 

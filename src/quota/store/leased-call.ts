@@ -97,8 +97,9 @@ export class LeasedCall implements ChargeListener {
   }
 
   #countUnleasableCharges(charges: readonly Charge[]): void {
-    const { results } = this.#deps.decider.counts;
-    for (const { limit } of charges) if (limit.isLeased) results.untracked += 1;
+    const { counts } = this.#deps.decider;
+    for (const charge of charges)
+      if (charge.limit.isLeased) counts.recordUntracked(charge, this.#startedAt);
   }
 
   readonly #chooseTarget = (charge: Charge): number => {

@@ -98,7 +98,7 @@ export class LeasedCounterStore extends CounterStoreDecorator {
     const moment = decider.moment();
     const held = decider.resolveResource(charge, moment.at);
     if (held === null) {
-      decider.counts.results.untracked += 1;
+      decider.counts.recordUntracked(charge, moment.at);
       this.inner.charge(groups, listener);
       return;
     }

@@ -1,5 +1,8 @@
 /** Metrics for leased charges. A `LeaseResult` is a label value. */
+
+import type { MonotonicMs } from '../../core/time.ts';
 import type { FailureMode } from '../../core/verdict/failure-mode.ts';
+import type { Charge } from '../../limiter/counter-store.ts';
 
 export type LeaseResult =
   /** Allowed by this replica's share. */
@@ -31,6 +34,12 @@ export class LeasedCounts {
   queries = 0;
   /** Hits that the leader granted but no charge used. */
   wastedHits = 0;
+
+  /** Also marks the charge's limit, so that `weir status` can name it. */
+  recordUntracked({ rule }: Charge, now: MonotonicMs): void {
+    this.results.untracked += 1;
+    if (rule?.tally) rule.tally.overflowedAt = now;
+  }
 
   recordDegraded(mode: FailureMode): void {
     this.results.lapsed += 1;

@@ -145,6 +145,7 @@ const FAILING = `${limit('a 1/minute').replace('{', '{ on_store_failure: closed,
 const AB = { voters: ['r0', 'r1'] };
 const BC = { voters: ['r1', 'r2'] };
 const idle = (...names: string[]) => ({ idleLimits: names.map((name) => ['shop', name] as const) });
+const overflowing = (...names: string[]) => ({ overflowingLimits: idle(...names).idleLimits });
 const manyIdle = (count: number) => ({ reports: [idle(...times(count, (n) => `l${n}`))] });
 
 test.each<Row<Case>>([
@@ -168,6 +169,22 @@ test.each<Row<Case>>([
   ['idle limits in a secret domain', { ...manyIdle(1), ...BLOG_ONLY }],
   ['10 idle limits', manyIdle(10), /: 10 limits .*l8; shop l9$/],
   ['as many as a report holds', manyIdle(50), /: at least 50 limits .*l8; shop l9; …$/],
+  [
+    'overflowing limits',
+    { reports: [overflowing('b'), overflowing('a', 'b'), {}] },
+    /^leased_overflow: 2 leased limits .*: shop a; shop b$/,
+  ],
+  ['an overflow in a secret domain', { reports: [overflowing('a')], ...BLOG_ONLY }],
+  [
+    'an overflow without Redis',
+    { reports: [{ ...overflowing('a'), store: 'memory' }] },
+    /into this replica's memory/,
+  ],
+  [
+    'as many overflows as a report holds',
+    { reports: [overflowing(...times(20, (n) => `l${n}`))] },
+    /: at least 20 leased limits .*; …$/,
+  ],
   ['no report', { reports: [] }],
 ])('a fleet with %s', check);
 
