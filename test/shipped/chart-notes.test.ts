@@ -1,4 +1,4 @@
-/** Checks the Envoy cluster that `helm install` prints. */
+/** Checks the Envoy cluster and the warnings that `helm install` prints. */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { beforeAll, expect, test } from 'vitest';
@@ -48,4 +48,20 @@ describeWithEnvoy('with TLS', (envoyPath) => {
       expect(status, stderr).toBe(0);
     },
   );
+});
+
+const SOURCES = [{ podSelector: {} }];
+const ISSUER = { issuerRef: { kind: 'Issuer', name: 'own' } };
+
+test.each([
+  [{}, []],
+  [{ networkPolicy: { enabled: true } }, ['networkPolicy.from', 'networkPolicy.metricsFrom']],
+  [{ networkPolicy: { enabled: true, from: SOURCES } }, ['networkPolicy.metricsFrom']],
+  [{ networkPolicy: { enabled: true, from: SOURCES, metricsFrom: SOURCES } }, []],
+  [{ tls: { clientCertificates: true } }, ['tls.existingSecret']],
+  [{ tls: { clientCertificates: true, existingSecret: 'tls' } }, []],
+  [{ tls: { clientCertificates: true }, certManager: ISSUER }, []],
+])('with %j, the warnings ask for %j', async (values, missing) => {
+  const warnings = (await renderChartNotes(values)).match(/^WARNING: .*\n.*/gm) ?? [];
+  expect(warnings).toEqual(missing.map((name) => expect.stringContaining(name)));
 });

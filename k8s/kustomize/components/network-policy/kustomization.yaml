@@ -1,4 +1,5 @@
-# Restricts ingress to Weir. To allow only your gateways, add `from` to the rule for the gRPC port.
+# Restricts ingress to Weir. The gRPC and metrics ports stay open to every source until you add `from` to their rules
+# (docs/guides/kubernetes.md#restrict-network-access).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources: [network-policy.yaml]

@@ -1,4 +1,4 @@
-# Enables TLS on the gRPC port. Requires a Secret named weir-tls with tls.crt and tls.key.
+# Enables TLS on the replicas' gRPC port, but not on the voters'. Requires a Secret named weir-tls with tls.crt and tls.key.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
