@@ -167,8 +167,13 @@ test('traces only sampled callers at rate 0, with gRPC export, legacy attributes
   );
 });
 
-test('traces /json in workers and includes the request text when enabled', async () => {
-  const env = { TRACING_REQUEST_TEXT: 'true', WORKERS: '2' };
+test('traces /json in workers, with the request text and the configured service name', async () => {
+  const env = {
+    TRACING_REQUEST_TEXT: 'true',
+    WORKERS: '2',
+    TRACING_SERVICE_NAME: 'limits',
+    TRACING_SERVICE_INSTANCE_ID: 'weir-7',
+  };
   const spans = await collectSpans(env, async ({ service }) => {
     const url = `http://127.0.0.1:${service.ports.http}/json`;
     await fetch(url, { method: 'POST', body: JSON.stringify(REQUEST) });
@@ -178,6 +183,10 @@ test('traces /json in workers and includes the request text when enabled', async
     `${REDIS} <- ${DECISION}`,
     `${JSON_REST} <- ${DECISION}`,
   ]);
+  expect(spans[0]?.resource).toMatchObject({
+    'service.name': 'limits',
+    'service.instance.id': 'weir-7',
+  });
   const text =
     'domain:"shop" descriptors:{entries:{key:"user" value:"ann"}} ' +
     'descriptors:{entries:{key:"ip" value:"10.0.0.1"}}';

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
-import { runScenario } from './scenario.ts';
+import { runScenario, testScenarios } from './scenario.ts';
 import { createWorld, sendRequest, summarize, type World } from './world.ts';
 
 const FILE = `domain: d
@@ -125,4 +125,16 @@ test.each([
     const { statuses } = runScenario(file, `other=a;user=a@2${outcome}`).response;
     expect(statuses.map(({ rule }) => rule?.name)).toEqual([undefined, 'reported']);
   }
+});
+
+const UPFRONT_COSTS = `costs: upfront
+descriptors:
+  - key: user
+    rate_limits:
+      - { name: hourly, unit: hour, requests_per_unit: 100 }
+      - { name: daily, unit: day, requests_per_unit: 10 }
+`;
+
+testScenarios(UPFRONT_COSTS, {
+  'a request-level cost charges every limit of a descriptor': 'user=a addend=10, user=a rejected',
 });

@@ -21,6 +21,8 @@ type Stream = ServerDuplexStream<DiscoveryRequest, Uint8Array>;
 export class ControlPlane {
   /** All requests received, in order. */
   readonly requests: DiscoveryRequest[] = [];
+  /** The headers of each stream, in order. */
+  readonly headers: Record<string, unknown>[] = [];
   readonly #server = new Server();
   readonly #streams = new Map<Stream, { nonce: string; version: string }>();
   #resources: readonly Resource[] | null = null;
@@ -76,6 +78,7 @@ export class ControlPlane {
   }
 
   #open(stream: Stream): void {
+    this.headers.push(stream.metadata.getMap());
     stream.on('error', () => {});
     stream.on('end', () => this.#streams.delete(stream));
     stream.on('data', (request: DiscoveryRequest) => {
