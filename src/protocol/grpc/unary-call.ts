@@ -182,6 +182,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
 
   #handle(message: Uint8Array, handler: UnaryHandler): void {
     this.#isHandling = true;
+    this.#stream.requestBytes = message.length;
     try {
       handler(message, this);
     } catch (error) {

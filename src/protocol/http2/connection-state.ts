@@ -1,4 +1,5 @@
 /** Holds the state that the parts of one connection share. Also handles stream errors and connection errors. */
+import type { AnsweredCalls } from './answered-calls.ts';
 import type { Http2Counters } from './counters.ts';
 import { Flood, FloodGuard } from './flood-guard.ts';
 import { FrameSender, type SenderListener, type SenderOptions } from './frame-sender.ts';
@@ -12,6 +13,8 @@ export interface ConnectionStateOptions extends SenderOptions {
   readonly limits: Http2Limits;
   readonly counters: Http2Counters;
   readonly report: ReportRejection;
+  /** Shared by all connections of the server. */
+  readonly answered: AnsweredCalls;
   /** The request headers that gRPC handlers can read, in lowercase. */
   readonly exposedHeaders?: ReadonlySet<string> | undefined;
 }
@@ -52,7 +55,7 @@ export class ConnectionState implements SenderListener {
     this.limits = limits;
     this.counters = counters;
     this.guard = new FloodGuard(limits, counters);
-    this.streams = new StreamTable(limits.concurrentStreamsMax);
+    this.streams = new StreamTable(limits.concurrentStreamsMax, options.answered);
     this.sender = new FrameSender(options, this);
     this.report = report;
     this.exposedHeaders = exposedHeaders;

@@ -211,6 +211,11 @@ export class Http2Connection implements FrameListener {
     this.#state.streams.recent.markUnreadSince(unreadSinceMs);
   }
 
+  /** Call after the last `onTransportLost`, when no further response can turn out to be unread. */
+  dropUnreadListeners(): void {
+    this.#state.streams.recent.dropAll();
+  }
+
   onFrame(frame: Frame): boolean {
     const state = this.#state;
     const continuationStreamId = this.#requests.blocks.streamId;

@@ -6,7 +6,10 @@
  * can mean that the peer canceled the call before it received the response. The history has one slot for each stream
  * that the peer may have open.
  */
+
 import type { MonotonicMs } from '../../core/time.ts';
+import type { AnsweredCall, AnsweredCalls } from './answered-calls.ts';
+import type { Http2Stream } from './stream.ts';
 
 export const CloseReason = {
   /** Never opened, or closed too long ago. */
@@ -27,20 +30,9 @@ const STREAMS_BEFORE_SETTINGS = 1024;
  * Caps the history at 32 KiB even if `concurrentStreamsMax` is high. Every long-lived connection uses all its slots.
  */
 const SLOTS_MAX = 8192;
-/**
- * `onUnread` listeners keep request state in memory, so they expire after this time. By then, the peer has read the
- * response or canceled.
- */
-const LISTENER_TTL_MS = 30_000;
 
 /** Shared by connections without closed streams. */
 const NO_ENTRIES = new Uint32Array(0);
-
-interface UnreadListener {
-  readonly onUnread: (waitedMs: number) => void;
-  readonly openedMs: MonotonicMs;
-  readonly sentMs: MonotonicMs;
-}
 
 /** When the connection read the current chunk and the one before it. */
 type ReadClock = Readonly<Record<'nowMs' | 'previousReadMs', MonotonicMs>>;
@@ -57,10 +49,13 @@ export class RecentStreams {
   readonly #slotsMax: number;
   /** Indexed by the low bits of the stream ID. Each entry is `(id >>> 1) * 4 + reason`. */
   #entries = NO_ENTRIES;
-  /** Parallel to `#entries`. Empty while there are no listeners. */
-  #listeners: (UnreadListener | null)[] = [];
+  /** Parallel to `#entries`. `tick` empties it if there are no listeners. Each listener is also in `#answered`. */
+  #listeners: (AnsweredCall | null)[] = [];
+  #listenerCount = 0;
+  readonly #answered: AnsweredCalls;
 
-  constructor(concurrentStreamsMax: number) {
+  constructor(concurrentStreamsMax: number, answered: AnsweredCalls) {
+    this.#answered = answered;
     let slotCount = SLOTS_MIN;
     while (slotCount < Math.min(Math.max(concurrentStreamsMax, STREAMS_BEFORE_SETTINGS), SLOTS_MAX))
       slotCount *= 2;
@@ -74,7 +69,7 @@ export class RecentStreams {
       index = this.#computeSlot(id);
     }
     this.#entries[index] = (id >>> 1) * 4 + reason;
-    if (this.#listeners.length > 0) this.#listeners[index] = null;
+    if (this.#listenerCount > 0) this.#take(index);
   }
 
   getCloseReason(id: number): CloseReason {
@@ -83,9 +78,30 @@ export class RecentStreams {
   }
 
   /** Calls `onUnread` if the peer turns out not to have read the response. Call `add` for the stream first. */
-  addUnreadListener(id: number, listener: UnreadListener): void {
+  addUnreadListener(stream: Http2Stream, onUnread: AnsweredCall['onUnread']): void {
     if (this.#listeners.length === 0) this.#listeners = createEmptySlots(this.#entries.length);
-    this.#listeners[this.#computeSlot(id)] = listener;
+    const call: AnsweredCall = {
+      streamId: stream.id,
+      onUnread,
+      openedMs: stream.openedMs,
+      sentMs: stream.sender.now(),
+      requestBytes: stream.requestBytes,
+      owner: this,
+      older: null,
+      newer: null,
+    };
+    this.#listeners[this.#computeSlot(stream.id)] = call;
+    this.#listenerCount += 1;
+    this.#answered.add(call);
+  }
+
+  /** Forgets the call's listener without calling it. */
+  drop({ streamId }: AnsweredCall): void {
+    this.#take(this.#computeSlot(streamId));
+  }
+
+  dropAll(): void {
+    for (let index = 0; index < this.#listeners.length; index++) this.#take(index);
   }
 
   /** Call when the peer resets a stream that is already closed. */
@@ -109,19 +125,22 @@ export class RecentStreams {
 
   /** Drops expired listeners. Call it periodically. */
   tick(nowMs: MonotonicMs): void {
-    let hasListeners = false;
-    for (let index = 0; index < this.#listeners.length; index++) {
-      const listener = this.#listeners[index] ?? null;
-      if (listener === null) continue;
-      if (nowMs - listener.sentMs >= LISTENER_TTL_MS) this.#listeners[index] = null;
-      else hasListeners = true;
-    }
-    if (!hasListeners) this.#listeners = [];
+    this.#answered.dropExpired(nowMs);
+    if (this.#listenerCount === 0) this.#listeners = [];
+  }
+
+  /** Removes and returns the slot's listener. */
+  #take(index: number): AnsweredCall | null {
+    const listener = this.#listeners[index] ?? null;
+    if (listener === null) return null;
+    this.#listeners[index] = null;
+    this.#listenerCount -= 1;
+    this.#answered.remove(listener);
+    return listener;
   }
 
   #notify(index: number, clock?: ReadClock): void {
-    const listener = this.#listeners[index] ?? null;
-    this.#listeners[index] = null;
+    const listener = this.#take(index);
     listener?.onUnread(clock ? measureWait(listener.openedMs, clock) : Number.POSITIVE_INFINITY);
   }
 

@@ -1,4 +1,5 @@
 /** The open and recently closed streams of one connection. */
+import type { AnsweredCalls } from './answered-calls.ts';
 import { OpenStreams } from './open-streams.ts';
 import { type CloseReason, RecentStreams } from './recent-streams.ts';
 import type { Http2Stream } from './stream.ts';
@@ -13,8 +14,8 @@ export class StreamTable {
   readonly #older = new OpenStreams<Http2Stream>();
   readonly recent: RecentStreams;
 
-  constructor(concurrentStreamsMax: number) {
-    this.recent = new RecentStreams(concurrentStreamsMax);
+  constructor(concurrentStreamsMax: number, answered: AnsweredCalls) {
+    this.recent = new RecentStreams(concurrentStreamsMax, answered);
   }
 
   get openCount(): number {
@@ -52,10 +53,9 @@ export class StreamTable {
 
   /** Closes a stream whose response has been written. */
   complete(stream: Http2Stream, reason: CloseReason): void {
-    const { id, onUnread, openedMs } = stream;
+    const { onUnread } = stream;
     this.#close(stream, reason);
-    if (onUnread !== null)
-      this.recent.addUnreadListener(id, { onUnread, openedMs, sentMs: stream.sender.now() });
+    if (onUnread !== null) this.recent.addUnreadListener(stream, onUnread);
   }
 
   /**

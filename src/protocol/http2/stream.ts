@@ -74,6 +74,8 @@ export class Http2Stream {
   outbox: Outbox | null = null;
   /** Called if the peer turns out not to have read the response, with the time that it waited, as in `resetAfterMs`. */
   onUnread: ((waitedMs: number) => void) | null = null;
+  /** The size of the uncompressed request message, parts of which `onUnread` may keep in memory. */
+  requestBytes = 0;
   /** The longest that the peer can have waited before it reset the open stream. Infinity if it has not reset it. */
   resetAfterMs = Number.POSITIVE_INFINITY;
   #onRelease: (() => void) | null = null;

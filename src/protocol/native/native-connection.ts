@@ -2,11 +2,13 @@
  * Connects a socket to an Http2Connection, and handles backpressure, maximum age and closing. For fairness, each
  * connection has a read budget: `turnBytesMax` bytes per turn (one iteration of the event loop).
  */
+
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { recordRequests } from '../../runtime/pacer.ts';
 import type { ConnectionTransport, GrpcService } from '../grpc/grpc-service.ts';
+import type { AnsweredCalls } from '../http2/answered-calls.ts';
 import { Http2Connection } from '../http2/connection.ts';
 import type { ReportRejection } from '../http2/connection-state.ts';
 import type { Http2Counters } from '../http2/counters.ts';
@@ -37,6 +39,7 @@ export interface SharedConnectionState {
   readonly flusher: Flusher;
   readonly turns: TurnScheduler;
   readonly unsent: UnsentResponses;
+  readonly answered: AnsweredCalls;
   readonly overload: OverloadController;
   readonly onRejection: RpcServerOptions['onRejection'];
   readonly turnBytesMax: number;
@@ -99,15 +102,24 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
     this.#timeouts = timeouts;
     this.#openedMs = nowMs;
     this.#drainedMs = nowMs;
-    const { limits, counters, memory, service } = shared;
+    const { limits, counters, memory, service, answered } = shared;
     this.#output = new OutputBuffer(memory, () => this.#scheduleFlush());
     const listener = service.connect(denial, this);
     const output = this.#output;
     const { report } = this;
     const { exposedHeaders } = service.options;
     const { now } = shared.flusher;
-    const http2Options = { limits, counters, output, listener, report, nowMs, now, exposedHeaders };
-    this.#http2 = new Http2Connection(http2Options);
+    this.#http2 = new Http2Connection({
+      limits,
+      counters,
+      answered,
+      output,
+      listener,
+      report,
+      nowMs,
+      now,
+      exposedHeaders,
+    });
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('drain', () => this.#onDrain());
     // Staying half-open lets the server find out whether the peer read the last responses.
@@ -360,6 +372,7 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
 
   #onClose(): void {
     this.#http2.onTransportLost(this.#unreadSinceMs);
+    this.#http2.dropUnreadListeners();
     const bytes = this.#output.take();
     if (bytes.length > 0) this.#shared.memory.release(bytes);
     this.#reportUnsentBytes();

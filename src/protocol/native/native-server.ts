@@ -13,6 +13,7 @@ import { Poller } from '../../runtime/poller.ts';
 import type { GrpcCounters } from '../grpc/call-context.ts';
 import { GrpcService } from '../grpc/grpc-service.ts';
 import { gunzipMessage, PREFIX_BYTES } from '../grpc/message-reader.ts';
+import { AnsweredCalls } from '../http2/answered-calls.ts';
 import type { Http2Counters } from '../http2/counters.ts';
 import type { Http2Limits } from '../http2/limits.ts';
 import { bindServer } from '../listen-address.ts';
@@ -113,6 +114,7 @@ export class NativeServer implements RpcServer {
       memory: new BufferPool(),
       flusher: new Flusher(),
       turns: new TurnScheduler(),
+      answered: new AnsweredCalls(),
       unsent: new UnsentResponses(this.#connections, tuning.unsentTotalBytesMax),
       overload,
       onRejection: options.onRejection,

@@ -1,7 +1,9 @@
 /** Runs the native listener and its overload control on a simulated clock, event loop, counter store and sockets. */
+
 import type { Socket } from 'node:net';
 import { GrpcService } from '../../../src/protocol/grpc/grpc-service.ts';
 import { gunzipMessage } from '../../../src/protocol/grpc/message-reader.ts';
+import { AnsweredCalls } from '../../../src/protocol/http2/answered-calls.ts';
 import { HTTP2_LIMITS } from '../../../src/protocol/http2/limits.ts';
 import { BufferPool } from '../../../src/protocol/native/buffer-pool.ts';
 import { NativeConnection } from '../../../src/protocol/native/native-connection.ts';
@@ -180,6 +182,7 @@ class Simulation {
       memory: new BufferPool(),
       flusher: new Flusher(),
       turns: new TurnScheduler(),
+      answered: new AnsweredCalls(),
       unsent: new UnsentResponses([], Infinity),
       overload: this.#overload,
       onRejection: undefined,

@@ -3,6 +3,7 @@
 import { GrpcService } from '../../../src/protocol/grpc/grpc-service.ts';
 import type { Gunzip } from '../../../src/protocol/grpc/message-reader.ts';
 import { gunzipMessage } from '../../../src/protocol/grpc/message-reader.ts';
+import { AnsweredCalls } from '../../../src/protocol/http2/answered-calls.ts';
 import { Http2Connection } from '../../../src/protocol/http2/connection.ts';
 import { Http2Counters } from '../../../src/protocol/http2/counters.ts';
 import { HTTP2_LIMITS, type Http2Limits } from '../../../src/protocol/http2/limits.ts';
@@ -67,6 +68,7 @@ export class Http2Peer {
     this.connection = new Http2Connection({
       limits,
       counters: this.counters,
+      answered: new AnsweredCalls(),
       output: this.output,
       listener: this.service.connect(options.denial ?? null, {
         report: (_subject, reason) => this.rejections.push(reason),
