@@ -6,6 +6,7 @@
  * Refunds are replayed too. A count stops at 0, so a refund that overtakes its charge would be lost, and that charge may
  * still wait on another replica. The part of a refund that finds no hits is therefore retried for RECOVERY_MS.
  */
+import { measureTextBytes } from '../../core/kept-text.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import type {
   Charge,
@@ -48,6 +49,8 @@ const ERROR_PAUSE_MS = 1000;
 /** By this time after an outage, every replica has reconnected and replayed its hits. */
 const RECOVERY_MS = 3000;
 const REFUND_RETRIES_MAX = RECOVERY_MS / POLL_INTERVAL_MS;
+/** The total size of the keys of the refunds that wait for the next poll. */
+const EARLY_REFUND_BYTES_MAX = 8 * 1024 * 1024;
 
 export class Replay {
   readonly #options: ReplayOptions;
@@ -55,6 +58,7 @@ export class Replay {
   readonly #ledger: ReplayLedger;
   /** Refunds that return to the ledger at the next poll. At most `pendingCountersMax`. */
   readonly #earlyRefunds: ReplayEntry[] = [];
+  #earlyRefundBytes = 0;
   /** Infinity from a failed write or a lost connection until the store next responds, and 0 once the recovery is over. */
   #recoveryEndsAt: MonotonicMs = 0;
   /**
@@ -87,6 +91,11 @@ export class Replay {
   /** The number of counters that await replay, plus the entries of unanswered calls. */
   get entries(): number {
     return this.#ledger.entries + this.#unresolved.size + this.#earlyRefunds.length;
+  }
+
+  /** The size of the keys in the replay ledger. */
+  get keyBytes(): number {
+    return this.#ledger.keyBytes;
   }
 
   /** Call this when the store has served a group. Returns true if any replica may still have hits to replay. */
@@ -148,9 +157,15 @@ export class Replay {
   addEarlyRefund(entry: ReplayEntry): void {
     const { hits, retries = 0 } = entry;
     if (retries >= REFUND_RETRIES_MAX) return;
-    if (this.#earlyRefunds.length >= this.#options.pendingCountersMax)
-      this.#ledger.droppedHits += hits;
-    else this.#earlyRefunds.push({ ...entry, retries: retries + 1 });
+    const bytes = this.#earlyRefundBytes + measureTextBytes(entry.key);
+    const isFull =
+      this.#earlyRefunds.length >= this.#options.pendingCountersMax ||
+      bytes > EARLY_REFUND_BYTES_MAX;
+    if (isFull) this.#ledger.droppedHits += hits;
+    else {
+      this.#earlyRefunds.push({ ...entry, retries: retries + 1 });
+      this.#earlyRefundBytes = bytes;
+    }
     this.#startPolling();
   }
 
@@ -180,6 +195,7 @@ export class Replay {
 
   #poll(): void {
     if (this.#unresolved.size > 0) this.#queryOutcomes();
+    this.#earlyRefundBytes = 0;
     for (const entry of this.#earlyRefunds.splice(0)) this.#record(entry);
     this.schedule();
   }

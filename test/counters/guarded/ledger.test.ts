@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { HOURLY_LIMIT } from '../../../src/counters/groups.ts';
 import { ReplayLedger } from '../../../src/counters/guarded/ledger.ts';
+import { COUNT_MAX } from '../../../src/limiter/counter-store.ts';
 import { UsagePeriod } from '../../../src/limiter/usage/usage-counters.ts';
 
 function createEntry(key: string, hits = 1, windowEnd = 100) {
@@ -10,6 +11,7 @@ function createEntry(key: string, hits = 1, windowEnd = 100) {
 test.each([
   ['the number of counters', ['a', 'b', 'c', 'a'], 2, 1],
   ['the total key length', ['a'.repeat(400), 'b'.repeat(112), 'c'], 2, 1],
+  ['the bytes of keys beyond Latin-1', ['€'.repeat(200), '₽'.repeat(200)], 1, 1],
   ['the length of a single key', ['a'.repeat(513), 'b'], 1, 1],
 ])('limits %s, and counts the excess as dropped', (_, keys, entries, dropped) => {
   const ledger = new ReplayLedger(2);
@@ -31,6 +33,24 @@ test('keeps a quarter more room for usage', () => {
   for (const key of 'abcde') ledger.record(createEntry(key), 0);
   for (const key of ['acme', 'globex']) ledger.record({ ...createEntry(key), limit }, 0);
   expect(ledger.take(9, 0).map(({ key }) => key)).toEqual(['a', 'b', 'c', 'd', 'acme']);
+});
+
+test('long keys leave room for ordinary keys, and those leave room for usage', () => {
+  const ledger = new ReplayLedger(8);
+  const usageLimit = { ...HOURLY_LIMIT, capacity: COUNT_MAX };
+  for (const letter of 'abc') ledger.record(createEntry(letter.repeat(1024)), 0);
+  for (const letter of 'de') ledger.record(createEntry(letter.repeat(256)), 0);
+  for (const letter of 'fg')
+    ledger.record({ ...createEntry(letter.repeat(256)), limit: usageLimit }, 0);
+  expect(ledger.take(9, 0).map(({ key }) => key[0])).toEqual(['a', 'b', 'd', 'f']);
+});
+
+test('takes about 1 MiB of keys at a time, and tells long keys apart by their ends', () => {
+  const ledger = new ReplayLedger(100_000);
+  const entries = ['a', 'b', 'c'].map((end) => createEntry(end.padStart(600_000, 'x')));
+  for (const entry of entries) ledger.record(entry, 0);
+  const takeEnds = () => ledger.take(9, 0).map(({ key }) => key.slice(599_999));
+  expect([takeEnds(), takeEnds(), ledger.keyBytes]).toEqual([['a', 'b'], ['c'], 0]);
 });
 
 test('frees capacity when entries are taken', () => {

@@ -1,0 +1,25 @@
+/** Clients choose descriptor values of any length. These functions bound the memory of text that outlives its request. */
+import { hash } from 'node:crypto';
+import { truncate } from './visible-text.ts';
+
+const BEYOND_LATIN_1 = /[\u0100-\uffff]/;
+/** Hashing takes about 1 µs, so by default only keys that are far longer than usual pay for it. */
+const PLAIN_KEY_BYTES_MAX = 1024;
+
+/** Returns the heap that the characters take. A single one beyond Latin-1 makes V8 use 2 bytes for each. */
+export function measureTextBytes(text: string): number {
+  return BEYOND_LATIN_1.test(text) ? 2 * text.length : text.length;
+}
+
+/**
+ * Returns a short stand-in for a counter key, for a map that never needs the key back. Every counter key has a `:` or
+ * a `_`, so none equals a digest.
+ */
+export function digestLongKey(key: string, plainBytesMax: number = PLAIN_KEY_BYTES_MAX): string {
+  return measureTextBytes(key) <= plainBytesMax ? key : hash('sha256', key, 'base64');
+}
+
+/** Like `truncate`, but copies the start of a long text, because a slice would keep all of it alive. */
+export function copyTruncated(text: string, lengthMax: number): string {
+  return text.length > lengthMax ? structuredClone(truncate(text, lengthMax)) : text;
+}
