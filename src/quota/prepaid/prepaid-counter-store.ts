@@ -44,6 +44,8 @@ export interface PrepaidOptions {
 
 /** How many keys HotKeySketch tracks. It finds every key with more than 1/2048 of all hits. */
 const SKETCH_KEYS = 2048;
+/** The sketch and the prepaid keys hold whole keys, so a longer key is always charged in the inner store. */
+const KEY_LENGTH_MAX = 2048;
 /**
  * A key is hot when its count in the sketch reaches this multiple of the promotion rate. The counts are halved every
  * second. At exactly the promotion rate, a count is therefore 1× the rate after 1 s, 1.5× after 2 s, and approaches 2×.
@@ -239,7 +241,7 @@ class HotKeys {
   }
 
   record(key: string, hits: number): void {
-    this.#sketch.record(key, hits);
+    if (key.length <= KEY_LENGTH_MAX) this.#sketch.record(key, hits);
   }
 
   /** Returns the hot keys, hottest first, and decays the counts. Call it once per second. */
