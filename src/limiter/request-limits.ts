@@ -4,6 +4,7 @@
  * `weir explain` and `weir counter` need these records to find a client's counter. The counter depends on the limit's
  * unit, which is in no limits file.
  */
+import { digestLongKey } from '../core/kept-text.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import type { Descriptor, LimitOverride } from '../core/rules/request.ts';
 import { findCounterpart } from '../core/rules/request-rule.ts';
@@ -99,7 +100,7 @@ export interface RequestLimitLogOptions {
  */
 export class RequestLimitLog {
   readonly #options: RequestLimitLogOptions;
-  /** By unit and counter key. With KEY_FORMAT=reference the key does not contain the unit. */
+  /** By unit and counter key, or the digest of a long key. With KEY_FORMAT=reference the key does not contain the unit. */
   readonly #lastWrites = UNIT_NAMES.map(() => new Map<string, LastWrite>());
   #cacheCharacters = 0;
   #secondEndsAt: MonotonicMs = 0;
@@ -114,14 +115,14 @@ export class RequestLimitLog {
     const limit = descriptor.limit as LimitOverride;
     const now = this.#options.monotonicNow();
     const written = this.#lastWrites[limit.unit] as Map<string, LastWrite>;
-    const last = written.get(check.key);
+    const key = digestLongKey(check.key);
+    const last = written.get(key);
     const isCurrent = last !== undefined && now < last.expiresAt && isSameLimit(last.limit, limit);
     if (isCurrent && now < last.refreshAt) return;
     if (!this.#tryAcquireWrite(now, isCurrent ? REFRESHES_PER_SECOND_MAX : WRITES_PER_SECOND_MAX))
       return;
-    if (last === undefined) this.#reserveCacheSpace(check.key);
+    if (last === undefined) this.#reserveCacheSpace(key);
     const remainingMs = check.limit.window.computeRemainingMs(this.#options.wallNow());
-    const { key } = check;
     const expiresAt = now + Math.max(remainingMs, GRACE_MS / 2);
     written.set(key, { limit, refreshAt: now + REFRESH_MS, expiresAt });
     // A lockout can outlast the window, and `weir counter reset` needs the record to lift it.

@@ -35,6 +35,8 @@ const IDLE_COLLECTIONS_MAX = 60;
 const HASHED_REQUESTS_MAX = 2000;
 /** An edit takes effect before its baseline arrives, so this many rejections wait for the next collection. */
 const DEFERRED_MAX = 256;
+/** A waiting rejection keeps its counter key in memory, so one with a longer key is counted at once. */
+const DEFERRED_KEY_LENGTH_MAX = 4096;
 
 interface Recording extends RecordedTraffic {
   window: string;
@@ -132,7 +134,8 @@ export class TrafficRecorder {
       return;
     }
     counts.rejected += times;
-    if (this.#deferred.length < DEFERRED_MAX) this.#deferred.push({ recording, check, times });
+    if (this.#deferred.length < DEFERRED_MAX && check.key.length <= DEFERRED_KEY_LENGTH_MAX)
+      this.#deferred.push({ recording, check, times });
     else countRejection(recording, check, times);
   }
 }

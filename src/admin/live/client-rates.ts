@@ -2,13 +2,14 @@
  * Finds each domain's clients with the highest rates over the last minute. Clients choose their values and may send
  * millions, so each period keeps only its leaders. A rate can therefore be too low for a client that did not always lead.
  */
+
 import { hashClient } from '../../core/counting/client-sample.ts';
+import { copyTruncated } from '../../core/kept-text.ts';
 import type { ValueHasher } from '../../core/rules/key-format.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { type Descriptor, type Entry, getPrintableValue } from '../../core/rules/request.ts';
 import { getListedPath, type Rule } from '../../core/rules/rule.ts';
 import type { MonotonicMs } from '../../core/time.ts';
-import { truncate } from '../../core/visible-text.ts';
 import type { ClientRate, SampledEntry } from '../replica/live.ts';
 import { SAMPLE_INTERVAL_MS, SPAN_MS } from './minute-rates.ts';
 
@@ -151,12 +152,10 @@ export function toSampledEntries(
   hashValue: ValueHasher | null,
 ): SampledEntry[] {
   return entries.map((entry) => ({
-    key: shorten(entry.key),
-    value: shorten(hashValue?.(getPrintableValue(entry)) ?? getPrintableValue(entry)),
+    key: copyTruncated(entry.key, VALUE_LENGTH_MAX),
+    value: copyTruncated(
+      hashValue?.(getPrintableValue(entry)) ?? getPrintableValue(entry),
+      VALUE_LENGTH_MAX,
+    ),
   }));
-}
-
-/** Copies the start of a long text, because a slice would keep all of it alive. */
-function shorten(text: string): string {
-  return text.length > VALUE_LENGTH_MAX ? structuredClone(truncate(text, VALUE_LENGTH_MAX)) : text;
 }

@@ -8,7 +8,7 @@ import { isSharedByAll } from '../../core/counting/shared-counter.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import type { ValueHasher } from '../../core/rules/key-format.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
-import { type Descriptor, getPrintableValue } from '../../core/rules/request.ts';
+import { type Descriptor, getPrintableValue, measureEntries } from '../../core/rules/request.ts';
 import { getListedPath } from '../../core/rules/rule.ts';
 import type { DurationMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
@@ -35,6 +35,8 @@ const IDLE_TIMEOUT_MS: DurationMs = 3000;
 const TAILS_MAX = 16;
 /** The total for all tails. Sampling at this rate costs about 2% of a core. */
 const DECISIONS_PER_SECOND_MAX = 1000;
+/** A tail drops further decisions once those for its next poll have this size. */
+const TAIL_CHARACTERS_MAX = 1_000_000;
 const SECOND_MS = 1000;
 const POLLS_PER_SECOND = 2;
 
@@ -138,7 +140,7 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
     for (const tail of this.#tailList) {
       if (tail instanceof RequestCapture) tail.record(decision);
       else if (tail.tryAccept(decision))
-        tail.decisions.push(toSampledDecision(decision, failure, this.#hashValue));
+        tail.add(toSampledDecision(decision, failure, this.#hashValue));
     }
     if (this.#logTail?.tryAccept(decision) !== true) return;
     this.#log?.(
@@ -153,7 +155,8 @@ class Tail {
   /** The number of decisions that can be sampled before the next refill. */
   #sampleBudget: number;
   #dropped = 0;
-  decisions: SampledDecision[] = [];
+  #decisions: SampledDecision[] = [];
+  #characters = 0;
 
   constructor(filter: TailFilter, sampleBudget: number) {
     this.#filter = filter;
@@ -165,16 +168,22 @@ class Tail {
   }
 
   take(): { readonly decisions: readonly SampledDecision[]; readonly leftOut: number } {
-    const { decisions } = this;
+    const decisions = this.#decisions;
     const dropped = this.#dropped;
-    this.decisions = [];
+    this.#decisions = [];
+    this.#characters = 0;
     this.#dropped = 0;
     return { decisions, leftOut: dropped };
   }
 
+  add(decision: SampledDecision): void {
+    this.#decisions.push(decision);
+    this.#characters += measureEntries(decision.counters);
+  }
+
   tryAccept(decision: Decision): boolean {
     if (!matchesFilter(decision, this.#filter)) return false;
-    if (this.#sampleBudget <= 0) {
+    if (this.#sampleBudget <= 0 || this.#characters >= TAIL_CHARACTERS_MAX) {
       this.#dropped += 1;
       return false;
     }

@@ -1,10 +1,13 @@
 /** Buffers decisions for one `weir tail` and tracks the ones that were lost. */
 
+import { measureEntries } from '../../core/rules/request.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { SampledDecision } from '../replica/live.ts';
 import type { LiveMessage } from './live-channel.ts';
 
 const DECISIONS_MAX = 5000;
+/** The buffer is also full once its descriptors have this size. */
+const CHARACTERS_MAX = 4_000_000;
 const GAPS_MAX = 10;
 /** At most this many sending replicas are tracked. The one that has been silent the longest is evicted first. */
 const SENDERS_MAX = 2000;
@@ -24,6 +27,7 @@ export interface TailPage {
 
 export class TailBuffer {
   #decisions: TailPage['decisions'][number][] = [];
+  #characters = 0;
   #dropped = 0;
   readonly #gaps = new Set<string>();
   /** Per sending replica: the running total of matched decisions in its last message, and when that message arrived. */
@@ -44,8 +48,7 @@ export class TailBuffer {
     now: MonotonicMs,
   ): void {
     const sampled = sample.decisions[tailId] ?? [];
-    const buffered = sampled.slice(0, DECISIONS_MAX - this.#decisions.length);
-    for (const decision of buffered) this.#decisions.push({ ...decision, replica: name });
+    const buffered = this.#append(sampled, name);
     const matchedInMessage = sampled.length + (sample.leftOut[tailId] ?? 0);
     const total = matched?.[tailId];
     if (total === null) this.addGap(`${name} serves too many tails`);
@@ -55,7 +58,7 @@ export class TailBuffer {
     // If earlier messages were lost, the sender's total has grown by more than this message accounts for.
     const matchedSincePrevious = (total ?? 0) - (previous?.matched ?? 0);
     if (!cannotCapture)
-      this.#dropped += Math.max(matchedInMessage, matchedSincePrevious) - buffered.length;
+      this.#dropped += Math.max(matchedInMessage, matchedSincePrevious) - buffered;
     if (previous !== undefined && now - previous.receivedAt > SILENCE_MAX_MS) {
       this.addGap(`${name} did not report for ${Math.round((now - previous.receivedAt) / 1000)} s`);
     }
@@ -63,6 +66,17 @@ export class TailBuffer {
     this.#senders.set(id, { matched: total ?? 0, receivedAt: now });
     if (this.#senders.size > SENDERS_MAX)
       this.#senders.delete(this.#senders.keys().next().value ?? id);
+  }
+
+  /** Returns how many of the decisions fit. */
+  #append(decisions: readonly SampledDecision[], replica: string): number {
+    const lengthBefore = this.#decisions.length;
+    for (const decision of decisions) {
+      if (this.#decisions.length >= DECISIONS_MAX || this.#characters >= CHARACTERS_MAX) break;
+      this.#decisions.push({ ...decision, replica });
+      this.#characters += measureEntries(decision.requests?.descriptors ?? decision.counters);
+    }
+    return this.#decisions.length - lengthBefore;
   }
 
   addGap(cause: string): void {
@@ -79,6 +93,7 @@ export class TailBuffer {
       senders: [...this.#senders.keys()],
     };
     this.#decisions = [];
+    this.#characters = 0;
     this.#dropped = 0;
     this.#gaps.clear();
     return page;

@@ -6,6 +6,7 @@
  * A new key takes a free slot, or becomes a candidate if none is free. Every minute, the candidates compete with the
  * listed keys whose `HOLD_MS` has passed. The keys with the most rejections in that minute get the available slots.
  */
+import { copyTruncated, digestLongKey } from '../kept-text.ts';
 import type { ValueHasher } from '../rules/key-format.ts';
 import { type Descriptor, type Entry, getPrintableValue } from '../rules/request.ts';
 import type { DurationMs, MonotonicMs } from '../time.ts';
@@ -19,6 +20,8 @@ const RANKING_INTERVAL_MS: DurationMs = 60_000;
 const CANDIDATES_MAX = 1024;
 /** Keys contain request values of any length, so metric labels truncate them. */
 const TEXT_LENGTH_MAX = 200;
+/** The path of a request-supplied limit contains values too. */
+const PATH_LENGTH_MAX = 1024;
 
 export interface LimitedKey {
   /** The path of the rule. */
@@ -37,7 +40,7 @@ export interface LimitedKey {
 export class LimitedKeys {
   readonly #slotCount: number;
   readonly #hashValue: ValueHasher | null;
-  /** Both maps are indexed by counter key. */
+  /** Both maps are indexed by counter key, or by the digest of a long one. */
   readonly #listed = new Map<string, LimitedKey>();
   readonly #candidates = new Map<string, LimitedKey>();
   #nextRankingAt: MonotonicMs = -Infinity;
@@ -56,7 +59,8 @@ export class LimitedKeys {
     descriptor: Descriptor,
   ): void {
     if (now >= this.#nextRankingAt) this.#rankKeys(now);
-    const { key, hits, requests, rule } = overLimit;
+    const { hits, requests, rule } = overLimit;
+    const key = digestLongKey(overLimit.key);
     const known = this.#listed.get(key) ?? this.#candidates.get(key);
     if (known !== undefined) {
       known.hits += hits;
@@ -69,7 +73,7 @@ export class LimitedKeys {
     const heldUntil = hasFreeSlot ? now + HOLD_MS : -Infinity;
     const text = formatKey(descriptor, this.#hashValue);
     const tracked = {
-      rule: rule?.path ?? '',
+      rule: copyTruncated(rule?.path ?? '', PATH_LENGTH_MAX),
       key: text,
       hits,
       requests,
@@ -107,5 +111,6 @@ function formatKey({ entries }: Descriptor, hashValue: ValueHasher | null): stri
   const formatValue = (entry: Entry): string =>
     hashValue?.(getPrintableValue(entry)) ?? getPrintableValue(entry);
   const text = entries.map((entry) => `${entry.key}=${formatValue(entry)}`).join(',');
-  return escapeInvisible(truncateWellFormed(text, TEXT_LENGTH_MAX));
+  // Without the copy, the truncated text could keep all of `text` alive.
+  return structuredClone(escapeInvisible(truncateWellFormed(text, TEXT_LENGTH_MAX)));
 }

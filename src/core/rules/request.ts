@@ -21,6 +21,18 @@ export function getPrintableValue({ value, bytes }: Entry): string {
   return bytes ?? value;
 }
 
+/** An entry's object and string headers take about as much memory as this many characters. */
+const ENTRY_OVERHEAD_CHARACTERS = 64;
+
+/** Estimates the memory that the descriptors' entries take, in characters. */
+export function measureEntries(descriptors: readonly Pick<Descriptor, 'entries'>[]): number {
+  let characters = 0;
+  for (const { entries } of descriptors)
+    for (const { key, value } of entries)
+      characters += key.length + value.length + ENTRY_OVERHEAD_CHARACTERS;
+  return characters;
+}
+
 /** `RateLimitDescriptor.RateLimitOverride`. */
 export interface LimitOverride {
   /** From 0 to 2^32 - 1. */

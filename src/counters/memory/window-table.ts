@@ -15,6 +15,8 @@ import { detachString, isShortenedKey, shortenKey } from './key.ts';
  * scope's table. Further scopes share one table.
  */
 const SCOPES_MAX = 256;
+/** A scope is stored in full, so longer ones also share that table, which shortens its keys. */
+const SCOPE_LENGTH_MAX = 2048;
 
 export class WindowTable {
   /** The memory that one counter uses, as a multiple of a fixed window counter's. */
@@ -25,7 +27,7 @@ export class WindowTable {
   /** When the store starts a new table to succeed this one. Unused for fixed windows. */
   rotatesAt: WallMs = 0;
   #scopes = new Map<string, CounterTable>();
-  /** Counters without a scope, and those beyond SCOPES_MAX, by full key. */
+  /** Counters without a scope, and those beyond a maximum for scopes, by full key. */
   #unscoped = new CounterTable();
 
   constructor(counterSize = 1) {
@@ -56,7 +58,8 @@ export class WindowTable {
 
   /** Returns null if the scope must use `#unscoped` until the window ends. */
   #createTable(scope: string): CounterTable | null {
-    if (scope === '' || this.#scopes.size >= SCOPES_MAX) return null;
+    if (scope === '' || scope.length > SCOPE_LENGTH_MAX || this.#scopes.size >= SCOPES_MAX)
+      return null;
     const table = new CounterTable();
     this.#scopes.set(intern(scope), table);
     return table;

@@ -47,7 +47,8 @@ const COMPACT_THRESHOLD = 1024;
 const RESERVED_RATIO = 0.1;
 
 export class ChargeQueue {
-  #entries: QueuedCharges[] = [];
+  /** The slots before `#head` are cleared, so that they do not keep finished requests in memory. */
+  #entries: (QueuedCharges | undefined)[] = [];
   /** The index of the oldest entry still queued. */
   #head = 0;
   #groups = 0;
@@ -94,11 +95,12 @@ export class ChargeQueue {
   /** Removes and returns the entries whose deadline has passed, oldest first. */
   takeExpired(now: MonotonicMs): QueuedCharges[] {
     if (now < this.earliestDeadline) return [];
-    const waiting = this.#entries.slice(this.#head);
+    const waiting = this.#entries.slice(this.#head) as QueuedCharges[];
     const expired = waiting.filter(({ deadline }) => deadline <= now);
-    this.#entries = waiting.filter(({ deadline }) => deadline > now);
+    const remaining = waiting.filter(({ deadline }) => deadline > now);
+    this.#entries = remaining;
     this.#head = 0;
-    this.#earliestDeadline = this.#entries.reduce(
+    this.#earliestDeadline = remaining.reduce(
       (earliest, entry) => Math.min(earliest, entry.deadline),
       Infinity,
     );
@@ -113,6 +115,7 @@ export class ChargeQueue {
   /** Removes and returns the oldest entry. The queue must not be empty. */
   shift(): QueuedCharges {
     const entry = this.#entries[this.#head] as QueuedCharges;
+    this.#entries[this.#head] = undefined;
     this.#head += 1;
     this.#groups -= entry.groups.length;
     this.#charges -= entry.charges;

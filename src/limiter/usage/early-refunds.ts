@@ -13,6 +13,8 @@ export const LATE_REFUND_MS_MAX: DurationMs = 3_600_000;
 const WAIT_MS: DurationMs = 4000;
 /** Bounds the reads of one poll. Further refunds are recorded as late. */
 const WAITING_MAX = 4096;
+/** The same applies beyond this total length of their values, which each poll copies into three keys. */
+const WAITING_CHARACTERS_MAX = 256 * WAITING_MAX;
 
 interface Refund {
   readonly period: UsagePeriod;
@@ -26,6 +28,7 @@ export class EarlyRefunds {
   /** Each refund, and until when it waits. */
   readonly #waiting = new Map<Refund, WallMs>();
   readonly #reading = new Set<Refund>();
+  #waitingCharacters = 0;
 
   constructor(options: UsageGapsOptions) {
     this.#options = options;
@@ -37,7 +40,9 @@ export class EarlyRefunds {
 
   /** Returns false if the refund cannot wait. */
   add(refund: Refund): boolean {
-    if (this.#waiting.size >= WAITING_MAX) return false;
+    const characters = this.#waitingCharacters + refund.suffix.length;
+    if (this.#waiting.size >= WAITING_MAX || characters > WAITING_CHARACTERS_MAX) return false;
+    this.#waitingCharacters = characters;
     this.#waiting.set(refund, refund.at + WAIT_MS);
     return true;
   }
@@ -63,6 +68,7 @@ export class EarlyRefunds {
       const found = Math.min(hits, Math.max(0, allowed + charged - refunded));
       if (found < hits && wallNow() < (this.#waiting.get(refund) as WallMs)) return;
       this.#waiting.delete(refund);
+      this.#waitingCharacters -= suffix.length;
       const late = createLateRefund({ ...refund, hits: hits - found });
       chargeUsage(
         store,

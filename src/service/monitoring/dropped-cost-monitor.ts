@@ -13,6 +13,8 @@ import type { Telemetry } from '../../telemetry/telemetry.ts';
 
 /** Rules beyond this number share one metric series, with `other` in both labels. */
 const SERIES_MAX = 200;
+/** So do rules with a longer path. Callers choose the path of a request-supplied limit. */
+const PATH_LENGTH_MAX = 4096;
 /** An occasional dropped cost is an ordinary rejection, so the hint is logged only after this many. */
 const DROPS_PER_HINT_MIN = 10;
 const PROBLEMS_MAX = 10;
@@ -40,6 +42,7 @@ export function createDroppedCostMonitor(
   telemetry.addProblemSource(() => sources.flatMap((source) => source()).slice(0, PROBLEMS_MAX));
 
   const getOrCreateSeries = (domain: string, rule: string, limit?: Rule): Series => {
+    if (rule.length > PATH_LENGTH_MAX) return getOrCreateSeries(OTHER, OTHER);
     const name = `${domain.length}:${domain}${rule}`;
     const known = seriesByName.get(name);
     if (known !== undefined) return known;

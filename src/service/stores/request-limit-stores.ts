@@ -69,14 +69,19 @@ class RedisRequestLimitStore implements RequestLimitStore {
     this.#open = async () => (await import('./shared-redis.ts')).openSharedRedis(redis, settings);
   }
 
-  async put(id: string, limit: LimitOverride, ttlMs: DurationMs): Promise<void> {
+  /** This method is not `async`, because it would then keep `id` in memory until Redis responds. */
+  put(id: string, limit: LimitOverride, ttlMs: DurationMs): Promise<void> {
+    return this.#write(formatRecordKey(id, limit.unit), limit, ttlMs);
+  }
+
+  async #write(recordKey: string, limit: LimitOverride, ttlMs: DurationMs): Promise<void> {
     if (this.#pendingWrites >= PENDING_WRITES_MAX || monotonicNow() < this.#pausedUntil) {
       throw new Error('Redis is unavailable');
     }
-    const { requestsPerUnit, unit, unitMultiplier = 1 } = limit;
+    const { requestsPerUnit, unitMultiplier = 1 } = limit;
     this.#pendingWrites += 1;
     try {
-      await this.#call('SET', id, unit, [`${requestsPerUnit} ${unitMultiplier}`, 'PX', ttlMs]);
+      await this.#call('SET', recordKey, [`${requestsPerUnit} ${unitMultiplier}`, 'PX', ttlMs]);
     } catch (error) {
       this.#pausedUntil = monotonicNow() + WRITE_PAUSE_MS;
       throw error;
@@ -86,7 +91,7 @@ class RedisRequestLimitStore implements RequestLimitStore {
   }
 
   async get(id: string, unit: number): Promise<LimitOverride | null> {
-    const text = (await this.#call('GET', id, unit, [])) as string | null;
+    const text = (await this.#call('GET', formatRecordKey(id, unit), [])) as string | null;
     if (text === null) return null;
     const [, requests, multiplier] = /^(\d+) (\d+)$/.exec(text) ?? [];
     const unitMultiplier = Number(multiplier);
@@ -107,16 +112,12 @@ class RedisRequestLimitStore implements RequestLimitStore {
 
   async #call(
     command: string,
-    id: string,
-    unit: number,
+    recordKey: string,
     args: readonly (string | number)[],
   ): Promise<unknown> {
     if (this.#isClosed) throw new Error('Weir is shutting down');
     const { key, redis } = await (this.#connection ??= this.#open());
     const tag = formatHashTag(key);
-    return redis.call(command, [
-      `${key}:request-limit${tag}:${formatRecordKey(id, unit)}`,
-      ...args,
-    ]);
+    return redis.call(command, [`${key}:request-limit${tag}:${recordKey}`, ...args]);
   }
 }

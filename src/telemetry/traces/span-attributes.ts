@@ -1,6 +1,7 @@
 /** Builds the attributes of the spans of a request. */
 
 import type { Attributes } from '@opentelemetry/api';
+import { copyTruncated } from '../../core/kept-text.ts';
 import { getListedPath } from '../../core/rules/rule.ts';
 import { unmapAddress } from '../../core/socket-address.ts';
 import type { RequestTrace, TracedStatus } from '../../protocol/handlers/request-trace.ts';
@@ -10,6 +11,8 @@ type TracedResponse = RequestTrace['response'];
 type Request = NonNullable<RequestTrace['request']>;
 type Descriptor = Request['descriptors'][number];
 
+/** Spans wait for the collector in a queue that only counts them, so text from a request is cut at this length. */
+export const TEXT_LENGTH_MAX = 4096;
 const RESPONSE_CODE_NAMES = ['UNKNOWN', 'OK', 'OVER_LIMIT'];
 /** The value of `Unit.SECOND`. If REDIS_PERSECOND is set, limits with this unit are counted in a second Redis. */
 const SECOND = 1;
@@ -71,8 +74,10 @@ export function buildDecisionAttributes(
   const degraded = statuses.find((status) => (status.degraded ?? null) !== null)?.degraded;
   return {
     domain: request.domain,
-    ...(includesRequestText && { 'request string': formatRequest(request) }),
-    ...(rules.length > 0 && { 'weir.rule': rules.join(',') }),
+    ...(includesRequestText && {
+      'request string': copyTruncated(formatRequest(request), TEXT_LENGTH_MAX),
+    }),
+    ...(rules.length > 0 && { 'weir.rule': copyTruncated(rules.join(','), TEXT_LENGTH_MAX) }),
     ...(response !== null &&
       failure === null && { 'weir.code': RESPONSE_CODE_NAMES[response.overallCode] }),
     ...(degraded && { 'weir.degraded': degraded }),

@@ -1,4 +1,5 @@
 /** Creates a request's spans, with the same names, scopes and parents as envoyproxy/ratelimit. */
+
 import {
   type Attributes,
   type Context,
@@ -12,6 +13,7 @@ import {
 import { CompositePropagator, W3CTraceContextPropagator } from '@opentelemetry/core';
 import { B3Propagator } from '@opentelemetry/propagator-b3';
 import type { IdGenerator, TracerProvider } from '@opentelemetry/sdk-trace';
+import { copyTruncated } from '../../core/kept-text.ts';
 import type {
   RequestTrace,
   TracedStatus,
@@ -22,6 +24,7 @@ import {
   buildDecisionAttributes,
   buildPipelineAttributes,
   getStatusName,
+  TEXT_LENGTH_MAX,
 } from './span-attributes.ts';
 import type { TracingOptions } from './tracing-options.ts';
 
@@ -151,7 +154,9 @@ export class SpanWriter {
       name: 'NewJsonHandler Remaining Execution',
       startMs: limiterEndMs,
       endMs: respondedMs,
-      attributes: this.#options.includesRequestText ? { response: json } : {},
+      attributes: this.#options.includesRequestText
+        ? { response: copyTruncated(json, TEXT_LENGTH_MAX) }
+        : {},
     });
   }
 

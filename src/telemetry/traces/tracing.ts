@@ -3,6 +3,7 @@
  * process without tracing never loads them.
  */
 
+import { measureEntries } from '../../core/rules/request.ts';
 import type { DurationMs } from '../../core/time.ts';
 import type {
   RequestTrace,
@@ -16,6 +17,8 @@ import type { SpanCounts, TracingOptions } from './tracing-options.ts';
 
 /** The maximum number of requests whose spans are not yet created. One event loop turn completes fewer requests. */
 const PENDING_MAX = 1024;
+/** A waiting request stays in memory, so the spans of a larger one are created at once. */
+const PENDING_REQUEST_CHARACTERS_MAX = 4096;
 /** Creating one request's spans takes about 10 µs. */
 const REQUESTS_PER_TURN = 32;
 const SPANS_PER_REQUEST = 3;
@@ -53,7 +56,9 @@ export class Tracing implements RequestTracer {
   }
 
   finished(trace: RequestTrace): void {
-    if (this.#pending.length >= PENDING_MAX) this.spans.dropped += SPANS_PER_REQUEST;
+    const characters = measureEntries(trace.request?.descriptors ?? []);
+    if (characters > PENDING_REQUEST_CHARACTERS_MAX) this.#write(trace);
+    else if (this.#pending.length >= PENDING_MAX) this.spans.dropped += SPANS_PER_REQUEST;
     else if (this.#pending.push(trace) === 1) setImmediate(this.#drain);
   }
 
@@ -69,12 +74,14 @@ export class Tracing implements RequestTracer {
   };
 
   #writeBatch(): void {
-    for (const trace of this.#pending.splice(0, REQUESTS_PER_TURN)) {
-      try {
-        this.#writer?.write(trace);
-      } catch (error) {
-        this.#log(String(error));
-      }
+    for (const trace of this.#pending.splice(0, REQUESTS_PER_TURN)) this.#write(trace);
+  }
+
+  #write(trace: RequestTrace): void {
+    try {
+      this.#writer?.write(trace);
+    } catch (error) {
+      this.#log(String(error));
     }
   }
 }
