@@ -5,7 +5,11 @@ import { connect } from '../../customers/store/connect.ts';
 import { createStore, listRecords, writeAsFleet } from '../../customers/store/fixture.ts';
 import { startCustomerReplica } from '../../customers/store/replica-process.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
-import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
+import {
+  describeWithReleased,
+  describeWithReleasesSince,
+  PREVIOUS_RELEASE,
+} from '../../support/programs.ts';
 
 const RECOVERY_OR_LOSS = /restored|\blost\b|discarded|out of sync/;
 
@@ -48,5 +52,27 @@ describeWithReleased(PREVIOUS_RELEASE, 'a mixed fleet with over 32 writers', (ma
     await startCustomerReplica(options);
 
     await expect.poll(() => listRecords(createStore(caller))).toEqual({ ...before, ...after });
+  });
+});
+
+describeWithReleasesSince('0.11.0', 'the stored data of over 32 writers', (main) => {
+  test('opens from Redis, and from a snapshot that restores a replaced Redis', async () => {
+    const { port: redisPort } = await startOwnRedis();
+    const { redis, caller } = connect(redisPort);
+    const before = await writeAsFleet(caller, 40, 'user=before');
+    const env = { SNAPSHOT_DIR: createLimitsDirectory() };
+    const old = await startCustomerReplica({ redisPort, main, env });
+    // A write makes the release store the whole version vector in its own format.
+    await old.set('user=old', '7');
+    await old.awaitLimits({ before39: 5, old: 7 });
+    await old.service.stop();
+    const stored = { ...before, 'user=old': '7' };
+    expect(await listRecords(createStore(caller))).toEqual(stored);
+    await redis.flushall();
+    const after = await writeAsFleet(caller, 40, 'user=after');
+
+    await startCustomerReplica({ redisPort, env });
+
+    await expect.poll(() => listRecords(createStore(caller))).toEqual({ ...stored, ...after });
   });
 });
