@@ -154,7 +154,9 @@ function addToHistogram(recording: Recording, check: Check, times: number): void
 
 function countRejection({ counts, baseline }: Recording, check: Check, times: number): void {
   const rule = check.rule as Rule;
-  const blocked = rule.whenUnblocked !== undefined && check.degraded === null ? times : 0;
+  // `blocked` can page, to catch a wrong import. Descriptors are blocked one by one, so any number of them is intended.
+  const isBlocked = rule.whenUnblocked !== undefined && rule.isKeyOverride !== true;
+  const blocked = isBlocked && check.degraded === null ? times : 0;
   const deliberate = isDeliberate(check) ? times : 0;
   counts.blocked += blocked;
   counts.deliberate += deliberate;

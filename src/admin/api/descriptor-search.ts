@@ -13,6 +13,7 @@ import { type Network, parseNetwork } from '../../core/rules/networks.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
+import { quoteForShell } from '../../core/visible-text.ts';
 import { findCoveredRules } from '../../customers/records/covered-rules.ts';
 import type { Entries } from '../../customers/store/customer-limits.ts';
 import { pace } from '../../runtime/pacer.ts';
@@ -89,7 +90,7 @@ function deduplicate(found: readonly FoundDescriptor[]): FoundDescriptor[] {
 export async function addSuggestions(
   context: TrafficContext,
   rules: DomainRules,
-  entries: Entries,
+  { entries, isBlock = false }: { readonly entries: Entries; readonly isBlock?: boolean },
   error: OperationError,
 ): Promise<OperationError> {
   const [{ key, value } = { key: '', value: '' }] = entries.slice(-1);
@@ -99,10 +100,23 @@ export async function addSuggestions(
     formatDescriptor(item.entries.map((entry) => ({ ...entry, value: entry.value || 'VALUE' }))),
   );
   if (texts.length === 0) return error;
+  const examples = texts.slice(0, SUGGESTIONS_MAX).join("' or '");
   const advice = texts.includes(formatDescriptor(entries))
     ? 'its rule is unlimited, so change the limits file'
-    : `use all keys of a rule in order, such as '${texts.slice(0, SUGGESTIONS_MAX).join("' or '")}'`;
+    : `use all keys of a rule in order, such as '${examples}'${isBlock ? suggestValueBlock(entries, found) : ''}`;
   return new OperationError(error.code, `${error.message}: ${advice}`);
+}
+
+/** If the client's key is nested, one descriptor may cover only some of its requests, such as those for one tool. */
+function suggestValueBlock(entries: Entries, found: readonly FoundDescriptor[]): string {
+  const [client, ...others] = entries;
+  if (client === undefined || client.value === '' || others.length > 0) return '';
+  const isNested = found.some((item) =>
+    item.entries.some(({ key, value }) => key === client.key && value === client.value),
+  );
+  if (!isNested) return '';
+  const target = quoteForShell(formatDescriptor([{ key: '*', value: client.value }]));
+  return `. That blocks only requests with exactly that descriptor. To block all of the client's requests, use ${target}, but only if no other key can have that value`;
 }
 
 /** Yields every node, once for each way to reach it. `used` counts the entries that hold a sought value. */

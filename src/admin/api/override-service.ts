@@ -18,6 +18,7 @@ import {
   applyLimitChange,
   findBlockedValue,
   findTargetedLimits,
+  isBlock,
   type LimitTarget,
 } from '../../core/rules/overridden-limits.ts';
 import { findAnyKeyValue, formatDescriptor } from '../../core/rules/parse-descriptor.ts';
@@ -47,6 +48,7 @@ import { nextTurn, pace } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import type { RegistryListing } from '../live/replica-registry.ts';
 import { describeReplicaCoverage } from '../problems/replicas.ts';
+import { warnAboutBlock } from './block-warnings.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import { describeMeterScope } from './customers/customer-meters.ts';
 import { describeMissingLimit } from './customers/customer-target.ts';
@@ -60,7 +62,6 @@ import {
   type MatchContext,
   type MatchReport,
   NO_PROBLEM,
-  warnAboutModes,
 } from './match-warnings.ts';
 import {
   describeClearedOverrides,
@@ -334,7 +335,13 @@ async function requireLimit(
     throw createInvalidError("descriptor: the key '*' can only block a client: use --limit 0");
   const text = describeMissingLimit(formatDescriptor(descriptor), rules.domain);
   const error = createNotFoundError(`descriptor: ${text}`);
-  throw context === null ? error : await addSuggestions(context, rules, descriptor, error);
+  if (context === null) throw error;
+  throw await addSuggestions(
+    context,
+    rules,
+    { entries: descriptor, isBlock: isBlock(effect) },
+    error,
+  );
 }
 
 async function checkEffect(
@@ -351,19 +358,6 @@ async function checkEffect(
   const advice =
     named && `to change the limit for all clients, use the target ${quoteForShell(named.rule)}`;
   return advice === null ? match : { ...match, warnings: [...match.warnings, advice] };
-}
-
-/** Says why a limit of 0 would reject nothing. */
-function warnAboutBlock(context: OverrideContext, { domain, what: effect }: Override): string[] {
-  const rules = findDomain(context.ruleSource, domain);
-  if (rules === undefined || effect.kind !== 'limit' || effect.requests > 0) return [];
-  const warnings = warnAboutModes(context, domain);
-  if (findBlockedValue(effect) !== null) return warnings;
-  if (findFiniteLimits(rules, effect).every(({ rule }) => rule.shadowMode))
-    warnings.push(
-      'no request is rejected, because the limit is in shadow mode: use weir customer block, or remove shadow_mode',
-    );
-  return warnings;
 }
 
 /** Returns the overrides that the change clears. A dry run changes nothing. */

@@ -2,7 +2,7 @@
 
 import { isSharedByAll } from '../../core/counting/shared-counter.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
-import { applyLimitChange, findBlockedValue } from '../../core/rules/overridden-limits.ts';
+import { applyLimitChange, isBlock } from '../../core/rules/overridden-limits.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { Override } from '../../customers/overrides/override-set.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
@@ -17,7 +17,7 @@ export function describeSharedLimits(
 ): string[] {
   const rules = findDomain(context.ruleSource, domain);
   if (rules === undefined || rules.isAllOrNothing || context.stopsIncrementWhenOver) return [];
-  if (findBlockedValue(effect) !== null) return [];
+  if (isBlock(effect)) return [];
   const throttled = findFiniteLimits(rules, effect).find(
     ({ rule }) =>
       !isSharedByAll(rule) &&

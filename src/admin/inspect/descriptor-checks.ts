@@ -30,6 +30,8 @@ export interface DescriptorChecks {
   readonly areRequestLimitsIgnored: boolean;
   /** True if the customer's record blocks all requests. `fromFile` has the limits that apply without the block. */
   readonly isCustomerBlocked: boolean;
+  /** The block is an override of this descriptor. */
+  readonly isBlockedByOverride: boolean;
   /** Why `fromRequests` could not be read, or null. */
   readonly failure: string | null;
 }
@@ -53,6 +55,9 @@ export async function findDescriptorChecks(
     fromRequests: [],
     areRequestLimitsIgnored: false,
     isCustomerBlocked: fromFile.some(isCustomerBlocked),
+    isBlockedByOverride: fromFile.some(
+      (check) => isCustomerBlocked(check) && check.rule?.isKeyOverride,
+    ),
     failure: null,
   };
   for (const check of fromFile) liftCustomerBlock(check);

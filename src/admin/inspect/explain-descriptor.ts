@@ -93,7 +93,7 @@ export async function explainDescriptor(
   }
   lines.push(...describeRequestLimits(found, requestLimitCounts, counts));
   lines.push(...inferred.map(describeDayInUse));
-  if (found.isCustomerBlocked) lines.push('the customer is blocked: every request is rejected');
+  if (found.isCustomerBlocked) lines.push(`${describeBlock(found)}: every request is rejected`);
   const forced = override?.forced ?? null;
   if (forced !== null)
     lines.push(`override: the domain is ${forced}, which takes precedence over the above`);
@@ -201,12 +201,16 @@ function describeLockout(label: string, { rule }: Check, seconds = 0): string[] 
   return [`lockout${label}: ends in ${formatRoughDuration(seconds)}${effect}`];
 }
 
+function describeBlock({ isBlockedByOverride }: DescriptorChecks): string {
+  return isBlockedByOverride ? 'an override blocks the client' : 'the customer is blocked';
+}
+
 /** Returns a summary line if overrides or the customer's record change the configured limits, and otherwise nothing. */
 function describeEffectiveLimits(found: DescriptorChecks, forced: string | null): string[] {
   const checks = found.fromFile.filter(({ rule }) => rule?.unlimited === false);
   if (checks.length === 0) return [];
   if (forced === 'open' || forced === 'closed') return [`effective limit: the domain is ${forced}`];
-  if (found.isCustomerBlocked) return ['effective limit: the customer is blocked'];
+  if (found.isCustomerBlocked) return [`effective limit: ${describeBlock(found)}`];
   if (checks.every(({ rule }) => rule?.changedBy === undefined)) return [];
   const limits = checks.map((check) => {
     const rule = check.rule as Rule;

@@ -80,7 +80,8 @@ function describeCounters(
   if (enforced.some(({ isBlocked }) => isBlocked)) {
     const text = [record, owner].some((known) => known?.customer?.blocked)
       ? describeBlock(record?.history ?? [])
-      : "Every request is rejected. Look for a '*=' block under Overrides, or for a blocked customer.";
+      : (describeBlockingOverride(record?.overrides ?? []) ??
+        'Every request is rejected. Look for a block under Overrides, or for a blocked customer.');
     return { tone: 'bad', title: 'Blocked', text };
   }
   const over =
@@ -125,16 +126,17 @@ function describeBlock(history: readonly HistoryEntry[]): string {
   return `${entry.by} blocked this customer on ${formatDateTime(entry.at)}: ${entry.reason}`;
 }
 
+function describeBlockingOverride(overrides: readonly Override[]): string | null {
+  const block = overrides.find(isBlockingOverride);
+  if (block?.until === undefined) return null;
+  return `${block.by} blocked this client until ${formatDateTime(block.until)}: ${block.reason}`;
+}
+
 function describeRejection(counter: Counter, overrides: readonly Override[]): Verdict {
   const { allows, capacity, resetsAt, blockedUntil } = counter;
   const name = getLimitName(counter);
-  const block = capacity === 0 ? overrides.find(isBlockingOverride) : undefined;
-  if (block?.until !== undefined)
-    return {
-      tone: 'bad',
-      title: 'Blocked',
-      text: `${block.by} blocked this client until ${formatDateTime(block.until)}: ${block.reason}`,
-    };
+  const block = capacity === 0 ? describeBlockingOverride(overrides) : null;
+  if (block !== null) return { tone: 'bad', title: 'Blocked', text: block };
   if (blockedUntil !== undefined)
     return {
       tone: 'bad',

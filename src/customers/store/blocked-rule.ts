@@ -5,6 +5,7 @@ import type { Rule } from '../../core/rules/rule.ts';
 
 /** Weak, so that a reload frees the old rules. */
 const BLOCKED_RULES = new WeakMap<Rule, Rule>();
+const DESCRIPTOR_BLOCKED_RULES = new WeakMap<Rule, Rule>();
 
 /** Returns a copy of the rule with a limit of 0, and without shadow mode, `quota_mode` or `charge: all`. */
 export function toBlockedRule(rule: Rule): Rule {
@@ -18,5 +19,14 @@ export function toBlockedRule(rule: Rule): Rule {
     whenUnblocked: rule,
   });
   BLOCKED_RULES.set(rule, blocked);
+  return blocked;
+}
+
+/** Like `toBlockedRule`, for an override of one descriptor. `isKeyOverride` tells this block from the others. */
+export function toDescriptorBlockedRule(rule: Rule): Rule {
+  const cached = DESCRIPTOR_BLOCKED_RULES.get(rule);
+  if (cached !== undefined) return cached;
+  const blocked = Object.freeze({ ...toBlockedRule(rule), isKeyOverride: true });
+  DESCRIPTOR_BLOCKED_RULES.set(rule, blocked);
   return blocked;
 }

@@ -175,8 +175,9 @@ export function generateOverrides(random: Random, { rule, path, clients }: Route
       const effect = random.chance(0.5)
         ? { limit: random.pick([0, 1, 4, 15, 30]) }
         : { scale: random.pick([0.5, 2, 3]) };
-      // With several limits, `--limit` has to name one of them.
-      const isNamed = random.chance(0.3) || ('limit' in effect && names.length > 1);
+      // With several limits, a positive `--limit` has to name one of them.
+      const isNamed =
+        random.chance(0.3) || ('limit' in effect && effect.limit > 0 && names.length > 1);
       const all = entries === undefined ? { rule: path } : { entries };
       return { target: isNamed ? { ...all, rule: random.pick(names) } : all, effect };
     });

@@ -269,10 +269,11 @@ function listLimits(
       hasOwnKeys: Object.keys(source).some((key) => !REFERENCE_KEYS.includes(key)),
     };
     const name = names[index] ?? '';
-    return applyOverride(
-      applyRecords(limit, source, records, name),
-      findOverride(context, { counted, path, name }),
-    );
+    const own = applyRecords(limit, source, records, name);
+    const [first, ...others] = listOverrides(context, { counted, path, name });
+    if (first === undefined || !isBlock(first) || own.isShadow) return applyOverride(own, first);
+    const ofRule = others.find(({ target }) => target.entries === undefined);
+    return { ...applyOverride(own, ofRule), isCustomerBlocked: true };
   });
 }
 
@@ -320,16 +321,20 @@ function readShape(
   return { kind: 'concurrent', unit: null, multiplier, lengthMs };
 }
 
-/** An override for a descriptor takes precedence over one for its rule. */
-function findOverride(
+function isBlock({ target, effect }: LimitOverride): boolean {
+  return target.rule === undefined && 'limit' in effect && effect.limit === 0;
+}
+
+/** Returns the overrides by precedence: one for a descriptor comes before one for its rule. */
+function listOverrides(
   { file, operator }: MatchContext,
   { counted, path, name }: Readonly<Record<'counted' | 'path' | 'name', string>>,
-): LimitOverride | undefined {
+): LimitOverride[] {
   const matching = operator.overrides.filter(({ target: { entries, rule = path } }) => {
     const matchesCounter = !entries || formatCounted(findRules(file, entries), entries) === counted;
     return matchesCounter && (rule === path || rule === formatOverrideName(name, path));
   });
-  return matching.find(({ target }) => target.entries) ?? matching[0];
+  return matching.toSorted((a, b) => Number(!a.target.entries) - Number(!b.target.entries));
 }
 
 function locateCounter(

@@ -29,7 +29,7 @@ export interface GatewayOptions {
   readonly adaptBootstrap?: (bootstrap: Bootstrap) => void;
 }
 
-const toDomain = ({ title }: Recipe): string => title.replaceAll(/\W+/g, '-');
+export const toDomain = ({ title }: Recipe): string => title.replaceAll(/\W+/g, '-');
 
 function buildListener(recipe: Recipe, basic: Listener): Listener {
   if (recipe.envoy === null) {

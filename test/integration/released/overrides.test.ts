@@ -1,4 +1,4 @@
-/** Overrides of every domain in a fleet that also has a replica or the CLI of the previous release. */
+/** Overrides in a fleet that also has a replica or the CLI of the previous release. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
@@ -64,5 +64,29 @@ describeWithReleased(PREVIOUS_RELEASE, 'overrides of every domain', (main) => {
       0,
       'no overrides: the limits files apply',
     ]);
+  });
+});
+
+describeWithReleased(PREVIOUS_RELEASE, 'the block of a descriptor', (main) => {
+  test('applies on both releases, and either lifts the block that the other has set', async () => {
+    const { port: redisPort } = await startOwnRedis();
+    const current = await startAdminReplica({ files, redisPort });
+    const env = { ADMIN_PORT: String(await freePort()) };
+    await using old = await startService({ files, redisPort, main, env });
+    const oldWeir = (...args: string[]) => runAdminCli(env, args);
+    const expectOnBoth = async (user: string, statuses: number[]) => {
+      for (const port of [old.ports.http, current.httpPort])
+        await expect.poll(() => sendEverywhere(port, user)).toEqual(statuses);
+    };
+    for (const [setter, lifter] of [
+      [current.weir, oldWeir],
+      [oldWeir, current.weir],
+    ] as const) {
+      await setter('override', 'set', 'a', 'user=eve', '--limit', '0', ...REASON);
+      await expectOnBoth('eve', [429, 200]);
+      await expectOnBoth('ann', [200, 200]);
+      await lifter('override', 'clear', 'a', 'user=eve', ...REASON);
+      await expectOnBoth('eve', [200, 200]);
+    }
   });
 });

@@ -116,7 +116,7 @@ export const SIMULATED_FIXES: readonly SimulatedFix[] = [
     name: 'a tenant that fills a shared limit is blocked',
     ...CROWDED,
     follows: ['wrong-limit: If one client fills'],
-    events: { [FIXED_AT]: limitClient('*=globex', 0) },
+    events: { [FIXED_AT]: limitClient('tenant=globex', 0) },
   },
   {
     name: 'a tenant that fills a shared limit is throttled',

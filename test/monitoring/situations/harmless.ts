@@ -260,6 +260,27 @@ export const HARMLESS: readonly Harmless[] = [
     ],
     events: { [ONSET]: (fleet) => fleet.setCustomer('api_key=acme', '{"blocked":true}') },
   },
+  ...[1, 12].map(
+    (clients): Situation => ({
+      name: `the emergency block stops ${clients} of ${clients + 4} clients, who keep sending`,
+      limits: PER_KEY.replace('60', '6000'),
+      traffic: [
+        { send: 'api_key=user#', clients: 4, rate: 1 },
+        { send: 'api_key=bot#', clients, rate: 4 },
+      ],
+      events: {
+        [ONSET]: (fleet) => {
+          for (let n = 0; n < clients; n++)
+            fleet.override({
+              kind: 'limit',
+              rule: '',
+              descriptor: [{ key: 'api_key', value: `bot${n}` }],
+              requests: 0,
+            });
+        },
+      },
+    }),
+  ),
   {
     name: 'old blocks outnumber the users at night',
     ticket: 'at most half of the clients are blocked',

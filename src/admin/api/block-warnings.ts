@@ -1,0 +1,62 @@
+/** Keeps an override with a limit of 0 that rejects nothing from looking like a success. */
+
+import {
+  findBlockedValue,
+  isBlock,
+  type LimitChange,
+  listLimitNames,
+} from '../../core/rules/overridden-limits.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import { quoteForShell } from '../../core/visible-text.ts';
+import { affectsDomain, type Override } from '../../customers/overrides/override-set.ts';
+import { findDomain } from '../../limiter/rule-source.ts';
+import type { AdminContext } from './context.ts';
+import { warnAboutModes } from './match-warnings.ts';
+import { findFiniteLimits } from './override-messages.ts';
+
+type Context = Pick<AdminContext, 'overrides' | 'isShadowMode' | 'ruleSource'>;
+
+export function warnAboutBlock(context: Context, { domain, what: effect }: Override): string[] {
+  const rules = findDomain(context.ruleSource, domain);
+  if (rules === undefined || effect.kind !== 'limit' || effect.requests > 0) return [];
+  const warnings = warnAboutModes(context, domain);
+  if (findBlockedValue(effect) !== null) return warnings;
+  const enforced = findFiniteLimits(rules, effect).flatMap(({ rule }) =>
+    rule.shadowMode ? [] : rule,
+  );
+  if (enforced.length === 0)
+    warnings.push(
+      'no request is rejected, because the limit is in shadow mode: use weir customer block, or remove shadow_mode',
+    );
+  else if (isBlock(effect))
+    warnings.push(...warnAboutNamedOverrides(context, domain, effect, enforced));
+  return warnings;
+}
+
+/** A descriptor's override that names a limit takes precedence over its block, which needs one enforced limit. */
+function warnAboutNamedOverrides(
+  { overrides, ruleSource }: Context,
+  domain: string,
+  block: LimitChange,
+  enforced: readonly Rule[],
+): string[] {
+  const descriptor = formatDescriptor(block.descriptor ?? []);
+  const names = new Set<string>();
+  for (const override of overrides.set.overrides) {
+    const { what } = override;
+    if (what.kind === 'force' || what.rule === '' || what.descriptor === undefined) continue;
+    if (
+      affectsDomain(override, domain, ruleSource.current) &&
+      formatDescriptor(what.descriptor) === descriptor
+    )
+      names.add(what.rule);
+  }
+  const isOverridden = (rule: Rule): boolean =>
+    listLimitNames(rule).some((name) => names.has(name));
+  if (!enforced.every(isOverridden)) return [];
+  const target = [domain, descriptor].map(quoteForShell).join(' ');
+  return [
+    `the block does not apply, because the client's override of ${[...names].join(' and ')} takes precedence: run weir override clear ${target} --reason block, and block the client again`,
+  ];
+}
