@@ -66,8 +66,9 @@ test('a voter without its disk or with another list is reported until it rejoins
   const fleet = await createFleet();
   await fleet.start('admin', 3);
   await Promise.all(IDS.slice(0, 3).map((id) => fleet.start(id, 3)));
-  await fleet.waitForLease('c');
+  // Requests before the first lease fail closed, which the status would report for a minute.
   await fleet.waitForStatus(/^0\n4 replicas/);
+  await fleet.waitForLease('c');
   expect(await fleet.ready('c')).toMatch(/^200/);
 
   // Two more voters start with a list of five, and the third is restarted with that list.
@@ -102,6 +103,6 @@ test('a voter without its disk or with another list is reported until it rejoins
   await Promise.all([...IDS, 'admin'].map(fleet.stop));
   for (const id of IDS) fleet.wipe(id);
   await Promise.all(['admin', ...IDS].map((id) => fleet.start(id, 5)));
-  await fleet.waitForLease('admin');
   await fleet.waitForStatus(/^0\n6 replicas/);
+  await fleet.waitForLease('admin');
 });

@@ -83,7 +83,7 @@ describe('replicas', { concurrent: true }, () => {
     const next = await fleet.start();
     await next.edit(site(1));
     server.freeze();
-    await old.send('site=secret');
+    await old.send('site=secret', 2);
     await old.awaitMetric(/weir_problem\{kind="fallback".* 1$/);
     await old.awaitMetric(HARM);
     server.thaw();

@@ -21,6 +21,7 @@ import { describeStore } from '../../settings/describe-settings.ts';
 import type { Settings } from '../../settings/settings.ts';
 import type { Telemetry, Totals } from '../../telemetry/telemetry.ts';
 import { RuleSetHash } from '../inspect/rule-set-hash.ts';
+import { computeFallbackRatio, RecentFallbackRatio } from '../problems/fallback-ratio.ts';
 import {
   IDLE_LIMITS_REPORTED_MAX,
   type LimitReport,
@@ -71,6 +72,7 @@ export class ReplicaReporter {
   readonly #startedMs = wallNow() - Math.round(process.uptime() * 1000);
   readonly #hash = new RuleSetHash();
   readonly #rates = new MinuteRates();
+  readonly #fallback = new RecentFallbackRatio();
   #hashedRuleSet: RuleSet | null = null;
   #baseline: Baseline | null = null;
 
@@ -85,8 +87,10 @@ export class ReplicaReporter {
   }
 
   /** Call it every SAMPLE_INTERVAL_MS, so that the first report already covers a minute. */
-  sampleRates(): ReturnType<MinuteRates['update']> {
-    return this.#rates.update(this.#deps.telemetry.totals, monotonicNow());
+  sampleRates(): Pick<ReplicaReport, 'requestsPerSecond' | 'refusedPerSecond' | 'degraded'> {
+    const { totals } = this.#deps.telemetry;
+    const now = monotonicNow();
+    return { ...this.#rates.update(totals, now), degraded: this.#fallback.update(totals, now) };
   }
 
   resetBaseline(): void {
@@ -113,8 +117,10 @@ export class ReplicaReporter {
     this.#baseline = currentTotals;
     if (previousTotals === null) return null;
     const requests = currentTotals.requests - previousTotals.requests;
+    const degraded = currentTotals.degraded - previousTotals.degraded;
     const calls = currentTotals.storeCalls - previousTotals.storeCalls;
     const { problems } = await replica.diagnose();
+    const lastMinute = this.sampleRates();
     return {
       id: this.id,
       name: this.name,
@@ -130,8 +136,9 @@ export class ReplicaReporter {
       voters: this.#voters,
       store: this.#store,
       whyNotReady: replica.whyNotReady() ?? '',
-      ...this.sampleRates(),
-      degraded: requests > 0 ? (currentTotals.degraded - previousTotals.degraded) / requests : 0,
+      ...lastMinute,
+      // The time since the previous report shows a new outage at once, and the last minute one that comes and goes.
+      degraded: Math.max(computeFallbackRatio(degraded, requests), lastMinute.degraded),
       redisMs: calls > 0 ? (currentTotals.storeMs - previousTotals.storeMs) / calls : null,
       ...limits,
     };

@@ -5,19 +5,17 @@
 
 import { getErrorMessage } from '../../core/error-text.ts';
 import { indexProblems, PROBLEM_KINDS, type ServiceProblem } from '../../core/problem-kinds.ts';
-import { RecentIncrease } from '../../core/recent-increase.ts';
-import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { MonotonicMs } from '../../core/time.ts';
 import type { ReplicationHealth } from '../../customers/replication/replication-health.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import { LimitMonitor, type LimitMonitorDependencies } from '../judge/limit-monitor.ts';
 import type { Replica } from '../replica/replica.ts';
+import { RecentFallbackRatio } from './fallback-ratio.ts';
 import { findLocalProblems, type NoticeDependencies } from './find-problems.ts';
 import { LeftoverMonitor } from './leftover-monitor.ts';
 
-/** Over a shorter time, single timeouts would start and end the problem `fallback` again and again. */
-const FALLBACK_WINDOW_MS: DurationMs = 60_000;
 /** Further domains with the same kind of problem share one series without a domain. */
 const DOMAINS_PER_KIND_MAX = 20;
 
@@ -38,8 +36,7 @@ export class ProblemMonitor {
   readonly limits: LimitMonitor;
   readonly #deps: ProblemMonitorDependencies;
   readonly #leftovers: LeftoverMonitor;
-  readonly #requests = new RecentIncrease(FALLBACK_WINDOW_MS);
-  readonly #degraded = new RecentIncrease(FALLBACK_WINDOW_MS);
+  readonly #fallback = new RecentFallbackRatio();
   #current: ReadonlyMap<string, ServiceProblem> = new Map();
   #isPolling = false;
 
@@ -77,13 +74,12 @@ export class ProblemMonitor {
     // A draining replica is not ready, which is no problem.
     if (isDraining) return;
     await this.#leftovers.update();
-    const [{ requests, degraded }, now] = [telemetry.totals, monotonicNow()];
     const state = {
       name: 'this replica',
       whyNotReady: replica.whyNotReady() ?? '',
       limitsProblem: ruleSource.problem ?? '',
       replicationProblems: replication.health.messages,
-      degraded: this.#degraded.update(degraded, now) / (this.#requests.update(requests, now) || 1),
+      degraded: this.#fallback.update(telemetry.totals, monotonicNow()),
       unmatched,
     };
     const all = [...problems, ...(await findLocalProblems(state, this.#deps))];

@@ -78,6 +78,7 @@ test.each<Row<Poll[]>>([
   ['invalid limits', [{ limitsProblem: 'line 3' }], /^invalid_limits: .*line 3$/],
   ['records at risk', [{ messages: ['behind'] }], /^replication: this replica: behind$/],
   ['1% fallback in a minute', [{ totals: [2, 100] }, { totals: [2, 200] }], /^fallback: .* 1% /],
+  ['one stray timeout', [{ totals: [1, 5] }]],
   ['less fallback', [{ totals: [2, 100] }, { totals: [2, 201] }]],
   ['earlier fallback', times(3, { totals: [9, 9] })],
   ['more unknown keys than status shows', [{ unmatched: UNMATCHED }], /keys blog/, /keys shop/],

@@ -880,7 +880,8 @@ export type Replica = Message<"weir.admin.v1.Replica"> & {
   refusedPerSecond: number;
 
   /**
-   * The fraction of responses decided without the shared counters, from 0 to 1.
+   * The fraction of responses decided without the shared counters, from 0 to 1, in the last minute or the last second,
+   * whichever is higher. A single such response is ignored.
    *
    * @generated from field: double degraded = 9;
    */
