@@ -39,7 +39,7 @@ export interface Health {
   readonly level: 'connecting' | 'healthy' | 'paused' | 'warning' | 'critical' | 'stale';
   readonly title: string;
   readonly notices: readonly (Pick<Notice, 'text' | 'runbook'> &
-    Partial<Pick<Notice, 'kind' | 'commands'>>)[];
+    Partial<Pick<Notice, 'kind' | 'severity' | 'commands'>>)[];
 }
 
 /** The fleet is all replicas of this Weir deployment. */
@@ -110,7 +110,7 @@ function assessHealth({ status, top }: Snapshot): Health {
   if (notices.length === 0) return { level: 'healthy', title: 'Healthy', notices };
   return notices.some(({ severity }) => severity === 'critical')
     ? { level: 'critical', title: 'Critical', notices }
-    : { level: 'warning', title: formatCount(notices.length, 'warning'), notices };
+    : { level: 'warning', title: formatCount(notices.length, 'problem'), notices };
 }
 
 export function sumRates(replicas: readonly Replica[]): { requests: number; rejected: number } {

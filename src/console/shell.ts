@@ -2,13 +2,12 @@
 
 import { type FunctionComponent, h, type JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
-import { formatCount } from '../core/format-count.ts';
+import { renderBanner } from './components/banner.ts';
 import { renderBrand, renderIcon } from './components/icons.ts';
 import { renderEmpty, renderHeading, type ViewProps } from './components/layout.ts';
 import { SearchBox } from './components/search-box.ts';
 import { el } from './element.ts';
-import { type Health, useFleet } from './fleet.ts';
-import { toSentence } from './format.ts';
+import { useFleet } from './fleet.ts';
 import { formatLink, useRoute, type ViewName } from './route.ts';
 import { useSession } from './session.ts';
 import { CustomerView } from './views/customer.ts';
@@ -47,8 +46,6 @@ const NAVIGATION = [
   'history',
   'runbooks',
 ] as const;
-/** In a large fleet, every replica can report the same problem. */
-const NOTICES_SHOWN_MAX = 6;
 
 export function Shell({
   signOut,
@@ -148,36 +145,6 @@ function Sidebar({
       ),
       caller.name !== '' && el('button.small', { type: 'button', onClick: signOut }, 'Sign out'),
     ),
-  );
-}
-
-function renderBanner({ level, title, notices }: Health): JSX.Element | null {
-  if (notices.length === 0) return null;
-  const items = notices.slice(0, NOTICES_SHOWN_MAX).map(({ text, runbook, kind, commands = [] }) =>
-    el(
-      'li',
-      toSentence(text),
-      runbook !== '' && [
-        ' ',
-        el('a', { href: formatLink('runbooks', { section: runbook }) }, 'Open runbook'),
-      ],
-      ['mode_override', 'limit_override', 'leftover_override'].includes(kind ?? '') && [
-        ' ',
-        el('a', { href: formatLink('overrides') }, 'Show override'),
-      ],
-      commands.map((command) => el('div', 'To restore service, run ', el('code', command))),
-    ),
-  );
-  const omittedCount = notices.length - items.length;
-  if (omittedCount > 0)
-    items.push(
-      el('li', `${formatCount(omittedCount, 'more notice')}: run weir status to see all.`),
-    );
-  // Screen readers announce only the title, because the figures in the notices change with every poll.
-  return el(
-    `div.banner.${level}`,
-    renderIcon(level === 'paused' ? 'pause' : 'alert'),
-    el('div', el('strong', { role: 'alert' }, title), el('ul', items)),
   );
 }
 
