@@ -109,7 +109,7 @@ tests:
         exp_alerts: &gone
           - exp_labels: { severity: page, service: weir, job: weir }
             exp_annotations:
-              summary: "All replicas of weir are down. Envoy gets no rate limit decisions"
+              summary: "Prometheus reaches no replica of weir. If they are down, Envoy gets no rate limit decisions"
               runbook_url: https://weir.example/docs/runbooks.md#gone
       - { eval_time: 30m, alertname: WeirGone, exp_alerts: *gone }
       - { eval_time: 39m, alertname: WeirUnresolved, exp_alerts: [] }

@@ -215,7 +215,7 @@ const PROCESS: Row = {
     {
       kind: 'timeseries',
       title: 'Event loop lag, p99',
-      question: 'Is the process itself adding latency?',
+      question: 'Is the process itself adding latency? A healthy replica shows about 10 ms.',
       ...THIRD_WIDTH,
       unit: 's',
       min: 0,

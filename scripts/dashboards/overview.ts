@@ -222,7 +222,7 @@ const SEEN_BY_ENVOY: Row = {
       kind: 'timeseries',
       title: 'Failed open',
       question:
-        'What percentage of requests did Envoy allow after an error or a timeout? Only Envoy can count these.',
+        'What percentage of requests did Envoy allow after an error or a timeout? Only Envoy can count these. The second line includes the requests that failed closed.',
       width: 12,
       height: 6,
       unit: 'percentunit',
@@ -233,13 +233,17 @@ const SEEN_BY_ENVOY: Row = {
           expr: `${buildEnvoyRateExpr('failure_mode_allowed')} / (${buildEnvoyRateExpr('ok|error|over_limit')} > 0)`,
           legend: 'failed open',
         },
+        {
+          expr: `${buildEnvoyRateExpr('error')} / (${buildEnvoyRateExpr('ok|error|over_limit')} > 0)`,
+          legend: 'failed open or closed',
+        },
       ],
     },
     {
       kind: 'timeseries',
       title: 'Latency seen by Envoy',
       question:
-        'How long does a call take, including the network? If it far exceeds “Response latency”, check the network and Envoy.',
+        'How long does a call take, including the network? If it far exceeds “Response latency”, check the event loop lag, and then the network and Envoy.',
       width: 12,
       height: 6,
       unit: 'ms',

@@ -1,9 +1,12 @@
-/** Runs the worked examples that the manual shows as tables. */
+/** Runs the worked examples of the manual. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { buildLimits, PAIR, startFleet } from '../monitoring/real-fleet.ts';
 import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { readCodeBlock } from '../support/docs/code-blocks.ts';
 import { sendUntilRejected } from '../support/docs/limits-page.ts';
+
+const ALONE = { LOCAL_LIMITER_REPLICAS: '1' };
 
 /** Returns the cells of the table that names this test, without its heading. */
 function readRows(page: string): string[][] {
@@ -50,4 +53,32 @@ test('one of three replicas allows the documented share during a Redis outage', 
   const result = await sendUntilRejected(async () => (await replica.check('user', 'ann')) === 429);
   expect(result).toBe(`${share} allowed, then rejected`);
   expect(before + 3 * share).toBe(total);
+});
+
+test('a replica allows half of a limit without its peer, or all of it with the documented setting', {
+  tags: 'slow',
+}, async () => {
+  for (const [env, allowed] of [
+    [{}, 5],
+    [ALONE, 10],
+  ] as const) {
+    await using fleet = await startFleet({ limits: buildLimits(10), replicas: PAIR, env });
+    await fleet.a.awaitMetric(/weir_store_replicas 2$/);
+    await fleet.server.kill();
+    expect(await fleet.a.send('user=ann', 12)).toBe(allowed);
+  }
+});
+
+test('with that setting, a request that ends on another replica keeps its slot', {
+  tags: 'slow',
+}, async () => {
+  const limits = 'domain: shop\ndescriptors: [{ key: user, concurrent: { requests: 1, expires: 1h } }]';
+  await using fleet = await startFleet({ limits, replicas: PAIR, env: ALONE });
+  const { a, b } = fleet;
+  await fleet.server.kill();
+  expect(await a.send('user=ann')).toBe(1);
+  await a.send('user=ann@-1');
+  expect(await a.send('user=ann')).toBe(1);
+  await b.send('user=ann@-1');
+  expect(await a.send('user=ann')).toBe(0);
 });

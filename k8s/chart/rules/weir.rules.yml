@@ -162,7 +162,7 @@ groups:
         for: 1m
         labels: { severity: page, service: weir }
         annotations:
-          summary: "All replicas of {{ $labels.job }} are down. Envoy gets no rate limit decisions"
+          summary: "Prometheus reaches no replica of {{ $labels.job }}. If they are down, Envoy gets no rate limit decisions"
           runbook_url: https://weir.example/docs/runbooks.md#gone
       # The delay outlasts a rolling update.
       - alert: WeirReplicaDown

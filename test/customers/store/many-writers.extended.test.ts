@@ -3,7 +3,9 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
+import { findRunbookCommand } from '../../monitoring/fixes/advice.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
+import { parseCommand } from '../../support/docs/commands.ts';
 import { connect } from './connect.ts';
 import { createStore, createTable, listRecords, setRecords, writeAsFleet } from './fixture.ts';
 import { startCustomerReplica } from './replica-process.ts';
@@ -35,7 +37,7 @@ test('a snapshot restores every record after 33 writers', async () => {
   expect(returned.service.child.output).not.toContain(DISCARDED);
 });
 
-test('after 513 writers, the log counts the discarded records, and the steps in the guarantees restore them', async () => {
+test('after 513 writers, the log counts the discarded records, and the steps in the runbook restore them', async () => {
   const { redisPort, caller, env } = await loseRecords();
   const lostAt = new Date().toISOString();
   const backup = createLimitsDirectory();
@@ -55,8 +57,9 @@ test('after 513 writers, the log counts the discarded records, and the steps in 
   });
   const [, ...rows] = await separate.weir('customer', 'export', 'shop');
   const file = join(createLimitsDirectory({ 'backup.csv': rows.join('\n') }), 'backup.csv');
-  const flags = ['--allow-orphaned', '--as-of', lostAt, '--reason', 'restore'];
-  const [code, ...lines] = await fleet.weir('customer', 'import', 'shop', file, ...flags);
+  const command = findRunbookCommand('lost-records', '--as-of');
+  const { args } = parseCommand(command.replace('TIME', lostAt).replace('backup.csv', file));
+  const [code, ...lines] = await fleet.weir(...args);
 
   expect(code, lines.join('\n')).toBe(0);
   const expected = { ...OLD_RECORDS, ...added, 'user=u0': '9' };

@@ -82,6 +82,10 @@ export const CALLER_FIXES: readonly RealFix[] = [
     repair: async (scene) =>
       scene.deployEnvoy(callPorts(await scene.delay(scene.fleet.a.service.ports.grpc, 300))),
   },
+  {
+    ...misconfigure("Envoy's cluster has no endpoints", callPorts()),
+    follows: ['bypassed: The cluster lists no address'],
+  },
   misconfigure('Envoy calls an HTTP port', { port: 'debug' }, 'wrong_port'),
   misconfigure(
     'Envoy uses HTTP/1',

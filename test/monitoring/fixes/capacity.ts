@@ -17,7 +17,7 @@ export const CAPACITY_FIXES: readonly RealFix[] = [
   {
     name: 'a replica with too little CPU responds late',
     pages: ['WeirAnswersSlow'],
-    follows: ['answers-slow: If only Response latency'],
+    follows: ['answers-slow: If the event loop lag'],
     envoy: TIMEOUT,
     cause: ({ fleet }) =>
       fleet.restart(0, { env: { ...SHEDDING, ...createBugEnv(slowDown(100)) } }),
@@ -26,7 +26,7 @@ export const CAPACITY_FIXES: readonly RealFix[] = [
   {
     name: 'Redis is slower than a fixed REDIS_TIMEOUT allows',
     pages: ['WeirAnswersSlow'],
-    follows: ['answers-slow: If both panels rise'],
+    follows: ['answers-slow: If both latency panels rise'],
     envoy: TIMEOUT,
     cause: async (scene) =>
       scene.fleet.restart(0, { redisPort: await scene.delay(scene.fleet.server.port, 1200) }),
