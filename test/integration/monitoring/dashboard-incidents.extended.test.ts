@@ -5,6 +5,7 @@
 import { expect, test } from 'vitest';
 import { buildLimits, PAIR, startFleet } from '../../monitoring/real-fleet.ts';
 import { describeWithEnvoy, describeWithPrometheus } from '../../support/programs.ts';
+import { configureFilter } from '../../support/servers/adapt-bootstrap.ts';
 import { type Incident, runIncident } from './incident.ts';
 
 const TLS_CONTEXT =
@@ -61,6 +62,14 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
     },
     alerts: BYPASSED,
     problems: ['wrong_protocol'],
+    panel: ['Failed open', '> 0.99', ''],
+  },
+  'Envoy has no endpoints, and fails closed': {
+    envoy: {
+      calledReplicas: 0,
+      adapt: (envoy) => configureFilter(envoy, { failure_mode_deny: true }),
+    },
+    alerts: ['WeirBypassed'],
     panel: ['Failed open', '> 0.99', ''],
   },
   'Envoy uses TLS': {
