@@ -9,6 +9,7 @@ import { UNIT_NAMES } from '../../core/rules/unit.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import type { Account } from '../../quota/ledger/ledger.ts';
+import { isMarker } from '../../quota/ledger/ownership/closures.ts';
 import { isRevoking } from '../../quota/ledger/share.ts';
 import type { QuotaGroup } from '../../quota/peers/group/quota-group.ts';
 
@@ -37,7 +38,7 @@ export function* formatQuotaLines(group: QuotaGroup | null, now: MonotonicMs): G
     yield `session ${id}: ${instance}, shares=${ledger.getResources(id).size}${leaseText}`;
   }
   for (const [name, account] of ledger.accounts)
-    yield* formatLimitLines(escapeInvisible(JSON.stringify(name)), account);
+    if (!isMarker(name)) yield* formatLimitLines(escapeInvisible(JSON.stringify(name)), account);
 }
 
 function* formatLimitLines(name: string, account: Account): Generator<string> {

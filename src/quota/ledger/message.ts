@@ -6,6 +6,7 @@
  */
 
 import type { Quota } from '../../core/rules/leased/quota.ts';
+import type { Unit } from '../../core/rules/unit.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { ReportItem, SessionId } from './command.ts';
 
@@ -38,6 +39,8 @@ export interface LeaseRequest {
   readonly dropped: readonly string[];
   /** Marks the final request: the holder has stopped spending and reported all usage. */
   readonly isLeaving: boolean;
+  /** The ID of the holder's roster, or 0. Absent if the holder does not follow rosters. */
+  readonly rosterId?: number;
 }
 
 export interface HolderReport {
@@ -75,6 +78,26 @@ export interface GrantedLease {
   readonly isPartial: boolean;
   /** Unless partial, covers every resource that the session holds or requested. */
   readonly grants: readonly Grant[];
+  /** Present if the leader chooses which resources are counted in Redis. */
+  readonly roster?: Roster;
+  /** Asks the holder to replace its session (ownership/rotations.ts). */
+  readonly shouldRotate?: boolean;
+}
+
+/** Redis counts the resources of the closed units, except those that the ledger keeps (ownership/ownership.ts). */
+export interface Roster {
+  /** Identifies `entries` within the leader's term. At least 1. */
+  readonly id: number;
+  /** `endsInMs` counts from when the request was sent. */
+  readonly closed: readonly { readonly unit: Unit; readonly endsInMs: DurationMs }[];
+  /** Null if the holder has them already. */
+  readonly entries: readonly RosterEntry[] | null;
+}
+
+export interface RosterEntry {
+  readonly digest: string;
+  /** The hits that the ledger counted before it left the resource to Redis, or null if it keeps the resource. */
+  readonly carried: number | null;
 }
 
 export interface LeaseRejection {

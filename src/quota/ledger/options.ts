@@ -36,6 +36,8 @@ export interface QuotaOptions {
   readonly hysteresis: number;
   /** Time constant of the moving average of the demand for a count quota. */
   readonly demandMs: DurationMs;
+  /** How many counters the ledger owns (ownership/ownership.ts). Infinity if no Redis could count the others. */
+  readonly placesMax: number;
 }
 
 export const QUOTA_DEFAULTS: QuotaOptions = {
@@ -52,6 +54,7 @@ export const QUOTA_DEFAULTS: QuotaOptions = {
   floorRatio: 0.1,
   hysteresis: 0.1,
   demandMs: 1000,
+  placesMax: Infinity,
 };
 
 /** A lease must outlast this many elections, so that a split vote does not expire it. */
@@ -73,6 +76,7 @@ const RANGES: Readonly<Record<keyof QuotaOptions, readonly [min: number, max: nu
   floorRatio: [0, 1],
   hysteresis: [0, 1],
   demandMs: [1, 60_000],
+  placesMax: [1, Infinity],
 };
 
 /** Throws a RangeError that names the first invalid option or combination. */

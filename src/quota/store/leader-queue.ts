@@ -14,6 +14,7 @@ import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import { SpendResult } from '../ledger/spend-result.ts';
 import type { LeasedCounts } from './leased-counts.ts';
 import type { LeaderDecision, LeasedShares } from './leased-shares.ts';
+import { isGranted } from './untracked-limits.ts';
 
 /**
  * How long a count quota's rejection is cached. If other replicas give back unused hits, this replica notices only
@@ -34,7 +35,7 @@ export interface WaitingCharge {
   readonly giveUpAt: MonotonicMs;
   /** Tries to spend from the share again. If it returns SPENT, the charge is done and `complete` is not called. */
   readonly retry: () => SpendResult;
-  /** Receives the leader's SPENT or OVER, or EXPIRED on timeout. */
+  /** Receives the leader's SPENT or OVER, EXPIRED on timeout, or UNKNOWN if the inner store must decide. */
   readonly complete: (result: SpendResult) => void;
 }
 
@@ -139,7 +140,11 @@ export class LeaderQueue {
     this.#hasNewLease = true;
     if (this.#isAwaitingShare) this.#pendingSince = Infinity;
     this.#isAwaitingShare = false;
-    if (this.#waiters.length > 0) this.#scheduleQuery();
+    if (this.#waiters.length === 0) return;
+    const { shares, monotonic } = this.#deps;
+    if (shares.roster.isExcluded(this.#resource, this.#quota.unit, monotonic()))
+      this.#completeAll(SpendResult.UNKNOWN);
+    else this.#scheduleQuery();
   }
 
   /** Completes all waiting charges with EXPIRED. */
@@ -178,6 +183,14 @@ export class LeaderQueue {
     return true;
   }
 
+  /** Returns true if the leader may have left the resource to the inner store. Its next lease response will say so. */
+  #awaitRoster(): boolean {
+    const { shares } = this.#deps;
+    const share = shares.find(this.#resource)?.share;
+    this.#isAwaitingShare = shares.roster.id > 0 && share !== undefined && !isGranted(share);
+    return this.#isAwaitingShare;
+  }
+
   #retryWaiters(): void {
     this.#hasNewLease = false;
     const tried = this.#waiters;
@@ -213,6 +226,7 @@ export class LeaderQueue {
     queryWindow: ShareWindow | null,
   ): boolean {
     if (decision?.result === SpendResult.OVER) return this.#handleRejection(hitsMin);
+    if (decision?.result === SpendResult.INSUFFICIENT && this.#awaitRoster()) return false;
     this.#pendingSince = Infinity;
     if (decision?.result === SpendResult.SPENT) {
       this.#rejection = null;

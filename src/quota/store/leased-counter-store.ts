@@ -1,7 +1,7 @@
 /**
  * A CounterStore decorator that decides leased limits in memory from this replica's shares, usually before `charge`
- * returns. All other charges go to the inner store unchanged. So do leased charges, if this replica or the quota ledger
- * cannot track another counter.
+ * returns. All other charges go to the inner store unchanged. So do leased charges, if the quota ledger does not own
+ * their counter.
  *
  * Most deployments have no leased limits, so the lease code is loaded lazily. It is passed to `enableLeases` before the
  * first leased limit becomes active.
@@ -99,7 +99,7 @@ export class LeasedCounterStore extends CounterStoreDecorator {
     const held = decider.resolveResource(charge, moment.at);
     if (held === null) {
       decider.counts.recordUntracked(charge, moment.at);
-      this.inner.charge(groups, listener);
+      decider.store.charge(groups, listener);
       return;
     }
     const result = decider.spend(charge, held, moment);

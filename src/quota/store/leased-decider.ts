@@ -13,6 +13,7 @@ import type { Charge, CounterStore } from '../../limiter/counter-store.ts';
 import type { HeldResource } from '../ledger/holder.ts';
 import type { Moment } from '../ledger/lease-clock.ts';
 import { SpendResult } from '../ledger/spend-result.ts';
+import { CarriedHitsStore } from './carried-hits.ts';
 import { LeaderQueues } from './leader-queues.ts';
 import { LeasedCounts } from './leased-counts.ts';
 import { LeasedRequests } from './leased-requests.ts';
@@ -61,6 +62,8 @@ export class LeasedDecider {
   readonly requests = new LeasedRequests();
   readonly debts: LocalDebts;
   readonly untracked: UntrackedLimits;
+  /** Counts the leased charges that the ledger does not own, and the other charges of their requests. */
+  readonly store: CounterStore;
   readonly moment: () => Moment;
   readonly #options: DeciderOptions;
   readonly #shares: LeasedShares;
@@ -71,6 +74,7 @@ export class LeasedDecider {
     this.#shares = shares;
     this.moment = moment;
     const { inner, local } = options;
+    this.store = new CarriedHitsStore(inner, shares, monotonic);
     this.debts = new LocalDebts((name, limit, hits) =>
       changeCount(local.store, name, limit, -hits),
     );
@@ -81,6 +85,7 @@ export class LeasedDecider {
     // before waiting charges can spend it.
     shares.onResponse((outcome) => {
       this.untracked.onResponse(outcome, moment().at);
+      for (const resource of this.debts.listExcluded(shares, moment())) onMovedToStore(resource);
       this.debts.pay(shares, moment());
     });
     const wall = (): WallMs => moment().wall;
@@ -175,7 +180,10 @@ export class LeasedDecider {
     writeRejectedReading(charge, share, wall);
   }
 
-  /** Queries the leader. The listener receives SPENT, OVER or EXPIRED. EXPIRED leaves the charge without a reading. */
+  /**
+   * Queries the leader. The listener receives SPENT or OVER with a reading. Without one, it receives EXPIRED, or UNKNOWN
+   * if the leader has left the counter to the store.
+   */
   queryLeader(charge: Charge, held: HeldResource, listener: LeaderListener): void {
     const { monotonic, decideMs: timeoutMs, isAutoTimeout } = this.#options;
     const deadline = listener.deadlineMs || Infinity;
@@ -198,7 +206,7 @@ export class LeasedDecider {
       results.leader += 1;
       writeAllowedReading(charge, held.share, moment);
     } else if (result === SpendResult.OVER) this.reject(charge, held, wall);
-    else if (this.#isKnownOver(charge, held, now)) {
+    else if (result === SpendResult.EXPIRED && this.#isKnownOver(charge, held, now)) {
       results.withheld += 1;
       writeRejectedReading(charge, held.share, wall);
       return SpendResult.OVER;

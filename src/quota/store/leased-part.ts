@@ -9,7 +9,7 @@
  */
 
 import { isOver } from '../../core/verdict/reading.ts';
-import { buildRetryKey, isDependent } from '../../counters/groups.ts';
+import { buildRetryKey, changeCount, isDependent } from '../../counters/groups.ts';
 import { PartGroup } from '../../counters/split/part-group.ts';
 import {
   type Charge,
@@ -48,6 +48,8 @@ interface LeasedCharge {
   spent: SpentHits | null;
   /** Hits that the failure mode allowed, to be deducted from the share later. */
   owed: OwedHits | null;
+  /** Hits that the store counted, because the leader left the counter to it while the charge was waiting. */
+  storedHits: number;
   result: SpendResult;
 }
 
@@ -78,7 +80,14 @@ export class LeasedPart extends PartGroup {
     this.#onDone = onDone;
     for (const charge of this.charges) {
       const held = this.#decider.resolveResource(charge, this.#moment.at) as HeldResource;
-      this.#entries.push({ charge, held, spent: null, owed: null, result: SpendResult.UNKNOWN });
+      this.#entries.push({
+        charge,
+        held,
+        spent: null,
+        owed: null,
+        storedHits: 0,
+        result: SpendResult.UNKNOWN,
+      });
     }
     if (this.#requestKey === '' || this.#beginRequest()) {
       this.#spendAll(firstResult);
@@ -92,9 +101,11 @@ export class LeasedPart extends PartGroup {
   refund(): void {
     const moment = this.#decider.moment();
     for (const entry of this.#entries) {
-      const { spent, owed } = entry;
+      const { charge, spent, owed, storedHits } = entry;
       if (spent !== null && isRefundable(spent)) spent.share.refund(spent.hits, moment.at);
       if (owed !== null) this.#decider.debts.cancel(owed, moment);
+      if (storedHits > 0) changeCount(this.#decider.store, charge, charge.limit, -storedHits);
+      entry.storedHits = 0;
       entry.spent = null;
       entry.owed = null;
     }
@@ -140,10 +151,32 @@ export class LeasedPart extends PartGroup {
         },
         onResult: (result) => {
           entry.result = result;
-          this.#finishOne();
+          if (result === SpendResult.UNKNOWN) this.#chargeStore(entry);
+          else this.#finishOne();
         },
       });
     }
+  }
+
+  /** If the store fails, the charge stays undecided. */
+  #chargeStore(entry: LeasedCharge): void {
+    const { charge } = entry;
+    const { store, counts, untracked } = this.#decider;
+    const { at: now } = this.#decider.moment();
+    counts.recordUntracked(charge, now);
+    untracked.recordCharge(charge.key, now);
+    // The store would not count the retry of a request that it remembers, even if `refund` has removed its hits.
+    const { policy, deadlineMs } = this;
+    const requestId = policy === ChargePolicy.ALL ? this.requestId : '';
+    const group: ChargeGroup = { charges: [charge], policy, deadlineMs, requestId, failure: null };
+    const onComplete = (): void => {
+      if (group.failure === null) {
+        entry.result = isOver(charge) ? SpendResult.OVER : SpendResult.SPENT;
+        entry.storedHits = charge.appliedHits;
+      }
+      this.#finishOne();
+    };
+    store.charge([group], { onComplete });
   }
 
   #finishOne(): void {

@@ -6,11 +6,14 @@
 import type { Quota } from '../../core/rules/leased/quota.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import type { HeldResource, ResponseOutcome } from '../ledger/holder.ts';
+import type { HeldRoster } from '../ledger/ownership/roster.ts';
 import type { SpendResult } from '../ledger/spend-result.ts';
 
 export interface LeasedShares {
   /** The lease's expiry, or -Infinity without a lease. */
   readonly leasedUntil: MonotonicMs;
+  /** Says which resources the quota leader has left to the inner store. */
+  readonly roster: HeldRoster;
   /** Returns undefined if the resource is not tracked. */
   find(resource: string): HeldResource | undefined;
   /** Starts requesting shares, or updates the quota. Returns false if the resource cannot be leased. */

@@ -6,7 +6,7 @@ import { type DeciderOptions, LeasedDecider } from './leased-decider.ts';
 /** `options.inner` must be the store that `store` wraps. */
 export function attachLeases(store: LeasedCounterStore, options: DeciderOptions): void {
   const decider = new LeasedDecider(options);
-  const deps = { inner: options.inner, decider, rollbacks: store.rollbacks };
+  const deps = { inner: decider.store, decider, rollbacks: store.rollbacks };
   store.enableLeases({
     decider,
     call: (groups, listener, firstResult) =>

@@ -8,7 +8,7 @@
  * counts them.
  */
 
-import { SHARES_PER_SESSION_MAX } from '../../core/rules/leased/bounds.ts';
+import { RESOURCES_MAX } from '../../core/rules/leased/bounds.ts';
 import { toLeasedQuota } from '../../core/rules/leased/quota.ts';
 import type { Limit } from '../../core/rules/limit.ts';
 import { Unit } from '../../core/rules/unit.ts';
@@ -20,8 +20,8 @@ import type { Moment } from '../ledger/lease-clock.ts';
 import { SpendResult } from '../ledger/spend-result.ts';
 import type { LeasedShares } from './leased-shares.ts';
 
-/** There is at most one debt for each leased counter of this replica. */
-const DEBTS_MAX = SHARES_PER_SESSION_MAX;
+/** There is at most one debt for each counter that this replica tracks. */
+const DEBTS_MAX = RESOURCES_MAX;
 
 /** The combined debt of one counter in one window. */
 interface Debt {
@@ -119,6 +119,16 @@ export class LocalDebts {
     const hits = payFromShare(shares, held, debt.hits, moment);
     if (hits > 0) this.#recordPaid(debt, held.share as HeldCount, hits);
     if (debt.hits === 0) this.#debts.delete(debt.name.key);
+  }
+
+  /** Lists the counters with a debt that the quota leader has left to the inner store. */
+  listExcluded(shares: LeasedShares, { at: now }: Moment): string[] {
+    const keys: string[] = [];
+    for (const [key, { limit }] of this.#debts) {
+      if (shares.find(key) !== undefined) continue;
+      if (shares.roster.isExcluded(key, limit.window.unit, now)) keys.push(key);
+    }
+    return keys;
   }
 
   /** Transfers the debt when its counter moves to the inner store. */

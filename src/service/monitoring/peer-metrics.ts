@@ -4,6 +4,7 @@
  */
 
 import type { Ledger } from '../../quota/ledger/ledger.ts';
+import { countCounters } from '../../quota/ledger/ownership/closures.ts';
 import { type MessageKind, PeerCounts } from '../../quota/peers/group/peer-counts.ts';
 import type { QuotaGroup } from '../../quota/peers/group/quota-group.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
@@ -119,7 +120,7 @@ function registerVoterMetrics(telemetry: Telemetry, group: () => MeasuredGroup):
 
 function registerLedgerMetrics(telemetry: Telemetry, group: () => MeasuredGroup): void {
   telemetry.register('weir_quota_sessions', () => group().ledger?.sessions.size ?? 0);
-  telemetry.register('weir_quota_resources', () => group().ledger?.accounts.size ?? 0);
+  telemetry.register('weir_quota_resources', () => countCounters(group().ledger));
   telemetry.register('weir_quota_window_hits', () =>
     byLabel('state', sumWindowHits(group().ledger)),
   );

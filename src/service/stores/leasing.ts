@@ -9,6 +9,7 @@
 import { listLeasedCounters } from '../../core/rules/leased/leased-counters.ts';
 import { toLeasedQuota } from '../../core/rules/leased/quota.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
+import type { NamedQuotas } from '../../quota/ledger/ownership/ownership.ts';
 import type { QuotaGroup } from '../../quota/peers/group/quota-group.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import type { Settings } from '../../settings/settings.ts';
@@ -39,8 +40,8 @@ export class Leasing implements QuotaLifecycle {
   readonly #deps: LeasingDependencies;
   #group: QuotaGroup | null = null;
   #isStarted = false;
-  /** The amount in the limits files of each counter that the last load prefetched. */
-  #fileAmounts = new Map<string, number>();
+  /** The counters that the last load prefetched, with their quotas in the limits files. */
+  #named: NamedQuotas = new Map();
 
   constructor(settings: Settings, deps: LeasingDependencies) {
     this.#settings = settings;
@@ -60,7 +61,7 @@ export class Leasing implements QuotaLifecycle {
     }
     const { createQuotaGroup } = await import('./quota-group.ts');
     const { enableLeases } = await import('./leased-store.ts');
-    const group = createQuotaGroup(this.#settings, this.#deps);
+    const group = createQuotaGroup(this.#settings, this.#deps, () => this.#named);
     enableLeases(this.#settings, group, this.#deps);
     this.#group = group;
     return group;
@@ -90,13 +91,16 @@ export class Leasing implements QuotaLifecycle {
     lessee.begin();
     const now = monotonicNow();
     const counters = listLeasedCounters(domains.values(), PREFETCHED_COUNTERS_MAX);
-    for (const { key, limit } of counters) {
+    const named = new Map(
+      counters.map(({ key, limit }) => [key, toLeasedQuota(limit.capacity, limit.window.unit)]),
+    );
+    for (const [key, quota] of named) {
       // If a request has brought another amount, such as a customer's limit, only another request may replace it.
       const held = lessee.find(key);
-      if (held !== undefined && held.quota.limit !== this.#fileAmounts.get(key)) continue;
-      lessee.track(key, toLeasedQuota(limit.capacity, limit.window.unit), now);
+      if (held !== undefined && held.quota.limit !== this.#named.get(key)?.limit) continue;
+      lessee.track(key, quota, now);
     }
-    this.#fileAmounts = new Map(counters.map(({ key, limit }) => [key, limit.capacity]));
+    this.#named = named;
   }
 
   async start(): Promise<void> {

@@ -5,8 +5,10 @@
 import { findMissingVoters } from '../../admin/problems/problem-sources.ts';
 import type { Audit } from '../../core/events/event.ts';
 import type { HybridClock } from '../../core/hlc/hybrid-clock.ts';
+import { PLACES_MAX } from '../../core/rules/leased/bounds.ts';
 import type { CounterStore } from '../../limiter/counter-store.ts';
 import { QUOTA_DEFAULTS } from '../../quota/ledger/options.ts';
+import type { NamedQuotas } from '../../quota/ledger/ownership/ownership.ts';
 import { SystemResolver } from '../../quota/peers/discovery/resolver.ts';
 import { QuotaGroup } from '../../quota/peers/group/quota-group.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
@@ -37,6 +39,7 @@ export interface QuotaGroupDependencies {
 export function createQuotaGroup(
   { quota, redis }: Settings,
   { store, telemetry, logger, audit, hybridClock }: QuotaGroupDependencies,
+  getNamedQuotas: () => NamedQuotas,
 ): QuotaGroup {
   const { peers: voters, tls: tlsFiles, peerNames, directory, listen, nodeId, clusterId } = quota;
   const storeErrors = new RecentErrors(() => telemetry.requestTotals, monotonicNow);
@@ -60,7 +63,8 @@ export function createQuotaGroup(
     peerNames,
     directory,
     electionTimeoutMs: isSingleNode ? SINGLE_NODE_ELECTION_TIMEOUT_MS : ELECTION_TIMEOUT_MS,
-    quota: QUOTA_DEFAULTS,
+    quota: redis === null ? QUOTA_DEFAULTS : { ...QUOTA_DEFAULTS, placesMax: PLACES_MAX },
+    getNamedQuotas,
     clocks: { monotonic: monotonicNow, wall: wallNow, random: Math.random },
     hybridClock,
     resolver: new SystemResolver(),

@@ -56,6 +56,9 @@ export class LeasedFleet extends Fleet {
       get leasedUntil() {
         return holder().leasedUntil;
       },
+      get roster() {
+        return holder().roster;
+      },
       find: (resource) => this.holder(name).find(resource),
       track: (resource, quota, now) => this.holder(name).track(resource, quota, now),
       isAwaitingGrant: (resource) => this.awaitsGrants && holder().isAwaitingGrant(resource),

@@ -12,6 +12,8 @@ export const RESOURCES_MAX = 4096;
 export const SHARES_MAX = 131_072;
 /** Limits the size of a lease response, which lists all of the session's shares. */
 export const SHARES_PER_SESSION_MAX = 1024;
+/** The counters that a group with Redis leases. The rest of a session's shares are for counters that a reload names. */
+export const PLACES_MAX = 1000;
 /** Maximum number of counters in one usage report. Further counters wait for the next report. */
 export const REPORT_ITEMS_MAX = 100;
 /** Maximum UTF-8 length of a counter key or instance name. Longer keys are not leased. */

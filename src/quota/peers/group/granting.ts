@@ -18,7 +18,7 @@ import type { QuotaOptions } from '../../ledger/options.ts';
 import type { Clocks } from '../clocks.ts';
 import type { LeaseReply, NotLeader } from '../messages/lease-messages.ts';
 import { PeerCallError } from '../transport/voter-channel.ts';
-import type { GroupEvent } from './group-options.ts';
+import type { GroupEvent, GroupOptions } from './group-options.ts';
 import type { PeerCounts } from './peer-counts.ts';
 import type { Voter } from './voter.ts';
 
@@ -28,7 +28,7 @@ const TICK_MS = 200;
 /** A lease request needs up to 3 rounds of proposals: open a session, create its quotas, and grant shares. */
 const ROUNDS_MAX = 3;
 
-export interface GrantingDependencies {
+export interface GrantingDependencies extends Pick<GroupOptions, 'getNamedQuotas'> {
   readonly options: QuotaOptions;
   readonly voter: Voter;
   /** This replica's name as a holder. */
@@ -75,7 +75,7 @@ export class Granting {
 
   /** Starts or stops granting to match the Raft role. Call this after each input that the voter processes. */
   update(): void {
-    const { options, voter, ownInstance, clocks } = this.#deps;
+    const { options, voter, ownInstance, getNamedQuotas, clocks } = this.#deps;
     const { term, leading } = voter.status;
     if (leading === null || !leading.isReady || voter.failure !== null) {
       this.close();
@@ -89,6 +89,7 @@ export class Granting {
       electedAt: leading.electedAt,
       since: { at: clocks.monotonic(), wall: clocks.wall() },
       ownInstance,
+      getNamedQuotas,
     });
     this.#poller.start(TICK_MS);
   }

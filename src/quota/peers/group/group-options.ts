@@ -2,6 +2,7 @@ import type { status } from '@grpc/grpc-js';
 import type { HybridClock } from '../../../core/hlc/hybrid-clock.ts';
 import type { DurationMs } from '../../../core/time.ts';
 import type { QuotaOptions } from '../../ledger/options.ts';
+import type { NamedQuotas } from '../../ledger/ownership/ownership.ts';
 import type { NodeId } from '../../raft/log-entry.ts';
 import type { Clocks } from '../clocks.ts';
 import type { Resolver } from '../discovery/resolver.ts';
@@ -31,6 +32,8 @@ export interface GroupOptions {
   /** Raft's election timeout. See RaftOptions. */
   readonly electionTimeoutMs: DurationMs;
   readonly quota: QuotaOptions;
+  /** Returns the leased counters that the limits files name. The leader reserves their places in the ledger. */
+  readonly getNamedQuotas?: (() => NamedQuotas) | undefined;
   readonly clocks: Clocks;
   /** Provides the timestamps of peer messages. */
   readonly hybridClock: HybridClock;

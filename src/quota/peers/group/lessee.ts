@@ -13,6 +13,7 @@ import type { HeldRate } from '../../ledger/held-rate.ts';
 import { type HeldResource, Holder, type ResponseOutcome } from '../../ledger/holder.ts';
 import type { LeaseRequest } from '../../ledger/message.ts';
 import type { QuotaOptions } from '../../ledger/options.ts';
+import type { HeldRoster } from '../../ledger/ownership/roster.ts';
 import { SpendResult } from '../../ledger/spend-result.ts';
 import type { NodeId } from '../../raft/log-entry.ts';
 import { type Clocks, readMoment } from '../clocks.ts';
@@ -123,6 +124,10 @@ export class Lessee {
   /** The lease's expiry, or -Infinity without a lease. */
   get leasedUntil(): MonotonicMs {
     return this.#holder.leasedUntil;
+  }
+
+  get roster(): HeldRoster {
+    return this.#holder.roster;
   }
 
   /** 0 without a session. */

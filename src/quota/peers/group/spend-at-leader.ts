@@ -32,6 +32,8 @@ export async function spendAtLeader(
   const giveUpAt = clocks.monotonic() + timeoutMs;
   for (let hasLeaseResponse = false; ; hasLeaseResponse = true) {
     const { at, wall } = readMoment(clocks);
+    // The caller learns from its next roster that Redis owns the resource.
+    if (lessee.roster.isExcluded(resource, quota.unit, at)) return UNDECIDED;
     if (!lessee.track(resource, quota, at, true)) return decideUntracked(query, sessions);
     const held = lessee.find(resource) as HeldResource;
     const result = hasLeaseResponse

@@ -126,6 +126,7 @@ export class VoterRole implements LocalVoter {
       options: quota,
       voter: this.voter,
       ownInstance: nodeId,
+      getNamedQuotas: options.getNamedQuotas,
       clocks,
       counts,
       time: () => skew.majorityTime,

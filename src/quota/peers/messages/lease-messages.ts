@@ -13,6 +13,7 @@ import {
   type LeaseRequest as WireLeaseRequest,
   type Quota as WireQuota,
   type Report as WireReport,
+  type Roster as WireRoster,
   type LedgerVersion as WireVersion,
 } from '../../../gen/weir/peer/v1/peer_pb.ts';
 import type {
@@ -22,6 +23,7 @@ import type {
   LeaseRejection,
   LeaseRequest,
   RateGrant,
+  Roster,
   Want,
 } from '../../ledger/message.ts';
 import { decodeAmount, decodeInteger, MalformedPeerMessage, requireField } from './wire-values.ts';
@@ -70,6 +72,7 @@ export function encodeLeaseRequest(request: LeaseRequest, clusterId: string): Wi
     })),
     base: BigInt(request.base),
     dropped: [...request.dropped],
+    ...(request.rosterId !== undefined && { rosterId: BigInt(request.rosterId) }),
     isLeaving,
   });
 }
@@ -97,6 +100,7 @@ export function decodeLeaseRequest(wire: WireLeaseRequest): LeaseRequest {
     ),
     base: decodeInteger(wire.base),
     dropped: wire.dropped,
+    ...(wire.rosterId !== undefined && { rosterId: decodeInteger(wire.rosterId) }),
     isLeaving,
   };
 }
@@ -125,6 +129,8 @@ function encodeOutcome(reply: LeaseReply) {
     pollMs: reply.pollMs,
     isPartial: reply.isPartial,
     grants: grants.map(encodeGrant),
+    ...(reply.roster !== undefined && { roster: encodeRoster(reply.roster) }),
+    shouldRotate: reply.shouldRotate === true,
   };
   return { case: 'granted' as const, value };
 }
@@ -145,7 +151,8 @@ export function decodeLeaseReply({ outcome }: LeaseResponse): LeaseReply {
       };
     }
     case 'granted': {
-      const { id, session, version, grantedMs, sequence, grants } = outcome.value;
+      const { id, session, version, grantedMs, sequence, grants, roster, shouldRotate } =
+        outcome.value;
       return {
         kind: 'granted',
         id: decodeInteger(id),
@@ -157,6 +164,7 @@ export function decodeLeaseReply({ outcome }: LeaseResponse): LeaseReply {
         pollMs: decodeAmount(outcome.value.pollMs),
         isPartial: outcome.value.isPartial,
         grants: grants.map(decodeGrant).filter((grant) => grant !== null),
+        ...(roster !== undefined && { roster: decodeRoster(roster), shouldRotate }),
       };
     }
     default:
@@ -209,6 +217,29 @@ function decodeReport({ sequence, items }: WireReport): NonNullable<LeaseRequest
       returned: decodeInteger(returned),
     })),
   };
+}
+
+function encodeRoster({ id, closed, entries }: Roster) {
+  return {
+    id: BigInt(id),
+    closed: [...closed],
+    entries: (entries ?? []).map(({ digest, carried }) =>
+      carried === null ? { digest } : { digest, carried: BigInt(carried) },
+    ),
+    isUnchanged: entries === null,
+  };
+}
+
+function decodeRoster(wire: WireRoster): Roster {
+  const closed = wire.closed.map(({ unit, endsInMs }) => ({
+    unit: unit as Unit,
+    endsInMs: decodeAmount(endsInMs),
+  }));
+  const entries = wire.entries.map(({ digest, carried }) => ({
+    digest,
+    carried: carried === undefined ? null : decodeInteger(carried),
+  }));
+  return { id: decodeInteger(wire.id), closed, entries: wire.isUnchanged ? null : entries };
 }
 
 function encodeGrant(grant: Grant) {

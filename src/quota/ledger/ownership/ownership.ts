@@ -1,0 +1,180 @@
+/**
+ * The leader's choice of one owner for each resource (leased counter) in each window: the ledger or Redis.
+ *
+ * - The ledger has fewer *places* for accounts than one session has for shares, so every replica can hold them all.
+ * - A resource that finds no place *closes* its unit, such as `day`, until the window ends (closures.ts). The leader
+ *   opens no account of a closed unit, so the ledger never takes over a resource that Redis has counted.
+ * - The replicas get a *roster* of the closed units' accounts, and count all other resources of those units in Redis.
+ * - A resource that the limits files name has a place even without an account, and gets one before its unit closes.
+ *
+ * All of this needs every replica to follow rosters. Otherwise, each replica chooses by itself (untracked-limits.ts),
+ * and the ledger can outgrow a session. Any resource may then have hits in both stores. So the leader *evicts* the
+ * accounts of such a ledger to Redis, and the roster carries their counts, which the replicas add to those in Redis.
+ */
+import { SHARES_MAX, SHARES_PER_SESSION_MAX } from '../../../core/rules/leased/bounds.ts';
+import type { Quota } from '../../../core/rules/leased/quota.ts';
+import type { Unit } from '../../../core/rules/unit.ts';
+import type { WallMs } from '../../../core/time.ts';
+import type { Command, SessionId } from '../command.ts';
+import type { Account, Ledger } from '../ledger.ts';
+import type { LeaseRequest, Roster, Want } from '../message.ts';
+import type { QuotaOptions } from '../options.ts';
+import { type Closure, Closures, countCounters, isMarker } from './closures.ts';
+import { RosterBuilder } from './roster.ts';
+
+/** With more sessions, the ledger has too few shares to give each session one of every account. */
+const SESSIONS_MAX = SHARES_MAX / SHARES_PER_SESSION_MAX;
+
+export type NamedQuotas = ReadonlyMap<string, Quota>;
+
+export class Ownership {
+  readonly #options: QuotaOptions;
+  readonly #ledger: Ledger;
+  readonly #getNamed: () => NamedQuotas;
+  readonly #closures: Closures;
+  readonly #rosters = new RosterBuilder();
+  /** Whether each session follows rosters. A session that has sent this leader no request is assumed to. */
+  readonly #followsRosters = new Map<SessionId, boolean>();
+  /** When each account was proposed that is not applied yet. Each takes a place, which bounds the map. */
+  readonly #opening = new Map<string, WallMs>();
+
+  constructor(options: QuotaOptions, ledger: Ledger, getNamed: () => NamedQuotas) {
+    this.#options = options;
+    this.#ledger = ledger;
+    this.#getNamed = getNamed;
+    this.#closures = new Closures(ledger);
+  }
+
+  /** Whether the leader chooses the owners. */
+  get isEnabled(): boolean {
+    const { sessions } = this.#ledger;
+    if (this.#options.placesMax === Infinity || sessions.size > SESSIONS_MAX) return false;
+    if (this.#followsRosters.size === 0) return false;
+    return [...sessions.keys()].every((session) => this.#followsRosters.get(session) !== false);
+  }
+
+  /** The places that a resource can take without being named. It is negative if named ones exceed the maximum. */
+  get freePlaces(): number {
+    const reserved = [...this.#getNamed().keys()].filter((name) => !this.#hasAccount(name));
+    return this.#options.placesMax - this.#size - reserved.length;
+  }
+
+  recordRequest(session: SessionId, { rosterId }: LeaseRequest): void {
+    this.#followsRosters.set(session, rosterId !== undefined);
+  }
+
+  /** Forgets the sessions that are no longer in the ledger. */
+  prune(): void {
+    for (const session of this.#followsRosters.keys())
+      if (!this.#ledger.sessions.has(session)) this.#followsRosters.delete(session);
+  }
+
+  /**
+   * Returns the wants for resources that the ledger owns, and further commands. Those must follow the wants' own
+   * commands, so that a stored closure implies a complete roster. If places are missing, `planRemovals` gets a chance
+   * to free some, and the wants without a place wait for their next request.
+   */
+  admit(
+    wants: readonly Want[],
+    ts: WallMs,
+    planRemovals: () => Command[],
+  ): { admitted: readonly Want[]; commands: Command[] } {
+    if (!this.isEnabled) return { admitted: wants, commands: [] };
+    const time = Math.max(ts, this.#ledger.time);
+    this.#settleOpenings(ts);
+    const isOversized = this.#isOversized;
+    const openings = isOversized ? this.#evict(time, ts) : [];
+    const fullUnits = new Set<Unit>();
+    let { freePlaces } = this;
+    const admitted = wants.filter(({ resource, quota: { unit } }) => {
+      const closure = this.#closures.find(unit, time);
+      if (closure !== undefined) return this.#isKept(resource, closure);
+      if (this.#ledger.accounts.has(resource)) return true;
+      const hasPlace =
+        this.#opening.has(resource) ||
+        (this.#getNamed().has(resource) ? isOversized || this.#hasNamedPlace : freePlaces-- > 0);
+      if (hasPlace) this.#opening.set(resource, ts);
+      else fullUnits.add(unit);
+      return hasPlace;
+    });
+    const removals = fullUnits.size > 0 ? planRemovals() : [];
+    if (removals.length === 0)
+      for (const unit of fullUnits) openings.push(...this.#close('closed', unit, time, ts));
+    const commands = [...openings, ...this.#closures.planMarkers(time, ts), ...removals];
+    return { admitted, commands };
+  }
+
+  /** Whether an idle account must stay, because it could not be opened again in this window. */
+  isPinned(resource: string, { quota }: Account, time: WallMs): boolean {
+    if (this.#closures.find(quota.unit, time) === undefined) return false;
+    return isMarker(resource) || this.#getNamed().has(resource);
+  }
+
+  /** `knownId` identifies the roster that the holder has from this leader, or is 0. */
+  buildRoster(knownId: number, ts: WallMs): Roster {
+    const { accounts, time: ledgerTime } = this.#ledger;
+    const time = Math.max(ts, ledgerTime);
+    const closures = this.#closures.listDurable(time);
+    const isKept = (resource: string, closure: Closure): boolean => this.#isKept(resource, closure);
+    return this.#rosters.build({ accounts, closures, time, isKept }, knownId);
+  }
+
+  /** Whether the ledger owns this resource of a closed unit. */
+  #isKept(resource: string, { kind }: Closure): boolean {
+    const hasAccount = this.#ledger.accounts.has(resource);
+    return hasAccount && (kind === 'closed' || this.#getNamed().has(resource));
+  }
+
+  #hasAccount(resource: string): boolean {
+    return this.#ledger.accounts.has(resource) || this.#opening.has(resource);
+  }
+
+  get #size(): number {
+    return countCounters(this.#ledger) + this.#opening.size;
+  }
+
+  /** A resource that is named after the ledger has filled up may exceed `placesMax`, but not make it oversized. */
+  get #hasNamedPlace(): boolean {
+    return this.#size + 1 < SHARES_PER_SESSION_MAX;
+  }
+
+  /** Whether a session may have been full. An idle rate quota has no shares, so it proves nothing. */
+  get #isOversized(): boolean {
+    let size = countCounters(this.#ledger);
+    if (size < SHARES_PER_SESSION_MAX) return false;
+    for (const account of this.#ledger.accounts.values())
+      if (account.kind === 'rate' && account.isIdle()) size -= 1;
+    return size >= SHARES_PER_SESSION_MAX;
+  }
+
+  /** A proposal that is not applied within a lease TTL was lost. */
+  #settleOpenings(ts: WallMs): void {
+    for (const [resource, proposedAt] of this.#opening) {
+      const isLost = Math.abs(ts - proposedAt) > this.#options.ttlMs;
+      if (isLost || this.#ledger.accounts.has(resource)) this.#opening.delete(resource);
+    }
+  }
+
+  #evict(time: WallMs, ts: WallMs): Command[] {
+    const named = this.#getNamed();
+    const units = new Set<Unit>();
+    for (const [resource, { quota }] of this.#ledger.accounts)
+      if (!units.has(quota.unit) && !isMarker(resource) && !named.has(resource))
+        units.add(quota.unit);
+    return [...units].flatMap((unit) => this.#close('evicted', unit, time, ts));
+  }
+
+  /** Returns the commands that open the unit's named accounts while that is still possible. */
+  #close(kind: Closure['kind'], unit: Unit, time: WallMs, ts: WallMs): Command[] {
+    const wasOpen = this.#closures.find(unit, time) === undefined;
+    this.#closures.add(kind, unit, time);
+    const commands: Command[] = [];
+    for (const [resource, quota] of wasOpen ? this.#getNamed() : []) {
+      if (quota.unit !== unit || this.#hasAccount(resource)) continue;
+      if (!this.#hasNamedPlace && !this.#isOversized) break;
+      this.#opening.set(resource, ts);
+      commands.push({ kind: 'set-quota', ts, resource, quota });
+    }
+    return commands;
+  }
+}
