@@ -30,6 +30,11 @@ function formatMarker({ kind, unit }: Pick<Closure, 'kind' | 'unit'>): string {
   return `(${kind}:${formatUnit(unit)})`;
 }
 
+export function buildMarker(closure: Closure, ts: WallMs): SetQuota {
+  const quota = { kind: 'count', unit: closure.unit, limit: closure.endsAt / MINUTE_MS } as const;
+  return { kind: 'set-quota', ts, resource: formatMarker(closure), quota };
+}
+
 export function isMarker(resource: string): boolean {
   return MARKERS.has(resource);
 }
@@ -74,15 +79,8 @@ export class Closures {
     return this.#list(time).filter((closure) => this.#isDurable(closure));
   }
 
-  /** Returns the commands that store the other closures. */
-  planMarkers(time: WallMs, ts: WallMs): SetQuota[] {
-    return this.#list(time)
-      .filter((closure) => !this.#isDurable(closure))
-      .map((closure) => {
-        const { unit, endsAt } = closure;
-        const quota = { kind: 'count', unit, limit: endsAt / MINUTE_MS } as const;
-        return { kind: 'set-quota', ts, resource: formatMarker(closure), quota };
-      });
+  listPending(time: WallMs): Closure[] {
+    return this.#list(time).filter((closure) => !this.#isDurable(closure));
   }
 
   #list(time: WallMs): Closure[] {

@@ -19,7 +19,7 @@ import type { Command, SessionId } from '../command.ts';
 import type { Account, Ledger } from '../ledger.ts';
 import type { LeaseRequest, Roster, Want } from '../message.ts';
 import type { QuotaOptions } from '../options.ts';
-import { type Closure, Closures, countCounters, isMarker } from './closures.ts';
+import { buildMarker, type Closure, Closures, countCounters, isMarker } from './closures.ts';
 import { RosterBuilder } from './roster.ts';
 
 /** With more sessions, the ledger has too few shares to give each session one of every account. */
@@ -83,7 +83,7 @@ export class Ownership {
     const time = Math.max(ts, this.#ledger.time);
     this.#settleOpenings(ts);
     const isOversized = this.#isOversized;
-    const openings = isOversized ? this.#evict(time, ts) : [];
+    if (isOversized) this.#evict(time);
     const fullUnits = new Set<Unit>();
     let { freePlaces } = this;
     const admitted = wants.filter(({ resource, quota: { unit } }) => {
@@ -99,9 +99,10 @@ export class Ownership {
     });
     const removals = fullUnits.size > 0 ? planRemovals() : [];
     if (removals.length === 0)
-      for (const unit of fullUnits) openings.push(...this.#close('closed', unit, time, ts));
-    const commands = [...openings, ...this.#closures.planMarkers(time, ts), ...removals];
-    return { admitted, commands };
+      for (const unit of fullUnits) this.#closures.add('closed', unit, time);
+    const pending = this.#closures.listPending(time);
+    const commands = pending.flatMap((closure) => this.#planClosure(closure, isOversized, ts));
+    return { admitted, commands: [...commands, ...removals] };
   }
 
   /** Whether an idle account must stay, because it could not be opened again in this window. */
@@ -155,26 +156,22 @@ export class Ownership {
     }
   }
 
-  #evict(time: WallMs, ts: WallMs): Command[] {
-    const named = this.#getNamed();
-    const units = new Set<Unit>();
-    for (const [resource, { quota }] of this.#ledger.accounts)
-      if (!units.has(quota.unit) && !isMarker(resource) && !named.has(resource))
-        units.add(quota.unit);
-    return [...units].flatMap((unit) => this.#close('evicted', unit, time, ts));
+  #evict(time: WallMs): void {
+    for (const [resource, { quota }] of this.#ledger.accounts) {
+      if (this.#closures.find(quota.unit, time)?.kind === 'evicted' || isMarker(resource)) continue;
+      if (!this.#getNamed().has(resource)) this.#closures.add('evicted', quota.unit, time);
+    }
   }
 
-  /** Returns the commands that open the unit's named accounts while that is still possible. */
-  #close(kind: Closure['kind'], unit: Unit, time: WallMs, ts: WallMs): Command[] {
-    const wasOpen = this.#closures.find(unit, time) === undefined;
-    this.#closures.add(kind, unit, time);
+  /** Opens the unit's named accounts while that is still possible, and then stores the closure. */
+  #planClosure(closure: Closure, isOversized: boolean, ts: WallMs): Command[] {
     const commands: Command[] = [];
-    for (const [resource, quota] of wasOpen ? this.#getNamed() : []) {
-      if (quota.unit !== unit || this.#hasAccount(resource)) continue;
-      if (!this.#hasNamedPlace && !this.#isOversized) break;
+    for (const [resource, quota] of this.#getNamed()) {
+      if (quota.unit !== closure.unit || this.#ledger.accounts.has(resource)) continue;
+      if (!(this.#opening.has(resource) || isOversized || this.#hasNamedPlace)) continue;
       this.#opening.set(resource, ts);
       commands.push({ kind: 'set-quota', ts, resource, quota });
     }
-    return commands;
+    return [...commands, buildMarker(closure, ts)];
   }
 }
