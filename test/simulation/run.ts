@@ -3,6 +3,7 @@ import { type Fault, formatFault } from './fault-schedule.ts';
 import { checkRateAccuracy } from './rate-accuracy.ts';
 import type { SimulationOptions } from './scenario.ts';
 import { Simulation } from './simulation.ts';
+import { checkTenants } from './tenants/check-tenants.ts';
 import { Violation } from './violation.ts';
 
 export interface Failure {
@@ -36,9 +37,10 @@ export async function runOnce(options: SimulationOptions): Promise<RunResult> {
   const simulation = new Simulation(options);
   let failure: Failure | null = null;
   try {
-    // Accuracy does not depend on the faults, so a run with selected faults skips the check.
+    // Accuracy and tenants do not depend on the faults, so a run with selected faults skips those checks.
     if (options.keep === null) checkRateAccuracy(options.seed);
     await simulation.run();
+    if (options.keep === null) await checkTenants(options.seed);
   } catch (error) {
     failure = toFailure(error, simulation.queue.now);
   }

@@ -1,7 +1,11 @@
 /** Checks that docs/guides/global-quotas.md and the guarantees for leased limits match the code. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { RESOURCES_MAX, SHARES_PER_SESSION_MAX } from '../../../src/core/rules/leased/bounds.ts';
+import {
+  PLACES_MAX,
+  RESOURCES_MAX,
+  SHARES_PER_SESSION_MAX,
+} from '../../../src/core/rules/leased/bounds.ts';
 import { BURST_DIVISOR } from '../../../src/core/rules/leased/quota.ts';
 import { QUOTA_DEFAULTS } from '../../../src/quota/ledger/options.ts';
 import { SKEW_WARN_MS } from '../../../src/quota/peers/group/clock-skew.ts';
@@ -44,6 +48,7 @@ test("the guide's numbers match the code", () => {
     `within ${electionMsMax / 2000} to ${electionMsMax / 1000} s`,
     `${drift * 100}% drift`,
     `${SKEW_WARN_MS} ms off`,
+    `${PLACES_MAX.toLocaleString('en')} counters`,
     `${SHARES_PER_SESSION_MAX.toLocaleString('en')} counters`,
     `${RESOURCES_MAX.toLocaleString('en')} per group`,
   ];

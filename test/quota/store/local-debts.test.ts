@@ -149,12 +149,12 @@ test('caps the number of debts and counts the overflow as lost', () => {
     const reading = { before, after: before + hits, appliedHits: hits };
     debts.recordDegraded({ ...charge({ key, hits, unit: Unit.HOUR }), ...reading }, when);
   };
-  for (let index = 0; index < 1030; index += 1) record(`k${index}`, 2);
+  for (let index = 0; index < 4102; index += 1) record(`k${index}`, 2);
   expect(debts.lostHits).toBe(12);
   record('k0', 3, 2);
   expect(debts.lostHits).toBe(12);
   record('k0', 1, 0, { at: 0, wall: 3_600_000 });
   expect(debts.lostHits).toBe(17);
   debts.pay(NO_SHARES, moment);
-  expect(debts.lostHits).toBe(17 + 1023 * 2 + 1);
+  expect(debts.lostHits).toBe(17 + 4095 * 2 + 1);
 });

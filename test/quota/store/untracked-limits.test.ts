@@ -4,6 +4,7 @@ import { RESOURCES_MAX } from '../../../src/core/rules/leased/bounds.ts';
 import { toLeasedQuota } from '../../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { ChargePolicy } from '../../../src/limiter/counter-store.ts';
+import { HeldRoster } from '../../../src/quota/ledger/ownership/roster.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
 import { UntrackedLimits } from '../../../src/quota/store/untracked-limits.ts';
 import { buildGroup, charge, group, type TestCharge } from '../../contract/charges.ts';
@@ -195,7 +196,7 @@ describe('UntrackedLimits', () => {
   const quota = toLeasedQuota(1000, Unit.HOUR);
   const createUntracked = (find: (key: string) => object | undefined, leasedUntil = Infinity) =>
     new UntrackedLimits({
-      shares: { leasedUntil, find: find as never, track: () => false },
+      shares: { leasedUntil, find: find as never, track: () => false, roster: new HeldRoster() },
       onMovedToStore: () => {},
     });
   const ungranted = { share: { kind: 'count', window: -1 } };
