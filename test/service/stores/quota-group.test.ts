@@ -24,13 +24,17 @@ function createGroup(env: Record<string, string>) {
   const log = createTestLogger();
   const store = new MemoryCounterStore({ now: Date.now, keysMax: 10 });
   const events: Parameters<Audit>[0][] = [];
-  const group = createQuotaGroup(parseTestSettings(env), {
-    store,
-    telemetry,
-    logger: log.logger,
-    audit: (event) => events.push(event),
-    hybridClock: new HybridClock(),
-  });
+  const group = createQuotaGroup(
+    parseTestSettings(env),
+    {
+      store,
+      telemetry,
+      logger: log.logger,
+      audit: (event) => events.push(event),
+      hybridClock: new HybridClock(),
+    },
+    () => new Map(),
+  );
   registerQuotaGroupMetrics(telemetry, () => group);
   onTestFinished(() => group.stop());
   return { group, lines, log: log.lines, events, telemetry };
