@@ -47,6 +47,7 @@ export class LoopStallMonitor {
   #suspectCallsLeft = 0;
   /** Oldest first. */
   readonly #stalls: { readonly endedAt: MonotonicMs; readonly ms: DurationMs }[] = [];
+  #isStopped = false;
   stallCount = 0;
 
   /**
@@ -69,7 +70,13 @@ export class LoopStallMonitor {
     if (this.#suspectCallsLeft > 0) this.#suspectCallsLeft -= 1;
   }
 
+  /** Ends the timer for good, even if a call in flight fails afterward. */
   stop(): void {
+    this.#isStopped = true;
+    this.#pause();
+  }
+
+  #pause(): void {
     this.#poller.stop();
     this.#tickMs = Infinity;
   }
@@ -97,6 +104,7 @@ export class LoopStallMonitor {
   }
 
   #restart(tickMs: DurationMs, now: MonotonicMs): void {
+    if (this.#isStopped) return;
     this.#poller.stop();
     this.#poller.start(tickMs);
     this.#tickMs = tickMs;
@@ -108,7 +116,7 @@ export class LoopStallMonitor {
     this.#recordLateness(now);
     this.#lastTick = now;
     if (now < this.#fastUntil) return;
-    if (now - this.#lastCall >= this.#runsForMs) this.stop();
+    if (now - this.#lastCall >= this.#runsForMs) this.#pause();
     else if (this.#tickMs === FAST_TICK_MS) this.#restart(SLOW_TICK_MS, now);
   }
 

@@ -4,6 +4,7 @@
  * recorder follow each reload, so rule-loading.ts creates those.
  */
 
+import type { DecisionSampler } from '../admin/live/decision-sampler.ts';
 import { addDurabilitySources } from '../admin/problems/problem-sources.ts';
 import type { Replica } from '../admin/replica/replica.ts';
 import { viewLastReadings } from '../counters/guarded/last-readings.ts';
@@ -110,9 +111,17 @@ export function attachOperatorFeatures(
         logger,
         telemetry,
       });
-      return { replica, sideListeners };
+      return { replica, sideListeners: [createSamplerTask(sampler), ...sideListeners] };
     },
   };
+}
+
+function createSamplerTask(sampler: DecisionSampler): SideListener {
+  const listen = async (): Promise<number> => {
+    sampler.start();
+    return 0;
+  };
+  return { listen, close: async () => sampler.stop() };
 }
 
 /**

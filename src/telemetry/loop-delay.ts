@@ -4,6 +4,7 @@
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
+import { Poller } from '../runtime/poller.ts';
 
 type Delays = ReturnType<typeof monitorEventLoopDelay>;
 
@@ -65,6 +66,7 @@ export function registerLoopDelay(registry: Registry, requests: () => number): L
 
 export class LoopDelayMonitor {
   readonly #requests: () => number;
+  readonly #poller = new Poller(() => this.#poll());
   #seenRequests = 0;
   #idlePolls = 0;
   intervalMs = IDLE_INTERVAL_MS;
@@ -72,7 +74,17 @@ export class LoopDelayMonitor {
 
   constructor(requests: () => number) {
     this.#requests = requests;
-    setInterval(() => this.#poll(), POLL_INTERVAL_MS).unref();
+  }
+
+  /** Starts adapting the sampling rate to the load. */
+  start(): void {
+    this.#poller.start(POLL_INTERVAL_MS);
+  }
+
+  /** Ends the sampling for good. */
+  stop(): void {
+    this.#poller.stop();
+    this.#delays.disable();
   }
 
   /** Returns the statistics since the last call, in seconds. Empty if there were no samples. */

@@ -64,7 +64,12 @@ export class MetricRegistry {
 
   /** Starts monitoring garbage collection and the event loop. `requests` returns the number of requests so far. */
   addProcessMetrics(requests: () => number): LoopDelayMonitor {
-    collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: NEVER_MS });
+    // prom-client never stops observing collections, and so keeps its registry alive. With the main registry, that would
+    // include everything that the metrics read, even after the service has stopped.
+    const defaults = new Registry();
+    collectDefaultMetrics({ register: defaults, eventLoopMonitoringPrecision: NEVER_MS });
+    for (const { name } of defaults.getMetricsAsArray())
+      this.#registry.registerMetric(defaults.getSingleMetric(name) as Metric);
     return registerLoopDelay(this.#registry, requests);
   }
 

@@ -73,6 +73,8 @@ export interface Totals {
 export type PageSection = (tags: string) => AsyncIterable<string>;
 
 export class Telemetry implements Observer, RpcObserver {
+  /** Null without process metrics. */
+  readonly loopDelay: LoopDelayMonitor | null;
   readonly #ruleStats: RuleStatsRegistry;
   readonly #service: ServiceCounts;
   /** Descriptors that matched no limit, by cause. */
@@ -88,7 +90,6 @@ export class Telemetry implements Observer, RpcObserver {
   readonly #referencePageOptions: ReferencePageOptions;
   #referencePage: ReferencePage | null = null;
   readonly #sections: PageSection[] = [];
-  readonly #loopDelay: LoopDelayMonitor | null;
   readonly #problemSources: ProblemSource[] = [];
   #rules: RuleSet | null = null;
 
@@ -103,7 +104,7 @@ export class Telemetry implements Observer, RpcObserver {
     this.#metrics.addTags(tags);
     const { mapping = null, responseTimeAsMs } = options;
     this.#referencePageOptions = { ...this.counts, mapping, responseTimeAsMs };
-    this.#loopDelay = options.withProcessMetrics
+    this.loopDelay = options.withProcessMetrics
       ? this.#metrics.addProcessMetrics(() => this.#service.startedCalls)
       : null;
     this.#registerBuiltIns(options.version);
@@ -238,7 +239,7 @@ export class Telemetry implements Observer, RpcObserver {
   }
 
   discardLoopDelays(): void {
-    this.#loopDelay?.take();
+    this.loopDelay?.take();
   }
 
   /** The source's problems appear in `weir status`, the console, `weir_problem` and the log, from any process. */

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { LoopDelayMonitor } from '../../src/telemetry/loop-delay.ts';
 import { expectTiming } from '../support/timing.ts';
 
@@ -10,8 +10,15 @@ beforeEach(() => {
 });
 afterEach(() => vi.useRealTimers());
 
-test('samples frequently under load and for a minute afterward, otherwise rarely', () => {
+function startMonitor(): LoopDelayMonitor {
   const monitor = new LoopDelayMonitor(() => requests);
+  monitor.start();
+  onTestFinished(() => monitor.stop());
+  return monitor;
+}
+
+test('samples frequently under load and for a minute afterward, otherwise rarely', () => {
+  const monitor = startMonitor();
   const getIntervalAfter = (seconds: number): number => {
     vi.advanceTimersByTime(seconds * 1000);
     return monitor.intervalMs;
@@ -26,7 +33,7 @@ test('samples frequently under load and for a minute afterward, otherwise rarely
 test('reports the same delay for a healthy loop at either sampling interval', {
   tags: 'slow',
 }, async () => {
-  const monitor = new LoopDelayMonitor(() => requests);
+  const monitor = startMonitor();
   const readMinimum = async (): Promise<number> => {
     const minimum = await vi.waitUntil(() => new Map(monitor.take()).get('min'), {
       timeout: 60_000,

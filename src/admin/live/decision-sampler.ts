@@ -18,6 +18,7 @@ import type { Decision } from '../../limiter/decision.ts';
 import type { DecisionObserver } from '../../limiter/limiter.ts';
 import type { ClientLog } from '../../limiter/rejections.ts';
 import { monotonicNow, TurnClock, wallNow } from '../../runtime/clocks.ts';
+import { Poller } from '../../runtime/poller.ts';
 import type {
   LiveQuery,
   LiveSample,
@@ -50,6 +51,7 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
   readonly #hitRates: ClientRates;
   readonly #rejectionRates: ClientRates;
   readonly #logTail: Tail | null;
+  readonly #logRefiller: Poller;
   readonly #log: DecisionLog | null;
   readonly #hashValue: ValueHasher | null;
   #tails: ReadonlyMap<string, Tail | RequestCapture> = new Map();
@@ -69,9 +71,17 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
     this.#hitRates = new ClientRates(hashValue, now);
     this.#rejectionRates = new ClientRates(hashValue, now);
     this.#logTail = log && new Tail({ domain: '', entries: [], only: '', perSecond }, perSecond);
-    if (this.#logTail === null) return;
-    this.onDecision = this.#sample;
-    setInterval(() => this.#logTail?.refill(perSecond), SECOND_MS).unref();
+    this.#logRefiller = new Poller(() => this.#logTail?.refill(perSecond));
+    if (this.#logTail !== null) this.onDecision = this.#sample;
+  }
+
+  start(): void {
+    if (this.#logTail !== null) this.#logRefiller.start(SECOND_MS);
+  }
+
+  stop(): void {
+    this.#logRefiller.stop();
+    clearTimeout(this.#idleTimer);
   }
 
   /** Returns what was sampled since the previous poll, and keeps sampling for IDLE_TIMEOUT_MS. */

@@ -69,6 +69,7 @@ export class Replay {
   /** Another replay was requested while one was in flight. */
   #isReplayRequested = false;
   #isQuerying = false;
+  #isStopped = false;
   /** Runs while any entries remain. */
   readonly #poller = new Poller(() => this.#poll());
   replayedHits = 0;
@@ -190,7 +191,7 @@ export class Replay {
   }
 
   #startPolling(): void {
-    this.#poller.start(POLL_INTERVAL_MS);
+    if (!this.#isStopped) this.#poller.start(POLL_INTERVAL_MS);
   }
 
   #poll(): void {
@@ -200,7 +201,9 @@ export class Replay {
     this.schedule();
   }
 
+  /** Ends polling for good, even if a call in flight fails afterward. */
   stop(): void {
+    this.#isStopped = true;
     this.#poller.stop();
   }
 
@@ -228,7 +231,7 @@ export class Replay {
   /** Schedules a replay. Call it whenever the store may have recovered. */
   schedule(): void {
     if (this.#ledger.size === 0) {
-      if (this.entries === 0) this.stop();
+      if (this.entries === 0) this.#poller.stop();
       return;
     }
     this.#isReplayRequested = this.#isReplaying;

@@ -22,6 +22,7 @@ import type { Mapping } from '../../telemetry/mapping/metric-mapping.ts';
 import type { StatsdReporter } from '../../telemetry/statsd/statsd-reporter.ts';
 import { Telemetry } from '../../telemetry/telemetry.ts';
 import type { Events } from '../events.ts';
+import type { SideListener } from '../service.ts';
 import type { Leasing } from '../stores/leasing.ts';
 import type { RedisStore } from '../stores/redis-store.ts';
 import type { TlsReloader } from '../tls/tls-reload.ts';
@@ -65,8 +66,8 @@ export interface MetricSources {
 }
 
 /**
- * `withProcessMetrics` adds the process metrics and the per-rule metrics. A worker leaves the problems of the mapping
- * file to its supervisor's log.
+ * `withProcessMetrics` adds the process metrics, which also need `createMetricsTask`. A worker leaves the problems of
+ * the mapping file to its supervisor's log.
  */
 export async function createTelemetry(
   settings: Settings,
@@ -88,10 +89,26 @@ export async function createTelemetry(
     tags: Object.fromEntries(tags.map(([name, value]) => [toLabelName(name), value])),
   });
   if (withProcessMetrics) {
-    schedulePeakRotation(telemetry);
     telemetry.register('weir_memory_limit_bytes', () => computeMemoryLimitBytes(settings));
   }
   return telemetry;
+}
+
+/** Runs the timers that measure event loop delay and peak utilization. Returns no task if metrics are disabled. */
+export function createMetricsTask(telemetry: Telemetry): SideListener[] {
+  const { loopDelay } = telemetry;
+  if (loopDelay === null) return [];
+  let stopRotation: (() => void) | undefined;
+  const listen = async (): Promise<number> => {
+    loopDelay.start();
+    stopRotation = schedulePeakRotation(telemetry);
+    return 0;
+  };
+  const close = async (): Promise<void> => {
+    loopDelay.stop();
+    stopRotation?.();
+  };
+  return [{ listen, close }];
 }
 
 /** Returns null, and loads no code, if statsd is disabled. */

@@ -31,13 +31,18 @@ export function addRulePage(
   telemetry.addSection((tags) => renderRuleMetrics(rules.current, options, tags));
 }
 
-/** Runs for the life of the process. It is aligned to the wall clock, so that all workers rotate together. */
-export function schedulePeakRotation(telemetry: Telemetry): void {
-  const delayMs = MINUTE_MS - (wallNow() % MINUTE_MS) + TIMER_MARGIN_MS;
-  setTimeout(() => {
-    void rotatePeaks(telemetry.rules);
-    schedulePeakRotation(telemetry);
-  }, delayMs).unref();
+/** Runs until the returned function is called. It is aligned to the wall clock, so that all workers rotate together. */
+export function schedulePeakRotation(telemetry: Telemetry): () => void {
+  let timer: NodeJS.Timeout;
+  const schedule = (): void => {
+    const delayMs = MINUTE_MS - (wallNow() % MINUTE_MS) + TIMER_MARGIN_MS;
+    timer = setTimeout(() => {
+      void rotatePeaks(telemetry.rules);
+      schedule();
+    }, delayMs).unref();
+  };
+  schedule();
+  return () => clearTimeout(timer);
 }
 
 /** Saves each rule's peak utilization as `previousPeakUtilization`, and resets the current peak to 0. */

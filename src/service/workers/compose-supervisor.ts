@@ -24,7 +24,7 @@ import { createHttpListeners } from '../listeners/side-listeners.ts';
 import { createErrorLog } from '../monitoring/error-log.ts';
 import { createLeasedNotice } from '../monitoring/leased-notice.ts';
 import { writeLog } from '../monitoring/log-output.ts';
-import { createTelemetry, openStatsdReporter } from '../monitoring/metrics.ts';
+import { createMetricsTask, createTelemetry, openStatsdReporter } from '../monitoring/metrics.ts';
 import type { ReplicaContext } from '../replica-sync.ts';
 import type { SideListener } from '../service.ts';
 import { getRedisProxy } from '../stores/redis-proxy.ts';
@@ -87,6 +87,16 @@ export async function composeSupervisor(settings: Settings, launch: WorkerLaunch
     whyUnhealthy: () => supervisor.whyUnhealthy,
     whyNotReady: () => supervisor.whyNotReady,
   };
+  const sideListeners = await createSideListeners(settings, {
+    overrides,
+    rules,
+    edits,
+    logger,
+    audit,
+    telemetry,
+    replica,
+    health: null,
+  });
   const supervisor: Supervisor = new Supervisor({
     workers,
     events,
@@ -94,16 +104,7 @@ export async function composeSupervisor(settings: Settings, launch: WorkerLaunch
     rollout,
     pool,
     restarts: new RestartPolicy(workers),
-    sideListeners: await createSideListeners(settings, {
-      overrides,
-      rules,
-      edits,
-      logger,
-      audit,
-      telemetry,
-      replica,
-      health: null,
-    }),
+    sideListeners: [...createMetricsTask(telemetry), ...sideListeners],
     reporter: statsdReporter,
     openPort: (onConnection) => new AcceptPort({ listen, onConnection, log }),
     start: (number, listener) => new WorkerChild(number, startProcess(launch, number), listener),
