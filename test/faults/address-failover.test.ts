@@ -44,8 +44,8 @@ for (const version of REDIS_VERSIONS) {
         REDIS_TIMEOUT: '1s',
       });
       const logger = new Logger({ level: 'ERROR', format: 'text', write: () => {}, now: () => 0 });
-      const { guard } = createRedisStore(settings, { logger, audit: NO_AUDIT });
-      onTestFinished(() => guard.close());
+      const { guard, close } = createRedisStore(settings, { logger, audit: NO_AUDIT });
+      onTestFinished(close);
       await guard.start();
       const isCounted = async (): Promise<boolean> => {
         const [result] = await sendGroups(guard, [group({ key: 'k', failureMode: 'open' })]);

@@ -118,8 +118,8 @@ test('records overrides with their author and reason', async () => {
 test('records a breaker opening and closing, but not each probe', { tags: 'slow' }, async () => {
   const { server, redis, settings, recorder, logger } = await setUp({ REDIS_TIMEOUT: '100ms' });
   recorder.start();
-  const { guard, backends } = createRedisStore(settings, { logger, audit: recorder.audit });
-  onTestFinished(() => guard.close());
+  const { guard, backends, close } = createRedisStore(settings, { logger, audit: recorder.audit });
+  onTestFinished(close);
   await guard.start();
   const charge = () => sendGroups(guard, [group({ key: 'k', hits: 1 })]);
   server.freeze();

@@ -8,11 +8,12 @@ import {
 } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { CounterStore } from '../../../src/limiter/counter-store.ts';
+import { closeAfterTest } from '../../support/closing.ts';
 
 type GuardOptions = Partial<GuardedStoreOptions> & { readonly replicas?: number };
 
 /** Guards `inner` with local counters that follow `now`. By default, the monotonic clock stands still. */
-export function createGuard(
+export function buildGuard(
   inner: CounterStore,
   now: () => number,
   { replicas = 1, ...options }: GuardOptions = {},
@@ -22,7 +23,7 @@ export function createGuard(
 }
 
 /** By default, the breakers follow the real monotonic clock, have no jitter and see no local stalls. */
-export function createBreakerStore(
+export function buildBreakerStore(
   inner: CounterStore,
   options: Partial<CircuitBreakerStoreOptions> = {},
 ): CircuitBreakerStore {
@@ -35,3 +36,10 @@ export function createBreakerStore(
     ...options,
   });
 }
+
+/** Like `buildGuard`, but the store closes when the test finishes. */
+export const createGuard: typeof buildGuard = (...args) => closeAfterTest(buildGuard(...args));
+
+/** Like `buildBreakerStore`, but the store closes when the test finishes. */
+export const createBreakerStore: typeof buildBreakerStore = (...args) =>
+  closeAfterTest(buildBreakerStore(...args));

@@ -27,7 +27,7 @@ import {
   type TestCharge,
 } from '../../contract/charges.ts';
 import { counterStoreContract } from '../../contract/counter-store.ts';
-import { createBreakerStore, createGuard } from './create-guard.ts';
+import { buildBreakerStore, buildGuard, createBreakerStore, createGuard } from './create-guard.ts';
 import { FailingStore, UNAVAILABLE } from './failing-store.ts';
 
 const TIMEOUT: StoreFailure = { code: 'timeout', text: 'late' };
@@ -105,8 +105,8 @@ class Fixture {
 
 counterStoreContract('a guarded store that can serve', async () => {
   const memory = new MemoryCounterStore({ now: Date.now });
-  const inner = createBreakerStore(memory, { wasStalledSince: () => true });
-  const store = createGuard(inner, Date.now, { monotonic: () => performance.now() });
+  const inner = buildBreakerStore(memory, { wasStalledSince: () => true });
+  const store = buildGuard(inner, Date.now, { monotonic: () => performance.now() });
   await store.start();
   return {
     store,

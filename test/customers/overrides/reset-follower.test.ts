@@ -20,6 +20,7 @@ import {
   describeResult,
   SharedStore,
 } from '../../limiter/lockouts/lockout-replica.ts';
+import { closeAfterTest } from '../../support/closing.ts';
 import { testDescriptor } from '../../support/rules.ts';
 
 const DAY_MS = 86_400_000;
@@ -53,7 +54,9 @@ class ShardedStore extends SharedStore {
 function createFollower(hasCache: boolean, pause = async (_ms: number) => true) {
   const shared = new ShardedStore();
   const local = { store: new MemoryCounterStore({ now: Date.now }), replicas: 1, now: Date.now };
-  const store = new GuardedCounterStore({ inner: shared, local, monotonic: Date.now });
+  const store = closeAfterTest(
+    new GuardedCounterStore({ inner: shared, local, monotonic: Date.now }),
+  );
   const overLimitCache = hasCache ? new OverLimitCache(100_000) : null;
   const { world } = createReplica(
     shared,

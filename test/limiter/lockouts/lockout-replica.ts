@@ -4,6 +4,7 @@ import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-count
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeGroup, ChargeListener } from '../../../src/limiter/counter-store.ts';
 import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
+import { closeAfterTest } from '../../support/closing.ts';
 import { parseTestDescriptors } from '../../support/limits-text.ts';
 import { testDescriptor } from '../../support/rules.ts';
 import { createWorld } from '../world.ts';
@@ -49,7 +50,7 @@ descriptors:
   const local = { store: new MemoryCounterStore({ now: Date.now }), replicas: 1, now: Date.now };
   const started: string[] = [];
   const world = createWorld(rules, {
-    store: new GuardedCounterStore({ inner: shared, local, monotonic: Date.now }),
+    store: closeAfterTest(new GuardedCounterStore({ inner: shared, local, monotonic: Date.now })),
     sharedKeyPrefix: '',
     monotonicNow: Date.now,
     wallNow: Date.now,

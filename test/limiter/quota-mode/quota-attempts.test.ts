@@ -8,6 +8,7 @@ import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
 import { FailingStore } from '../../counters/guarded/failing-store.ts';
 import { buildStore } from '../../counters/redis/fixture.ts';
+import { closeAfterTest } from '../../support/closing.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { TestDescriptor } from '../../support/rules.ts';
 import { testScenarios } from '../scenario.ts';
@@ -43,7 +44,7 @@ function createOutage(): GuardedCounterStore {
   const inner = new FailingStore(now);
   inner.failure = { code: 'unavailable', text: 'no connection' };
   const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  return new GuardedCounterStore({ inner, local, monotonic: now, callMsMax: 10 });
+  return closeAfterTest(new GuardedCounterStore({ inner, local, monotonic: now, callMsMax: 10 }));
 }
 
 describe.each<[string, () => Promise<Partial<LimiterOptions>>]>([

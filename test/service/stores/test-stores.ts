@@ -21,6 +21,9 @@ export async function createStores(isWorker: boolean, env: Environment = {}) {
   const { logger, lines: log } = createTestLogger();
   const deps = { telemetry, logger, audit: NO_AUDIT, hybridClock: new HybridClock(), isWorker };
   const stores = await createCounterStores(parseTestSettings(env), deps);
-  onTestFinished(() => stores.store.close());
+  onTestFinished(() => {
+    stores.redis?.stopMonitors();
+    return stores.store.close();
+  });
   return { stores, telemetry, lines, log };
 }

@@ -10,7 +10,7 @@ import type { CounterStore } from '../../../../src/limiter/counter-store.ts';
 import { ensureTimeInWeek } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import type { ClusterFixture } from '../../../support/redis/cluster-fixture.ts';
-import { createGuard } from '../../guarded/create-guard.ts';
+import { buildGuard } from '../../guarded/create-guard.ts';
 import { BUSY_TIMEOUTS } from '../fixture.ts';
 
 const BREAKER_DEPS = {
@@ -62,7 +62,7 @@ export async function startStore(
     },
     { ...BREAKER_DEPS, onTransition: recordTransition('cluster') },
   );
-  const guard = createGuard(breakerStore, Date.now, { monotonic: () => performance.now() });
+  const guard = buildGuard(breakerStore, Date.now, { monotonic: () => performance.now() });
   const fixture = { cluster, breakerStore, guard, events, transitions };
   try {
     await guard.start();
