@@ -1,6 +1,7 @@
 /** Fills the disk of a follower, then of the leader, then of every voter. */
 import { expect, test } from 'vitest';
 import { pause, until } from '../support/child.ts';
+import { StallWatch } from '../support/stall-watch.ts';
 import { AMPLE, GroupFixture, HOT, PATIENT_ENV } from './quota/fixture.ts';
 import { type Replica, waitForMetric } from './quota/fleet.ts';
 import {
@@ -42,6 +43,7 @@ test(
     });
     const { fleet, traffic } = fixture;
     using load = await fixture.startLoad();
+    await using stalls = new StallWatch();
     const watched = { load, traffic, rule: HOT };
     const settledMs = await waitForFullUse(watched);
     const first = await fleet.leader();
@@ -49,7 +51,7 @@ test(
 
     disks.fill(follower);
     await waitForVoterFailure(follower);
-    await expectStillLeader(first);
+    await expectStillLeader(first, stalls);
     disks.free(follower);
     await waitForVoterRecovery(follower);
 
@@ -69,7 +71,7 @@ test(
     const steadyAnswers = [...traffic.filterAnswers(load, AMPLE)].filter(
       ({ sentMs }) => sentMs > settledMs,
     );
-    const denied = expectNoDenial(steadyAnswers);
+    const denied = expectNoDenial(steadyAnswers, stalls);
     await expectSound(fleet);
     recordScenario('disk full', {
       ...report.summary(),

@@ -1,6 +1,7 @@
 /** Kills the leader and restarts it with its disk while demand exceeds the limit. */
 import { expect, test } from 'vitest';
 import { pause } from '../support/child.ts';
+import { StallWatch } from '../support/stall-watch.ts';
 import { expectTiming } from '../support/timing.ts';
 import { AMPLE, GroupFixture, HOT, PATIENT_ENV } from './quota/fixture.ts';
 import { type Fleet, getReplicaIndex } from './quota/fleet.ts';
@@ -41,6 +42,7 @@ test(
     await using fixture = await GroupFixture.start({ rules: [HOT, AMPLE], env: () => PATIENT_ENV });
     const { fleet, traffic } = fixture;
     using load = await fixture.startLoad();
+    await using stalls = new StallWatch();
     const watched = { load, traffic, rule: HOT };
     const settledMs = await waitForFullUse(watched);
     // Heartbeats use EVAL and SET.
@@ -97,7 +99,7 @@ test(
     const survivorAnswers = [...traffic.filterAnswers(load, AMPLE)].filter(
       ({ sentMs, target }) => sentMs > settledMs && !restarted.has(target),
     );
-    const denied = expectNoDenial(survivorAnswers);
+    const denied = expectNoDenial(survivorAnswers, stalls);
     expect(scripts, 'script calls to Redis').toBe(0);
     // This covers the time of the restarts too. Each process writes its readiness counter once.
     expect(charged, 'charges in Redis').toBe(fleet.replicas.length);

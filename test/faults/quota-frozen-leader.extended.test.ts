@@ -1,6 +1,7 @@
 /** Freezes the leader past its lease and term, so it resumes believing that it still leads. */
 import { expect, test } from 'vitest';
 import { pause, until } from '../support/child.ts';
+import { StallWatch } from '../support/stall-watch.ts';
 import { expectFasterThan } from '../support/timing.ts';
 import { GroupFixture, HOT } from './quota/fixture.ts';
 import { getReplicaIndex, type Replica } from './quota/fleet.ts';
@@ -27,6 +28,7 @@ test(
     await using fixture = await GroupFixture.start({ rules: [HOT] });
     const { fleet, traffic } = fixture;
     using load = await fixture.startLoad();
+    await using stalls = new StallWatch();
     const watched = { load, traffic, rule: HOT };
     await waitForFullUse(watched);
     const stale = await fleet.leader();
@@ -56,7 +58,7 @@ test(
     expectAnswered(load.answers());
     const excess = expectWithinRate(traffic.filterAnswers(load, HOT), HOT);
     const index = getReplicaIndex(fleet, stale);
-    await expectStillLeader(leader);
+    await expectStillLeader(leader, stalls);
     await expect.poll(() => fleet.sum('weir_quota_leader')).toBe(1);
     expect(await readTerm(await fleet.leader())).toBeGreaterThan(term);
     const woken = [...load.answers()].filter(

@@ -13,7 +13,7 @@ import { Gate } from '../support/gate.ts';
 import { connectRedis } from '../support/redis/redis-access.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, spawnService, startService } from '../support/service.ts';
-import { expectTiming } from '../support/timing.ts';
+import { expectUnlessStalled } from '../support/timing.ts';
 
 const limits = (perYear: number): string => `
 domain: shop
@@ -100,11 +100,15 @@ test('workers balance connections and aggregate metrics, even when one is killed
   for (const [index, client] of clients.entries()) {
     for (let call = 0; call <= index; call += 1) await client.call(REQUEST);
   }
+  const startMs = performance.now();
   const firstScrape = await read();
+  const scrapeMs = performance.now() - startMs;
   await expect.poll(read).toEqual(before.map((count) => count + 21));
   // A scrape fetches the workers' latest counts, but waits at most 2 s for them.
   const wasCurrent = firstScrape[0] === (await read())[0];
-  expectTiming(() => expect(wasCurrent, 'the first scrape was current').toBe(true));
+  expectUnlessStalled(scrapeMs > 1900, () =>
+    expect(wasCurrent, 'the first scrape was current').toBe(true),
+  );
   const [hits] = (await read()) as [number];
   expect(await service.metric(`weir_rule_fullest_ratio{${RULE}}`)).toBe(hits / 1_000_000);
   expect(await service.metric('weir_grpc_connections')).toBe(6);

@@ -14,12 +14,14 @@ export default { test: { retry, reporters: reporters.slice(0, 1) } };
 
 const TESTS = `
 import { expect, test } from 'vitest';
-import { expectFasterThan } from '../../test/support/timing.ts';
+import { expectFasterThan, expectUnlessStalled } from '../../test/support/timing.ts';
 
 const attempt = ({ task }) => task.result.retryCount;
 test('slow once', (context) => expectFasterThan(attempt(context) === 0 ? 20 : 1, 10));
 test('always slow', () => expectFasterThan(20, 10));
 test('wrong count once', (context) => expect(attempt(context)).toBe(1));
+test('wrong in a stall', (context) => expectUnlessStalled(true, () => expect(attempt(context)).toBe(1)));
+test('wrong without a stall', (context) => expectUnlessStalled(false, () => expect(attempt(context)).toBe(1)));
 test('slow and wrong count once', (context) => {
   expectFasterThan(attempt(context) === 0 ? 20 : 1, 10);
   expect(attempt(context)).toBe(1);
@@ -48,9 +50,15 @@ test('only timing failures are retried, and the log shows progress and every ret
     'slow once',
     'always slow',
     'always slow',
+    'wrong in a stall',
   ]);
   expect(new Set(findNames(stderr, /FAIL +a\.test\.js > ([a-z ]*[a-z])/g))).toEqual(
-    new Set(['always slow', 'wrong count once', 'slow and wrong count once']),
+    new Set([
+      'always slow',
+      'wrong count once',
+      'wrong without a stall',
+      'slow and wrong count once',
+    ]),
   );
   expect(stdout).toMatch(/^0 s: 0 of 2 test files finished$/m);
   expect(status).toBe(1);

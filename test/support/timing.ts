@@ -24,3 +24,12 @@ export function expectTiming(assertions: () => void): void {
 export function expectFasterThan(elapsedMs: number, maxMs: number): void {
   expectTiming(() => expect(elapsedMs, 'elapsed ms').toBeLessThan(maxMs));
 }
+
+/**
+ * Checks a count or an outcome that a stall can legitimately change, as when a timeout expires. A failure is final, unless
+ * the test has measured such a stall. The attempt then proves nothing, and fails as a timing assertion.
+ */
+export function expectUnlessStalled(wasStalled: boolean, assertions: () => void): void {
+  if (wasStalled) expectTiming(assertions);
+  else assertions();
+}

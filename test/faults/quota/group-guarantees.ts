@@ -1,7 +1,8 @@
 /** Assertions for the guarantees of a quota group under any replica fault. */
 import { expect } from 'vitest';
 import { BURST_DIVISOR } from '../../../src/core/rules/leased/quota.ts';
-import { expectTiming } from '../../support/timing.ts';
+import { STALL_MS_MIN, type StallWatch } from '../../support/stall-watch.ts';
+import { expectUnlessStalled } from '../../support/timing.ts';
 import { computeMaxExcess } from './admitted.ts';
 import type { Fleet, Replica } from './fleet.ts';
 import type { FleetAnswer } from './fleet-load.ts';
@@ -40,7 +41,7 @@ export function expectWithinRate(answers: Iterable<FleetAnswer>, { limit }: Leas
  * Asserts that no call was rejected as over the limit, and that none was degraded unless the machine had just stalled.
  * Returns the number of degraded calls.
  */
-export function expectNoDenial(answers: Iterable<FleetAnswer>): number {
+export function expectNoDenial(answers: Iterable<FleetAnswer>, stalls: StallWatch): number {
   const all = [...answers];
   expect(all.length).toBeGreaterThan(0);
   const rejected = all.filter((answer) => !isAdmitted(answer) && answer.degraded === null);
@@ -52,16 +53,19 @@ export function expectNoDenial(answers: Iterable<FleetAnswer>): number {
       !stalled.some(({ dueMs, answeredMs }) => ms >= dueMs && ms <= answeredMs + RENEWED_MS),
   );
   // A degraded call means that the leader was late, which a stalled disk can also cause.
-  expectTiming(() =>
+  const wasLate = all.some(({ dueMs, answeredMs }) => answeredMs - dueMs >= STALL_MS_MIN);
+  expectUnlessStalled(wasLate || stalls.wasStalled, () =>
     expect(unexplained.length, `degraded calls, such as ${JSON.stringify(unexplained[0])}`).toBe(0),
   );
   return degraded.length;
 }
 
-/** This is a timing assertion, because a stall as long as the election timeout also causes an election. */
-export async function expectStillLeader(leader: Replica): Promise<void> {
+/** A stall as long as the election timeout also causes an election. */
+export async function expectStillLeader(leader: Replica, stalls: StallWatch): Promise<void> {
   const isLeader = await leader.isLeader();
-  expectTiming(() => expect(isLeader, `${leader.id} still leads`).toBe(true));
+  expectUnlessStalled(stalls.wasStalled, () =>
+    expect(isLeader, `${leader.id} still leads`).toBe(true),
+  );
 }
 
 /** Asserts the group's safety invariants, using its logs and metrics. */

@@ -5,11 +5,14 @@ import { describeWithEnvoy } from '../../support/programs.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
 import { setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import type { Service } from '../../support/service.ts';
-import { expectTiming } from '../../support/timing.ts';
+import { expectUnlessStalled } from '../../support/timing.ts';
 import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 
 const EJECTIONS = 'cluster.weir.outlier_detection.ejections_enforced_total';
 const ALLOWED = 'cluster.application.ratelimit.failure_mode_allowed';
+const KEEPALIVE_TIMEOUTS = 'cluster.weir.http2.keepalive_timeout';
+/** The timeout of Envoy's health check. Those of a PING and a call are longer. */
+const TIMEOUT_MS_MIN = 500;
 const ANN = { 'x-user-id': 'ann' };
 
 /** Sends requests while Weir is frozen, and resumes it after they time out. */
@@ -50,11 +53,16 @@ describeWithEnvoy('late responses behind Envoy', (envoyPath) => {
       const { envoy, service } = fixture;
 
       await sendWhileFrozen(envoy, service, calls, how);
+      const timeoutsBefore = await envoy.stat(KEEPALIVE_TIMEOUTS);
+      const startMs = performance.now();
       expect(await envoy.stat(ALLOWED)).toBe(calls);
       expect(await envoy.statuses(4, '/', ANN)).toEqual([200, 200, 200, 429]);
       // On a busy machine, Envoy's keepalive timeout can still close the connection during a call that Weir counts.
       const failedCalls = await envoy.stat(ALLOWED);
-      expectTiming(() => expect(failedCalls).toBe(calls));
+      const wasStalled =
+        performance.now() - startMs >= TIMEOUT_MS_MIN ||
+        (await envoy.stat(KEEPALIVE_TIMEOUTS)) > timeoutsBefore;
+      expectUnlessStalled(wasStalled, () => expect(failedCalls).toBe(calls));
       expect(await envoy.stat(EJECTIONS)).toBe(ejections);
     },
   );

@@ -1,5 +1,6 @@
 /** Puts the real fleet behind Envoy, records it before and during an incident, and checks the alerts and panels. */
 import { PROBLEM_KINDS, type ProblemKind } from '../../../src/core/problem-kinds.ts';
+import { expectTimedChecks, UNRELATED_TO_DELAYS } from '../../monitoring/delay-alerts.ts';
 import { type Check, everFired, queryPanel } from '../../monitoring/promtool.ts';
 import {
   type EnvoyOptions,
@@ -21,6 +22,8 @@ export interface Incident extends FleetOptions {
   readonly minutes?: number;
   /** Every alert that fires at any time. */
   readonly alerts: readonly string[];
+  /** Whether a busy machine can add problems, and alerts about delays. Those fail as a timing assertion. */
+  readonly isTimed?: boolean;
   /** What the log and the panel Problems report. */
   readonly problems?: readonly ProblemKind[];
   /** One of the panel's queries meets the condition, for a series with this label. */
@@ -60,7 +63,11 @@ export async function runIncident(envoyPath: string, incident: Incident): Promis
       ...(problems.length > 0 ? summaries : ['summary="None"']),
     ],
   ];
-  if (panel)
-    checks.push([end, queryPanel(panel[0], panel[2].replace(/=.*/, ''), panel[1]), panel[2]]);
-  return await fleet.check(checks);
+  const shown: Check[] = panel
+    ? [[end, queryPanel(panel[0], panel[2].replace(/=.*/, ''), panel[1]), panel[2]]]
+    : [];
+  if (incident.isTimed !== true) return await fleet.check([...checks, ...shown]);
+  await expectTimedChecks(fleet, checks);
+  const unexpected = `${UNRELATED_TO_DELAYS},alertname!~"${alerts.join('|')}"`;
+  return await fleet.check([...shown, [end, everFired('alertname', unexpected)]]);
 }

@@ -6,7 +6,6 @@ import { expect, test } from 'vitest';
 import { describeWithEnvoy, describeWithPrometheus } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
-import { expectTiming } from '../../support/timing.ts';
 import { runIncident } from './incident.ts';
 
 describeWithEnvoy('with a real Envoy', (envoyPath) => {
@@ -19,9 +18,10 @@ describeWithEnvoy('with a real Envoy', (envoyPath) => {
         env: { REDIS_TIMEOUT: 'auto' },
         envoy: { envoyTimeout: '0.1s' },
         alerts: [],
+        isTimed: true,
         panel: ['Response latency', '> 0.02', ''],
       });
-      expectTiming(() => expect(complaints).toBe(''));
+      expect(complaints).toBe('');
     });
   });
 });

@@ -1,7 +1,6 @@
 /** Follows the runbook of each page with a real Weir, Redis and Envoy. */
 import { expect, test } from 'vitest';
 import { describeWithEnvoy, describeWithPrometheus } from '../../support/programs.ts';
-import { expectTiming } from '../../support/timing.ts';
 import { TIMED_FIXES, UNTIMED_FIXES } from './real-fixes.ts';
 import { runFix } from './run-fix.ts';
 
@@ -19,8 +18,7 @@ describeWithEnvoy('with a real Envoy', (envoyPath) => {
 
     for (const fix of TIMED_FIXES) {
       test(fix.name, ALONE, async () => {
-        const complaints = await runFix(envoyPath, fix);
-        expectTiming(() => expect(complaints).toBe(''));
+        expect(await runFix(envoyPath, fix, { isTimed: true })).toBe('');
       });
     }
   });

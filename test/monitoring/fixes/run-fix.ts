@@ -2,6 +2,7 @@
 import { expect } from 'vitest';
 import type { ProblemKind } from '../../../src/core/problem-kinds.ts';
 import { pause, until } from '../../support/waiting.ts';
+import { expectTimedChecks, UNRELATED_TO_DELAYS } from '../delay-alerts.ts';
 import type { Check } from '../promtool.ts';
 import type { EnvoyOptions, FleetOptions } from '../real-fleet.ts';
 import type { FollowsAdvice } from './advice.ts';
@@ -83,24 +84,29 @@ const awaitService = (scene: Scene) =>
 const listAlerts = (range: string, selector = ''): string =>
   `group by (alertname, severity, kind) (last_over_time(ALERTS{${selector}}${range}))`;
 
-function buildChecks(fix: RealFix, pagedAt: number, end: number): Check[] {
-  const { pages, announced = [] } = fix;
-  const firing = 'severity="page",alertstate="firing"';
+const FIRING_PAGE = 'severity="page",alertstate="firing"';
+
+/** Checks that no alert that matches `selector` pages before the incident or at the end, or starts unannounced. */
+function buildQuietChecks(fix: RealFix, pagedAt: number, end: number, selector = ''): Check[] {
+  const { announced = [] } = fix;
   const since = `${end - pagedAt + 1}m`;
-  const started = `${listAlerts('[1d]')} unless ${listAlerts(`[1d] offset ${since}`)}`;
+  const started = `${listAlerts('[1d]', selector)} unless ${listAlerts(`[1d] offset ${since}`)}`;
   return [
-    [HEALTHY_MINUTES - 1, listAlerts('[1d]', firing)],
-    ...pages.map(
-      (page): Check => [pagedAt - 1, `group(ALERTS{alertname="${page}",${firing}})`, ''],
-    ),
-    [end, listAlerts('[1m]', 'severity="page"')],
-    [end, `group by (slo) (weir_slo:errors:rate5m > 0)`],
+    [HEALTHY_MINUTES - 1, listAlerts('[1d]', `${FIRING_PAGE},${selector}`)],
+    [end, listAlerts('[1m]', `severity="page",${selector}`)],
     [end, `(${started}) unless ${listAlerts('[1d]', `alertname=~"${announced.join('|')}"`)}`],
   ];
 }
 
-/** Returns promtool's complaints, which are empty if the pages fire, end after the repair, and no other alert starts. */
-export async function runFix(envoyPath: string, fix: RealFix): Promise<string> {
+/**
+ * Returns promtool's complaints, which are empty if the pages fire, end after the repair, and no other alert starts. With
+ * `isTimed`, the absence of delays and of their alerts is a timing assertion instead.
+ */
+export async function runFix(
+  envoyPath: string,
+  fix: RealFix,
+  { isTimed = false } = {},
+): Promise<string> {
   const { problems = [], meanwhile, endsWithinMinutes = ENDS_WITHIN_MINUTES } = fix;
   await using scene = await Scene.start(envoyPath, fix.fleet);
   const { fleet } = scene;
@@ -135,5 +141,14 @@ export async function runFix(envoyPath: string, fix: RealFix): Promise<string> {
   // Allowing everything would pass the other checks too.
   expect(await scene.envoy.statuses(2, '/', { 'x-user': 'probe' })).toEqual([200, 429]);
   const end = pagedAt + (meanwhile ? PHASE_MINUTES : 0) + endsWithinMinutes;
-  return await fleet.check(buildChecks(fix, pagedAt, end));
+  const paged = fix.pages.map(
+    (page): Check => [pagedAt - 1, `group(ALERTS{alertname="${page}",${FIRING_PAGE}})`, ''],
+  );
+  const recovered: Check[] = [
+    ...buildQuietChecks(fix, pagedAt, end),
+    [end, 'group by (slo) (weir_slo:errors:rate5m > 0)'],
+  ];
+  if (!isTimed) return await fleet.check([...paged, ...recovered]);
+  await expectTimedChecks(fleet, recovered);
+  return await fleet.check([...paged, ...buildQuietChecks(fix, pagedAt, end, UNRELATED_TO_DELAYS)]);
 }

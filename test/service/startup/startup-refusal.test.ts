@@ -15,7 +15,8 @@ import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import type { RedisNode } from '../../support/redis/redis-node.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { parseTestSettings } from '../../support/settings.ts';
-import { expectTiming } from '../../support/timing.ts';
+import { StallWatch } from '../../support/stall-watch.ts';
+import { expectUnlessStalled } from '../../support/timing.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
@@ -38,32 +39,48 @@ async function startServer(password: string, args: readonly string[] = []) {
 }
 
 async function startReplica(redisPort: number, env: Record<string, string> = {}) {
+  const stalls = new StallWatch();
+  onTestFinished(() => stalls[Symbol.asyncDispose]());
+  const startedAt = Date.now();
   const replica = await startAdminReplica({ files: FILES, redisPort, env });
+  const servedAt = Date.now();
+  const wasStalled = stalls.wasStalled && servedAt - startedAt > 1000;
   const get = async (path: string): Promise<string> => {
     const response = await fetch(`http://127.0.0.1:${replica.httpPort}${path}`);
     return `${response.status} ${await response.text()}`.trim();
   };
-  return { ...replica, probe: () => Promise.all(['/ready', '/healthcheck', '/livez'].map(get)) };
+  return {
+    ...replica,
+    startedAt,
+    servedAt,
+    wasStalled,
+    probe: () => Promise.all(['/ready', '/healthcheck', '/livez'].map(get)),
+  };
 }
 
 type Replica = Awaited<ReturnType<typeof startReplica>>;
 
-/** The health checks must reach `expected`. That the first probe already shows it is a timing assertion. */
-async function expectStartupHealth({ probe }: Replica, expected: unknown[]): Promise<void> {
+/** The health checks must reach `expected`. The first probe must already show it, unless the first write was late. */
+async function expectStartupHealth(
+  { probe }: Replica,
+  expected: unknown[],
+  wasLate: boolean,
+): Promise<void> {
   const first = await probe();
   await expect.poll(probe).toEqual(expected);
-  expectTiming(() => expect(first).toEqual(expected));
+  expectUnlessStalled(wasLate, () => expect(first).toEqual(expected));
 }
 
 /** Startup waits only 2 s for Redis, so after a stall the refusal can come later than the first probe. */
 function expectRefusal(replica: Replica, cause: string): Promise<void> {
   const reason = expect.stringMatching(`^500 Redis has refused this replica .*${cause}`);
-  return expectStartupHealth(replica, [reason, reason, '200 OK']);
+  return expectStartupHealth(replica, [reason, reason, '200 OK'], replica.wasStalled);
 }
 
 /** Counting needs PTTL in a window's first milliseconds. If the first write arrives then, only its retry succeeds. */
 function expectReadyWithoutPttl(replica: Replica): Promise<void> {
-  return expectStartupHealth(replica, HEALTHY);
+  const windowStart = replica.servedAt - (replica.servedAt % 1000);
+  return expectStartupHealth(replica, HEALTHY, replica.startedAt < windowStart + 10);
 }
 
 test('a replica without the password answers calls, and is ready from its first success', async () => {

@@ -15,7 +15,7 @@ import { startRedis } from '../../support/redis/redis-server.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
 import { SERVICE_MAIN, spawnService, startService } from '../../support/service.ts';
 import { parseTestSettings } from '../../support/settings.ts';
-import { expectTiming } from '../../support/timing.ts';
+import { expectTiming, expectUnlessStalled } from '../../support/timing.ts';
 
 /** The calls of the first step, which even a slow Redis gets. */
 const FIRST_CALLS = 40;
@@ -234,9 +234,9 @@ describe('under a CPU limit', () => {
     const { status } = await fetch(`http://127.0.0.1:${service.ports.http}/healthcheck`);
     expect(await service.stop()).toEqual({ code: 0, signal: null });
     const scriptCalls = await countScriptCalls();
-    expectTiming(() => {
-      expect(status).not.toBe(200);
-      expect(scriptCalls).toBeLessThan(1000);
-    });
+    // If this process stalls, the warm-up can finish before the probe or the signal.
+    const wasLate = scriptCalls >= 1000 || service.child.output.includes('weir serves');
+    expectUnlessStalled(wasLate, () => expect(status).not.toBe(200));
+    expectTiming(() => expect(scriptCalls).toBeLessThan(1000));
   });
 });

@@ -1,12 +1,13 @@
 /** The default REDIS_TIMEOUT, and background writes, with a real Redis. */
 // @module-tag slow
 import { expect, test, vi } from 'vitest';
+import { AUTO_TIMEOUT_MS_MAX } from '../../../src/core/call-timeout.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
-import { expectTiming } from '../../support/timing.ts';
+import { expectTiming, expectUnlessStalled } from '../../support/timing.ts';
 import { ENDLESS_GRACE_MS, pause, until } from '../../support/waiting.ts';
 import { startRedisStore } from './test-stores.ts';
 
@@ -50,11 +51,14 @@ test('a short stall of a cluster fails only the calls with a close deadline', as
   const { guard, send } = await startStore({ REDIS_TYPE: 'CLUSTER', REDIS_URL });
   await send(0, true);
   for (const node of fixture.nodes()) node.freeze();
+  const startMs = performance.now();
   const patient = [send(10_000), send(0), send(0, true)];
   expect((await send(60))?.degraded).toBe('timeout');
   for (const node of fixture.nodes()) node.thaw();
   const reasons = (await Promise.all(patient)).map((charge) => charge?.degraded);
-  expectTiming(() => expect(reasons).toEqual([null, null, null]));
+  // The nodes were frozen for only 50 ms.
+  const wasStalled = performance.now() - startMs > 0.8 * AUTO_TIMEOUT_MS_MAX;
+  expectUnlessStalled(wasStalled, () => expect(reasons).toEqual([null, null, null]));
   await guard.flush(ENDLESS_GRACE_MS);
   expect((await send(0, true))?.before).toBe(5);
 });
