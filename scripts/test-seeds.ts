@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
-import { listSeededTests } from '../test/support/runner/seeded-tests.ts';
+import { listSeededTests } from '../test/support/runner/dependent-tests.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 

@@ -4,18 +4,39 @@ import { globSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../support/programs.ts';
-import { listSeededTests } from '../support/runner/seeded-tests.ts';
+import { listSeededTests } from '../support/runner/dependent-tests.ts';
 import { SUITES } from '../support/runner/suites.ts';
 import { startService } from '../support/service.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const FILES = globSync('{src,scripts,test}/**/*.{test,spec}.{ts,js,mjs}', { cwd: ROOT });
 
-test('every test file belongs to exactly one suite', { tags: 'slow' }, () => {
-  const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly'];
+function listFiles(...filters: string[]): string {
+  const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly', ...filters];
   const env = { NO_COLOR: '1' };
-  const output = execFileSync(process.execPath, args, { cwd: ROOT, env, encoding: 'utf8' });
-  expect(output.match(/(?<=^\[\w+\] ).*/gm)?.toSorted()).toEqual(FILES.toSorted());
+  return execFileSync(process.execPath, args, { cwd: ROOT, env, encoding: 'utf8' });
+}
+
+test('every test file belongs to exactly one suite', { tags: 'slow' }, () => {
+  expect(
+    listFiles()
+      .match(/(?<=^\[[\w-]+\] ).*/gm)
+      ?.toSorted(),
+  ).toEqual(FILES.toSorted());
+});
+
+test('selecting a suite includes its files that need their own process', { tags: 'slow' }, () => {
+  const output = listFiles(
+    '--project=unit',
+    '--project=property',
+    '--project=system',
+    '--project=!system',
+  );
+  expect(output).toContain('[unit] test/architecture.test.ts');
+  expect(output).toContain('[isolated-unit] test/runtime/poller.test.ts');
+  // This file measures the heap through two fixtures.
+  expect(output).toContain('[isolated-property] test/protocol/rls/fuzz.property.test.ts');
+  expect(output).not.toContain('system] ');
 });
 
 test('no file name has a misspelled suite', () => {
