@@ -77,8 +77,8 @@ export interface ServiceDependencies {
   readonly store: CounterStore;
   /** Finds out whether Redis refuses this replica, before the health checks can pass. Absent without Redis. */
   readonly tryWrite?: ((rules: RuleSource) => Promise<unknown>) | undefined;
-  /** Stops the background work that closing `store` does not end. Absent without Redis. */
-  readonly stopRedisMonitors?: (() => void) | undefined;
+  /** Stops the timers that must run until the last request and write have ended. */
+  readonly stopTimers: () => void;
   /** Writes the hits, refunds and usage that Redis still lacks. Absent without Redis. */
   readonly pendingWrites?: { flush(timeoutMs: DurationMs): Promise<void> } | undefined;
   /** The store of request-supplied limits. Closing it closes its Redis connection, if it has one. */
@@ -243,7 +243,7 @@ export class Service {
     await this.#deps.pendingWrites?.flush(drainDeadline - monotonicNow());
     await this.#deps.usage?.close(drainDeadline - monotonicNow());
     const listenersFlushed = Promise.all(sideListeners.map(async (listener) => listener.flush?.()));
-    this.#deps.stopRedisMonitors?.();
+    this.#deps.stopTimers();
     results.push(...(await settleWithin([store.close(), rulesClosed], CLOSE_MS_MAX)));
     await this.#deps.reporter?.stop(METRICS_FLUSH_MS_MAX);
     await events.stop();

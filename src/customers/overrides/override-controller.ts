@@ -63,6 +63,7 @@ export class OverrideController implements OverrideWriter {
   /** Only the replica that set an override audits its expiry, so the event appears once. */
   readonly #overridesSetByThisReplica = new WeakSet<Override>();
   #cancelTimer: () => void = () => {};
+  #isStopped = false;
   /** Audit events that wait for a later event loop turn, oldest first. */
   #pendingAudits: readonly OverrideEvent[] = [];
 
@@ -72,6 +73,12 @@ export class OverrideController implements OverrideWriter {
       ...options,
       onExpired: (expired) => this.#handleExpired(expired),
     });
+  }
+
+  /** Ends the expiry timer for good, even if a sync in flight delivers another set. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelTimer();
   }
 
   /** Applies a change at this replica only. */
@@ -165,7 +172,7 @@ export class OverrideController implements OverrideWriter {
     this.#cancelTimer();
     this.#cancelTimer = () => {};
     const { nextExpiry } = this.active;
-    if (nextExpiry === Number.POSITIVE_INFINITY) return;
+    if (this.#isStopped || nextExpiry === Number.POSITIVE_INFINITY) return;
     const delayMs = Math.max(0, nextExpiry - this.#options.monotonicNow());
     this.#cancelTimer = this.#options.scheduleOnce(Math.ceil(delayMs), () => {
       this.active.expire();
