@@ -6,6 +6,9 @@ const BEYOND_LATIN_1 = /[\u0100-\uffff]/;
 /** Hashing takes about 1 µs, so by default only keys that are far longer than usual pay for it. */
 const PLAIN_KEY_BYTES_MAX = 1024;
 
+/** A request looks up its key several times in a row. */
+let lastDigested = { key: '', digest: '' };
+
 /** Returns the heap that the characters take. A single one beyond Latin-1 makes V8 use 2 bytes for each. */
 export function measureTextBytes(text: string): number {
   return BEYOND_LATIN_1.test(text) ? 2 * text.length : text.length;
@@ -16,7 +19,9 @@ export function measureTextBytes(text: string): number {
  * a `_`, so none equals a digest.
  */
 export function digestLongKey(key: string, plainBytesMax: number = PLAIN_KEY_BYTES_MAX): string {
-  return measureTextBytes(key) <= plainBytesMax ? key : hash('sha256', key, 'base64');
+  if (measureTextBytes(key) <= plainBytesMax) return key;
+  if (key !== lastDigested.key) lastDigested = { key, digest: hash('sha256', key, 'base64') };
+  return lastDigested.digest;
 }
 
 /** Like `truncate`, but copies the start of a long text, because a slice would keep all of it alive. */

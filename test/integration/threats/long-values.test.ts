@@ -1,23 +1,165 @@
-import { expect, test } from 'vitest';
+/**
+ * An end user must not be able to exhaust Weir's memory (SECURITY.md). A crash would take thousands of long values for
+ * each kind of limit, so the test instead sends them until the live memory stops growing, which it must do early.
+ * kept-values.test.ts covers the queues that fill only while a peer is slow.
+ */
+import { randomUUID } from 'node:crypto';
+import { expect, onTestFinished, test } from 'vitest';
+import { weirAsync } from '../../cli/run-weir.ts';
+import { Child, until } from '../../support/child.ts';
+import { CLI_ENV, CLI_SCRIPT } from '../../support/cli-script.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { DistantLink } from '../../support/servers/distant-link.ts';
 import {
   buildRequest,
   LIMIT_KINDS,
+  type LimitKind,
   listExpectedCodes,
   listUncoveredFields,
 } from './limit-kinds.ts';
-import { SETUPS, startSetup } from './setups.ts';
+import { type RunningSetup, SETUPS, type Setup, startSetup } from './setups.ts';
+
+/** About as much as fits in Envoy's default `max_request_headers_kb`. */
+const VALUE_BYTES = 60_000;
+/** Most kinds keep nothing, so their first round is also their last. */
+const FIRST_ROUND_VALUES = 10;
+const LATER_ROUND_VALUES = 25;
+/** The answered calls and the lockouts take the most, at 8 MiB each. The rest is for compiled code and small caches. */
+const KIND_BYTES_MAX = 16_000_000;
+/** The replay ledger holds 25.6 MB of long keys, which is 426 of these values. */
+const LEDGER_VALUES = 450;
+const LEDGER_BYTES_MAX = 34_000_000;
+
+/** Each test sends about 100 MB, which takes minutes on an overloaded machine. */
+const TIMEOUT = { timeout: 600_000 };
+
+const HEAP_PROBE = `process.on('SIGUSR2', () => {
+  gc();
+  console.log('live bytes: ' + process.memoryUsage().heapUsed);
+});`;
+const ENV = {
+  NODE_OPTIONS: `--max-old-space-size=128 --expose-gc --import=data:text/javascript,${encodeURIComponent(HEAP_PROBE)}`,
+  // Only a replica that knows that it is alone enforces concurrency limits in an outage.
+  LOCAL_LIMITER_REPLICAS: '1',
+  REDIS_TIMEOUT: '30s',
+  REDIS_BREAKER_BACKOFF_MAX: '500ms',
+  REDIS_BREAKER_RAMP: '0s',
+};
 
 test('every key of a limits file is exercised, or listed as irrelevant', () => {
   expect(listUncoveredFields()).toEqual([]);
 });
 
-test.for(SETUPS)('every kind of limit counts a long value with $name', async (setup) => {
+test.for(SETUPS)('long values take bounded memory with $name', TIMEOUT, async (setup) => {
   await using redis = await startRedis();
-  const { client, service } = await startSetup(setup, { redisPort: redis.port });
-  for (const kind of LIMIT_KINDS) {
-    const codes = await client.collectCodes(buildRequest(kind, 'x'.repeat(60_000)), 2);
-    expect.soft(codes, kind.domain).toEqual(listExpectedCodes(kind));
-  }
-  expect(service.child.output).not.toContain('level=error');
+  const weir = await startSetup(setup, { redisPort: redis.port, env: ENV });
+  const tail = startTail(weir);
+
+  await floodEveryKind(weir);
+
+  expect(await runCommand(weir, 'top')).toContain('user=');
+  await expect.poll(() => tail.output).toContain('user=');
 });
+
+// An outage adds only holders of counter keys, so the setup with plaintext keys and usage is the hardest.
+test('long values take bounded memory in an outage, and crowd out no bill', TIMEOUT, async () => {
+  await using redis = await startRedis();
+  await using link = await DistantLink.start(redis.port, 0);
+  const weir = await startSetup(SETUPS[0] as Setup, { redisPort: link.port, env: ENV });
+
+  link.cut();
+  await fillReplayLedger(weir);
+  await floodEveryKind(weir);
+  link.restore();
+
+  await until(
+    () => weir.service.get('debug', '/metrics'),
+    (metrics) => metrics.includes('\nweir_local_ledger_counters 0\n'),
+  );
+  const usage = await runCommand(weir, 'usage usage --limit yearly --format csv');
+  expect(usage, 'used, allowed and rejected').toMatch(/^user=bob,[^,]+,[^,]+,1,1,1,/m);
+});
+
+/** Bob, an ordinary client, sends one request before the long values of each kind, and one after them. */
+async function floodEveryKind(weir: RunningSetup): Promise<void> {
+  let bytes = await measureLiveBytes(weir);
+  for (const kind of LIMIT_KINDS) {
+    const first = await decide(weir, kind, 'bob');
+    bytes = await floodUntilSettled(weir, kind, bytes);
+    const second = await decide(weir, kind, 'bob');
+    expect([first, second], kind.domain).toEqual(listExpectedCodes(kind));
+  }
+}
+
+/** Returns the live bytes after the first round that keeps fewer than half of its values. */
+async function floodUntilSettled(
+  weir: RunningSetup,
+  kind: LimitKind,
+  startBytes: number,
+): Promise<number> {
+  let previousBytes = startBytes;
+  for (let values = FIRST_ROUND_VALUES; ; values = LATER_ROUND_VALUES) {
+    await Promise.all(Array.from({ length: values }, (_, index) => sendTwice(weir, kind, index)));
+    const bytes = await measureLiveBytes(weir);
+    expect(bytes - startBytes, `bytes kept for ${kind.domain}`).toBeLessThan(KIND_BYTES_MAX);
+    if (bytes - previousBytes < (values * VALUE_BYTES) / 2) return bytes;
+    previousBytes = bytes;
+  }
+}
+
+async function sendTwice(weir: RunningSetup, kind: LimitKind, index: number): Promise<void> {
+  const value = createLongValue();
+  // A request with an idempotency key bypasses the caches, so only one value of a round gets such keys.
+  const send = () => decide(weir, kind, value, index === 0 ? randomUUID() : undefined);
+  expect([await send(), await send()], kind.domain).toEqual(listExpectedCodes(kind));
+}
+
+/** These requests also show that idempotency keys keep no values. */
+async function fillReplayLedger(weir: RunningSetup): Promise<void> {
+  const startBytes = await measureLiveBytes(weir);
+  const send = () => decide(weir, LIMIT_KINDS[0] as LimitKind, createLongValue(), randomUUID());
+  for (let sent = 0; sent < LEDGER_VALUES; sent += LATER_ROUND_VALUES) {
+    const codes = await Promise.all(Array.from({ length: LATER_ROUND_VALUES }, send));
+    expect(codes).not.toContain('OVER_LIMIT');
+  }
+  const bytes = await measureLiveBytes(weir);
+  expect(bytes - startBytes, 'bytes kept for replay').toBeLessThan(LEDGER_BYTES_MAX);
+}
+
+/** The values differ only at their ends. */
+function createLongValue(): string {
+  return randomUUID().padStart(VALUE_BYTES, 'x');
+}
+
+async function decide(
+  { client }: RunningSetup,
+  kind: LimitKind,
+  value: string,
+  id?: string,
+): Promise<string> {
+  return (await client.decide(buildRequest(kind, value), id)).overallCode;
+}
+
+async function measureLiveBytes({ service: { child } }: RunningSetup): Promise<number> {
+  const start = child.output.length;
+  child.signal('SIGUSR2');
+  const read = () => /live bytes: (\d+)\n/.exec(child.output.slice(start))?.[1];
+  await child.ready(async () => read() !== undefined);
+  return Number(read());
+}
+
+function startTail({ adminUrl }: RunningSetup): Child {
+  const command = [process.execPath, CLI_SCRIPT, 'tail', '--server', new URL(adminUrl).host];
+  const tail = new Child({ command, env: CLI_ENV });
+  onTestFinished(async () => void (await tail.stop('SIGKILL')));
+  return tail;
+}
+
+async function runCommand({ adminUrl }: RunningSetup, command: string): Promise<string> {
+  const { printed, errors } = await weirAsync([
+    ...command.split(' '),
+    '--server',
+    new URL(adminUrl).host,
+  ]);
+  return [...printed, ...errors].join('\n');
+}
