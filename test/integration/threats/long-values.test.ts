@@ -24,6 +24,8 @@ const VALUE_BYTES = 60_000;
 /** Most kinds keep nothing, so their first round is also their last. */
 const FIRST_ROUND_VALUES = 10;
 const LATER_ROUND_VALUES = 25;
+/** With many more, an overloaded machine could exceed the 10 s in which a request must arrive. */
+const CALLS_IN_FLIGHT = 5;
 /** The answered calls and the lockouts take the most, at 8 MiB each. The rest is for compiled code and small caches. */
 const KIND_BYTES_MAX = 16_000_000;
 /** The replay ledger holds 25.6 MB of long keys, which is 426 of these values. */
@@ -99,7 +101,7 @@ async function floodUntilSettled(
 ): Promise<number> {
   let previousBytes = startBytes;
   for (let values = FIRST_ROUND_VALUES; ; values = LATER_ROUND_VALUES) {
-    await Promise.all(Array.from({ length: values }, (_, index) => sendTwice(weir, kind, index)));
+    await repeat(values, (index) => sendTwice(weir, kind, index));
     const bytes = await measureLiveBytes(weir);
     expect(bytes - startBytes, `bytes kept for ${kind.domain}`).toBeLessThan(KIND_BYTES_MAX);
     if (bytes - previousBytes < (values * VALUE_BYTES) / 2) return bytes;
@@ -117,13 +119,18 @@ async function sendTwice(weir: RunningSetup, kind: LimitKind, index: number): Pr
 /** These requests also show that idempotency keys keep no values. */
 async function fillReplayLedger(weir: RunningSetup): Promise<void> {
   const startBytes = await measureLiveBytes(weir);
-  const send = () => decide(weir, LIMIT_KINDS[0] as LimitKind, createLongValue(), randomUUID());
-  for (let sent = 0; sent < LEDGER_VALUES; sent += LATER_ROUND_VALUES) {
-    const codes = await Promise.all(Array.from({ length: LATER_ROUND_VALUES }, send));
-    expect(codes).not.toContain('OVER_LIMIT');
-  }
+  const kind = LIMIT_KINDS[0] as LimitKind;
+  await repeat(LEDGER_VALUES, async () => {
+    expect(await decide(weir, kind, createLongValue(), randomUUID())).toBe('OK');
+  });
   const bytes = await measureLiveBytes(weir);
   expect(bytes - startBytes, 'bytes kept for replay').toBeLessThan(LEDGER_BYTES_MAX);
+}
+
+/** `times` must be a multiple of CALLS_IN_FLIGHT. */
+async function repeat(times: number, send: (index: number) => Promise<void>): Promise<void> {
+  for (let sent = 0; sent < times; sent += CALLS_IN_FLIGHT)
+    await Promise.all(Array.from({ length: CALLS_IN_FLIGHT }, (_, index) => send(sent + index)));
 }
 
 /** The values differ only at their ends. */
