@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { callMethod } from '../../admin/api/call-method.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
@@ -63,10 +63,8 @@ function selectMarker(kind: LimitKind): Marker {
 
 function readDocumentedPlaces(marker: Marker, { hashKey, env }: Setup): Place[] {
   const row = GUIDE.split('\n').find((line) => line.startsWith(`| ${ROWS[marker]}`));
-  const cell = row
-    ?.split('|')
-    [hashKey === undefined ? 2 : 3]?.trim()
-    .replace(/^also /, '');
+  const cells = row?.split('|') ?? [];
+  const cell = cells[hashKey === undefined ? 2 : 3]?.trim().replace(/^also /, '');
   const places = cell === 'nowhere else' ? [] : (cell?.split(', ') as Place[]);
   expect(PLACES, `the guide's row '${ROWS[marker]}'`).toEqual(expect.arrayContaining(places));
   return places.filter((place) => place !== 'request text' || 'TRACING_REQUEST_TEXT' in env);
@@ -204,10 +202,11 @@ test.for(SETUPS)('values appear only where the guide says with $name', async (se
 
   // A Redis without AUTH refuses Weir with an error that quotes the password.
   await redis.kill();
-  await using _refusing = await startRedis({
+  const refusing = await startRedis({
     port: redis.port,
     args: ['--rename-command', 'AUTH', ''],
   });
+  onTestFinished(() => refusing[Symbol.asyncDispose]());
   await expect.poll(() => serving.service.child.output).toContain('unknown command');
   await sendRequests(serving);
   await outputs.readAdminApi(serving.adminUrl, TOKEN, [LOOKUP]);
